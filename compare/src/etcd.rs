@@ -1,18 +1,21 @@
 //! An etcd cluster: three local members with default settings. Clients connect to the leader.
 
+use crate::http::{Api, Connection, Reply};
 use crate::load::Store;
 use crate::processes::Processes;
+use bytes::Bytes;
 use etcd_client::{Client, KvClient};
+use hyper::Method;
 use server::processes::free_ports;
 use std::path::Path;
 use std::time::{Duration, Instant};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 /// A running cluster.
 pub struct Etcd {
     pub members: Processes,
     pub store: Store,
+    /// The JSON gateway of the leader.
+    pub http: Store,
     /// The client addresses of the members.
     addresses: Vec<String>,
 }
@@ -75,7 +78,8 @@ impl Etcd {
             );
         }
         let store = Store::Etcd(clients);
-        Ok(Etcd { members, store, addresses })
+        let http = Store::Http(Api::Etcd, leader.into());
+        Ok(Etcd { members, store, http, addresses })
     }
 
     /// The total number of log syncs of all members since their start, from etcd's own metrics.
@@ -110,10 +114,7 @@ async fn leader(addresses: &[String]) -> Result<&str, String> {
     Err("the cluster has no leader".into())
 }
 
-async fn metrics(address: &str) -> std::io::Result<String> {
-    let mut stream = TcpStream::connect(address).await?;
-    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
-    let mut text = String::new();
-    stream.read_to_string(&mut text).await?;
-    Ok(text)
+async fn metrics(address: &str) -> Reply<String> {
+    let text = Connection::open(address).await?.call(Method::GET, "/metrics", Bytes::new()).await?;
+    Ok(String::from_utf8(text.into())?)
 }

@@ -1,5 +1,6 @@
 //! The load: clients in a closed loop, with the same operations for both clusters.
 
+use crate::http::{Api, Connection, Reply};
 use bytes::Bytes;
 use etcd_client::KvClient;
 use hdrhistogram::Histogram;
@@ -23,6 +24,8 @@ pub enum Store {
     Etcd(Vec<KvClient>),
     /// shardlab, whose client finds the leader itself.
     Shardlab(Arc<Client>),
+    /// The HTTP server at this address. Each client has its own connection.
+    Http(Api, String),
 }
 
 /// The parameters of the load.
@@ -78,77 +81,91 @@ impl Measurements {
 enum LoadClient {
     Etcd(Box<KvClient>),
     Shardlab(Arc<Client>),
+    Http(Api, Connection),
 }
 
 impl LoadClient {
-    async fn perform(&mut self, kind: Kind, number: u64, value: &Bytes) -> Result<(), String> {
-        let key = key(number);
-        let wrong = || format!("key {number} does not have the value that was written");
-        match (self, kind) {
-            (LoadClient::Etcd(etcd), Kind::Write) => {
-                etcd.put(key, value.to_vec(), None).await.map(drop).map_err(|why| why.to_string())
-            }
-            (LoadClient::Etcd(etcd), Kind::Read) => {
-                let found = etcd.get(key, None).await.map_err(|why| why.to_string())?;
-                let found = found.kvs().first().map(|pair| pair.value().len());
-                if found == Some(value.len()) { Ok(()) } else { Err(wrong()) }
-            }
-            (LoadClient::Shardlab(ours), Kind::Write) => {
-                ours.put(key, value.clone()).await.map(drop).map_err(|why| why.to_string())
-            }
-            (LoadClient::Shardlab(ours), Kind::Read) => {
-                let found =
-                    ours.get(key).await.map_err(|why| why.to_string())?.map(|value| value.len());
-                if found == Some(value.len()) { Ok(()) } else { Err(wrong()) }
-            }
+    async fn perform(&mut self, kind: Kind, number: u64, value: &Bytes) -> Reply<()> {
+        match kind {
+            Kind::Write => self.put(key(number), value).await,
+            Kind::Read if self.length(key(number)).await? == Some(value.len()) => Ok(()),
+            Kind::Read => Err(format!("key {number} does not have the written value").into()),
         }
+    }
+
+    async fn put(&mut self, key: String, value: &Bytes) -> Reply<()> {
+        match self {
+            LoadClient::Etcd(etcd) => _ = etcd.put(key, value.to_vec(), None).await?,
+            LoadClient::Shardlab(ours) => _ = ours.put(key, value.clone()).await?,
+            LoadClient::Http(api, connection) => connection.put(*api, &key, value).await?,
+        }
+        Ok(())
+    }
+
+    /// Reads a key, and returns the length of its value.
+    async fn length(&mut self, key: String) -> Reply<Option<usize>> {
+        Ok(match self {
+            LoadClient::Etcd(etcd) => {
+                etcd.get(key, None).await?.kvs().first().map(|pair| pair.value().len())
+            }
+            LoadClient::Shardlab(ours) => ours.get(key).await?.map(|value| value.len()),
+            LoadClient::Http(api, connection) => Some(connection.get(*api, &key).await?.len()),
+        })
     }
 }
 
 impl Store {
-    fn client(&self, number: u64) -> LoadClient {
-        match self {
-            Store::Etcd(connections) => {
-                LoadClient::Etcd(Box::new(connections[number as usize % connections.len()].clone()))
-            }
-            Store::Shardlab(client) => LoadClient::Shardlab(client.clone()),
+    /// Creates this many clients, each with its number.
+    async fn clients(&self, count: u64) -> Reply<Vec<(u64, LoadClient)>> {
+        let mut clients = Vec::new();
+        for number in 0..count {
+            let client = match self {
+                Store::Etcd(all) => {
+                    LoadClient::Etcd(all[number as usize % all.len()].clone().into())
+                }
+                Store::Shardlab(client) => LoadClient::Shardlab(client.clone()),
+                Store::Http(api, address) => {
+                    LoadClient::Http(*api, Connection::open(address).await?)
+                }
+            };
+            clients.push((number, client));
         }
+        Ok(clients)
     }
 
     /// Writes each key once.
-    pub async fn fill(&self, load: Load) -> Result<(), String> {
+    pub async fn fill(&self, load: Load) -> Reply<()> {
         let value = Bytes::from(vec![b'.'; load.value_size]);
-        let share = |number: u64| {
-            let (mut one, value) = (self.client(number), value.clone());
+        let share = |(number, mut one): (u64, LoadClient)| {
+            let value = value.clone();
             tokio::spawn(async move {
                 for nth in (number..load.keys).step_by(load.clients as usize) {
                     one.perform(Kind::Write, nth, &value).await?;
                 }
-                Ok::<(), String>(())
+                Reply::Ok(())
             })
         };
-        let clients: Vec<_> = (0..load.clients).map(share).collect();
+        let clients: Vec<_> = self.clients(load.clients).await?.into_iter().map(share).collect();
         for client in clients {
-            client.await.map_err(|why| why.to_string())??;
+            client.await??;
         }
         Ok(())
     }
 
     /// Runs all clients until the time is up. Also returns the results of `look` at the start and
     /// at the end of the measurement.
-    pub async fn ask<T>(
+    pub async fn measure<T>(
         &self,
         kind: Kind,
         load: Load,
         seed: u64,
         look: impl Fn() -> T,
-    ) -> (Measurements, T, T) {
+    ) -> Reply<(Measurements, T, T)> {
         let from = Instant::now() + load.warm_up;
         let to = from + load.span;
         let value = Bytes::from(vec![b'.'; load.value_size]);
-        let ask = |number: u64| {
-            let (mut one, value, mut draw) =
-                (self.client(number), value.clone(), draw(seed, number));
+        let run = |(number, mut one): (u64, LoadClient)| {
+            let (value, mut draw) = (value.clone(), draw(seed, number));
             tokio::spawn(async move {
                 let mut found = Measurements::default();
                 loop {
@@ -164,12 +181,12 @@ impl Store {
                             found.latency.saturating_record((over - begun).as_micros() as u64);
                         }
                         Ok(()) => {}
-                        Err(why) => found.failed = (found.failed.0 + 1, why),
+                        Err(why) => found.failed = (found.failed.0 + 1, why.to_string()),
                     }
                 }
             })
         };
-        let clients: Vec<_> = (0..load.clients).map(ask).collect();
+        let clients: Vec<_> = self.clients(load.clients).await?.into_iter().map(run).collect();
         tokio::time::sleep_until(from.into()).await;
         let before = look();
         tokio::time::sleep_until(to.into()).await;
@@ -178,7 +195,7 @@ impl Store {
         for client in clients {
             all.add(&client.await.expect("clients do not panic"));
         }
-        (all, before, after)
+        Ok((all, before, after))
     }
 }
 

@@ -5,10 +5,11 @@
 //! only the ratio between the clusters within a round is meaningful.
 //!
 //! Both clusters run all the time, on the same disk. While one is measured, the other one is idle.
-//! The last line of the output shows how much CPU time an idle cluster uses.
+//! The end of the output shows how much CPU time an idle cluster uses.
 
 mod disk;
 mod etcd;
+mod http;
 mod load;
 mod ours;
 mod processes;
@@ -17,9 +18,11 @@ mod table;
 use clap::Parser;
 use etcd::Etcd;
 use hdrhistogram::Histogram;
-use load::{Kind, Load, Store};
-use ours::Shardlab;
-use processes::{Processes, own_cpu};
+use http::{Reply, with_dashboard};
+use load::{Kind, Load};
+use ours::{Disk, Shardlab};
+use processes::own_cpu;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -46,7 +49,7 @@ struct Args {
     /// Set the number of rounds.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..))]
     rounds: u64,
-    /// Set the length of a measurement. A round has four: writes and reads of each cluster.
+    /// Set the length of a measurement. A round measures writes and reads for each interface.
     #[arg(long = "for", value_name = "TIME", value_parser = humantime::parse_duration, default_value = "3s")]
     span: Duration,
     /// Set the warm-up time before each measurement.
@@ -65,6 +68,10 @@ struct Args {
     /// connection to each server.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     etcd_connections: u64,
+    /// Measure HTTP: against etcd's JSON gateway, against the native client, and with an open
+    /// dashboard.
+    #[arg(long)]
+    http: bool,
 }
 
 /// The two clusters that are compared.
@@ -73,11 +80,46 @@ struct Clusters {
     ours: Shardlab,
 }
 
-/// The results of both clusters for one kind of operation.
+/// A cluster, and how the clients use it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Interface {
+    EtcdGrpc,
+    EtcdJson,
+    Native,
+    Http,
+    HttpWithDashboard,
+}
+
+impl Interface {
+    /// The heading of its column.
+    fn name(self) -> &'static str {
+        match self {
+            Interface::EtcdGrpc => "etcd gRPC",
+            Interface::EtcdJson => "etcd JSON",
+            Interface::Native => "native",
+            Interface::Http => "HTTP",
+            Interface::HttpWithDashboard => "dashboard",
+        }
+    }
+}
+
+/// The results of one interface.
 #[derive(Default)]
-struct Pair {
-    etcd: Side,
-    ours: Side,
+struct Results {
+    writes: Side,
+    reads: Side,
+}
+
+impl Args {
+    /// The pairs of interfaces to compare. The first of a pair is the baseline.
+    fn comparisons(&self) -> &'static [[Interface; 2]] {
+        use Interface::*;
+        if self.http {
+            &[[EtcdJson, Http], [Native, Http], [Http, HttpWithDashboard]]
+        } else {
+            &[[EtcdGrpc, Native]]
+        }
+    }
 }
 
 fn main() -> ExitCode {
@@ -99,7 +141,7 @@ fn main() -> ExitCode {
     }
 }
 
-async fn compare(args: &Args) -> Result<(), String> {
+async fn compare(args: &Args) -> Reply<()> {
     let (etcd_dir, our_dir) = (args.dir.join("etcd"), args.dir.join("shardlab"));
     for dir in [&etcd_dir, &our_dir] {
         let _ = std::fs::remove_dir_all(dir);
@@ -119,46 +161,82 @@ async fn compare(args: &Args) -> Result<(), String> {
     let ours =
         Shardlab::start(&args.shardlab, &our_dir, args.clients as usize, START_TIMEOUT).await?;
     let mut both = Clusters { etcd, ours };
-    let failed =
-        |cluster: &str, why: String| format!("cannot write the initial keys to {cluster}: {why}");
+    let failed = |cluster: &str, why| format!("cannot write the initial keys to {cluster}: {why}");
     both.etcd.store.fill(load).await.map_err(|why| failed("etcd", why))?;
     both.ours.store.fill(load).await.map_err(|why| failed("shardlab", why))?;
     let idle = both.idle().await;
     let mut syncs = load::microseconds();
-    let (mut writes, mut reads, mut disk_operations) = (Pair::default(), Pair::default(), 0);
+    let interfaces = args.comparisons().iter().flatten();
+    let mut results: BTreeMap<_, _> = interfaces.map(|it| (*it, Results::default())).collect();
     for round in 0..args.rounds {
         disk::sync_times(&args.dir, SYNCS, &mut syncs).map_err(|why| {
             format!("cannot measure the sync latency in `{}`: {why}", args.dir.display())
         })?;
-        both.measure(Kind::Write, load, round, &mut writes).await?;
-        disk_operations += both.measure(Kind::Read, load, round, &mut reads).await?;
+        // A measurement can slow down the next one, so the order alternates.
+        let mut order: Vec<_> = results.iter_mut().collect();
+        if round % 2 == 1 {
+            order.reverse();
+        }
+        for (interface, results) in &mut order {
+            both.measure(**interface, Kind::Write, load, round, &mut results.writes).await?;
+        }
+        for (interface, results) in &mut order {
+            both.measure(**interface, Kind::Read, load, round, &mut results.reads).await?;
+        }
         eprintln!("round {} of {}", round + 1, args.rounds);
     }
-    print(args, &syncs, &writes, &reads, disk_operations, idle);
-    failures(&writes, &reads)
+    print(args, &syncs, &results, idle);
+    if args.http {
+        let (_, watched) = with_dashboard(&both.ours.http_address, both.idle()).await?;
+        println!("CPU cores used by shardlab while idle, with an open dashboard: {watched:.3}");
+    }
+    failures(&results)
 }
 
 impl Clusters {
-    /// Measures both clusters in turn. Returns the number of disk operations of the shardlab
-    /// servers.
+    /// Measures one interface once, and adds the results to `side`.
     async fn measure(
         &mut self,
+        interface: Interface,
         kind: Kind,
         load: Load,
         round: u64,
-        pair: &mut Pair,
-    ) -> Result<u64, String> {
+        side: &mut Side,
+    ) -> Reply<()> {
+        let (store, members) = match interface {
+            Interface::EtcdGrpc => (&self.etcd.store, &self.etcd.members),
+            Interface::EtcdJson => (&self.etcd.http, &self.etcd.members),
+            Interface::Native => (&self.ours.store, &self.ours.members),
+            Interface::Http | Interface::HttpWithDashboard => (&self.ours.http, &self.ours.members),
+        };
         let seed = round * 2 + u64::from(kind == Kind::Read);
-        let before = self.etcd.syncs().await?;
-        one(&self.etcd.store, &self.etcd.members, kind, load, seed, &mut pair.etcd).await;
-        pair.etcd.syncs += self.etcd.syncs().await? - before;
+        let disk_before = self.disk(interface).await?;
+        let measuring = store.measure(kind, load, seed, || (members.cpu(), own_cpu()));
+        let (found, before, after) = match interface {
+            Interface::HttpWithDashboard => {
+                with_dashboard(&self.ours.http_address, measuring).await??
+            }
+            _ => measuring.await?,
+        };
+        let disk = self.disk(interface).await?;
+        side.rates.push(found.latency.len() as f64 / load.span.as_secs_f64());
+        side.cpu.0 += after.0 - before.0;
+        side.cpu.1 += after.1 - before.1;
+        side.syncs += disk.syncs - disk_before.syncs;
+        side.disk_operations += disk.operations - disk_before.operations;
+        side.found.add(&found);
         self.etcd.members.check()?;
-        let before = self.ours.disk().await?;
-        one(&self.ours.store, &self.ours.members, kind, load, seed, &mut pair.ours).await;
-        let after = self.ours.disk().await?;
-        pair.ours.syncs += after.syncs - before.syncs;
-        self.ours.members.check()?;
-        Ok(after.operations - before.operations)
+        Ok(self.ours.members.check()?)
+    }
+
+    /// The disk counters of the cluster behind an interface.
+    async fn disk(&self, interface: Interface) -> Result<Disk, String> {
+        match interface {
+            Interface::EtcdGrpc | Interface::EtcdJson => {
+                Ok(Disk { syncs: self.etcd.syncs().await?, ..Disk::default() })
+            }
+            _ => self.ours.disk().await,
+        }
     }
 
     /// The CPU cores that each cluster uses while idle: first etcd, then shardlab.
@@ -171,27 +249,10 @@ impl Clusters {
     }
 }
 
-async fn one(
-    store: &Store,
-    members: &Processes,
-    kind: Kind,
-    load: Load,
-    seed: u64,
-    side: &mut Side,
-) {
-    let (found, before, after) = store.ask(kind, load, seed, || (members.cpu(), own_cpu())).await;
-    side.rates.push(found.latency.len() as f64 / load.span.as_secs_f64());
-    side.cpu.0 += after.0 - before.0;
-    side.cpu.1 += after.1 - before.1;
-    side.found.add(&found);
-}
-
 fn print(
     args: &Args,
     syncs: &Histogram<u64>,
-    writes: &Pair,
-    reads: &Pair,
-    disk_operations: u64,
+    results: &BTreeMap<Interface, Results>,
     idle: (f64, f64),
 ) {
     let ms = |percent| syncs.value_at_percentile(percent) as f64 / 1e3;
@@ -208,31 +269,32 @@ fn print(
         ms(50.0),
         ms(99.0)
     );
-    println!("\n{:<38}{:>12}{:>12}{:>10}", "", version(&args.etcd), "shardlab", "ratio");
-    print!("{}", table::rows("writes", &writes.etcd, &writes.ours));
-    print!("{}", table::rows("reads", &reads.etcd, &reads.ours));
-    let ratio = |pair: (&Side, &Side)| pair.0.rate() / pair.1.rate();
-    let (etcd, ours) = (ratio((&reads.etcd, &writes.etcd)), ratio((&reads.ours, &writes.ours)));
-    println!("{:<38}{etcd:>12.2}{ours:>12.2}", "reads / writes");
-    println!("{:<38}{:>12}{disk_operations:>12}", "disk operations during reads", "");
-    println!("{:<38}{:>12.3}{:>12.3}", "CPU cores used while idle", idle.0, idle.1);
+    for [base, ours] in args.comparisons() {
+        println!("\n{:<38}{:>12}{:>12}{:>10}", "", base.name(), ours.name(), "ratio");
+        let (base, ours) = (&results[base], &results[ours]);
+        print!("{}", table::rows("writes", &base.writes, &ours.writes));
+        print!("{}", table::rows("reads", &base.reads, &ours.reads));
+        let ratio = |results: &Results| results.reads.rate() / results.writes.rate();
+        println!("{:<38}{:>12.2}{:>12.2}", "reads / writes", ratio(base), ratio(ours));
+        println!("{:<38}{:>24}", "disk operations during reads", ours.reads.disk_operations);
+    }
+    let etcd = version(&args.etcd);
+    println!("\nCPU cores used while idle: {:.3} by {etcd}, {:.3} by shardlab", idle.0, idle.1);
 }
 
 /// Fails if any operation failed, because fast failures would look like good performance.
-fn failures(writes: &Pair, reads: &Pair) -> Result<(), String> {
-    let sides = [
-        ("etcd", &writes.etcd),
-        ("etcd", &reads.etcd),
-        ("shardlab", &writes.ours),
-        ("shardlab", &reads.ours),
-    ];
-    match sides.iter().find(|(_, side)| side.found.failed.0 > 0) {
-        Some((name, side)) => Err(format!(
-            "{name} did not execute all operations: {} failed, for example with the error: {}",
-            side.found.failed.0, side.found.failed.1
-        )),
-        None => Ok(()),
+fn failures(results: &BTreeMap<Interface, Results>) -> Reply<()> {
+    for (interface, results) in results {
+        for (count, error) in [&results.writes.found.failed, &results.reads.found.failed] {
+            if *count > 0 {
+                let name = interface.name();
+                return Err(
+                    format!("{count} operations failed ({name}), for example: {error}").into()
+                );
+            }
+        }
     }
+    Ok(())
 }
 
 /// The version that etcd reports.

@@ -1,6 +1,7 @@
 //! A shardlab cluster: one replica group of three servers and a controller of one server. This is
 //! the smallest cluster with three replicas.
 
+use crate::http::Api;
 use crate::load::Store;
 use crate::processes::Processes;
 use server::client::{Client, ClientOptions};
@@ -20,6 +21,10 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Shardlab {
     pub members: Processes,
     pub store: Store,
+    /// The HTTP interface of the group's first server, which may be a follower.
+    pub http: Store,
+    /// The address of this interface.
+    pub http_address: String,
     client: Arc<Client>,
 }
 
@@ -41,10 +46,13 @@ impl Shardlab {
         timeout: Duration,
     ) -> Result<Shardlab, String> {
         let mut config = ClusterConfig::new(1);
-        let ports = free_ports(NODES.len()).map_err(|why| why.to_string())?;
+        let ports = free_ports(NODES.len() + 1).map_err(|why| why.to_string())?;
         for (name, port) in NODES.iter().zip(&ports) {
             config.add_named(name, &format!("127.0.0.1:{port}"), dir.join(name), false)?;
         }
+        let http_address = format!("127.0.0.1:{}", ports[NODES.len()]);
+        let gateway = config.nodes.values_mut().find(|node| node.name == NODES[1]);
+        gateway.expect("the node was added").http = Some(http_address.clone());
         let file = dir.join("cluster.toml");
         config.save(&file).map_err(|why| format!("cannot write `{}`: {why}", file.display()))?;
         let mut members = Processes::new(dir);
@@ -65,7 +73,8 @@ impl Shardlab {
                 Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
             }
         };
-        Ok(Shardlab { members, store: Store::Shardlab(client.clone()), client })
+        let http = Store::Http(Api::Shardlab, http_address.clone());
+        Ok(Shardlab { members, store: Store::Shardlab(client.clone()), http, http_address, client })
     }
 
     /// The disk counters that the servers of the group report.

@@ -16,6 +16,8 @@ pub struct Side {
     pub cpu: (Duration, Duration),
     /// Log syncs of all members.
     pub syncs: u64,
+    /// Disk operations of all members. Only shardlab reports them.
+    pub disk_operations: u64,
 }
 
 impl Side {
@@ -46,36 +48,32 @@ pub fn median(values: &[f64]) -> f64 {
     sorted.get(sorted.len() / 2).copied().unwrap_or(f64::NAN)
 }
 
-/// The operations per second of shardlab divided by those of etcd, for each round.
-pub fn ratios(etcd: &Side, ours: &Side) -> Vec<f64> {
-    ours.rates.iter().zip(&etcd.rates).map(|(ours, etcd)| ours / etcd).collect()
+/// The operations per second of `ours` divided by those of `base`, for each round.
+pub fn ratios(base: &Side, ours: &Side) -> Vec<f64> {
+    ours.rates.iter().zip(&base.rates).map(|(ours, base)| ours / base).collect()
 }
 
 /// Formats the rows for one kind of operation.
-pub fn rows(name: &str, etcd: &Side, ours: &Side) -> String {
+pub fn rows(name: &str, base: &Side, ours: &Side) -> String {
     let mut text = String::new();
-    let mut row = |name: &str, digits: usize, etcd: f64, ours: f64| {
-        let ratio = ours / etcd;
+    let mut row = |name: &str, digits: usize, base: f64, ours: f64| {
+        let ratio = ours / base;
         let ratio = if ratio.is_finite() { format!("{ratio:.2}") } else { "-".into() };
-        writeln!(text, "{name:<38}{etcd:>12.digits$}{ours:>12.digits$}{ratio:>10}")
+        writeln!(text, "{name:<38}{base:>12.digits$}{ours:>12.digits$}{ratio:>10}")
             .expect("writing to a string cannot fail");
     };
-    row(&format!("{name} per second, median of all rounds"), 0, etcd.rate(), ours.rate());
-    row("  p50, ms", 2, etcd.percentile(50.0), ours.percentile(50.0));
-    row("  p99, ms", 2, etcd.percentile(99.0), ours.percentile(99.0));
-    row("  CPU of all members per operation, µs", 1, etcd.each(etcd.cpu.0), ours.each(ours.cpu.0));
-    row("  CPU of the clients per operation, µs", 1, etcd.each(etcd.cpu.1), ours.each(ours.cpu.1));
+    row(&format!("{name} per second, median of all rounds"), 0, base.rate(), ours.rate());
+    row("  p50, ms", 2, base.percentile(50.0), ours.percentile(50.0));
+    row("  p99, ms", 2, base.percentile(99.0), ours.percentile(99.0));
+    row("  CPU of all members per operation, µs", 1, base.each(base.cpu.0), ours.each(ours.cpu.0));
+    row("  CPU of the clients per operation, µs", 1, base.each(base.cpu.1), ours.each(ours.cpu.1));
     // Syncs are counted before and after each measurement, so the warm-up is included.
     let syncs = |side: &Side| side.syncs as f64 * 1e3 / side.found.done as f64;
-    row("  log syncs per 1000 operations", 1, syncs(etcd), syncs(ours));
-    let ratios = ratios(etcd, ours);
+    row("  log syncs per 1000 operations", 1, syncs(base), syncs(ours));
+    let ratios = ratios(base, ours);
     let least = ratios.iter().copied().fold(f64::INFINITY, f64::min);
     let most = ratios.iter().copied().fold(0.0, f64::max);
-    writeln!(
-        text,
-        "  shardlab / etcd in each round: median {:.2}, {least:.2} to {most:.2}",
-        median(&ratios)
-    )
-    .expect("writing to a string cannot fail");
+    writeln!(text, "  ratio in each round: median {:.2}, {least:.2} to {most:.2}", median(&ratios))
+        .expect("writing to a string cannot fail");
     text
 }
