@@ -1,43 +1,61 @@
-//! The swarm of each suite replaces servers for a share of the seeds. For each suite, a few such
-//! runs together reach all situations that the replacements are meant to cause.
+//! The swarms reach the rare situations that their faults are meant to cause.
 
-use sim::oracle::{MARKS, Mark};
+use sim::oracle::Mark;
 use sim::plan::Plan;
 use sim::runner::Record;
-use sim::scenario::Origin;
+use sim::scenario::{Origin, Suite};
 use sim::testing::execute_plan;
 
-/// The number of runs for each suite.
-const RUNS: usize = 10;
-
-const SITUATIONS: [Mark; 6] = [
-    Mark::LearnerPromoted,
-    Mark::LeaderRemovedItself,
-    Mark::RemovedWhileDown,
-    Mark::DamagedVoterRemoved,
-    Mark::RemovedServerCampaigned,
-    Mark::RemovedServerReturned,
-];
-
-fn replaces_servers(plan: &Plan) -> bool {
-    plan.sampled.iter().any(|choice| choice.ends_with("then replacements"))
+/// Executes the first plans of a suite's swarm that have sampled `choice`. At most `runs` of them
+/// must together reach all marks.
+fn assert_reached(suite: &Suite, choice: &str, runs: usize, marks: &[Mark]) {
+    let swarm = suite.scenarios.iter().find(|scenario| scenario.origin == Origin::Swarm);
+    let swarm = swarm.expect("each suite has a swarm scenario");
+    let has_choice = |plan: &Plan| plan.sampled.iter().any(|sampled| sampled.contains(choice));
+    let plans = (0..1_000).map(|seed| suite.plan(swarm, seed, None)).filter(has_choice);
+    let mut missing = marks.to_vec();
+    for plan in plans.take(runs) {
+        let report = execute_plan(&suite.system, &plan, Record::Nothing);
+        assert_eq!(report.violation(), None, "{}, seed {}", swarm.name, plan.seed);
+        missing.retain(|mark| report.marks[*mark as usize] == 0);
+    }
+    assert!(missing.is_empty(), "{}: no run with `{choice}` reaches {missing:?}", swarm.name);
 }
 
 #[test]
 fn the_swarm_of_every_suite_replaces_servers() {
+    let marks = [
+        Mark::LearnerPromoted,
+        Mark::LeaderRemovedItself,
+        Mark::RemovedWhileDown,
+        Mark::DamagedVoterRemoved,
+        Mark::RemovedServerCampaigned,
+        Mark::RemovedServerReturned,
+    ];
     for suite in shardlab::suites::all() {
-        let mut scenarios = suite.scenarios.iter();
-        let swarm = scenarios.find(|scenario| scenario.origin == Origin::Swarm);
-        let swarm = swarm.expect("each suite has a swarm scenario");
-        let plans = (0..).map(|seed| suite.plan(swarm, seed, None)).filter(replaces_servers);
-        let mut marks = vec![0; MARKS.len()];
-        for plan in plans.take(RUNS) {
-            let report = execute_plan(&suite.system, &plan, Record::Nothing);
-            assert_eq!(report.violation(), None, "{}, seed {}", swarm.name, plan.seed);
-            marks.iter_mut().zip(&report.marks).for_each(|(sum, count)| *sum += count);
-        }
-        for mark in SITUATIONS {
-            assert!(marks[mark as usize] > 0, "{}: no run reaches {mark:?}", swarm.name);
-        }
+        assert_reached(&suite, "then replacements", 10, &marks);
+    }
+}
+
+#[test]
+fn the_swarm_of_every_suite_loses_durable_data() {
+    for suite in shardlab::suites::all() {
+        assert_reached(&suite, "the end of their logs", 5, &[Mark::LostEntriesReported]);
+        assert_reached(&suite, "an old or empty disk", 5, &[Mark::OutdatedServerRefused]);
+    }
+}
+
+#[test]
+fn the_swarm_of_the_sharded_store_strains_sessions_scans_snapshots_leases_and_moves() {
+    let suite = shardlab::suites::all().into_iter().find(|suite| suite.name == "shardkv").unwrap();
+    for (choice, mark) in [
+        ("client sessions", Mark::EvictedClientReturned),
+        ("edge cases for scans", Mark::ScanTruncated),
+        ("nemesis snapshot-chunks", Mark::ChunkOfOtherSnapshot),
+        ("nemesis lease-race", Mark::LeaseUnderMaximalDrift),
+        ("nemesis interrupted-move", Mark::RestartBeforeDeletion),
+        ("leadership transfers", Mark::TransferGivenUp),
+    ] {
+        assert_reached(&suite, choice, 10, &[mark]);
     }
 }

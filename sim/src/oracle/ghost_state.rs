@@ -70,7 +70,7 @@ pub struct Server {
     /// and a jump or a change of rate of its clock.
     steady_since: Time,
     /// The rate of its clock relative to virtual time, in parts per million.
-    clock_rate: u32,
+    pub clock_rate: u32,
     /// The term and the last entry on its disk before the plan removed or damaged data. After
     /// several losses, the highest of these pairs.
     pub before_loss: (Term, Index),

@@ -104,6 +104,10 @@ marks! {
     IndexOfDeposedLeader = "a follower received the index of a read from a leader that had been \
                             deposed in the meantime",
     ReplacedValueRead = "a stale read returned a value that was already replaced",
+    TransferGivenUp = "a leader gave up a leadership transfer",
+    LeaseUnderMaximalDrift = "a leader read under its lease while another server's clock ran at \
+                              least 1.5 times as fast",
+    LostEntriesReported = "a leader learned that a follower had lost acknowledged entries",
 }
 
 /// A server reaches [`Mark::ApplyBurst`] if it applies this many entries at the same instant.
@@ -290,17 +294,30 @@ impl MarkCounts {
                 self.hit(Mark::TransferStarted);
                 self.lease_read = None;
             }
-            Event::LeaseRead { left, .. } => {
-                self.lease_read = Some((node, known.stamp.at));
-                if *left <= NEARLY_OVER {
-                    self.hit(Mark::LeaseNearlyOver);
-                }
+            Event::TransferFailed { .. } => self.hit(Mark::TransferGivenUp),
+            Event::EntriesLost { server, .. } if *server != node => {
+                self.hit(Mark::LostEntriesReported)
             }
+            Event::LeaseRead { left, .. } => self.reads_under_lease(known, node, *left),
             Event::FollowerRead { leader, index } => self.may_read(known, node, *leader, *index),
             Event::Halted { why } if why == REFUSED_BY_PEER => {
                 self.hit(Mark::OutdatedServerRefused)
             }
             _ => {}
+        }
+    }
+
+    /// A leader starts a read when this much of its lease is left.
+    fn reads_under_lease(&mut self, known: &GhostState, node: NodeId, left: Duration) {
+        self.lease_read = Some((node, known.stamp.at));
+        if left <= NEARLY_OVER {
+            self.hit(Mark::LeaseNearlyOver);
+        }
+        // Leases must tolerate rates from 0.8 to 1.2, which is a ratio of 3 to 2.
+        let rate = |node| u64::from(known.server(node).clock_rate);
+        if known.configuration_of(node).voters.iter().any(|voter| 2 * rate(voter) >= 3 * rate(node))
+        {
+            self.hit(Mark::LeaseUnderMaximalDrift);
         }
     }
 

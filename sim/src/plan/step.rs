@@ -239,6 +239,9 @@ pub enum Action {
         /// Number of records to remove. An entry is one record, and so is a change to the term or
         /// the vote.
         records: u32,
+        /// Skip a server unless it loses only committed entries that a majority still stores.
+        #[serde(default)]
+        safely: bool,
     },
     /// Take an image of everything that is durable on the disks of servers.
     TakeImage {

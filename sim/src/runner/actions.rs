@@ -9,12 +9,8 @@ use super::wait::with_deadline;
 use crate::oracle::hash_of_command;
 use crate::plan::{Action, Client, Fault, RuleAction, Selector};
 use crate::system::MessageClass;
-use labrpc::sim::{
-    BootFn, CrashPoint, DiskConditions, DiskVersion, DiskView, MessageAction, NodeSet, Rule,
-    SimCommand,
-};
-use labrpc::wal::Tail;
-use labrpc::{Index, NodeId, Rng, Time, persister};
+use labrpc::sim::{BootFn, CrashPoint, DiskConditions, MessageAction, NodeSet, Rule, SimCommand};
+use labrpc::{Index, NodeId, Rng, Time};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -179,7 +175,9 @@ impl PlanRunner {
                 })
             }
             Action::Corrupt { who, file, offset } => self.corrupt(who, file, *offset),
-            Action::TruncateLog { who, records } => self.truncate_log(who, *records),
+            Action::TruncateLog { who, records, safely } => {
+                self.truncate_log(who, *records, *safely)
+            }
             Action::TakeImage { who, name } => {
                 self.each(who, |node| SimCommand::TakeImage { node, name: name.clone() })
             }
@@ -331,26 +329,6 @@ impl PlanRunner {
         }
     }
 
-    fn truncate_log(&mut self, who: &Selector, records: u32) {
-        let nodes = self.resolve_and_log(who).minus(self.up());
-        if nodes.is_empty() {
-            return self
-                .report_unreached(format!("no log truncated: no server of `{who}` is down"));
-        }
-        for node in nodes.iter() {
-            let left = self
-                .lab
-                .view(|view| log_without_last(&view.disk(node, DiskVersion::Current), records));
-            match left {
-                Some((file, len)) => self.lab.execute(SimCommand::Truncate { node, file, len }),
-                None => self.report_unreached(format!(
-                    "log of {node} not truncated: it has fewer than {records} records that can be \
-                     removed"
-                )),
-            }
-        }
-    }
-
     // --- requests to servers
 
     /// A command that differs from all others in the run.
@@ -399,20 +377,4 @@ impl PlanRunner {
             read_index(&self.shared, &self.lab, node, deadline).await;
         }
     }
-}
-
-/// The name of the newest log on a disk, and its length without the last `records` records. `None`
-/// if the log has fewer after its sealed part: without that part, the server refuses to start.
-fn log_without_last(disk: &DiskView<'_>, records: u32) -> Option<(String, u64)> {
-    let (file, salt) = persister::current_log(disk)?;
-    let bytes = disk.read(&file)?;
-    let (mut tail, mut starts) = (Tail::new(salt), Vec::new());
-    while let (start, Some(_)) = (tail.end, tail.read_next(&bytes)) {
-        // The sealed part is written before any of it is synced, so its marks are 0.
-        if tail.mark > 0 {
-            starts.push(start);
-        }
-    }
-    let first_lost = starts.len().checked_sub(records as usize)?;
-    Some((file, *starts.get(first_lost)?))
 }

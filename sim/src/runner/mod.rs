@@ -13,6 +13,7 @@ mod digest_service;
 mod disk_images;
 mod final_phase;
 mod kv_client;
+mod log_truncation;
 mod monitor;
 mod operation_display;
 mod plan_runner;

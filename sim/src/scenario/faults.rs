@@ -113,6 +113,35 @@ pub(super) fn lose_disk(builder: &PlanBuilder, plan: &mut Plan) {
     }
 }
 
+/// For 10 % of the seeds, followers restart without the last entries that they have acknowledged.
+/// The runner skips such a fault unless a majority still has the entries. Nothing is added if the
+/// membership changes, or if the system does not repair logs.
+pub(super) fn truncate_logs(builder: &PlanBuilder, plan: &mut Plan) {
+    let mut rng = builder.separate_rng("truncated logs");
+    // A second loss could take the copies that made the first one safe.
+    let loses_disk =
+        plan.faults.iter().any(|fault| matches!(fault.action, Action::TakeImage { .. }));
+    if !rng.chance(100_000) || !builder.abilities.log_repair || plan.voters.is_some() || loses_disk
+    {
+        return;
+    }
+    plan.sampled.push("faults: followers lose the end of their logs".into());
+    let who = || Selector::bound("truncated");
+    let mut at = 0;
+    let mut then = |after: u64, action: Action| {
+        at += after;
+        plan.faults.push(Fault { at: SimDuration::micros(at), action });
+    };
+    for _ in 0..6 {
+        let choose = Action::Bind { name: "truncated".into(), who: Selector::Followers.any(1) };
+        then(rng.in_range(2_500_000..=3_100_000), choose);
+        then(0, Action::Crash { who: who(), power: true });
+        let records = rng.in_range(1..=3) as u32;
+        then(rng.in_range(0..=100_000), Action::TruncateLog { who: who(), records, safely: true });
+        then(rng.in_range(0..=100_000), Action::Restart(who()));
+    }
+}
+
 pub(super) fn network(builder: &mut PlanBuilder) -> NetConditions {
     let tail = |ppm, from, to| LatencyTail { ppm, delay: DurationRange::millis(from, to) };
     let mut net = NetConditions {

@@ -196,6 +196,7 @@ impl Suite {
         let mut plan = (scenario.build)(&mut builder);
         if scenario.origin == Origin::Swarm {
             faults::lose_disk(&builder, &mut plan);
+            faults::truncate_logs(&builder, &mut plan);
         }
         plan.suite = self.name.into();
         plan.bug = bug.map(String::from);

@@ -25,10 +25,11 @@ fn loses_data(plan: &Plan) -> bool {
     let mut is_lost = false;
     each_action(&mut plan.clone(), &mut |act| {
         is_lost |= match act {
-            Action::TruncateLog { .. } => true,
             // A server with a damaged identity file refuses to start, so it cannot break a promise.
             Action::Corrupt { file, .. } => *file != "identity",
-            Action::RollBack { safely, .. } | Action::Wipe { safely, .. } => !*safely,
+            Action::TruncateLog { safely, .. }
+            | Action::RollBack { safely, .. }
+            | Action::Wipe { safely, .. } => !*safely,
             _ => false,
         };
     });

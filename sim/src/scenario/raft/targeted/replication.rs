@@ -225,7 +225,7 @@ fn truncated_log(builder: &mut PlanBuilder) -> Plan {
     plan.elect(1).agree(Selector::All).disconnect(s(3));
     // Only S1 and S2 have these entries. They are the last records in the log of S2.
     plan.agree_many(3, 16, servers([1, 2])).sleep(SETTLE).crash(s(2));
-    plan.act(Action::TruncateLog { who: s(2), records: 2 }).boot(s(2));
+    plan.act(Action::TruncateLog { who: s(2), records: 2, safely: false }).boot(s(2));
     // S1 still leads, and needs S2 to commit anything.
     plan.crash(s(3)).agree_among(1, servers([1, 2]));
     plan.connect(s(3)).boot(s(3)).agree(Selector::All);

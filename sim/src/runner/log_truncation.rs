@@ -1,0 +1,86 @@
+//! Removes durable records from the end of a server's log.
+//!
+//! Raft does not tolerate every such loss: a server that forgets its vote can vote twice. So a plan
+//! can ask the runner to truncate a log only if a correct system must survive that.
+
+use super::plan_runner::PlanRunner;
+use crate::plan::Selector;
+use labrpc::persister::{self, Directory};
+use labrpc::sim::{DiskVersion, DiskView, SimCommand};
+use labrpc::wal::Tail;
+use labrpc::{Index, NodeId};
+use std::collections::BTreeMap;
+
+impl PlanRunner {
+    /// Truncates the log of each of these servers that is down. If `safely` is set, skips the
+    /// servers whose group may still need the records.
+    pub fn truncate_log(&mut self, who: &Selector, records: u32, safely: bool) {
+        let nodes = self.resolve_and_log(who).minus(self.up());
+        if nodes.is_empty() {
+            return self
+                .report_unreached(format!("no log truncated: no server of `{who}` is down"));
+        }
+        for node in nodes.iter() {
+            match self.truncation(node, records, safely) {
+                Ok(command) => self.lab.execute(command),
+                Err(why) => self.report_unreached(format!("log of {node} not truncated: {why}")),
+            }
+        }
+    }
+
+    fn truncation(&self, node: NodeId, records: u32, safely: bool) -> Result<SimCommand, String> {
+        let (file, len) = self
+            .lab
+            .view(|view| log_without_last(&view.disk(node, DiskVersion::Current), records))
+            .ok_or_else(|| format!("it has fewer than {records} records that can be removed"))?;
+        let is_safe = || {
+            self.last_lost_entry(node, &file, len).is_some_and(|last| self.others_have(node, last))
+        };
+        if safely && !is_safe() {
+            return Err("its group may need the records".into());
+        }
+        Ok(SimCommand::Truncate { node, file, len })
+    }
+
+    /// The last entry that a server loses if its log is cut to `len` bytes. `None` if the cut has
+    /// any other effect, for example on the vote.
+    fn last_lost_entry(&self, node: NodeId, log: &str, len: u64) -> Option<Index> {
+        let mut files: BTreeMap<String, Vec<u8>> = self.lab.view(|view| {
+            let disk = view.disk(node, DiskVersion::Current);
+            let copy = |name: String| Some((name.clone(), disk.content(&name)?.into_owned()));
+            disk.names().into_iter().filter_map(copy).collect()
+        });
+        let mut before = self.shared.system.recover(node, &files).ok()?;
+        files.get_mut(log)?.truncate(len as usize);
+        let after = self.shared.system.recover(node, &files).ok()?;
+        let (last, ..) = *before.entries.last()?;
+        before.entries.truncate(after.entries.len());
+        (before == after).then_some(last)
+    }
+
+    /// Whether a server's entry is committed, and is durable on a majority even without this server.
+    fn others_have(&self, node: NodeId, index: Index) -> bool {
+        let others = self.undamaged_servers().minus(node.into());
+        self.known(node, |known| {
+            let Some(entry) = known.server(node).durable.log.get(index) else { return false };
+            let copies = known.lasting_copies(index, entry.term, entry.hash).and(others);
+            index <= known.commit_index() && known.configuration().has_majority(copies)
+        })
+    }
+}
+
+/// The name of the newest log on a disk, and its length without the last `records` records. `None`
+/// if the log has fewer after its sealed part: without that part, the server refuses to start.
+fn log_without_last(disk: &DiskView<'_>, records: u32) -> Option<(String, u64)> {
+    let (file, salt) = persister::current_log(disk)?;
+    let bytes = disk.read(&file)?;
+    let (mut tail, mut starts) = (Tail::new(salt), Vec::new());
+    while let (start, Some(_)) = (tail.end, tail.read_next(&bytes)) {
+        // The sealed part is written before any of it is synced, so its marks are 0.
+        if tail.mark > 0 {
+            starts.push(start);
+        }
+    }
+    let first_lost = starts.len().checked_sub(records as usize)?;
+    Some((file, *starts.get(first_lost)?))
+}
