@@ -51,23 +51,27 @@ fn a_build_without_a_backend_names_the_features_to_enable() {
     }
 }
 
+/// Whether cargo builds madsim for the command, with these features and compiler flags.
+fn builds_madsim(features: &str, flags: &str) -> bool {
+    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
+    let output = Command::new(cargo)
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .env("RUSTFLAGS", flags)
+        .args(["tree", "-e", "normal,build", "--locked", "--offline", "--prefix", "none"])
+        .args(["-p", "shardlab-cli", "--no-default-features", "--features", features])
+        .output()
+        .expect("cargo runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8_lossy(&output.stdout).lines().any(|line| line.starts_with("madsim v"))
+}
+
 #[test]
 fn a_build_for_real_nodes_alone_does_not_depend_on_madsim() {
-    let tree = |features: &str| {
-        let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-        let output = Command::new(cargo)
-            .current_dir(env!("CARGO_MANIFEST_DIR"))
-            .args(["tree", "-e", "normal,build", "--locked", "--offline", "--prefix", "none"])
-            .args(["-p", "shardlab-cli", "--no-default-features", "--features", features])
-            .output()
-            .expect("cargo runs");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).expect("cargo writes text")
-    };
-    let has = |tree: &str, package: &str| {
-        tree.lines().any(|line| line.starts_with(&format!("{package} v")))
-    };
-    let (real, both) = (tree("net"), tree("net,sim"));
-    assert!(has(&real, "tokio") && !has(&real, "madsim"), "{real}");
-    assert!(has(&both, "tokio") && has(&both, "madsim"), "{both}");
+    assert!(!builds_madsim("net", "--cfg madsim"));
+    assert!(builds_madsim("net,sim", "--cfg madsim"));
+}
+
+#[test]
+fn without_the_setting_no_error_of_madsim_hides_the_advice() {
+    assert!(!builds_madsim("sim", ""));
 }
