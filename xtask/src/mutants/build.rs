@@ -13,8 +13,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use walkdir::WalkDir;
 
-/// The files and directories that get mutants.
-pub const SOURCES: [&str; 7] = [
+/// The files and directories that get mutants, and that run in the simulator.
+pub const SOURCES: [&str; 9] = [
+    "labrpc/src/boots.rs",
+    "labrpc/src/message.rs",
     "labrpc/src/persister",
     "labrpc/src/wal.rs",
     "src/raft",
@@ -24,11 +26,16 @@ pub const SOURCES: [&str; 7] = [
     "src/shardkv",
 ];
 
+/// The files of the real backend that get mutants. Only tests can kill these mutants.
+pub const NET_SOURCES: [&str; 3] =
+    ["labrpc/src/net/disk_directory.rs", "labrpc/src/net/frame.rs", "labrpc/src/net/router.rs"];
+
 /// Cargo's arguments for the tests of this source. They also build the program of the laboratory.
 /// The feature `zoo` is disabled, so there are no tests of planted bugs: a mutant that hides a
 /// planted bug may be correct.
 const TESTS: &str = "test --no-run --release --lib --test it -p labrpc -p shardlab \
-                     -p shardlab-cli --no-default-features --features sim --message-format=json";
+                     -p shardlab-cli --no-default-features --features sim,labrpc/net \
+                     --message-format=json";
 
 /// Cargo adds these settings to those of the copy. Mutants cause warnings. Overflow checks turn
 /// many endless loops and huge allocations into panics.
@@ -171,7 +178,7 @@ fn test_program(message: &Value) -> Option<TestProgram> {
 /// The files that get mutants, by their paths in the repository, with their text.
 fn originals(source: &Path) -> Result<Vec<(String, String)>> {
     let mut files = Vec::new();
-    for place in SOURCES {
+    for place in SOURCES.into_iter().chain(NET_SOURCES) {
         for file in WalkDir::new(source.join(place)).sort_by_file_name() {
             let file = file.map_err(|why| format!("cannot read `{place}`: {why}"))?;
             let path = file.path().strip_prefix(source).expect("the file is in the copy");

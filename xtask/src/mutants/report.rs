@@ -1,6 +1,6 @@
 //! Writes the page with the results: how many mutants were killed, and which ones survived.
 
-use super::build::{Build, SOURCES};
+use super::build::{Build, NET_SOURCES, SOURCES};
 use super::directory;
 use super::rewrite::Mutant;
 use super::run::{Tested, results};
@@ -41,8 +41,12 @@ pub fn page(build: &Build, results: &BTreeMap<u32, Tested>, proofs: &Proofs) -> 
         seconds / 3600.0,
         seconds_of_killed.iter().sum::<f64>() / seconds_of_killed.len().max(1) as f64
     );
-    for source in SOURCES.into_iter().chain([""]) {
-        let mutants = build.mutants.iter().filter(|mutant| mutant.file.starts_with(source));
+    let rows = SOURCES.iter().map(|source| (*source, std::slice::from_ref(source)));
+    for (name, sources) in
+        rows.chain([("all of the above", &SOURCES[..]), ("real backend", &NET_SOURCES)])
+    {
+        let is_in_row = |mutant: &&Mutant| sources.iter().any(|it| mutant.file.starts_with(it));
+        let mutants = build.mutants.iter().filter(is_in_row);
         let tested = mutants.filter_map(|it| Some((proof(proofs, it), results.get(&it.number)?)));
         let (equivalent, others): (Vec<_>, Vec<_>) = tested.partition(|(proof, _)| proof.is_some());
         let killed = |is_killed: fn(&Tested) -> bool| {
@@ -50,7 +54,6 @@ pub fn page(build: &Build, results: &BTreeMap<u32, Tested>, proofs: &Proofs) -> 
         };
         let by_laboratory = killed(Tested::is_killed_by_laboratory);
         let by_all = killed(|tested| tested.stage.is_some());
-        let name = if source.is_empty() { "all" } else { source };
         let (tested, equivalent) = (equivalent.len() + others.len(), equivalent.len());
         page += &format!("| {name} | {tested} | {equivalent} | {by_laboratory} | {by_all} |\n");
     }
@@ -98,7 +101,7 @@ fn share(killed: usize, tested: usize) -> String {
     }
     let (low, high) = wilson(killed as f64, tested as f64);
     let percent = 100.0 * killed as f64 / tested as f64;
-    format!("{killed} ({percent:.0} %, {:.0} to {:.0} %)", 100.0 * low, 100.0 * high)
+    format!("{killed} ({percent:.1} %, {:.0} to {:.0} %)", 100.0 * low, 100.0 * high)
 }
 
 /// Wilson's score interval for a share (E. B. Wilson, 1927). Unlike the usual approximation, it is

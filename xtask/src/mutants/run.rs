@@ -171,6 +171,7 @@ pub fn judge(
         return Err(format!("`{}` fails without a mutant: {how}", detector.name));
     }
     let again = if is_clean && first != NO_RESULT { failure(mutant)? } else { None };
+    let again = again.filter(|how| *how != NO_RESULT);
     if again.is_none() {
         eprintln!("not counted, mutant {mutant}: {first} of `{}`", detector.name);
     }

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 fn rewritten(text: &str, dropped: &[u32]) -> (String, Vec<Mutant>) {
     let (dropped, mut mutants) = (BTreeSet::from_iter(dropped.iter().copied()), Vec::new());
-    let text = rewrite("a.rs", text, &dropped, &mut mutants).unwrap();
+    let text = rewrite("src/raft/a.rs", text, &dropped, &mut mutants).unwrap();
     (text, mutants)
 }
 
@@ -162,13 +162,14 @@ fn the_page_omits_equivalent_mutants_from_the_percentages() {
     };
     let results = BTreeMap::from([result(1, None), result(2, Some(Stage::Tests))]);
     let proofs = |change: &str| -> Proofs {
-        toml::from_str(&format!("['a.rs']\n'f: {change}' = 'P.'")).unwrap()
+        toml::from_str(&format!("['src/raft/a.rs']\n'f: {change}' = 'P.'")).unwrap()
     };
     let of = |change| page(&build, &results, &proofs(change));
     let page = of("`||` becomes `&&`: `a && b;`").unwrap();
-    let row = "| all | 2 | 1 | 0 (0 %, 0 to 79 %) | 1 (100 %, 21 to 100 %) |\n";
+    let row = "| all of the above | 2 | 1 | 0 (0.0 %, 0 to 79 %) | 1 (100.0 %, 21 to 100 %) |\n";
     assert!(page.contains(row), "{page}");
-    let row = "| [a.rs:2](../a.rs#L2) | f: `\\|\\|` becomes `&&`: `a && b;` | P. |\n";
+    let row =
+        "| [src/raft/a.rs:2](../src/raft/a.rs#L2) | f: `\\|\\|` becomes `&&`: `a && b;` | P. |\n";
     assert!(page.ends_with(row), "{page}");
     assert!(of("`||` becomes `&&`: `a && c;`").unwrap_err().contains("no such mutant"));
     assert!(of("`==` becomes `!=`: `a != c`").unwrap_err().contains("the proof is wrong"));
