@@ -18,6 +18,7 @@ fn main() -> ExitCode {
     a_malformed_history_is_refused_with_its_line();
     a_file_without_checkable_operations_does_not_pass();
     histories_of_jepsen_are_read();
+    tuples_that_were_read_as_values_get_a_hint();
     the_value_of_absent_keys_can_be_chosen();
     a_value_that_no_client_wrote_is_named_at_once();
     the_html_page_never_shows_a_passing_history_as_the_failure();
@@ -162,6 +163,11 @@ fn histories_of_jepsen_are_read() {
     let path = file("stale.edn", &independent.replace("[7 2]}]", "[7 1]}]"));
     let (code, said) = check_history(&["--model", "register", &path]);
     assert!(code == 1 && said.contains("Key \"7\" is not linearizable"), "{said}");
+}
+
+fn tuples_that_were_read_as_values_get_a_hint() {
+    let has_hint = |file| check_history(&[file]).1.contains("look like tuples");
+    assert!(has_hint("tuples-without-keys.jsonl") && !has_hint("stale-read.jsonl"));
 }
 
 fn the_value_of_absent_keys_can_be_chosen() {

@@ -315,6 +315,10 @@ fn main() -> ExitCode {
         _ => {}
     }
     violates("does-nothing", "progress", "");
+    for found in found("does-nothing", false) {
+        let Finding::Violation(violation) = &found else { panic!("{found:?}") };
+        assert!(violation.at > 0, "the time passes even if all servers are silent");
+    }
     violates("prints", "progress", "");
     violates("panics", "panic", "out of ideas");
     violates("goes-round", "budget-exceeded", "");

@@ -5,7 +5,6 @@ use super::Job;
 use super::finding::{Divergence, Finding};
 use super::process::Process;
 use super::worker::{Task, WorkerMessage};
-use std::path::Path;
 use std::sync::mpsc::channel;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -14,6 +13,8 @@ use std::time::Duration;
 const BATCH: usize = 64;
 /// How many lines are shown before the first difference, and how many from there on.
 const CONTEXT: usize = 6;
+/// The maximum number of runs in the search for two different traces.
+const MAX_TRACES: usize = 10;
 
 /// If this many runs are waiting to be repeated, the campaign starts no new ones.
 const MOST_PENDING: usize = 8 * BATCH;
@@ -129,26 +130,38 @@ fn digests_from_fresh_process(tasks: &[Task], timeout: Duration) -> std::io::Res
     Ok(digests)
 }
 
-/// Repeats a run twice, each time in a fresh process that writes its trace, and finds the first
-/// event that differs.
+/// Repeats a run in fresh processes that write their traces, and finds the first event that differs.
 ///
 /// # Errors
 /// If a process cannot be started. A trace that cannot be read counts as empty.
 fn find_divergence(job: &Job, timeout: Duration) -> std::io::Result<Divergence> {
-    let directory = std::env::temp_dir();
-    let mut texts = Vec::new();
-    for name in ["one", "other"] {
-        let path = directory.join(format!("shardlab-{}-{name}.lines", std::process::id()));
+    let path = std::env::temp_dir().join(format!("shardlab-{}.lines", std::process::id()));
+    compare_traces(|| {
         let task = Task { id: 0, job: job.clone(), trace_file: Some(path.clone()) };
         digests_from_fresh_process(&[task], timeout)?;
-        texts.push(read(&path)?);
+        let text = std::fs::read_to_string(&path).unwrap_or_default();
         let _ = std::fs::remove_file(&path);
-    }
-    Ok(first_difference(&texts[0], &texts[1]))
+        Ok(text.lines().map(String::from).collect())
+    })
 }
 
-fn read(path: &Path) -> std::io::Result<Vec<String>> {
-    Ok(std::fs::read_to_string(path).unwrap_or_default().lines().map(String::from).collect())
+/// Records traces until one differs from the first. Two traces can be equal by chance.
+fn compare_traces(
+    mut record: impl FnMut() -> std::io::Result<Vec<String>>,
+) -> std::io::Result<Divergence> {
+    let first = record()?;
+    for attempt in 1..MAX_TRACES {
+        // Each run uses up the same number of process ids, so all could be even. On Linux, a thread
+        // takes an id too.
+        if attempt % 2 == 0 {
+            _ = std::thread::spawn(|| ()).join();
+        }
+        let other = record()?;
+        if other != first {
+            return Ok(first_difference(&first, &other));
+        }
+    }
+    Ok(first_difference(&first, &first))
 }
 
 fn first_difference(one: &[String], other: &[String]) -> Divergence {
@@ -185,6 +198,14 @@ mod tests {
         });
         let expected = [Some("0"), Some("1"), None, Some("3"), None];
         assert_eq!(digests.expect("no process is needed"), expected.map(|id| id.map(String::from)));
+    }
+
+    #[test]
+    fn a_run_is_repeated_until_its_trace_differs() {
+        let mut traces = ["a", "a", "a", "b"].into_iter();
+        let divergence = compare_traces(|| Ok(vec![traces.next().unwrap().into()])).unwrap();
+        assert_eq!([divergence.one, divergence.other], [["a"], ["b"]]);
+        assert!(compare_traces(|| Ok(vec!["a".into()])).unwrap().other.is_empty());
     }
 
     #[test]

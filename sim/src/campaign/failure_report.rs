@@ -99,8 +99,8 @@ fn divergence_text(divergence: &Divergence) -> String {
     let mut text = String::new();
     if divergence.one.is_empty() && divergence.other.is_empty() {
         text.push_str(
-            "  a repeated run had a different digest, but two further runs were equal: the \
-             difference is rare\n",
+            "  a repeated run had a different digest, but all further runs were equal. The\n  \
+             difference is rare, or depends on earlier runs in the same process.\n",
         );
         return text;
     }

@@ -142,8 +142,9 @@ fn details(history: &History, verdict: &Verdict) -> String {
                 let mark = if *id == window.breaking_op { "=>" } else { "  " };
                 format!("  {mark} {}\n", describe(&history.operations[id.0]))
             });
+            let hint = if reads_tuples(history, window) { TUPLE_HINT } else { "" };
             format!(
-                "  Key {} is not linearizable between events {} and {} ({} operations). {}:\n{}",
+                "  Key {} is not linearizable between events {} and {} ({} operations). {}:\n{}{hint}",
                 quoted(&window.key),
                 window.from.nth,
                 window.to.nth,
@@ -153,6 +154,20 @@ fn details(history: &History, verdict: &Verdict) -> String {
             )
         }
     }
+}
+
+const TUPLE_HINT: &str = "  The values look like tuples `[key value]`. If they are, invoke each \
+                          read with `[key nil]`.\n";
+
+/// Whether the history has no keys, and a read of the conflict returned a list of two elements.
+fn reads_tuples(history: &History, window: &Counterexample) -> bool {
+    let is_tuple = |id: &OpId| match &history.operations[id.0].outcome {
+        Outcome::Ok { reply: Reply::Value { value: Some(value), .. }, .. } => {
+            serde_json::from_slice::<[serde_json::Value; 2]>(value).is_ok()
+        }
+        _ => false,
+    };
+    window.key.is_empty() && window.conflict.iter().any(is_tuple)
 }
 
 /// Returns what is wrong with the operations of the conflict.

@@ -122,7 +122,7 @@ pub struct Oracles {
     threshold: u64,
     /// Checks that are impossible because the service does not expose its log.
     undecoded: Vec<&'static str>,
-    /// The time of the latest fact.
+    /// The time of the latest event, even if it was no fact for an oracle.
     pub stamp: EventTime,
 }
 

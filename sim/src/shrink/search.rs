@@ -64,6 +64,8 @@ impl Search<'_> {
         // Events after the violation did not cause it.
         if is_free {
             self.edits("time", times::cuts(self.tester.violation_time(), guard));
+            let sleep = times::sleep_for_late_faults(self.tester.violation_time(), guard);
+            self.edits("time", vec![sleep]);
         }
         if guard.allows_fault_removal(&self.plan) {
             self.list(List::Faults);

@@ -17,6 +17,18 @@ pub(super) fn cuts(seen: SimDuration, guard: FairnessGuard) -> Vec<Edit> {
     parts.into_iter().map(cut_at).collect()
 }
 
+/// An edit that replaces the faults after the violation with a sleep. Such a fault matters only
+/// because the run lasts until its last fault.
+pub(super) fn sleep_for_late_faults(seen: SimDuration, guard: FairnessGuard) -> Edit {
+    Box::new(move |plan| {
+        let before = plan.faults.len();
+        plan.faults.retain(|fault| fault.at <= seen || guard.must_keep(&fault.action));
+        if plan.faults.len() < before {
+            plan.script.push(Step::Sleep(whole(seen.0 + Duration::from_millis(1))));
+        }
+    })
+}
+
 fn cut(plan: &mut Plan, until: SimDuration, guard: FairnessGuard) {
     plan.faults.retain(|fault| fault.at <= until || guard.must_keep(&fault.action));
     plan.faults.iter_mut().for_each(|fault| fault.at = until.min(fault.at));
@@ -233,6 +245,15 @@ mod tests {
         let cut = each(cuts(SimDuration::secs(6), FairnessGuard::KeepRemedies));
         let times: Vec<SimDuration> = cut[3].faults.iter().map(|fault| fault.at).collect();
         assert_eq!(times, [1, 5, 6].map(SimDuration::secs));
+    }
+
+    #[test]
+    fn a_sleep_replaces_the_faults_after_the_violation() {
+        let edit = |seconds| sleep_for_late_faults(SimDuration::secs(seconds), FairnessGuard::None);
+        let edited = each(vec![edit(6), edit(60)]);
+        assert_eq!(edited[0].faults.len(), 2);
+        assert_eq!(edited[0].script.last(), Some(&Step::Sleep(SimDuration::millis(6_001))));
+        assert_eq!(edited[1], plan(), "no fault is that late");
     }
 
     #[test]

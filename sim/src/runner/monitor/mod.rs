@@ -580,6 +580,7 @@ impl Observer for Monitor {
         if self.violation.is_some() {
             return;
         }
+        self.oracles.stamp = stamp;
         self.disturbances.observe(stamp.at, seen);
         if second_process::takes_part(self.second_process, seen) {
             return self.trace.iter_mut().for_each(|trace| trace.undecoded(stamp, seen));
