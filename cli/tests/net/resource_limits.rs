@@ -125,6 +125,40 @@ fn a_damaged_log_is_refused_unchanged_but_a_torn_tail_is_accepted() {
     assert!(sandbox.stop(node, "-TERM").success());
 }
 
+/// The follower takes the cut for a torn write. Only the leader knows that an entry is missing.
+#[test]
+fn a_leader_repairs_a_follower_whose_log_lost_its_last_byte() {
+    let (sandbox, config) = cluster("cut", "3");
+    let with_role = |role: &str| -> Vec<String> {
+        let rows = sandbox.status_rows("data").into_iter();
+        rows.filter(|row| row[1] == "group 1" && row[3] == role).map(|row| row[0].clone()).collect()
+    };
+    let cluster =
+        |verb: &str, name: &str| sandbox.run_ok(&["cluster", verb, name, "--dir", "data"]);
+    let has_logged = |name: &str| sandbox.read(&format!("data/{name}/log")).contains("has LOST");
+    // On a busy machine, the leader may change before the follower has reported its loss.
+    let is_reported = (0..5).any(|nth| {
+        let [cut, other]: [String; 2] =
+            wait_until("there are two followers", || with_role("follower").try_into().ok());
+        // Without the other follower, a write proves that this one has acknowledged the entry.
+        cluster("kill", &other);
+        assert!(put(&sandbox, nth, "60s"));
+        cluster("restart", &other);
+        cluster("kill", &cut);
+        assert!(put(&sandbox, 10 + nth, "60s"));
+        let log = log_of(config.find(&cut).unwrap());
+        let log = fs::File::options().write(true).open(log).unwrap();
+        log.set_len(log.metadata().unwrap().len() - 1).unwrap();
+        cluster("restart", &cut);
+        cluster("kill", &other);
+        assert!(put(&sandbox, 20 + nth, "60s"), "two of three servers accept writes");
+        assert_value(&sandbox, nth);
+        cluster("restart", &other);
+        ["g1-1", "g1-2", "g1-3"].into_iter().filter(|name| *name != other).all(has_logged)
+    });
+    assert!(is_reported, "the leader and the follower log the loss");
+}
+
 fn signal(pid: i32, signal: &str) {
     assert!(Command::new("kill").args([signal, &pid.to_string()]).status().unwrap().success());
 }

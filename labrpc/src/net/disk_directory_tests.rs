@@ -163,6 +163,21 @@ fn after_a_failed_sync_no_other_sync_runs() {
     assert_eq!(directory.counts.syncs.load(Ordering::Relaxed), 0);
 }
 
+/// A sync of `/dev/null` fails, so an operation that succeeds here has omitted its sync.
+#[test]
+#[cfg(target_os = "linux")]
+fn syncs_of_the_directory_and_of_drafts_reach_the_kernel() {
+    let home = tempfile::tempdir().unwrap();
+    let mut directory = Directory::open(home.path()).unwrap();
+    std::os::unix::fs::symlink("/dev/null", home.path().join("null")).unwrap();
+    assert!(directory.replace("f", "null", b"x").is_err());
+    assert!(!home.path().join("f").exists(), "the sync of a draft comes before its rename");
+    directory.names = File::open("/dev/null").unwrap();
+    assert!(directory.replace("f", "draft", b"x").is_err());
+    assert!(home.path().join("f").exists(), "the sync of the directory comes after the rename");
+    assert_eq!(directory.execute(DiskOp::SyncDir), Err(DiskError::Failed("the directory".into())));
+}
+
 /// An operation on a missing file loses no data.
 #[test]
 fn a_missing_file_is_an_error_that_does_not_stop_the_disk() {
