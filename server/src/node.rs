@@ -88,13 +88,14 @@ pub async fn run(
         tls: cluster.tls(name)?,
         ..ClientOptions::default()
     };
+    let listen = listen_address(node, &options)?;
     let data_dir = DataDir::lock(&node.dir, &NodeIdentity::from_config(cluster, node))?;
     // Before the host, which counts the starts of the node.
     let http = bind_http(cluster, node, options.tls.as_ref())?;
     let own = own_info(cluster, node);
     let metrics = Arc::new(Metrics::new(&own));
     let host = Arc::new(Host::start(HostConfig {
-        listen: Some(resolve(node.listen.as_ref().unwrap_or(&node.address))?),
+        listen: Some(listen),
         peers: cluster.nodes.values().map(|peer| (peer.id, peer.address.clone())).collect(),
         dir: Some(data_dir.disk()),
         secret: options.secret.clone(),
@@ -166,6 +167,22 @@ fn resolve(address: &str) -> Result<SocketAddr, NodeError> {
     let failed = |reason: String| NodeError::Listen { address: address.into(), reason };
     let found = address.to_socket_addrs().map_err(|error| failed(error.to_string()))?.next();
     found.ok_or_else(|| failed("the host name has no address".into()))
+}
+
+/// The address for other nodes and for clients. Fails if other machines could use it without a secret
+/// or certificate, because every client can read all keys and stop the node.
+fn listen_address(node: &NodeConfig, options: &ClientOptions) -> Result<SocketAddr, NodeError> {
+    let address = resolve(node.listen.as_ref().unwrap_or(&node.address))?;
+    if address.ip().is_loopback() || options.secret.is_some() || options.tls.is_some() {
+        return Ok(address);
+    }
+    Err(NodeError::Config(ConfigError {
+        location: "the cluster configuration".into(),
+        problem: format!(
+            "other machines could use {address} without a secret: set `secret_file` \
+             (--secret-file) or `[tls]`, or listen on 127.0.0.1"
+        ),
+    }))
 }
 
 /// Listens for HTTP, if the node is configured to serve it. Fails if other machines could use the

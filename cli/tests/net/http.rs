@@ -223,7 +223,7 @@ fn a_write_through_a_dying_node_is_never_a_false_success_and_can_be_repeated() {
 }
 
 #[test]
-fn a_node_is_not_open_to_other_machines_without_a_token() {
+fn a_node_is_not_open_to_other_machines_without_a_token_and_a_secret() {
     let sandbox = Sandbox::new("http-open");
     let mut config = ClusterConfig::new(7);
     let address = format!("127.0.0.1:{}", free_port());
@@ -232,6 +232,14 @@ fn a_node_is_not_open_to_other_machines_without_a_token() {
     config.save(&sandbox.root.join("cluster.toml")).unwrap();
     let (code, error) = sandbox.run_err(&args("node start --config cluster.toml --name m1"));
     assert!(code == 2 && error.contains("other machines could use HTTP on 0.0.0.0:"), "{error}");
+    config.http.listen = None;
+    config
+        .nodes
+        .values_mut()
+        .for_each(|node| node.listen = Some(format!("0.0.0.0:{}", free_port())));
+    config.save(&sandbox.root.join("cluster.toml")).unwrap();
+    let (code, error) = sandbox.run_err(&args("node start --config cluster.toml --name m1"));
+    assert!(code == 2 && error.contains("without a secret: set `secret_file`"), "{error}");
 }
 
 #[test]

@@ -69,6 +69,11 @@ pub struct Endpoints {
 /// The token for HTTP.
 pub const TOKEN: &str = "token-of-the-torture-test";
 
+/// The default options of a client, with the shared secret of the nodes. The token is also the secret.
+pub fn client_options() -> ClientOptions {
+    ClientOptions { secret: Some(labrpc::net::Secret::new(TOKEN.as_bytes())), ..Default::default() }
+}
+
 /// The cluster under test.
 pub enum ClusterBackend {
     /// Through the public client.
@@ -81,7 +86,7 @@ impl ClusterBackend {
         endpoints: &[String],
         timeout: Duration,
     ) -> Result<ClusterBackend, ClientError> {
-        client::Client::connect(endpoints, ClientOptions { timeout, ..ClientOptions::default() })
+        client::Client::connect(endpoints, ClientOptions { timeout, ..client_options() })
             .await
             .map(ClusterBackend::Native)
     }

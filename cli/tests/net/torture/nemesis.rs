@@ -2,6 +2,7 @@
 //! configuration and the members of the groups.
 
 use super::links::Links;
+use super::load::client_options;
 use super::plan::{Action, GROUPS, NodeFault, ScheduledFault, roles};
 use crate::recorder::Recorder;
 use crate::sandbox::TIMEOUT;
@@ -308,12 +309,9 @@ fn log(recorder: &Recorder, what: &str, detail: &str) {
 
 async fn connect(config: &ClusterConfig) -> Client {
     let endpoints: Vec<String> = config.nodes.values().map(|node| node.address.clone()).collect();
-    Client::connect(
-        &endpoints,
-        ClientOptions { timeout: CHANGE_TIMEOUT, ..ClientOptions::default() },
-    )
-    .await
-    .unwrap()
+    Client::connect(&endpoints, ClientOptions { timeout: CHANGE_TIMEOUT, ..client_options() })
+        .await
+        .unwrap()
 }
 
 /// Executes configuration changes. At the end, adds all groups that have left.

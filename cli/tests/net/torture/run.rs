@@ -3,13 +3,14 @@
 use super::append_check;
 use super::links::Links;
 use super::load::{
-    ClientKind, ClusterBackend, Endpoints, Progress, TOKEN, is_log, keys, round, run_client,
+    ClientKind, ClusterBackend, Endpoints, Progress, TOKEN, client_options, is_log, keys, round,
+    run_client,
 };
 use super::nemesis::{Nemesis, Nodes};
 use super::plan::{GROUPS, SERVERS, SHARDS, SPARES, generate, roles};
 use crate::recorder::{Recorder, RecordingClient, find_violation};
 use crate::sandbox::{Sandbox, TIMEOUT};
-use server::client::{Client, ClientError, ClientOptions};
+use server::client::{Client, ClientError};
 use server::{ClusterConfig, NodeRole, ServiceStatus, Status, processes};
 use shardlab::shardmaster::GroupId;
 use sim::history::{Call, History, Outcome};
@@ -144,6 +145,7 @@ fn write_config(root: &Path, names: &[String], links: Option<&Links>) -> PathBuf
     let token_file = dir.join("http-token");
     fs::write(&token_file, TOKEN).unwrap();
     let mut config = ClusterConfig { shards: SHARDS, ..ClusterConfig::new(77) };
+    config.secret_file = Some(token_file.clone());
     config.http.token_file = Some(token_file);
     let ports = processes::free_ports(2 * names.len()).unwrap();
     for (nth, (name, ports)) in names.iter().zip(ports.chunks(2)).enumerate() {
@@ -176,7 +178,7 @@ async fn wait_until<T>(condition: &str, mut check: impl AsyncFnMut() -> Option<T
 
 /// Connects a client, waits for leaders, and adds all groups to the configuration.
 async fn connect_and_join(endpoints: &[String]) -> Client {
-    let connect = async || Client::connect(endpoints, ClientOptions::default()).await.ok();
+    let connect = async || Client::connect(endpoints, client_options()).await.ok();
     let client = wait_until("a node replies", connect).await;
     wait_until("all groups have leaders", async || {
         let nodes = client.statuses(STATUS_TIMEOUT).await;
