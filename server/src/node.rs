@@ -210,10 +210,11 @@ fn start_gateway(
     let nodes = NodeInfo::all_from_config(cluster);
     let client = Client::for_gateways(cluster.cluster, nodes, options)?
         .with_max_idle_sessions(listener.limits().writes);
+    let scans = tokio::sync::Semaphore::new(listener.limits().scans);
     let turns = WriteTurns::new(listener.limits());
     let (name, url) = (&own.name, &own.http);
     tracing::info!(target: "shardlab::node", node = %own.id, "{name} serves HTTP at {url}");
-    let context = Context { client, own: own.clone(), metrics, load, access, turns };
+    let context = Context { client, own: own.clone(), metrics, load, access, turns, scans };
     Ok(Gateway::start(listener, context))
 }
 

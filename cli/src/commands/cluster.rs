@@ -42,7 +42,7 @@ enum Command {
     Down(DownArgs),
     /// Show the status of all nodes, or the details of one node.
     Status(StatusArgs),
-    /// Show the cluster live: health, groups, nodes, load and hottest keys. Press q to quit.
+    /// Show the cluster live: health, groups, nodes, HTTP load and hottest keys. Press q to quit.
     ///
     /// Shows what the dashboard shows in a browser. If the output is not a terminal, prints the
     /// current values once, as text.

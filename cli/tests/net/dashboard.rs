@@ -33,6 +33,11 @@ fn every_node_shows_the_cluster_and_admins_control_it() {
     });
     assert_eq!((&found["from"], found["groups"].as_array().unwrap().len()), (&"g1-1".into(), 3));
 
+    wait_until("the requests at another node appear", || {
+        cluster.curl(2, "/v1/kv/hot", &[]);
+        (overview(&cluster, 5)?["keys"][0]["key"].as_str()?.contains("hot")).then_some(())
+    });
+
     cluster.check(1, "/v1/control", &[], 403, "{\"title\":\"Forbidden\"");
     let token = cluster.sandbox.read("data/http-token");
     let token = format!("Authorization: Bearer {token}");
@@ -67,6 +72,9 @@ fn every_node_shows_the_cluster_and_admins_control_it() {
         let shard = overview(&cluster, 7)?["shards"][0].take();
         (shard["group"] == 1 && shard["state"] == "served").then_some(())
     });
+    change("stop", "g2-1", "is stopping");
+    act(1, r#"{"action":"replace","node":"g1-3"}"#, 200, "");
+    assert!(!cluster.sandbox.run_ok(&args("cluster members 1 --dir data")).contains("g1-3"));
 }
 
 #[test]
@@ -110,13 +118,14 @@ fn an_admin_kills_a_node_restarts_it_and_moves_a_shard_in_a_browser() {
                       menu.value = arguments[1];
                       menu.dispatchEvent(new Event('change'));";
         browser.run(script, &[menu, value]);
+        browser.wait_for("document.querySelector('#confirm').open");
+        browser.run("document.querySelector('#confirm-yes').click();", &[]);
     };
     let condition = |expected: &str| {
         let shown = "document.querySelector('[data-key=g1-1] [data-field=condition]').textContent";
         browser.wait_for(&format!("{shown} === '{expected}'"));
     };
     choose("[data-key=g1-1] select", "kill");
-    browser.run("document.querySelector('#confirm-yes').click();", &[]);
     condition("no reply");
     choose("[data-key=g1-1] select", "restart");
     condition("ok");
@@ -138,6 +147,6 @@ fn an_admin_kills_a_node_restarts_it_and_moves_a_shard_in_a_browser() {
         browser.save_picture(&Path::new(env!("CARGO_TARGET_TMPDIR")).join(name));
     }
     browser.resize(390, 844);
-    browser.wait_for("document.documentElement.scrollWidth <= innerWidth");
+    browser.wait_for("document.documentElement.scrollWidth <= 390");
     assert_eq!(browser.errors(), Vec::<Value>::new());
 }

@@ -87,8 +87,10 @@ fn every_node_answers_the_conventional_interface() {
     wait_until("the server that answers has the last write", || {
         (cluster.curl(4, stale, &[]) == (200, "xy".into())).then_some(())
     });
-    let (_, head) = cluster.curl(4, stale, &["-I"]);
-    assert!(head.contains("shardlab-applied-index: ") && head.contains("age: "), "{head}");
+    for path in [stale, "/v1/kv/absent?consistency=stale"] {
+        let (_, head) = cluster.curl(4, path, &["-I"]);
+        assert!(head.contains("shardlab-applied-index: ") && head.contains("age: "), "{head}");
+    }
     cluster.check(6, "/v1/kv/a", &["-X", "DELETE"], 204, "");
     cluster.check(1, "/v1/kv/a", &["-X", "DELETE"], 404, "{\"title\":\"Not Found\",\"status\":404");
     cluster.check(2, "/v1/kv/a", &[], 404, "{\"title\":\"Not Found\"");
@@ -138,6 +140,20 @@ fn every_node_answers_the_plain_interface() {
     cluster.check(2, "/delete/a", &["-H", "Sec-Fetch-Site: cross-site"], 403, "{\"title\"");
     cluster.check(3, "/delete/a", &[], 200, "{\"key\":\"a\",\"version\":0}\n");
     cluster.check(4, "/read/a", &[], 404, "{\"title\":\"Not Found\"");
+}
+
+#[test]
+fn large_values_are_listed_in_several_pages() {
+    if !has_curl() {
+        return;
+    }
+    let cluster = HttpCluster::start("http-pages");
+    fs::write(cluster.sandbox.root.join("large"), vec![b'a'; 1 << 20]).unwrap();
+    (0..6).for_each(|key| cluster.check(1, &format!("/v1/kv/{key}"), &["-T", "large"], 201, ""));
+    let get = |path| cluster.curl(2, path, &[]).1.parse::<serde_json::Value>().unwrap();
+    let page = get("/v1/kv");
+    assert!(page["items"].as_array().unwrap().len() == 4 && page["cursor"].is_string());
+    assert_eq!(get("/read").as_array().unwrap().len(), 6);
 }
 
 #[test]

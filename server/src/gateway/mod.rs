@@ -15,7 +15,7 @@ use http::{Access, Listener, WriteTurns};
 use load::LoadRecorder;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -33,6 +33,8 @@ pub struct Context {
     pub load: LoadRecorder,
     pub access: Access,
     pub turns: WriteTurns,
+    /// One permit for each scan in progress: see [`http::ClientLimits::scans`].
+    pub scans: Semaphore,
 }
 
 /// The running gateways of a node. Dropping this value closes all connections.

@@ -139,6 +139,13 @@ fn a_healthy_cluster_has_no_warnings() {
 }
 
 #[test]
+fn a_nearly_full_disk_causes_a_warning() {
+    let mut cluster = FakeCluster::new();
+    cluster.change("g1-2", |status| status.disk_space = Some(DiskSpace { free: 1, total: 100 }));
+    assert_eq!(texts(&cluster.next()), ["g1-2 has a disk that is nearly full."]);
+}
+
+#[test]
 fn a_node_is_down_after_two_missed_replies() {
     let mut cluster = FakeCluster::new();
     cluster.next();

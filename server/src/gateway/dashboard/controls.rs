@@ -76,7 +76,9 @@ async fn execute(context: &Context, control: Control) -> Result<String, Problem>
             let NodeInfo { id, name, .. } = find(client, &node)?;
             match client.stop(id, STOP_TIMEOUT).await {
                 true => Ok(format!("{name} is stopping")),
-                false => Err(Problem::unavailable(format!("{name} does not reply"))),
+                false => {
+                    Err(Problem::unknown(format!("{name} does not reply, but may still stop")))
+                }
             }
         }
         Control::Move { shard, group } => {
@@ -136,14 +138,14 @@ async fn run_command(context: &Context, verb: &str, node: &str) -> Result<String
 /// Converts the exit code and the output of a command.
 fn result_of(output: &Output) -> Result<String, Problem> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().replace('\n', "; ");
-    let status = match output.status.code() {
-        Some(0) => return Ok(text(&output.stdout)),
-        Some(1) => StatusCode::CONFLICT,
-        Some(2) => StatusCode::BAD_REQUEST,
-        _ => StatusCode::GATEWAY_TIMEOUT,
-    };
     let errors = text(&output.stderr);
-    Err(Problem::refused(status, errors.trim_start_matches("error: ")))
+    let detail = errors.trim_start_matches("error: ");
+    match output.status.code() {
+        Some(0) => Ok(text(&output.stdout)),
+        Some(1) => Err(Problem::refused(StatusCode::CONFLICT, detail)),
+        Some(2) => Err(Problem::invalid(detail)),
+        _ => Err(Problem::unknown(detail)),
+    }
 }
 
 #[cfg(test)]

@@ -100,12 +100,13 @@ async function problem(response) {
 
 // --- controls
 
+// Every action needs a confirmation, because a single arrow key can change a closed menu.
 const ACTIONS = {
   kill: ["Kill", "It stops at once, as in a crash. Acknowledged writes survive."],
   stop: ["Stop", "It transfers its leadership first, and stays down until you restart it."],
-  restart: ["Restart", ""],
+  restart: ["Restart", "It stops if it is running, and starts again with its data."],
   replace: ["Replace", "A new server takes its place for good. Its name cannot be used again."],
-  join: ["Join", ""],
+  join: ["Join", "It takes over shards from the other groups."],
   leave: ["Leave", "The other groups take over its shards."],
 };
 
@@ -119,16 +120,15 @@ function createMenu(menu, name, actions, target) {
     menu.value = "";
     const [verb, consequence] = ACTIONS[action];
     const question = `${verb} ${name}?`;
-    const isSafe = consequence === "";
     const text = consequence + majorityLoss(action, target.node);
-    if (isSafe || (await isConfirmed(question, text, verb))) await act({ action, ...target });
+    if (await isConfirmed(question, text, verb)) await act({ action, ...target });
   });
 }
 
 /** Warns if a group cannot lose this node. */
 function majorityLoss(action, name) {
   const group = current.groups.find(({ nodes }) => nodes.some((node) => node.name === name));
-  if (!group || action === "replace") return "";
+  if (!group || action === "replace" || action === "restart") return "";
   const others = group.nodes.filter((node) => node.log && node.name !== name).length;
   const isMajority = 2 * others > group.nodes.length;
   return isMajority ? "" : ` Without it, ${group.role} has no majority and stops working.`;
@@ -230,9 +230,12 @@ document.addEventListener("DOMContentLoaded", () => {
   find("#lanes").addEventListener("keydown", moveFocus);
   find("#all-shards").addEventListener("toggle", () => current && showShardTable());
   const move = find("#move");
-  move.addEventListener("change", () => {
-    act({ action: "move", shard: selectedShard, group: Number(move.value) });
+  move.addEventListener("change", async () => {
+    const [shard, group] = [selectedShard, Number(move.value)];
     move.value = "";
+    const question = `Move shard ${shard} to group ${group}?`;
+    const text = "Requests for its keys wait until it has arrived.";
+    if (await isConfirmed(question, text, "Move")) await act({ action: "move", shard, group });
   });
   if (token) checkToken();
   stayConnected();

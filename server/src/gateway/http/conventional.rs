@@ -1,7 +1,7 @@
 //! The conventional key/value interface, `/v1/kv`: raw values, versions as entity tags, conditions,
 //! and pages of keys.
 
-use super::operations::{Page, read, scan, write};
+use super::operations::{Page, read, scan, staleness, write};
 use super::problem::{Problem, Reply, entity_tag, json_line};
 use super::request::{
     Parameters, Precondition, condition, encode, idempotency_key, key, no_condition,
@@ -9,7 +9,7 @@ use super::request::{
 use crate::client::Consistency;
 use crate::gateway::Context;
 use axum::extract::State;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde::Serialize;
@@ -20,8 +20,6 @@ use std::sync::Arc;
 const PREFIX: &str = "/v1/kv/";
 /// Default number of keys in a page.
 const PAGE: u64 = 100;
-/// The last log entry that the server had applied when it answered a stale read.
-static APPLIED_INDEX: HeaderName = HeaderName::from_static("shardlab-applied-index");
 
 /// `GET /v1/kv/KEY`
 pub async fn get(State(context): State<Arc<Context>>, uri: Uri) -> Reply {
@@ -32,14 +30,8 @@ pub async fn get(State(context): State<Arc<Context>>, uri: Uri) -> Reply {
         Some(_) => return Err(Problem::invalid("use `consistency=linearizable` or `stale`")),
     };
     let found = read(&context, key(&uri, PREFIX)?, consistency).await?;
-    let mut headers = HeaderMap::new();
+    let mut headers = staleness(&found, consistency);
     headers.insert(header::ETAG, entity_tag(found.version));
-    if consistency == Consistency::Stale {
-        headers.insert(APPLIED_INDEX.clone(), found.index.0.into());
-        // Round up: the value must not seem newer than it is.
-        let age = found.age.map_or(0, |age| age.as_millis().div_ceil(1_000) as u64);
-        headers.insert(header::AGE, age.into());
-    }
     Ok((headers, found.value.unwrap_or_default()).into_response())
 }
 
@@ -52,7 +44,10 @@ pub async fn put(
 ) -> Reply {
     let parameters = Parameters::of_query(&uri, &["append"])?;
     let (key, token) = (key(&uri, PREFIX)?, idempotency_key(&headers)?);
-    let version = if parameters.get("append").is_some() {
+    let version = if let Some(flag) = parameters.get("append") {
+        if !matches!(&flag[..], b"" | b"true") {
+            return Err(Problem::invalid("use `?append` without a value, or omit it"));
+        }
         no_condition(&headers, "an append")?;
         write(&context, KvCommand::Append { key, value }, token).await?
     } else {

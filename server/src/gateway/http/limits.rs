@@ -42,6 +42,8 @@ pub struct ClientLimits {
     pub writes: usize,
     /// How long a write may wait for its turn.
     pub turn: Duration,
+    /// Scans at the same time. A scan holds a page of every shard in memory.
+    pub scans: usize,
 }
 
 impl Default for ClientLimits {
@@ -54,6 +56,7 @@ impl Default for ClientLimits {
             body: Duration::from_secs(30),
             unread: Duration::from_secs(30),
             writes: 96,
+            scans: 4,
             turn: Duration::from_secs(1),
         }
     }

@@ -4,10 +4,16 @@
 use super::problem::Problem;
 use crate::client::{Consistency, ReadResult};
 use crate::gateway::Context;
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use bytes::Bytes;
-use shardlab::kvraft::{Expect, KvCommand, KvReply};
-use std::time::Instant;
+use shardlab::kvraft::{Expect, KvCommand, KvReply, MAX_SCAN_BYTES};
+use std::time::{Duration, Instant};
+use tokio::time::timeout;
+
+/// The last log entry that the server had applied when it answered a stale read.
+static APPLIED_INDEX: HeaderName = HeaderName::from_static("shardlab-applied-index");
+/// How long a scan may wait for other scans.
+const SCAN_WAIT: Duration = Duration::from_secs(10);
 
 /// Keys with their values, and whether there are more.
 pub type Page = (Vec<(Bytes, Bytes)>, bool);
@@ -22,10 +28,23 @@ pub async fn read(
         let found = context.client.read_with(key.clone(), consistency).await?;
         match found.value {
             Some(_) => Ok(found),
-            None => Err(Problem::not_found("the key does not exist")),
+            None => Err(Problem::not_found("the key does not exist")
+                .with_headers(staleness(&found, consistency))),
         }
     };
     observe(context, "get", Some(&key), reading).await
+}
+
+/// The headers that say how old the result of a stale read can be.
+pub fn staleness(found: &ReadResult, consistency: Consistency) -> HeaderMap {
+    let mut headers = HeaderMap::new();
+    if consistency == Consistency::Stale {
+        headers.insert(APPLIED_INDEX.clone(), found.index.0.into());
+        // Round up: the value must not seem newer than it is.
+        let age = found.age.map_or(0, |age| age.as_millis().div_ceil(1_000) as u64);
+        headers.insert(header::AGE, age.into());
+    }
+    headers
 }
 
 /// Reads the first keys with a prefix, after the key `after`.
@@ -36,10 +55,26 @@ pub async fn scan(
     limit: u64,
 ) -> Result<Page, Problem> {
     let scanning = async {
-        let page = context.client.scan_after(prefix, after, limit).await;
-        page.map_err(Problem::from)
+        let _permit = timeout(SCAN_WAIT, context.scans.acquire()).await.map_err(|_| {
+            let detail = "this node has too many listings in progress; retry later";
+            Problem::refused(StatusCode::TOO_MANY_REQUESTS, detail)
+        })?;
+        Ok(bounded(context.client.scan_after(prefix, after, limit).await?))
     };
     observe(context, "scan", None, scanning).await
+}
+
+/// Ends a page at [`MAX_SCAN_BYTES`]. Each shard may return that much, and a slow client keeps the
+/// page in memory.
+fn bounded((mut items, more): Page) -> Page {
+    let (count, mut size) = (items.len(), 0);
+    items.retain(|(key, value)| {
+        let has_room = size < MAX_SCAN_BYTES;
+        size += key.len() + value.len();
+        has_room
+    });
+    let is_cut = items.len() < count;
+    (items, more || is_cut)
 }
 
 /// Executes a write. With a token, the same write has no effect when it is sent again. Returns the

@@ -4,7 +4,7 @@
 
 use super::operations::{Page, read, scan, write};
 use super::problem::{Problem, Reply, json_line};
-use super::request::{Parameters, idempotency_key, key};
+use super::request::{Parameters, idempotency_key, key, no_condition};
 use crate::client::Consistency;
 use crate::gateway::Context;
 use axum::body::Body;
@@ -110,16 +110,22 @@ fn pair(body: &Bytes) -> Result<(Bytes, Bytes), Problem> {
     if key.is_empty() { Err(Problem::invalid("`key` is empty")) } else { Ok((key, value)) }
 }
 
+/// Returns the `Idempotency-Key` of a write. Refuses a condition, which this interface cannot honour.
+fn unconditional_token(headers: &HeaderMap) -> Result<Option<Bytes>, Problem> {
+    no_condition(headers, "a write outside /v1/kv")?;
+    idempotency_key(headers)
+}
+
 /// `POST /write`
 pub async fn set(State(context): State<Arc<Context>>, headers: HeaderMap, body: Bytes) -> Reply {
-    let ((key, value), token) = (pair(&body)?, idempotency_key(&headers)?);
+    let ((key, value), token) = (pair(&body)?, unconditional_token(&headers)?);
     let version = write(&context, KvCommand::Put { key: key.clone(), value }, token).await?;
     Ok(written(&key, version))
 }
 
 /// `POST /update`
 pub async fn change(State(context): State<Arc<Context>>, headers: HeaderMap, body: Bytes) -> Reply {
-    let ((key, value), token) = (pair(&body)?, idempotency_key(&headers)?);
+    let ((key, value), token) = (pair(&body)?, unconditional_token(&headers)?);
     let command = KvCommand::Cas { key: key.clone(), expect: Expect::Present, value };
     let version =
         write(&context, command, token).await.map_err(|problem| match problem.outcome {
@@ -142,7 +148,7 @@ pub async fn delete(
         return Err(Problem::refused(StatusCode::METHOD_NOT_ALLOWED, detail));
     }
     Parameters::of_query(&uri, &[])?;
-    let (key, token) = (key(&uri, "/delete/")?, idempotency_key(&headers)?);
+    let (key, token) = (key(&uri, "/delete/")?, unconditional_token(&headers)?);
     write(&context, KvCommand::Delete { key: key.clone() }, token).await?;
     Ok(written(&key, 0))
 }

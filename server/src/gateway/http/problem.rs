@@ -2,7 +2,7 @@
 
 use crate::client::ClientError;
 use axum::http::header::{CONNECTION, CONTENT_TYPE, ETAG, RETRY_AFTER, WWW_AUTHENTICATE};
-use axum::http::{HeaderValue, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 
@@ -17,8 +17,8 @@ pub struct Problem {
     /// What became of the operation, as in the metrics.
     pub outcome: &'static str,
     detail: String,
-    /// The version of the key whose condition did not hold.
-    version: Option<u64>,
+    /// Further headers of the reply.
+    headers: Box<HeaderMap>,
 }
 
 /// The body of the reply. Without a `type`, the title repeats the meaning of the status.
@@ -32,7 +32,16 @@ struct Details<'a> {
 
 impl Problem {
     fn new(status: StatusCode, outcome: &'static str, detail: impl Into<String>) -> Problem {
-        Problem { status, outcome, detail: detail.into(), version: None }
+        Problem { status, outcome, detail: detail.into(), headers: Box::default() }
+    }
+
+    pub fn with_headers(self, headers: HeaderMap) -> Problem {
+        Problem { headers: Box::new(headers), ..self }
+    }
+
+    /// The request may have been executed, or may be executed later.
+    pub fn unknown(detail: impl Into<String>) -> Problem {
+        Problem::new(StatusCode::GATEWAY_TIMEOUT, "unknown", detail)
     }
 
     /// The request was not executed and never will be.
@@ -55,7 +64,8 @@ impl Problem {
             version => format!("not executed: the key has version {version}"),
         };
         let failed = Problem::new(StatusCode::PRECONDITION_FAILED, "condition_failed", detail);
-        Problem { version: (version > 0).then_some(version), ..failed }
+        failed
+            .with_headers((version > 0).then(|| (ETAG, entity_tag(version))).into_iter().collect())
     }
 
     pub fn unavailable(detail: impl Into<String>) -> Problem {
@@ -66,7 +76,7 @@ impl Problem {
 impl From<ClientError> for Problem {
     fn from(error: ClientError) -> Problem {
         let (status, outcome) = match &error {
-            _ if error.may_have_executed() => (StatusCode::GATEWAY_TIMEOUT, "unknown"),
+            _ if error.may_have_executed() => return Problem::unknown(error.to_string()),
             ClientError::TooLarge(_) => (StatusCode::PAYLOAD_TOO_LARGE, "refused"),
             ClientError::Refused(_) => (StatusCode::CONFLICT, "refused"),
             _ => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
@@ -82,13 +92,12 @@ pub fn entity_tag(version: u64) -> HeaderValue {
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        let Problem { status, outcome, detail, version } = self;
+        let Problem { status, outcome, detail, headers } = self;
         let title = status.canonical_reason().unwrap_or_default();
         let details = Details { title, status: status.as_u16(), outcome, detail: &detail };
-        let mut response = (status, json_line(&details)).into_response();
+        let mut response = (status, *headers, json_line(&details)).into_response();
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
-        headers.extend(version.map(|version| (ETAG, entity_tag(version))));
         match status {
             StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => {
                 headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));

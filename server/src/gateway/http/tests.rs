@@ -29,6 +29,10 @@ struct Served {
 }
 
 fn serve(limits: ClientLimits) -> Served {
+    serve_with(limits, Access::new(&HttpConfig::default(), "127.0.0.1:1".parse().unwrap()).unwrap())
+}
+
+fn serve_with(limits: ClientLimits, access: Access) -> Served {
     let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     let mut config = ClusterConfig::new(7);
     // Port 1 is closed on this machine.
@@ -44,7 +48,8 @@ fn serve(limits: ClientLimits) -> Served {
             client: Client::for_gateways(7, nodes, &options).unwrap(),
             metrics: Arc::new(Metrics::new(&own)),
             load: LoadRecorder::new(),
-            access: Access::new(&HttpConfig::default(), address).unwrap(),
+            access,
+            scans: tokio::sync::Semaphore::new(limits.scans),
             turns: WriteTurns::new(limits),
             own,
         };
@@ -148,6 +153,57 @@ fn only_exact_paths_and_methods_are_served() {
     ]);
 }
 
+#[test]
+fn beyond_loopback_only_a_few_paths_are_served_without_the_token() {
+    let file = std::env::temp_dir().join(format!("shardlab-open-paths-{}", std::process::id()));
+    std::fs::write(&file, "0123456789abcdef").unwrap();
+    let config = HttpConfig { token_file: Some(file.clone()), ..HttpConfig::default() };
+    let access = Access::new(&config, "0.0.0.0:1".parse().unwrap()).unwrap();
+    std::fs::remove_file(file).unwrap();
+    let served = serve_with(ClientLimits::default(), access);
+    let open = ["/", "/dashboard/live.js", "/healthz", "/readyz", "/openapi.json"];
+    let all = paths().map(|(path, _)| path).into_iter().chain(["/v1/events", "/v1/control"]);
+    for path in all.chain(open) {
+        // No path supports this method, so 405 shows that the request was admitted.
+        let without_token = if open.contains(&path) { 405 } else { 401 };
+        for (header, status) in [
+            ("X: a", without_token),
+            ("Authorization: Bearer 0123456789abcdeg", without_token),
+            ("Authorization: Bearer 0123456789abcdef", 405),
+        ] {
+            let path = path.replace("{*key}", "a");
+            let request = format!("TRACE {path} HTTP/1.1\r\nHost: node\r\n{header}\r\n\r\n");
+            served.check(&[(&request, &[status, 200])]);
+        }
+    }
+}
+
+#[test]
+fn a_write_never_ignores_a_condition_or_a_parameter() {
+    let served = serve(ClientLimits::default());
+    for (line, header) in [
+        ("POST /write", "If-None-Match: *"),
+        ("POST /update", "If-Match: 1"),
+        ("GET /delete/a", "If-Match: 1"),
+        ("DELETE /v1/kv/a", "If-Match: 1"),
+        ("PUT /v1/kv/a?append", "If-Match: 1"),
+        ("PUT /v1/kv/a?append=false", "X: a"),
+    ] {
+        let body = "Content-Length: 13\r\n\r\nkey=a&value=1";
+        let request = format!("{line} HTTP/1.1\r\nHost: localhost\r\n{header}\r\n{body}");
+        served.check(&[(&request, &[400, 200])]);
+    }
+}
+
+#[test]
+fn an_unavailable_cluster_is_a_problem_that_says_when_to_retry() {
+    let request = LAST.replace("/healthz", "/v1/kv/a");
+    let reply = serve(ClientLimits::default()).exchange(request.as_bytes());
+    for part in ["HTTP/1.1 503", "retry-after: 1\r\n", "content-type: application/problem+json"] {
+        assert!(reply.contains(part), "{reply}");
+    }
+}
+
 /// A browser sends these headers for pages from another site.
 #[test]
 fn pages_from_other_sites_cannot_change_data() {
@@ -183,11 +239,15 @@ fn large_requests_are_refused_before_they_are_complete() {
     let headers = format!("{start}{}\r\n", "X: a\r\n".repeat(200));
     let body = "POST /write HTTP/1.1\r\nHost: localhost\r\nContent-Length: 3000000\r\n\r\n";
     served.check(&[(&header, &[431]), (&headers, &[431]), (body, &[413])]);
+    let chunked = "PUT /v1/kv/a HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n";
+    let unfinished = format!("{chunked}300000\r\n{}", "a".repeat((2 << 20) + 1));
+    assert_eq!(statuses(&served.exchange(unfinished.as_bytes())), [413]);
 }
 
 #[test]
 fn slow_clients_lose_their_connection() {
-    let short = Duration::from_millis(300);
+    // Even on a busy machine, this test must send its first bytes in time.
+    let short = Duration::from_secs(2);
     let served = serve(ClientLimits { idle: short, body: short, ..ClientLimits::default() });
     let replies = |sent: &str| statuses(&served.exchange(sent.as_bytes()));
     assert_eq!(replies(""), [0; 0]);
