@@ -1,7 +1,7 @@
 //! The data directory of a node.
 //!
 //! ```text
-//! owner    the identity of the node, written at its first start, when `disk` is no longer empty
+//! owner    the identity of the node; the first start writes it after creating files in `disk`
 //! pid      the process id of the node, which locks this file while it runs
 //! log      the output of the node, if it was started in the background
 //! disk/    the files of the Raft server
@@ -30,7 +30,7 @@ const IDENTITY: &str = "owner";
 const IDENTITY_DRAFT: &str = "owner.draft";
 const PID: &str = "pid";
 pub(super) const DISK: &str = "disk";
-/// The files that the host can write to `disk` before the node records its identity.
+/// The files that `labrpc::net::Host` can write to `disk` before the node records its identity.
 const FIRST_DISK_FILES: [&str; 5] =
     ["BOOTS", "BOOTS.draft", "PEERS", "PEERS.draft", "PEERS.damaged"];
 
@@ -62,7 +62,7 @@ impl NodeIdentity {
         }
     }
 
-    /// The owner that the files of the Raft server name.
+    /// Returns the text that identifies this node in the files of its Raft server.
     pub(super) fn disk_owner(&self) -> String {
         format!("{} of cluster {}, {}", self.node, self.cluster, self.role)
     }
@@ -185,7 +185,8 @@ impl DataDir {
 /// has run with this directory.
 fn check(path: &Path, identity: &NodeIdentity) -> Result<Option<NodeIdentity>, DataDirError> {
     let failed = |error| DataDirError::Io { path: path.into(), error };
-    // In this order: a node that starts at the same time writes `owner` before its other files.
+    // List the files before reading `owner`. A concurrent start writes `owner` before any file that
+    // `has_other_files` counts.
     let has_other_files = has_other_files(path).map_err(failed)?;
     let found = read_identity(path)?;
     if let Some(found) = &found {
@@ -249,7 +250,7 @@ fn lock_pid(path: &Path) -> Result<File, DataDirError> {
     Ok(file)
 }
 
-/// Returns whether a directory contains more than an interrupted first start leaves behind.
+/// Returns whether a directory has files other than the leftovers of an interrupted first start.
 fn has_other_files(path: &Path) -> io::Result<bool> {
     let others = has_others(path, &["log", PID, IDENTITY_DRAFT, DISK])?;
     Ok(others || has_others(&path.join(DISK), &FIRST_DISK_FILES)?)

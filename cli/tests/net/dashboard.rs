@@ -1,4 +1,4 @@
-//! The dashboard of real nodes: its data and controls, with curl, in a browser and in a terminal.
+//! Tests the dashboard's data and controls on real nodes, using curl, a browser and `cluster top`.
 
 use crate::browser::Browser;
 use crate::http::{HttpCluster, has_curl};
@@ -96,8 +96,8 @@ fn without_a_terminal_top_prints_the_current_values() {
 }
 
 /// Kills a node, restarts it and moves a shard, as an administrator does in a browser. Writes
-/// pictures of the page to `target/tmp`. The README shows the light one: after a change to the
-/// page, copy it to `docs/images`.
+/// pictures of the page to `target/tmp`. After you change the page, copy `dashboard-light.png` and
+/// `dashboard-dark.png` to `docs/images` for the README.
 #[test]
 fn an_admin_kills_a_node_restarts_it_and_moves_a_shard_in_a_browser() {
     let Some(browser) = Browser::start() else { return };

@@ -14,8 +14,8 @@ use labrpc::{Index, NodeId, Rng, Time};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long the runner waits for a server to accept a proposal. The server answers at once, or
-/// never if it crashes or pauses meanwhile.
+/// How long the runner waits for a server to accept a proposal. A running server answers at once.
+/// The timeout ends the wait if the server crashes or pauses first.
 const PROPOSE_TIMEOUT: Duration = Duration::from_millis(50);
 
 impl PlanRunner {

@@ -69,14 +69,16 @@ impl PlanRunner {
     }
 }
 
-/// The name of the newest log on a disk, and its length without the last `records` records. `None`
-/// if the log has fewer after its sealed part: without that part, the server refuses to start.
+/// The name of the newest log on a disk, and its length without the last `records` records. Returns
+/// `None` if fewer than `records` records follow the sealed part. That part must stay, or the
+/// server refuses to start.
 fn log_without_last(disk: &DiskView<'_>, records: u32) -> Option<(String, u64)> {
     let (file, salt) = persister::current_log(disk)?;
     let bytes = disk.read(&file)?;
     let (mut tail, mut starts) = (Tail::new(salt), Vec::new());
     while let (start, Some(_)) = (tail.end, tail.read_next(&bytes)) {
-        // The sealed part is written before any of it is synced, so its marks are 0.
+        // A record's mark says how much of the log was durable when the server wrote the record.
+        // Sealed records precede the first sync, so their marks are 0.
         if tail.mark > 0 {
             starts.push(start);
         }

@@ -66,7 +66,7 @@ pub(super) enum ClientReport {
     ControllerInvoked { process: u32, ask: ControllerRequest },
     /// A request to the shard controller ends.
     ControllerReturned { process: u32, result: Option<Result<ControllerReply, CallError>> },
-    /// A client of a Raft without a service learned that its command is committed.
+    /// A client that proposes directly to Raft learned that its command is committed.
     Acknowledged {
         /// The server that confirmed it.
         node: NodeId,

@@ -187,7 +187,7 @@ impl Server {
         self.step(Input::Read { id: 0 })
     }
 
-    /// The service wants to read, even if the server follows another.
+    /// The service requests a read that a follower may also answer.
     pub fn follower_read(&mut self) -> Sent {
         self.step(Input::FollowerRead { id: 0 })
     }
@@ -341,7 +341,7 @@ pub fn append(term: u64, prev: Id, terms: &[u64], commit: u64) -> Message {
     })
 }
 
-/// Returns an AppendEntries with one entry after `prev`: a membership of these voters.
+/// Returns an AppendEntries with one entry after `prev`: a configuration with these voters.
 pub fn append_members(term: u64, prev: Id, voters: &[u32]) -> Message {
     let mut message = append(term, prev, &[term], 0);
     if let Message::AppendEntries(request) = &mut message {

@@ -1,10 +1,13 @@
-//! Removes the planted bugs from the labs, so that the result reads as if they had never been
-//! there.
+//! Removes every trace of the planted bugs from the labs.
 //!
-//! Every `bug!(..)` is false. [`fold`] simplifies the expressions around it, [`items`] removes what
-//! only selects a bug (the module `bugs`, the field `bug` of a configuration, functions with `Bug`
-//! in their signature), and [`imports`] removes the imports that are no longer used. All three edit
-//! the text of the source at the positions of its syntax ([`edit`]), so that comments stay.
+//! Every `bug!(..)` is false. Three modules do the work:
+//!
+//! - [`items`] removes the code that only selects a bug: the module `bugs`, the field `bug` of a
+//!   configuration, and functions with `Bug` in their signature.
+//! - [`fold`] simplifies the expressions around each `bug!`.
+//! - [`imports`] removes unused imports.
+//!
+//! All three edit the source text instead of printing a syntax tree, so comments stay ([`edit`]).
 //!
 //! Unit tests and the adapters for the laboratory are left out.
 
@@ -46,8 +49,8 @@ pub fn labs(root: &Path, out: &Path) -> Result<()> {
     format(root, &library_file)
 }
 
-/// Whether a file is part of the lab itself. Its tests, its list of planted bugs, and its adapter
-/// and disk decoder for the laboratory are not.
+/// Whether a file is part of the lab itself. Returns false for tests, lists of planted bugs,
+/// adapters and disk decoders.
 pub fn is_wanted(path: &Path) -> bool {
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let lists_bugs = name == "bugs.rs" || path.parent().is_some_and(|dir| dir.ends_with("bugs"));
@@ -69,7 +72,7 @@ pub fn read(path: &Path) -> Result<String> {
     fs::read_to_string(path).map_err(|why| format!("cannot read `{}`: {why}", path.display()))
 }
 
-/// Writes a file and creates its directory.
+/// Creates the parent directory if necessary, then writes the file.
 pub fn write(path: &Path, text: &str) -> Result<()> {
     let directory = path.parent().expect("a file is in a directory");
     let written = fs::create_dir_all(directory).and_then(|()| fs::write(path, text));

@@ -23,7 +23,7 @@ pub enum Rate {
 
 pub struct FixVerdict {
     pub text: String,
-    /// Whether the fix is refuted or more seeds are needed.
+    /// True if a run failed after the fix, or if too few seeds have passed.
     pub is_inconclusive: bool,
 }
 
@@ -118,9 +118,9 @@ impl FixVerdict {
     }
 }
 
-/// Judges a fix, separately for each scenario that failed before it. A seed that passes counts only
-/// if it did not run before the fix: the fix was made for the seeds that failed, and the other
-/// seeds passed without it. Returns an error if nothing failed before the fix.
+/// Judges a fix, separately for each scenario that failed before it. Only new seeds count as
+/// passes. An old seed either guided the fix or already passed without the fix. Returns an error if
+/// nothing failed before the fix.
 pub fn judge(before: &Merged, after: &Merged) -> Result<FixVerdict, Usage> {
     let mut fixed = FixVerdict { text: String::from("After the fix:\n"), is_inconclusive: false };
     let mut has_failed = false;
@@ -167,8 +167,8 @@ mod tests {
         }
     }
 
-    /// One failure in a hundred runs may have been bad luck, so the lower end of its interval is
-    /// low.
+    /// One failure in a hundred runs may have been bad luck, so the true failure rate may be far
+    /// below 1 %.
     #[test]
     fn fewer_known_failures_need_more_seeds() {
         let needed = |text: &str| text.parse::<Rate>().expect("a rate").needed();
