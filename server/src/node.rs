@@ -169,8 +169,8 @@ fn resolve(address: &str) -> Result<SocketAddr, NodeError> {
     found.ok_or_else(|| failed("the host name has no address".into()))
 }
 
-/// The address for other nodes and for clients. Fails if other machines could use it without a secret
-/// or certificate, because every client can read all keys and stop the node.
+/// The address for other nodes and for clients. Fails if other machines could use it without a
+/// secret or certificate, because every client can read all keys and stop the node.
 fn listen_address(node: &NodeConfig, options: &ClientOptions) -> Result<SocketAddr, NodeError> {
     let address = resolve(node.listen.as_ref().unwrap_or(&node.address))?;
     if address.ip().is_loopback() || options.secret.is_some() || options.tls.is_some() {
@@ -210,7 +210,7 @@ fn start_gateway(
     let nodes = NodeInfo::all_from_config(cluster);
     let client = Client::for_gateways(cluster.cluster, nodes, options)?
         .with_max_idle_sessions(listener.limits().writes);
-    let scans = tokio::sync::Semaphore::new(listener.limits().scans);
+    let scans = listener.limits().scan_permits();
     let turns = WriteTurns::new(listener.limits());
     let (name, url) = (&own.name, &own.http);
     tracing::info!(target: "shardlab::node", node = %own.id, "{name} serves HTTP at {url}");

@@ -123,8 +123,8 @@ fn the_commands_in_the_tutorial_print_what_it_shows() {
                 .all(|row| row.last().is_some_and(|it| it.starts_with(shards)))
         };
         (rows.len() == 9
-            && serve("group 1", "0-7 in configuration 4")
-            && serve("group 2", "8-15 in configuration 4"))
+            && serve("group 1", "0-6 in configuration 4")
+            && serve("group 2", "7-15 in configuration 4"))
         .then_some(())
     });
     assert!(sandbox.stop(cluster, "-TERM").success());

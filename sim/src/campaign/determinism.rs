@@ -130,7 +130,8 @@ fn digests_from_fresh_process(tasks: &[Task], timeout: Duration) -> std::io::Res
     Ok(digests)
 }
 
-/// Repeats a run in fresh processes that write their traces, and finds the first event that differs.
+/// Repeats a run in fresh processes that write their traces, and finds the first event that
+/// differs.
 ///
 /// # Errors
 /// If a process cannot be started. A trace that cannot be read counts as empty.

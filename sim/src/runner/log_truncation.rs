@@ -58,7 +58,8 @@ impl PlanRunner {
         (before == after).then_some(last)
     }
 
-    /// Whether a server's entry is committed, and is durable on a majority even without this server.
+    /// Whether a server's entry is committed, and is durable on a majority even without this
+    /// server.
     fn others_have(&self, node: NodeId, index: Index) -> bool {
         let others = self.undamaged_servers().minus(node.into());
         self.known(node, |known| {

@@ -69,7 +69,8 @@ pub struct Endpoints {
 /// The token for HTTP.
 pub const TOKEN: &str = "token-of-the-torture-test";
 
-/// The default options of a client, with the shared secret of the nodes. The token is also the secret.
+/// The default options of a client, with the shared secret of the nodes. The token is also the
+/// secret.
 pub fn client_options() -> ClientOptions {
     ClientOptions { secret: Some(labrpc::net::Secret::new(TOKEN.as_bytes())), ..Default::default() }
 }

@@ -141,7 +141,9 @@ fn a_healthy_cluster_has_no_warnings() {
 #[test]
 fn a_nearly_full_disk_causes_a_warning() {
     let mut cluster = FakeCluster::new();
-    cluster.change("g1-2", |status| status.disk_space = Some(DiskSpace { free: 1, total: 100 }));
+    cluster.change("g1-2", |status| {
+        status.as_mut().unwrap().disk_space = Some(DiskSpace { free: 1, total: 100 })
+    });
     assert_eq!(texts(&cluster.next()), ["g1-2 has a disk that is nearly full."]);
 }
 

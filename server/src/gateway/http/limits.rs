@@ -17,6 +17,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use std::time::Duration;
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 /// Maximum size of a body, in bytes. In a form or in JSON, a value is longer than in the store.
@@ -70,6 +71,11 @@ impl ClientLimits {
         // At least two, so that one group cannot use all.
         let writes = (WRITES_OF_ALL_NODES / nodes.max(1)).clamp(2, limits.writes);
         ClientLimits { writes, ..limits }
+    }
+
+    /// Creates one permit for each scan that may be in progress.
+    pub fn scan_permits(&self) -> Semaphore {
+        Semaphore::new(self.scans)
     }
 }
 

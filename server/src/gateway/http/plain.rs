@@ -110,7 +110,8 @@ fn pair(body: &Bytes) -> Result<(Bytes, Bytes), Problem> {
     if key.is_empty() { Err(Problem::invalid("`key` is empty")) } else { Ok((key, value)) }
 }
 
-/// Returns the `Idempotency-Key` of a write. Refuses a condition, which this interface cannot honour.
+/// Returns the `Idempotency-Key` of a write. Refuses a condition, which this interface cannot
+/// honour.
 fn unconditional_token(headers: &HeaderMap) -> Result<Option<Bytes>, Problem> {
     no_condition(headers, "a write outside /v1/kv")?;
     idempotency_key(headers)

@@ -49,7 +49,7 @@ fn serve_with(limits: ClientLimits, access: Access) -> Served {
             metrics: Arc::new(Metrics::new(&own)),
             load: LoadRecorder::new(),
             access,
-            scans: tokio::sync::Semaphore::new(limits.scans),
+            scans: limits.scan_permits(),
             turns: WriteTurns::new(limits),
             own,
         };
