@@ -28,7 +28,7 @@ pub(super) enum AdminRequest {
 /// The reply to a request to change the voters of a group. The group changes one server at a time,
 /// so the client repeats the request until the reply is `Done` or `Invalid`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum MembershipStep {
+pub enum MembershipChangeReply {
     /// The group has the requested voters, and that configuration is committed.
     Done,
     /// The leader has started a change, or the last change is not committed yet.
@@ -45,7 +45,7 @@ pub enum MembershipStep {
 pub(super) enum AdminReply {
     Registry(Vec<NodeInfo>),
     Status(Box<Status>),
-    Step(MembershipStep),
+    Step(MembershipChangeReply),
     /// The node accepted [`AdminRequest::Stop`] and is about to stop.
     Stopping,
     Load(LoadReport),

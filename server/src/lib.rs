@@ -41,7 +41,7 @@ pub mod processes;
 mod registry;
 mod status;
 
-pub use admin::MembershipStep;
+pub use admin::MembershipChangeReply;
 pub use certificate_authority::{CertificateAuthority, CertificateError};
 pub use cluster_config::{
     ClusterConfig, ConfigError, HttpConfig, NodeConfig, NodeRole, RemovedNode,

@@ -4,7 +4,7 @@
 //! stop, a leader first transfers its leadership, so that the group does not wait for an election
 //! timeout.
 
-use super::admin::{self, AdminReply, AdminRequest, MembershipStep};
+use super::admin::{self, AdminReply, AdminRequest, MembershipChangeReply};
 use super::client::{Client, ClientError, ClientOptions};
 use super::cluster_config::{ClusterConfig, ConfigError, NodeConfig, NodeRole};
 use super::data_dir::{DataDir, DataDirError, NodeIdentity};
@@ -361,23 +361,23 @@ async fn reconcile_membership(
     raft: &raft::Node,
     voters: &[NodeId],
     known: &[NodeId],
-) -> MembershipStep {
+) -> MembershipChangeReply {
     if voters.is_empty() {
-        return MembershipStep::Invalid("a group needs at least one voter".into());
+        return MembershipChangeReply::Invalid("a group needs at least one voter".into());
     }
     if let Some(unknown) = voters.iter().find(|voter| !known.contains(voter)) {
-        return MembershipStep::Invalid(format!(
+        return MembershipChangeReply::Invalid(format!(
             "{unknown} is not configured as a server of this group"
         ));
     }
     match raft.reconcile_membership(voters).await {
-        Ok(true) => MembershipStep::Done,
-        Ok(false) => MembershipStep::Started,
-        Err(ProposeError::NotLeader(leader)) => MembershipStep::NotLeader(leader),
+        Ok(true) => MembershipChangeReply::Done,
+        Ok(false) => MembershipChangeReply::Started,
+        Err(ProposeError::NotLeader(leader)) => MembershipChangeReply::NotLeader(leader),
         Err(ProposeError::Change(refused)) if !refused.is_transient() => {
-            MembershipStep::Invalid(refused.to_string())
+            MembershipChangeReply::Invalid(refused.to_string())
         }
-        Err(other) => MembershipStep::Blocked(other.to_string()),
+        Err(other) => MembershipChangeReply::Blocked(other.to_string()),
     }
 }
 

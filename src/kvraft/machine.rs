@@ -5,7 +5,7 @@ use super::operation::{
 };
 use crate::rsm::bugs::bug;
 use crate::rsm::config::ServiceConfig;
-use crate::rsm::digest::{self, IncrementalDigest};
+use crate::rsm::digest::{self, AppendableDigest};
 use crate::rsm::machine::{Malformed, StateMachine, TooLarge};
 use crate::rsm::snapshot_codec as codec;
 use bytes::Bytes;
@@ -21,7 +21,7 @@ struct Slot {
     /// Starts at 1 and increases by 1 with every write.
     version: u64,
     /// The digest of the value.
-    digest: IncrementalDigest,
+    digest: AppendableDigest,
 }
 
 impl Slot {
@@ -62,9 +62,9 @@ impl Kv {
     fn write(
         &mut self,
         key: &Bytes,
-        change: impl FnOnce(&mut Vec<u8>, &mut IncrementalDigest),
+        change: impl FnOnce(&mut Vec<u8>, &mut AppendableDigest),
     ) -> KvReply {
-        let empty = || Slot { value: Vec::new(), version: 0, digest: IncrementalDigest::default() };
+        let empty = || Slot { value: Vec::new(), version: 0, digest: AppendableDigest::default() };
         let slot = self.map.entry(key.clone()).or_insert_with(empty);
         if slot.version > 0 {
             self.sum = self.sum.wrapping_sub(slot.digest(key));
@@ -79,7 +79,7 @@ impl Kv {
         self.write(key, |value, digest| {
             value.clear();
             value.extend_from_slice(new);
-            *digest = IncrementalDigest::of(new);
+            *digest = AppendableDigest::of(new);
         })
     }
 
@@ -208,7 +208,7 @@ impl StateMachine for Kv {
         let mut kv = Kv::new(config);
         while !bytes.is_empty() {
             let (key, version, value): (Bytes, u64, Bytes) = codec::take(&mut bytes)?;
-            let slot = Slot { digest: IncrementalDigest::of(&value), value: value.into(), version };
+            let slot = Slot { digest: AppendableDigest::of(&value), value: value.into(), version };
             kv.sum = kv.sum.wrapping_add(slot.digest(&key));
             if version == 0 || kv.map.insert(key, slot).is_some() {
                 return Err(Malformed);

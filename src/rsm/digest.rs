@@ -70,9 +70,9 @@ impl Hasher for Digester {
 ///
 /// The digest is a polynomial hash: the bytes are the coefficients of a polynomial modulo a prime.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct IncrementalDigest(u64);
+pub struct AppendableDigest(u64);
 
-impl IncrementalDigest {
+impl AppendableDigest {
     const PRIME: u64 = (1 << 61) - 1;
     const BASE: u64 = 0x0c3a_5c85_c97c_b127;
     /// The number of bytes in a step. Their products are independent of each other, so the
@@ -80,37 +80,37 @@ impl IncrementalDigest {
     /// of the time of a write.
     const STEP: usize = 8;
     /// The powers of the base that a step needs, highest first, down to `BASE^0`.
-    const POWERS: [u64; IncrementalDigest::STEP + 1] = {
-        let mut powers = [1; IncrementalDigest::STEP + 1];
-        let mut at = IncrementalDigest::STEP;
+    const POWERS: [u64; AppendableDigest::STEP + 1] = {
+        let mut powers = [1; AppendableDigest::STEP + 1];
+        let mut at = AppendableDigest::STEP;
         while at > 0 {
             at -= 1;
             powers[at] =
-                IncrementalDigest::reduce(powers[at + 1] as u128 * IncrementalDigest::BASE as u128);
+                AppendableDigest::reduce(powers[at + 1] as u128 * AppendableDigest::BASE as u128);
         }
         powers
     };
 
-    pub fn of(bytes: &[u8]) -> IncrementalDigest {
-        let mut digest = IncrementalDigest::default();
+    pub fn of(bytes: &[u8]) -> AppendableDigest {
+        let mut digest = AppendableDigest::default();
         digest.append(bytes);
         digest
     }
 
     pub fn append(&mut self, bytes: &[u8]) {
-        let (steps, rest) = bytes.as_chunks::<{ IncrementalDigest::STEP }>();
+        let (steps, rest) = bytes.as_chunks::<{ AppendableDigest::STEP }>();
         for step in steps {
-            let [highest, powers @ ..] = IncrementalDigest::POWERS;
+            let [highest, powers @ ..] = AppendableDigest::POWERS;
             let mut sum = u128::from(self.0) * u128::from(highest);
             for (byte, power) in step.iter().zip(powers) {
                 // Add 1 to each byte, so that zero bytes change the digest.
                 sum += (u128::from(*byte) + 1) * u128::from(power);
             }
-            self.0 = IncrementalDigest::reduce(sum);
+            self.0 = AppendableDigest::reduce(sum);
         }
         for byte in rest {
-            self.0 = IncrementalDigest::reduce(
-                u128::from(self.0) * u128::from(IncrementalDigest::BASE) + u128::from(*byte) + 1,
+            self.0 = AppendableDigest::reduce(
+                u128::from(self.0) * u128::from(AppendableDigest::BASE) + u128::from(*byte) + 1,
             );
         }
     }
@@ -118,9 +118,9 @@ impl IncrementalDigest {
     /// `number` modulo the prime, for numbers below 2^124. Since the prime is 2^61 - 1, the bits
     /// above the lowest 61 can be added to these.
     const fn reduce(number: u128) -> u64 {
-        let sum = (number as u64 & IncrementalDigest::PRIME) + (number >> 61) as u64;
-        let sum = (sum & IncrementalDigest::PRIME) + (sum >> 61);
-        if sum >= IncrementalDigest::PRIME { sum - IncrementalDigest::PRIME } else { sum }
+        let sum = (number as u64 & AppendableDigest::PRIME) + (number >> 61) as u64;
+        let sum = (sum & AppendableDigest::PRIME) + (sum >> 61);
+        if sum >= AppendableDigest::PRIME { sum - AppendableDigest::PRIME } else { sum }
     }
 
     pub fn value(self) -> u64 {
@@ -134,24 +134,24 @@ mod tests {
 
     #[test]
     fn the_digest_does_not_depend_on_how_a_string_was_appended() {
-        let mut appended = IncrementalDigest::of(b"ab");
+        let mut appended = AppendableDigest::of(b"ab");
         appended.append(b"");
         appended.append(b"\0cd");
-        assert_eq!(appended, IncrementalDigest::of(b"ab\0cd"));
-        assert_ne!(IncrementalDigest::of(b"\0"), IncrementalDigest::of(b""));
-        assert_ne!(IncrementalDigest::of(b"ab"), IncrementalDigest::of(b"ba"));
+        assert_eq!(appended, AppendableDigest::of(b"ab\0cd"));
+        assert_ne!(AppendableDigest::of(b"\0"), AppendableDigest::of(b""));
+        assert_ne!(AppendableDigest::of(b"ab"), AppendableDigest::of(b"ba"));
     }
 
     #[test]
     fn steps_and_single_bytes_give_the_same_digest() {
         let bytes: Vec<u8> = (0..=255).chain([255; 64]).chain([0; 64]).collect();
         for end in (0..bytes.len()).step_by(7) {
-            let mut appended = IncrementalDigest::default();
+            let mut appended = AppendableDigest::default();
             bytes[..end].iter().for_each(|byte| appended.append(&[*byte]));
-            assert_eq!(IncrementalDigest::of(&bytes[..end]), appended, "{end} bytes");
+            assert_eq!(AppendableDigest::of(&bytes[..end]), appended, "{end} bytes");
         }
         // Snapshots of `shardkv` contain digests, so the value must not change.
-        assert_eq!(IncrementalDigest::of(&bytes).value(), 0x1c94_0a67_7d68_ded0);
+        assert_eq!(AppendableDigest::of(&bytes).value(), 0x1c94_0a67_7d68_ded0);
     }
 
     #[test]

@@ -30,7 +30,7 @@ use super::receipts::MAX_TOKEN;
 use super::settings::{GroupSettings, MAX_PIECE};
 use super::shard::{Frozen, Incoming, Shard, ShardSource};
 use crate::kvraft::operation as kv;
-use crate::rsm::digest::{self, IncrementalDigest};
+use crate::rsm::digest::{self, AppendableDigest};
 use crate::rsm::machine::{Malformed, StateMachine, TooLarge};
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
 use crate::rsm::snapshot_codec as codec;
@@ -267,7 +267,7 @@ impl ShardKv {
         }
         self.incoming.insert(
             shard,
-            Incoming { source, received: Vec::new(), digest: IncrementalDigest::default() },
+            Incoming { source, received: Vec::new(), digest: AppendableDigest::default() },
         );
     }
 
@@ -541,7 +541,7 @@ impl StateMachine for ShardKv {
         for _ in 0..incoming {
             let (shard, source) = codec::take(bytes)?;
             let received = codec::take_bytes(bytes)?;
-            let digest = IncrementalDigest::of(received);
+            let digest = AppendableDigest::of(received);
             state.incoming.insert(shard, Incoming { source, received: received.to_vec(), digest });
         }
         for _ in 0..frozen {

@@ -20,7 +20,7 @@ use super::receipts::Receipts;
 use crate::kvraft::machine::Kv;
 use crate::kvraft::operation::{KvCommand, KvReply};
 use crate::rsm::config::ServiceConfig;
-use crate::rsm::digest::{self, IncrementalDigest};
+use crate::rsm::digest::{self, AppendableDigest};
 use crate::rsm::machine::{Malformed, StateMachine};
 use crate::rsm::sessions::{ApplyOutcome, DedupResult, SessionId, Sessions};
 use crate::rsm::snapshot_codec as codec;
@@ -158,7 +158,7 @@ pub(super) struct Incoming {
     /// The received prefix of the encoded shard.
     pub received: Vec<u8>,
     /// The digest of `received`.
-    pub digest: IncrementalDigest,
+    pub digest: AppendableDigest,
 }
 
 impl Digested<ShardId> for Incoming {

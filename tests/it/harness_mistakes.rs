@@ -8,7 +8,7 @@
 use crate::common::bare_world::{S1, S2, boot_fn, start, world};
 use labrpc::Env;
 use labrpc::sim::{
-    DiskConditions, Edge, Effect, NetConditions, SimCommand, SimDuration, SimHandle,
+    CrashTiming, DiskConditions, Effect, NetConditions, SimCommand, SimDuration, SimHandle,
 };
 use sim::history::{At, History, Outcome, Reply};
 use sim::lin;
@@ -204,7 +204,7 @@ fn damage_before_an_unsynced_write_is_not_mistaken_for_a_torn_write() {
             effect: Effect::Sync,
             on: "log-".into(),
             nth: 1,
-            edge: Edge::Before,
+            edge: CrashTiming::Before,
             power: false,
             back_after: None,
         });

@@ -54,8 +54,8 @@ pub use identity::REFUSED_BY_PEER;
 pub use limits::{Counters, Ending, RunLimits};
 pub use node::BootFn;
 pub use observe::{
-    CrashPoint, DiskAct, DropReason, Edge, Effect, EventTime, LazyText, NoObserver, Observed,
-    Observer, Packet, SendOutcome, SimCommand,
+    CrashPoint, CrashTiming, DiskAct, DropReason, Effect, EventTime, LazyText, NoObserver,
+    Observed, Observer, Packet, SendOutcome, SimCommand,
 };
 pub use rule::{MessageAction, NodeSet, Rule};
 pub use world::View;

@@ -223,7 +223,7 @@ impl Effect {
 /// Whether a crash happens before or after an effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Edge {
+pub enum CrashTiming {
     /// The effect does not take place.
     Before,
     /// The effect takes place, but the node crashes before the operation returns.
@@ -246,7 +246,7 @@ pub struct CrashPoint {
     #[serde(default = "one")]
     pub nth: u32,
     /// Whether to crash before or after the effect.
-    pub edge: Edge,
+    pub edge: CrashTiming,
     /// Whether the power fails too.
     #[serde(default)]
     pub power: bool,

@@ -13,7 +13,9 @@ use super::limits::{Counters, Ending, RunLimits};
 use super::madsim_timer::Timer;
 use super::net::Network;
 use super::node::{Node, State};
-use super::observe::{CrashPoint, Edge, Effect, EventTime, Observed, Observer, Packet, SimCommand};
+use super::observe::{
+    CrashPoint, CrashTiming, Effect, EventTime, Observed, Observer, Packet, SimCommand,
+};
 use super::queue::{EventQueue, Ticket};
 use super::rule::NodeSet;
 use crate::id::NodeId;
@@ -181,24 +183,24 @@ impl World {
     /// Called before an effect of a node. Returns `false` if the effect must not happen, because
     /// the node is down or crashes here.
     pub fn before_effect(&mut self, boot_id: BootId, effect: Effect, on: &str) -> bool {
-        self.is_running(boot_id) && !self.crashes_at(Edge::Before, boot_id, effect, on)
+        self.is_running(boot_id) && !self.crashes_at(CrashTiming::Before, boot_id, effect, on)
     }
 
     /// Called after an effect of a node. Returns `false` if the operation must not return, because
     /// the node crashed.
     pub fn after_effect(&mut self, boot_id: BootId, effect: Effect, on: &str) -> bool {
         self.run_commands();
-        !self.crashes_at(Edge::After, boot_id, effect, on) && self.is_running(boot_id)
+        !self.crashes_at(CrashTiming::After, boot_id, effect, on) && self.is_running(boot_id)
     }
 
-    fn crashes_at(&mut self, edge: Edge, boot_id: BootId, effect: Effect, on: &str) -> bool {
+    fn crashes_at(&mut self, edge: CrashTiming, boot_id: BootId, effect: Effect, on: &str) -> bool {
         !self.crash_points.is_empty() && self.check_crash_points(edge, boot_id, effect, on)
     }
 
     #[cold]
     fn check_crash_points(
         &mut self,
-        edge: Edge,
+        edge: CrashTiming,
         boot_id: BootId,
         effect: Effect,
         on: &str,

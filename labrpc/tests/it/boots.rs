@@ -3,7 +3,7 @@
 
 use crate::world::{S1, S2, boot_fn, start, world};
 use labrpc::sim::{
-    CrashPoint, DiskConditions, Edge, Effect, NetConditions, SimCommand, SimDuration,
+    CrashPoint, CrashTiming, DiskConditions, Effect, NetConditions, SimCommand, SimDuration,
 };
 use labrpc::{Env, Event, Index, Kind};
 use std::sync::{Arc, Mutex};
@@ -51,7 +51,7 @@ impl Drop for Goodbye {
 }
 
 /// The log of a run in which S1 crashes at the first effect of this kind.
-fn crashed_at(effect: Effect, edge: Edge, power: bool, latency: bool) -> Vec<String> {
+fn crashed_at(effect: Effect, edge: CrashTiming, power: bool, latency: bool) -> Vec<String> {
     let (_, log, _) = world(1, NetConditions::default(), move |sim| async move {
         let boot = Arc::new(Mutex::new(0));
         let victim = boot_fn(move |env| {
@@ -121,7 +121,7 @@ fn is_effect_of_s1(line: &str) -> bool {
 #[test]
 fn a_node_has_no_effect_after_a_crash_inside_an_operation() {
     for effect in Effect::ALL {
-        for edge in [Edge::Before, Edge::After] {
+        for edge in [CrashTiming::Before, CrashTiming::After] {
             for (power, latency) in [(false, false), (true, false), (true, true), (false, true)] {
                 let log = crashed_at(effect, edge, power, latency);
                 let case = format!("{edge:?} {effect:?}, power {power}, latency {latency}");
@@ -146,7 +146,7 @@ fn a_node_has_no_effect_after_a_crash_inside_an_operation() {
                 let (booted, _) = booted.expect("the node boots a second time");
                 let had: Vec<_> =
                     log[booted..at].iter().filter(|line| is_effect_of_s1(line)).collect();
-                assert_eq!(had.is_empty(), edge == Edge::Before, "{case}: {had:#?}");
+                assert_eq!(had.is_empty(), edge == CrashTiming::Before, "{case}: {had:#?}");
             }
         }
     }

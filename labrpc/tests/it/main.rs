@@ -7,13 +7,13 @@ mod boots;
 mod certificates;
 mod conformance;
 #[cfg(feature = "net")]
+mod host_metrics;
+#[cfg(feature = "net")]
 mod hostile;
 #[cfg(feature = "net")]
 mod logs;
 #[cfg(feature = "net")]
 mod machine;
-#[cfg(feature = "net")]
-mod measurements;
 #[cfg(feature = "net")]
 mod net_host;
 #[cfg(feature = "sim")]

@@ -1,7 +1,7 @@
 //! The part of the client that talks to the nodes themselves: status, members and stop.
 
 use super::{Client, ClientError};
-use crate::admin::{self, AdminReply, AdminRequest, MembershipStep};
+use crate::admin::{self, AdminReply, AdminRequest, MembershipChangeReply};
 use crate::cluster_config::{ClusterConfig, NodeRole};
 use crate::gateway::load::LoadReport;
 use crate::registry::NodeInfo;
@@ -162,18 +162,18 @@ impl Client {
             }
             if let Some(current) = leader {
                 match admin::call(&env, current, &request, env.now() + ADMIN_TIMEOUT).await {
-                    Some(AdminReply::Step(MembershipStep::Done)) => return Ok(()),
-                    Some(AdminReply::Step(MembershipStep::Started)) => {}
-                    Some(AdminReply::Step(MembershipStep::Blocked(reason))) => {
+                    Some(AdminReply::Step(MembershipChangeReply::Done)) => return Ok(()),
+                    Some(AdminReply::Step(MembershipChangeReply::Started)) => {}
+                    Some(AdminReply::Step(MembershipChangeReply::Blocked(reason))) => {
                         if reason != last {
                             on_wait(&reason);
                             last = reason;
                         }
                     }
-                    Some(AdminReply::Step(MembershipStep::Invalid(reason))) => {
+                    Some(AdminReply::Step(MembershipChangeReply::Invalid(reason))) => {
                         return Err(ClientError::Membership(reason));
                     }
-                    Some(AdminReply::Step(MembershipStep::NotLeader(other))) => {
+                    Some(AdminReply::Step(MembershipChangeReply::NotLeader(other))) => {
                         leader = other.filter(|other| *other != current);
                     }
                     _ => leader = None,

@@ -7,7 +7,7 @@
 use super::kv::KvOp;
 use super::selector::Selector;
 use crate::system::MessageClass;
-use labrpc::sim::{DiskConditions, DurationRange, Edge, Effect, NetConditions, SimDuration};
+use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, NetConditions, SimDuration};
 use serde::{Deserialize, Serialize};
 
 /// An action on the simulated world or its clients. Only requests to servers take virtual time.
@@ -79,7 +79,7 @@ pub enum Action {
         /// Which matching effect triggers the crash, from 1.
         nth: u32,
         /// Whether the server crashes before or after the effect.
-        edge: Edge,
+        edge: CrashTiming,
         /// Whether the power fails. Unsynced writes may then be lost or torn.
         #[serde(default)]
         power: bool,

@@ -9,7 +9,7 @@ use crate::plan::{
     Action, Client, Condition, FinalPhase, KvOp, OnTimeout, Plan, RuleAction, Selector, Step,
 };
 use crate::system::MessageClass;
-use labrpc::sim::{DiskConditions, DurationRange, Edge, Effect, SimDuration};
+use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
 
 /// Long enough for all messages in flight and all writes on the default network and disks, and much
 /// shorter than an election timeout of [`controlled_cluster`].
@@ -75,7 +75,7 @@ impl Plan {
         who: u32,
         effect: Effect,
         on: &str,
-        edge: Edge,
+        edge: CrashTiming,
     ) -> &mut Plan {
         let back_after = Some(SimDuration::millis(10));
         self.act(Action::CrashAt {

@@ -3,7 +3,7 @@
 use super::builder::PlanBuilder;
 use crate::plan::{Action, Fault, Plan, Selector};
 use labrpc::sim::{
-    DiskConditions, DurationRange, Edge, Effect, LatencyTail, NetConditions, SimDuration,
+    CrashTiming, DiskConditions, DurationRange, Effect, LatencyTail, NetConditions, SimDuration,
 };
 
 /// Samples one fault of a family, and the action that ends the fault. `None` if no action has to
@@ -217,7 +217,7 @@ fn crash_at(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
         effect: *builder.rng.pick(&effects),
         on: String::new(),
         nth: builder.rng.in_range(1..=8) as u32,
-        edge: *builder.rng.pick(&[Edge::Before, Edge::After]),
+        edge: *builder.rng.pick(&[CrashTiming::Before, CrashTiming::After]),
         power: builder.rng.chance(600_000),
         back_after: Some(SimDuration::micros(builder.rng.in_range(0..=20_000))),
     };

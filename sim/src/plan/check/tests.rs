@@ -6,7 +6,7 @@ use crate::plan::{
 };
 use labrpc::NodeId;
 use labrpc::sim::{
-    DiskConditions, DurationRange, Edge, Effect, LatencyTail, NetConditions, SimDuration,
+    CrashTiming, DiskConditions, DurationRange, Effect, LatencyTail, NetConditions, SimDuration,
 };
 
 fn rejected(change: impl Fn(&mut Plan)) -> String {
@@ -325,7 +325,7 @@ fn faults_are_within_bounds() {
         effect: Effect::Send,
         on: String::new(),
         nth,
-        edge: Edge::Before,
+        edge: CrashTiming::Before,
         power: false,
         back_after,
     };

@@ -10,7 +10,7 @@
 
 use super::{AppliesTo, Nemesis, frequent_snapshots};
 use crate::plan::{Action, Selector};
-use labrpc::sim::{DurationRange, Edge, Effect, SimDuration};
+use labrpc::sim::{CrashTiming, DurationRange, Effect, SimDuration};
 
 pub const NEMESIS: Nemesis = Nemesis {
     name: "crash-on-effect",
@@ -44,7 +44,7 @@ pub const NEMESIS: Nemesis = Nemesis {
                 effect,
                 on: String::new(),
                 nth: nth as u32,
-                edge: *builder.rng.pick(&[Edge::Before, Edge::After]),
+                edge: *builder.rng.pick(&[CrashTiming::Before, CrashTiming::After]),
                 power: builder.rng.chance(700_000),
                 back_after: Some(SimDuration::micros(
                     *builder.rng.pick(&[0, 5_000, 20_000, 200_000, 2_000_000]),

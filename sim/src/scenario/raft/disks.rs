@@ -7,7 +7,7 @@ use crate::scenario::builder::PlanBuilder;
 use crate::scenario::dsl::{SETTLE, controlled_cluster, s};
 use crate::scenario::faults::outages;
 use crate::scenario::{Requirement, Scenario};
-use labrpc::sim::{DiskConditions, DurationRange, Edge, Effect, LatencyTail, SimDuration};
+use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, LatencyTail, SimDuration};
 
 pub const SCENARIOS: &[Scenario] = &[
     Scenario::extended(
@@ -123,7 +123,7 @@ fn crash_at_any_effect(builder: &mut PlanBuilder) -> Plan {
             effect,
             on: on.into(),
             nth: builder.rng.in_range(1..=6) as u32,
-            edge: *builder.rng.pick(&[Edge::Before, Edge::After]),
+            edge: *builder.rng.pick(&[CrashTiming::Before, CrashTiming::After]),
             power: builder.rng.chance(600_000),
             back_after: Some(SimDuration::millis(builder.rng.in_range(0..=pause))),
         };

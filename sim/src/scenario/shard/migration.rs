@@ -8,7 +8,7 @@ use crate::scenario::builder::{ELECTION_TIMEOUT, PlanBuilder};
 use crate::scenario::dsl::idle_client;
 use crate::scenario::{Requirement, Scenario};
 use crate::system::MessageClass;
-use labrpc::sim::{DurationRange, Edge, Effect, SimDuration};
+use labrpc::sim::{CrashTiming, DurationRange, Effect, SimDuration};
 
 const REQUIREMENTS: &[Requirement] = &[Requirement::GroupMessageKinds];
 
@@ -117,7 +117,7 @@ fn there_and_back(builder: &mut PlanBuilder) -> Plan {
 fn crashes(
     builder: &mut PlanBuilder,
     receiver: bool,
-    points: &[(Effect, &str, Edge, u64)],
+    points: &[(Effect, &str, CrashTiming, u64)],
 ) -> Plan {
     let mut plan = pair(builder, 4);
     for nth in 0..6 {
@@ -137,22 +137,22 @@ fn crashes(
 fn receiver_crashes(builder: &mut PlanBuilder) -> Plan {
     // The configuration is written to the log first. The chunks of shards follow.
     let points = [
-        (Effect::Write, "log", Edge::Before, 12),
-        (Effect::Sync, "log", Edge::Before, 12),
-        (Effect::Emit, "shard-installed", Edge::Before, 4),
-        (Effect::Emit, "shard-installed", Edge::After, 4),
-        (Effect::Call, "", Edge::After, 8),
+        (Effect::Write, "log", CrashTiming::Before, 12),
+        (Effect::Sync, "log", CrashTiming::Before, 12),
+        (Effect::Emit, "shard-installed", CrashTiming::Before, 4),
+        (Effect::Emit, "shard-installed", CrashTiming::After, 4),
+        (Effect::Call, "", CrashTiming::After, 8),
     ];
     crashes(builder, true, &points)
 }
 
 fn sender_crashes(builder: &mut PlanBuilder) -> Plan {
     let points = [
-        (Effect::Emit, "shard-frozen", Edge::After, 4),
-        (Effect::Emit, "shard-deleted", Edge::Before, 4),
-        (Effect::Emit, "shard-deleted", Edge::After, 4),
-        (Effect::Reply, "", Edge::Before, 12),
-        (Effect::Reply, "", Edge::After, 12),
+        (Effect::Emit, "shard-frozen", CrashTiming::After, 4),
+        (Effect::Emit, "shard-deleted", CrashTiming::Before, 4),
+        (Effect::Emit, "shard-deleted", CrashTiming::After, 4),
+        (Effect::Reply, "", CrashTiming::Before, 12),
+        (Effect::Reply, "", CrashTiming::After, 12),
     ];
     crashes(builder, false, &points)
 }

@@ -5,7 +5,7 @@ use crate::scenario::builder::PlanBuilder;
 use crate::scenario::dsl::{SETTLE, controlled_cluster, s, servers};
 use crate::scenario::{Requirement, Scenario};
 use crate::system::MessageClass;
-use labrpc::sim::{DurationRange, Edge, Effect, SimDuration};
+use labrpc::sim::{CrashTiming, DurationRange, Effect, SimDuration};
 
 pub const SCENARIOS: &[Scenario] = &[
     Scenario::targeted(
@@ -88,7 +88,7 @@ fn vote_lost(builder: &mut PlanBuilder) -> Plan {
     let mut plan = controlled_cluster(builder, 3);
     plan.split(s(1), s(2)).hold("late", MessageClass::VoteRequest, s(2), s(3));
     // S3 has had no reason to send a message yet. Its first message is its vote.
-    plan.power_off_at(3, Effect::Send, "", Edge::After);
+    plan.power_off_at(3, Effect::Send, "", CrashTiming::After);
     plan.campaign(s(2)).campaign(s(1));
     plan.release("late");
     plan

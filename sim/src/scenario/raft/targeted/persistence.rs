@@ -5,7 +5,7 @@ use crate::scenario::builder::PlanBuilder;
 use crate::scenario::dsl::{SETTLE, controlled_cluster, s, servers};
 use crate::scenario::{Requirement, Scenario};
 use crate::system::MessageClass;
-use labrpc::sim::{Edge, Effect, SimDuration};
+use labrpc::sim::{CrashTiming, Effect, SimDuration};
 
 pub const SCENARIOS: &[Scenario] = &[
     Scenario::targeted(
@@ -119,7 +119,7 @@ fn stalled_leader(builder: &mut PlanBuilder) -> Plan {
 fn between_files(builder: &mut PlanBuilder) -> Plan {
     let mut plan = controlled_cluster(builder, 3);
     plan.knobs.snapshot_every = Some(5);
-    plan.elect(1).power_off_at(2, Effect::Write, "snap", Edge::Before);
+    plan.elect(1).power_off_at(2, Effect::Write, "snap", CrashTiming::Before);
     plan.agree_many(8, 16, servers([1, 3])).sleep(SETTLE).agree(Selector::All);
     plan
 }
@@ -128,7 +128,7 @@ fn rewriting(builder: &mut PlanBuilder) -> Plan {
     let mut plan = controlled_cluster(builder, 3);
     plan.knobs.snapshot_every = Some(5);
     let back_after = Some(SimDuration::millis(10));
-    let (effect, edge) = (Effect::Truncate, Edge::After);
+    let (effect, edge) = (Effect::Truncate, CrashTiming::After);
     plan.elect(1).act(Action::CrashAt {
         who: s(2),
         effect,
@@ -156,7 +156,7 @@ fn half_an_install(builder: &mut PlanBuilder) -> Plan {
         // An AppendEntries request would store the term before the snapshot, in a separate write.
         plan.lose("no appends", MessageClass::Append, s(new), s(3));
         if torn {
-            plan.power_off_at(3, Effect::Sync, "log", Edge::Before);
+            plan.power_off_at(3, Effect::Sync, "log", CrashTiming::Before);
         }
         plan.connect(s(3))
             .sleep(SimDuration::secs(1))
@@ -192,7 +192,7 @@ fn catching_up(builder: &mut PlanBuilder) -> Plan {
     for torn in [false, true] {
         plan.disconnect(s(3)).agree_many(4, 600, servers([1, 2]));
         if torn {
-            plan.power_off_at(3, Effect::Sync, "log", Edge::Before);
+            plan.power_off_at(3, Effect::Sync, "log", CrashTiming::Before);
         }
         plan.connect(s(3)).sleep(SimDuration::secs(1)).agree(Selector::All);
     }
