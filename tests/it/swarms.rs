@@ -51,7 +51,7 @@ fn the_swarm_of_the_sharded_store_strains_sessions_scans_snapshots_leases_and_mo
     for (choice, mark) in [
         ("client sessions", Mark::EvictedClientReturned),
         ("edge cases for scans", Mark::ScanTruncated),
-        ("nemesis snapshot-chunks", Mark::ChunkOfOtherSnapshot),
+        ("nemesis snapshot-chunks", Mark::ChunkOfDeposedLeader),
         ("nemesis lease-race", Mark::LeaseUnderMaximalDrift),
         ("nemesis interrupted-move", Mark::RestartBeforeDeletion),
         ("leadership transfers", Mark::TransferGivenUp),
