@@ -456,3 +456,24 @@ fn the_zoo_caches_its_measurements() {
     std::fs::remove_dir_all(&folder).expect("the test may remove its files");
     refused(&["zoo", "dup-jion"], &["there is no bug `dup-jion`", "dup-join"]);
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_memory_limit_of_a_check_bounds_the_whole_process() {
+    let mut child = std::process::Command::new(env!("CARGO_BIN_EXE_shardlab"))
+        .args(["check-history", "--memory", "64", "../sim/tests/histories/too-large.jsonl"])
+        .stdout(std::process::Stdio::null())
+        .spawn()
+        .unwrap();
+    let file = format!("/proc/{}/status", child.id());
+    // The line disappears when the process ends.
+    let peaks = std::iter::from_fn(|| {
+        std::thread::sleep(std::time::Duration::from_millis(5));
+        let status = std::fs::read_to_string(&file).ok()?;
+        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
+        peak.trim_end_matches("kB").trim().parse::<u64>().ok()
+    });
+    let peak = peaks.max().expect("the search takes a while");
+    assert_eq!(child.wait().unwrap().code(), Some(3), "the search reaches its limit");
+    assert!(peak <= 64 << 10, "the process used {peak} KiB");
+}

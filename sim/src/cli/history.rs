@@ -24,7 +24,7 @@ pub struct Args {
     /// Write an HTML page of the first history that does not pass, or of the last one if all pass.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Limit the memory of the search, in MiB. The history needs additional memory.
+    /// Limit the memory of the process, in MiB. A history is read even if it exceeds the limit.
     #[arg(long, default_value_t = 1024, value_name = "MIB")]
     memory: usize,
     /// Print a JSON object for each file.
@@ -41,7 +41,6 @@ enum Kind {
 }
 
 pub fn check_history(args: &Args) -> Result<u8, Usage> {
-    let limits = Limits { memory: args.memory.saturating_mul(1 << 20) };
     let mut worst = OK;
     // A page, and whether its history passes.
     let mut page: Option<(String, bool)> = None;
@@ -55,6 +54,7 @@ pub fn check_history(args: &Args) -> Result<u8, Usage> {
                 continue;
             }
         };
+        let limits = search_limits(args.memory.saturating_mul(1 << 20));
         let start = Instant::now();
         let verdict = match args.model {
             Kind::Register => check(&history, &Register, limits),
@@ -87,6 +87,20 @@ pub fn check_history(args: &Args) -> Result<u8, Usage> {
         }
     }
     Ok(worst)
+}
+
+/// What a search may use if the whole process may use `total` bytes.
+fn search_limits(total: usize) -> Limits {
+    // The allocator reserves memory in large blocks, and keeps the old copies of tables that grew.
+    let left = total.saturating_sub(resident_bytes().unwrap_or(0) + (16 << 20));
+    Limits { memory: (left / 3 * 2).max(1 << 20) }
+}
+
+/// The memory that this process uses now. `None` on other systems than Linux.
+fn resident_bytes() -> Option<usize> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    Some(line.trim_end_matches("kB").trim().parse::<usize>().ok()? << 10)
 }
 
 fn read(file: &Path, args: &Args) -> Result<History, String> {
@@ -136,7 +150,9 @@ fn worse(one: u8, other: u8) -> u8 {
 fn details(history: &History, verdict: &Verdict) -> String {
     match verdict {
         Verdict::Ok => String::new(),
-        Verdict::Unknown(why) => format!("  {why}\n"),
+        Verdict::Unknown(why) => {
+            format!("  {why}\n  That is the share of the search in `--memory`: raise the limit.\n")
+        }
         Verdict::Violated(window) => {
             let lines = window.conflict.iter().map(|id| {
                 let mark = if *id == window.breaking_op { "=>" } else { "  " };
