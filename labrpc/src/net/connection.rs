@@ -126,6 +126,9 @@ async fn write_all_that_waits<W: AsyncWrite + Unpin>(
     outbox: &Outbox,
 ) -> Result<(), WireError> {
     let first = poll_fn(|context| outbox.poll_pop(context)).await;
+    // The runtime runs this task right after the sender that woke it. Without this pause, the other
+    // senders have had no turn, and each message costs its own system call.
+    tokio::task::yield_now().await;
     outgoing.feed(first).await?;
     while let Some(message) = outbox.try_pop() {
         outgoing.feed(message).await?;

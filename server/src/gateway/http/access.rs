@@ -16,14 +16,10 @@
 use super::problem::Problem;
 use super::request::has_effect;
 use crate::cluster_config::{ConfigError, HttpConfig};
-use crate::gateway::Context;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode, Version, header};
-use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
-use std::sync::Arc;
 use subtle::ConstantTimeEq;
 
 /// Minimum length of a token, in bytes.
@@ -74,7 +70,7 @@ impl Access {
     }
 
     /// Returns why a request is refused, before its body is read.
-    fn check(&self, request: &Request) -> Result<(), Problem> {
+    pub(super) fn check(&self, request: &Request) -> Result<(), Problem> {
         let (headers, path) = (request.headers(), request.uri().path());
         let (host, is_admin) = (host(request)?, self.is_admin(headers));
         let is_open = OPEN.contains(&path) || path.starts_with(OPEN_PREFIX);
@@ -91,14 +87,6 @@ impl Access {
             return Err(Problem::refused(StatusCode::FORBIDDEN, detail));
         }
         Ok(())
-    }
-}
-
-/// Refuses requests that [`Access`] does not permit.
-pub async fn check(State(context): State<Arc<Context>>, request: Request, next: Next) -> Response {
-    match context.access.check(&request) {
-        Ok(()) => next.run(request).await,
-        Err(problem) => problem.into_response(),
     }
 }
 

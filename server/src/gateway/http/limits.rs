@@ -10,10 +10,8 @@
 
 use super::problem::Problem;
 use axum::body::{Body, HttpBody};
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::StatusCode;
-use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use std::time::Duration;
@@ -56,7 +54,7 @@ impl Default for ClientLimits {
             idle: Duration::from_secs(30),
             body: Duration::from_secs(30),
             unread: Duration::from_secs(30),
-            writes: 96,
+            writes: 128,
             scans: 4,
             turn: Duration::from_secs(1),
         }
@@ -80,14 +78,7 @@ impl ClientLimits {
 }
 
 /// Reads the whole body of a request before the request uses anything else.
-pub async fn admit(State(limits): State<ClientLimits>, request: Request, next: Next) -> Response {
-    match read_body(request, limits.body).await {
-        Ok(request) => next.run(request).await,
-        Err(problem) => problem.into_response(),
-    }
-}
-
-async fn read_body(request: Request, time: Duration) -> Result<Request, Problem> {
+pub async fn read_body(request: Request, time: Duration) -> Result<Request, Problem> {
     let (parts, body) = request.into_parts();
     let too_large = || {
         let detail = format!("not executed: the body exceeds the limit of {MAX_BODY} bytes");

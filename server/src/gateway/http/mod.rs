@@ -29,8 +29,9 @@ pub use turns::WriteTurns;
 
 use super::{Context, dashboard};
 use axum::Router;
+use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
-use axum::middleware::{from_fn_with_state, map_response};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 pub(super) use problem::Problem;
@@ -65,15 +66,30 @@ fn router(context: Arc<Context>, limits: ClientLimits, stopping: watch::Receiver
         .fold(Router::new(), |routes, (path, methods)| routes.route(path, methods));
     routes
         .merge(dashboard::routes(stopping))
-        .layer(from_fn_with_state(limits, limits::admit))
-        .layer(from_fn_with_state(context.clone(), access::check))
-        .layer(map_response(finish))
+        .layer(from_fn_with_state((context.clone(), limits), serve))
         .with_state(context)
+}
+
+/// Admits a request, executes it, and completes the reply. These steps share one layer, because
+/// each layer allocates memory for each request.
+async fn serve(
+    State((context, limits)): State<(Arc<Context>, ClientLimits)>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let admitted = match context.access.check(&request) {
+        Ok(()) => limits::read_body(request, limits.body).await,
+        Err(problem) => Err(problem),
+    };
+    finish(match admitted {
+        Ok(request) => next.run(request).await,
+        Err(problem) => problem.into_response(),
+    })
 }
 
 /// Completes a reply: unknown paths and methods get a reason, and a browser must neither guess the
 /// type of a value nor run it.
-async fn finish(response: Response) -> Response {
+fn finish(response: Response) -> Response {
     let has_body = response.headers().contains_key(header::CONTENT_TYPE);
     let detail = match response.status() {
         StatusCode::NOT_FOUND if !has_body => Some("there is no such path: see /openapi.json"),
