@@ -315,6 +315,13 @@ mod tests {
     }
 
     #[test]
+    fn even_the_largest_record_shows_that_earlier_damage_is_corruption() {
+        let (mut bytes, ends) = log(&[&["a"], &[&"b".repeat(MAX_RECORD)]]);
+        bytes[ends[0] - 1] ^= 1;
+        assert!(scan(&bytes, 7).is_err());
+    }
+
+    #[test]
     fn a_flipped_bit_is_a_torn_tail_in_the_last_batch_and_corruption_before_it() {
         let (bytes, ends) = log(&[&["aaaa", "b"], &["c"], &["d", "e"]]);
         for at in 0..bytes.len() {

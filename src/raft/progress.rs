@@ -222,6 +222,28 @@ mod tests {
     }
 
     #[test]
+    fn a_late_acknowledgement_does_not_end_a_probe() {
+        let mut progress = Progress::new(Index(10), Time::ZERO);
+        progress.acknowledge(Index(8));
+        assert!(matches!(progress.mode, Mode::Probe { .. }));
+        progress.acknowledge(Index(9));
+        assert!(matches!(progress.mode, Mode::Replicate { .. }));
+    }
+
+    #[test]
+    fn a_learner_keeps_up_only_if_its_round_is_shorter_than_the_timeout() {
+        let timeout = Duration::from_millis(300);
+        for (took, keeps_up) in [(timeout / 2, true), (timeout, false)] {
+            let round = CatchUpRound { target: Index(5), started: Time::ZERO, was_fast: false };
+            let now = Time::ZERO + took;
+            let mut learner =
+                Progress { catch_up: Some(round), last_contact: now, ..replicating(5, 6) };
+            learner.update_catch_up(Index(9), now, timeout);
+            assert_eq!(learner.has_caught_up(Index(9), now, timeout), keeps_up);
+        }
+    }
+
+    #[test]
     fn a_probe_ignores_rejections_of_other_requests() {
         let mut progress = Progress::new(Index(10), Time::ZERO);
         assert!(!progress.reject(Index(6), Index(3)));

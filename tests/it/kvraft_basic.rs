@@ -314,6 +314,7 @@ fn a_client_without_a_reachable_majority_fails_at_its_deadline() {
         );
         assert!(lab.now().since(began) < ms(1_600));
         lab.execute(Order::Crash { node: leader, power: false });
+        let began = lab.now();
         let outcome = cluster.client_with_defaults(|mut clerk| async move {
             clerk.set_retry_policy(RetryPolicy { deadline: ms(700), ..RetryPolicy::default() });
             clerk.put("a", "3").await
@@ -323,6 +324,7 @@ fn a_client_without_a_reachable_majority_fails_at_its_deadline() {
             Err(Failure::Unavailable),
             "the client has no session, so nothing was executed"
         );
+        assert!(lab.now().since(began) < ms(800), "the new deadline applies");
     });
 }
 

@@ -130,6 +130,15 @@ fn the_names_of_all_created_levels_are_synced() {
     create_dir_durably(&three).unwrap();
 }
 
+#[test]
+fn an_unreadable_parent_is_accepted_only_if_the_directory_existed() {
+    let home = tempfile::tempdir().unwrap();
+    let create = |path: &Path, error: ErrorKind| create_levels(path, &mut |_| Err(error.into()));
+    assert!(create(home.path(), ErrorKind::PermissionDenied).is_ok());
+    assert!(create(home.path(), ErrorKind::Other).is_err());
+    assert!(create(&home.path().join("new"), ErrorKind::PermissionDenied).is_err());
+}
+
 /// `/dev/full` rejects every write. After the first failure, operations on healthy files fail as
 /// well.
 #[test]

@@ -215,6 +215,44 @@ fn leaders_keep_the_entries_that_follow_a_snapshot_in_transfer() {
     assert_eq!(appends_to(5, &sent), [((4, 1), 2)]);
 }
 
+/// S1 has a snapshot up to entry 2, but is still sending the one up to entry 1 to S3.
+fn sending_an_older_snapshot() -> Server {
+    let mut server = compacted(None);
+    server.wait(Duration::from_millis(100));
+    server.propose();
+    server.receive(2, accepted(1, 2));
+    server.step(Input::Compact { index: Index(2) });
+    server
+}
+
+/// If each new snapshot restarted the transfer, a slow follower would never finish one.
+#[test]
+fn leaders_switch_to_a_newer_snapshot_only_after_many_unanswered_heartbeats() {
+    let mut server = sending_an_older_snapshot();
+    let sent = (0..25).flat_map(|_| server.wait(Duration::from_millis(100)));
+    let snapshot = |(_, message)| match message {
+        Message::InstallSnapshot(chunk) => Some(chunk.snapshot.last.index.0),
+        _ => None,
+    };
+    let snapshots: Vec<u64> = sent.filter_map(snapshot).collect();
+    assert!(snapshots.starts_with(&[1; 18]) && snapshots.ends_with(&[2; 5]), "{snapshots:?}");
+}
+
+#[test]
+fn leaders_keep_entries_for_a_follower_that_is_briefly_silent() {
+    let (term, snapshot) = (Term(1), EntryId::new(Term(1), Index(1)));
+    let installed = InstallSnapshotReply { term, snapshot, offset: 0, next: 0, done: true };
+    let sent = sending_an_older_snapshot().receive(3, Message::InstallSnapshotReply(installed));
+    assert_eq!(appends_to(3, &sent), [((1, 1), 1)]);
+}
+
+#[test]
+fn a_second_snapshot_at_the_same_index_is_not_written() {
+    let mut server = compacted(None);
+    server.step(Input::Compact { index: Index(1) });
+    assert_eq!(server.snapshots_written().len(), 1);
+}
+
 /// §7: a snapshot keeps the index and the term of its last entry, for the consistency check of the
 /// next append and for elections.
 #[test]

@@ -30,7 +30,7 @@ pub fn page(build: &Build, results: &BTreeMap<u32, Tested>, proofs: &Proofs) -> 
     let killed = results.values().filter(|tested| tested.stage.is_some());
     let seconds_of_killed: Vec<f64> = killed.map(|tested| tested.cpu_seconds).collect();
     let mut page = format!(
-        "# Mutants\n\n`cargo xtask mutants report` writes this page. [Run campaigns]\
+        "# Mutants\n\n`cargo xtask mutants report` writes this page.\n[Run campaigns]\
          (how-to/run-campaigns.md#test-the-tests)\nexplains it. Commit {}: {} of {} mutants \
          tested, in {:.1} hours of CPU time.\nA killed mutant took {:.1} seconds on average.\n\n\
          | source | tested | equivalent | killed by the laboratory | killed in total |\n\
