@@ -54,7 +54,7 @@ pub fn check_history(args: &Args) -> Result<u8, Usage> {
                 continue;
             }
         };
-        let limits = search_limits(args.memory.saturating_mul(1 << 20));
+        let limits = search_limits(args.memory.saturating_mul(1 << 20), file);
         let start = Instant::now();
         let verdict = match args.model {
             Kind::Register => check(&history, &Register, limits),
@@ -89,18 +89,13 @@ pub fn check_history(args: &Args) -> Result<u8, Usage> {
     Ok(worst)
 }
 
-/// What a search may use if the whole process may use `total` bytes.
-fn search_limits(total: usize) -> Limits {
-    // The allocator reserves memory in large blocks, and keeps the old copies of tables that grew.
-    let left = total.saturating_sub(resident_bytes().unwrap_or(0) + (16 << 20));
-    Limits { memory: (left / 3 * 2).max(1 << 20) }
-}
-
-/// The memory that this process uses now. `None` on other systems than Linux.
-fn resident_bytes() -> Option<usize> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    Some(line.trim_end_matches("kB").trim().parse::<usize>().ok()? << 10)
+/// What the search for a file may use if the whole process may use `total` bytes. The rest is an
+/// estimate, because a measurement would make the verdict depend on the files before this one.
+fn search_limits(total: usize, file: &Path) -> Limits {
+    const PROGRAM: usize = 32 << 20;
+    let history = file.metadata().map_or(0, |file| 4 * file.len() as usize);
+    // The allocator keeps the old copies of tables that grew.
+    Limits { memory: (total.saturating_sub(PROGRAM + history) / 3 * 2).max(1 << 20) }
 }
 
 fn read(file: &Path, args: &Args) -> Result<History, String> {
