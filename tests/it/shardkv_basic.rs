@@ -164,7 +164,7 @@ fn every_operation_works_while_groups_join_and_leave() {
             store.client(RetryPolicy::default(), move |clerk| read_all(clerk, round - 1)).await;
             store.client(RetryPolicy::default(), move |clerk| write_all(clerk, round)).await;
         }
-        // First no group owns any shard, then group 2 owns all of them.
+        // First no group owns any shard, then group 2 owns all shards.
         for number in 1..=3 {
             store.configure(move |clerk| leave(clerk, number)).await;
         }

@@ -174,7 +174,7 @@ fn a_deposed_leader_does_not_return_a_stale_configuration_as_the_latest() {
 struct IsolatedQueries {
     /// The number of the latest configuration that the other servers created.
     created: u64,
-    /// Replies from the old leader after it was isolated, and how many of them lack a
+    /// Replies from the old leader after it was isolated, and how many replies lack a
     /// configuration that existed before the query.
     answers: u32,
     stale: u32,

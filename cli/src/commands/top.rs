@@ -55,7 +55,7 @@ pub async fn top(cluster: &ClusterArgs, json: bool) -> CliResult {
     let mut terminal = ratatui::try_init().map_err(CliError::failed)?;
     let (inputs, received) = unbounded_channel();
     tokio::spawn(collect(client, inputs.clone()));
-    // A thread of its own, because reading blocks. It ends with the process.
+    // A separate thread, because reading blocks. It ends with the process.
     std::thread::spawn(move || {
         while let Ok(event) = event::read()
             && inputs.send(Input::Terminal(event)).is_ok()

@@ -1,8 +1,8 @@
 //! The idle clerks of a client. Each clerk executes its operations sequentially.
 //!
 //! A clerk opens a session before its first write, and uses it for all its writes. A shard that has
-//! too many sessions evicts some of them, even if their clerks still write. Therefore reads have
-//! clerks of their own, which never open a session: only concurrent writes need further sessions.
+//! too many sessions evicts some, even if their clerks still write. Therefore reads have
+//! separate clerks, which never open a session: only concurrent writes need further sessions.
 
 use shardlab::shardkv::Clerk;
 use shardlab::shardmaster::{GroupId, ShardConfig, ShardId, shard_of};

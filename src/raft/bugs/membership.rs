@@ -106,8 +106,8 @@ macro_rules! with_membership_bugs {
         rule: "thesis 4.2.2: step down when the change is committed",
         directed: ("removal-committed-with-a-later-entry", "progress"),
     }
-    /// A server votes only for members of its own configuration, although it may lack the change
-    /// that added the candidate (thesis 4.1).
+    /// A server votes only for members of its current configuration, although it may lack the
+    /// change that added the candidate (thesis 4.1).
     VoteForMembersOnly = "vote-for-members-only" {
         layer: Membership,
         difficulty: (Medium, because "it costs only progress, as with a vote denied for a longer \

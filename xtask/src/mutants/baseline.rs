@@ -1,4 +1,4 @@
-//! Lists the commands that can detect a mutant, and executes each of them without a mutant.
+//! Lists the commands that can detect a mutant, and executes each command without a mutant.
 
 use super::detector::{Detector, NO_RESULT, Stage, cores, in_parallel};
 use crate::{Result, strip};
@@ -34,8 +34,8 @@ pub struct TestProgram {
     pub package: PathBuf,
 }
 
-/// Executes all detectors without a mutant. Returns those that pass and reach a mutant, the fastest
-/// of each stage first.
+/// Executes all detectors without a mutant. Returns the detectors that pass and reach a mutant, the
+/// fastest of each stage first.
 pub fn measure(
     directory: &Path,
     laboratory: &Path,

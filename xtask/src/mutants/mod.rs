@@ -1,11 +1,11 @@
-//! Mutation testing: changes the labs in one small place at a time, and counts which changes the
+//! Mutation testing: makes single small changes to the labs, and counts which changes the
 //! laboratory and the tests detect.
 //!
 //! A build takes minutes, so one build contains all mutants, and the environment variable `MUTANT`
 //! selects one. An interrupted measurement continues with the results in `target/mutants`.
 //!
 //! The build also executes the scenarios and tests without a mutant, and records which mutants each
-//! of them reaches. A mutant then needs only the scenarios and tests that reach it.
+//! one reaches. A mutant then needs only the scenarios and tests that reach it.
 
 mod baseline;
 pub mod build;

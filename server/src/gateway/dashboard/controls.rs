@@ -2,7 +2,7 @@
 //! shards, and let groups join and leave.
 //!
 //! Some actions work only on the machine of the node. For these, the gateway runs the same command
-//! as an operator would, with the directory of its own cluster configuration. If the node is on
+//! as an operator would, with the directory of this node's cluster configuration. If the node is on
 //! another machine, the command fails, and the reply contains its error.
 
 use crate::client::Client;

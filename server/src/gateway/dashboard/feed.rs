@@ -2,7 +2,7 @@
 //! and only while there are viewers.
 //!
 //! Each viewer gets the latest overview when its connection is ready for more. So a slow viewer
-//! skips overviews, and takes no more memory than a fast one.
+//! skips overviews, and takes the same memory as a fast one.
 
 use super::collector::Collector;
 use super::overview::Overview;

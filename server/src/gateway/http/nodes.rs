@@ -59,7 +59,7 @@ pub async fn health() -> &'static str {
 }
 
 /// `GET /readyz`: this node reaches the leader of its group, which answers a linearizable read.
-/// Other groups do not count: if one of them fails, all nodes still serve the keys of the others.
+/// Other groups do not count: if one group fails, all nodes still serve the keys of the others.
 pub async fn readiness(State(context): State<Arc<Context>>) -> Result<&'static str, Problem> {
     match context.client.is_readable(context.own.role, READ_TIMEOUT).await {
         true => Ok("ok\n"),

@@ -19,7 +19,7 @@ pub const NEMESIS: Nemesis = Nemesis {
     targets_messages: false,
     install: |builder, plan, duration| {
         let often = [Effect::Write, Effect::Sync, Effect::Send, Effect::Emit];
-        // These effects are rare: most of them occur only when a file is replaced.
+        // These effects are rare: most occur only when a file is replaced.
         let seldom = [Effect::Rename, Effect::SyncDir, Effect::Truncate];
         let who =
             [Selector::Leader, Selector::Followers.any(1), Selector::All.any(1), Selector::All];
