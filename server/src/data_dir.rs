@@ -121,7 +121,15 @@ pub struct DataDir {
     identity: NodeIdentity,
     is_new: bool,
     /// Holds the lock.
-    _pid: File,
+    pid: File,
+}
+
+impl Drop for DataDir {
+    /// Closing the file is not enough: a child process that is just starting has a copy of the
+    /// descriptor, which keeps the lock.
+    fn drop(&mut self) {
+        let _ = flock(&self.pid, FlockOperation::Unlock);
+    }
 }
 
 impl DataDir {
@@ -140,7 +148,7 @@ impl DataDir {
         let found = check(path, identity)?;
         let is_new = found.is_none();
         let identity = found.unwrap_or_else(|| identity.clone());
-        Ok(DataDir { path: path.into(), identity, is_new, _pid: pid })
+        Ok(DataDir { path: path.into(), identity, is_new, pid })
     }
 
     /// Records at the first start that the directory belongs to this node. Call this after the host
@@ -405,6 +413,7 @@ mod tests {
         assert_eq!(running_pid(&path).unwrap(), i32::try_from(pid).ok());
         let error = DataDir::lock(&path, &identity(7, 1)).unwrap_err().to_string();
         assert!(error.contains(&format!("process {pid} has locked")), "{error}");
+        let _inherited = data_dir.pid.try_clone().unwrap();
         drop(data_dir);
         assert_eq!(running_pid(&path).unwrap(), None);
         fs::remove_dir_all(&path).unwrap();

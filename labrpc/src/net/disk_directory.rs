@@ -80,6 +80,16 @@ pub(crate) struct Directory {
     pub counts: Arc<Counts>,
 }
 
+impl Drop for Directory {
+    /// Closing the file is not enough: a child process that is just starting has a copy of the
+    /// descriptor, which keeps the lock.
+    fn drop(&mut self) {
+        if let Some(lock) = &self.lock {
+            let _ = flock(lock, FlockOperation::Unlock);
+        }
+    }
+}
+
 struct OpenFile {
     file: File,
     len: u64,

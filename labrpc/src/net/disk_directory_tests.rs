@@ -49,6 +49,7 @@ fn only_one_process_can_lock_a_directory() {
     assert_eq!(one.lock(), Ok(()));
     assert_eq!(one.lock(), Ok(()), "locking again succeeds");
     assert_eq!(other.lock(), Err(DiskError::Locked));
+    let _inherited = one.lock.as_ref().unwrap().try_clone().unwrap();
     drop(one);
     assert_eq!(other.lock(), Ok(()));
 }
