@@ -82,7 +82,7 @@ async fn server(env: Env, me: NodeId, bug: Option<rsm::Bug>) {
 
 async fn client(env: Env) {
     let policy = RetryPolicy { attempt_timeout: Duration::from_millis(50), ..Default::default() };
-    let mut clerk = rsm::Clerk::<Account>::new(env, SERVERS.to_vec(), KINDS, policy);
+    let mut clerk = rsm::ServiceClerk::<Account>::new(env, SERVERS.to_vec(), KINDS, policy);
     for _ in 0..20 {
         clerk.command(1).await.expect("a majority of the servers runs");
     }

@@ -66,7 +66,8 @@ async fn measure(root: &Path, entries: u64) {
     let mut config = HostConfig::new(CLIENT, 1);
     config.peers = [(MASTER, master_at.clone()), (SERVER, server_at.clone())].into();
     let client = Host::start(config).unwrap();
-    let mut masters = shardmaster::Clerk::new(client.env(), vec![MASTER], RetryPolicy::default());
+    let mut masters =
+        shardmaster::MasterClerk::new(client.env(), vec![MASTER], RetryPolicy::default());
     masters.join([(GROUP, vec![SERVER])]).await.unwrap();
     let mut clerk = Clerk::new(client.env(), vec![MASTER], RetryPolicy::default());
     clerk.put("first", "there").await.unwrap();

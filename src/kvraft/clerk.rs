@@ -12,7 +12,7 @@ use labrpc::{Env, Index};
 /// # Errors
 /// Every operation can fail. The [`Failure`] tells whether the command may have been executed. No
 /// command is executed twice.
-pub struct Clerk(rsm::Clerk<Kv>);
+pub struct Clerk(rsm::ServiceClerk<Kv>);
 
 impl Clerk {
     /// The clerk registers a session before its first command.
@@ -20,7 +20,7 @@ impl Clerk {
     /// # Panics
     /// If `servers` is empty.
     pub fn new(env: Env, servers: impl Into<rsm::Servers>, retry_policy: RetryPolicy) -> Clerk {
-        Clerk(rsm::Clerk::new(env, servers, KINDS, retry_policy))
+        Clerk(rsm::ServiceClerk::new(env, servers, KINDS, retry_policy))
     }
 
     pub fn set_retry_policy(&mut self, retry_policy: RetryPolicy) {

@@ -87,7 +87,7 @@ impl Failure {
 }
 
 /// A client of a service. The client runs one operation at a time.
-pub struct Clerk<M: StateMachine> {
+pub struct ServiceClerk<M: StateMachine> {
     env: Env,
     /// The shared list of servers, which may change at any time.
     shared_servers: Servers,
@@ -111,7 +111,7 @@ pub struct Clerk<M: StateMachine> {
 /// A response that needs no retry.
 type FinalResponse<M> = Response<<M as StateMachine>::Reply, <M as StateMachine>::Answer>;
 
-impl<M: StateMachine> Clerk<M> {
+impl<M: StateMachine> ServiceClerk<M> {
     /// Creates a clerk that first contacts the first of these servers.
     ///
     /// # Panics
@@ -121,11 +121,11 @@ impl<M: StateMachine> Clerk<M> {
         servers: impl Into<Servers>,
         kinds: Kinds,
         config: RetryPolicy,
-    ) -> Clerk<M> {
+    ) -> ServiceClerk<M> {
         let shared_servers = servers.into();
         let servers = shared_servers.list();
         assert!(!servers.is_empty(), "a clerk needs at least one server");
-        Clerk {
+        ServiceClerk {
             env,
             shared_servers,
             replica: servers[0],
@@ -207,7 +207,7 @@ impl<M: StateMachine> Clerk<M> {
     /// Executes an idempotent command, possibly several times. Such a command needs no session.
     ///
     /// # Errors
-    /// As for [`Clerk::command`].
+    /// As for [`ServiceClerk::command`].
     pub async fn apply_idempotent(
         &mut self,
         command: M::Command,
@@ -295,7 +295,7 @@ impl<M: StateMachine> Clerk<M> {
     /// Sends a request to one server after another until a response needs no retry.
     ///
     /// # Errors
-    /// As for [`Clerk::request`].
+    /// As for [`ServiceClerk::request`].
     async fn send(
         &mut self,
         request: Request<M::Command, M::Query>,

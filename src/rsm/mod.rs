@@ -38,7 +38,7 @@ pub(crate) mod sessions;
 pub mod snapshot_codec;
 
 pub use bugs::Bug;
-pub use clerk::{Clerk, Failure, RetryPolicy};
+pub use clerk::{Failure, RetryPolicy, ServiceClerk};
 pub use config::{Reads, ServiceConfig};
 pub use machine::{Malformed, StateMachine, TooLarge};
 pub use message::{Consistency, Kinds, ReplicaAnswer, Request, Response, Staleness};

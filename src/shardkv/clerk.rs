@@ -50,7 +50,7 @@ pub struct Scanned {
     pub positions: BTreeMap<ShardId, LogPosition>,
 }
 
-/// A response that [`rsm::Clerk::request`] returned. The group may still have rejected the request.
+/// A response from [`rsm::ServiceClerk::request`]. The group may still have rejected the request.
 type GroupResponse = Response<GroupReply, GroupAnswer>;
 
 /// A client of the sharded store. Its operations run sequentially.
@@ -62,7 +62,7 @@ pub struct Clerk {
     env: Env,
     retry_policy: RetryPolicy,
     /// Registers the session and provides the configurations.
-    master: rsm::Clerk<ShardMaster>,
+    master: rsm::ServiceClerk<ShardMaster>,
     masters: rsm::Servers,
     /// The latest known configuration.
     config: Option<ShardConfig>,
@@ -72,7 +72,7 @@ pub struct Clerk {
     /// that no longer serves the shard, so the next one first reads the configuration.
     config_is_doubtful: bool,
     /// A clerk for each contacted group, with the servers that it was created for.
-    groups: BTreeMap<GroupId, (Vec<NodeId>, rsm::Clerk<ShardKv>)>,
+    groups: BTreeMap<GroupId, (Vec<NodeId>, rsm::ServiceClerk<ShardKv>)>,
     session: Option<SessionId>,
     /// Serial number of the last command, in any group.
     seq: u64,
@@ -87,7 +87,7 @@ impl Clerk {
     pub fn new(env: Env, masters: impl Into<rsm::Servers>, retry_policy: RetryPolicy) -> Clerk {
         let masters = masters.into();
         let master =
-            rsm::Clerk::new(env.clone(), masters.clone(), shardmaster::KINDS, retry_policy);
+            rsm::ServiceClerk::new(env.clone(), masters.clone(), shardmaster::KINDS, retry_policy);
         Clerk {
             env,
             retry_policy,
@@ -290,7 +290,7 @@ impl Clerk {
     /// If `servers` is empty.
     pub async fn status(&mut self, servers: Vec<NodeId>) -> Result<GroupStatus, Failure> {
         let mut clerk =
-            rsm::Clerk::<ShardKv>::new(self.env.clone(), servers, KINDS, self.retry_policy);
+            rsm::ServiceClerk::<ShardKv>::new(self.env.clone(), servers, KINDS, self.retry_policy);
         match clerk.query(GroupQuery::Status).await? {
             (_, GroupAnswer::Status(status)) => Ok(status),
             _ => Err(Failure::Unknown),
@@ -460,7 +460,10 @@ impl Clerk {
     }
 
     /// The presumed owner of the shard, a clerk for this group, and the number of its servers.
-    fn route(&mut self, target: &Target) -> Option<(GroupId, &mut rsm::Clerk<ShardKv>, u32)> {
+    fn route(
+        &mut self,
+        target: &Target,
+    ) -> Option<(GroupId, &mut rsm::ServiceClerk<ShardKv>, u32)> {
         let config = self.older.as_ref().or(self.config.as_ref())?;
         let shard = match target {
             Target::Key(key) => shard_of(key, config.shards.len() as u32),
@@ -468,7 +471,8 @@ impl Clerk {
         };
         let group = config.owner(shard)?;
         let servers = config.groups.get(&group)?;
-        let clerk = || rsm::Clerk::new(self.env.clone(), servers.clone(), KINDS, self.retry_policy);
+        let clerk =
+            || rsm::ServiceClerk::new(self.env.clone(), servers.clone(), KINDS, self.retry_policy);
         let known = self.groups.entry(group).or_insert_with(|| (servers.clone(), clerk()));
         if known.0 != *servers {
             *known = (servers.clone(), clerk());

@@ -15,7 +15,7 @@ use super::server_config::MIGRATION_KINDS;
 use super::settings::{GroupSettings, MAX_PIECE};
 use super::shard::ShardSource;
 use crate::rsm::servers::Servers;
-use crate::rsm::{Clerk, Kinds, Reconciler, RetryPolicy, StateMachine};
+use crate::rsm::{Kinds, Reconciler, RetryPolicy, ServiceClerk, StateMachine};
 use crate::shardmaster::{self, ConfigNum, GroupId, ShardConfig, ShardId, ShardMaster};
 use bytes::Bytes;
 use futures::StreamExt;
@@ -75,7 +75,7 @@ impl Default for Timing {
 
 impl Timing {
     /// Doubles the timeout of a single attempt, after a missed deadline.
-    fn extend_attempts<M: StateMachine>(&mut self, clerk: &mut Clerk<M>) {
+    fn extend_attempts<M: StateMachine>(&mut self, clerk: &mut ServiceClerk<M>) {
         self.retry_policy.attempt_timeout =
             (self.retry_policy.attempt_timeout * 2).min(self.retry_policy.deadline);
         clerk.set_retry_policy(self.retry_policy);
@@ -362,8 +362,9 @@ impl Migration {
         group: Option<GroupId>,
         servers: impl Into<Servers>,
         kinds: Kinds,
-    ) -> Clerk<M> {
-        let mut clerk = Clerk::new(self.env.clone(), servers, kinds, self.timing.retry_policy);
+    ) -> ServiceClerk<M> {
+        let mut clerk =
+            ServiceClerk::new(self.env.clone(), servers, kinds, self.timing.retry_policy);
         if let Some(leader) = self.leaders.get(&group) {
             clerk.presume_leader(*leader);
         }
@@ -436,7 +437,7 @@ impl Reconciler<ShardKv> for Migration {
 struct ConfigPoller {
     env: Env,
     config: GroupSettings,
-    clerk: Clerk<ShardMaster>,
+    clerk: ServiceClerk<ShardMaster>,
     timing: Timing,
 }
 
@@ -483,9 +484,9 @@ fn adoption_error(config: &ShardConfig, shard_count: usize) -> Option<String> {
 struct SourceClient {
     env: Env,
     config: GroupSettings,
-    clerk: Clerk<ShardKv>,
+    clerk: ServiceClerk<ShardKv>,
     /// Asked for the new servers of the source group if the old ones do not answer.
-    master: Clerk<ShardMaster>,
+    master: ServiceClerk<ShardMaster>,
     source: ShardSource,
     timing: Timing,
 }
@@ -560,7 +561,7 @@ impl SourceClient {
         self.source.servers.extend(added);
         if let Some(&server) = self.source.servers.get(known) {
             let (env, servers) = (self.env.clone(), self.source.servers.clone());
-            self.clerk = Clerk::new(env, servers, MIGRATION_KINDS, self.timing.retry_policy);
+            self.clerk = ServiceClerk::new(env, servers, MIGRATION_KINDS, self.timing.retry_policy);
             self.clerk.presume_leader(server);
         }
     }

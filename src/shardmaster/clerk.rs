@@ -13,15 +13,19 @@ use labrpc::{Env, Index, NodeId};
 /// Every operation can fail. The [`Failure`] tells whether the command may have been executed. No
 /// command is executed twice. If the controller rejects a command, the operation succeeds and
 /// returns [`MasterReply::Refused`].
-pub struct Clerk(rsm::Clerk<ShardMaster>);
+pub struct MasterClerk(rsm::ServiceClerk<ShardMaster>);
 
-impl Clerk {
+impl MasterClerk {
     /// The clerk registers a session before its first command.
     ///
     /// # Panics
     /// If `servers` is empty.
-    pub fn new(env: Env, servers: impl Into<rsm::Servers>, retry_policy: RetryPolicy) -> Clerk {
-        Clerk(rsm::Clerk::new(env, servers, KINDS, retry_policy))
+    pub fn new(
+        env: Env,
+        servers: impl Into<rsm::Servers>,
+        retry_policy: RetryPolicy,
+    ) -> MasterClerk {
+        MasterClerk(rsm::ServiceClerk::new(env, servers, KINDS, retry_policy))
     }
 
     pub fn set_retry_policy(&mut self, retry_policy: RetryPolicy) {
@@ -42,7 +46,7 @@ impl Clerk {
         self.0.query(MasterQuery(num)).await
     }
 
-    /// [`Clerk::read`] without the index.
+    /// [`MasterClerk::read`] without the index.
     pub async fn query(&mut self, num: Option<ConfigNum>) -> Result<ShardConfig, Failure> {
         Ok(self.read(num).await?.1)
     }

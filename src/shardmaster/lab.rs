@@ -1,7 +1,7 @@
 //! Adapts the shard controller to the laboratory.
 
 use super::bugs::Bug;
-use super::clerk::Clerk;
+use super::clerk::MasterClerk;
 use super::operation::{MasterCommand, MasterReply};
 use super::server_config::{KINDS, MasterConfig, digest_of_snapshot};
 use super::settings::MasterSettings;
@@ -56,7 +56,7 @@ impl ControllerSystem for ShardlabMaster {
 
 /// A client of the shard controller in the laboratory.
 pub(crate) struct ControllerClerk {
-    clerk: Clerk,
+    clerk: MasterClerk,
     env: Env,
     retry_policy: RetryPolicy,
     /// The servers of each group in the plan; `None` if the plan has no groups.
@@ -72,7 +72,7 @@ impl ControllerClerk {
     ) -> ControllerClerk {
         let retry_policy = adapter::retry_policy(knobs);
         ControllerClerk {
-            clerk: Clerk::new(env.clone(), servers, retry_policy),
+            clerk: MasterClerk::new(env.clone(), servers, retry_policy),
             env,
             retry_policy,
             groups,

@@ -28,7 +28,7 @@ pub(crate) mod types;
 
 pub use crate::rsm::{Failure, Observation, Observer, Reads, RetryPolicy, Server};
 pub use bugs::Bug;
-pub use clerk::Clerk;
+pub use clerk::MasterClerk;
 pub use machine::ShardMaster;
 pub use operation::{
     MAX_GROUPS, MAX_GROUPS_AT_ONCE, MAX_SERVERS, MasterCommand, MasterQuery, MasterReply, Refusal,

@@ -19,9 +19,9 @@ const SHARDS: u32 = 8;
 const GROUPS: u32 = 3;
 
 /// A group of the store. Group 1 has servers 11 to 13, group 2 has servers 21 to 23, and so on.
-struct Group;
+struct GroupService;
 
-impl Service for Group {
+impl Service for GroupService {
     type Clerk = Clerk;
     type Bug = Bug;
 
@@ -54,13 +54,13 @@ const fn ms(millis: u64) -> Duration {
 }
 
 /// The controller and all groups.
-struct Store {
+struct ShardedStore {
     master: Cluster<Master<SHARDS>>,
-    groups: Vec<Cluster<Group>>,
+    groups: Vec<Cluster<GroupService>>,
 }
 
-impl Store {
-    fn start(lab: &SimHandle, snapshot_after: u64, bug: Option<Bug>) -> Arc<Store> {
+impl ShardedStore {
+    fn start(lab: &SimHandle, snapshot_after: u64, bug: Option<Bug>) -> Arc<ShardedStore> {
         let mut master = Cluster::from(lab, 1, 3);
         master.before_clients = 50;
         master.service.snapshot_after = Some(2_000);
@@ -73,7 +73,7 @@ impl Store {
             group.start();
             group
         };
-        Arc::new(Store { master, groups: (1..=GROUPS).map(group).collect() })
+        Arc::new(ShardedStore { master, groups: (1..=GROUPS).map(group).collect() })
     }
 
     /// Starts a client of the store and returns the result of its work.
@@ -93,7 +93,7 @@ impl Store {
     /// Starts a client of the controller and returns the result of its work.
     async fn configure<T, F>(
         &self,
-        work: impl FnOnce(shardmaster::Clerk) -> F + Send + 'static,
+        work: impl FnOnce(shardmaster::MasterClerk) -> F + Send + 'static,
     ) -> T
     where
         T: Send + 'static,
@@ -115,11 +115,11 @@ fn group(number: u64) -> (GroupId, Vec<NodeId>) {
     (GroupId(number), servers_of(number))
 }
 
-async fn join(mut clerk: shardmaster::Clerk, number: u64) {
+async fn join(mut clerk: shardmaster::MasterClerk, number: u64) {
     assert!(matches!(clerk.join([group(number)]).await, Ok(MasterReply::Configured(_))));
 }
 
-async fn leave(mut clerk: shardmaster::Clerk, number: u64) {
+async fn leave(mut clerk: shardmaster::MasterClerk, number: u64) {
     assert!(matches!(clerk.leave([GroupId(number)]).await, Ok(MasterReply::Configured(_))));
 }
 
@@ -146,7 +146,7 @@ async fn read_all(mut clerk: Clerk, round: u64) {
 #[test]
 fn every_operation_works_while_groups_join_and_leave() {
     run(1, NetConditions::default(), |lab| async move {
-        let store = Store::start(&lab, 1 << 20, None);
+        let store = ShardedStore::start(&lab, 1 << 20, None);
         store.configure(|clerk| join(clerk, 1)).await;
         let clerk = store.client(RetryPolicy::default(), |mut clerk| async move {
             assert_eq!(clerk.append("a", "1").await, Ok(KvReply::Written { version: 1 }));
@@ -187,7 +187,7 @@ fn every_operation_works_while_groups_join_and_leave() {
 #[test]
 fn a_client_with_a_short_timeout_finds_the_new_owner_of_a_dead_group() {
     run(3, NetConditions::default(), |lab| async move {
-        let store = Store::start(&lab, 1 << 20, None);
+        let store = ShardedStore::start(&lab, 1 << 20, None);
         store.configure(|clerk| join(clerk, 1)).await;
         let impatient = RetryPolicy { deadline: ms(1_000), ..RetryPolicy::default() };
         let mut clerk = store
@@ -214,7 +214,7 @@ fn a_client_with_a_short_timeout_finds_the_new_owner_of_a_dead_group() {
 /// key, and whether a read of the key succeeds.
 fn reads_while_a_source_is_down(bug: Option<Bug>) -> Vec<(bool, bool)> {
     run(2, NetConditions::default(), move |lab| async move {
-        let store = Store::start(&lab, 1 << 20, bug);
+        let store = ShardedStore::start(&lab, 1 << 20, bug);
         store
             .configure(|mut clerk| async move {
                 let all = [group(1), group(2), group(3)];
@@ -286,7 +286,7 @@ async fn tokens(mut clerk: Clerk, client: u64, count: u64) -> (Vec<String>, Vec<
 }
 
 /// Lets groups join and leave at random, and moves shards.
-async fn reconfigure(mut clerk: shardmaster::Clerk, lab: SimHandle, seed: u64, count: u32) {
+async fn reconfigure(mut clerk: shardmaster::MasterClerk, lab: SimHandle, seed: u64, count: u32) {
     let mut rng = Rng::new(seed, "reconfigure");
     let mut members: Vec<u64> = (1..=u64::from(GROUPS)).collect();
     for _ in 0..count {
@@ -314,7 +314,7 @@ async fn reconfigure(mut clerk: shardmaster::Clerk, lab: SimHandle, seed: u64, c
 }
 
 /// Crashes leaders and whole groups with power failures.
-async fn outages(store: Arc<Store>, lab: SimHandle, seed: u64, count: u32) {
+async fn outages(store: Arc<ShardedStore>, lab: SimHandle, seed: u64, count: u32) {
     let mut rng = Rng::new(seed, "outages");
     for _ in 0..count {
         lab.sleep(ms(rng.in_range(100..=500))).await;
@@ -333,7 +333,7 @@ async fn outages(store: Arc<Store>, lab: SimHandle, seed: u64, count: u32) {
 /// appends, or the first violation.
 fn appends_under_faults(seed: u64, bug: Option<Bug>) -> Result<usize, String> {
     run(seed, lossy_replies(), move |lab| async move {
-        let store = Store::start(&lab, 300, bug);
+        let store = ShardedStore::start(&lab, 300, bug);
         let all = [group(1), group(2), group(3)];
         store.configure(|mut clerk| async move { clerk.join(all).await.unwrap() }).await;
         let patience =
@@ -361,7 +361,7 @@ fn appends_under_faults(seed: u64, bug: Option<Bug>) -> Result<usize, String> {
 /// Checks that each acknowledged token is present once, and each token with an unknown outcome at
 /// most once. Returns the number of acknowledged tokens, or the first violation.
 async fn check_tokens(
-    store: &Store,
+    store: &ShardedStore,
     outcomes: Vec<(Vec<String>, Vec<String>)>,
     patience: RetryPolicy,
 ) -> Result<usize, String> {
@@ -393,7 +393,7 @@ async fn check_tokens(
 /// after the configuration that takes their shard away.
 fn appends_with_slow_followers(bug: Option<Bug>) -> Result<usize, String> {
     run(4, NetConditions::default(), move |lab| async move {
-        let store = Store::start(&lab, 1 << 20, bug);
+        let store = ShardedStore::start(&lab, 1 << 20, bug);
         store.configure(|clerk| join(clerk, 1)).await;
         store.client(RetryPolicy::default(), |clerk| write_all(clerk, 1)).await;
         let leader = store.groups[0].leader().expect("a leader has just replied");
@@ -426,7 +426,7 @@ fn a_command_logged_after_its_shard_was_given_away_is_executed_by_the_new_owner(
 
 /// Waits until all groups have the latest configuration and no pending work. Then all servers of a
 /// group must have the same state, and some server must have restored a snapshot.
-async fn wait_until_idle(store: &Store, lab: &SimHandle) -> Result<(), String> {
+async fn wait_until_idle(store: &ShardedStore, lab: &SimHandle) -> Result<(), String> {
     let last = store.configure(|mut clerk| async move { clerk.query(None).await.unwrap() }).await;
     for number in 1..=u64::from(GROUPS) {
         let patience = RetryPolicy { deadline: ms(3_000), ..RetryPolicy::default() };
@@ -461,7 +461,7 @@ async fn wait_until_idle(store: &Store, lab: &SimHandle) -> Result<(), String> {
         }
     }
     let restored =
-        |group: &Cluster<Group>| group.seen(|seen| seen.iter().any(|one| one.restores > 0));
+        |group: &Cluster<GroupService>| group.seen(|seen| seen.iter().any(|one| one.restores > 0));
     if !store.groups.iter().any(restored) {
         return Err("no server restored a snapshot".into());
     }

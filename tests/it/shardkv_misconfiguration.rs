@@ -371,7 +371,7 @@ fn a_repeated_idempotent_command_is_logged_once_while_it_is_pending() {
             RetryPolicy { attempt_timeout: ms(50), backoff: ms(10), ..RetryPolicy::default() };
         let reply = one.client_with_defaults(move |env| async move {
             let mut clerk =
-                rsm::Clerk::<ShardKv>::new(env, vec![leader], MIGRATION_KINDS, patience);
+                rsm::ServiceClerk::<ShardKv>::new(env, vec![leader], MIGRATION_KINDS, patience);
             clerk
                 .apply_idempotent(GroupCommand::DeleteFrozenCopy {
                     shard: ShardId(1),

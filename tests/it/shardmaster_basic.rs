@@ -6,13 +6,13 @@ use crate::world::{lossy_replies, run};
 use labrpc::NodeId;
 use labrpc::sim::{NetConditions, SimCommand as Order, SimDuration};
 use shardlab::shardmaster::{
-    Bug, Clerk, ConfigNum, Failure, GroupId, MAX_GROUPS_AT_ONCE, MasterReply, Reads, Refusal,
+    Bug, ConfigNum, Failure, GroupId, MAX_GROUPS_AT_ONCE, MasterClerk, MasterReply, Reads, Refusal,
     RetryPolicy, ShardConfig, ShardId,
 };
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-type Cluster = crate::world::Cluster<Master<10>>;
+type MasterCluster = crate::world::Cluster<Master<10>>;
 
 const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
@@ -30,7 +30,7 @@ fn count(config: &ShardConfig, group: u64) -> usize {
     config.shards.iter().filter(|owner| **owner == Some(GroupId(group))).count()
 }
 
-async fn every_operation(mut clerk: Clerk) {
+async fn every_operation(mut clerk: MasterClerk) {
     assert_eq!(clerk.query(None).await, Ok(ShardConfig::first(10)));
     assert_eq!(clerk.join([group(1), group(2)]).await, configured(1));
     assert_eq!(clerk.join([group(3)]).await, configured(2));
@@ -54,7 +54,7 @@ async fn every_operation(mut clerk: Clerk) {
 fn every_operation_works_with_each_way_to_serve_reads() {
     for reads in [Reads::ReadIndex, Reads::ThroughLog] {
         run(1, NetConditions::default(), move |lab| async move {
-            let mut cluster = Cluster::of(&lab, 3);
+            let mut cluster = MasterCluster::of(&lab, 3);
             cluster.service.reads = reads;
             cluster.start();
             cluster.client_with_defaults(every_operation).await;
@@ -66,7 +66,7 @@ fn every_operation_works_with_each_way_to_serve_reads() {
 fn each_configuration_is_created_once_and_survives_crashes_of_all_servers() {
     for seed in 0..15 {
         run(seed, lossy_replies(), move |lab| async move {
-            let mut cluster = Cluster::of(&lab, 3);
+            let mut cluster = MasterCluster::of(&lab, 3);
             cluster.service.snapshot_after = Some(300);
             cluster.start();
             let patience = RetryPolicy { attempt_timeout: ms(60), ..RetryPolicy::default() };
@@ -118,7 +118,7 @@ fn each_configuration_is_created_once_and_survives_crashes_of_all_servers() {
 }
 
 /// Returns all configurations up to number `last`, which must be the latest.
-async fn all_of(cluster: &Cluster, last: u64) -> Vec<ShardConfig> {
+async fn all_of(cluster: &MasterCluster, last: u64) -> Vec<ShardConfig> {
     let all = cluster.client_with_defaults(move |mut clerk| async move {
         let mut all = Vec::new();
         for num in (0..=last).map(ConfigNum) {
@@ -139,7 +139,7 @@ async fn all_of(cluster: &Cluster, last: u64) -> Vec<ShardConfig> {
 fn servers_that_rebalance_in_hash_order_diverge() {
     let states = |bug| {
         run(3, NetConditions::default(), move |lab| async move {
-            let mut cluster = Cluster::of(&lab, 3);
+            let mut cluster = MasterCluster::of(&lab, 3);
             cluster.bug = bug;
             cluster.start();
             let groups = (1..=7).map(group);
@@ -185,7 +185,7 @@ struct IsolatedQueries {
 /// Replies from the followers reach the old leader 280 ms late, so it steps down late.
 fn queries_to_an_isolated_leader(bug: Option<Bug>) -> IsolatedQueries {
     run(6, NetConditions::default(), move |lab| async move {
-        let mut cluster = Cluster::of(&lab, 3);
+        let mut cluster = MasterCluster::of(&lab, 3);
         cluster.bug = bug;
         cluster.start();
         let patience =

@@ -515,9 +515,9 @@ impl Client {
         }
     }
 
-    fn controller(&self) -> shardmaster::Clerk {
+    fn controller(&self) -> shardmaster::MasterClerk {
         self.masters.set(&self.registry.with_role(NodeRole::Controller));
-        shardmaster::Clerk::new(self.host.env(), self.masters.clone(), self.retry_policy)
+        shardmaster::MasterClerk::new(self.host.env(), self.masters.clone(), self.retry_policy)
     }
 }
 

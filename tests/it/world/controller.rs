@@ -5,13 +5,13 @@ use super::{Parts, Service};
 use labrpc::{Env, NodeId};
 use shardlab::raft::Node;
 use shardlab::rsm::{Malformed, Observer, RetryPolicy};
-use shardlab::shardmaster::{self, Bug, Clerk, MasterConfig, MasterSettings};
+use shardlab::shardmaster::{self, Bug, MasterClerk, MasterConfig, MasterSettings};
 
 /// The controller of a store with `SHARDS` shards.
 pub struct Master<const SHARDS: u32>;
 
 impl<const SHARDS: u32> Service for Master<SHARDS> {
-    type Clerk = Clerk;
+    type Clerk = MasterClerk;
     type Bug = Bug;
 
     async fn boot(
@@ -25,8 +25,8 @@ impl<const SHARDS: u32> Service for Master<SHARDS> {
         shardmaster::Server::boot(env, config, Some(observer)).await.unwrap().node().clone()
     }
 
-    fn clerk(env: Env, servers: Vec<NodeId>, patience: RetryPolicy) -> Clerk {
-        Clerk::new(env, servers, patience)
+    fn clerk(env: Env, servers: Vec<NodeId>, patience: RetryPolicy) -> MasterClerk {
+        MasterClerk::new(env, servers, patience)
     }
 
     fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed> {

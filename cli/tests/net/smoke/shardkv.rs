@@ -22,7 +22,7 @@ fn servers(group: GroupId) -> Vec<NodeId> {
 }
 
 /// Starts a controller and two groups, which have not joined yet.
-async fn start_all(hosts: &mut TestHosts) -> shardmaster::Clerk {
+async fn start_all(hosts: &mut TestHosts) -> shardmaster::MasterClerk {
     for id in masters() {
         let settings = shardmaster::MasterSettings {
             shards: SHARDS,
@@ -53,7 +53,7 @@ async fn start_all(hosts: &mut TestHosts) -> shardmaster::Clerk {
             shardkv::Server::boot(hosts.start(id), config, None).await.unwrap();
         }
     }
-    shardmaster::Clerk::new(hosts.client(), masters(), RetryPolicy::default())
+    shardmaster::MasterClerk::new(hosts.client(), masters(), RetryPolicy::default())
 }
 
 fn clerk(hosts: &mut TestHosts) -> Clerk {
@@ -61,7 +61,10 @@ fn clerk(hosts: &mut TestHosts) -> Clerk {
 }
 
 /// Waits until both groups have the latest configuration, and serve exactly their shards.
-async fn wait_until_settled(clerk: &mut Clerk, master: &mut shardmaster::Clerk) -> ShardConfig {
+async fn wait_until_settled(
+    clerk: &mut Clerk,
+    master: &mut shardmaster::MasterClerk,
+) -> ShardConfig {
     let latest = master.query(None).await.unwrap();
     for group in [GroupId(1), GroupId(2)] {
         let due = (0..).zip(&latest.shards).filter(|(_, owner)| **owner == Some(group));
