@@ -9,10 +9,10 @@ use std::task::{Context, Poll, Waker};
 /// Items for one reader. If an item does not fit, it is dropped.
 pub(crate) struct Queue<T> {
     limit: QueueLimit,
-    state: Mutex<State<T>>,
+    state: Mutex<QueueState<T>>,
 }
 
-struct State<T> {
+struct QueueState<T> {
     items: VecDeque<(T, usize)>,
     bytes: usize,
     reader: Option<Waker>,
@@ -21,11 +21,11 @@ struct State<T> {
 
 impl<T> Queue<T> {
     pub fn new(limit: QueueLimit) -> Queue<T> {
-        let state = State { items: VecDeque::new(), bytes: 0, reader: None, is_closed: false };
+        let state = QueueState { items: VecDeque::new(), bytes: 0, reader: None, is_closed: false };
         Queue { limit, state: Mutex::new(state) }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State<T>> {
+    fn lock(&self) -> MutexGuard<'_, QueueState<T>> {
         lock(&self.state)
     }
 
@@ -97,7 +97,7 @@ impl<T> Queue<T> {
     }
 }
 
-impl<T> State<T> {
+impl<T> QueueState<T> {
     /// Stores the waker of the current task, unless it is already stored.
     fn wait<R>(&mut self, context: &Context<'_>) -> Poll<R> {
         match &self.reader {

@@ -14,10 +14,10 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// The rate limiter for one category of log lines.
 #[derive(Default)]
-pub struct RateLimiter(Mutex<State>);
+pub struct RateLimiter(Mutex<LimiterState>);
 
 #[derive(Default)]
-struct State {
+struct LimiterState {
     /// When the budget is completely refilled.
     refilled_at: Time,
     suppressed: u64,

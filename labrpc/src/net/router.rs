@@ -141,10 +141,10 @@ impl Router {
 #[derive(Default)]
 pub(crate) struct Calls {
     last: AtomicU64,
-    waiting: Mutex<BTreeMap<u64, Call>>,
+    waiting: Mutex<BTreeMap<u64, WaitingCall>>,
 }
 
-struct Call {
+struct WaitingCall {
     /// Only this node may reply.
     to: NodeId,
     answer: Option<Bytes>,
@@ -152,14 +152,14 @@ struct Call {
 }
 
 impl Calls {
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, Call>> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, WaitingCall>> {
         lock(&self.waiting)
     }
 
     /// A new call number, unique within this boot.
     pub fn open(&self, to: NodeId) -> u64 {
         let call = self.last.fetch_add(1, Ordering::Relaxed) + 1;
-        self.lock().insert(call, Call { to, answer: None, caller: None });
+        self.lock().insert(call, WaitingCall { to, answer: None, caller: None });
         call
     }
 

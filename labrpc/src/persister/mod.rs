@@ -154,7 +154,7 @@ macro_rules! bug {
 
 /// A log as read from disk.
 #[derive(Debug)]
-struct Log {
+struct RecoveredLog {
     generation: u64,
     records: Records,
     tail: Tail,
@@ -192,7 +192,10 @@ pub fn read_records(
     Ok(read_log(directory, identity)?.map(|log| log.records))
 }
 
-fn read_log(directory: &dyn Directory, identity: &str) -> Result<Option<Log>, RecoveryError> {
+fn read_log(
+    directory: &dyn Directory,
+    identity: &str,
+) -> Result<Option<RecoveredLog>, RecoveryError> {
     let names = directory.names();
     if let Some(bytes) = directory.content(IDENTITY) {
         read_sealed(IDENTITY, &bytes, IDENTITY_SALT, identity)?;
@@ -212,7 +215,7 @@ fn read_log(directory: &dyn Directory, identity: &str) -> Result<Option<Log>, Re
     let bytes = directory.content(&file).unwrap_or_default();
     let Scan { records, tail, torn } = verify::scan_log(&file, &bytes, generation, identity)?;
     let records = Records::from_ranges(bytes.into_owned(), records[1..].to_vec());
-    Ok(Some(Log { generation, records, tail, is_torn: torn.is_some() }))
+    Ok(Some(RecoveredLog { generation, records, tail, is_torn: torn.is_some() }))
 }
 
 /// Reads the content of a snapshot.

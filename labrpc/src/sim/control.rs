@@ -2,7 +2,7 @@
 
 use super::identity::SecondProcess;
 use super::limits::Ending;
-use super::node::{ServiceTime, State};
+use super::node::{NodeState, ServiceTime};
 use super::observe::{Observed, SimCommand};
 use super::world::{BootId, Deferred, Scheduled, World};
 use crate::id::NodeId;
@@ -89,7 +89,7 @@ impl World {
             }
             SimCommand::CrashBoot { node, boot } => {
                 let process = &self.nodes[node.slot()];
-                let has_not_begun = process.state == State::Down && process.boot < boot;
+                let has_not_begun = process.state == NodeState::Down && process.boot < boot;
                 if has_not_begun || self.is_running(BootId { node, boot }) {
                     self.crash(node, false);
                 }
@@ -108,15 +108,15 @@ impl World {
     }
 
     fn start_soon(&mut self, node: NodeId) {
-        if self.nodes[node.slot()].state == State::Down {
+        if self.nodes[node.slot()].state == NodeState::Down {
             self.defer(Deferred::Start(node));
         }
     }
 
     fn pause(&mut self, id: NodeId) {
         let node = &mut self.nodes[id.slot()];
-        if node.state == State::Up {
-            node.state = State::Paused;
+        if node.state == NodeState::Up {
+            node.state = NodeState::Paused;
             if let Some(machine) = self.machines[id.slot()].clone() {
                 self.defer(Deferred::Pause(machine));
             }
@@ -126,8 +126,8 @@ impl World {
 
     fn resume(&mut self, id: NodeId) {
         let node = &mut self.nodes[id.slot()];
-        if node.state == State::Paused {
-            node.state = State::Up;
+        if node.state == NodeState::Paused {
+            node.state = NodeState::Up;
             if let Some(machine) = self.machines[id.slot()].clone() {
                 self.defer(Deferred::Resume(machine));
             }

@@ -3,7 +3,7 @@
 
 use super::env::SimEnv;
 use super::panic_guard::guarded;
-use super::world::{Deferred, Shared};
+use super::world::{Deferred, SharedWorld};
 use crate::env::Env;
 use crate::id::NodeId;
 use madsim::runtime::Handle;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 /// Runs until it is dropped.
-pub(crate) async fn pump(shared: Arc<Shared>, handle: Handle) {
+pub(crate) async fn pump(shared: Arc<SharedWorld>, handle: Handle) {
     poll_fn(|context| {
         loop {
             let deferred = {
@@ -33,7 +33,7 @@ pub(crate) async fn pump(shared: Arc<Shared>, handle: Handle) {
 
 /// Executes deferred work. This can run the nodes' code, so the caller must not hold the world's
 /// lock.
-fn execute(what: Deferred, shared: &Arc<Shared>, handle: &Handle) {
+fn execute(what: Deferred, shared: &Arc<SharedWorld>, handle: &Handle) {
     match what {
         Deferred::Kill(machine) => handle.kill(machine.id()),
         Deferred::Pause(machine) => handle.pause(machine.id()),
@@ -45,11 +45,11 @@ fn execute(what: Deferred, shared: &Arc<Shared>, handle: &Handle) {
 /// Starts a node. Each boot uses a new madsim node: restarting the existing one could run the new
 /// boot before the old one is dropped. A node that halted because a peer refused it cannot start
 /// again from the same disk.
-fn start(node: NodeId, shared: &Arc<Shared>, handle: &Handle) {
+fn start(node: NodeId, shared: &Arc<SharedWorld>, handle: &Handle) {
     let (boot_fn, id) = {
         let world = shared.lock();
         let entry = &world.nodes[node.slot()];
-        let can_start = entry.state == super::node::State::Down && !entry.host.is_refused;
+        let can_start = entry.state == super::node::NodeState::Down && !entry.host.is_refused;
         (can_start.then(|| entry.boot_fn.clone()).flatten(), world.identity(node))
     };
     let Some(boot_fn) = boot_fn else { return };

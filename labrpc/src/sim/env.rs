@@ -7,7 +7,7 @@
 use super::disk_ops::Issued;
 use super::observe::{Effect, Observed};
 use super::panic_guard::guarded;
-use super::world::{BootId, Shared};
+use super::world::{BootId, SharedWorld};
 use crate::disk_op::{DiskError, DiskOp};
 use crate::event::Event;
 use crate::id::NodeId;
@@ -25,7 +25,7 @@ use std::task::{Context, Poll};
 
 /// One boot of one node.
 pub(crate) struct SimEnv {
-    pub shared: Arc<Shared>,
+    pub shared: Arc<SharedWorld>,
     /// The id of the node. A second process of the node has the same id, but another `boot_id`.
     pub id: NodeId,
     pub boot_id: BootId,

@@ -5,7 +5,7 @@
 //! connections, so they compare their boots when one of them starts, and before each message. The
 //! comparison is no event of the run. Only its effects are: a lost message, or a node that halts.
 
-use super::node::{Node, State};
+use super::node::{Node, NodeState};
 use super::observe::Observed;
 use super::rule::NodeSet;
 use super::world::{Deferred, World};
@@ -86,7 +86,7 @@ impl World {
         if *trusts_boot_numbers {
             claim.remembered = known;
         }
-        let is_outdated = if *state == State::Up {
+        let is_outdated = if *state == NodeState::Up {
             host.peers.admit(id, claim).is_err()
         } else {
             // A node that is down or paused remembers no new boot, but its disk contains the latest
@@ -101,7 +101,7 @@ impl World {
         if self.identity(from) == self.identity(to) || self.net.is_cut(from, to) {
             return Handshake::Accepted;
         }
-        let replies = self.nodes[to.slot()].state == State::Up && !self.net.is_cut(to, from);
+        let replies = self.nodes[to.slot()].state == NodeState::Up && !self.net.is_cut(to, from);
         if self.refuses(to, from) {
             Handshake::Refused { told: replies }
         } else if replies && self.refuses(from, to) {
@@ -116,7 +116,7 @@ impl World {
     /// addresses.
     pub fn introduce(&mut self, node: NodeId) {
         for peer in (1..self.nodes.len() as u32).map(NodeId) {
-            if self.nodes[peer.slot()].state == State::Up
+            if self.nodes[peer.slot()].state == NodeState::Up
                 && matches!(self.shake_hands(node, peer), Handshake::Refused { told: true })
             {
                 return self.stop_refused(node);

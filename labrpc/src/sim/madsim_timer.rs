@@ -3,7 +3,7 @@
 //! The world's queue contains all scheduled events, including those for the timers of nodes. Each
 //! event gets one madsim timer, which fires when the event is due. The timer fires *inside*
 //! madsim's clock while the clock advances, and the world runs its due events right there
-//! ([`super::world::Shared::on_timer`]), without a task. This has two consequences:
+//! ([`super::world::SharedWorld::on_timer`]), without a task. This has two consequences:
 //!
 //! * madsim's list of timers is locked while a timer fires, so the world cannot add a timer then.
 //!   The pump, which is a task, sets the missing timers before time advances.

@@ -75,7 +75,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 pub(crate) use world::BootId;
-use world::{Shared, World};
+use world::{SharedWorld, World};
 
 /// The parameters of a run.
 pub struct Setup {
@@ -153,14 +153,14 @@ async fn run_world(setup: Setup, main: Main<'_>) -> Finished<()> {
         setup.limits,
         setup.observer,
     );
-    let shared = Shared::new(world);
+    let shared = SharedWorld::new(world);
     let boot_id = {
         let mut world = shared.lock();
         // This event guarantees that madsim always has a timer and never reports a deadlock.
         world.schedule(setup.limits.time.nanos(), world::Scheduled::TimeLimit);
         world.grow(NodeId(0));
         world.nodes[0] = node::Node::new(0);
-        world.nodes[0].state = node::State::Up;
+        world.nodes[0].state = node::NodeState::Up;
         BootId { node: NodeId(0), boot: 0 }
     };
     drop(machine.spawn(deferred::pump(shared.clone(), handle.clone())));
@@ -192,7 +192,7 @@ async fn run_world(setup: Setup, main: Main<'_>) -> Finished<()> {
 
 /// Drops all tasks, so that the memory of a campaign does not grow with each run.
 async fn finish(
-    shared: &Arc<Shared>,
+    shared: &Arc<SharedWorld>,
     handle: &Handle,
     machine: &madsim::runtime::NodeHandle,
     outcome: Result<(), Ending>,

@@ -3,7 +3,7 @@
 use super::conditions::NetConditions;
 use super::hash_rng::HashRng;
 use super::identity::Handshake;
-use super::node::State;
+use super::node::NodeState;
 use super::observe::{DropReason, Observed, Packet, SendOutcome};
 use super::rule::{MessageAction, NodeSet, Rules};
 use super::world::{Scheduled, World};
@@ -247,7 +247,7 @@ impl World {
         let node = &mut self.nodes[packet.to.slot()];
         if node.service_time.each == 0
             || node.service_time.of(packet.kind) == 0
-            || node.state == State::Down
+            || node.state == NodeState::Down
         {
             return self.deliver(packet);
         }
@@ -262,7 +262,7 @@ impl World {
             return self.lose(&packet, DropReason::Cut);
         }
         let node = &mut self.nodes[packet.to.slot()];
-        if node.state == State::Down {
+        if node.state == NodeState::Down {
             return self.lose(&packet, DropReason::Down);
         }
         let refused = match packet.direction {

@@ -22,7 +22,7 @@ pub type BootFn = Arc<dyn Fn(Env) -> BoxFuture<'static, ()> + Send + Sync>;
 /// One node.
 pub(crate) struct Node {
     pub boot_fn: Option<BootFn>,
-    pub state: State,
+    pub state: NodeState,
     /// The number of boots so far. Operations of an older boot have no effect.
     pub boot: u32,
     pub clock: NodeClock,
@@ -71,7 +71,7 @@ impl ServiceTime {
 
 /// Whether a node is running.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum State {
+pub(crate) enum NodeState {
     Down,
     Up,
     Paused,
@@ -81,7 +81,7 @@ impl Node {
     pub fn new(clock_offset: u64) -> Node {
         Node {
             boot_fn: None,
-            state: State::Down,
+            state: NodeState::Down,
             boot: 0,
             clock: NodeClock::new(clock_offset, TRUE_RATE),
             inbox: Inbox::default(),

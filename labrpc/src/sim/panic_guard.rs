@@ -5,7 +5,7 @@
 //! source location.
 
 use super::limits::Ending;
-use super::world::Shared;
+use super::world::SharedWorld;
 use crate::id::NodeId;
 use futures::FutureExt;
 use std::any::Any;
@@ -63,7 +63,11 @@ pub(crate) fn describe(payload: &(dyn Any + Send)) -> String {
 }
 
 /// Runs a task, and ends the run if the task panics.
-pub(crate) async fn guarded(shared: Arc<Shared>, node: NodeId, task: impl Future<Output = ()>) {
+pub(crate) async fn guarded(
+    shared: Arc<SharedWorld>,
+    node: NodeId,
+    task: impl Future<Output = ()>,
+) {
     if let Err(payload) = AssertUnwindSafe(task).catch_unwind().await {
         let message = describe(&*payload);
         shared.lock().end(Ending::Panic { node, message });

@@ -11,12 +11,12 @@ use std::collections::BinaryHeap;
 pub(crate) struct EventQueue<T> {
     /// (time, number, slot). The payload stays in its slot, so the heap moves only three words.
     order: BinaryHeap<Reverse<(u64, u64, u32)>>,
-    slots: Vec<Option<Entry<T>>>,
+    slots: Vec<Option<QueueEntry<T>>>,
     free: Vec<u32>,
     queued: u64,
 }
 
-struct Entry<T> {
+struct QueueEntry<T> {
     item: T,
     /// Whether a timer is set for this event.
     timed: bool,
@@ -43,7 +43,7 @@ impl<T> EventQueue<T> {
         });
         self.queued += 1;
         let number = self.queued;
-        self.slots[slot as usize] = Some(Entry { item, timed: false, number });
+        self.slots[slot as usize] = Some(QueueEntry { item, timed: false, number });
         self.order.push(Reverse((at, number, slot)));
         Ticket { at, number, slot }
     }

@@ -12,7 +12,7 @@ use super::identity::{HostFiles, SecondProcess};
 use super::limits::{Counters, Ending, RunLimits};
 use super::madsim_timer::Timer;
 use super::net::Network;
-use super::node::{Node, State};
+use super::node::{Node, NodeState};
 use super::observe::{
     CrashPoint, CrashTiming, Effect, EventTime, Observed, Observer, Packet, SimCommand,
 };
@@ -27,11 +27,11 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::task::{Wake, Waker};
 
 /// The world, shared by all tasks of the run.
-pub(crate) struct Shared(Mutex<World>);
+pub(crate) struct SharedWorld(Mutex<World>);
 
-impl Shared {
-    pub fn new(world: World) -> Arc<Shared> {
-        let shared = Arc::new(Shared(Mutex::new(world)));
+impl SharedWorld {
+    pub fn new(world: World) -> Arc<SharedWorld> {
+        let shared = Arc::new(SharedWorld(Mutex::new(world)));
         let timer_waker = Waker::from(Arc::new(TimerWaker(Arc::downgrade(&shared))));
         shared.lock().timer.set_timer_waker(timer_waker);
         shared
@@ -60,7 +60,7 @@ impl Shared {
 }
 
 /// The waker that madsim's timers call.
-struct TimerWaker(Weak<Shared>);
+struct TimerWaker(Weak<SharedWorld>);
 
 impl Wake for TimerWaker {
     fn wake(self: Arc<TimerWaker>) {
@@ -177,7 +177,7 @@ impl World {
     /// Whether this boot is still running and the run has not ended.
     pub fn is_running(&self, boot_id: BootId) -> bool {
         let node = &self.nodes[boot_id.node.slot()];
-        node.boot == boot_id.boot && node.state != State::Down && self.ended.is_none()
+        node.boot == boot_id.boot && node.state != NodeState::Down && self.ended.is_none()
     }
 
     /// Called before an effect of a node. Returns `false` if the effect must not happen, because
@@ -389,7 +389,7 @@ impl World {
         }
         let boot_id = BootId { node: id, boot: self.nodes[id.slot()].boot };
         let node = &mut self.nodes[id.slot()];
-        if node.state == State::Down {
+        if node.state == NodeState::Down {
             let pending = node.disk.has_unsynced_changes();
             self.deferred
                 .retain(|deferred| !matches!(deferred, Deferred::Start(other) if *other == id));
@@ -399,7 +399,7 @@ impl World {
             }
             return;
         }
-        node.state = State::Down;
+        node.state = NodeState::Down;
         let pending = node.disk.has_unsynced_changes() || !node.disk_in_flight.is_empty();
         let flights = node.forget();
         self.disk_abandon(boot_id, flights.into_iter());
@@ -415,7 +415,7 @@ impl World {
     /// Records that a node starts on this madsim node.
     pub fn boot(&mut self, id: NodeId, machine: NodeHandle) -> BootId {
         let node = &mut self.nodes[id.slot()];
-        node.state = State::Up;
+        node.state = NodeState::Up;
         node.boot += 1;
         let boot = node.boot;
         // No other boot of any process in this run has the same token.
@@ -497,13 +497,13 @@ impl View<'_> {
 
     /// Whether the node is up. A paused node is up.
     pub fn is_up(&self, node: NodeId) -> bool {
-        self.0.nodes.get(node.slot()).is_some_and(|node| node.state != State::Down)
+        self.0.nodes.get(node.slot()).is_some_and(|node| node.state != NodeState::Down)
     }
 
     /// The nodes that are up, including paused ones.
     pub fn up(&self) -> NodeSet {
         let up = |(slot, node): (usize, &Node)| {
-            (node.state != State::Down).then_some(NodeId(slot as u32))
+            (node.state != NodeState::Down).then_some(NodeId(slot as u32))
         };
         self.0.nodes.iter().enumerate().filter_map(up).collect()
     }
@@ -540,7 +540,7 @@ impl View<'_> {
 
     /// Whether the node is paused.
     pub fn is_paused(&self, node: NodeId) -> bool {
-        self.0.nodes.get(node.slot()).is_some_and(|node| node.state == State::Paused)
+        self.0.nodes.get(node.slot()).is_some_and(|node| node.state == NodeState::Paused)
     }
 
     /// Whether the link from one node to the other is not cut.

@@ -29,7 +29,7 @@ struct Known {
     refused: Vec<String>,
 }
 
-type Shared = Arc<Mutex<Known>>;
+type SharedKnown = Arc<Mutex<Known>>;
 
 fn number(record: &[u8]) -> u64 {
     u64::from_le_bytes(record[..8].try_into().unwrap())
@@ -43,7 +43,7 @@ fn record(n: u64) -> Vec<u8> {
 }
 
 /// Opens the log, compares it with the expected state, and appends records until the node crashes.
-async fn write_until_the_crash(env: Env, known: Shared, bug: Option<PersisterBug>) {
+async fn write_until_the_crash(env: Env, known: SharedKnown, bug: Option<PersisterBug>) {
     let (mut persister, records) = match Persister::open(env.disk(), "S1", bug).await {
         Ok(opened) => opened,
         Err(refused) => {
@@ -97,7 +97,7 @@ fn torture(seed: u64, bug: Option<PersisterBug>) -> Known {
         sync: DurationRange::of(SimDuration::micros(100), SimDuration::micros(900)),
         ..DiskConditions::default()
     };
-    let known = Shared::default();
+    let known = SharedKnown::default();
     let shared = known.clone();
     world(seed, NetConditions::default(), move |sim: SimHandle| async move {
         sim.add_node(S1, disk, boot_fn(move |env| write_until_the_crash(env, shared.clone(), bug)));

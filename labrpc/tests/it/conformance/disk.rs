@@ -1,10 +1,10 @@
 //! Files and their names. Only the simulator has power failures: `tests/it/persister.rs` and
 //! `src/sim/disk_tests.rs` test them.
 
-use crate::conformance::world::{S1, World};
+use crate::conformance::world::{S1, TestWorld};
 use labrpc::DiskError;
 
-pub async fn files_can_be_written_read_and_truncated<W: World>(world: W) {
+pub async fn files_can_be_written_read_and_truncated<W: TestWorld>(world: W) {
     let disk = world.env(S1).disk();
     disk.append("f", &b"hello"[..]).await.unwrap();
     disk.append("f", &b" world"[..]).await.unwrap();
@@ -30,7 +30,7 @@ pub async fn files_can_be_written_read_and_truncated<W: World>(world: W) {
     assert_eq!(disk.len("empty").await, Ok(0));
 }
 
-pub async fn append_and_sync_appends_to_the_end_of_the_file<W: World>(world: W) {
+pub async fn append_and_sync_appends_to_the_end_of_the_file<W: TestWorld>(world: W) {
     let disk = world.env(S1).disk();
     disk.append_and_sync("f", &b"one"[..]).await.unwrap();
     disk.append("f", &b" two"[..]).await.unwrap();
@@ -38,7 +38,7 @@ pub async fn append_and_sync_appends_to_the_end_of_the_file<W: World>(world: W) 
     assert_eq!(disk.read("f").await.unwrap(), b"one two three");
 }
 
-pub async fn files_can_be_renamed_listed_and_removed<W: World>(world: W) {
+pub async fn files_can_be_renamed_listed_and_removed<W: TestWorld>(world: W) {
     let disk = world.env(S1).disk();
     assert_eq!(disk.list().await, Ok(vec![]));
     for name in ["b", "a", "c.tmp"] {
@@ -65,7 +65,7 @@ pub async fn files_can_be_renamed_listed_and_removed<W: World>(world: W) {
     assert_eq!(disk.list().await.unwrap(), ["a", "b", "c.tmp"]);
 }
 
-pub async fn operations_on_a_missing_file_fail_without_side_effects<W: World>(world: W) {
+pub async fn operations_on_a_missing_file_fail_without_side_effects<W: TestWorld>(world: W) {
     let disk = world.env(S1).disk();
     let missing = DiskError::NotFound("f".into());
     assert_eq!(disk.read("f").await, Err(missing.clone()));
@@ -79,7 +79,7 @@ pub async fn operations_on_a_missing_file_fail_without_side_effects<W: World>(wo
     disk.sync("f").await.unwrap();
 }
 
-pub async fn written_data_survives_the_end_of_a_process<W: World>(world: W) {
+pub async fn written_data_survives_the_end_of_a_process<W: TestWorld>(world: W) {
     for boot in 0..3u8 {
         let disk = world.env(S1).disk();
         disk.append("f", vec![boot]).await.unwrap();
@@ -98,7 +98,7 @@ pub async fn written_data_survives_the_end_of_a_process<W: World>(world: W) {
     }
 }
 
-pub async fn the_owner_of_a_lock_and_its_next_boot_can_lock_the_directory_again<W: World>(
+pub async fn the_owner_of_a_lock_and_its_next_boot_can_lock_the_directory_again<W: TestWorld>(
     world: W,
 ) {
     for _ in 0..3 {

@@ -1,6 +1,6 @@
 //! One-way messages and calls.
 
-use crate::conformance::world::{S1, S2, S3, World, ms, soon, within};
+use crate::conformance::world::{S1, S2, S3, TestWorld, ms, soon, within};
 use bytes::Bytes;
 use futures::poll;
 use labrpc::{CallError, Env, Kind, NodeId};
@@ -25,7 +25,7 @@ async fn call(env: &Env, to: NodeId, body: &'static [u8]) -> Result<Bytes, CallE
     env.call(to, PING, body, env.now() + ms(5_000)).await
 }
 
-pub async fn a_message_arrives_as_it_was_sent<W: World>(world: W) {
+pub async fn a_message_arrives_as_it_was_sent<W: TestWorld>(world: W) {
     let (one, two) = (world.env(S1), world.env(S2));
     assert!(two.try_recv().is_none());
     let large: Vec<u8> = (0..300_000u32).map(|n| n as u8).collect();
@@ -43,7 +43,7 @@ pub async fn a_message_arrives_as_it_was_sent<W: World>(world: W) {
     assert_ne!(PING, PONG);
 }
 
-pub async fn messages_arrive_in_order_including_those_to_the_sender_itself<W: World>(world: W) {
+pub async fn messages_arrive_in_order_including_those_to_the_sender_itself<W: TestWorld>(world: W) {
     let one = world.env(S1);
     for to in [S2, S1] {
         let receiver = world.env(to);
@@ -55,7 +55,7 @@ pub async fn messages_arrive_in_order_including_those_to_the_sender_itself<W: Wo
     }
 }
 
-pub async fn each_call_gets_its_own_reply<W: World>(world: W) {
+pub async fn each_call_gets_its_own_reply<W: TestWorld>(world: W) {
     let (one, two, three) = (world.env(S1), world.env(S2), world.env(S3));
     let own = two.clone();
     two.spawn(async move {
@@ -82,13 +82,13 @@ pub async fn each_call_gets_its_own_reply<W: World>(world: W) {
     assert_eq!(answers, [Ok("S1a".into()), Ok("S3b".into()), Ok("S1c".into()), Ok("S3d".into())]);
 }
 
-pub async fn a_node_can_call_itself<W: World>(world: W) {
+pub async fn a_node_can_call_itself<W: TestWorld>(world: W) {
     let one = world.env(S1);
     serve(&one);
     assert_eq!(call(&one, S1, b"me").await.unwrap(), "me!");
 }
 
-pub async fn a_call_without_a_reply_ends_at_its_deadline<W: World>(world: W) {
+pub async fn a_call_without_a_reply_ends_at_its_deadline<W: TestWorld>(world: W) {
     let one = world.env(S1);
     // A node that does not reply, and a node that does not exist.
     for to in [S2, NodeId(9)] {
@@ -99,7 +99,7 @@ pub async fn a_call_without_a_reply_ends_at_its_deadline<W: World>(world: W) {
     }
 }
 
-pub async fn a_late_reply_is_dropped<W: World>(world: W) {
+pub async fn a_late_reply_is_dropped<W: TestWorld>(world: W) {
     let (one, two) = (world.env(S1), world.env(S2));
     let first = one.call(S2, PING, &b"first"[..], one.now() + ms(40)).await;
     assert_eq!(first, Err(CallError::Deadline));
@@ -117,7 +117,7 @@ pub async fn a_late_reply_is_dropped<W: World>(world: W) {
     assert_eq!(second.await.unwrap(), "in time");
 }
 
-pub async fn dropping_a_recv_loses_no_message<W: World>(world: W) {
+pub async fn dropping_a_recv_loses_no_message<W: TestWorld>(world: W) {
     let (one, two) = (world.env(S1), world.env(S2));
     let (sends, mut seen, mut given_up) = (one.clone(), Vec::new(), 0);
     one.spawn(async move {
@@ -138,7 +138,7 @@ pub async fn dropping_a_recv_loses_no_message<W: World>(world: W) {
     assert!(given_up > 10, "too few receives were dropped: {given_up}");
 }
 
-pub async fn dropping_a_call_does_not_affect_other_calls<W: World>(world: W) {
+pub async fn dropping_a_call_does_not_affect_other_calls<W: TestWorld>(world: W) {
     let (one, two) = (world.env(S1), world.env(S2));
     serve(&two);
     let mut waited = 0;
@@ -158,7 +158,7 @@ pub async fn dropping_a_call_does_not_affect_other_calls<W: World>(world: W) {
     assert!(waited > 0, "no call was dropped while it waited");
 }
 
-pub async fn sending_never_waits<W: World>(world: W) {
+pub async fn sending_never_waits<W: TestWorld>(world: W) {
     let (one, two) = (world.env(S1), world.env(S2));
     // There is no await here, so only background tasks can free space in the queues.
     (0..W::BURST).for_each(|n| one.send(S2, PING, n.to_le_bytes().to_vec()));
@@ -174,7 +174,7 @@ pub async fn sending_never_waits<W: World>(world: W) {
     assert_eq!(soon(&one, one.recv()).await.kind, PONG);
 }
 
-pub async fn a_restarted_node_is_reachable_again<W: World>(world: W) {
+pub async fn a_restarted_node_is_reachable_again<W: TestWorld>(world: W) {
     let one = world.env(S1);
     for round in 0..3u8 {
         let two = world.env(S2);

@@ -23,19 +23,19 @@ macro_rules! conformance {
     ) => {
         #[cfg(feature = "sim")]
         mod on_the_simulator {
-            use super::world::World;
+            use super::world::TestWorld;
             $($(#[test] fn $test() { super::simulated::Simulated::run(super::$module::$test); })+)+
             $($(#[test] fn $case() { super::simulated::Simulated::run(super::$group::$case); })+)+
         }
         #[cfg(feature = "net")]
         mod on_the_machine {
-            use super::world::World;
+            use super::world::TestWorld;
             $($(#[test] fn $test() { super::real::Real::run(super::$module::$test); })+)+
             $($(#[test] fn $case() { super::real::Real::run(super::$group::$case); })+)+
         }
         #[cfg(feature = "net")]
         mod on_the_machine_in_tls {
-            use super::world::World;
+            use super::world::TestWorld;
             $($(#[test] fn $test() { super::real::Sealed::run(super::$module::$test); })+)+
         }
     };

@@ -1,6 +1,6 @@
 //! Clocks, tasks, randomness, and the end of a boot.
 
-use crate::conformance::world::{S1, S2, World, ms, soon, within};
+use crate::conformance::world::{S1, S2, TestWorld, ms, soon, within};
 use futures::poll;
 use labrpc::{Env, Event, Index, Kind, Time};
 use std::future::Future;
@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 const PING: Kind = Kind::new("ping");
 
-pub async fn a_clock_never_goes_backwards_and_no_sleep_ends_early<W: World>(world: W) {
+pub async fn a_clock_never_goes_backwards_and_no_sleep_ends_early<W: TestWorld>(world: W) {
     let env = world.env(S1);
     let mut last = env.now();
     for n in 0..50u64 {
@@ -27,7 +27,7 @@ pub async fn a_clock_never_goes_backwards_and_no_sleep_ends_early<W: World>(worl
     env.sleep_until(last).await;
 }
 
-pub async fn a_sleep_can_be_rescheduled_while_it_waits<W: World>(world: W) {
+pub async fn a_sleep_can_be_rescheduled_while_it_waits<W: TestWorld>(world: W) {
     let env = world.env(S1);
     let start = env.now();
     let mut sleep = env.sleep(ms(200));
@@ -51,7 +51,7 @@ pub async fn a_sleep_can_be_rescheduled_while_it_waits<W: World>(world: W) {
     }
 }
 
-pub async fn random_streams_depend_on_their_purpose_and_unique_numbers_are_unique<W: World>(
+pub async fn random_streams_depend_on_their_purpose_and_unique_numbers_are_unique<W: TestWorld>(
     world: W,
 ) {
     let env = world.env(S1);
@@ -68,7 +68,7 @@ pub async fn random_streams_depend_on_their_purpose_and_unique_numbers_are_uniqu
     assert_ne!(draw(&world.env(S1), "a"), before, "each boot has new random streams");
 }
 
-pub async fn a_task_runs_until_its_boot_ends<W: World>(world: W) {
+pub async fn a_task_runs_until_its_boot_ends<W: TestWorld>(world: W) {
     let (env, other) = (world.env(S1), world.env(S2));
     let turns = Arc::new(AtomicU32::new(0));
     let (counts, own) = (turns.clone(), env.clone());
@@ -96,7 +96,7 @@ async fn is_silent<T>(watch: &Env, future: impl Future<Output = T>) -> bool {
     within(watch, ms(30), future).await.is_none()
 }
 
-pub async fn after_its_end_a_boot_has_no_effect_and_its_operations_never_return<W: World>(
+pub async fn after_its_end_a_boot_has_no_effect_and_its_operations_never_return<W: TestWorld>(
     world: W,
 ) {
     let (old, peer) = (world.env(S1), world.env(S2));
@@ -129,7 +129,7 @@ pub async fn after_its_end_a_boot_has_no_effect_and_its_operations_never_return<
     assert_eq!(new.disk().read("f").await.unwrap(), b"before");
 }
 
-pub async fn a_halted_node_stops_and_can_be_restarted<W: World>(world: W) {
+pub async fn a_halted_node_stops_and_can_be_restarted<W: TestWorld>(world: W) {
     let (env, peer) = (world.env(S1), world.env(S2));
     assert!(is_silent(&peer, env.halt("requested by the test")).await, "a halt never returns");
     env.send(S2, PING, vec![1]);

@@ -1,13 +1,13 @@
 //! Tests of the write-ahead log and the persister, which all backends share.
 
-use crate::conformance::world::{S1, World};
+use crate::conformance::world::{S1, TestWorld};
 use labrpc::persister::{LastSave, Persister, RecoveryError, Saver, SnapshotId};
 use labrpc::wal::Records;
 
 const WHO: &str = "cluster 7, S1";
 const LOG: &str = "log-00000001";
 
-async fn open<W: World>(world: &W) -> Result<(Persister, Records), RecoveryError> {
+async fn open<W: TestWorld>(world: &W) -> Result<(Persister, Records), RecoveryError> {
     Persister::open(world.env(S1).disk(), WHO, None).await
 }
 
@@ -20,7 +20,7 @@ async fn write(persister: &mut Persister, batch: &[&str]) {
     persister.sync().await.unwrap();
 }
 
-pub async fn a_new_log_is_empty_and_its_records_survive_a_restart<W: World>(world: W) {
+pub async fn a_new_log_is_empty_and_its_records_survive_a_restart<W: TestWorld>(world: W) {
     let (mut persister, records) = open(&world).await.unwrap();
     assert!(records.is_empty());
     write(&mut persister, &["a", "b"]).await;
@@ -36,7 +36,7 @@ pub async fn a_new_log_is_empty_and_its_records_survive_a_restart<W: World>(worl
     assert!(matches!(other, Some(RecoveryError::WrongOwner { .. })), "{other:?}");
 }
 
-pub async fn a_torn_tail_is_dropped<W: World>(world: W) {
+pub async fn a_torn_tail_is_dropped<W: TestWorld>(world: W) {
     let (mut persister, _) = open(&world).await.unwrap();
     write(&mut persister, &["a"]).await;
     write(&mut persister, &["b"]).await;
@@ -50,7 +50,7 @@ pub async fn a_torn_tail_is_dropped<W: World>(world: W) {
     }
 }
 
-pub async fn damage_to_durable_records_is_refused<W: World>(world: W) {
+pub async fn damage_to_durable_records_is_refused<W: TestWorld>(world: W) {
     let (mut persister, _) = open(&world).await.unwrap();
     for record in ["a", "b", "c"] {
         write(&mut persister, &[record]).await;
@@ -63,7 +63,7 @@ pub async fn damage_to_durable_records_is_refused<W: World>(world: W) {
     assert!(matches!(refused, Some(RecoveryError::Damaged { .. })), "{refused:?}");
 }
 
-pub async fn a_rewritten_log_replaces_the_old_one<W: World>(world: W) {
+pub async fn a_rewritten_log_replaces_the_old_one<W: TestWorld>(world: W) {
     let (mut persister, _) = open(&world).await.unwrap();
     write(&mut persister, &["a", "b"]).await;
     persister.rewrite([&b"B"[..]].into_iter()).await.unwrap();
@@ -74,7 +74,7 @@ pub async fn a_rewritten_log_replaces_the_old_one<W: World>(world: W) {
     assert_eq!(world.env(S1).disk().list().await.unwrap(), ["identity", "log-00000002"]);
 }
 
-pub async fn a_snapshot_survives_a_restart<W: World>(world: W) {
+pub async fn a_snapshot_survives_a_restart<W: TestWorld>(world: W) {
     let content: Vec<u8> = (0..3_000_000u32).map(|n| (n >> 7) as u8).collect();
     let (mut persister, _) = open(&world).await.unwrap();
     persister.write_snapshot(SnapshotId(7, 2), b"older").await.unwrap();
@@ -87,7 +87,7 @@ pub async fn a_snapshot_survives_a_restart<W: World>(world: W) {
     assert!(matches!(gone, Err(RecoveryError::Missing { .. })), "{gone:?}");
 }
 
-pub async fn a_state_and_its_snapshot_are_saved_atomically<W: World>(world: W) {
+pub async fn a_state_and_its_snapshot_are_saved_atomically<W: TestWorld>(world: W) {
     let saver = || async { Saver::open(world.env(S1).disk(), WHO, None).await.unwrap() };
     let (mut saves, saved) = saver().await;
     assert_eq!(saved, LastSave::default());

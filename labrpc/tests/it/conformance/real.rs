@@ -1,7 +1,7 @@
 //! The real backend: three hosts in one process on localhost, each with its own directory.
 
 use crate::certificates::{Authority, load};
-use crate::conformance::world::{S1, S2, S3, World};
+use crate::conformance::world::{S1, S2, S3, TestWorld};
 use futures::future::LocalBoxFuture;
 use labrpc::net::{Host, HostConfig};
 use labrpc::{Env, NodeId};
@@ -20,7 +20,7 @@ pub struct Real {
 /// The real backend with TLS.
 pub struct Sealed(Real);
 
-impl World for Real {
+impl TestWorld for Real {
     // More than the queues can hold.
     const BURST: u32 = 40_000;
 
@@ -40,7 +40,7 @@ impl World for Real {
     }
 }
 
-impl World for Sealed {
+impl TestWorld for Sealed {
     const BURST: u32 = Real::BURST;
 
     fn run<F: Future<Output = ()> + 'static>(body: impl FnOnce(Self) -> F + Send + 'static) {

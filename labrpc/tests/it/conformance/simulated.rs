@@ -1,6 +1,6 @@
 //! The simulated backend.
 
-use crate::conformance::world::{S1, S2, S3, World};
+use crate::conformance::world::{S1, S2, S3, TestWorld};
 use crate::world;
 use labrpc::sim::{
     DiskConditions, DurationRange, NetConditions, SimCommand, SimDuration, SimHandle,
@@ -19,7 +19,7 @@ pub struct Simulated {
     envs: Envs,
 }
 
-impl World for Simulated {
+impl TestWorld for Simulated {
     const BURST: u32 = 1_500;
 
     fn run<F: Future<Output = ()> + 'static>(body: impl FnOnce(Self) -> F + Send + 'static) {

@@ -11,7 +11,7 @@ pub const S2: NodeId = NodeId(2);
 pub const S3: NodeId = NodeId(3);
 
 /// Three connected nodes with a disk each.
-pub trait World: Sized + 'static {
+pub trait TestWorld: Sized + 'static {
     /// The number of messages that a test may send without waiting. The simulator ends a run with
     /// too many events within one millisecond.
     const BURST: u32;

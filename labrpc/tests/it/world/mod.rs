@@ -13,9 +13,9 @@ pub const S2: NodeId = NodeId(2);
 
 /// An observer that records every event as text.
 #[derive(Default)]
-pub struct Log(pub Vec<String>);
+pub struct TextObserver(pub Vec<String>);
 
-impl Observer for Log {
+impl Observer for TextObserver {
     fn observe(
         &mut self,
         stamp: EventTime,
@@ -27,8 +27,8 @@ impl Observer for Log {
     }
 }
 
-/// Runs a simulation with a [`Log`] as observer, on a separate thread. Returns the result, the log
-/// and the digest.
+/// Runs a simulation with a [`TextObserver`] as observer, on a separate thread. Returns the result,
+/// the log and the digest.
 pub fn world<T, F>(
     seed: u64,
     net: NetConditions,
@@ -44,13 +44,13 @@ where
             schedule: seed,
             net,
             limits: RunLimits::default(),
-            observer: Box::new(Log::default()),
+            observer: Box::new(TextObserver::default()),
         };
         let Finished { outcome, observer, digest, .. } = run(setup, main);
         let observer: Box<dyn std::any::Any> = observer;
         (
             outcome.unwrap_or_else(|ending| panic!("{ending:?}")),
-            observer.downcast::<Log>().unwrap().0,
+            observer.downcast::<TextObserver>().unwrap().0,
             digest,
         )
     })
