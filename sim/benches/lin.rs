@@ -46,7 +46,7 @@ impl Dice {
     }
 }
 
-enum Client {
+enum ClientPhase {
     Idle,
     Invoked(OpId, usize),
     Done(OpId, Reply),
@@ -57,14 +57,14 @@ fn history(case: Case) -> History {
     let mut dice = Dice(SEED);
     let keys: Vec<Bytes> = (0..case.keys).map(|key| format!("key-{key}").into()).collect();
     let mut values = vec![Vec::new(); case.keys];
-    let mut clients: Vec<Client> = (0..case.clients).map(|_| Client::Idle).collect();
+    let mut clients: Vec<ClientPhase> = (0..case.clients).map(|_| ClientPhase::Idle).collect();
     let (mut history, mut nth) = (History::new(), 0);
     while history.operations.len() < case.operations {
         let client = dice.below(case.clients);
         let at = At { nth, nanos: nth * 1000 };
         nth += 1;
-        clients[client] = match std::mem::replace(&mut clients[client], Client::Idle) {
-            Client::Idle => {
+        clients[client] = match std::mem::replace(&mut clients[client], ClientPhase::Idle) {
+            ClientPhase::Idle => {
                 let key = dice.below(case.keys);
                 let call = match dice.below(2) {
                     0 => Call::Get { key: keys[key].clone() },
@@ -73,9 +73,9 @@ fn history(case: Case) -> History {
                         value: format!("{client}.{nth};").into(),
                     },
                 };
-                Client::Invoked(history.invoke(client as u32, call, at), key)
+                ClientPhase::Invoked(history.invoke(client as u32, call, at), key)
             }
-            Client::Invoked(id, key) => {
+            ClientPhase::Invoked(id, key) => {
                 let there: &mut Vec<u8> = &mut values[key];
                 let reply = match &history.operations[id.0].call {
                     Call::Append { value, .. } => {
@@ -87,11 +87,11 @@ fn history(case: Case) -> History {
                         version: 0,
                     },
                 };
-                Client::Done(id, reply)
+                ClientPhase::Done(id, reply)
             }
-            Client::Done(id, reply) => {
+            ClientPhase::Done(id, reply) => {
                 history.ret(id, Outcome::Ok { reply, at });
-                Client::Idle
+                ClientPhase::Idle
             }
         };
     }

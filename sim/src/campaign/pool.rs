@@ -5,7 +5,7 @@ use super::determinism::DeterminismCheck;
 use super::finding::Finding;
 use super::interrupt::is_interrupted;
 use super::process::Process;
-use super::progress::Progress;
+use super::progress::CampaignProgress;
 use super::results::{CutShort, Results};
 use super::worker::{Task, WorkerMessage};
 use crate::runner::RunSummary;
@@ -76,7 +76,7 @@ pub fn run(
         results: Results::new(total, options.json.as_deref())?,
         options: options.clone(),
         determinism: options.check_determinism.then(|| DeterminismCheck::new(options.hang_after)),
-        progress: Progress::new(total, options.quiet),
+        progress: CampaignProgress::new(total, options.quiet),
         waiting: Vec::new(),
         on_finding: Box::new(on_finding),
     };
@@ -103,7 +103,7 @@ struct Pool<'a> {
     results: Results,
     options: Options,
     determinism: Option<DeterminismCheck>,
-    progress: Progress,
+    progress: CampaignProgress,
     /// Findings that have not been reported yet, with the numbers of their jobs, in the order of
     /// the jobs.
     waiting: Vec<(u64, Job, Finding)>,

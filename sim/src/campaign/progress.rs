@@ -14,7 +14,7 @@ const EVERY: Duration = Duration::from_secs(15);
 /// are done.
 const LONGEST_ETA: Duration = Duration::from_secs(30 * 24 * 3_600);
 
-pub(super) struct Progress {
+pub(super) struct CampaignProgress {
     bar: ProgressBar,
     is_terminal: bool,
     is_quiet: bool,
@@ -24,8 +24,8 @@ pub(super) struct Progress {
     last: Instant,
 }
 
-impl Progress {
-    pub fn new(total: u64, is_quiet: bool) -> Progress {
+impl CampaignProgress {
+    pub fn new(total: u64, is_quiet: bool) -> CampaignProgress {
         let is_terminal = std::io::stderr().is_terminal();
         let target = if is_terminal && !is_quiet {
             ProgressDrawTarget::stderr()
@@ -35,7 +35,7 @@ impl Progress {
         let bar = ProgressBar::with_draw_target(Some(total), target);
         let style = ProgressStyle::with_template("{bar:30} {msg}");
         bar.set_style(style.expect("the template is a literal"));
-        Progress {
+        CampaignProgress {
             bar,
             is_terminal,
             is_quiet,

@@ -9,14 +9,14 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct CheckHistoryArgs {
     /// Check the histories in these files: JSON or EDN, including those of Jepsen (see
     /// docs/reference/history-format.md).
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Choose the kind of object that each key holds.
-    #[arg(long, value_enum, default_value_t = Kind::Kv)]
-    model: Kind,
+    #[arg(long, value_enum, default_value_t = ModelKind::Kv)]
+    model: ModelKind,
     /// Treat this value and an absent key as the same state. Use `--absent ""` if a read of an
     /// absent key returns an empty value. Versions are then not checked.
     #[arg(long, value_name = "VALUE")]
@@ -33,14 +33,14 @@ pub struct Args {
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum Kind {
+enum ModelKind {
     /// Register: read, write, compare-and-set.
     Register,
     /// Key/value store: get, put, append, delete, compare-and-set, scan.
     Kv,
 }
 
-pub fn check_history(args: &Args) -> Result<u8, Usage> {
+pub fn check_history(args: &CheckHistoryArgs) -> Result<u8, Usage> {
     let mut worst = OK;
     // A page, and whether its history passes.
     let mut page: Option<(String, bool)> = None;
@@ -57,8 +57,8 @@ pub fn check_history(args: &Args) -> Result<u8, Usage> {
         let limits = search_limits(args.memory.saturating_mul(1 << 20), file);
         let start = Instant::now();
         let verdict = match args.model {
-            Kind::Register => check(&history, &Register, limits),
-            Kind::Kv => check(&history, &Kv, limits),
+            ModelKind::Register => check(&history, &Register, limits),
+            ModelKind::Kv => check(&history, &Kv, limits),
         };
         let took = start.elapsed();
         let (operations, millis) = (history.operations.len(), took.as_secs_f64() * 1e3);
@@ -98,12 +98,12 @@ fn search_limits(total: usize, file: &Path) -> Limits {
     Limits { memory: (total.saturating_sub(PROGRAM + history) / 3 * 2).max(1 << 20) }
 }
 
-fn read(file: &Path, args: &Args) -> Result<History, String> {
+fn read(file: &Path, args: &CheckHistoryArgs) -> Result<History, String> {
     let text =
         std::fs::read_to_string(file).map_err(|error| format!("cannot read the file: {error}"))?;
     let model = match args.model {
-        Kind::Register => ObjectModel::Register,
-        Kind::Kv => ObjectModel::Kv,
+        ModelKind::Register => ObjectModel::Register,
+        ModelKind::Kv => ObjectModel::Kv,
     };
     let absent = args.absent.clone().map(Value::from);
     let history =

@@ -7,7 +7,7 @@ use crate::scenario::{Origin, Scenario, Suite};
 use std::time::Duration;
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct HuntArgs {
     /// Run only these suites [default: all].
     suites: Vec<String>,
     /// Run each suite with these seeds: N for 0 to N-1, or A..B for A to B-1 [default: 1000; with
@@ -26,7 +26,7 @@ const SEEDS: u64 = 1_000;
 /// More seeds than any hunt has time for.
 const MANY: u64 = 1_000_000_000;
 
-pub fn hunt(suites: &[Suite], args: &Args) -> Result<u8, Usage> {
+pub fn hunt(suites: &[Suite], args: &HuntArgs) -> Result<u8, Usage> {
     let chosen = choose(suites, &args.suites)?;
     let duration: Option<Duration> = args.duration.map(Into::into);
     let many = if duration.is_some() { MANY } else { SEEDS };

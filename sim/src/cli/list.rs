@@ -8,7 +8,7 @@ use clap::ValueEnum;
 use serde_json::{Value, json};
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct ListArgs {
     /// Choose what to list.
     #[arg(value_enum, default_value_t = What::Scenarios)]
     what: What,
@@ -29,7 +29,7 @@ enum What {
     Marks,
 }
 
-pub fn list(suites: &[Suite], args: &Args) -> Result<u8, Usage> {
+pub fn list(suites: &[Suite], args: &ListArgs) -> Result<u8, Usage> {
     match args.what {
         what if args.json => show(format_args!("{}\n", to_json(suites, what))),
         What::Scenarios => suites.iter().for_each(scenarios),

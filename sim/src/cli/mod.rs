@@ -51,29 +51,29 @@ Exit codes:
 #[command(version)]
 struct Cli {
     #[command(subcommand)]
-    command: Command,
+    command: LabCommand,
 }
 
 #[derive(Subcommand)]
-enum Command {
+enum LabCommand {
     /// List scenarios, planted bugs, checks or coverage marks.
-    List(list::Args),
+    List(list::ListArgs),
     /// Run scenarios for many seeds.
-    Run(run::Args),
+    Run(run::RunArgs),
     /// Run randomly composed scenarios until a run fails, or until the seeds or the time run out.
-    Hunt(hunt::Args),
+    Hunt(hunt::HuntArgs),
     /// Repeat one run and report what happened.
-    Replay(replay::Args),
+    Replay(replay::ReplayArgs),
     /// Reduce a failing plan to a minimal counterexample.
-    Shrink(shrink::Args),
+    Shrink(shrink::ShrinkArgs),
     /// Print the plan for a scenario and a seed as JSON.
     Plan(replay::PlanArgs),
     /// Check whether recorded histories are linearizable, including those of other systems.
-    CheckHistory(history::Args),
+    CheckHistory(history::CheckHistoryArgs),
     /// Merge result files, find missing runs, and report whether a fix works.
-    Report(report::Args),
+    Report(report::ReportArgs),
     /// Measure how reliably the checks detect planted bugs.
-    Zoo(zoo::Args),
+    Zoo(zoo::ZooArgs),
 }
 
 /// Why a command could not run, as one line for the user.
@@ -99,15 +99,15 @@ pub fn main_with_help(suites: &[Suite], others: &str) -> ExitCode {
     let command = Cli::command().after_help(format!("{others}{gap}{EXIT_CODES}"));
     let cli = Cli::from_arg_matches(&command.get_matches()).unwrap_or_else(|error| error.exit());
     let outcome = match cli.command {
-        Command::List(args) => list::list(suites, &args),
-        Command::Run(args) => run::run(suites, &args),
-        Command::Hunt(args) => hunt::hunt(suites, &args),
-        Command::Replay(args) => replay::replay(suites, &args),
-        Command::Shrink(args) => shrink::shrink(suites, &args),
-        Command::Plan(args) => replay::print_plan(suites, &args),
-        Command::CheckHistory(args) => history::check_history(&args),
-        Command::Report(args) => report::report(suites, &args),
-        Command::Zoo(args) => zoo::zoo(suites, &args),
+        LabCommand::List(args) => list::list(suites, &args),
+        LabCommand::Run(args) => run::run(suites, &args),
+        LabCommand::Hunt(args) => hunt::hunt(suites, &args),
+        LabCommand::Replay(args) => replay::replay(suites, &args),
+        LabCommand::Shrink(args) => shrink::shrink(suites, &args),
+        LabCommand::Plan(args) => replay::print_plan(suites, &args),
+        LabCommand::CheckHistory(args) => history::check_history(&args),
+        LabCommand::Report(args) => report::report(suites, &args),
+        LabCommand::Zoo(args) => zoo::zoo(suites, &args),
     };
     ExitCode::from(outcome.unwrap_or_else(|Usage(why)| {
         eprintln!("error: {}", one_line(&why));

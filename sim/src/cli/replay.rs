@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct ReplayArgs {
     /// Repeat a run of this scenario, or of the plan in this JSON file.
     what: String,
     /// Set the seed of the scenario [default: 0]. The plan in a file has its own seed.
@@ -78,7 +78,7 @@ impl Level {
     }
 }
 
-pub fn replay(suites: &[Suite], args: &Args) -> Result<u8, Usage> {
+pub fn replay(suites: &[Suite], args: &ReplayArgs) -> Result<u8, Usage> {
     let (suite, mut plan) = find(suites, &args.what, args.seed, args.bug.as_deref())?;
     args.disabled_checks.iter().try_for_each(|name| suggest::check(name))?;
     plan.disabled_checks.extend(args.disabled_checks.clone());
@@ -112,14 +112,20 @@ pub fn replay(suites: &[Suite], args: &Args) -> Result<u8, Usage> {
     Ok(if report.violation().is_some() { VIOLATION } else { OK })
 }
 
-fn print_failure(args: &Args, again: &str, job: &Job, report: &RunReport, violation: &Violation) {
+fn print_failure(
+    args: &ReplayArgs,
+    again: &str,
+    job: &Job,
+    report: &RunReport,
+    violation: &Violation,
+) {
     let found = Finding::Violation(Box::new(violation.clone()));
     // The trace was just printed, so the report omits the last events.
     let shown = if args.trace.is_some() { None } else { Some(report) };
     show(format_args!("\n{}\n", failure_report(again, job, &found, shown, width())));
 }
 
-fn write_history(args: &Args, report: &RunReport) -> Result<(), Usage> {
+fn write_history(args: &ReplayArgs, report: &RunReport) -> Result<(), Usage> {
     if (args.history.is_some() || args.html.is_some()) && report.history.operations.is_empty() {
         let why = "the run has no clients of a key/value service";
         return Err(Usage(format!("cannot write a history of `{}`: {why}", report.scenario)));
@@ -144,7 +150,7 @@ pub fn print_plan(suites: &[Suite], args: &PlanArgs) -> Result<u8, Usage> {
 }
 
 /// The command that replays a plan from its file.
-fn replay_file_command(args: &Args) -> String {
+fn replay_file_command(args: &ReplayArgs) -> String {
     let bug = args.bug.iter().map(|bug| format!(" --bug {bug}"));
     let mute = args.disabled_checks.iter().map(|mute| format!(" --disable {mute}"));
     format!("{} replay {}{}", program(), args.what, bug.chain(mute).collect::<String>())

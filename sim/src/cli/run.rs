@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 const FULL_REPORTS: usize = 3;
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct RunArgs {
     /// Run these suites and scenarios [default: all].
     targets: Vec<String>,
     /// Run these seeds: N for 0 to N-1, or A..B for A to B-1.
@@ -66,7 +66,7 @@ pub(super) struct CommonArgs {
     quiet: bool,
 }
 
-pub fn run(suites: &[Suite], args: &Args) -> Result<u8, Usage> {
+pub fn run(suites: &[Suite], args: &RunArgs) -> Result<u8, Usage> {
     let chosen = choose(suites, &args.targets, args.without_targeted)?;
     let seeds = args.seeds.0.clone();
     let about = (!args.common.quiet).then(|| introduction(&chosen, &seeds));
@@ -235,7 +235,7 @@ pub(super) fn choose<'a>(
 }
 
 /// Whether the user chose the whole suite, and not only individual scenarios of it.
-fn is_whole(suite: &Suite, args: &Args) -> bool {
+fn is_whole(suite: &Suite, args: &RunArgs) -> bool {
     args.targets.is_empty() || args.targets.iter().any(|target| target == suite.name)
 }
 

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct ShrinkArgs {
     /// Shrink the failing run of this scenario, or of the plan in this JSON file.
     what: String,
     /// Set the seed of the scenario [default: 0]. The plan in a file has its own seed.
@@ -57,7 +57,7 @@ fn time(text: &str) -> Result<Duration, String> {
     span.map(|span| span.0).map_err(|error| error.to_string())
 }
 
-pub fn shrink(suites: &[Suite], args: &Args) -> Result<u8, Usage> {
+pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
     let (suite, mut plan) = find(suites, &args.what, args.seed, args.bug.as_deref())?;
     args.disabled_checks.iter().try_for_each(|name| suggest::check(name))?;
     plan.disabled_checks.extend(args.disabled_checks.clone());
@@ -93,10 +93,10 @@ pub fn shrink(suites: &[Suite], args: &Args) -> Result<u8, Usage> {
     write_new(&out, &least.to_json())?;
     let seconds = started.elapsed().as_secs_f64();
     let taken = format!("{}, {seconds:.1} s", quantity(runner.runs(), "run"));
-    confirm(suite, &Written { out: &out, before: &plan, violation: &violation, timeout, taken })
+    confirm(suite, &ShrunkFile { out: &out, before: &plan, violation: &violation, timeout, taken })
 }
 
-fn options(args: &Args) -> Result<Options, Usage> {
+fn options(args: &ShrinkArgs) -> Result<Options, Usage> {
     if args.jobs == Some(0) || args.budget == 0 {
         return Err(Usage("--jobs 0 and --budget 0 run nothing; use at least 1".into()));
     }
@@ -112,14 +112,14 @@ fn options(args: &Args) -> Result<Options, Usage> {
 }
 
 /// The default file for the smaller plan.
-fn default_output(args: &Args, plan: &Plan) -> PathBuf {
+fn default_output(args: &ShrinkArgs, plan: &Plan) -> PathBuf {
     if is_file(&args.what) {
         return Path::new(&args.what).with_extension("min.json");
     }
     PathBuf::from(format!("{}-{}.min.json", plan.scenario, plan.seed))
 }
 
-fn plan_name(args: &Args, plan: &Plan) -> String {
+fn plan_name(args: &ShrinkArgs, plan: &Plan) -> String {
     if is_file(&args.what) {
         args.what.clone()
     } else {
@@ -135,7 +135,7 @@ fn write_new(path: &Path, text: &str) -> Result<(), Usage> {
 }
 
 /// The file with the smaller plan, and the search that found the plan.
-struct Written<'a> {
+struct ShrunkFile<'a> {
     out: &'a Path,
     before: &'a Plan,
     violation: &'a Violation,
@@ -146,7 +146,7 @@ struct Written<'a> {
 
 /// Runs the written plan twice, and reports the second run. Both runs must violate the same check
 /// as the original plan, with equal digests.
-fn confirm(suite: &Suite, written: &Written<'_>) -> Result<u8, Usage> {
+fn confirm(suite: &Suite, written: &ShrunkFile<'_>) -> Result<u8, Usage> {
     let name = written.out.display();
     let text = std::fs::read_to_string(written.out)
         .map_err(|error| Usage(format!("cannot read `{name}`: {error}")))?;

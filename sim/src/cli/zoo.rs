@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct ZooArgs {
     /// Measure these bugs [default: all]. The name of a suite selects all its bugs.
     bugs: Vec<String>,
     /// Stop each measurement after 20 runs or one detection.
@@ -29,7 +29,7 @@ pub struct Args {
     hang_after: u64,
 }
 
-pub fn zoo(suites: &[Suite], args: &Args) -> Result<u8, Usage> {
+pub fn zoo(suites: &[Suite], args: &ZooArgs) -> Result<u8, Usage> {
     let chosen = choose(suites, &args.bugs)?;
     if args.jobs == Some(0) {
         return Err(Usage("--jobs 0 runs nothing; use at least 1".into()));
@@ -67,7 +67,7 @@ pub fn zoo(suites: &[Suite], args: &Args) -> Result<u8, Usage> {
 }
 
 /// The command that writes the page, as the page quotes it.
-fn command(args: &Args) -> String {
+fn command(args: &ZooArgs) -> String {
     let bugs = args.bugs.iter().map(|bug| format!(" {bug}"));
     let quick = if args.quick { " --quick" } else { "" };
     let out =

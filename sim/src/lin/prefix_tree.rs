@@ -39,7 +39,7 @@ struct Token<'h> {
 
 /// A prefix of a value that a client observed or expected.
 #[derive(Clone, Debug)]
-struct Node<'h> {
+struct PrefixNode<'h> {
     bytes: &'h [u8],
     /// The least and the greatest number of tokens that it can consist of.
     pieces: (u64, u64),
@@ -70,7 +70,7 @@ pub struct Observed<'h> {
 
 /// The contents of a key that matter. Node `n` has the number `FIRST + n`.
 pub struct Tree<'h> {
-    nodes: Vec<Node<'h>>,
+    nodes: Vec<PrefixNode<'h>>,
     tokens: Vec<Token<'h>>,
     by_token: Table,
     /// Transitions: content before, token, content after.
@@ -195,7 +195,7 @@ impl<'h> Tree<'h> {
     }
 
     fn node(&mut self, bytes: &'h [u8]) -> ContentId {
-        self.nodes.push(Node {
+        self.nodes.push(PrefixNode {
             bytes,
             pieces: (u64::MAX, 0),
             root: UNKNOWN_CONTENT,
@@ -366,18 +366,18 @@ impl<'h> Tree<'h> {
 
     /// The memory in use, in bytes.
     pub fn bytes(&self) -> usize {
-        self.nodes.len() * size_of::<Node<'_>>()
+        self.nodes.len() * size_of::<PrefixNode<'_>>()
             + self.tokens.len() * size_of::<Token<'_>>()
             + self.edges.len() * size_of::<(u32, u32, u32)>()
             + self.by_edge.bytes()
             + self.by_token.bytes()
     }
 
-    fn at(&self, content: ContentId) -> &Node<'h> {
+    fn at(&self, content: ContentId) -> &PrefixNode<'h> {
         self.get(content).expect("it is a node")
     }
 
-    fn get(&self, content: ContentId) -> Option<&Node<'h>> {
+    fn get(&self, content: ContentId) -> Option<&PrefixNode<'h>> {
         content.checked_sub(FIRST).and_then(|node| self.nodes.get(node as usize))
     }
 }

@@ -136,7 +136,7 @@ pub enum SearchResult {
 }
 
 /// A configuration with choices that the search can return to.
-struct Frame<S> {
+struct SearchFrame<S> {
     state: S,
     /// The length of the order before the operation that led here.
     start: usize,
@@ -167,7 +167,7 @@ pub struct Search<S> {
     /// The lifted operations as bits. Optional ones begin at a new word.
     lifted: Vec<u64>,
     order: Vec<u32>,
-    frames: Vec<Frame<S>>,
+    frames: Vec<SearchFrame<S>>,
     /// Operations to try, and the states that they lead to.
     choices: Vec<(u32, S)>,
     /// The required operations that may come next and were not lifted by lemma 1.
@@ -225,7 +225,7 @@ impl<S: Copy + PartialEq> Search<S> {
                     );
                 }
                 Next::Choices if !self.visited(model, state, choices) => {
-                    self.frames.push(Frame { state, start, choices, tried: 0 });
+                    self.frames.push(SearchFrame { state, start, choices, tried: 0 });
                     if self.bytes() + model.bytes() > memory {
                         return SearchResult::LimitReached;
                     }
@@ -463,7 +463,7 @@ impl<S: Copy + PartialEq> Search<S> {
             if !was_dead {
                 dead = None;
             }
-            let Frame { start, choices, .. } = *frame;
+            let SearchFrame { start, choices, .. } = *frame;
             self.frames.pop();
             self.choices.truncate(choices);
             self.unlift(start);
@@ -471,8 +471,8 @@ impl<S: Copy + PartialEq> Search<S> {
     }
 
     fn bytes(&self) -> usize {
-        let stacks =
-            self.frames.len() * size_of::<Frame<S>>() + self.choices.len() * size_of::<(u32, S)>();
+        let stacks = self.frames.len() * size_of::<SearchFrame<S>>()
+            + self.choices.len() * size_of::<(u32, S)>();
         self.memo.bytes() + stacks
     }
 

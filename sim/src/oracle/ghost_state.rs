@@ -50,7 +50,7 @@ pub struct Memory {
 
 /// What is known about one server.
 #[derive(Clone, Debug)]
-pub struct Server {
+pub struct GhostServer {
     /// Whether it runs.
     pub up: bool,
     /// Its durable state.
@@ -102,7 +102,7 @@ pub struct GhostState {
     /// The id of the last node before this group, or 0.
     before: u32,
     /// The servers in the order of their ids, from slot 1. Slot 0 is unused.
-    servers: Vec<Server>,
+    servers: Vec<GhostServer>,
     /// The committed log; entry 1 is at position 0.
     committed: Vec<Committed>,
     /// The leader of each term, as far as reported.
@@ -151,7 +151,7 @@ impl GhostState {
     /// Like [`GhostState::of_group`], but with only `voters` as initial members.
     pub fn with_voters(first: NodeId, servers: u32, voters: NodeSet) -> GhostState {
         let acked = (Term(0), Index(0));
-        let server = Server {
+        let server = GhostServer {
             up: false,
             durable: Durable::empty(),
             memory: None,
@@ -206,7 +206,7 @@ impl GhostState {
         node.0.wrapping_sub(self.before) as usize
     }
 
-    fn server_mut(&mut self, node: NodeId) -> &mut Server {
+    fn server_mut(&mut self, node: NodeId) -> &mut GhostServer {
         let slot = self.slot(node);
         &mut self.servers[slot]
     }
@@ -217,11 +217,11 @@ impl GhostState {
     }
 
     /// The state of a server, which must belong to this group.
-    pub fn server(&self, node: NodeId) -> &Server {
+    pub fn server(&self, node: NodeId) -> &GhostServer {
         &self.servers[self.slot(node)]
     }
 
-    /// The memory of a server, if it is known: see [`Server::memory`].
+    /// The memory of a server, if it is known: see [`GhostServer::memory`].
     pub fn memory(&self, node: NodeId) -> Option<&Memory> {
         // Clients and servers of other groups have no memory here.
         self.servers.get(self.slot(node))?.memory.as_ref()
@@ -251,7 +251,7 @@ impl GhostState {
     }
 
     /// All servers with their ids.
-    pub fn servers(&self) -> impl Iterator<Item = (NodeId, &Server)> {
+    pub fn servers(&self) -> impl Iterator<Item = (NodeId, &GhostServer)> {
         let before = self.before;
         self.servers
             .iter()
@@ -310,7 +310,7 @@ impl GhostState {
     }
 
     /// The servers that satisfy a condition.
-    pub fn servers_where(&self, is: impl Fn(&Server) -> bool) -> NodeSet {
+    pub fn servers_where(&self, is: impl Fn(&GhostServer) -> bool) -> NodeSet {
         self.servers().filter(|(_, server)| is(server)).map(|(node, _)| node).collect()
     }
 

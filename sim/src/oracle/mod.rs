@@ -53,7 +53,7 @@ mod vote_once;
 mod testing;
 
 pub use fact::{Fact, FactKind};
-pub use ghost_state::{Committed, Durable, GhostState, Memory, Server, ServiceSnapshot};
+pub use ghost_state::{Committed, Durable, GhostServer, GhostState, Memory, ServiceSnapshot};
 pub use ghost_state::{INITIAL_STATE_DIGEST, extend_state_digest};
 pub use groups::{GroupIndex, GroupLoad, Oracles};
 pub use log::{EntryDigest, LogView, hash_of_command, hash_of_payload};

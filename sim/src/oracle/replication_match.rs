@@ -1,7 +1,9 @@
 //! A leader's match index is correct: the follower has the leader's log up to this index on its
 //! disk.
 
-use super::{CheckInfo, CheckResult, Fact, FactKind, GhostState, Invariant, Needs, Server, When};
+use super::{
+    CheckInfo, CheckResult, Fact, FactKind, GhostServer, GhostState, Invariant, Needs, When,
+};
 use labrpc::{Event, Index, NodeId, Role};
 
 static INFO: CheckInfo = CheckInfo {
@@ -48,7 +50,7 @@ fn agrees(known: &GhostState, leader: NodeId, peer: NodeId, matched: Index) -> C
             "{leader} has a match index for {peer}, which is not a server of its group"
         ));
     }
-    let Server { durable, before_loss: (lost_term, lost), acked, .. } = known.server(peer);
+    let GhostServer { durable, before_loss: (lost_term, lost), acked, .. } = known.server(peer);
     // In a later term, another leader may have changed the follower's log.
     if durable.term.max(*lost_term) > memory.term || matched <= durable.log.base {
         return Ok(());

@@ -28,27 +28,27 @@ fn place(group: u32, index: u64) -> LogPosition {
 }
 
 /// Groups and the check of their replies.
-struct Service {
+struct CheckedService {
     check: ReplyMatchesLog,
     applied: BTreeMap<u32, Index>,
 }
 
-impl Service {
-    fn of(groups: u32, shard_of: impl Fn(&Key) -> Option<u32> + Send + 'static) -> Service {
-        Service {
+impl CheckedService {
+    fn of(groups: u32, shard_of: impl Fn(&Key) -> Option<u32> + Send + 'static) -> CheckedService {
+        CheckedService {
             check: ReplyMatchesLog::new(groups, 10, Box::new(shard_of)),
             applied: BTreeMap::new(),
         }
     }
 
-    fn new() -> Service {
-        Service::of(1, |_| None)
+    fn new() -> CheckedService {
+        CheckedService::of(1, |_| None)
     }
 
     /// Keys that begin with `k` belong to shard 0, all others to shard 1. Group 2 creates both
     /// shards at its entry 1.
-    fn sharded() -> Service {
-        let mut service = Service::of(3, |key| Some(u32::from(!key.starts_with(b"k"))));
+    fn sharded() -> CheckedService {
+        let mut service = CheckedService::of(3, |key| Some(u32::from(!key.starts_with(b"k"))));
         (0..2).for_each(|shard| service.change_shard(2, 1, shard, ShardChange::Created));
         service
     }
@@ -123,14 +123,14 @@ impl Service {
 
 #[test]
 fn an_operation_is_executed_once() {
-    let mut service = Service::new();
+    let mut service = CheckedService::new();
     assert_eq!(service.execute(1, 1, Some(append("a"))), Ok(()));
     assert!(service.execute(2, 1, Some(append("a"))).unwrap_err().contains("again"));
 }
 
 #[test]
 fn a_write_is_acknowledged_with_the_result_of_its_own_entry() {
-    let mut service = Service::new();
+    let mut service = CheckedService::new();
     (1..=3).for_each(|client| service.invoke(client));
     service.execute(1, 1, Some(append("a"))).unwrap();
     service.execute(2, 2, None).unwrap();
@@ -151,7 +151,7 @@ fn a_write_is_acknowledged_with_the_result_of_its_own_entry() {
     assert!(
         service.complete(2, &append("a"), WRITTEN, 1).unwrap_err().contains("another operation")
     );
-    let mut service = Service::new();
+    let mut service = CheckedService::new();
     service.invoke(1);
     service.execute(1, 1, Some(append("a"))).unwrap();
     assert!(
@@ -164,7 +164,7 @@ fn a_write_is_acknowledged_with_the_result_of_its_own_entry() {
 
 #[test]
 fn no_reply_is_older_than_an_earlier_acknowledgement() {
-    let mut service = Service::new();
+    let mut service = CheckedService::new();
     service.invoke(1);
     service.execute(1, 1, Some(append("a"))).unwrap();
     service.execute(2, 2, Some(append("b"))).unwrap();
@@ -187,7 +187,7 @@ fn no_reply_is_older_than_an_earlier_acknowledgement() {
 
 #[test]
 fn a_read_returns_the_state_after_the_entry_that_it_names() {
-    let mut service = Service::new();
+    let mut service = CheckedService::new();
     service.invoke(1);
     service.execute(1, 1, Some(append("a"))).unwrap();
     service.execute(2, 2, Some(Call::Put { key: "l".into(), value: "z".into() })).unwrap();
@@ -212,7 +212,7 @@ fn a_read_returns_the_state_after_the_entry_that_it_names() {
 
 #[test]
 fn the_pages_of_a_scan_contain_the_next_keys() {
-    let mut service = Service::new();
+    let mut service = CheckedService::new();
     for (nth, key) in (1..).zip(["k", "k1", "k2", "l"]) {
         let put = Call::Put { key: key.into(), value: "x".into() };
         service.execute(nth, nth, Some(put)).unwrap();
@@ -236,7 +236,7 @@ fn the_pages_of_a_scan_contain_the_next_keys() {
 /// Each group has its own sessions and keys.
 #[test]
 fn without_shards_every_group_is_a_separate_store() {
-    let mut service = Service::of(2, |_| None);
+    let mut service = CheckedService::of(2, |_| None);
     (1..=3).for_each(|client| service.invoke(client));
     service.execute_in(1, 5, 1, append("a")).unwrap();
     assert_eq!(service.execute_in(2, 1, 1, append("b")), Ok(()));
@@ -260,7 +260,7 @@ fn without_shards_every_group_is_a_separate_store() {
 
 #[test]
 fn a_moved_shard_keeps_its_content_and_is_read_from_its_new_owner() {
-    let mut service = Service::sharded();
+    let mut service = CheckedService::sharded();
     (1..=6).for_each(|client| service.invoke(client));
     service.execute_in(2, 9, 1, append("a")).unwrap();
     service.move_shard(0, (2, 10), (3, 4));
@@ -315,18 +315,21 @@ fn a_moved_shard_keeps_its_content_and_is_read_from_its_new_owner() {
 
 #[test]
 fn a_group_owns_a_shard_from_its_installation_until_it_freezes_it() {
-    let mut service = Service::sharded();
+    let mut service = CheckedService::sharded();
     service.move_shard(0, (2, 10), (3, 4));
     let owns = |group, index, key| service.check.owns_shard_of(place(group, index), &get(key));
     assert_eq!([1, 9, 10, 11].map(|index| owns(2, index, "k")), [true, true, false, false]);
     assert_eq!([3, 4, 5].map(|index| owns(3, index, "k")), [false, true, true]);
     assert_eq!([owns(2, 11, "l"), owns(3, 11, "l"), owns(1, 1, "k")], [true, false, false]);
-    assert!(!Service::new().check.owns_shard_of(place(1, 1), &get("k")), "shards do not move here");
+    assert!(
+        !CheckedService::new().check.owns_shard_of(place(1, 1), &get("k")),
+        "shards do not move here"
+    );
 }
 
 #[test]
 fn an_operation_is_executed_once_across_all_groups() {
-    let mut service = Service::sharded();
+    let mut service = CheckedService::sharded();
     service.execute_in(2, 9, 1, append("a")).unwrap();
     service.move_shard(0, (2, 10), (3, 4));
     let why = service.execute_in(3, 5, 1, append("a")).unwrap_err();
@@ -338,7 +341,7 @@ fn an_operation_is_executed_once_across_all_groups() {
 #[test]
 fn no_reply_comes_from_a_group_that_did_not_own_the_shard() {
     for (group, index) in [(2, 11), (3, 3), (1, 1)] {
-        let mut service = Service::sharded();
+        let mut service = CheckedService::sharded();
         service.invoke(1);
         service.change_shard(2, 10, 0, ShardChange::Frozen { to: Some(3), hash: 0 });
         assert_eq!(service.execute_in(group, index, 1, append("a")), Ok(()));
@@ -349,7 +352,7 @@ fn no_reply_comes_from_a_group_that_did_not_own_the_shard() {
 
 #[test]
 fn a_scan_reads_every_shard_from_its_owner() {
-    let mut service = Service::sharded();
+    let mut service = CheckedService::sharded();
     (1..=4).for_each(|client| service.invoke(client));
     service.execute_in(2, 9, 1, append("a")).unwrap();
     service.move_shard(0, (2, 10), (3, 4));

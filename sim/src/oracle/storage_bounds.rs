@@ -36,7 +36,7 @@ struct GroupShards {
 
 /// A frozen shard and its way to the next owner.
 #[derive(Clone, Copy, Debug)]
-struct Incoming {
+struct IncomingShard {
     shard: u32,
     /// The next owner; `None` if it is not decided yet.
     to: Option<u32>,
@@ -49,7 +49,7 @@ struct Incoming {
 #[derive(Debug, Default)]
 pub struct StorageBounds {
     groups: BTreeMap<u32, GroupShards>,
-    incoming: Vec<Incoming>,
+    incoming: Vec<IncomingShard>,
     /// The last entry that the latest snapshot of each server covers.
     snapshots: BTreeMap<NodeId, Index>,
 }
@@ -73,7 +73,7 @@ impl StorageBounds {
                 if *from == u64::from(place.group) {
                     group.frozen.remove(&(*frozen, shard));
                 }
-                let is_moving = |incoming: &&mut Incoming| {
+                let is_moving = |incoming: &&mut IncomingShard| {
                     incoming.shard == shard && incoming.installed.is_none()
                 };
                 self.incoming.iter_mut().filter(is_moving).for_each(|incoming| {
@@ -84,7 +84,12 @@ impl StorageBounds {
                 group.serves.remove(&shard);
                 group.frozen.insert((config, shard), size(shard));
                 let to = to.and_then(|to| u32::try_from(to).ok());
-                self.incoming.push(Incoming { shard, to, bytes: size(shard), installed: None });
+                self.incoming.push(IncomingShard {
+                    shard,
+                    to,
+                    bytes: size(shard),
+                    installed: None,
+                });
             }
             ShardChange::Deleted => _ = group.frozen.remove(&(config, shard)),
             // An unreadable shard violates `shard-ownership`, not this check.
@@ -111,7 +116,7 @@ impl StorageBounds {
         let shards = self.groups.get(&group)?;
         let end = shards.bytes.partition_point(|(at, _)| *at <= index);
         let kept = end.checked_sub(1).map_or(0, |last| shards.bytes[last].1);
-        let is_incoming = |incoming: &&Incoming| {
+        let is_incoming = |incoming: &&IncomingShard| {
             incoming.to.is_none_or(|to| to == group)
                 && incoming.installed.is_none_or(|installed| installed > index)
         };
@@ -132,7 +137,7 @@ impl StorageBounds {
         // The last record at or before the entry gives the size at that entry.
         let from = shards.bytes.partition_point(|(at, _)| *at <= index).saturating_sub(1);
         let most = shards.bytes[from..].iter().map(|(_, bytes)| *bytes).max().unwrap_or(0);
-        let is_incoming = |incoming: &&Incoming| {
+        let is_incoming = |incoming: &&IncomingShard| {
             incoming.to.is_none_or(|to| to == group)
                 && incoming.installed.is_none_or(|installed| installed > index)
         };

@@ -103,7 +103,7 @@ async fn refuse_to_start(env: Env, lab: &SimHandle, why: &str) {
 }
 
 /// The state of the runner's service.
-struct Service {
+struct DigestService {
     applied: Index,
     digest: u64,
     snapshot: Index,
@@ -115,7 +115,7 @@ async fn serve(env: &Env, lab: &SimHandle, shared: &Shared, booted: Booted) {
         shared.register_server(env, peer.clone());
     }
     let mut service =
-        Service { applied: Index(0), digest: INITIAL_STATE_DIGEST, snapshot: Index(0) };
+        DigestService { applied: Index(0), digest: INITIAL_STATE_DIGEST, snapshot: Index(0) };
     let mut rng = env.rng("service");
     let knobs = &shared.plan.knobs;
     while let Some(message) = applies.next().await {
@@ -138,7 +138,7 @@ async fn delay(env: &Env, rng: &mut Rng, range: DurationRange) {
     }
 }
 
-impl Service {
+impl DigestService {
     /// Returns false if this boot has ended.
     fn apply(&mut self, env: &Env, lab: &SimHandle, message: ApplyMsg) -> bool {
         let (index, term, hash) = match message {

@@ -95,9 +95,9 @@ struct Worker {
 impl Worker {
     async fn execute(&mut self, op: &KvOp) {
         let is_known = match self.last_seen.request(op) {
-            Request::Call(call, route) => self.call(call, route).await,
-            Request::StaleRead(call) => self.read_stale(call).await,
-            Request::Controller(ask) => self.ask_controller(ask).await,
+            ResolvedOp::Call(call, route) => self.call(call, route).await,
+            ResolvedOp::StaleRead(call) => self.read_stale(call).await,
+            ResolvedOp::Controller(ask) => self.ask_controller(ask).await,
         };
         if !is_known {
             // An operation with an unknown outcome stays open. Its process must not begin another
@@ -169,7 +169,7 @@ fn is_known<T>(result: &Option<Result<T, CallError>>) -> bool {
 }
 
 /// An operation of the plan, with the values that it depends on filled in.
-enum Request {
+enum ResolvedOp {
     Call(Call, Route),
     StaleRead(Call),
     Controller(ControllerRequest),
@@ -208,24 +208,24 @@ fn bytes(text: &str) -> Bytes {
 }
 
 impl LastSeen {
-    fn request(&self, op: &KvOp) -> Request {
+    fn request(&self, op: &KvOp) -> ResolvedOp {
         let call = match op {
             KvOp::Join { groups } => {
-                return Request::Controller(ControllerRequest::Join(groups.clone()));
+                return ResolvedOp::Controller(ControllerRequest::Join(groups.clone()));
             }
             KvOp::Leave { groups } => {
-                return Request::Controller(ControllerRequest::Leave(groups.clone()));
+                return ResolvedOp::Controller(ControllerRequest::Leave(groups.clone()));
             }
             KvOp::Move { shard, group } => {
-                return Request::Controller(ControllerRequest::Move(*shard, *group));
+                return ResolvedOp::Controller(ControllerRequest::Move(*shard, *group));
             }
-            KvOp::Config { num } => return Request::Controller(ControllerRequest::Query(*num)),
+            KvOp::Config { num } => return ResolvedOp::Controller(ControllerRequest::Query(*num)),
             KvOp::SetServers { group, servers } => {
                 let servers = servers.iter().copied().map(NodeId).collect();
-                return Request::Controller(ControllerRequest::SetServers(*group, servers));
+                return ResolvedOp::Controller(ControllerRequest::SetServers(*group, servers));
             }
             KvOp::GetAnywhere { key, stale: true } => {
-                return Request::StaleRead(Call::Get { key: bytes(key) });
+                return ResolvedOp::StaleRead(Call::Get { key: bytes(key) });
             }
             KvOp::Get { key } | KvOp::GetAnywhere { key, .. } => Call::Get { key: bytes(key) },
             KvOp::Put { key, value } => Call::Put { key: bytes(key), value: bytes(value) },
@@ -256,7 +256,7 @@ impl LastSeen {
             KvOp::AppendTwice { .. } => Route::TwoClerks,
             _ => Route::Leader,
         };
-        Request::Call(call, route)
+        ResolvedOp::Call(call, route)
     }
 
     fn update(&mut self, call: &Call, reply: &Reply) {

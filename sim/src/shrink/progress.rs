@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 /// The interval between two lines if standard error is not a terminal.
 const EVERY: Duration = Duration::from_secs(15);
 
-pub(super) struct Progress {
+pub(super) struct ShrinkProgress {
     bar: ProgressBar,
     is_terminal: bool,
     is_quiet: bool,
@@ -17,8 +17,8 @@ pub(super) struct Progress {
     last: Instant,
 }
 
-impl Progress {
-    pub fn new(is_quiet: bool) -> Progress {
+impl ShrinkProgress {
+    pub fn new(is_quiet: bool) -> ShrinkProgress {
         let is_terminal = std::io::stderr().is_terminal();
         let target = if is_terminal && !is_quiet {
             ProgressDrawTarget::stderr()
@@ -29,7 +29,7 @@ impl Progress {
         bar.set_style(
             ProgressStyle::with_template("{spinner} {msg}").expect("the template is a literal"),
         );
-        Progress { bar, is_terminal, is_quiet, last: Instant::now() }
+        ShrinkProgress { bar, is_terminal, is_quiet, last: Instant::now() }
     }
 
     /// Shows how many runs of the budget are spent, the size of the plan, and what is being

@@ -4,7 +4,7 @@
 //! threads may already have finished runs that come after it. Their results are kept, and count
 //! towards the budget only if the search uses them later.
 
-use super::progress::Progress;
+use super::progress::ShrinkProgress;
 use super::{FairnessGuard, Size, Tester};
 use crate::campaign::run_with_timeout;
 use crate::oracle::Violation;
@@ -88,7 +88,7 @@ pub struct Runner {
     runs: u64,
     hung: AtomicUsize,
     started: Instant,
-    progress: Progress,
+    progress: ShrinkProgress,
     /// Whether a limit ended the search.
     is_spent: bool,
 }
@@ -120,7 +120,7 @@ impl Runner {
             runs: if plan.bug.is_some() { 2 } else { 1 },
             hung: AtomicUsize::new(0),
             started: Instant::now(),
-            progress: Progress::new(options.quiet),
+            progress: ShrinkProgress::new(options.quiet),
             is_spent: false,
             options,
         })

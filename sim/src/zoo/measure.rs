@@ -138,7 +138,7 @@ pub fn measure(
     if let Some(known) = cache.cell(&cell) {
         return Ok(known.clone());
     }
-    let mut search = Search {
+    let mut search = BugSearch {
         scenarios: column.scenarios(suite),
         disabled_checks: column.mute(),
         cell,
@@ -153,7 +153,7 @@ pub fn measure(
     Ok(cell)
 }
 
-struct Search<'a> {
+struct BugSearch<'a> {
     scenarios: Vec<&'static str>,
     disabled_checks: Vec<String>,
     cell: Measurement,
@@ -161,7 +161,7 @@ struct Search<'a> {
     cache: &'a mut Cache,
 }
 
-impl Search<'_> {
+impl BugSearch<'_> {
     fn is_unfinished(&self) -> bool {
         let Measurement { detections, wanted, runs, cap, .. } = &self.cell;
         !self.scenarios.is_empty() && (detections.len() as u64) < *wanted && runs < cap

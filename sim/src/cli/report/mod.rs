@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 const BAD_SHOWN: usize = 5;
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct ReportArgs {
     /// Merge these results of `run --json` and `hunt --json`.
     #[arg(required_unless_present = "rate_before_fix")]
     files: Vec<PathBuf>,
@@ -53,7 +53,7 @@ pub struct Args {
     marks: bool,
 }
 
-pub fn report(suites: &[Suite], args: &Args) -> Result<u8, Usage> {
+pub fn report(suites: &[Suite], args: &ReportArgs) -> Result<u8, Usage> {
     if let (Some(rate), []) = (&args.rate_before_fix, args.files.as_slice()) {
         show(rate.needed_text());
         return Ok(OK);

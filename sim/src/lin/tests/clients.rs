@@ -14,7 +14,7 @@ const LATE: u64 = 60;
 /// A value and its version, if the key exists.
 type There = Option<(Bytes, u64)>;
 
-enum Client {
+enum ClientPhase {
     Idle,
     Asked(OpId, usize),
     Done(OpId, usize, Reply),
@@ -27,7 +27,7 @@ pub fn history(below: &mut dyn FnMut(u64) -> u64, operations: usize) -> History 
     // What clients last read from each key, and the operations that may still take effect.
     let mut known: [There; KEYS as usize] = Default::default();
     let mut late: Vec<(OpId, usize)> = Vec::new();
-    let mut clients: Vec<Client> = (0..CLIENTS).map(|_| Client::Idle).collect();
+    let mut clients: Vec<ClientPhase> = (0..CLIENTS).map(|_| ClientPhase::Idle).collect();
     let mut nth = 0;
     while history.operations.len() < operations {
         nth += 1;
@@ -37,31 +37,31 @@ pub fn history(below: &mut dyn FnMut(u64) -> u64, operations: usize) -> History 
             execute_on(&mut keys[key], &history.operations[id.0].call);
         }
         let who = below(CLIENTS) as usize;
-        clients[who] = match std::mem::replace(&mut clients[who], Client::Idle) {
-            Client::Idle => {
+        clients[who] = match std::mem::replace(&mut clients[who], ClientPhase::Idle) {
+            ClientPhase::Idle => {
                 let key = below(KEYS) as usize;
                 let id = history.invoke(who as u32, call(below, key, &known[key], nth), at);
                 match below(UNKNOWN) {
                     0 if below(2) == 0 => {
                         late.push((id, key));
-                        Client::Idle
+                        ClientPhase::Idle
                     }
-                    0 => Client::Idle,
-                    _ => Client::Asked(id, key),
+                    0 => ClientPhase::Idle,
+                    _ => ClientPhase::Asked(id, key),
                 }
             }
-            Client::Asked(id, key) => {
+            ClientPhase::Asked(id, key) => {
                 let reply = execute_on(&mut keys[key], &history.operations[id.0].call);
-                Client::Done(id, key, reply)
+                ClientPhase::Done(id, key, reply)
             }
-            Client::Done(id, key, reply) => {
+            ClientPhase::Done(id, key, reply) => {
                 if let Reply::Value { value, version } | Reply::CasFailed { value, version } =
                     &reply
                 {
                     known[key] = value.clone().map(|value| (value, *version));
                 }
                 history.ret(id, Outcome::Ok { reply, at });
-                Client::Idle
+                ClientPhase::Idle
             }
         };
     }

@@ -3,17 +3,17 @@
 use crate::history::{Call, Expect, History, Key, Outcome, Reply, Value};
 use std::collections::BTreeMap;
 
-type Store = BTreeMap<Key, (Value, u64)>;
+type NaiveStore = BTreeMap<Key, (Value, u64)>;
 
 /// Whether the history is linearizable.
 pub fn is_linearizable(history: &History) -> bool {
     let all: Vec<usize> = (0..history.operations.len())
         .filter(|op| !matches!(history.operations[*op].outcome, Outcome::Fail { .. }))
         .collect();
-    search(history, &all, &Store::new())
+    search(history, &all, &NaiveStore::new())
 }
 
-fn search(history: &History, left: &[usize], store: &Store) -> bool {
+fn search(history: &History, left: &[usize], store: &NaiveStore) -> bool {
     let returned = |op: &usize| history.operations[*op].returned().map(|at| at.nth);
     if left.iter().all(|op| returned(op).is_none()) {
         return true;
@@ -36,7 +36,7 @@ fn search(history: &History, left: &[usize], store: &Store) -> bool {
 }
 
 /// Applies a call to a store and returns the reply.
-pub fn execute(store: &mut Store, call: &Call) -> Reply {
+pub fn execute(store: &mut NaiveStore, call: &Call) -> Reply {
     let key = call.key();
     let there = store.get(key).cloned();
     let (value, version) =
