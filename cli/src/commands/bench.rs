@@ -25,7 +25,7 @@ error; 3 no connection, or no operation completed.";
 /// results so far.
 #[derive(Parser)]
 #[command(after_help = HELP)]
-pub struct Args {
+pub struct BenchArgs {
     /// Set the number of clients. Each executes its operations sequentially.
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=4096))]
     clients: u32,
@@ -95,7 +95,7 @@ enum Intervals {
     Poisson,
 }
 
-pub fn bench(args: Args) -> CliResult {
+pub fn bench(args: BenchArgs) -> CliResult {
     // Use all cores: a single thread could be slower than the cluster, and the test would measure
     // itself.
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
@@ -106,13 +106,13 @@ pub fn bench(args: Args) -> CliResult {
     result
 }
 
-async fn run(args: Args) -> CliResult {
+async fn run(args: BenchArgs) -> CliResult {
     let settings = args.settings();
     settings.check().map_err(CliError::usage)?;
     // Open the files before the test, to report errors early.
     let json = args.json.as_deref().map(create).transpose()?;
     let history_file = args.history.as_deref().map(create).transpose()?;
-    let Args { dir, endpoint, secret_file, tls, timeout, .. } = args;
+    let BenchArgs { dir, endpoint, secret_file, tls, timeout, .. } = args;
     let cluster = ClusterArgs { dir, endpoint, secret_file, tls, timeout };
     let stop = shutdown_signal()?;
     let (client, _) = cluster.connect().await?;
@@ -135,7 +135,7 @@ async fn run(args: Args) -> CliResult {
     if report.replies() == 0 { Err(CliError::unknown("no operation completed")) } else { Ok(()) }
 }
 
-impl Args {
+impl BenchArgs {
     fn settings(&self) -> Settings {
         let pace = match (self.rate, self.arrivals) {
             (None, _) => Pace::Closed,

@@ -24,18 +24,18 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Start and manage a cluster: nodes, groups, shards and members.
 #[derive(Parser)]
-pub struct Args {
+pub struct ClusterCommandArgs {
     #[command(subcommand)]
-    command: Command,
+    command: ClusterCommand,
 }
 
 #[derive(Subcommand)]
-enum Command {
+enum ClusterCommand {
     /// Start a cluster on this machine and show its status. Ctrl-C stops the cluster.
     ///
     /// Creates a controller and replica groups, as processes on free ports. If the directory
     /// already contains a cluster, starts the nodes of that cluster.
-    Up(up::Args),
+    Up(up::UpArgs),
     /// Stop all nodes of a cluster on this machine gracefully.
     ///
     /// Use this if `cluster up` was killed and its nodes are still running.
@@ -153,31 +153,31 @@ pub fn parse_group(text: &str) -> Result<GroupId, String> {
     number.map(GroupId).ok_or_else(|| "use a positive group number".into())
 }
 
-pub fn cluster(args: Args) -> CliResult {
+pub fn cluster(args: ClusterCommandArgs) -> CliResult {
     block_on(async {
         match args.command {
-            Command::Up(args) => up::up(args).await,
-            Command::Down(DownArgs { cluster }) => down(&cluster).await,
-            Command::Status(args) => status(&args).await,
-            Command::Top(TopArgs { json, cluster }) => top::top(&cluster, json).await,
-            Command::Kill(NodeArgs { node, cluster }) => {
+            ClusterCommand::Up(args) => up::up(args).await,
+            ClusterCommand::Down(DownArgs { cluster }) => down(&cluster).await,
+            ClusterCommand::Status(args) => status(&args).await,
+            ClusterCommand::Top(TopArgs { json, cluster }) => top::top(&cluster, json).await,
+            ClusterCommand::Kill(NodeArgs { node, cluster }) => {
                 let local = cluster.local().await?;
                 kill(local.find(&node, cluster.timeout).await?).await
             }
-            Command::Stop(NodeArgs { node, cluster }) => stop(&node, &cluster).await,
-            Command::Restart(NodeArgs { node, cluster }) => {
+            ClusterCommand::Stop(NodeArgs { node, cluster }) => stop(&node, &cluster).await,
+            ClusterCommand::Restart(NodeArgs { node, cluster }) => {
                 let local = cluster.local().await?;
                 restart(&local, local.find(&node, cluster.timeout).await?, cluster.timeout).await
             }
-            Command::Join(args) => join(&args).await,
-            Command::Leave(args) => leave(&args).await,
-            Command::Move(MoveArgs { shard, group, json, cluster }) => {
+            ClusterCommand::Join(args) => join(&args).await,
+            ClusterCommand::Leave(args) => leave(&args).await,
+            ClusterCommand::Move(MoveArgs { shard, group, json, cluster }) => {
                 let (client, _) = cluster.connect().await?;
                 let config = client.move_shard(ShardId(shard), group).await?;
                 print_change(&format!("shard {shard} is assigned to {group}"), config, json)
             }
-            Command::Members(args) => members(args).await,
-            Command::Replace(args) => replace(args).await,
+            ClusterCommand::Members(args) => members(args).await,
+            ClusterCommand::Replace(args) => replace(args).await,
         }
     })
 }

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 /// The last entries may never be committed: other servers can replace them. Use --at to exclude
 /// them.
 #[derive(Parser)]
-pub struct Args {
+pub struct InspectArgs {
     /// Data directory of the node, for example `data/g1-1`.
     dir: PathBuf,
     /// Print only the keys of the node and their values, as `kv scan` does. With --json, adds them
@@ -33,7 +33,7 @@ pub struct Args {
     json: bool,
 }
 
-pub fn inspect(Args { dir, keys, at, json }: &Args) -> CliResult {
+pub fn inspect(InspectArgs { dir, keys, at, json }: &InspectArgs) -> CliResult {
     let found = read(dir, *at).map_err(|error| describe(error, dir))?;
     if *json {
         print(format!("{}\n", found.to_json(*keys)))?;

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// Read and write keys of a cluster.
 #[derive(Parser)]
-pub struct Args {
+pub struct KvArgs {
     #[command(subcommand)]
     command: KvCommand,
     /// Print results as JSON, with one object on each line. Bytes that are not UTF-8 have the form
@@ -43,7 +43,7 @@ pub struct Args {
 #[derive(Subcommand)]
 enum KvCommand {
     #[command(flatten)]
-    Operation(Operation),
+    Operation(KvOperation),
     /// Run commands interactively or from a pipe.
     ///
     /// From a pipe, continues after errors, and exits with the code of the first one.
@@ -52,7 +52,7 @@ enum KvCommand {
 }
 
 #[derive(Subcommand)]
-pub enum Operation {
+pub enum KvOperation {
     /// Print the value of a key. Exits with 1 if the key is absent.
     Get {
         /// Key to read.
@@ -137,8 +137,8 @@ struct Condition {
     version: Option<u64>,
 }
 
-pub fn kv(args: Args) -> CliResult {
-    let Args { command, json, endpoint, dir, timeout, secret_file, tls } = args;
+pub fn kv(args: KvArgs) -> CliResult {
+    let KvArgs { command, json, endpoint, dir, timeout, secret_file, tls } = args;
     let cluster = ClusterArgs { dir, endpoint, secret_file, tls, timeout };
     // Before the connection exists: standard input can take any time.
     let values = match &command {
@@ -156,30 +156,30 @@ pub fn kv(args: Args) -> CliResult {
     })
 }
 
-impl Operation {
+impl KvOperation {
     /// Returns the key of the operation, or `None` for a scan.
     pub fn key(&self) -> Option<&str> {
         match self {
-            Operation::Get { key, .. }
-            | Operation::Put { key, .. }
-            | Operation::Update { key, .. }
-            | Operation::Append { key, .. }
-            | Operation::Delete { key }
-            | Operation::Cas(CasArgs { key, .. }) => Some(key),
-            Operation::Scan { .. } => None,
+            KvOperation::Get { key, .. }
+            | KvOperation::Put { key, .. }
+            | KvOperation::Update { key, .. }
+            | KvOperation::Append { key, .. }
+            | KvOperation::Delete { key }
+            | KvOperation::Cas(CasArgs { key, .. }) => Some(key),
+            KvOperation::Scan { .. } => None,
         }
     }
 
     /// Reads the values of a write. `has_input`: they may come from standard input.
     pub fn read_values(&self, has_input: bool) -> Result<InputValues, CliError> {
         match self {
-            Operation::Put { value, .. }
-            | Operation::Update { value, .. }
-            | Operation::Append { value, .. } => value.read(None, has_input),
-            Operation::Cas(CasArgs { value, condition, .. }) => {
+            KvOperation::Put { value, .. }
+            | KvOperation::Update { value, .. }
+            | KvOperation::Append { value, .. } => value.read(None, has_input),
+            KvOperation::Cas(CasArgs { value, condition, .. }) => {
                 value.read(condition.expect.as_deref(), has_input)
             }
-            Operation::Get { .. } | Operation::Delete { .. } | Operation::Scan { .. } => {
+            KvOperation::Get { .. } | KvOperation::Delete { .. } | KvOperation::Scan { .. } => {
                 Ok(InputValues::default())
             }
         }
@@ -189,7 +189,7 @@ impl Operation {
 /// Executes an operation and prints its result. Returns the keys that a scan found.
 pub async fn execute(
     client: &Client,
-    operation: Operation,
+    operation: KvOperation,
     InputValues { value, expected }: InputValues,
     json: bool,
 ) -> Result<Vec<Bytes>, CliError> {
@@ -200,7 +200,7 @@ pub async fn execute(
         })
     };
     match operation {
-        Operation::Get { key, raw, stale } => {
+        KvOperation::Get { key, raw, stale } => {
             let (found, version) = get(client, &key, stale).await?;
             let found = found.ok_or_else(|| absent(&key))?;
             if json {
@@ -211,18 +211,18 @@ pub async fn execute(
                 print([&found[..], end].concat())?;
             }
         }
-        Operation::Put { key, .. } => written(&key, client.put(key.clone(), value).await?)?,
-        Operation::Update { key, .. } => {
+        KvOperation::Put { key, .. } => written(&key, client.put(key.clone(), value).await?)?,
+        KvOperation::Update { key, .. } => {
             let version = client.update(key.clone(), value).await?;
             written(&key, version.ok_or_else(|| absent(&key))?)?;
         }
-        Operation::Append { key, .. } => written(&key, client.append(key.clone(), value).await?)?,
-        Operation::Delete { key } => {
+        KvOperation::Append { key, .. } => written(&key, client.append(key.clone(), value).await?)?,
+        KvOperation::Delete { key } => {
             if !client.delete(key.clone()).await? {
                 return Err(absent(&key));
             }
         }
-        Operation::Cas(CasArgs { key, condition, .. }) => {
+        KvOperation::Cas(CasArgs { key, condition, .. }) => {
             // With `--absent` there is no expected value.
             let expect = condition.version.map_or(Expect::Value(expected), Expect::Version);
             match client.cas(key.clone(), expect, value).await? {
@@ -236,7 +236,7 @@ pub async fn execute(
                 }
             }
         }
-        Operation::Scan { prefix, after, limit } => {
+        KvOperation::Scan { prefix, after, limit } => {
             return scan(client, prefix.into(), after.map(Bytes::from), limit, json).await;
         }
     }

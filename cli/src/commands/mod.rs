@@ -51,14 +51,14 @@ struct Cli {
 #[derive(Subcommand)]
 enum Command {
     /// Run one node of a cluster.
-    Node(Box<node::Args>),
+    Node(Box<node::NodeCommandArgs>),
     /// Start and manage a cluster: nodes, groups, shards and members.
-    Cluster(cluster::Args),
+    Cluster(cluster::ClusterCommandArgs),
     /// Read and write keys of a cluster.
-    Kv(kv::Args),
+    Kv(kv::KvArgs),
     /// Run a load test and report throughput and latency.
-    Bench(Box<bench::Args>),
-    Inspect(inspect::Args),
+    Bench(Box<bench::BenchArgs>),
+    Inspect(inspect::InspectArgs),
     /// Print a script that completes the commands and options of this program in a shell.
     ///
     /// For bash, add this line to ~/.bashrc: source <(shardlab completions bash)

@@ -15,13 +15,13 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 /// Run one node of a cluster.
 #[derive(Parser)]
-pub struct Args {
+pub struct NodeCommandArgs {
     #[command(subcommand)]
-    command: Command,
+    command: NodeCommand,
 }
 
 #[derive(Subcommand)]
-enum Command {
+enum NodeCommand {
     /// Start a node and run it until SIGTERM, SIGINT or SIGHUP.
     ///
     /// Pass either --config, or --cluster, --dir and one --node for each node of the cluster.
@@ -77,8 +77,8 @@ enum Format {
     Json,
 }
 
-pub fn node(args: Args) -> CliResult {
-    let Command::Start(start) = args.command;
+pub fn node(args: NodeCommandArgs) -> CliResult {
+    let NodeCommand::Start(start) = args.command;
     let mut config = start.cluster_config().map_err(CliError::usage)?;
     config.tls = start.tls.files()?.or(config.tls);
     let name = start.name.clone().or(config.this_node.clone());

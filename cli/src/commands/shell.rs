@@ -1,6 +1,6 @@
 //! `shardlab kv shell`: runs commands at a prompt or from a pipe, with a single client.
 
-use super::kv::{Operation, execute};
+use super::kv::{KvOperation, execute};
 use super::{CliError, CliResult, print};
 use clap::{Parser, Subcommand};
 use rustyline::completion::Completer;
@@ -33,7 +33,7 @@ const MAX_KEYS: usize = 10_000;
     disable_version_flag = true,
     override_usage = "COMMAND ..."
 )]
-struct Line {
+struct ShellLine {
     #[command(subcommand)]
     command: LineCommand,
 }
@@ -41,7 +41,7 @@ struct Line {
 #[derive(Subcommand)]
 enum LineCommand {
     #[command(flatten)]
-    Operation(Operation),
+    Operation(KvOperation),
     /// Exit the shell.
     #[command(visible_alias = "exit")]
     Quit,
@@ -49,7 +49,7 @@ enum LineCommand {
 
 enum ParsedLine {
     Empty,
-    Operation(Operation),
+    Operation(KvOperation),
     /// Print this help text.
     Help(String),
     Quit,
@@ -148,11 +148,11 @@ fn parse(line: &str) -> Result<ParsedLine, CliError> {
     if words.is_empty() {
         return Ok(ParsedLine::Empty);
     }
-    match Line::try_parse_from(words) {
-        Ok(Line { command: LineCommand::Operation(operation) }) => {
+    match ShellLine::try_parse_from(words) {
+        Ok(ShellLine { command: LineCommand::Operation(operation) }) => {
             Ok(ParsedLine::Operation(operation))
         }
-        Ok(Line { command: LineCommand::Quit }) => Ok(ParsedLine::Quit),
+        Ok(ShellLine { command: LineCommand::Quit }) => Ok(ParsedLine::Quit),
         Err(error) if !error.use_stderr() => Ok(ParsedLine::Help(error.render().to_string())),
         Err(error) => {
             // Only the first paragraph is the error; the others are hints. An error has one line.
@@ -291,7 +291,7 @@ mod tests {
             Ok(ParsedLine::Empty) => "empty".into(),
             Ok(ParsedLine::Quit) => "quit".into(),
             Ok(ParsedLine::Help(text)) => format!("help: {text}"),
-            Ok(ParsedLine::Operation(operation @ Operation::Put { .. })) => {
+            Ok(ParsedLine::Operation(operation @ KvOperation::Put { .. })) => {
                 let value = operation.read_values(false).unwrap_or_default().value;
                 let value = String::from_utf8_lossy(&value);
                 format!("put [{}] [{value}]", operation.key().unwrap())

@@ -32,7 +32,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Parser)]
-pub struct Args {
+pub struct UpArgs {
     /// Store the cluster in this directory. An existing cluster continues with its data.
     #[arg(long, value_name = "DIR", env = "SHARDLAB_DIR", hide_env_values = true)]
     dir: PathBuf,
@@ -58,7 +58,7 @@ pub struct Args {
     http: Option<u16>,
 }
 
-pub async fn up(args: Args) -> CliResult {
+pub async fn up(args: UpArgs) -> CliResult {
     let shutdown = shutdown_signal()?;
     let dir = &args.dir;
     create_dir_durably(dir)
@@ -118,7 +118,7 @@ fn lock(dir: &Path) -> Result<File, CliError> {
     }
 }
 
-fn create_cluster(args: &Args, file: &Path) -> Result<ClusterConfig, CliError> {
+fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError> {
     let (groups, replicas) = (args.groups.unwrap_or(2), args.replicas.unwrap_or(3));
     let mut id = [0; 4];
     getrandom::fill(&mut id).map_err(CliError::failed)?;
@@ -172,7 +172,7 @@ fn enable_http(local: &mut LocalCluster, port: u16) -> CliResult {
 }
 
 /// Loads an existing cluster. Fails if the options do not match the cluster.
-fn load_cluster(args: &Args, file: &Path) -> Result<ClusterConfig, CliError> {
+fn load_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError> {
     let config = ClusterConfig::load(file).map_err(CliError::usage)?;
     let dir = args.dir.display();
     if args.tls && config.tls.is_none() {

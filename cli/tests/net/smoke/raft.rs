@@ -14,12 +14,12 @@ struct Delivered {
     snapshots: Vec<(SnapshotMeta, Bytes)>,
 }
 
-struct Server {
+struct RaftServer {
     node: Node,
     delivered: Arc<Mutex<Delivered>>,
 }
 
-impl Server {
+impl RaftServer {
     fn applied(&self) -> Index {
         let delivered = self.delivered.lock().unwrap();
         let snapshot = delivered.snapshots.last().map(|(meta, _)| meta.last.index);
@@ -27,16 +27,16 @@ impl Server {
     }
 }
 
-struct Cluster<'m> {
+struct RaftCluster<'m> {
     hosts: &'m mut TestHosts,
     all: Vec<NodeId>,
-    running: BTreeMap<NodeId, Server>,
+    running: BTreeMap<NodeId, RaftServer>,
 }
 
-impl Cluster<'_> {
-    async fn start_all(hosts: &mut TestHosts, servers: u32) -> Cluster<'_> {
+impl RaftCluster<'_> {
+    async fn start_all(hosts: &mut TestHosts, servers: u32) -> RaftCluster<'_> {
         let all = nodes(1..=servers);
-        let mut cluster = Cluster { hosts, all: all.clone(), running: BTreeMap::new() };
+        let mut cluster = RaftCluster { hosts, all: all.clone(), running: BTreeMap::new() };
         for id in all {
             cluster.start(id).await;
         }
@@ -47,7 +47,7 @@ impl Cluster<'_> {
         let env = self.hosts.start(id);
         let config = Config::new(id, self.all.iter().copied());
         let node = Node::boot(env.clone(), config, options(id)).await.unwrap();
-        let server = Server { node: node.clone(), delivered: Arc::default() };
+        let server = RaftServer { node: node.clone(), delivered: Arc::default() };
         let delivered = server.delivered.clone();
         env.spawn(async move {
             loop {
@@ -139,7 +139,7 @@ impl Cluster<'_> {
 #[test]
 fn three_servers_elect_a_leader_and_agree_on_a_log() {
     with_hosts("raft-agree", async |hosts| {
-        let cluster = Cluster::start_all(hosts, 3).await;
+        let cluster = RaftCluster::start_all(hosts, 3).await;
         for command in ["a", "b", "c", "d", "e"] {
             cluster.agree(command).await;
         }
@@ -154,7 +154,7 @@ fn three_servers_elect_a_leader_and_agree_on_a_log() {
 #[test]
 fn concurrent_commands_are_all_committed_in_one_order() {
     with_hosts("raft-at-once", async |hosts| {
-        let cluster = Cluster::start_all(hosts, 5).await;
+        let cluster = RaftCluster::start_all(hosts, 5).await;
         let leader = cluster.leader().await;
         let node = &cluster.running[&leader].node;
         let starts = (0..100).map(|nth| node.start(format!("{nth}").into()));
@@ -182,7 +182,7 @@ fn concurrent_commands_are_all_committed_in_one_order() {
 #[test]
 fn a_stopped_leader_is_replaced_and_catches_up_after_its_restart() {
     with_hosts("raft-replaced", async |hosts| {
-        let mut cluster = Cluster::start_all(hosts, 3).await;
+        let mut cluster = RaftCluster::start_all(hosts, 3).await;
         cluster.agree("a").await;
         let (old, term) =
             (cluster.leader().await, cluster.running.values().next().unwrap().node.state().0);
@@ -208,7 +208,7 @@ fn a_stopped_leader_is_replaced_and_catches_up_after_its_restart() {
 #[test]
 fn a_server_that_needs_compacted_entries_gets_a_snapshot() {
     with_hosts("raft-snapshot", async |hosts| {
-        let mut cluster = Cluster::start_all(hosts, 3).await;
+        let mut cluster = RaftCluster::start_all(hosts, 3).await;
         cluster.agree("a").await;
         let leader = cluster.leader().await;
         let away = *cluster.all.iter().find(|id| **id != leader).unwrap();
