@@ -2,7 +2,7 @@
 //! and pages of keys.
 
 use super::operations::{Page, read, scan, staleness, write};
-use super::problem::{Problem, Reply, entity_tag, json_line};
+use super::problem::{HandlerResult, Problem, entity_tag, json_line};
 use super::request::{
     Parameters, Precondition, condition, encode, idempotency_key, key, no_condition,
 };
@@ -22,7 +22,7 @@ const PREFIX: &str = "/v1/kv/";
 const PAGE: u64 = 100;
 
 /// `GET /v1/kv/KEY`
-pub async fn get(State(context): State<Arc<Context>>, uri: Uri) -> Reply {
+pub async fn get(State(context): State<Arc<Context>>, uri: Uri) -> HandlerResult {
     let parameters = Parameters::of_query(&uri, &["consistency"])?;
     let consistency = match parameters.get("consistency").map(|name| &name[..]) {
         None | Some(b"linearizable") => Consistency::Linearizable,
@@ -41,7 +41,7 @@ pub async fn put(
     uri: Uri,
     headers: HeaderMap,
     value: Bytes,
-) -> Reply {
+) -> HandlerResult {
     let parameters = Parameters::of_query(&uri, &["append"])?;
     let (key, token) = (key(&uri, PREFIX)?, idempotency_key(&headers)?);
     let version = if let Some(flag) = parameters.get("append") {
@@ -72,7 +72,11 @@ fn written(version: u64) -> Response {
 }
 
 /// `DELETE /v1/kv/KEY`
-pub async fn delete(State(context): State<Arc<Context>>, uri: Uri, headers: HeaderMap) -> Reply {
+pub async fn delete(
+    State(context): State<Arc<Context>>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> HandlerResult {
     Parameters::of_query(&uri, &[])?;
     no_condition(&headers, "a deletion")?;
     let (key, token) = (key(&uri, PREFIX)?, idempotency_key(&headers)?);
@@ -100,7 +104,7 @@ struct Item {
 }
 
 /// `GET /v1/kv?prefix=&limit=&cursor=`
-pub async fn list(State(context): State<Arc<Context>>, uri: Uri) -> Reply {
+pub async fn list(State(context): State<Arc<Context>>, uri: Uri) -> HandlerResult {
     let parameters = Parameters::of_query(&uri, &["prefix", "limit", "cursor"])?;
     let limit = match parameters.get("limit") {
         None => PAGE,

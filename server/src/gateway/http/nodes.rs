@@ -1,7 +1,7 @@
 //! The cluster as programs see it: the status and the addresses of its nodes, and whether this node
 //! serves.
 
-use super::problem::{Problem, Reply, json_line};
+use super::problem::{HandlerResult, Problem, json_line};
 use crate::gateway::Context;
 use crate::metrics::Metrics;
 use crate::status::status_to_json;
@@ -71,7 +71,7 @@ pub async fn readiness(State(context): State<Arc<Context>>) -> Result<&'static s
 }
 
 /// `GET /metrics`
-pub async fn metrics(State(context): State<Arc<Context>>) -> Reply {
+pub async fn metrics(State(context): State<Arc<Context>>) -> HandlerResult {
     match context.client.status(context.own.id, STATUS_TIMEOUT).await {
         Some(status) => {
             let text = context.metrics.render(&status);

@@ -3,7 +3,7 @@
 //! binary data.
 
 use super::operations::{Page, read, scan, write};
-use super::problem::{Problem, Reply, json_line};
+use super::problem::{HandlerResult, Problem, json_line};
 use super::request::{Parameters, idempotency_key, key, no_condition};
 use crate::client::Consistency;
 use crate::gateway::Context;
@@ -50,7 +50,7 @@ fn written(key: &Bytes, version: u64) -> Response {
 
 /// `GET /read`: all keys and values. The node sends them while it reads them. If it cannot read the
 /// rest, it breaks off the reply, so that the client notices.
-pub async fn read_all(State(context): State<Arc<Context>>, uri: Uri) -> Reply {
+pub async fn read_all(State(context): State<Arc<Context>>, uri: Uri) -> HandlerResult {
     Parameters::of_query(&uri, &[])?;
     let first = scan(&context, Bytes::new(), None, MAX_SCAN).await?;
     // The first part of the array begins with `[`, each further pair with a comma.
@@ -89,7 +89,7 @@ fn part(
 }
 
 /// `GET /read/KEY`
-pub async fn read_one(State(context): State<Arc<Context>>, uri: Uri) -> Reply {
+pub async fn read_one(State(context): State<Arc<Context>>, uri: Uri) -> HandlerResult {
     Parameters::of_query(&uri, &[])?;
     let key = key(&uri, "/read/")?;
     let found = read(&context, key.clone(), Consistency::Linearizable).await?;
@@ -118,14 +118,22 @@ fn unconditional_token(headers: &HeaderMap) -> Result<Option<Bytes>, Problem> {
 }
 
 /// `POST /write`
-pub async fn set(State(context): State<Arc<Context>>, headers: HeaderMap, body: Bytes) -> Reply {
+pub async fn set(
+    State(context): State<Arc<Context>>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> HandlerResult {
     let ((key, value), token) = (pair(&body)?, unconditional_token(&headers)?);
     let version = write(&context, KvCommand::Put { key: key.clone(), value }, token).await?;
     Ok(written(&key, version))
 }
 
 /// `POST /update`
-pub async fn change(State(context): State<Arc<Context>>, headers: HeaderMap, body: Bytes) -> Reply {
+pub async fn change(
+    State(context): State<Arc<Context>>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> HandlerResult {
     let ((key, value), token) = (pair(&body)?, unconditional_token(&headers)?);
     let command = KvCommand::Cas { key: key.clone(), expect: Expect::Present, value };
     let version =
@@ -142,7 +150,7 @@ pub async fn delete(
     method: Method,
     uri: Uri,
     headers: HeaderMap,
-) -> Reply {
+) -> HandlerResult {
     // A route for GET also serves HEAD, which programs send to look without an effect.
     if method == Method::HEAD {
         let detail = "HEAD deletes nothing: use DELETE on /v1/kv";

@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 
 /// The result of a handler.
-pub type Reply = Result<Response, Problem>;
+pub type HandlerResult = Result<Response, Problem>;
 
 /// Why a request was not successful. A browser or program gets it as a reply.
 #[derive(Clone, Debug, thiserror::Error)]
