@@ -47,7 +47,7 @@ struct PendingCalls {
 type Written = (Box<Persister>, Result<(), DiskError>);
 
 /// At most one write is in progress.
-enum Disk {
+enum DiskState {
     Idle(Box<Persister>),
     Busy(u64, BoxFuture<'static, Written>),
     /// Only while a write is being started.
@@ -60,7 +60,7 @@ pub(super) struct Driver {
     options: DriverOptions,
     raft: Raft,
     shared: Arc<Shared>,
-    disk: Disk,
+    disk: DiskState,
     /// The bytes of all snapshots that the core may still need ([`Raft::needed_snapshots`]).
     contents: BTreeMap<EntryId, Bytes>,
     /// Snapshots of the service that are not written yet.
@@ -103,7 +103,7 @@ impl Driver {
             raft,
             shared,
             options,
-            disk: Disk::Idle(Box::new(persister)),
+            disk: DiskState::Idle(Box::new(persister)),
             contents,
             offered: BTreeMap::new(),
             staged: Vec::new(),
@@ -218,12 +218,12 @@ impl Driver {
     }
 
     fn poll_disk(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Input>, DiskError>> {
-        let Disk::Busy(seq, write) = &mut self.disk else { return Poll::Pending };
+        let DiskState::Busy(seq, write) = &mut self.disk else { return Poll::Pending };
         let seq = *seq;
         let Poll::Ready((persister, result)) = write.as_mut().poll(context) else {
             return Poll::Pending;
         };
-        self.disk = Disk::Idle(persister);
+        self.disk = DiskState::Idle(persister);
         Poll::Ready(result.map(|()| Some(Input::Durable { seq })))
     }
 
@@ -384,7 +384,8 @@ impl Driver {
 
     /// Starts a write. The core returns no other write before this one is durable.
     fn begin_write(&mut self, write: Write) {
-        let Disk::Idle(persister) = std::mem::replace(&mut self.disk, Disk::Changing) else {
+        let DiskState::Idle(persister) = std::mem::replace(&mut self.disk, DiskState::Changing)
+        else {
             unreachable!("the core returns one write at a time");
         };
         let snapshot = write.snapshot.as_ref();
@@ -410,7 +411,7 @@ impl Driver {
         } else {
             Box::pin(store(persister, snapshot, records, rewrites))
         };
-        self.disk = Disk::Busy(write.seq, job);
+        self.disk = DiskState::Busy(write.seq, job);
     }
 
     /// The bytes of a snapshot that is about to be written. Drops all snapshots that the core no
