@@ -21,17 +21,17 @@ impl History {
     /// # Errors
     /// The errors of `out`.
     pub fn write(&self, out: &mut impl io::Write) -> io::Result<()> {
-        let mut lines: Vec<((At, u8), Line<'_>)> = Vec::new();
+        let mut lines: Vec<((At, u8), LineContent<'_>)> = Vec::new();
         for operation in &self.operations {
-            lines.push(((operation.invoked, 0), Line::Invoke(operation)));
+            lines.push(((operation.invoked, 0), LineContent::Invoke(operation)));
             if let Some(at) = operation.returned() {
-                lines.push(((at, 1), Line::Return(operation)));
+                lines.push(((at, 1), LineContent::Return(operation)));
             }
         }
         lines.extend(
             self.annotations
                 .iter()
-                .map(|annotation| ((annotation.at, 2), Line::Annotation(annotation))),
+                .map(|annotation| ((annotation.at, 2), LineContent::Annotation(annotation))),
         );
         lines.sort_by_key(|(at, _)| *at);
         lines.into_iter().try_for_each(|(_, line)| writeln!(out, "{}", Json::Object(line.json())))
@@ -39,23 +39,23 @@ impl History {
 }
 
 /// The content of a line.
-enum Line<'a> {
+enum LineContent<'a> {
     Invoke(&'a Operation),
     Return(&'a Operation),
     Annotation(&'a Annotation),
 }
 
-impl Line<'_> {
+impl LineContent<'_> {
     fn json(&self) -> Map<String, Json> {
         match self {
-            Line::Invoke(operation) => line(
+            LineContent::Invoke(operation) => line(
                 &operation.process,
                 "invoke",
                 &operation.call,
                 operation.invoked,
                 arguments(&operation.call),
             ),
-            Line::Return(operation) => {
+            LineContent::Return(operation) => {
                 let line = |kind: &str, at: At| {
                     line(&operation.process, kind, &operation.call, at, arguments(&operation.call))
                 };
@@ -71,7 +71,7 @@ impl Line<'_> {
                     Outcome::Unknown => Map::new(),
                 }
             }
-            Line::Annotation(Annotation { at, what, detail }) => {
+            LineContent::Annotation(Annotation { at, what, detail }) => {
                 let entry = json!({"process": "nemesis", "type": "info", "f": what, "value": detail,
                     "time": at.nanos, "index": at.nth});
                 entry.as_object().cloned().unwrap_or_default()
