@@ -26,18 +26,18 @@ const ROUNDS: usize = 9;
 pub fn measure(suites: &[Suite]) {
     let requested = std::env::args().find_map(|argument| argument.parse().ok());
     let rounds = requested.unwrap_or(ROUNDS).max(1);
-    let mut lines: Vec<Line<'_>> = suites.iter().flat_map(course).collect();
+    let mut lines: Vec<ScenarioLine<'_>> = suites.iter().flat_map(course).collect();
     println!("the {} course scenarios, seed {SEED}", lines.len());
     for _ in 0..rounds {
-        lines.iter_mut().for_each(Line::time);
+        lines.iter_mut().for_each(ScenarioLine::time);
     }
-    lines.iter().for_each(Line::print);
+    lines.iter().for_each(ScenarioLine::print);
     Total::of(&lines).print(rounds);
 }
 
-fn course(suite: &Suite) -> impl Iterator<Item = Line<'_>> {
+fn course(suite: &Suite) -> impl Iterator<Item = ScenarioLine<'_>> {
     let course = suite.scenarios.iter().filter(|scenario| scenario.origin == Origin::Course);
-    course.map(|scenario| Line::of(suite, suite.plan(scenario, SEED, None)))
+    course.map(|scenario| ScenarioLine::of(suite, suite.plan(scenario, SEED, None)))
 }
 
 /// The CPU time that this process has used.
@@ -59,7 +59,7 @@ fn run(suite: &Suite, plan: &Plan) -> RunReport {
 }
 
 /// The measurements of one scenario.
-struct Line<'a> {
+struct ScenarioLine<'a> {
     suite: &'a Suite,
     plan: Plan,
     messages: u64,
@@ -74,11 +74,11 @@ struct Line<'a> {
     checking: Vec<Duration>,
 }
 
-impl Line<'_> {
-    fn of(suite: &Suite, plan: Plan) -> Line<'_> {
+impl ScenarioLine<'_> {
+    fn of(suite: &Suite, plan: Plan) -> ScenarioLine<'_> {
         let report = run(suite, &plan);
         let operations = &report.history.operations;
-        Line {
+        ScenarioLine {
             messages: report.messages,
             events: report.events,
             completed: operations.iter().filter(|op| matches!(op.outcome, Told::Ok { .. })).count(),
@@ -132,7 +132,7 @@ struct Total {
 }
 
 impl Total {
-    fn of(lines: &[Line<'_>]) -> Total {
+    fn of(lines: &[ScenarioLine<'_>]) -> Total {
         let rounds = 0..lines.first().map_or(0, |line| line.whole.len());
         Total {
             messages: lines.iter().map(|line| line.messages).sum(),

@@ -22,14 +22,14 @@ pub fn bound(bytes: usize) -> usize {
 pub fn holds(data: &[u8]) {
     let mut tape = Tape::new(data);
     let salt = u32::from(tape.byte());
-    let log = Log::write(&mut tape, salt);
+    let log = IntactLog::write(&mut tape, salt);
     let mut bytes = log.bytes.clone();
     match tape.below(6) {
         0 => bytes.extend(tape.all()),
         2 => log.forge(&mut tape, salt, &mut bytes),
         1 => return log.notices_a_flip(&mut tape, salt),
         _ => {
-            let older = Log::write(&mut tape, salt).bytes;
+            let older = IntactLog::write(&mut tape, salt).bytes;
             tape.damage(&mut bytes, &older);
         }
     }
@@ -56,7 +56,7 @@ pub fn holds(data: &[u8]) {
 }
 
 /// An undamaged log, and the records in it.
-struct Log {
+struct IntactLog {
     bytes: Vec<u8>,
     records: Vec<Vec<u8>>,
     /// Offset of the last frame.
@@ -65,10 +65,10 @@ struct Log {
     mark: usize,
 }
 
-impl Log {
-    fn write(tape: &mut Tape<'_>, salt: u32) -> Log {
+impl IntactLog {
+    fn write(tape: &mut Tape<'_>, salt: u32) -> IntactLog {
         let mut tail = Tail::new(salt);
-        let mut log = Log { bytes: Vec::new(), records: Vec::new(), last: None, mark: 0 };
+        let mut log = IntactLog { bytes: Vec::new(), records: Vec::new(), last: None, mark: 0 };
         for _ in 0..tape.below(8) {
             if tape.below(2) == 1 {
                 tail.synced();

@@ -21,7 +21,7 @@ enum LogEntry {
 
 /// A client, with its operation in flight and the tokens of acknowledged operations.
 #[derive(Default)]
-struct Client {
+struct AppendingClient {
     seq: u64,
     in_flight: Option<GroupCommand>,
     acknowledged: Vec<String>,
@@ -33,7 +33,7 @@ struct SmallWorld {
     configs: Vec<ShardConfig>,
     groups: Vec<Group>,
     logs: Vec<VecDeque<LogEntry>>,
-    clients: Vec<Client>,
+    clients: Vec<AppendingClient>,
     /// Messages that may be delivered again, with the index of the receiver.
     duplicates: Vec<(usize, LogEntry)>,
     /// The digest of each frozen shard, by shard and configuration.
@@ -52,7 +52,7 @@ impl SmallWorld {
             configs: vec![configuration(0, [0; 4])],
             groups: (1..=3).map(group).collect(),
             logs: (0..3).map(|_| VecDeque::new()).collect(),
-            clients: (0..4).map(|_| Client::default()).collect(),
+            clients: (0..4).map(|_| AppendingClient::default()).collect(),
             duplicates: Vec::new(),
             hashes: BTreeMap::new(),
         }

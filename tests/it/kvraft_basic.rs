@@ -13,11 +13,11 @@ use shardlab::rsm::{Malformed, Observer};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-type Cluster = crate::world::Cluster<Kv>;
+type KvCluster = crate::world::Cluster<KvService>;
 
-struct Kv;
+struct KvService;
 
-impl Service for Kv {
+impl Service for KvService {
     type Clerk = Clerk;
     type Bug = Bug;
 
@@ -78,7 +78,7 @@ async fn every_operation(mut clerk: Clerk) {
 fn every_operation_works_with_each_way_to_serve_reads() {
     for reads in [Reads::ReadIndex, Reads::ThroughLog] {
         run(1, NetConditions::default(), move |lab| async move {
-            let mut cluster = Cluster::of(&lab, 3);
+            let mut cluster = KvCluster::of(&lab, 3);
             cluster.service.reads = reads;
             cluster.start();
             cluster.client(RetryPolicy::default(), every_operation).await;
@@ -99,7 +99,7 @@ async fn read_anywhere(
 #[test]
 fn every_server_answers_reads_and_an_isolated_one_only_stale_reads() {
     run(8, NetConditions::default(), |lab| async move {
-        let cluster = Cluster::of(&lab, 3);
+        let cluster = KvCluster::of(&lab, 3);
         cluster.start();
         cluster
             .client_with_defaults(|mut clerk| async move { clerk.put("a", "1").await.map(drop) })
@@ -136,7 +136,7 @@ fn every_server_answers_reads_and_an_isolated_one_only_stale_reads() {
 fn acknowledged_writes_survive_a_crash_of_the_leader() {
     for seed in 0..20 {
         run(seed, NetConditions::default(), move |lab| async move {
-            let cluster = Cluster::of(&lab, 3);
+            let cluster = KvCluster::of(&lab, 3);
             cluster.start();
             let mut pending = cluster.client(RetryPolicy::default(), |mut clerk| async move {
                 assert_eq!(clerk.put("a", "1").await, written(1));
@@ -167,7 +167,7 @@ fn acknowledged_writes_survive_a_crash_of_the_leader() {
 fn restarted_servers_recover_from_snapshots_and_reach_the_same_state() {
     for seed in 0..10 {
         run(seed, lossy_replies(), move |lab| async move {
-            let mut cluster = Cluster::of(&lab, 3);
+            let mut cluster = KvCluster::of(&lab, 3);
             cluster.service.snapshot_after = Some(500);
             cluster.start();
             cluster
@@ -202,7 +202,7 @@ fn restarted_servers_recover_from_snapshots_and_reach_the_same_state() {
 #[test]
 fn servers_count_what_they_commit_and_refuse_and_how_often_they_learn_of_a_leader() {
     run(5, NetConditions::default(), |lab| async move {
-        let cluster = Cluster::of(&lab, 3);
+        let cluster = KvCluster::of(&lab, 3);
         cluster.start();
         cluster
             .client_with_defaults(|mut clerk| async move {
@@ -252,7 +252,7 @@ fn retry_bugs_are_visible_when_replies_are_lost() {
 
 fn appends_under_loss(seed: u64, bug: Option<Bug>) -> String {
     run(seed, lossy_replies(), move |lab| async move {
-        let mut cluster = Cluster::of(&lab, 3);
+        let mut cluster = KvCluster::of(&lab, 3);
         cluster.bug = bug;
         cluster.start();
         let patience = RetryPolicy { attempt_timeout: ms(30), bug, ..RetryPolicy::default() };
@@ -270,7 +270,7 @@ fn appends_under_loss(seed: u64, bug: Option<Bug>) -> String {
 #[test]
 fn a_command_that_is_too_large_is_refused_and_changes_nothing() {
     run(3, NetConditions::default(), |lab| async move {
-        let cluster = Cluster::of(&lab, 3);
+        let cluster = KvCluster::of(&lab, 3);
         cluster.start();
         cluster
             .client(RetryPolicy::default(), |mut clerk| async move {
@@ -291,7 +291,7 @@ fn a_command_that_is_too_large_is_refused_and_changes_nothing() {
 #[test]
 fn a_client_without_a_reachable_majority_fails_at_its_deadline() {
     run(4, NetConditions::default(), |lab| async move {
-        let cluster = Cluster::of(&lab, 3);
+        let cluster = KvCluster::of(&lab, 3);
         cluster.start();
         let patience = RetryPolicy { deadline: ms(1_500), ..RetryPolicy::default() };
         let mut clerk = cluster
@@ -333,7 +333,7 @@ fn a_client_without_a_reachable_majority_fails_at_its_deadline() {
 #[test]
 fn a_client_finds_the_new_leader_although_a_removed_server_names_the_old_one() {
     run(8, NetConditions::default(), |lab| async move {
-        let cluster = Cluster::of(&lab, 4);
+        let cluster = KvCluster::of(&lab, 4);
         cluster.start();
         cluster
             .client_with_defaults(|mut clerk| async move { clerk.put("a", "1").await.map(drop) })
@@ -363,7 +363,7 @@ fn a_client_finds_the_new_leader_although_a_removed_server_names_the_old_one() {
 #[test]
 fn a_session_that_was_evicted_executes_nothing() {
     run(5, NetConditions::default(), |lab| async move {
-        let mut cluster = Cluster::of(&lab, 3);
+        let mut cluster = KvCluster::of(&lab, 3);
         cluster.service.max_sessions = 2;
         cluster.start();
         let mut first = cluster
@@ -432,7 +432,7 @@ struct IsolatedReads {
 /// 280 ms late.
 fn reads_of_an_isolated_leader(lease: Option<raft::Drift>, bug: Option<Bug>) -> IsolatedReads {
     run(6, NetConditions::default(), move |lab| async move {
-        let mut cluster = Cluster::of(&lab, 3);
+        let mut cluster = KvCluster::of(&lab, 3);
         (cluster.lease, cluster.bug) = (lease, bug);
         cluster.start();
         let patience =
@@ -483,7 +483,7 @@ fn writes_to_an_isolated_leader(
     bug: Option<Bug>,
 ) -> (Vec<Result<KvReply, Failure>>, Option<bytes::Bytes>) {
     run(7, NetConditions::default(), move |lab| async move {
-        let mut cluster = Cluster::of(&lab, 3);
+        let mut cluster = KvCluster::of(&lab, 3);
         cluster.bug = bug;
         cluster.start();
         cluster
@@ -568,7 +568,7 @@ async fn tokens(mut clerk: Clerk, client: u32) -> usize {
 fn every_append_is_executed_once_despite_crashes_and_lost_messages() {
     for seed in 0..12 {
         run(seed, lossy_replies(), move |lab| async move {
-            let mut cluster = Cluster::of(&lab, 3);
+            let mut cluster = KvCluster::of(&lab, 3);
             cluster.service.snapshot_after = Some(400);
             cluster.service.max_sessions = 6;
             cluster.lease = (seed % 2 == 0).then_some(raft::Drift { slowest: 1, fastest: 1 });

@@ -10,26 +10,26 @@ use labrpc::{Index, Kind, NodeId, Term, Time};
 use std::time::Duration;
 
 /// A request to another server.
-pub enum Call {
+pub enum Rpc {
     Vote(RequestVoteArgs),
     Append(AppendEntriesArgs),
     Install(InstallSnapshotArgs),
 }
 
-impl Call {
+impl Rpc {
     pub fn kind(&self) -> Kind {
         match self {
-            Call::Vote(_) => VOTE,
-            Call::Append(_) => APPEND,
-            Call::Install(_) => INSTALL,
+            Rpc::Vote(_) => VOTE,
+            Rpc::Append(_) => APPEND,
+            Rpc::Install(_) => INSTALL,
         }
     }
 
     pub fn encode(&self) -> Vec<u8> {
         let bytes = match self {
-            Call::Vote(args) => labgob::encode(args),
-            Call::Append(args) => labgob::encode(args),
-            Call::Install(args) => labgob::encode(args),
+            Rpc::Vote(args) => labgob::encode(args),
+            Rpc::Append(args) => labgob::encode(args),
+            Rpc::Install(args) => labgob::encode(args),
         };
         bytes.expect("the message is below the codec's size limit")
     }
@@ -42,7 +42,7 @@ impl State {
     }
 
     /// The next request to a peer, or the latest time at which to check again.
-    pub fn next_call(&mut self, peer_id: NodeId, now: Time) -> Result<Call, Time> {
+    pub fn next_call(&mut self, peer_id: NodeId, now: Time) -> Result<Rpc, Time> {
         match self.role {
             Role::Leader => self.next_append_or_snapshot(peer_id, now),
             Role::Candidate if self.may_campaign() => self.next_vote_request(peer_id, now),
@@ -52,7 +52,7 @@ impl State {
 
     /// Figure 2, candidates: request a vote, and repeat the request since messages may be lost
     /// (§5.5).
-    fn next_vote_request(&mut self, peer_id: NodeId, now: Time) -> Result<Call, Time> {
+    fn next_vote_request(&mut self, peer_id: NodeId, now: Time) -> Result<Rpc, Time> {
         let (heartbeat, has_voted) = (self.config.heartbeat, self.votes.contains(&peer_id));
         let peer = self.peer(peer_id);
         if has_voted {
@@ -62,7 +62,7 @@ impl State {
             return Err(peer.next_heartbeat);
         }
         peer.next_heartbeat = now + heartbeat;
-        Ok(Call::Vote(RequestVoteArgs {
+        Ok(Rpc::Vote(RequestVoteArgs {
             term: self.term,
             candidate: self.config.me,
             last_log_index: self.log.last(),
@@ -72,7 +72,7 @@ impl State {
 
     /// Figure 2, leaders: send heartbeats, and the entries from nextIndex. If the log no longer
     /// contains them, send the snapshot (Figure 13).
-    fn next_append_or_snapshot(&mut self, peer_id: NodeId, now: Time) -> Result<Call, Time> {
+    fn next_append_or_snapshot(&mut self, peer_id: NodeId, now: Time) -> Result<Rpc, Time> {
         let (heartbeat, call_timeout, commit) =
             (self.config.heartbeat, self.call_timeout(), self.commit);
         let ((base, base_term), last) = (self.log.base(), self.log.last());
@@ -91,7 +91,7 @@ impl State {
         let prev = peer.next_index.prev().max(base);
         if lags && has_update {
             peer.next_snapshot = now + call_timeout;
-            return Ok(Call::Install(InstallSnapshotArgs {
+            return Ok(Rpc::Install(InstallSnapshotArgs {
                 term: self.term,
                 leader: self.config.me,
                 last_included_index: base,
@@ -99,7 +99,7 @@ impl State {
                 data: self.snapshot.clone(),
             }));
         }
-        Ok(Call::Append(AppendEntriesArgs {
+        Ok(Rpc::Append(AppendEntriesArgs {
             term: self.term,
             leader: self.config.me,
             prev_log_index: prev,
@@ -118,18 +118,18 @@ impl State {
     pub fn handle_reply(
         &mut self,
         from: NodeId,
-        call: &Call,
+        call: &Rpc,
         answer: &[u8],
     ) -> Result<(), labgob::Error> {
         match call {
-            Call::Vote(args) => {
+            Rpc::Vote(args) => {
                 let reply: RequestVoteReply = labgob::decode(answer)?;
                 if self.is_current(Role::Candidate, args.term, reply.term) && reply.vote_granted {
                     self.votes.insert(from);
                     self.count_votes();
                 }
             }
-            Call::Append(args) => {
+            Rpc::Append(args) => {
                 let reply: AppendEntriesReply = labgob::decode(answer)?;
                 if self.is_current(Role::Leader, args.term, reply.term) {
                     self.peer(from).awaits_reply = false;
@@ -139,7 +139,7 @@ impl State {
                     }
                 }
             }
-            Call::Install(args) => {
+            Rpc::Install(args) => {
                 let reply: InstallSnapshotReply = labgob::decode(answer)?;
                 if self.is_current(Role::Leader, args.term, reply.term) {
                     self.peer(from).awaits_reply = false;

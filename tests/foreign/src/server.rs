@@ -1,7 +1,7 @@
 //! The tasks of a server. Only these functions wait, and they never hold the lock while they do.
 
 use crate::message::{APPEND, VOTE};
-use crate::replicate::Call;
+use crate::replicate::Rpc;
 use crate::state::{Config, Peer, Persistent, Signal, State};
 use bytes::Bytes;
 use futures::channel::mpsc;
@@ -110,7 +110,7 @@ impl Server {
     }
 
     /// Sends one request and returns the reply, or `None` after the timeout.
-    async fn call(self: Arc<Self>, node: NodeId, call: Call) -> (Call, Option<Bytes>) {
+    async fn call(self: Arc<Self>, node: NodeId, call: Rpc) -> (Rpc, Option<Bytes>) {
         let deadline = self.env.now() + self.with(|state| state.call_timeout());
         let answer = self.env.call(node, call.kind(), call.encode(), deadline).await;
         (call, answer.ok())

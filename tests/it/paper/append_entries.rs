@@ -1,7 +1,7 @@
 //! Figure 2, AppendEntries RPC, receiver implementation (§5.3).
 
 use super::rule;
-use super::server::{Id, Server, append, one_of, outcomes, receivers, request_vote, votes};
+use super::server::{Id, TestServer, append, one_of, outcomes, receivers, request_vote, votes};
 use shardlab::raft::message::{AppendOutcome, Message};
 use shardlab::raft::{Bug, Index, Term};
 
@@ -116,7 +116,7 @@ fn the_commit_index_never_decreases() {
 /// S1 follows S2 in term 2. The disk of S1 has lost entries 2 and 3, which S1 acknowledged. The
 /// term of entry 3 is `match_term`. S1 learns of the loss from a heartbeat whose previous entry is
 /// `prev`.
-fn after_a_loss_of(match_term: u64, prev: Id, bug: Option<Bug>) -> Server {
+fn after_a_loss_of(match_term: u64, prev: Id, bug: Option<Bug>) -> TestServer {
     let mut server = one_of(3).log(&[1]).start(bug);
     let mut heartbeat = append(2, prev, &[], 0);
     if let Message::AppendEntries(request) = &mut heartbeat {
@@ -129,7 +129,7 @@ fn after_a_loss_of(match_term: u64, prev: Id, bug: Option<Bug>) -> Server {
 
 /// S1 follows S2 in term 2. The disk of S1 has lost entries 2 and 3 of term 2, which S1
 /// acknowledged.
-fn after_a_loss(bug: Option<Bug>) -> Server {
+fn after_a_loss(bug: Option<Bug>) -> TestServer {
     after_a_loss_of(2, (3, 2), bug)
 }
 

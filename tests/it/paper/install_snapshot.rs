@@ -2,7 +2,7 @@
 
 use super::rule;
 use super::server::{
-    Id, Sent, Server, accepted, append, appends_to, install, next_offsets, one_of, outcomes,
+    Id, Sent, TestServer, accepted, append, appends_to, install, next_offsets, one_of, outcomes,
     receivers, rejected, request_vote,
 };
 use shardlab::raft::message::{AppendOutcome, InstallSnapshotReply, Message};
@@ -136,7 +136,7 @@ fn rule_8_the_service_restores_the_snapshot_when_it_is_durable() {
 // --- the leader
 
 /// S1 leads term 1 and has compacted its only entry. S2 has that entry, but S3 does not.
-fn compacted(bug: Option<Bug>) -> Server {
+fn compacted(bug: Option<Bug>) -> TestServer {
     let mut server = one_of(3).start(bug);
     server.lead();
     server.propose();
@@ -190,7 +190,7 @@ fn leaders_continue_a_snapshot_at_the_offset_that_the_follower_names() {
 /// entries that other followers need.
 #[test]
 fn leaders_keep_the_entries_that_follow_a_snapshot_in_transfer() {
-    fn commit(server: &mut Server, index: u64) {
+    fn commit(server: &mut TestServer, index: u64) {
         server.propose();
         for follower in [2, 3] {
             server.receive(follower, accepted(1, index));
@@ -216,7 +216,7 @@ fn leaders_keep_the_entries_that_follow_a_snapshot_in_transfer() {
 }
 
 /// S1 has a snapshot up to entry 2, but is still sending the one up to entry 1 to S3.
-fn sending_an_older_snapshot() -> Server {
+fn sending_an_older_snapshot() -> TestServer {
     let mut server = compacted(None);
     server.wait(Duration::from_millis(100));
     server.propose();

@@ -2,8 +2,8 @@
 
 use super::rule;
 use super::server::{
-    Server, TIMEOUT, accepted, append, append_members, install, one_of, receivers, request_vote,
-    vote_reply, votes,
+    TIMEOUT, TestServer, accepted, append, append_members, install, one_of, receivers,
+    request_vote, vote_reply, votes,
 };
 use labrpc::NodeId;
 use shardlab::raft::MembershipChange::{self, AddLearner, Promote, Remove};
@@ -15,7 +15,7 @@ const REMOVE_1: MembershipChange = Remove(NodeId(1));
 const REMOVE_3: MembershipChange = Remove(NodeId(3));
 
 /// S1 leads three servers in term 1. Its first entry is committed.
-fn leader(bug: Option<Bug>) -> Server {
+fn leader(bug: Option<Bug>) -> TestServer {
     let mut server = one_of(3).start(bug);
     server.lead();
     server.propose();

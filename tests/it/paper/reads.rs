@@ -3,7 +3,7 @@
 
 use super::rule;
 use super::server::{
-    Sent, Server, TIMEOUT, accepted, append, append_reply, appends_to, one_of, receivers,
+    Sent, TIMEOUT, TestServer, accepted, append, append_reply, appends_to, one_of, receivers,
     request_vote, vote_reply, votes,
 };
 use labrpc::NodeId;
@@ -17,7 +17,7 @@ fn confirmed(term: u64, round: u64, index: u64) -> Message {
 }
 
 /// S1 leads term 2. Its only entry of that term, entry 2, is committed.
-fn leader(bug: Option<Bug>) -> Server {
+fn leader(bug: Option<Bug>) -> TestServer {
     let mut server = one_of(3).log(&[1]).start(bug);
     server.lead();
     server.propose();
@@ -95,7 +95,7 @@ const STEP: Duration = Duration::from_millis(100);
 
 /// S1 leads term 2 with a lease. It sends a round of heartbeats, and S2 answers after
 /// `answered_after`.
-fn leader_with_lease(bug: Option<Bug>, answered_after: Duration) -> Server {
+fn leader_with_lease(bug: Option<Bug>, answered_after: Duration) -> TestServer {
     let mut server = one_of(3).log(&[1]).leases().start(bug);
     server.lead();
     server.propose();
@@ -207,7 +207,7 @@ fn servers_abstain_from_elections_after_a_restart() {
 // --- followers
 
 /// S1 follows S2 in term 1, and has applied entry 1.
-fn follower(bug: Option<Bug>) -> Server {
+fn follower(bug: Option<Bug>) -> TestServer {
     let mut server = one_of(3).log(&[1]).start(bug);
     server.receive(2, append(1, (1, 1), &[], 1));
     server
@@ -341,7 +341,7 @@ fn new_leaders_determine_the_indexes_that_they_have_asked_for() {
 // --- stale reads
 
 /// How long ago the state of the server was certainly current.
-fn age(server: &Server) -> Duration {
+fn age(server: &TestServer) -> Duration {
     server.now().since(server.view().current_at)
 }
 

@@ -72,11 +72,11 @@ impl Setup {
     }
 
     /// Starts the server, optionally with a planted bug.
-    pub fn start(self, bug: Option<Bug>) -> Server {
+    pub fn start(self, bug: Option<Bug>) -> TestServer {
         let disk = storage::records_of(&self.saved).iter().map(<[u8]>::to_vec).collect();
         let config = Config { bug, ..self.config };
         let core = Raft::new(config.clone(), self.saved, Time::ZERO, rng());
-        Server {
+        TestServer {
             config,
             core,
             now: Time::ZERO,
@@ -99,13 +99,13 @@ fn rng() -> Rng {
 }
 
 /// A running core, with its disk and its service.
-pub struct Server {
+pub struct TestServer {
     config: Config,
     core: Raft,
     now: Time,
-    /// Writes wait for [`Server::sync`].
+    /// Writes wait for [`TestServer::sync`].
     pub slow_disk: bool,
-    /// Committed entries wait for [`Server::apply`].
+    /// Committed entries wait for [`TestServer::apply`].
     pub slow_service: bool,
     unapplied: Option<Index>,
     unsynced: Option<(u64, Vec<Vec<u8>>)>,
@@ -119,7 +119,7 @@ pub struct Server {
     proposals: Vec<Result<u64, ProposeError>>,
 }
 
-impl Server {
+impl TestServer {
     /// Steps the core. Returns the messages that it sends.
     pub fn step(&mut self, input: Input) -> Sent {
         self.core.step(self.now, input);

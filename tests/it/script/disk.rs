@@ -7,7 +7,7 @@ use shardlab::raft::{EntryId, Index, Saved, Write, storage};
 use std::collections::BTreeMap;
 
 #[derive(Default)]
-pub struct Disk {
+pub struct ScriptDisk {
     /// The records of the log, as the driver would write them.
     records: Vec<Vec<u8>>,
     snapshots: BTreeMap<EntryId, Bytes>,
@@ -22,10 +22,10 @@ struct Pending {
     snapshot: Option<(EntryId, Bytes)>,
 }
 
-impl Disk {
-    pub fn with(saved: &Saved) -> Disk {
+impl ScriptDisk {
+    pub fn with(saved: &Saved) -> ScriptDisk {
         let records = storage::records_of(saved).iter().map(<[u8]>::to_vec).collect();
-        Disk { records, ..Disk::default() }
+        ScriptDisk { records, ..ScriptDisk::default() }
     }
 
     /// Returns what a server finds when it starts.

@@ -22,7 +22,7 @@ mod world;
 
 use command::Line;
 use shardlab::raft::Config;
-use world::World;
+use world::ScriptWorld;
 
 /// Plays a script and returns its trace. `adjust` can change the settings of all servers, for
 /// example to plant a bug.
@@ -31,7 +31,7 @@ use world::World;
 /// If a line is not a valid command, or if its command is impossible or violates a property. The
 /// error contains the trace so far, the number of the line, and the reason.
 pub fn run(script: &str, adjust: impl FnOnce(&mut Config)) -> Result<String, String> {
-    let mut world = World::new(adjust);
+    let mut world = ScriptWorld::new(adjust);
     let mut trace = String::new();
     for (number, line) in script.lines().enumerate() {
         let error = |why: String, trace: &str| format!("{trace}\nline {}: {why}", number + 1);

@@ -1,9 +1,9 @@
 //! One server of a script: a core and its driver. The driver does the work of the real one, but
 //! without delay. Only a slow disk and a slow service wait for the script.
 
-use super::disk::Disk;
+use super::disk::ScriptDisk;
 use super::say;
-use super::toy_service::Service;
+use super::toy_service::ToyService;
 use bytes::Bytes;
 use labrpc::{NodeId, Rng, Time};
 use shardlab::raft::message::{InstallSnapshot, Message};
@@ -26,11 +26,11 @@ pub enum Effect {
 }
 
 /// A server, running or not.
-pub struct Server {
+pub struct ScriptServer {
     config: Config,
     core: Option<Raft>,
-    disk: Disk,
-    service: Service,
+    disk: ScriptDisk,
+    service: ToyService,
     /// Writes wait for the script.
     pub slow_disk: bool,
     /// Committed entries wait for the script.
@@ -44,14 +44,14 @@ pub struct Server {
     effects: Vec<Effect>,
 }
 
-impl Server {
+impl ScriptServer {
     /// A server that is not running, with this state on its disk.
-    pub fn new(config: Config, saved: &Saved) -> Server {
-        Server {
+    pub fn new(config: Config, saved: &Saved) -> ScriptServer {
+        ScriptServer {
             config,
             core: None,
-            disk: Disk::with(saved),
-            service: Service::default(),
+            disk: ScriptDisk::with(saved),
+            service: ToyService::default(),
             slow_disk: false,
             slow_service: false,
             boots: 0,
@@ -94,7 +94,7 @@ impl Server {
     pub fn start(&mut self, now: Time) -> Vec<Effect> {
         let saved = self.disk.saved();
         self.boots += 1;
-        self.service = Service::default();
+        self.service = ToyService::default();
         self.contents =
             saved.snapshot.iter().map(|meta| (meta.last, self.disk.snapshot(meta.last))).collect();
         let rng = Rng::of_node(0, self.config.me, self.boots, "script");

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use shardlab::raft::{Delivery, Entry, Index, Payload};
 
 #[derive(Default)]
-pub struct Service {
+pub struct ToyService {
     commands: Vec<String>,
     /// The text after each entry. A script may take a snapshot of an earlier state.
     history: Vec<(Index, Bytes)>,
@@ -13,7 +13,7 @@ pub struct Service {
     pub waiting: Vec<Delivery>,
 }
 
-impl Service {
+impl ToyService {
     pub fn apply(&mut self, entry: &Entry) {
         if let Payload::Command(command) = &entry.payload {
             self.commands.push(String::from_utf8_lossy(command).into_owned());

@@ -4,7 +4,7 @@ use super::command::{Command, Pace, Selection, Who};
 use super::judge::Judge;
 use super::network::{Envelope, Network};
 use super::say;
-use super::server::{Effect, Server};
+use super::server::{Effect, ScriptServer};
 use labrpc::{NodeId, Time};
 use shardlab::raft::{
     Config, Entry, EntryId, Index, Input, Membership, Payload, Role, Saved, Term,
@@ -16,11 +16,11 @@ use std::time::Duration;
 /// would never settle.
 const MAX_MESSAGES: usize = 10_000;
 
-pub struct World {
+pub struct ScriptWorld {
     settings: Config,
     /// The initial state on the disks, until the servers start.
     disks: BTreeMap<NodeId, Saved>,
-    servers: BTreeMap<NodeId, Server>,
+    servers: BTreeMap<NodeId, ScriptServer>,
     isolated: BTreeSet<NodeId>,
     network: Network,
     now: Time,
@@ -32,13 +32,13 @@ pub struct World {
     trace: Vec<String>,
 }
 
-type Executed = Result<(), String>;
+type CommandResult = Result<(), String>;
 
-impl World {
+impl ScriptWorld {
     /// A world without servers, with the settings of the plain Raft of Figure 2. Scripts enable
     /// what goes beyond Figure 2. All election timeouts are equal, because the script decides which
     /// server wakes first.
-    pub fn new(adjust: impl FnOnce(&mut Config)) -> World {
+    pub fn new(adjust: impl FnOnce(&mut Config)) -> ScriptWorld {
         let timeout = Duration::from_millis(300);
         let mut settings = Config {
             election_timeout: (timeout, timeout),
@@ -49,7 +49,7 @@ impl World {
             ..Config::new(NodeId(0), [])
         };
         adjust(&mut settings);
-        World {
+        ScriptWorld {
             settings,
             disks: BTreeMap::new(),
             servers: BTreeMap::new(),
@@ -70,7 +70,7 @@ impl World {
     }
 
     /// Executes a command. Fails if the command is impossible or breaks Raft.
-    pub fn execute(&mut self, command: &Command) -> Executed {
+    pub fn execute(&mut self, command: &Command) -> CommandResult {
         if self.set_up(command)? {
             return Ok(());
         }
@@ -83,7 +83,7 @@ impl World {
         }
     }
 
-    fn execute_on_all(&mut self, command: &Command) -> Executed {
+    fn execute_on_all(&mut self, command: &Command) -> CommandResult {
         match command {
             Command::Timeout(node) => self.timeout(*node),
             Command::Heartbeat(node) => self.heartbeat(*node),
@@ -119,7 +119,7 @@ impl World {
         }
     }
 
-    fn execute_on_one(&mut self, command: &Command) -> Executed {
+    fn execute_on_one(&mut self, command: &Command) -> CommandResult {
         let now = self.now;
         match command {
             Command::Propose(node, text) => {
@@ -219,18 +219,18 @@ impl World {
             if !settings.membership.voters.contains(node) {
                 settings.membership = Membership::default();
             }
-            let mut server = Server::new(settings, saved);
+            let mut server = ScriptServer::new(settings, saved);
             server.start(self.now);
             self.servers.insert(*node, server);
         }
     }
 
-    fn running(&mut self, node: NodeId) -> Result<&mut Server, String> {
+    fn running(&mut self, node: NodeId) -> Result<&mut ScriptServer, String> {
         let server = self.servers.get_mut(&node).ok_or_else(|| format!("unknown server {node}"))?;
         if server.is_up() { Ok(server) } else { Err(format!("{node} is down")) }
     }
 
-    fn each(&mut self, who: Who, change: impl Fn(&mut Server)) -> Executed {
+    fn each(&mut self, who: Who, change: impl Fn(&mut ScriptServer)) -> CommandResult {
         let chosen = self.servers.iter_mut().filter(|(node, _)| who.has(**node));
         let count = chosen.map(|(_, server)| change(server)).count();
         if count == 0 { Err("unknown server".to_string()) } else { Ok(()) }
@@ -238,7 +238,7 @@ impl World {
 
     // --- inputs
 
-    fn input(&mut self, node: NodeId, input: Input) -> Executed {
+    fn input(&mut self, node: NodeId, input: Input) -> CommandResult {
         let now = self.now;
         let effects = self.running(node)?.input(now, input);
         self.take_effects(node, effects);
@@ -246,7 +246,7 @@ impl World {
     }
 
     /// Advances the time to the deadline of a server, and wakes it.
-    fn wake(&mut self, node: NodeId) -> Executed {
+    fn wake(&mut self, node: NodeId) -> CommandResult {
         let deadline = self.running(node)?.deadline().expect("the server is running");
         self.now = self.now.max(deadline);
         self.input(node, Input::Timeout)
@@ -256,14 +256,14 @@ impl World {
         Ok(self.running(node)?.view().is_some_and(|view| view.role == Role::Leader))
     }
 
-    fn timeout(&mut self, node: NodeId) -> Executed {
+    fn timeout(&mut self, node: NodeId) -> CommandResult {
         if self.leads(node)? {
             return Err(format!("{node} leads, so it has no election timeout"));
         }
         self.wake(node)
     }
 
-    fn heartbeat(&mut self, node: NodeId) -> Executed {
+    fn heartbeat(&mut self, node: NodeId) -> CommandResult {
         let before = self.network.sent();
         if !self.leads(node)? {
             return Err(format!("{node} does not lead"));
@@ -274,13 +274,13 @@ impl World {
         Ok(())
     }
 
-    fn stop(&mut self, node: NodeId, power_failed: bool) -> Executed {
+    fn stop(&mut self, node: NodeId, power_failed: bool) -> CommandResult {
         let effects = self.running(node)?.stop(power_failed);
         self.take_effects(node, effects);
         Ok(())
     }
 
-    fn damage(&mut self, node: NodeId, last: Index) -> Executed {
+    fn damage(&mut self, node: NodeId, last: Index) -> CommandResult {
         let server = self.servers.get_mut(&node).ok_or_else(|| format!("unknown server {node}"))?;
         if server.is_up() {
             return Err(format!("{node} is running"));
@@ -290,7 +290,7 @@ impl World {
         Ok(())
     }
 
-    fn restart(&mut self, node: NodeId) -> Executed {
+    fn restart(&mut self, node: NodeId) -> CommandResult {
         let now = self.now;
         let server = self.servers.get_mut(&node).ok_or_else(|| format!("unknown server {node}"))?;
         if server.is_up() {
@@ -301,7 +301,7 @@ impl World {
         Ok(())
     }
 
-    fn show(&mut self, who: Who) -> Executed {
+    fn show(&mut self, who: Who) -> CommandResult {
         let lines: Vec<String> = self
             .servers
             .iter()
@@ -330,7 +330,7 @@ impl World {
                 }
             }
         }
-        let view = self.servers.get(&node).and_then(Server::view);
+        let view = self.servers.get(&node).and_then(ScriptServer::view);
         let violation = view.and_then(|view| self.judge.observe(node, &view));
         self.record(violation);
     }
@@ -354,7 +354,7 @@ impl World {
         self.network.send(envelope, lost);
     }
 
-    fn deliver_all(&mut self, selection: &Selection) -> Executed {
+    fn deliver_all(&mut self, selection: &Selection) -> CommandResult {
         self.network.take(selection)?.into_iter().for_each(|envelope| self.deliver(envelope));
         Ok(())
     }
@@ -364,7 +364,7 @@ impl World {
             return;
         }
         let Envelope { from, to, .. } = envelope;
-        let up = self.servers.get(&to).is_some_and(Server::is_up);
+        let up = self.servers.get(&to).is_some_and(ScriptServer::is_up);
         let note = if up && !self.is_cut(&envelope) { "" } else { "  (lost)" };
         self.trace.push(format!("{to} <- {from}  {}{note}", say::message(&envelope.message)));
         if note.is_empty() {
@@ -373,7 +373,7 @@ impl World {
         }
     }
 
-    fn stabilize(&mut self, among: &[NodeId]) -> Executed {
+    fn stabilize(&mut self, among: &[NodeId]) -> CommandResult {
         let all: Vec<NodeId> = self.servers.keys().copied().collect();
         let among = if among.is_empty() { &all } else { among };
         for _ in 0..MAX_MESSAGES {

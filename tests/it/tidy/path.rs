@@ -67,13 +67,13 @@ pub fn paths(file: &str, tokens: TokenStream) -> Vec<Path> {
 }
 
 /// A path as written in the file, and its module.
-struct Written {
+struct WrittenPath {
     line: usize,
     segments: Vec<String>,
     module: Vec<String>,
 }
 
-impl Written {
+impl WrittenPath {
     fn absolute(self, names: &BTreeMap<String, Vec<String>>, modules: &BTreeSet<String>) -> Path {
         let local = rooted(&self.segments, &self.module, modules);
         let segments = match names.get(&local[0]) {
@@ -116,7 +116,7 @@ fn rooted(segments: &[String], module: &[String], modules: &BTreeSet<String>) ->
 
 #[derive(Default)]
 struct Reader {
-    found: Vec<Written>,
+    found: Vec<WrittenPath>,
     /// Imported paths by their local names.
     names: BTreeMap<String, Vec<String>>,
     /// Modules declared in this file.
@@ -210,7 +210,7 @@ impl Reader {
     }
 
     fn find(&mut self, span: Span, segments: Vec<String>, module: &[String]) {
-        self.found.push(Written { line: span.start().line, segments, module: module.to_vec() });
+        self.found.push(WrittenPath { line: span.start().line, segments, module: module.to_vec() });
     }
 }
 

@@ -69,17 +69,17 @@ impl<'ast> Visit<'ast> for Items<'_, '_> {
 }
 
 /// Whether a type or a signature contains the name `Bug`.
-fn names_bug(look: impl FnOnce(&mut Names)) -> bool {
-    let mut names = Names { has_bug: false };
+fn names_bug(look: impl FnOnce(&mut BugFinder)) -> bool {
+    let mut names = BugFinder { has_bug: false };
     look(&mut names);
     names.has_bug
 }
 
-struct Names {
+struct BugFinder {
     has_bug: bool,
 }
 
-impl<'ast> Visit<'ast> for Names {
+impl<'ast> Visit<'ast> for BugFinder {
     fn visit_path_segment(&mut self, segment: &'ast PathSegment) {
         self.has_bug |= segment.ident == "Bug";
         visit::visit_path_segment(self, segment);
