@@ -12,6 +12,7 @@ mod area;
 mod path;
 mod rules;
 mod source;
+mod type_names;
 
 use source::Source;
 use std::path::Path;
