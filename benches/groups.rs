@@ -35,7 +35,8 @@ fn main() {
     let moved = measure_move(KEYS);
     let (bytes, wire) = (moved.bytes, moved.wire);
     println!(
-        "moving a shard of {KEYS} keys: {bytes} bytes, {ROUND_TRIP:?} a round trip, {wire:.1?} to send all bytes over a link"
+        "moving a shard of {KEYS} keys ({bytes} bytes); round-trip time: {ROUND_TRIP:?}; \
+         transmission time: {wire:.1?}"
     );
     let (duration, limit) = (moved.duration, moved.limit());
     println!(

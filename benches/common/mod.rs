@@ -1,8 +1,8 @@
 //! Shared by the benchmarks of services: executes the course scenarios of some suites repeatedly.
 //!
-//! The benchmarks print the work of each scenario, so that a run that does less work cannot pass
-//! for a faster one. They measure CPU time and not elapsed time, since other programs may use the
-//! machine.
+//! The benchmarks print the numbers of operations and messages of each scenario. These numbers show
+//! whether a faster run merely did less work. The benchmarks measure CPU time and not elapsed time,
+//! since other programs may use the machine.
 
 use rustix::time::{ClockId, clock_gettime};
 use sim::history::Outcome as Told;
@@ -45,7 +45,7 @@ fn cpu_time() -> Duration {
     clock_gettime(ClockId::ProcessCPUTime).try_into().expect("CPU time is not negative")
 }
 
-/// Returns the CPU time and the result of the work.
+/// Calls `work`. Returns the CPU time that the call took, and its result.
 fn timed<T>(work: impl FnOnce() -> T) -> (Duration, T) {
     let before = cpu_time();
     let outcome = work();
@@ -64,13 +64,14 @@ struct ScenarioLine<'a> {
     plan: Plan,
     messages: u64,
     events: u64,
-    /// Operations that were executed and returned, and all invoked operations.
+    /// The number of operations that ended with `ok`.
     completed: usize,
     invoked: usize,
     seconds: f64,
     digest: u64,
-    /// CPU time in each round: of the whole run, and of its linearizability check alone.
+    /// The CPU time of the whole run, for each round.
     whole: Vec<Duration>,
+    /// The part of `whole` that the linearizability check takes, for each round.
     checking: Vec<Duration>,
 }
 
@@ -106,7 +107,8 @@ impl ScenarioLine<'_> {
     fn print(&self) {
         let best = *self.whole.iter().min().expect("there is at least one round");
         println!(
-            "  {:<54} {:>6} of {:>6} ops {:>7} messages {:>5.0} s {:>8.2} ms {:>6.2} us a message {:>4.1} % checking",
+            "  {:<54} {:>6} of {:>6} ops {:>7} messages {:>5.0} s {:>8.2} ms \
+             {:>6.2} us/message {:>4.1} % checking",
             self.plan.scenario,
             self.completed,
             self.invoked,
@@ -126,8 +128,9 @@ struct Total {
     completed: usize,
     invoked: usize,
     seconds: f64,
-    /// By round.
+    /// The CPU time of all scenarios together, for each round.
     whole: Vec<Duration>,
+    /// The part of `whole` that the linearizability check takes, for each round.
     checking: Vec<Duration>,
 }
 
@@ -159,8 +162,8 @@ impl Total {
         self.whole.sort_unstable();
         let (best, median) = (millis(self.whole[0]), millis(self.whole[rounds / 2]));
         let by_message = |total: f64| total * 1e3 / self.messages as f64;
-        println!("CPU, best of {rounds}: {best:.1} ms, {:.2} us a message", by_message(best));
-        println!("CPU, median:    {median:.1} ms, {:.2} us a message", by_message(median));
+        println!("CPU, best of {rounds}: {best:.1} ms, {:.2} us/message", by_message(best));
+        println!("CPU, median:    {median:.1} ms, {:.2} us/message", by_message(median));
         println!("linearizability checks: {checking:.1} %");
     }
 }

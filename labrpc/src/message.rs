@@ -7,8 +7,8 @@ use std::fmt;
 /// The kind of a message: `append`, `vote`, and so on. Define one constant for each kind, next to
 /// the message type.
 ///
-/// Traces print the name of a kind, and fault rules select messages by this name. The simulated
-/// network uses the hash of the name to draw the outcome of a message.
+/// Traces print the name of a kind, and fault rules select messages by this name. The hash of the
+/// name is one input when the simulated network decides whether to lose or delay a message.
 #[derive(Clone, Copy)]
 pub struct Kind {
     name: &'static str,
@@ -29,8 +29,8 @@ impl Kind {
         Kind { name, hash }
     }
 
-    /// The kind of a message from a socket. Such a message carries only the hash of the name. This
-    /// kind equals the kind that was sent.
+    /// The kind of a message from a socket. Such a message carries only the hash of the name. `==`
+    /// compares only hashes, so the result equals the sender's kind.
     #[cfg(feature = "net")]
     pub(crate) const fn of_hash(hash: u64) -> Kind {
         Kind { name: "unknown kind", hash }
@@ -85,7 +85,7 @@ pub enum Direction {
 pub struct OneWayMessage {
     /// The sender.
     pub from: NodeId,
-    /// The kind of message.
+    /// Tells the receiver how to decode `body`.
     pub kind: Kind,
     /// The payload, as the sender passed it.
     pub body: Bytes,
@@ -97,7 +97,7 @@ pub struct OneWayMessage {
 pub struct Request {
     /// The caller.
     pub from: NodeId,
-    /// The kind of request.
+    /// Tells the receiver how to decode `body`.
     pub kind: Kind,
     /// The payload, as the sender passed it.
     pub body: Bytes,
@@ -123,8 +123,8 @@ impl Request {
     }
 }
 
-/// Why a call returned no reply. The outcome of the call is unknown: the request may have been
-/// executed.
+/// Why a call returned no reply. The outcome of the call is unknown: the receiver may have executed
+/// the request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CallError {
     /// The deadline passed.

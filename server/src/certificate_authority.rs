@@ -1,4 +1,4 @@
-//! The certificate authority (CA) of a cluster on one machine. It signs the certificates of the
+//! The certificate authority (CA) of a cluster on one machine. The CA signs the certificates of the
 //! cluster's nodes and clients.
 //!
 //! ```text
@@ -44,7 +44,10 @@ pub enum CertificateError {
         .path.display()
     )]
     Key { path: PathBuf, reason: String },
-    #[error("cannot write `{}`: {error}", .path.display())]
+    #[error(
+        "cannot write `{}`: {error}; check the permissions and the free space of the directory",
+        .path.display()
+    )]
     Write { path: PathBuf, error: io::Error },
 }
 
@@ -136,8 +139,8 @@ fn ca_key_path(files: &TlsFiles) -> PathBuf {
     files.ca.with_extension("key")
 }
 
-/// The parameters depend only on the cluster id, so a loaded CA has the same name as its
-/// certificate.
+/// The parameters depend only on the cluster id. So `load` derives the same issuer name as
+/// `create`, without reading the CA certificate.
 fn ca_params(cluster: u64) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

@@ -11,7 +11,7 @@ use membership::with_membership_bugs;
 with_membership_bugs! { ($) raft OF_BASIC_RAFT
     // Elections.
 
-    /// A vote is sent before it is durable (Figure 2: persistent state is updated before
+    /// A server sends its vote before the vote is durable (Figure 2: update persistent state before
     /// responding).
     VoteNotDurable = "vote-not-durable" {
         layer: Election,
@@ -33,7 +33,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "Figure 2, RequestVote rule 2; §5.4.1",
         directed: ("candidate-without-the-last-commit", "leader-completeness"),
     }
-    /// Logs are compared by length first and by last term second; §5.4.1 demands the opposite
+    /// A server compares logs by length first and by last term second; §5.4.1 demands the opposite
     /// order.
     VoteIndexBeforeTerm = "vote-index-before-term" {
         layer: Election,
@@ -41,15 +41,15 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "§5.4.1: which of two logs is more up-to-date",
         directed: ("long-log-of-an-old-term", "leader-completeness"),
     }
-    /// A server denies its vote if its last term or its last index is greater than the candidate's,
-    /// so there may be no server that can win (§5.4.1).
+    /// A server denies its vote if either its last term or its last index is greater than the
+    /// candidate's. Then every candidate may lose (§5.4.1).
     VoteRejectsIfEitherGreater = "vote-rejects-if-either-greater" {
         layer: Election,
         difficulty: Medium,
         rule: "§5.4.1: which of two logs is more up-to-date",
         directed: ("longer-log-against-later-term", "progress"),
     }
-    /// A candidate counts a vote that was granted in an older term.
+    /// A candidate counts a vote from an older term.
     StaleVoteCounted = "stale-vote-counted" {
         layer: Election,
         difficulty: Easy,
@@ -117,8 +117,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "Figure 2, leaders; Students' Guide",
         directed: ("acknowledgement-while-the-log-grows", "replication-match"),
     }
-    /// A follower advances its commit index up to the end of its own log, not only up to the last
-    /// entry that the request has checked (AppendEntries rule 5).
+    /// A follower commits entries that it has not compared with the leader's log (AppendEntries
+    /// rule 5).
     CommitUnclamped = "commit-unclamped" {
         layer: Replication,
         difficulty: Medium,
@@ -139,34 +139,36 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "Figure 2, AppendEntries rule 1",
         directed: ("append-of-a-deposed-leader", "acked-entry-retained"),
     }
-    /// An acknowledgement from an earlier leadership of the same server moves matchIndex.
+    /// A leader advances matchIndex for an acknowledgement from an earlier term in which it also
+    /// led.
     StaleAppendReplyAccepted = "stale-append-reply-accepted" {
         layer: Replication,
         difficulty: Medium,
         rule: "Students' Guide, term confusion",
         directed: ("acknowledgement-of-an-earlier-leadership", "replication-match"),
     }
-    /// A leader commits an entry that one server fewer than a majority stores (§5.3).
+    /// A leader commits an entry that is still one copy short of a majority (§5.3).
     CommitQuorumShort = "commit-quorum-short" {
         layer: Replication,
         difficulty: Easy,
         rule: "§5.3: a majority of the servers",
         directed: ("one-follower-of-four", "commit-quorum"),
     }
-    /// A follower rejects an append at the end of its log instead of at the entry that the leader
-    /// asked about, so the leader never decrements nextIndex.
+    /// When a follower rejects a conflicting AppendEntries, it reports its own last index instead
+    /// of prevLogIndex. So the leader never decrements nextIndex.
     BacktrackStuck = "backtrack-stuck" {
         layer: Replication,
         difficulty: Medium,
         rule: "§5.3: nextIndex reaches a point where the logs match",
         directed: ("follower-with-a-longer-stale-log", "progress"),
     }
-    /// A leader counts the refusal of an AppendEntries from an earlier term as an answer to its
-    /// current round of heartbeats, although its round numbers may have restarted at 1 since then.
+    /// A follower rejects an AppendEntries that the leader sent in an earlier term. The leader
+    /// counts this reply for its current round of heartbeats, although a restart resets the round
+    /// numbers.
     StaleRoundConfirmsReads = "stale-round-confirms-reads" {
         layer: Replication,
-        difficulty: (Medium, because "it needs a message that outlives its term, as an \
-            acknowledgement from an earlier leadership does"),
+        difficulty: (Medium, because "a message must arrive after its term has ended, as for \
+            `stale-append-reply-accepted`"),
         rule: "thesis 6.4, step 3",
         directed: ("refusal-of-an-append-from-before-a-restart", "read-index"),
     }
@@ -174,8 +176,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// (thesis 6.4, step 4).
     ReadBeforeApply = "read-before-apply" {
         layer: Replication,
-        difficulty: (Easy, because "one look at the answer is enough, as with a read at too low an \
-            index"),
+        difficulty: (Easy, because "a check detects the bug in a single reply, as for \
+            `read-index-before-term-commit`"),
         rule: "thesis 6.4, step 4",
         directed: ("read-from-a-slow-service", "read-index"),
     }
@@ -191,7 +193,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// never sends them again.
     LostEntriesStillCounted = "lost-entries-still-counted" {
         layer: Replication,
-        difficulty: (Easy, because "every message to a server that lost entries shows it"),
+        difficulty: (Easy, because "every message to a server that lost entries shows the bug"),
         rule: "thesis 3.8; Figure 2: matchIndex is the highest entry known to be replicated",
         directed: ("follower-with-a-truncated-log", "progress"),
     }
@@ -212,30 +214,32 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "thesis 10.2.1",
         directed: ("leader-with-a-stalled-disk", "commit-quorum"),
     }
-    /// The log is compacted on disk before the snapshot that replaces it is durable (§7).
+    /// A server compacts its log on disk before the snapshot that replaces the entries is durable
+    /// (§7).
     SnapLogNotAtomic = "snap-log-not-atomic" {
         layer: Persistence,
         difficulty: Easy,
         rule: "§7: the log may be deleted when the snapshot is complete",
         directed: ("power-lost-between-log-and-snapshot", "recovery"),
     }
-    /// The log file is rewritten in place, and a server with an unreadable log starts as a new one.
+    /// A server rewrites its log file in place. If the log is unreadable after a crash, the server
+    /// starts as a new server.
     TornStateFile = "torn-state-file" {
         layer: Persistence,
         difficulty: Easy,
         rule: "thesis 3.8: a server that lost its state cannot rejoin under its old identity",
         directed: ("crash-while-the-log-is-rewritten", "recovery"),
     }
-    /// An installed snapshot is written before the term that it belongs to: a crash in between
-    /// leaves a log whose last term is later than the server's.
+    /// A follower stores a received snapshot first and the new currentTerm second. After a crash
+    /// between the two writes, the last term of the log exceeds currentTerm.
     SnapshotBeforeTerm = "snapshot-before-term" {
         layer: Persistence,
-        difficulty: (Easy, because "a crash between two writes shows it, as with a log that is \
-            rewritten in place"),
+        difficulty: (Easy, because "a crash between two writes shows the bug, as for \
+            `torn-state-file`"),
         rule: "Figure 2: currentTerm is the latest term that the server has seen",
         directed: ("power-lost-with-half-an-install", "log-well-formed"),
     }
-    /// A write counts as durable without a sync.
+    /// A server treats a write as durable without a sync.
     NoFsync = "no-fsync" {
         layer: Persistence,
         difficulty: Easy,
@@ -252,7 +256,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "Figure 13; Figure 2: commitIndex and lastApplied only grow",
         directed: ("snapshot-that-comes-twice", "monotonic"),
     }
-    /// A snapshot of the service replaces a newer one that was installed meanwhile.
+    /// While the service takes a snapshot, the server installs a newer one from the leader. The
+    /// server then replaces the newer snapshot with the older one.
     OlderLocalSnapshotWins = "older-local-snapshot-wins" {
         layer: Snapshot,
         difficulty: Easy,
@@ -306,8 +311,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "Figure 13, rules 2 to 4",
         directed: ("chunk-of-an-abandoned-snapshot", "snapshot-matches-log"),
     }
-    /// A follower that receives the first chunk of a snapshot keeps the chunks of an interrupted
-    /// transfer in front of it.
+    /// A follower appends the first chunk of a new snapshot to the chunks of an interrupted
+    /// transfer, instead of discarding those chunks.
     RestartKeepsChunks = "restart-keeps-chunks" {
         layer: Snapshot,
         difficulty: (Medium, because "a transfer must be interrupted between two chunks"),
@@ -317,8 +322,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A follower accepts a chunk from the leader of an older term, and follows this leader.
     StaleChunkAccepted = "stale-chunk-accepted" {
         layer: Snapshot,
-        difficulty: (Medium, because "it costs only progress, as with a timer that a deposed \
-            leader resets"),
+        difficulty: (Medium, because "the bug violates only liveness, like \
+            `timer-reset-by-stale-rpc`"),
         rule: "Figure 13, rule 1",
         directed: ("chunk-of-a-deposed-leader", "progress"),
     }
@@ -333,8 +338,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A follower acknowledges a snapshot before the snapshot is durable.
     InstallAckedFromMemory = "install-acked-from-memory" {
         layer: Snapshot,
-        difficulty: (Easy, because "every snapshot shows it, as with entries that are acknowledged \
-            too early"),
+        difficulty: (Easy, because "every received snapshot shows the bug, as every entry does for \
+            `ack-before-durable`"),
         rule: "Figure 2, persistent state; Figure 13, rule 5: save the snapshot file",
         directed: ("snapshot-acknowledged-from-memory", "persist-before-send"),
     }
@@ -352,8 +357,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A server campaigns at the request of a leader whose term has ended (thesis 3.10).
     StaleTimeoutNowObeyed = "stale-timeout-now-obeyed" {
         layer: Election,
-        difficulty: (Medium, because "it needs a message that outlives its term, as an \
-            acknowledgement of an earlier leadership does"),
+        difficulty: (Medium, because "a message must arrive after its term has ended, as for \
+            `stale-append-reply-accepted`"),
         rule: "thesis 3.10; §5.1: reject requests of an older term",
         directed: ("timeout-now-of-a-deposed-leader", "disruptive-server"),
     }
@@ -361,15 +366,16 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// (thesis 6.2).
     LeaderStaysWithoutQuorum = "leader-stays-without-quorum" {
         layer: Election,
-        difficulty: (Easy, because "every leader in a minority partition shows it"),
+        difficulty: (Easy, because "every leader in a minority partition shows the bug"),
         rule: "thesis 6.2",
         directed: ("leader-in-a-lasting-minority", "check-quorum"),
     }
-    /// A server grants a pre-vote although it hears from a leader, so a server that cannot hear
-    /// this leader can depose it (thesis 9.6).
+    /// A server grants a pre-vote although it hears from a leader. So a server that cannot hear
+    /// this leader can depose the leader (thesis 9.6).
     PreVoteIgnoresLeader = "pre-vote-ignores-leader" {
         layer: Election,
-        difficulty: (Easy, because "one candidate that lost contact only with the leader shows it"),
+        difficulty: (Easy, because "one candidate that lost contact only with the leader shows the \
+            bug"),
         rule: "thesis 9.6, 4.2.3",
         directed: ("pre-vote-under-a-live-leader", "disruptive-server"),
     }
@@ -377,19 +383,19 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     // The format of the files. A server with one of these bugs recovers from its own files, but
     // cannot distinguish damage from a torn write, or a lost log from a first start.
 
-    /// A write to the log does not record that the previous writes are durable, so damage to
-    /// acknowledged entries looks like a torn write.
+    /// A server does not mark in its write-ahead log which earlier records are durable. So recovery
+    /// mistakes damage to acknowledged entries for a torn write.
     DurableMarkStuck = "durable-mark-stuck" {
         layer: Persistence,
-        difficulty: (Easy, because "the second write shows it"),
+        difficulty: (Easy, because "the second write shows the bug"),
         rule: "thesis 3.8: a server that lost its state cannot rejoin under its old identity",
         directed: ("bit-flip-before-the-last-write", "recovery"),
     }
-    /// A record says that the records before it are durable, even those of the same write, so a
-    /// torn write looks like damage.
+    /// A server marks all earlier records as durable, even those of the same write. So recovery
+    /// mistakes a torn write for damage.
     DurableMarkTooEarly = "durable-mark-too-early" {
         layer: Persistence,
-        difficulty: (Easy, because "each write of several records shows it"),
+        difficulty: (Easy, because "each write of several records shows the bug"),
         rule: "Figure 2, persistent state; §5.5: a server restarts after a crash",
         directed: ("power-lost-while-catching-up", "recovery"),
     }
@@ -397,26 +403,26 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// is lost.
     IdentityNotWritten = "identity-not-written" {
         layer: Persistence,
-        difficulty: (Easy, because "the first write shows it"),
+        difficulty: (Easy, because "the first write shows the bug"),
         rule: "thesis 3.8: a server that lost its state cannot rejoin under its old identity",
         directed: ("restart-right-after-the-election", "recovery"),
     }
-    /// The seal of a rewritten log does not cover its records, so damage to them looks like a torn
-    /// write.
+    /// A server that rewrites its log does not mark the copied records as durable. So recovery
+    /// mistakes damage to these records for a torn write.
     SealTooShort = "seal-too-short" {
         layer: Persistence,
-        difficulty: (Easy, because "each rewritten log shows it"),
+        difficulty: (Easy, because "each rewritten log shows the bug"),
         rule: "thesis 3.8: a server that lost its state cannot rejoin under its old identity",
         directed: ("power-lost-after-compaction", "recovery"),
     }
 
     // Old disks and lost entries.
 
-    /// A server exchanges messages with a peer whose disk was replaced with an old copy, so the
-    /// peer can vote without the entries that it acknowledged (thesis 3.8).
+    /// A server accepts a peer whose disk is an old copy. The peer can then vote although it lacks
+    /// entries that it acknowledged (thesis 3.8).
     OutdatedPeersHeard = "outdated-peers-heard" {
         layer: Persistence,
-        difficulty: (Easy, because "one election after the loss shows it"),
+        difficulty: (Easy, because "one election after the loss shows the bug"),
         rule: "thesis 3.8: a server that lost its state cannot rejoin under its old identity",
         directed: ("voter-with-an-old-disk", "leader-completeness"),
     }
@@ -442,8 +448,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "thesis 3.8; Figure 3, Leader Completeness",
         directed: ("repair-that-is-cut-off", "leader-completeness"),
     }
-    /// A server judges a peer only by the number of its boot, so it accepts an old disk if the peer
-    /// has started from this disk often enough.
+    /// A server checks only the boot number of a peer, not the token of the boot. A peer with an
+    /// old disk passes this check after enough restarts.
     BootNumberTrusted = "boot-number-trusted" {
         layer: Persistence,
         difficulty: (Medium, because "the peer must start while no other server can hear it"),
@@ -462,8 +468,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "thesis 6.4, step 1; §8",
         directed: none,
     }
-    /// A lease starts when the replies to a heartbeat arrive, not when the heartbeat was sent
-    /// (thesis 6.4.1).
+    /// A leader starts its lease when the replies to a heartbeat arrive, not when it sent the
+    /// heartbeat (thesis 6.4.1).
     LeaseFromReceipt = "lease-from-receipt" {
         layer: Replication,
         difficulty: Medium,
@@ -474,13 +480,13 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// different rates (thesis 6.4.1).
     LeaseIgnoresDrift = "lease-ignores-drift" {
         layer: Replication,
-        difficulty: (Medium, because "as with a lease that starts too late, another leader must be \
-            elected in the last part of the lease"),
+        difficulty: (Medium, because "another server must win an election just before the lease \
+            ends, as for `lease-from-receipt`"),
         rule: "thesis 6.4.1: bounded clock drift",
         directed: none,
     }
-    /// A server votes right after a restart, although the lease of a leader may still depend on
-    /// earlier replies of this server.
+    /// A server acknowledges a heartbeat, which extends the leader's lease. The server then
+    /// restarts, and votes before this lease has expired.
     RestartedVoterVotes = "restarted-voter-votes" {
         layer: Replication,
         difficulty: (Medium, because "a voter must restart while a candidate waits for its vote"),
@@ -500,12 +506,12 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// applied this index (thesis 6.4, step 4).
     FollowerReadBeforeApply = "follower-read-before-apply" {
         layer: Replication,
-        difficulty: (Easy, because "one read at a follower that lags shows it"),
+        difficulty: (Easy, because "one read at a follower that lags shows the bug"),
         rule: "thesis 6.4, step 4",
         directed: none,
     }
-    /// A leader replies to a follower with its commit index at once, without confirming that it
-    /// still leads (thesis 6.4, step 3).
+    /// When a follower asks for a read index, the leader returns the commit index without
+    /// confirming its leadership (thesis 6.4, step 3).
     FollowerIndexUnconfirmed = "follower-index-unconfirmed" {
         layer: Replication,
         difficulty: (Medium, because "the follower and the deposed leader must be on the same side \
@@ -513,8 +519,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "thesis 6.4, step 3",
         directed: none,
     }
-    /// A follower uses the reply to an earlier request as the index of its current read, although
-    /// entries may have been committed in between.
+    /// A follower uses the reply to an earlier request as the index of its current read. But the
+    /// leader may have committed more entries since that reply.
     EarlierReadIndexAccepted = "earlier-read-index-accepted" {
         layer: Replication,
         difficulty: (Medium, because "the reply to one request must arrive after the next request"),

@@ -9,8 +9,8 @@ use crate::raft::bugs as raft;
 bugs! { ($) rsm OF_REQUESTS
     // Sessions.
 
-    /// A command that arrives twice is executed twice (§8: track the latest serial number of each
-    /// client).
+    /// A service executes a command twice if it arrives twice (§8: track the latest serial number
+    /// of each client).
     NoDedup = "no-dedup" {
         layer: Service,
         difficulty: Easy,
@@ -25,8 +25,8 @@ bugs! { ($) rsm OF_REQUESTS
         rule: "§8; Students' Guide, duplicate detection",
         directed: ("kv-many-small-snapshots", "snapshot-matches-log"),
     }
-    /// Duplicates are detected when a command enters the log, not when it is applied, so two copies
-    /// in the log are both executed (thesis 6.3: the state machine decides).
+    /// A server looks for duplicates when it appends a command, not when it applies the command. So
+    /// if the log has two copies, the server executes both (thesis 6.3).
     DedupOnlyAtSubmit = "dedup-only-at-submit" {
         layer: Service,
         difficulty: Easy,
@@ -41,8 +41,8 @@ bugs! { ($) rsm OF_REQUESTS
         rule: "thesis 6.3: until the client's next command",
         directed: ("kv-answer-lost-while-others-write", "reply-matches-log"),
     }
-    /// A duplicate is detected, but gets the reply that an empty state would give instead of the
-    /// reply to the first copy (§8).
+    /// A service detects a duplicate, but does not return the stored reply. It computes a new reply
+    /// from an empty state (§8).
     DedupLosesReply = "dedup-loses-reply" {
         layer: Service,
         difficulty: Medium,
@@ -61,17 +61,17 @@ bugs! { ($) rsm OF_REQUESTS
 
     // Replies.
 
-    /// Each retry of a pending command, and each read through the log, becomes another log entry:
-    /// results stay correct, but retries slow the cluster down.
+    /// A leader appends another entry for each retry of a pending command. It also appends an entry
+    /// for each read, although waiting reads could share one. Results stay correct, but the cluster
+    /// slows down.
     EachRetryIsLogged = "each-retry-is-logged" {
         layer: Service,
-        difficulty: (Medium, because "it costs nothing but progress, and the other bugs of that \
-            kind are medium"),
+        difficulty: (Medium, because "the bug violates only liveness"),
         rule: "§8; the course: no more entries than operations",
         directed: ("kv-retries-at-a-slow-leader", "retry-storm"),
     }
     /// A client gets the result of the entry at its command's index, even if that entry is another
-    /// command (thesis 3.5: index and term together name an entry).
+    /// command. Only index and term together name an entry (thesis 3.5).
     ReplyByIndexOnly = "reply-by-index-only" {
         layer: Service,
         difficulty: Easy,
@@ -104,8 +104,8 @@ bugs! { ($) rsm OF_REQUESTS
         rule: "thesis 6.4, step 1; §8",
         directed: ("kv-read-at-a-leader-that-does-not-know", "reply-matches-log"),
     }
-    /// A lease starts when the replies to a heartbeat arrive, not when the heartbeat was sent
-    /// (thesis 6.4.1).
+    /// A leader starts its lease when the replies to a heartbeat arrive, not when it sent the
+    /// heartbeat (thesis 6.4.1).
     LeaseFromReceipt = "lease-from-receipt" {
         layer: Service,
         difficulty: Medium,
@@ -116,13 +116,13 @@ bugs! { ($) rsm OF_REQUESTS
     /// different rates (thesis 6.4.1).
     LeaseIgnoresDrift = "lease-ignores-drift" {
         layer: Service,
-        difficulty: (Medium, because "as with a lease that starts too late, another leader must be \
-            elected in the last part of the lease"),
+        difficulty: (Medium, because "another server must win an election just before the lease \
+            ends, as for `lease-from-receipt`"),
         rule: "thesis 6.4.1: bounded clock drift",
         directed: ("kv-read-under-a-lease-of-a-slow-clock", "read-index"),
     }
-    /// A server votes right after a restart, although the lease of a leader may still depend on
-    /// earlier replies of this server.
+    /// A server acknowledges a heartbeat, which extends the leader's lease. The server then
+    /// restarts, and votes before this lease has expired.
     RestartedVoterVotes = "restarted-voter-votes" {
         layer: Service,
         difficulty: (Medium, because "a voter must restart while a candidate waits for its vote"),
@@ -141,8 +141,8 @@ bugs! { ($) rsm OF_REQUESTS
 
     // Evicted sessions.
 
-    /// A command is executed although its session was evicted, so a late retry can execute it twice
-    /// (thesis 6.3: the state can no longer tell whether the command is a duplicate).
+    /// A service executes a command although it has evicted the session. Without the session, the
+    /// service cannot recognize a late retry, and may execute the command twice (thesis 6.3).
     EvictedSessionExecutes = "evicted-session-executes" {
         layer: Service,
         difficulty: Easy,
@@ -150,8 +150,8 @@ bugs! { ($) rsm OF_REQUESTS
         directed: ("kv-retry-after-eviction", "reply-matches-log"),
     }
     // The log is correct. Only the history of the clients reveals the bug.
-    /// A client whose session was evicted reports that its command was not executed, although an
-    /// earlier try may have executed it (thesis 6.3).
+    /// After the service has evicted its session, a client reports that its command had no effect.
+    /// But the service may have executed an earlier attempt (thesis 6.3).
     EvictionMeansFailure = "eviction-means-failure" {
         layer: Service,
         difficulty: Easy,
@@ -190,8 +190,8 @@ bugs! { ($) rsm OF_REQUESTS
         rule: "the pages of a scan do not overlap",
         directed: ("kv-scan-page-by-page", "reply-matches-log"),
     }
-    /// A scan computes the end of its range by adding one to the last byte of the prefix, which
-    /// overflows for the byte 0xff: the scan then finds no key.
+    /// A scan adds one to the last byte of the prefix to find the end of its range. For 0xff, the
+    /// sum overflows, and the scan finds no key.
     ScanEndOverflows = "scan-end-overflows" {
         layer: Service,
         difficulty: Medium,
@@ -215,12 +215,12 @@ bugs! { ($) rsm OF_REQUESTS
     /// applied this index (thesis 6.4, step 4).
     FollowerReadBeforeApply = "follower-read-before-apply" {
         layer: Service,
-        difficulty: (Easy, because "one read at a follower that lags shows it"),
+        difficulty: (Easy, because "one read at a follower that lags shows the bug"),
         rule: "thesis 6.4, step 4",
         directed: ("kv-read-at-a-lagging-follower", "reply-matches-log"),
     }
-    /// A leader replies to a follower with its commit index at once, without confirming that it
-    /// still leads (thesis 6.4, step 3).
+    /// When a follower asks for a read index, the leader returns the commit index without
+    /// confirming its leadership (thesis 6.4, step 3).
     FollowerIndexUnconfirmed = "follower-index-unconfirmed" {
         layer: Service,
         difficulty: (Medium, because "the follower and the deposed leader must be on the same side \
@@ -228,8 +228,8 @@ bugs! { ($) rsm OF_REQUESTS
         rule: "thesis 6.4, step 3",
         directed: ("kv-read-at-a-follower-of-a-deposed-leader", "reply-matches-log"),
     }
-    /// A follower uses the reply to an earlier request as the index of its current read, although
-    /// entries may have been committed in between.
+    /// A follower uses the reply to an earlier request as the index of its current read. But the
+    /// leader may have committed more entries since that reply.
     EarlierReadIndexAccepted = "earlier-read-index-accepted" {
         layer: Service,
         difficulty: (Medium, because "the reply to one request must arrive after the next request"),
@@ -240,13 +240,13 @@ bugs! { ($) rsm OF_REQUESTS
     /// allowed.
     StaleReadAsLinearizable = "stale-read-as-linearizable" {
         layer: Service,
-        difficulty: (Easy, because "one read at a follower that lags shows it"),
+        difficulty: (Easy, because "one read at a follower that lags shows the bug"),
         rule: "§8; thesis 6.4",
         directed: ("kv-read-at-a-lagging-follower", "reply-matches-log"),
     }
     // Linearizability says nothing about stale reads.
-    /// A server answers stale reads right after a restart, from a state that is older than the one
-    /// that it showed before.
+    /// A server answers stale reads right after a restart. Its state may then be older than the
+    /// state that it showed before the restart.
     StaleReadAfterRestart = "stale-read-after-restart" {
         layer: Service,
         difficulty: (Medium, because "the server must restart between two reads of one client, \

@@ -15,8 +15,9 @@ bugs! { ($) shardkv ALL
         rule: "the course, part 4B: linearizable while shards move",
         directed: ("shard-moves-under-load", "reply-matches-log"),
     }
-    /// A group checks whether it owns a shard when a command arrives, not when it applies the
-    /// command, so a command that is logged after the loss of the shard writes to a dead copy.
+    /// A group checks that it owns a shard when a command arrives, not when it applies the command.
+    /// If the shard has moved in between, the group acknowledges a write that the new owner never
+    /// sees.
     ServeAfterHandoff = "serve-after-handoff" {
         layer: Shards,
         difficulty: Easy,
@@ -30,7 +31,7 @@ bugs! { ($) shardkv ALL
         rule: "the course, part 4B: the log decides which group owns a shard",
         directed: ("shard-moves-under-load", "reply-matches-log"),
     }
-    /// A group serves no shard while it waits for one.
+    /// While a group waits for a new shard, it stops serving all its other shards.
     StopTheWorld = "stop-the-world" {
         layer: Shards,
         difficulty: Easy,
@@ -55,16 +56,16 @@ bugs! { ($) shardkv ALL
         rule: "the course, part 4B: a group stops writing to a shard before sending it",
         directed: ("shard-asked-for-too-early", "shard-ownership"),
     }
-    /// A group sends no shards while it waits for some, so two groups that exchange shards
-    /// deadlock.
+    /// While a group waits for a new shard, it sends no shards to other groups. So two groups that
+    /// exchange shards deadlock.
     MutualPullDeadlock = "mutual-pull-deadlock" {
         layer: Shards,
         difficulty: Easy,
         rule: "the course, part 4B: groups exchange shards without a deadlock",
         directed: ("shard-exchanged-at-once", "convergence"),
     }
-    /// Only the leader that read a configuration fetches the shards that the group gains in it: a
-    /// later leader does not.
+    /// A leader fetches new shards only if it has itself read a configuration from the controller.
+    /// So a later leader does not continue the move.
     MigrationTaskLost = "migration-task-lost" {
         layer: Shards,
         difficulty: Medium,
@@ -92,8 +93,8 @@ bugs! { ($) shardkv ALL
 
     // Deletion at the source.
 
-    /// A group tells the previous owner to delete a shard when the last piece has arrived, before
-    /// the shard is committed.
+    /// A group receives the last piece of a shard, and at once tells the previous owner to delete
+    /// the shard. The group has not yet committed this piece to its own log.
     DeleteBeforeInstall = "delete-before-install" {
         layer: Shards,
         difficulty: Easy,
@@ -122,7 +123,7 @@ bugs! { ($) shardkv ALL
     /// all writes since the first.
     ShardFetchedAgain = "shard-fetched-again" {
         layer: Shards,
-        difficulty: (Easy, because "every move of a shard shows it"),
+        difficulty: (Easy, because "every move of a shard shows the bug"),
         rule: "the course, part 4B: a shard that a group serves changes only through its clients",
         directed: ("shard-moves-under-load", "shard-ownership"),
     }
@@ -130,7 +131,8 @@ bugs! { ($) shardkv ALL
     /// serves them.
     KeptShardFrozen = "kept-shard-frozen" {
         layer: Shards,
-        difficulty: (Easy, because "every configuration that leaves a shard where it is shows it"),
+        difficulty: (Easy, because "the bug shows whenever a group keeps a shard in a new \
+            configuration"),
         rule: "the course, part 4B: a group stops serving only the shards that it loses",
         directed: ("shard-moves-under-load", "shard-ownership"),
     }
@@ -157,11 +159,12 @@ bugs! { ($) shardkv ALL
 
     // Groups without shards.
 
-    /// A group that does not belong to its current configuration stops asking for the next one,
-    /// except in configuration 0.
+    /// A group stops polling the controller once it adopts a configuration that does not list the
+    /// group. Configuration 0 is the exception.
     NonMemberStopsPolling = "non-member-stops-polling" {
         layer: Shards,
-        difficulty: (Easy, because "every group that joins after the first configuration shows it"),
+        difficulty: (Easy, because "every group that joins after the first configuration shows the \
+            bug"),
         rule: "the course, part 4B: configurations one at a time, in order",
         directed: ("shard-group-that-never-joins", "convergence"),
     }
@@ -172,7 +175,7 @@ bugs! { ($) shardkv ALL
     /// another client, the shard executes it again.
     TokenIgnored = "token-ignored" {
         layer: Shards,
-        difficulty: (Easy, because "every repeated command shows it"),
+        difficulty: (Easy, because "every repeated command shows the bug"),
         rule: "a command with a token is executed once, whichever client sends it",
         directed: ("shard-append-through-two-clerks", "reply-matches-log"),
     }

@@ -8,16 +8,16 @@ use crate::rsm::bugs as rsm;
 bugs! { ($) shardmaster ALL
     // Rebalancing.
 
-    /// The iteration order of a hash table, which differs between servers, decides which groups get
-    /// the larger share (§2: state machines are deterministic).
+    /// The controller iterates over a hash table to choose the groups that get an extra shard. The
+    /// order differs between servers (§2: state machines are deterministic).
     RebalanceNondeterministic = "rebalance-nondeterministic" {
         layer: Controller,
         difficulty: Easy,
         rule: "§2: state machines are deterministic",
         directed: ("master-groups-come-and-go", "state-digest"),
     }
-    /// Each join or leave assigns all shards from scratch: balanced, but more shards move than
-    /// necessary.
+    /// The controller assigns all shards from scratch at each join or leave. The result is
+    /// balanced, but more shards move than necessary.
     RebalanceNotMinimal = "rebalance-not-minimal" {
         layer: Controller,
         difficulty: Easy,

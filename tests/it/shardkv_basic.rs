@@ -86,7 +86,7 @@ impl ShardedStore {
         T: Send + 'static,
         F: Future<Output = T> + Send + 'static,
     {
-        // Any cluster can number the clients.
+        // `groups[0]` only assigns the id of the client, so any other group would do.
         self.groups[0].client_of(masters(), patience, work).await
     }
 
@@ -183,9 +183,9 @@ fn every_operation_works_while_groups_join_and_leave() {
     });
 }
 
-/// The timeout is so short that a try of the dead group takes all of it.
+/// The deadline is so short that the first read spends all its time waiting for the crashed group.
 #[test]
-fn a_client_with_a_short_timeout_finds_the_new_owner_of_a_dead_group() {
+fn a_client_with_a_short_deadline_finds_the_new_owner_after_the_old_owner_crashes() {
     run(3, NetConditions::default(), |lab| async move {
         let store = ShardedStore::start(&lab, 1 << 20, None);
         store.configure(|clerk| join(clerk, 1)).await;
@@ -210,7 +210,7 @@ fn a_client_with_a_short_timeout_finds_the_new_owner_of_a_dead_group() {
     });
 }
 
-/// Crashes group 1 and removes it. Returns for each of 30 keys whether the crashed group owned the
+/// Crashes group 1 and removes it. For each of 30 keys, returns whether the crashed group owned the
 /// key, and whether a read of the key succeeds.
 fn reads_while_a_source_is_down(bug: Option<Bug>) -> Vec<(bool, bool)> {
     run(2, NetConditions::default(), move |lab| async move {
@@ -225,7 +225,7 @@ fn reads_while_a_source_is_down(bug: Option<Bug>) -> Vec<(bool, bool)> {
         let before =
             store.configure(|mut clerk| async move { clerk.query(None).await.unwrap() }).await;
         store.crash(&lab, &servers_of(1));
-        // Group 1 leaves and cannot transfer its shards. Group 3 transfers one to group 2.
+        // Group 1 leaves and cannot transfer its shards. Group 3 transfers a shard to group 2.
         store.configure(|clerk| leave(clerk, 1)).await;
         let third = ShardId(
             before.shards.iter().position(|owner| *owner == Some(GroupId(3))).unwrap() as u32,
@@ -252,7 +252,7 @@ fn reads_while_a_source_is_down(bug: Option<Bug>) -> Vec<(bool, bool)> {
 }
 
 #[test]
-fn unmoved_shards_are_served_while_the_source_of_others_is_down() {
+fn a_crashed_previous_owner_blocks_only_its_own_shards() {
     let served = reads_while_a_source_is_down(None);
     assert!(
         served.iter().any(|(is_source_down, _)| *is_source_down)
@@ -271,14 +271,14 @@ fn unmoved_shards_are_served_while_the_source_of_others_is_down() {
     }
 }
 
-/// Appends unique tokens. Returns the acknowledged tokens and the tokens with an unknown outcome.
-async fn tokens(mut clerk: Clerk, client: u64, count: u64) -> (Vec<String>, Vec<String>) {
+/// Appends unique suffixes. Returns the acknowledged suffixes and those with an unknown outcome.
+async fn append_suffixes(mut clerk: Clerk, client: u64, count: u64) -> (Vec<String>, Vec<String>) {
     let (mut acknowledged, mut unknown) = (Vec::new(), Vec::new());
     for number in 0..count {
-        let token = format!("<{client}.{number}>");
-        match clerk.append(format!("t{}", (client + number) % 12), token.clone()).await {
-            Ok(_) => acknowledged.push(token),
-            Err(Failure::Unknown) => unknown.push(token),
+        let suffix = format!("<{client}.{number}>");
+        match clerk.append(format!("t{}", (client + number) % 12), suffix.clone()).await {
+            Ok(_) => acknowledged.push(suffix),
+            Err(Failure::Unknown) => unknown.push(suffix),
             Err(_) => {}
         }
     }
@@ -346,21 +346,21 @@ fn appends_under_faults(seed: u64, bug: Option<Bug>) -> Result<usize, String> {
             store_to_configure.configure(move |clerk| reconfigure(clerk, lab, seed, 25)).await;
             *reconfigured.lock().unwrap() += 1;
         });
-        let clients =
-            (0..4).map(|client| store.client(patience, move |clerk| tokens(clerk, client, 25)));
+        let clients = (0..4)
+            .map(|client| store.client(patience, move |clerk| append_suffixes(clerk, client, 25)));
         let outcomes = futures::future::join_all(clients).await;
         while *ended.lock().unwrap() == 0 {
             lab.sleep(ms(50)).await;
         }
         lab.sleep(ms(2_000)).await;
         wait_until_idle(&store, &lab).await?;
-        check_tokens(&store, outcomes, patience).await
+        check_suffixes(&store, outcomes, patience).await
     })
 }
 
-/// Checks that each acknowledged token is present once, and each token with an unknown outcome at
-/// most once. Returns the number of acknowledged tokens, or the first violation.
-async fn check_tokens(
+/// Checks that each acknowledged suffix is present once, and each suffix with an unknown outcome at
+/// most once. Returns the number of acknowledged suffixes, or the first violation.
+async fn check_suffixes(
     store: &ShardedStore,
     outcomes: Vec<(Vec<String>, Vec<String>)>,
     patience: RetryPolicy,
@@ -376,15 +376,15 @@ async fn check_tokens(
     let scanned = all.await.map_err(|failure| format!("the scan failed: {failure}"))?;
     let values: Vec<u8> = scanned.items.iter().flat_map(|(_, value)| value.to_vec()).collect();
     let values = String::from_utf8(values).unwrap();
-    let count = |token: &String| values.matches(token.as_str()).count();
+    let count = |suffix: &String| values.matches(suffix.as_str()).count();
     match (
-        acknowledged.iter().find(|token| count(token) != 1),
-        unknown.iter().find(|token| count(token) > 1),
+        acknowledged.iter().find(|suffix| count(suffix) != 1),
+        unknown.iter().find(|suffix| count(suffix) > 1),
     ) {
-        (Some(token), _) => {
-            Err(format!("{token} was acknowledged and is present {} times", count(token)))
+        (Some(suffix), _) => {
+            Err(format!("{suffix} was acknowledged and is present {} times", count(suffix)))
         }
-        (_, Some(token)) => Err(format!("{token} is present {} times", count(token))),
+        (_, Some(suffix)) => Err(format!("{suffix} is present {} times", count(suffix))),
         _ => Ok(acknowledged.len()),
     }
 }
@@ -401,7 +401,7 @@ fn appends_with_slow_followers(bug: Option<Bug>) -> Result<usize, String> {
         lab.execute(Order::AddRule(delay));
         let patience = RetryPolicy { attempt_timeout: ms(1_000), ..RetryPolicy::default() };
         let clients: Vec<_> = (0..8)
-            .map(|client| store.client(patience, move |clerk| tokens(clerk, client, 12)))
+            .map(|client| store.client(patience, move |clerk| append_suffixes(clerk, client, 12)))
             .collect();
         let (store_to_configure, sim) = (store.clone(), lab.clone());
         lab.spawn(async move {
@@ -411,12 +411,12 @@ fn appends_with_slow_followers(bug: Option<Bug>) -> Result<usize, String> {
             }
         });
         let outcomes = futures::future::join_all(clients).await;
-        check_tokens(&store, outcomes, patience).await
+        check_suffixes(&store, outcomes, patience).await
     })
 }
 
 #[test]
-fn a_command_logged_after_its_shard_was_given_away_is_executed_by_the_new_owner() {
+fn the_new_owner_executes_a_command_that_the_old_owner_logged_too_late() {
     assert_eq!(appends_with_slow_followers(None), Ok(96));
     if cfg!(feature = "zoo") {
         let lost = appends_with_slow_followers(Some(Bug::ServeAfterHandoff)).unwrap_err();

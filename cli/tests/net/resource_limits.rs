@@ -35,7 +35,7 @@ fn value(nth: usize) -> String {
     format!("{nth} ").repeat(16 << 10)
 }
 
-/// Writes a value. Returns whether the write was acknowledged.
+/// Writes a value. Returns whether the cluster acknowledged the write.
 fn put(sandbox: &Sandbox, nth: usize, timeout: &str) -> bool {
     let args =
         ["kv", "put", &format!("k{nth}"), &value(nth), "--timeout", timeout, "--dir", "data"];
@@ -94,14 +94,14 @@ fn log_of(node: &NodeConfig) -> PathBuf {
 }
 
 #[test]
-fn a_damaged_log_is_refused_unchanged_but_a_torn_tail_is_accepted() {
+fn a_node_refuses_a_damaged_log_without_changing_it_but_accepts_a_torn_tail() {
     let (mut sandbox, config) = cluster("damage", "1");
     (0..3).for_each(|nth| assert!(put(&sandbox, nth, "60s")));
     stop_node(&sandbox);
     let file = log_of(config.find("g1-1").unwrap());
     let intact = fs::read(&file).unwrap();
     let mut damaged = intact.clone();
-    // Damages the first value. It was durable before the later ones were written.
+    // Damage the first value, which was durable before the node wrote the later values.
     let at = intact
         .windows(64)
         .position(|bytes| bytes == "0 ".repeat(32).as_bytes())
@@ -116,8 +116,8 @@ fn a_damaged_log_is_refused_unchanged_but_a_torn_tail_is_accepted() {
     );
     assert!(error.contains("add a new node with a new name"), "{error}");
     assert_eq!(fs::read(&file).unwrap(), damaged, "the file stays available for a manual repair");
-    // The node accepts the intact log with a torn frame at the end: that frame was never
-    // acknowledged.
+    // The node accepts the intact log with a torn frame at the end, because the node never
+    // acknowledged that frame.
     fs::write(&file, [&intact[..], b"SL\x01\x00 half of a frame"].concat()).unwrap();
     let node = sandbox.spawn(&start_args(), "restored.log");
     (0..3).for_each(|nth| assert_value(&sandbox, nth));
@@ -125,7 +125,8 @@ fn a_damaged_log_is_refused_unchanged_but_a_torn_tail_is_accepted() {
     assert!(sandbox.stop(node, "-TERM").success());
 }
 
-/// The follower takes the cut for a torn write. Only the leader knows that an entry is missing.
+/// The follower mistakes the truncated record for a torn write. Only the leader knows that an entry
+/// is missing.
 #[test]
 fn a_leader_repairs_a_follower_whose_log_lost_its_last_byte() {
     let (sandbox, config) = cluster("cut", "3");
@@ -138,18 +139,18 @@ fn a_leader_repairs_a_follower_whose_log_lost_its_last_byte() {
     let has_logged = |name: &str| sandbox.read(&format!("data/{name}/log")).contains("has LOST");
     // On a busy machine, the leader may change before the follower has reported its loss.
     let is_reported = (0..5).any(|nth| {
-        let [cut, other]: [String; 2] =
+        let [truncated, other]: [String; 2] =
             wait_until("there are two followers", || with_role("follower").try_into().ok());
-        // Without the other follower, a write proves that this one has acknowledged the entry.
+        // While `other` is down, a write succeeds only if `truncated` acknowledges the entry.
         cluster("kill", &other);
         assert!(put(&sandbox, nth, "60s"));
         cluster("restart", &other);
-        cluster("kill", &cut);
+        cluster("kill", &truncated);
         assert!(put(&sandbox, 10 + nth, "60s"));
-        let log = log_of(config.find(&cut).unwrap());
+        let log = log_of(config.find(&truncated).unwrap());
         let log = fs::File::options().write(true).open(log).unwrap();
         log.set_len(log.metadata().unwrap().len() - 1).unwrap();
-        cluster("restart", &cut);
+        cluster("restart", &truncated);
         cluster("kill", &other);
         assert!(put(&sandbox, 20 + nth, "60s"), "two of three servers accept writes");
         assert_value(&sandbox, nth);

@@ -333,7 +333,7 @@ pub(super) const METRICS: &[Metric] = &[
         }
     })
     .with_labels(&["shard"]),
-    gauge("shardlab_boot_number", "Number of starts with this data directory.", |from| {
+    gauge("shardlab_boot_number", "Number of boots with this data directory.", |from| {
         one(u64::from(from.status.boot))
     }),
     gauge("shardlab_build_info", "The version of the program. The value is 1.", |_| {

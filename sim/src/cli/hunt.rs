@@ -21,7 +21,7 @@ pub struct HuntArgs {
     common: CommonArgs,
 }
 
-/// The number of seeds without `--seeds` and `--for`.
+/// The number of seeds if the user gives neither `--seeds` nor `--for`.
 const SEEDS: u64 = 1_000;
 /// More seeds than any hunt has time for.
 const MANY: u64 = 1_000_000_000;
@@ -60,5 +60,9 @@ fn choose<'a>(
         .filter(is_asked)
         .flat_map(|suite| swarm(suite).map(move |one| (suite.name, one)))
         .collect();
-    if chosen.is_empty() { Err(Usage("no suite has a swarm scenario".into())) } else { Ok(chosen) }
+    if chosen.is_empty() {
+        let why = "cannot hunt: no chosen suite has a swarm scenario (use `run` instead)";
+        return Err(Usage(why.into()));
+    }
+    Ok(chosen)
 }

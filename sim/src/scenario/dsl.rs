@@ -1,7 +1,7 @@
 //! A small language (DSL) for scripts: methods of [`Plan`] that the scenarios of all suites share.
 //!
-//! Most targeted scenarios run on a [`controlled_cluster`]. Its election timeouts are so long that
-//! in a short script, a server campaigns only when the script moves its clock forward. The seed
+//! Most targeted scenarios run on a [`controlled_cluster`]. Its election timeouts outlast a short
+//! script. So a server campaigns only when the script moves the server's clock forward. The seed
 //! still decides the delays of messages and disks.
 
 use super::builder::PlanBuilder;
@@ -11,8 +11,8 @@ use crate::plan::{
 use crate::system::MessageClass;
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
 
-/// Long enough for all messages in flight and all writes on the default network and disks, and much
-/// shorter than an election timeout of [`controlled_cluster`].
+/// Under the default conditions, all messages in flight arrive and all writes complete within this
+/// time. It is much shorter than an election timeout of [`controlled_cluster`].
 pub(super) const SETTLE: SimDuration = SimDuration::millis(50);
 
 /// Longer than any election timeout of [`controlled_cluster`].
@@ -68,7 +68,8 @@ impl Plan {
         self.act(Action::Crash { who, power: true })
     }
 
-    /// Makes a server lose power at its next effect of this kind whose subject starts with `on`.
+    /// Cuts the power of a server at its next `effect`, such as a write or a send. The effect
+    /// counts only if the name of its file, message kind or event starts with the argument `on`.
     /// The server restarts 10 ms later.
     pub(super) fn power_off_at(
         &mut self,
@@ -115,7 +116,8 @@ impl Plan {
         })
     }
 
-    /// Makes the final phase recover a random majority first.
+    /// Makes the final phase recover a random majority before the other servers. This majority must
+    /// make progress alone.
     pub(super) fn recover_majority_first(&mut self) {
         self.final_phase =
             FinalPhase { core: Some(Selector::All.any(self.majority())), ..FinalPhase::default() };
@@ -216,7 +218,7 @@ impl Plan {
         self.rule(name, class, from, to, RuleAction::Drop)
     }
 
-    /// Removes a rule. Messages that it holds stay held.
+    /// Removes a rule. This does not release the messages that the rule holds.
     pub(super) fn remove_rule(&mut self, name: &str) -> &mut Plan {
         self.act(Action::RemoveRule(name.into()))
     }
@@ -229,8 +231,8 @@ impl Plan {
 
 /// Commands and operations of clients.
 impl Plan {
-    /// Waits until the commands with a tag are durable on these servers. The rest of the schedule
-    /// needs these commands, with and without the planted bug, so a timeout is a violation.
+    /// Waits until the commands with a tag are durable on these servers. A timeout is a violation:
+    /// the rest of the script needs these commands, whether or not the run has a planted bug.
     pub(super) fn await_stored(&mut self, tag: &str, on: Selector) -> &mut Plan {
         let condition = Condition::Stored { tag: tag.into(), on };
         self.then(Step::Await {
@@ -240,7 +242,7 @@ impl Plan {
         })
     }
 
-    /// Expects that the commands with a tag are committed, and applied by these servers.
+    /// Expects that the cluster commits the commands with a tag, and that these servers apply them.
     pub(super) fn expect_committed(&mut self, tag: &str, on: Selector) -> &mut Plan {
         self.then(Step::ExpectCommitted { tag: tag.into(), on, within: SimDuration::secs(5) })
     }
@@ -260,7 +262,7 @@ impl Plan {
         })
     }
 
-    /// Waits until all clients have completed their own operations.
+    /// Waits until each client has completed the operations in its list [`Client::ops`].
     pub(super) fn await_clients(&mut self) -> &mut Plan {
         self.then(Step::AwaitClients { within: SimDuration::secs(300) })
     }

@@ -1,11 +1,12 @@
-//! Removes servers and groups.
+//! Shrinks a counterexample by removing servers and groups from its plan.
 
 use super::lists::each_action;
 use super::search::Edit;
 use crate::plan::{Action, KvOp, Op, Plan};
 use labrpc::NodeId;
 
-/// Edits for fewer groups, then for fewer servers in each group. The smallest numbers come first.
+/// Returns edits that remove groups, then edits that remove servers from each group. In both parts,
+/// the edit that removes the most comes first.
 pub(super) fn fewer_nodes(plan: &Plan) -> Vec<Edit> {
     let groups =
         (1..plan.groups).map(|groups| -> Edit { Box::new(move |plan| limit_groups(plan, groups)) });
@@ -37,7 +38,8 @@ fn limit_groups(plan: &mut Plan, groups: u32) {
     }
 }
 
-/// Adapts operations, clocks, the core and the voters to the remaining groups and servers.
+/// Adapts the plan to the remaining groups and servers: operations, clocks, voters, and the servers
+/// that the final phase recovers first.
 fn adapt_to_size(plan: &mut Plan) {
     let size = Plan { groups: plan.groups, servers: plan.servers, ..Plan::default() };
     for client in &mut plan.clients {
@@ -45,7 +47,8 @@ fn adapt_to_size(plan: &mut Plan) {
         client
             .ops
             .retain_mut(|op| if let Op::Kv { op, .. } = op { prune(op, &size) } else { true });
-        // A client without operations would wait for requests from the plan.
+        // Keep one harmless operation. With an empty list, this client would become an idle client,
+        // which waits for `Invoke` actions.
         if client.ops.is_empty() && !had_none {
             client.ops.push(Op::Kv { after: client.from, op: KvOp::Config { num: None } });
         }
@@ -65,8 +68,8 @@ fn adapt_to_size(plan: &mut Plan) {
     plan.voters = plan.voters.map(|voters| voters.min(plan.servers));
 }
 
-/// Removes from an operation the groups and servers that a plan of this size does not have. Returns
-/// whether the operation still has a purpose.
+/// Edits an operation so that it names only groups and servers that `size` has. Returns whether the
+/// operation still has a purpose.
 fn prune(op: &mut KvOp, size: &Plan) -> bool {
     match op {
         KvOp::Join { groups: named } | KvOp::Leave { groups: named } => {

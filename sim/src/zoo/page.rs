@@ -203,46 +203,48 @@ pub fn page(rows: &[Row], limits: &RunLimits, command: &str) -> String {
     format!(
         "# Planted bugs
 
-A planted bug is a known mistake that can be switched on (`--bug NAME`), to measure what the checks
+A planted bug is a known mistake that you can enable (`--bug NAME`), to measure what the checks
 detect. Most bugs replace one expression, at the place where people make the mistake. Without the
 feature `zoo`, the program contains no planted bugs; `cargo xtask strip-bugs --out DIR` writes the
 source without them.
 
 `{command}` generates this page.
 
-Each bug is measured twice:
+Each bug has two measurements:
 
-- With *the course's scenarios* and the checks that need only what clients and services see:
+- The first runs *the course's scenarios*. Its checks use only what clients and services observe:
   {checks}.
   These checks detect about as much as the tests of the course.
-- With *`hunt`*, which draws the faults from the seed, and with all checks.
+- The second runs *`hunt`*, which draws the faults from the seed. It uses all checks.
 
 A run is one seed of one scenario. All scenarios run for the first seed, then for the next, in a
 fixed order that does not depend on the bug.
 
-A measurement stops after {detections} detections. The maximum is {course} runs with the course's
-scenarios. With `hunt` it is {easy} runs for an easy bug, {medium} for a medium one and {hard} for a
-hard one. The difficulties are estimates. Where possible, they were made before the bugs were
-planted, and none was adjusted to the measurements. The estimates assume random faults of all kinds
-in clusters of three to five servers with several clients: an easy bug is detected within 20 runs, a
-medium one within 500, a hard one within 5,000.
+Each bug has an estimated difficulty. The checks should detect an easy bug within 20 runs, a medium
+one within 500, and a hard one within 5,000. The estimates assume random faults of all kinds, three
+to five servers, and several clients. Where possible, we estimated the difficulty before we planted
+the bug. We changed no estimate after a measurement.
+
+A measurement stops after {detections} detections, or at a limit of runs. With the course's
+scenarios, the limit is {course} runs. With `hunt`, the limit is {easy} runs for an easy bug,
+{medium} for a medium one and {hard} for a hard one.
 
 A cell contains:
 
-- the detections and runs, and the detection rate with its exact 95 % confidence interval (Clopper
-  and Pearson; since the measurement stops at a detection, the rate is slightly too high for few
-  detections);
-- the median number of runs and the mean simulated time per detection;
+- the numbers of detections and of runs;
+- the detection rate, with its exact 95 % confidence interval (Clopper and Pearson);
+- the median number of runs per detection, and the mean virtual time per detection;
 - the check that detected the bug most often;
 - in how many of the first {sample} runs the bug was *active*: it changed at least one event. A bug
   that was never active is untested.
 
-A failed run counts as a detection if the same run passes without the bug.
+A failed run counts as a detection if the same run passes without the bug. A measurement that stops
+at a detection slightly overestimates the rate, especially if it has few detections.
 {tables}
 ## The bugs
 
-Each bug has a scenario that targets it. `cargo test` verifies for twenty seeds that the given check
-detects the bug there first, and that the scenario passes without it.
+Each bug has a scenario that targets it. `cargo test` runs this scenario with twenty seeds. With the
+bug, the check in the table must be the first to fail. Without the bug, the scenario must pass.
 
 | bug | what is wrong | where | rule | difficulty | scenario | check |
 |-----|---------------|-------|------|------------|----------|-------|

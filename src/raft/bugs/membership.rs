@@ -12,21 +12,22 @@ macro_rules! with_membership_bugs {
     /// correction to thesis 4.1).
     ChangeBeforeTermCommit = "change-before-term-commit" {
         layer: Membership,
-        difficulty: (Medium, because "like Figure 8, it needs two leaders and a returning entry"),
+        difficulty: (Medium, because "as in Figure 8, a deposed leader must win again with an \
+            uncommitted entry"),
         rule: "Ongaro's correction of 2015 to thesis 4.1",
         directed: ("change-that-nobody-saw", "membership-change"),
     }
     /// A leader starts a membership change before the previous one is committed (thesis 4.1).
     ChangesOverlap = "changes-overlap" {
         layer: Membership,
-        difficulty: (Easy, because "one look at the log is enough"),
+        difficulty: (Easy, because "a check detects the bug in a single log"),
         rule: "thesis 4.1: one change at a time",
         directed: ("two-changes-at-once", "membership-change"),
     }
     /// The acknowledgement of a learner counts towards the commit quorum (thesis 4.2.1).
     LearnersCounted = "learners-counted" {
         layer: Membership,
-        difficulty: (Easy, because "as with a majority that is one server short"),
+        difficulty: (Easy, because "the quorum is one voter short, as for `commit-quorum-short`"),
         rule: "thesis 4.2.1",
         directed: ("learner-in-place-of-a-voter", "commit-quorum"),
     }
@@ -34,7 +35,7 @@ macro_rules! with_membership_bugs {
     /// 4.2.2).
     RemovedLeaderCountsItself = "removed-leader-counts-itself" {
         layer: Membership,
-        difficulty: (Medium, because "only a leader that removes itself shows it"),
+        difficulty: (Medium, because "only a leader that removes itself shows the bug"),
         rule: "thesis 4.2.2",
         directed: ("leader-taken-out-alone", "commit-quorum"),
     }
@@ -42,45 +43,46 @@ macro_rules! with_membership_bugs {
     /// log (thesis 4.2.2).
     LeavingServerKeepsStill = "leaving-server-keeps-still" {
         layer: Membership,
-        difficulty: (Medium, because "it costs only progress, as with a vote denied for a longer \
-            log"),
+        difficulty: (Medium, because "the bug violates only liveness, like \
+            `vote-rejects-if-either-greater`"),
         rule: "thesis 4.2.2",
         directed: ("leader-needed-until-it-is-gone", "progress"),
     }
-    /// A membership stays in force after its entry is truncated (thesis 4.1).
+    /// A server truncates the entry of a configuration, but keeps using this configuration
+    /// (thesis 4.1).
     CutMembershipInForce = "cut-membership-in-force" {
         layer: Membership,
-        difficulty: (Medium, because "like Figure 8, it needs two leaders and a returning entry"),
+        difficulty: (Medium, because "as in Figure 8, two leaders must append conflicting entries"),
         rule: "thesis 4.1: the latest in the log",
         directed: ("change-that-is-cut-off", "election-safety"),
     }
-    /// A snapshot carries the membership of the previous snapshot, not the latest one that it
-    /// covers (thesis 5.1).
+    /// A server copies the configuration of its previous snapshot into a new snapshot. The new
+    /// snapshot should contain the latest configuration that it covers (thesis 5.1).
     MembershipNotInSnapshot = "membership-not-in-snapshot" {
         layer: Membership,
-        difficulty: (Easy, because "any election after a restart shows it, as with a wrong term at \
-            the end of a snapshot"),
+        difficulty: (Easy, because "any election after a restart shows the bug"),
         rule: "thesis 5.1; §7",
         directed: ("snapshot-behind-a-change", "recovery"),
     }
     /// A learner becomes a voter before it has caught up with the log (thesis 4.2.1).
     LearnerPromotedEarly = "learner-promoted-early" {
         layer: Membership,
-        difficulty: (Easy, because "every server that joins a cluster with a history shows it"),
+        difficulty: (Easy, because "every new server shows the bug, unless the cluster's log is \
+            empty"),
         rule: "thesis 4.2.1",
         directed: ("learner-that-is-down", "learner-caught-up"),
     }
-    /// A membership takes effect only when it is committed, not as soon as it is in the log (thesis
-    /// 4.1).
+    /// A server uses a configuration only when the entry is committed, not as soon as the entry is
+    /// in its log (thesis 4.1).
     MembershipAfterCommit = "membership-after-commit" {
         layer: Membership,
-        difficulty: (Easy, because "most changes show it: a leader sends nothing to a server that \
-            it has only started to add"),
+        difficulty: (Easy, because "in most changes, the leader sends nothing to a new server \
+            until the change is committed"),
         rule: "thesis 4.1: the latest in the log, committed or not",
         directed: ("removal-of-a-dead-server", "progress"),
     }
-    /// A follower that installs a snapshot keeps its own membership, not the one that the snapshot
-    /// contains (thesis 5.1).
+    /// A follower that installs a snapshot keeps its own configuration, not the one that the
+    /// snapshot contains (thesis 5.1).
     InstallKeepsMembership = "install-keeps-membership" {
         layer: Membership,
         difficulty: (Medium, because "a server must miss a change, receive a snapshot, and then \
@@ -88,12 +90,12 @@ macro_rules! with_membership_bugs {
         rule: "thesis 5.1; Figure 13",
         directed: ("change-that-arrives-in-a-snapshot", "election-safety"),
     }
-    /// A leader starts a change that needs voters that do not reply. Until they reply, the change
-    /// can neither commit nor be undone.
+    /// A leader starts a change although the new quorum needs voters that do not reply. Until these
+    /// voters reply, the leader can neither commit nor undo the change.
     UnreachableVotersAccepted = "unreachable-voters-accepted" {
         layer: Membership,
-        difficulty: (Medium, because "it costs only progress, and only until the missing voters \
-            return"),
+        difficulty: (Medium, because "the bug violates only liveness, and only until the missing \
+            voters return"),
         rule: "thesis 4.2: a change must not make the cluster unavailable",
         directed: ("removal-that-needs-a-silent-server", "progress"),
     }
@@ -110,8 +112,8 @@ macro_rules! with_membership_bugs {
     /// change that added the candidate (thesis 4.1).
     VoteForMembersOnly = "vote-for-members-only" {
         layer: Membership,
-        difficulty: (Medium, because "it costs only progress, as with a vote denied for a longer \
-            log"),
+        difficulty: (Medium, because "the bug violates only liveness, like \
+            `vote-rejects-if-either-greater`"),
         rule: "thesis 4.1: a vote does not depend on the voter's configuration",
         directed: ("candidate-unknown-to-a-voter", "progress"),
     }

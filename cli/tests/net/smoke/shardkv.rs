@@ -21,7 +21,7 @@ fn servers(group: GroupId) -> Vec<NodeId> {
     nodes(first + 1..=first + 3)
 }
 
-/// Starts a controller and two groups, which have not joined yet.
+/// Starts a controller and two groups. The groups do not join yet.
 async fn start_all(hosts: &mut TestHosts) -> shardmaster::MasterClerk {
     for id in masters() {
         let settings = shardmaster::MasterSettings {

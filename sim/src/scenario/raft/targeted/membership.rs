@@ -50,7 +50,8 @@ pub const SCENARIOS: &[Scenario] = &[
     .requires(REQUIREMENTS),
     Scenario::targeted(
         "snapshot-behind-a-change",
-        "A server restarts from a snapshot; it must recover the membership that the snapshot contains.",
+        "A server restarts from a snapshot; it must recover the configuration that the \
+         snapshot contains.",
         snapshot_of_change,
     )
     .requires(WITH_SNAPSHOTS),
@@ -68,7 +69,8 @@ pub const SCENARIOS: &[Scenario] = &[
     .requires(REQUIREMENTS),
     Scenario::targeted(
         "change-that-arrives-in-a-snapshot",
-        "A server misses a membership change and receives a snapshot; it must use the membership in the snapshot.",
+        "A server misses a membership change and receives a snapshot; it must use the \
+         configuration in the snapshot.",
         change_in_snapshot,
     )
     .requires(WITH_SNAPSHOTS),
