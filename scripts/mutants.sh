@@ -2,9 +2,10 @@
 # Tests the tests: changes the labs in one small place at a time. Writes the changes that no test
 # detects to docs/mutants.md.
 #
-#   scripts/mutants.sh [--new] [--sample N] [--shard i/n] [--jobs N]
+#   scripts/mutants.sh [--new | --update] [--sample N] [--shard i/n] [--jobs N]
 #
 #   --new        delete all results, and start again with the current commit
+#   --update     continue with the current commit: try its new scenarios and tests
 #   --sample N   test only N mutants, chosen at random
 #   --shard i/n  test only one of n parts of the mutants
 #   --jobs N     test N mutants at the same time (default: the number of cores)
@@ -14,6 +15,10 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 if [ "${1:-}" = --new ]; then
+  shift
+  rm -f target/mutants/results.jsonl
+  cargo xtask mutants build
+elif [ "${1:-}" = --update ]; then
   shift
   cargo xtask mutants build
 elif [ ! -e target/mutants/build.json ]; then

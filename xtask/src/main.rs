@@ -15,8 +15,8 @@ Usage: cargo xtask <COMMAND>
 Commands:
   strip-bugs --out DIR       Write the source of the labs without their planted bugs to DIR/src
   check-stripped             Compile the labs without their planted bugs, and run the golden scripts
-  mutants build              Build all mutants of the last commit, and delete the old results
-  mutants run [OPTIONS]      Test the mutants that have no result yet
+  mutants build              Build all mutants of the last commit
+  mutants run [OPTIONS]      Test the mutants with the scenarios and tests that are new to them
     --sample N               Test only N mutants, chosen at random
     --shard i/n              Test only one of n parts of the mutants
     --jobs N                 Test N mutants at the same time [default: the number of cores]

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
 
-/// The seeds of each scenario.
-const SCENARIO_SEEDS: &str = "0..3";
+/// The seeds of each scenario. Raft's scenarios are short, so they get more.
+const SCENARIO_SEEDS: &str = "0..1";
+const RAFT_SEEDS: &str = "0..3";
 /// The seeds of the hunts in each suite. Each range is one hunt.
 const HUNT_SEEDS: [&str; 5] = ["3..8", "8..13", "13..18", "18..23", "23..28"];
 /// Options of the laboratory. Each detector uses one core, so that several can run in parallel.
@@ -17,10 +18,20 @@ const OPTIONS: &str = "--jobs 1 --max-failures 1 --hang-after 20 --quiet";
 /// because they would cost more time than they are worth.
 const LONGEST: u64 = 30;
 
+/// The beginnings of the names of tests that only run scenarios, as the earlier stages do.
+const SCENARIO_TESTS: [&str; 7] = [
+    "commands::",
+    "determinism::",
+    "kvraft_scenarios::",
+    "nemeses::",
+    "raft_course::",
+    "raft_faults::",
+    "shard_scenarios::",
+];
+
 /// The beginnings of the names of tests that assert coverage marks, or that a plan reaches its
 /// situation. A correct mutant can make these tests fail.
-const COVERAGE_TESTS: [&str; 5] = [
-    "determinism::regression_plans_pass_and_still_cover_their_situations",
+const COVERAGE_TESTS: [&str; 4] = [
     "independent_groups::",
     "report::",
     "swarms::",
@@ -45,11 +56,11 @@ pub fn measure(
     for program in tests {
         all.extend(tests_of(program)?);
     }
-    for start in COVERAGE_TESTS {
+    for start in SCENARIO_TESTS.into_iter().chain(COVERAGE_TESTS) {
         let before = all.len();
         all.retain(|one| one.stage != Stage::Tests || !one.name.starts_with(start));
         if all.len() == before {
-            return Err(format!("no test name begins with `{start}`: correct `COVERAGE_TESTS`"));
+            return Err(format!("no test name begins with `{start}`: correct `baseline.rs`"));
         }
     }
     eprintln!("{} scenarios, hunts and tests run without a mutant", all.len());
@@ -100,7 +111,7 @@ fn measured(directory: &Path, job: usize, detector: &Detector) -> Result<Option<
 /// The detectors of the laboratory: each scenario, and hunts in each suite.
 fn scenarios(directory: &Path, laboratory: &Path) -> Result<Vec<Detector>> {
     let list = output(Command::new(laboratory).args(["list", "scenarios"]))?;
-    let (suites, names) = listed(&list);
+    let suites = listed(&list);
     let detector = |stage, command: &str, target: &str, seeds: &str| {
         let name = format!("{command} {target} --seeds {seeds}");
         let arguments = format!("{name} {OPTIONS}").split(' ').map(String::from).collect();
@@ -108,23 +119,28 @@ fn scenarios(directory: &Path, laboratory: &Path) -> Result<Vec<Detector>> {
         let (cpu_seconds, reached) = (0.0, BTreeSet::new());
         Detector { stage, name, program, directory, arguments, cpu_seconds, reached }
     };
-    let hunts = suites.iter().flat_map(|suite| HUNT_SEEDS.map(|seeds| (*suite, seeds)));
-    let hunts = hunts.map(|(suite, seeds)| detector(Stage::Hunt, "hunt", suite, seeds));
-    let scenarios =
-        names.iter().map(|name| detector(Stage::Scenarios, "run", name, SCENARIO_SEEDS));
-    Ok(scenarios.chain(hunts).collect())
+    let mut all = Vec::new();
+    for (suite, scenarios) in suites {
+        let seeds = if suite == "raft" { RAFT_SEEDS } else { SCENARIO_SEEDS };
+        all.extend(scenarios.iter().map(|name| detector(Stage::Scenarios, "run", name, seeds)));
+        all.extend(HUNT_SEEDS.map(|seeds| detector(Stage::Hunt, "hunt", suite, seeds)));
+    }
+    Ok(all)
 }
 
-/// The suites and the scenarios in the output of `shardlab list scenarios`. The line of a suite is
-/// not indented. Scenarios that a suite cannot run are marked with `SKIPPED`.
-pub fn listed(list: &str) -> (Vec<&str>, Vec<&str>) {
-    let suites = list.lines().filter(|line| !line.starts_with(' '));
-    let suites = suites.filter_map(|line| Some(line.split_once(':')?.0));
-    let scenarios = list.lines().filter(|line| line.starts_with(' ')).filter_map(|line| {
+/// The suites with their scenarios, in the output of `shardlab list scenarios`. The line of a suite
+/// is not indented. Scenarios that a suite cannot run are marked with `SKIPPED`.
+pub fn listed(list: &str) -> Vec<(&str, Vec<&str>)> {
+    let mut suites: Vec<(&str, Vec<&str>)> = Vec::new();
+    for line in list.lines() {
         let mut words = line.split_whitespace();
-        words.next().filter(|_| words.next() != Some("SKIPPED"))
-    });
-    (suites.collect(), scenarios.collect())
+        if !line.starts_with(' ') {
+            suites.extend(line.split_once(':').map(|(suite, _)| (suite, Vec::new())));
+        } else if let Some((_, scenarios)) = suites.last_mut() {
+            scenarios.extend(words.next().filter(|_| words.next() != Some("SKIPPED")));
+        }
+    }
+    suites
 }
 
 /// The tests of a program.

@@ -3,7 +3,7 @@
 use super::baseline::{self, TestProgram, output};
 use super::detector::Detector;
 use super::rewrite::{Mutant, mutant_at, rewrite};
-use super::{directory, lock, run};
+use super::{directory, lock};
 use crate::{Result, strip};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -99,10 +99,15 @@ impl Build {
             .map_err(|why| format!("{why}: run `cargo xtask mutants build` first"))?;
         serde_json::from_str(&text).map_err(|why| format!("`{FILE}` is damaged: {why}"))
     }
+
+    /// Whether a scenario or a test executes the code of this mutant.
+    pub fn reaches(&self, mutant: u32) -> bool {
+        self.detectors.iter().any(|detector| detector.reached.contains(&mutant))
+    }
 }
 
 /// Copies the last commit, adds the mutants, compiles the copy, and tests it without a mutant.
-/// Deletes the old results.
+/// Keeps the old results.
 pub fn create(root: &Path) -> Result<()> {
     let directory = directory(root);
     strip::write(&directory.join(".cargo/config.toml"), SETTINGS)?;
@@ -110,7 +115,6 @@ pub fn create(root: &Path) -> Result<()> {
     let source = directory.join("source");
     // These files may be missing. If the old copy cannot be removed, `git clone` fails.
     _ = fs::remove_file(directory.join(FILE));
-    _ = fs::remove_file(run::results_file(&directory));
     _ = fs::remove_dir_all(&source);
     output(Command::new("git").args(["clone", "--quiet"]).arg(root).arg(&source))?;
     let mut revision = Command::new("git");

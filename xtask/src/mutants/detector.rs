@@ -30,6 +30,17 @@ pub enum Stage {
     Tests,
 }
 
+impl Stage {
+    /// The CPU time that one mutant gets in this stage, in seconds without a mutant.
+    pub fn budget(self) -> f64 {
+        match self {
+            Stage::Scenarios => 5.0,
+            Stage::Hunt => 2.0,
+            Stage::Tests => f64::INFINITY,
+        }
+    }
+}
+
 impl fmt::Display for Stage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -64,7 +75,7 @@ pub struct Execution {
 impl Detector {
     /// The time limit in seconds for a program with a mutant. Other jobs may slow it down.
     pub fn limit(&self) -> u64 {
-        10 + (10.0 * self.cpu_seconds) as u64
+        3 + (10.0 * self.cpu_seconds) as u64
     }
 
     /// Executes the command with a mutant, or with the original code if `mutant` is 0. With the

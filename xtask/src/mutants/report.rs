@@ -27,19 +27,20 @@ pub fn write(root: &Path) -> Result<()> {
 pub fn page(build: &Build, results: &BTreeMap<u32, Tested>, proofs: &Proofs) -> Result<String> {
     check(build, results, proofs)?;
     let seconds: f64 = results.values().map(|tested| tested.cpu_seconds).sum();
-    let killed = results.values().filter(|tested| tested.stage.is_some());
+    let killed = results.values().filter(|tested| tested.kill.is_some());
     let seconds_of_killed: Vec<f64> = killed.map(|tested| tested.cpu_seconds).collect();
     let mut page = format!(
         "# Mutants\n\n`cargo xtask mutants report` writes this page.\n[Run campaigns]\
          (how-to/run-campaigns.md#test-the-tests)\nexplains it. Commit {}: {} of {} mutants \
-         tested, in {:.1} hours of CPU time.\nA killed mutant took {:.1} seconds on average.\n\n\
+         tested, in {:.1} hours of CPU time.\nA killed mutant took {:.1} seconds on average.\n{}\n\
          | source | tested | equivalent | killed by the laboratory | killed in total |\n\
          |---|---|---|---|---|\n",
         build.commit,
         results.len(),
         build.mutants.len(),
         seconds / 3600.0,
-        seconds_of_killed.iter().sum::<f64>() / seconds_of_killed.len().max(1) as f64
+        seconds_of_killed.iter().sum::<f64>() / seconds_of_killed.len().max(1) as f64,
+        earlier_commits(build, results)
     );
     let rows = SOURCES.iter().map(|source| (*source, std::slice::from_ref(source)));
     for (name, sources) in
@@ -53,21 +54,32 @@ pub fn page(build: &Build, results: &BTreeMap<u32, Tested>, proofs: &Proofs) -> 
             share(others.iter().filter(|(_, tested)| is_killed(tested)).count(), others.len())
         };
         let by_laboratory = killed(Tested::is_killed_by_laboratory);
-        let by_all = killed(|tested| tested.stage.is_some());
+        let by_all = killed(|tested| tested.kill.is_some());
         let (tested, equivalent) = (equivalent.len() + others.len(), equivalent.len());
         page += &format!("| {name} | {tested} | {equivalent} | {by_laboratory} | {by_all} |\n");
     }
     page += "\n## Survivors\n\n| place | change | why no test can kill it |\n|---|---|---|\n";
     for mutant in &build.mutants {
-        let Some(tested) = results.get(&mutant.number).filter(|it| it.stage.is_none()) else {
+        if results.get(&mutant.number).is_none_or(|it| it.kill.is_some()) {
             continue;
-        };
+        }
         let Mutant { file, line, change, .. } = mutant;
-        let note = if tested.is_reached { "" } else { "(no test reaches it)" };
+        let note = if build.reaches(mutant.number) { "" } else { "(no test reaches it)" };
         let (change, proof) = (change.replace('|', "\\|"), proof(proofs, mutant).unwrap_or(note));
         page += &format!("| [{file}:{line}](../{file}#L{line}) | {change} | {proof} |\n");
     }
     Ok(page)
+}
+
+/// A line for each earlier commit from which the results include kills.
+fn earlier_commits(build: &Build, results: &BTreeMap<u32, Tested>) -> String {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for kill in results.values().filter_map(|tested| tested.kill.as_ref()) {
+        *counts.entry(&kill.commit).or_default() += 1;
+    }
+    counts.remove(&*build.commit);
+    let line = |(commit, count)| format!("{count} were killed at the earlier commit {commit}.\n");
+    counts.into_iter().map(line).collect()
 }
 
 fn proof<'a>(proofs: &'a Proofs, mutant: &Mutant) -> Option<&'a str> {
@@ -80,11 +92,10 @@ fn check(build: &Build, results: &BTreeMap<u32, Tested>, proofs: &Proofs) -> Res
         for change in changes.keys() {
             let is_meant = |mutant: &&Mutant| mutant.file == *file && mutant.change == *change;
             let proven = build.mutants.iter().find(is_meant);
-            let killed_by =
-                proven.and_then(|it| results.get(&it.number)).filter(|it| it.stage.is_some());
-            let why = match (proven, killed_by) {
+            let kill = proven.and_then(|it| results.get(&it.number)?.kill.as_ref());
+            let why = match (proven, kill) {
                 (None, _) => "there is no such mutant".into(),
-                (_, Some(tested)) => format!("the proof is wrong: {}", tested.killed_by),
+                (_, Some(kill)) => format!("the proof is wrong: {kill}"),
                 _ => continue,
             };
             return Err(format!("docs/mutants.toml: {file}: {change}: {why}"));

@@ -116,10 +116,29 @@ impl Rewriter<'_> {
         if has_let(expression) {
             return;
         }
+        let operator = self.source.original(range(&it.op));
+        if let Some(new) = other_boundary(operator) {
+            self.move_boundary(it, operator, new);
+        }
         let (left, right) = (range(&*it.left), range(&*it.right));
         let (left, right) = (self.source.original(left), self.source.original(right));
-        for new in alternatives(self.source.original(range(&it.op))) {
+        if let Some(new) = alternative(operator) {
             self.replace(expression, range(&it.op), new, &format!("({left}) {new} ({right})"));
+        }
+    }
+
+    /// Adds a mutant that differs only if both sides of a comparison are equal. It reads the switch
+    /// only then, so it needs only the few scenarios and tests that reach the boundary.
+    fn move_boundary(&mut self, it: &ExprBinary, operator: &str, new: &str) {
+        let change = self.describe(&range(&it.op), new);
+        if let Some(number) = self.add(range(&it.op).start, &change) {
+            let left = self.source.text(range(&*it.left));
+            let right = self.source.text(range(&*it.right));
+            let both = format!(
+                "(match (&({left}), &({right})) {{ (l, r) => {MARK}{number} */ \
+                 (*l {operator} *r) != (*l == *r && ::labrpc::mutant({number})) }})"
+            );
+            self.source.replace(range(it), both);
         }
     }
 
@@ -195,25 +214,34 @@ impl Rewriter<'_> {
     }
 }
 
-/// The operators with which mutants replace an operator.
-fn alternatives(operator: &str) -> &'static [&'static str] {
-    match operator {
-        "<" => &["<=", ">"],
-        "<=" => &["<", ">"],
-        ">" => &[">=", "<"],
-        ">=" => &[">", "<"],
-        "==" => &["!="],
-        "!=" => &["=="],
-        "&&" => &["||"],
-        "||" => &["&&"],
-        "+" => &["-"],
-        "-" => &["+"],
-        "*" | "%" => &["/"],
-        "/" => &["*"],
-        "+=" => &["-="],
-        "-=" => &["+="],
-        _ => &[],
-    }
+/// The comparison that has the opposite result for equal operands, and the same result for others.
+fn other_boundary(operator: &str) -> Option<&'static str> {
+    Some(match operator {
+        "<" => "<=",
+        "<=" => "<",
+        ">" => ">=",
+        ">=" => ">",
+        _ => return None,
+    })
+}
+
+/// The operator with which a mutant replaces an operator.
+fn alternative(operator: &str) -> Option<&'static str> {
+    Some(match operator {
+        "<" | "<=" => ">",
+        ">" | ">=" => "<",
+        "==" => "!=",
+        "!=" => "==",
+        "&&" => "||",
+        "||" => "&&",
+        "+" => "-",
+        "-" => "+",
+        "*" | "%" => "/",
+        "/" => "*",
+        "+=" => "-=",
+        "-=" => "+=",
+        _ => return None,
+    })
 }
 
 /// Simple values of a type.

@@ -6,28 +6,44 @@ use super::rewrite::Mutant;
 use super::{directory, lock};
 use crate::Result;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-/// The result of a mutant, as a line of JSON.
-#[derive(Serialize, Deserialize)]
+/// The result of a mutant, as a line of JSON. A later line replaces an earlier one.
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Tested {
-    pub commit: String,
-    pub mutant: u32,
-    /// The stage of the detector that killed the mutant. `None` if the mutant survived.
-    pub stage: Option<Stage>,
-    /// What happened to the mutant, for people: how it was killed, `SURVIVED` or `NOT REACHED`.
-    pub killed_by: String,
-    /// Whether a scenario or a test executes the code of the mutant.
-    pub is_reached: bool,
+    /// The file and the change identify the mutant in every build. Its number does not.
+    pub file: String,
+    pub change: String,
+    /// `None` if the mutant survived.
+    pub kill: Option<Kill>,
+    /// The names of the detectors that passed with the mutant.
+    pub survived: BTreeSet<String>,
     pub cpu_seconds: f64,
+}
+
+/// What killed a mutant.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Kill {
+    pub commit: String,
+    pub stage: Stage,
+    pub detector: String,
+    /// How the detector failed.
+    pub how: String,
+}
+
+impl fmt::Display for Kill {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "killed by {} `{}`: {}", self.stage, self.detector, self.how)
+    }
 }
 
 impl Tested {
     pub fn is_killed_by_laboratory(&self) -> bool {
-        matches!(self.stage, Some(Stage::Scenarios | Stage::Hunt))
+        self.kill.as_ref().is_some_and(|kill| kill.stage != Stage::Tests)
     }
 }
 
@@ -82,7 +98,7 @@ fn random(number: u32) -> u64 {
     bits ^ (bits >> 31)
 }
 
-/// Tests the chosen mutants that have no result yet.
+/// Tests the chosen mutants with the detectors that they have not met yet.
 pub fn all(root: &Path, arguments: &[&str]) -> Result<()> {
     let choice = Choice::parse(arguments)?;
     let directory = directory(root);
@@ -90,17 +106,25 @@ pub fn all(root: &Path, arguments: &[&str]) -> Result<()> {
     let _lock = lock(&directory)?;
     let tested = results(&directory, &build);
     let mut left = choice.of(&build.mutants);
-    left.retain(|mutant| !tested.contains_key(&mutant.number));
+    left.retain(|mutant| {
+        let earlier = tested.get(&mutant.number);
+        earlier.is_none_or(|earlier| !due(&build, mutant.number, earlier).is_empty())
+    });
     eprintln!("{} mutants to test", left.len());
     in_parallel(choice.jobs, &left, |job, mutant| {
-        let log = directory.join(format!("output-{job}.txt"));
-        let result = test(&build, mutant.number, &log)?;
-        let line = serde_json::to_string(&result).expect("a result can be written as JSON") + "\n";
-        let file = OpenOptions::new().create(true).append(true).open(results_file(&directory));
-        file.and_then(|mut file| file.write_all(line.as_bytes())).map_err(failed)?;
-        let Mutant { file, line, change, .. } = mutant;
-        let (outcome, seconds) = (&result.killed_by, result.cpu_seconds);
-        eprintln!("{outcome} ({seconds:.1} s): {file}:{line}: {change}");
+        let Mutant { number, file, line, change } = mutant;
+        let new = || Tested { file: file.clone(), change: change.clone(), ..Tested::default() };
+        let mut result = tested.get(number).cloned().unwrap_or_else(new);
+        test(&build, *number, &mut result, &directory.join(format!("output-{job}.txt")))?;
+        let text = serde_json::to_string(&result).expect("a result can be written as JSON") + "\n";
+        let results = OpenOptions::new().create(true).append(true).open(results_file(&directory));
+        results.and_then(|mut results| results.write_all(text.as_bytes())).map_err(failed)?;
+        let outcome = match &result.kill {
+            Some(kill) => kill.to_string(),
+            None if build.reaches(*number) => "SURVIVED".into(),
+            None => "NOT REACHED".into(),
+        };
+        eprintln!("{outcome} ({:.1} s): {file}:{line}: {change}", result.cpu_seconds);
         Ok(())
     })
 }
@@ -113,39 +137,56 @@ pub fn results_file(directory: &Path) -> PathBuf {
     directory.join("results.jsonl")
 }
 
-/// The results of this build, by the numbers of the mutants. There is no file before the first
-/// result. Ignores the results of other commits, and the incomplete line that a power failure may
-/// leave.
+/// The results for the mutants of this build, by their numbers. There is no file before the first
+/// result.
 pub fn results(directory: &Path, build: &Build) -> BTreeMap<u32, Tested> {
-    let text = fs::read_to_string(results_file(directory)).unwrap_or_default();
-    let results = text.lines().filter_map(|line| serde_json::from_str::<Tested>(line).ok());
-    let results = results.filter(|result| result.commit == build.commit);
-    results.map(|result| (result.mutant, result)).collect()
+    parse_results(&fs::read_to_string(results_file(directory)).unwrap_or_default(), build)
 }
 
-/// Executes the detectors that reach the mutant, until one of them kills it.
-fn test(build: &Build, mutant: u32, log: &Path) -> Result<Tested> {
-    let mut tested = Tested {
-        commit: build.commit.clone(),
-        mutant,
-        stage: None,
-        killed_by: "NOT REACHED".into(),
-        is_reached: false,
-        cpu_seconds: 0.0,
+/// Ignores the incomplete line that a power failure may leave, and the results of earlier builds
+/// whose mutant or whose successful detector no longer exists.
+pub fn parse_results(text: &str, build: &Build) -> BTreeMap<u32, Tested> {
+    let numbers: BTreeMap<(&str, &str), u32> =
+        build.mutants.iter().map(|it| ((&*it.file, &*it.change), it.number)).collect();
+    let exists = |kill: &Kill| build.detectors.iter().any(|it| it.name == kill.detector);
+    let results = text.lines().filter_map(|line| serde_json::from_str::<Tested>(line).ok());
+    results
+        .filter(|result| result.kill.as_ref().is_none_or(exists))
+        .filter_map(|result| Some((*numbers.get(&(&*result.file, &*result.change))?, result)))
+        .collect()
+}
+
+/// The detectors that can still improve the result of a mutant, in the order of their execution.
+pub fn due<'a>(build: &'a Build, mutant: u32, tested: &Tested) -> Vec<&'a Detector> {
+    if tested.is_killed_by_laboratory() {
+        return Vec::new();
+    }
+    let mut spent = BTreeMap::<Stage, f64>::new();
+    let is_within_budget = |detector: &&Detector| {
+        let spent = spent.entry(detector.stage).or_default();
+        *spent += detector.cpu_seconds;
+        *spent <= detector.stage.budget()
     };
-    for detector in build.detectors.iter().filter(|one| one.reached.contains(&mutant)) {
-        tested.is_reached = true;
+    let reaching = build.detectors.iter().filter(|it| it.reached.contains(&mutant));
+    reaching
+        .filter(is_within_budget)
+        .filter(|it| !tested.survived.contains(&it.name))
+        .filter(|it| it.stage != Stage::Tests || tested.kill.is_none())
+        .collect()
+}
+
+/// Executes the detectors that are due, until one of them kills the mutant.
+fn test(build: &Build, mutant: u32, tested: &mut Tested, log: &Path) -> Result<()> {
+    for detector in due(build, mutant, tested) {
         let execute = |mutant| detector.execute(mutant, detector.limit(), log, None);
         if let Some(how) = judge(detector, mutant, execute, &mut tested.cpu_seconds)? {
-            tested.stage = Some(detector.stage);
-            tested.killed_by = format!("killed by {} `{}`: {how}", detector.stage, detector.name);
-            return Ok(tested);
+            let (commit, stage, name) = (build.commit.clone(), detector.stage, &detector.name);
+            tested.kill = Some(Kill { commit, stage, detector: name.clone(), how: how.into() });
+            break;
         }
+        tested.survived.insert(detector.name.clone());
     }
-    if tested.is_reached {
-        tested.killed_by = "SURVIVED".into();
-    }
-    Ok(tested)
+    Ok(())
 }
 
 /// Returns how the detector fails with the mutant, if it does. A failure counts only if the

@@ -5,7 +5,7 @@ use super::build::Build;
 use super::detector::{Detector, Execution, NO_RESULT, Stage};
 use super::report::{Proofs, page};
 use super::rewrite::{Mutant, mutant_at, rewrite};
-use super::run::{Choice, Tested, judge};
+use super::run::{Choice, Kill, Tested, due, judge, parse_results};
 use proc_macro2::TokenStream;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,8 +34,8 @@ fn body_becomes(body: &str, expected: &str) {
 fn an_operator_is_exchanged_and_its_operands_stay_original() {
     body_becomes(
         "a + 1 < b",
-        "(if !m(3) { ((if !m(2) { ((if !m(1) { (a + 1) } else { (a) - (1) }) < b) }
-            else { (a + 1) <= (b) })) } else { (a + 1) > (b) })",
+        "(if !m(3) { ((match (&((if !m(1) { (a + 1) } else { (a) - (1) })), &(b)) {
+            (l, r) => (*l < *r) != (*l == *r && m(2)) })) } else { (a + 1) > (b) })",
     );
     body_becomes("!a", "(if !m(1) { (!a) } else { !!(a) })");
 }
@@ -119,20 +119,58 @@ fn a_larger_sample_contains_the_smaller_one_and_shards_cover_it() {
 fn the_laboratory_lists_its_suites_and_scenarios() {
     let raft = "raft: 2 scenarios\n  one  course  About: it.\n  two  SKIPPED  needs x\n";
     let list = format!("{raft}kv: 1 scenario\n  three  swarm  Text.\n");
-    assert_eq!(listed(&list), (vec!["raft", "kv"], vec!["one", "three"]));
+    assert_eq!(listed(&list), [("raft", vec!["one"]), ("kv", vec!["three"])]);
+}
+
+/// A detector that reaches mutant 1.
+fn detector(stage: Stage, name: &str, cpu_seconds: f64) -> Detector {
+    let (program, directory, reached) = ("a".into(), "a".into(), BTreeSet::from([1]));
+    let (name, arguments) = (name.into(), Vec::new());
+    Detector { stage, name, program, directory, arguments, cpu_seconds, reached }
+}
+
+fn kill(stage: Stage, detector: &str) -> Option<Kill> {
+    Some(Kill { commit: "b".into(), stage, detector: detector.into(), how: "failure".into() })
+}
+
+#[test]
+fn a_mutant_meets_each_detector_once_and_within_the_budget() {
+    let detectors = vec![
+        detector(Stage::Scenarios, "old", 1.0),
+        detector(Stage::Scenarios, "new", 1.0),
+        detector(Stage::Scenarios, "slow", Stage::Scenarios.budget() - 1.5),
+        detector(Stage::Tests, "test", 100.0),
+    ];
+    let build = Build { commit: "c".into(), mutants: Vec::new(), detectors };
+    let names = |mutant, kill| -> Vec<&str> {
+        let tested = Tested { kill, survived: ["old".into()].into(), ..Tested::default() };
+        due(&build, mutant, &tested).iter().map(|detector| &*detector.name).collect()
+    };
+    assert_eq!(names(1, None), ["new", "test"]);
+    assert_eq!(names(1, kill(Stage::Tests, "another")), ["new"]);
+    assert!(names(1, kill(Stage::Hunt, "another")).is_empty());
+    assert!(names(2, None).is_empty(), "no detector reaches this mutant");
+}
+
+#[test]
+fn a_result_outlives_its_build_unless_its_mutant_or_its_detector_is_gone() {
+    let (_, old) = rewritten("fn f() -> A {\n    a || b;\n    a == c;\n    a - d\n}", &[]);
+    let (_, mutants) = rewritten("fn f() -> A {\n    a == c;\n    a - d\n}", &[]);
+    let detectors = vec![detector(Stage::Tests, "kept", 0.0)];
+    let build = Build { commit: "c".into(), mutants, detectors };
+    let line = |(Mutant { file, change, .. }, detector)| {
+        let kill = kill(Stage::Tests, detector);
+        serde_json::to_string(&Tested { file, change, kill, ..Tested::default() }).unwrap() + "\n"
+    };
+    let text: String = old.into_iter().zip(["kept", "kept", "deleted"]).map(line).collect();
+    let results = parse_results(&(text + "{\"file\":"), &build);
+    assert_eq!(Vec::from_iter(results.keys().copied()), [1]);
+    assert!(results[&1].change.contains("a != c"));
 }
 
 #[test]
 fn a_failure_counts_if_it_occurs_twice_and_only_with_the_mutant() {
-    let detector = Detector {
-        stage: Stage::Tests,
-        name: "a".into(),
-        program: "a".into(),
-        directory: "a".into(),
-        arguments: Vec::new(),
-        cpu_seconds: 0.0,
-        reached: BTreeSet::new(),
-    };
+    let detector = detector(Stage::Tests, "a", 0.0);
     // The results with the mutant, without it, and with it again. If the second execution fails,
     // the third is without the mutant too.
     let judged = |failures: [Option<&'static str>; 3]| {
@@ -156,16 +194,14 @@ fn a_failure_counts_if_it_occurs_twice_and_only_with_the_mutant() {
 fn the_page_omits_equivalent_mutants_from_the_percentages() {
     let (_, mutants) = rewritten("fn f() -> A {\n    a || b;\n    a == c\n}", &[]);
     let build = Build { commit: "c".into(), mutants, detectors: Vec::new() };
-    let result = |mutant, stage| {
-        let (commit, killed_by, is_reached) = ("c".into(), "killed".into(), true);
-        (mutant, Tested { commit, mutant, stage, killed_by, is_reached, cpu_seconds: 1.5 })
-    };
-    let results = BTreeMap::from([result(1, None), result(2, Some(Stage::Tests))]);
+    let result = |mutant, kill| (mutant, Tested { kill, ..Tested::default() });
+    let results = BTreeMap::from([result(1, None), result(2, kill(Stage::Tests, "a"))]);
     let proofs = |change: &str| -> Proofs {
         toml::from_str(&format!("['src/raft/a.rs']\n'f: {change}' = 'P.'")).unwrap()
     };
     let of = |change| page(&build, &results, &proofs(change));
     let page = of("`||` becomes `&&`: `a && b;`").unwrap();
+    assert!(page.contains("1 were killed at the earlier commit b."), "{page}");
     let row = "| all of the above | 2 | 1 | 0 (0.0 %, 0 to 79 %) | 1 (100.0 %, 21 to 100 %) |\n";
     assert!(page.contains(row), "{page}");
     let row =
