@@ -2,7 +2,7 @@
 
 use super::{INCONCLUSIVE, OK, USAGE, Usage, VIOLATION, one_line, show};
 use crate::history::{History, ObjectModel, OpId, Outcome, Reply, Value, describe, quoted};
-use crate::lin::{Counterexample, Kv, Limits, Register, Verdict, check, html};
+use crate::lin::{Counterexample, Decision, Kv, Limits, Register, Spec, Verdict, html};
 use clap::ValueEnum;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -55,22 +55,10 @@ pub fn check_history(args: &CheckHistoryArgs) -> Result<u8, Usage> {
             }
         };
         let limits = search_limits(args.memory.saturating_mul(1 << 20), file);
-        let start = Instant::now();
         let verdict = match args.model {
-            ModelKind::Register => check(&history, &Register, limits),
-            ModelKind::Kv => check(&history, &Kv, limits),
+            ModelKind::Register => check_and_print(&name, &history, &Register, limits, args.json),
+            ModelKind::Kv => check_and_print(&name, &history, &Kv, limits, args.json),
         };
-        let took = start.elapsed();
-        let (operations, millis) = (history.operations.len(), took.as_secs_f64() * 1e3);
-        let (word, details) = (word(&verdict), details(&history, &verdict));
-        if args.json {
-            let result = json!({ "file": name, "verdict": word.to_lowercase(),
-                "operations": operations, "milliseconds": millis, "details": details.trim() });
-            show(format_args!("{result}\n"));
-        } else {
-            show(format_args!("{name}: {word}, {operations} operations, {millis:.3} ms\n"));
-            show(details);
-        }
         if args.html.is_some() && page.as_ref().is_none_or(|(_, passes)| *passes) {
             page = Some((html(&name, &history, &verdict), verdict.is_ok()));
         }
@@ -87,6 +75,38 @@ pub fn check_history(args: &CheckHistoryArgs) -> Result<u8, Usage> {
         }
     }
     Ok(worst)
+}
+
+/// Checks a history. Prints a violation as soon as it is certain, and its counterexample later.
+fn check_and_print(
+    name: &str,
+    history: &History,
+    spec: &impl Spec,
+    limits: Limits,
+    as_json: bool,
+) -> Verdict {
+    let start = Instant::now();
+    let decision = Decision::of(history, spec, limits);
+    let (operations, millis) = (history.operations.len(), start.elapsed().as_secs_f64() * 1e3);
+    let headline =
+        |word| show(format_args!("{name}: {word}, {operations} operations, {millis:.3} ms\n"));
+    let is_announced = decision.is_violated() && !as_json;
+    if is_announced {
+        headline(VIOLATED);
+    }
+    let verdict = decision.explain();
+    let (word, details) = (word(&verdict), details(history, &verdict));
+    if as_json {
+        let result = json!({ "file": name, "verdict": word.to_lowercase(),
+            "operations": operations, "milliseconds": millis, "details": details.trim() });
+        show(format_args!("{result}\n"));
+    } else {
+        if !is_announced {
+            headline(word);
+        }
+        show(details);
+    }
+    verdict
 }
 
 /// What the search for a file may use if the whole process may use `total` bytes. The rest is an
@@ -118,10 +138,12 @@ fn read(file: &Path, args: &CheckHistoryArgs) -> Result<History, String> {
     }
 }
 
+const VIOLATED: &str = "VIOLATED";
+
 fn word(verdict: &Verdict) -> &'static str {
     match verdict {
         Verdict::Ok => "ok",
-        Verdict::Violated(_) => "VIOLATED",
+        Verdict::Violated(_) => VIOLATED,
         Verdict::Unknown(_) => "UNKNOWN",
     }
 }

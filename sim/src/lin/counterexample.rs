@@ -8,13 +8,14 @@
 use super::partition::{Partition, PartitionOp};
 use super::search::{NEVER, Search, SearchResult};
 use super::spec::Spec;
+use super::unwritten;
 use crate::history::{At, History, Key, OpId};
 use bytes::Bytes;
 
 /// The memory of each search, in bytes.
 const MEMORY: usize = 16 << 20;
-/// How many configurations all searches may examine together. If that is not enough, the window may
-/// be longer than necessary.
+/// How many configurations the searches of one step may examine together. If that is not enough,
+/// the window may be longer than necessary.
 const CONFIGURATIONS: u64 = 100_000;
 /// Additional configurations for each operation.
 const CONFIGURATIONS_EACH: u64 = 50;
@@ -44,44 +45,58 @@ pub struct Counterexample {
     pub prefix: Vec<OpId>,
 }
 
-/// The violation by one operation that no order of the writes explains.
-pub(super) fn of_one(
-    history: &History,
-    partition: &Partition<'_>,
-    op: &PartitionOp<'_>,
-) -> Counterexample {
-    let until = partition.until(op.returned);
-    let core = until.forget(|other| other.id != op.id);
-    describe(history, &until, &core, op.returned, |_| SearchResult::LimitReached)
+/// Where the violation of a partition ends.
+#[derive(Clone, Copy)]
+pub(super) struct ViolationEnd {
+    /// The first return that makes a linearization impossible.
+    pub returned: u64,
+    /// Whether no order of the writes explains this reply, whatever the other replies are.
+    is_unwritten: bool,
 }
 
-/// Minimizes the violation of a partition. `hard` says whether its search needed preprocessing.
+/// Finds the end of a violation. `hard` says whether its search needed preprocessing.
+pub(super) fn end<S: Spec>(
+    spec: &S,
+    partition: &Partition<'_>,
+    search: &mut Search<S::State>,
+    hard: bool,
+) -> ViolationEnd {
+    if hard && let Some(op) = unwritten::find(partition) {
+        return ViolationEnd { returned: op.returned, is_unwritten: true };
+    }
+    search.limit_configurations(budget(partition));
+    let returns = sorted_returns(partition);
+    let first = first_true(returns.len() - 1, |nth| {
+        let (mut model, ops) = spec.model(&partition.until(returns[nth]), hard);
+        search.run(&mut model, &ops, MEMORY) == SearchResult::NotLinearizable
+    });
+    ViolationEnd { returned: returns[first], is_unwritten: false }
+}
+
+/// Minimizes the violation with this end.
 pub(super) fn minimize<'h, S: Spec>(
     history: &History,
     spec: &S,
     partition: &Partition<'h>,
     search: &mut Search<S::State>,
     hard: bool,
+    end: ViolationEnd,
 ) -> Counterexample {
-    let configurations = CONFIGURATIONS + CONFIGURATIONS_EACH * partition.ops.len() as u64;
-    search.limit_configurations(configurations);
-    let mut run = |partition: &Partition<'h>| {
+    let until = partition.until(end.returned);
+    if end.is_unwritten {
+        let core = until.forget(|op| op.returned != end.returned);
+        return describe(history, &until, &core, end.returned, |_| SearchResult::LimitReached);
+    }
+    search.limit_configurations(budget(partition));
+    let mut is_violated = |partition: &Partition<'h>| {
         let (mut model, ops) = spec.model(partition, hard);
-        search.run(&mut model, &ops, MEMORY)
+        search.run(&mut model, &ops, MEMORY) == SearchResult::NotLinearizable
     };
-    let mut is_violated =
-        |partition: &Partition<'h>| run(partition) == SearchResult::NotLinearizable;
-
-    // The first return that makes a linearization impossible.
-    let mut returns: Vec<u64> =
-        partition.ops.iter().map(|op| op.returned).filter(|at| *at != NEVER).collect();
-    returns.sort_unstable();
-    let first = first_true(returns.len() - 1, |nth| is_violated(&partition.until(returns[nth])));
-    let until = partition.until(returns[first]);
+    let returns = sorted_returns(&until);
 
     // The latest start of the window.
     let after = |from: u64| until.forget(|op| op.returned <= from);
-    let forgotten = first_true(first, |nth| !is_violated(&after(returns[nth])));
+    let forgotten = first_true(returns.len() - 1, |nth| !is_violated(&after(returns[nth])));
     let mut core = if forgotten == 0 { until.clone() } else { after(returns[forgotten - 1]) };
 
     let mut candidates: Vec<OpId> = returned(&core).map(|op| op.id).collect();
@@ -94,12 +109,22 @@ pub(super) fn minimize<'h, S: Spec>(
             core = without;
         }
     }
-    search.limit_configurations(configurations);
+    search.limit_configurations(budget(partition));
     let run = |partition: &Partition<'h>| {
         let (mut model, ops) = spec.model(partition, hard);
         search.run(&mut model, &ops, MEMORY)
     };
-    describe(history, &until, &core, returns[first], run)
+    describe(history, &until, &core, end.returned, run)
+}
+
+fn budget(partition: &Partition<'_>) -> u64 {
+    CONFIGURATIONS + CONFIGURATIONS_EACH * partition.ops.len() as u64
+}
+
+fn sorted_returns(partition: &Partition<'_>) -> Vec<u64> {
+    let mut returns: Vec<u64> = returned(partition).map(|op| op.returned).collect();
+    returns.sort_unstable();
+    returns
 }
 
 fn describe<'h>(

@@ -92,37 +92,69 @@ impl fmt::Display for Verdict {
 ///
 /// If several keys are not linearizable, the verdict names the key whose violation ends first.
 pub fn check<S: Spec>(history: &History, spec: &S, limits: Limits) -> Verdict {
-    let partitions = Partitions::of(history);
-    let mut search = Search::default();
-    let mut partition = Partition::default();
-    let (mut violated, mut undecided) = (Vec::new(), 0);
-    for key in 0..partitions.len() {
-        partitions.fill(key, &mut partition);
-        let (hard, searched) = run(spec, &partition, &mut search, limits);
-        match searched {
-            SearchResult::Linearizable(_) => {}
-            SearchResult::NotLinearizable => violated.push((key, hard)),
-            SearchResult::LimitReached => undecided += 1,
+    Decision::of(history, spec, limits).explain()
+}
+
+/// The first half of a [`check`]: it is known which keys are not linearizable, but not yet why. The
+/// search for a short counterexample often takes longer than this half.
+pub struct Decision<'h, S: Spec> {
+    history: &'h History,
+    spec: &'h S,
+    limits: Limits,
+    partitions: Partitions<'h>,
+    search: Search<S::State>,
+    /// The keys that are not linearizable, and whether their searches needed preprocessing.
+    violated: Vec<(usize, bool)>,
+    /// The number of keys whose searches reached the memory limit.
+    undecided: usize,
+}
+
+impl<'h, S: Spec> Decision<'h, S> {
+    /// Searches a linearization for each key.
+    pub fn of(history: &'h History, spec: &'h S, limits: Limits) -> Decision<'h, S> {
+        let partitions = Partitions::of(history);
+        let mut search = Search::default();
+        let mut partition = Partition::default();
+        let (mut violated, mut undecided) = (Vec::new(), 0);
+        for key in 0..partitions.len() {
+            partitions.fill(key, &mut partition);
+            let (hard, searched) = run(spec, &partition, &mut search, limits);
+            match searched {
+                SearchResult::Linearizable(_) => {}
+                SearchResult::NotLinearizable => violated.push((key, hard)),
+                SearchResult::LimitReached => undecided += 1,
+            }
         }
+        Decision { history, spec, limits, partitions, search, violated, undecided }
     }
-    let windows = violated.into_iter().map(|(key, hard)| {
-        partitions.fill(key, &mut partition);
-        let unwritten = if hard { unwritten::find(&partition) } else { None };
-        match unwritten {
-            Some(op) => counterexample::of_one(history, &partition, op),
-            None => counterexample::minimize(history, spec, &partition, &mut search, hard),
+
+    /// Whether the verdict will be [`Verdict::Violated`].
+    pub fn is_violated(&self) -> bool {
+        !self.violated.is_empty()
+    }
+
+    /// The verdict. However many keys are violated, only one counterexample is minimized.
+    pub fn explain(self) -> Verdict {
+        let Decision { history, spec, limits, partitions, mut search, violated, undecided } = self;
+        let mut partition = Partition::default();
+        let ends = violated.into_iter().map(|(key, hard)| {
+            partitions.fill(key, &mut partition);
+            (counterexample::end(spec, &partition, &mut search, hard), key, hard)
+        });
+        if let Some((end, key, hard)) = ends.min_by_key(|(end, ..)| end.returned) {
+            partitions.fill(key, &mut partition);
+            let window =
+                counterexample::minimize(history, spec, &partition, &mut search, hard, end);
+            return Verdict::Violated(Box::new(window));
         }
-    });
-    if let Some(first) = windows.min_by_key(|window| window.to) {
-        return Verdict::Violated(Box::new(first));
+        if undecided == 0 {
+            return Verdict::Ok;
+        }
+        let (memory, keys) = (limits.memory >> 20, partitions.len());
+        Verdict::Unknown(format!(
+            "the check needs more than {memory} MiB of memory for {undecided} of {keys} keys"
+        ))
     }
-    if undecided == 0 {
-        return Verdict::Ok;
-    }
-    let (memory, keys) = (limits.memory >> 20, partitions.len());
-    Verdict::Unknown(format!(
-        "the check needs more than {memory} MiB of memory for {undecided} of {keys} keys"
-    ))
 }
 
 /// If a search needs more memory than this, it runs again with preprocessing.
