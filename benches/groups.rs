@@ -40,7 +40,8 @@ fn main() {
     );
     let (duration, limit) = (moved.duration, moved.limit());
     println!(
-        "from adopting the configuration to serving the shard: {duration:.1?}; limit: {limit:.1?}"
+        "the new owner serves the shard {duration:.1?} after both groups have the configuration; \
+         limit: {limit:.1?}"
     );
     for (when, times) in [("during the move", &moved.during), ("before and after", &moved.baseline)]
     {
@@ -50,7 +51,8 @@ fn main() {
         );
     }
     println!(
-        "worst latency during the move, relative to before and after: {:.2}; limit: 2",
+        "worst latency during the move, divided by the worst latency at other times: {:.2}; \
+         limit: 2",
         moved.slowdown()
     );
 }

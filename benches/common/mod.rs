@@ -1,4 +1,5 @@
-//! Shared by the benchmarks of services: executes the course scenarios of some suites repeatedly.
+//! Runs the course's scenarios repeatedly and times them. The benchmarks of the services share this
+//! code, and each benchmark chooses the suites to run.
 //!
 //! The benchmarks print the numbers of operations and messages of each scenario. These numbers show
 //! whether a faster run merely did less work. The benchmarks measure CPU time and not elapsed time,

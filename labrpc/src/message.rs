@@ -7,8 +7,9 @@ use std::fmt;
 /// The kind of a message: `append`, `vote`, and so on. Define one constant for each kind, next to
 /// the message type.
 ///
-/// Traces print the name of a kind, and fault rules select messages by this name. The hash of the
-/// name is one input when the simulated network decides whether to lose or delay a message.
+/// Traces print the name of a kind, and fault rules select messages by this name. The simulated
+/// network uses the hash of the name, among other values, to decide whether to lose or delay a
+/// message.
 #[derive(Clone, Copy)]
 pub struct Kind {
     name: &'static str,
@@ -29,8 +30,8 @@ impl Kind {
         Kind { name, hash }
     }
 
-    /// The kind of a message from a socket. Such a message carries only the hash of the name. `==`
-    /// compares only hashes, so the result equals the sender's kind.
+    /// The kind of a message from a socket. Such a message carries only the hash of the name. The
+    /// returned kind still equals the sender's kind, because `==` compares only hashes.
     #[cfg(feature = "net")]
     pub(crate) const fn of_hash(hash: u64) -> Kind {
         Kind { name: "unknown kind", hash }
@@ -68,7 +69,7 @@ impl fmt::Debug for Kind {
     }
 }
 
-/// The direction of a message.
+/// Whether a message is one-way, a request or a reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Direction {
@@ -127,7 +128,7 @@ impl Request {
 /// the request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CallError {
-    /// The deadline passed.
+    /// The request or the reply was lost or late, or the receiver did not reply.
     #[error("no reply before the deadline")]
     Deadline,
 }

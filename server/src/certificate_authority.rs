@@ -53,7 +53,8 @@ pub enum CertificateError {
 
 impl CertificateAuthority {
     /// Creates a CA and a client certificate in `dir`, and enables TLS in the cluster
-    /// configuration. If `dir` does not exist, creates it for this user only.
+    /// configuration. If `dir` does not exist, creates it so that only its owner has access (mode
+    /// 0700).
     ///
     /// # Errors
     /// [`CertificateError::Write`] if a file cannot be written.
@@ -134,7 +135,7 @@ fn new_key() -> KeyPair {
     KeyPair::generate().expect("the system provides entropy")
 }
 
-/// The key is next to the CA certificate.
+/// The cluster configuration does not name the CA's key, because nodes do not need this key.
 fn ca_key_path(files: &TlsFiles) -> PathBuf {
     files.ca.with_extension("key")
 }

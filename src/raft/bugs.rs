@@ -42,7 +42,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         directed: ("long-log-of-an-old-term", "leader-completeness"),
     }
     /// A server denies its vote if either its last term or its last index is greater than the
-    /// candidate's. Then every candidate may lose (§5.4.1).
+    /// candidate's. With some logs, no candidate can then win an election (§5.4.1).
     VoteRejectsIfEitherGreater = "vote-rejects-if-either-greater" {
         layer: Election,
         difficulty: Medium,
@@ -162,9 +162,9 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "§5.3: nextIndex reaches a point where the logs match",
         directed: ("follower-with-a-longer-stale-log", "progress"),
     }
-    /// A follower rejects an AppendEntries that the leader sent in an earlier term. The leader
-    /// counts this reply for its current round of heartbeats, although a restart resets the round
-    /// numbers.
+    /// A leader restarts, wins another election, and numbers its rounds of heartbeats from 1 again.
+    /// A follower then rejects an AppendEntries from before the restart. The leader mistakes this
+    /// rejection for a reply to its current round, and confirms a read.
     StaleRoundConfirmsReads = "stale-round-confirms-reads" {
         layer: Replication,
         difficulty: (Medium, because "a message must arrive after its term has ended, as for \
@@ -176,8 +176,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// (thesis 6.4, step 4).
     ReadBeforeApply = "read-before-apply" {
         layer: Replication,
-        difficulty: (Easy, because "a check detects the bug in a single reply, as for \
-            `read-index-before-term-commit`"),
+        difficulty: (Easy, because "a single reply shows the bug"),
         rule: "thesis 6.4, step 4",
         directed: ("read-from-a-slow-service", "read-index"),
     }
@@ -189,8 +188,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "Figure 2, volatile state of leaders",
         directed: ("leader-again-after-an-overwrite", "replication-match"),
     }
-    /// A leader ignores a follower's report of lost entries, so the leader still counts them and
-    /// never sends them again.
+    /// A follower reports that it has lost entries, but the leader does not lower matchIndex. So
+    /// the leader never sends these entries again.
     LostEntriesStillCounted = "lost-entries-still-counted" {
         layer: Replication,
         difficulty: (Easy, because "every message to a server that lost entries shows the bug"),
@@ -264,8 +263,9 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "§7; the course's Snapshot call",
         directed: ("snapshot-of-a-slow-service", "snapshot-matches-log"),
     }
-    /// A follower keeps the entries after a snapshot although its log conflicts with the snapshot's
-    /// last entry (Figure 13, rule 7).
+    /// A follower installs a snapshot whose last entry conflicts with the follower's log. The
+    /// follower should discard its whole log, but keeps the entries with higher indexes (Figure 13,
+    /// rule 7).
     InstallKeepsConflict = "install-keeps-conflict" {
         layer: Snapshot,
         difficulty: Easy,
@@ -279,7 +279,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "§7: the term of the last entry that the snapshot covers",
         directed: ("followers-compacted-to-the-end", "monotonic"),
     }
-    /// The service receives a snapshot before committed entries that were queued earlier.
+    /// A snapshot overtakes committed entries that wait in the queue for the service. So the
+    /// service receives the snapshot first, and then the older entries.
     ApplyRacesInstall = "apply-races-install" {
         layer: Snapshot,
         difficulty: Easy,
@@ -327,8 +328,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "Figure 13, rule 1",
         directed: ("chunk-of-a-deposed-leader", "progress"),
     }
-    /// A leader continues a snapshot after the last chunk that it sent, although the follower has
-    /// restarted and asks for the first one.
+    /// A follower restarts while it receives a snapshot, and asks for the first chunk again. The
+    /// leader ignores this request and sends the next chunk.
     FollowerOffsetIgnored = "follower-offset-ignored" {
         layer: Snapshot,
         difficulty: (Medium, because "a transfer must be interrupted between two chunks"),
@@ -338,8 +339,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// A follower acknowledges a snapshot before the snapshot is durable.
     InstallAckedFromMemory = "install-acked-from-memory" {
         layer: Snapshot,
-        difficulty: (Easy, because "every received snapshot shows the bug, as every entry does for \
-            `ack-before-durable`"),
+        difficulty: (Easy, because "every received snapshot shows the bug"),
         rule: "Figure 2, persistent state; Figure 13, rule 5: save the snapshot file",
         directed: ("snapshot-acknowledged-from-memory", "persist-before-send"),
     }
@@ -374,8 +374,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
     /// this leader can depose the leader (thesis 9.6).
     PreVoteIgnoresLeader = "pre-vote-ignores-leader" {
         layer: Election,
-        difficulty: (Easy, because "one candidate that lost contact only with the leader shows the \
-            bug"),
+        difficulty: (Easy, because "the bug shows if one link to the leader fails"),
         rule: "thesis 9.6, 4.2.3",
         directed: ("pre-vote-under-a-live-leader", "disruptive-server"),
     }
@@ -391,16 +390,16 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "thesis 3.8: a server that lost its state cannot rejoin under its old identity",
         directed: ("bit-flip-before-the-last-write", "recovery"),
     }
-    /// A server marks all earlier records as durable, even those of the same write. So recovery
-    /// mistakes a torn write for damage.
+    /// Each record in the write-ahead log states which earlier records are durable. A server also
+    /// includes records that it has not synced yet. So recovery mistakes a torn write for damage.
     DurableMarkTooEarly = "durable-mark-too-early" {
         layer: Persistence,
         difficulty: (Easy, because "each write of several records shows the bug"),
         rule: "Figure 2, persistent state; §5.5: a server restarts after a crash",
         directed: ("power-lost-while-catching-up", "recovery"),
     }
-    /// A new server does not store its identity, so it can start as a new server again if its log
-    /// is lost.
+    /// A server does not store its identity at its first start. If the server later loses its log,
+    /// it starts with an empty log instead of refusing to start.
     IdentityNotWritten = "identity-not-written" {
         layer: Persistence,
         difficulty: (Easy, because "the first write shows the bug"),
@@ -493,8 +492,9 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "thesis 6.4.1, 4.2.3: abstain for an election timeout",
         directed: none,
     }
-    /// A leader holds a lease again after a failed transfer, although the chosen successor may
-    /// still receive the TimeoutNow request (thesis 6.4.1).
+    /// A leader gives up a leadership transfer and uses its lease again. But its TimeoutNow request
+    /// can still arrive, and the successor can then win an election during this lease (thesis
+    /// 6.4.1).
     LeaseAfterTransfer = "lease-after-transfer" {
         layer: Replication,
         difficulty: (Hard, because "the request must arrive more than an election timeout late, \

@@ -33,8 +33,8 @@ bugs! { ($) rsm OF_REQUESTS
         rule: "thesis 6.3: the state machine decides",
         directed: ("kv-answer-that-is-late", "reply-matches-log"),
     }
-    /// A session forgets its latest command after ten log entries, not when the client sends the
-    /// next one (thesis 6.3).
+    /// A session forgets its latest command after ten more log entries. The session should remember
+    /// this command until the client sends a new command (thesis 6.3).
     DedupWindowTooSmall = "dedup-window-too-small" {
         layer: Service,
         difficulty: Medium,
@@ -61,9 +61,9 @@ bugs! { ($) rsm OF_REQUESTS
 
     // Replies.
 
-    /// A leader appends another entry for each retry of a pending command. It also appends an entry
-    /// for each read, although waiting reads could share one. Results stay correct, but the cluster
-    /// slows down.
+    /// A leader appends another entry for each retry of a pending command. The leader also appends
+    /// an entry for each read, although one entry could serve many reads. Results stay correct, but
+    /// the cluster slows down.
     EachRetryIsLogged = "each-retry-is-logged" {
         layer: Service,
         difficulty: (Medium, because "the bug violates only liveness"),
@@ -129,8 +129,9 @@ bugs! { ($) rsm OF_REQUESTS
         rule: "thesis 6.4.1, 4.2.3: abstain for an election timeout",
         directed: ("kv-read-while-a-voter-restarts", "read-index"),
     }
-    /// A leader holds a lease again after a failed transfer, although the chosen successor may
-    /// still receive the TimeoutNow request (thesis 6.4.1).
+    /// A leader gives up a leadership transfer and uses its lease again. But its TimeoutNow request
+    /// can still arrive, and the successor can then win an election during this lease (thesis
+    /// 6.4.1).
     LeaseAfterTransfer = "lease-after-transfer" {
         layer: Service,
         difficulty: (Hard, because "the request must arrive more than an election timeout late, \
@@ -150,8 +151,8 @@ bugs! { ($) rsm OF_REQUESTS
         directed: ("kv-retry-after-eviction", "reply-matches-log"),
     }
     // The log is correct. Only the history of the clients reveals the bug.
-    /// After the service has evicted its session, a client reports that its command had no effect.
-    /// But the service may have executed an earlier attempt (thesis 6.3).
+    /// The service evicts the session of a client. The client then reports that its command had no
+    /// effect. But the service may have executed an earlier attempt (thesis 6.3).
     EvictionMeansFailure = "eviction-means-failure" {
         layer: Service,
         difficulty: Easy,
@@ -183,7 +184,7 @@ bugs! { ($) rsm OF_REQUESTS
         rule: "a key is a prefix of itself",
         directed: ("kv-scan-page-by-page", "reply-matches-log"),
     }
-    /// A scan that continues after a key returns this key again.
+    /// The next page of a scan repeats the last key of the previous page.
     ScanRepeatsLastKey = "scan-repeats-last-key" {
         layer: Service,
         difficulty: Easy,
@@ -201,7 +202,7 @@ bugs! { ($) rsm OF_REQUESTS
 
     // Conditional writes of the key/value store.
 
-    /// An update, which may only change a key that exists, creates an absent key.
+    /// An update should fail if its key does not exist. Instead, the service creates the key.
     UpdateCreatesKey = "update-creates-key" {
         layer: Service,
         difficulty: Easy,

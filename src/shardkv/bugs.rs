@@ -64,8 +64,9 @@ bugs! { ($) shardkv ALL
         rule: "the course, part 4B: groups exchange shards without a deadlock",
         directed: ("shard-exchanged-at-once", "convergence"),
     }
-    /// A leader fetches new shards only if it has itself read a configuration from the controller.
-    /// So a later leader does not continue the move.
+    /// A leader fetches shards only after it has received a new configuration directly from the
+    /// controller. So if the leader changes during a move, the next leader does not continue the
+    /// move.
     MigrationTaskLost = "migration-task-lost" {
         layer: Shards,
         difficulty: Medium,
@@ -101,8 +102,8 @@ bugs! { ($) shardkv ALL
         rule: "the course, part 4B, first challenge",
         directed: ("shard-moves-under-load", "shard-ownership"),
     }
-    /// A late request to delete the old copy of a shard also deletes the shard itself, which has
-    /// returned to the group.
+    /// A shard leaves a group and later returns. A late request to delete the frozen copy from the
+    /// first move then also erases the returned shard.
     StaleDelete = "stale-delete" {
         layer: Shards,
         difficulty: Easy,
@@ -119,8 +120,8 @@ bugs! { ($) shardkv ALL
 
     // Steps of a move that happen twice, for the wrong shard, or never.
 
-    /// A group fetches a shard again after it has installed the shard, and the second copy replaces
-    /// all writes since the first.
+    /// A group installs a shard and then fetches the shard again. The second copy erases all writes
+    /// that the group executed in between.
     ShardFetchedAgain = "shard-fetched-again" {
         layer: Shards,
         difficulty: (Easy, because "every move of a shard shows the bug"),
@@ -136,8 +137,8 @@ bugs! { ($) shardkv ALL
         rule: "the course, part 4B: a group stops serving only the shards that it loses",
         directed: ("shard-moves-under-load", "shard-ownership"),
     }
-    /// A group considers the old copy of a shard deleted if the previous owner does not answer in
-    /// time.
+    /// A group asks the previous owner of a shard to delete its frozen copy. If no reply arrives in
+    /// time, the group assumes that the copy is gone, and does not ask again.
     DeletionPresumed = "deletion-presumed" {
         layer: Shards,
         difficulty: (Medium, because "the previous owner must be unreachable between two steps of \
@@ -148,8 +149,8 @@ bugs! { ($) shardkv ALL
 
     // Scans.
 
-    /// A group answers a scan of a shard that it is still receiving as if the shard were empty, so
-    /// the scan silently leaves out keys.
+    /// While a group is still receiving a shard, the group answers scans as if this shard were
+    /// empty. So a scan silently leaves out keys.
     ScanSkipsIncoming = "scan-skips-incoming-shard" {
         layer: Shards,
         difficulty: Medium,
@@ -171,8 +172,8 @@ bugs! { ($) shardkv ALL
 
     // Commands with tokens.
 
-    /// A shard recognizes retries only by their session. If a program repeats a command through
-    /// another client, the shard executes it again.
+    /// A shard ignores the token of a command, and recognizes retries only by their session. If a
+    /// program repeats the command through another clerk, the shard executes the command again.
     TokenIgnored = "token-ignored" {
         layer: Shards,
         difficulty: (Easy, because "every repeated command shows the bug"),

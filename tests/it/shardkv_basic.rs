@@ -210,8 +210,8 @@ fn a_client_with_a_short_deadline_finds_the_new_owner_after_the_old_owner_crashe
     });
 }
 
-/// Crashes group 1 and removes it. For each of 30 keys, returns whether the crashed group owned the
-/// key, and whether a read of the key succeeds.
+/// Crashes group 1 and removes it, so that the source of the moving shards is down. For each of 30
+/// keys, returns whether group 1 owned the key, and whether a read of the key succeeds.
 fn reads_while_a_source_is_down(bug: Option<Bug>) -> Vec<(bool, bool)> {
     run(2, NetConditions::default(), move |lab| async move {
         let store = ShardedStore::start(&lab, 1 << 20, bug);
@@ -389,8 +389,9 @@ async fn check_suffixes(
     }
 }
 
-/// Delays the replies of a group's followers. Commands then wait in the group's log, some of them
-/// after the configuration that takes their shard away.
+/// Delays the replies of a group's followers. The group then needs longer to commit a configuration
+/// that takes a shard away. During this time, the leader still appends commands for this shard to
+/// its log.
 fn appends_with_slow_followers(bug: Option<Bug>) -> Result<usize, String> {
     run(4, NetConditions::default(), move |lab| async move {
         let store = ShardedStore::start(&lab, 1 << 20, bug);
@@ -480,7 +481,7 @@ fn every_append_is_executed_once_while_shards_move_and_servers_crash() {
 
 #[test]
 #[cfg(feature = "zoo")]
-fn planted_bugs_are_detected_under_the_same_faults() {
+fn appends_reveal_planted_bugs_while_shards_move_and_servers_crash() {
     let detected = |bug| (0..6).find_map(|seed| appends_under_faults(seed, Some(bug)).err());
     for bug in [
         Bug::ServeBeforeData,

@@ -30,7 +30,8 @@ fn stop_node(sandbox: &Sandbox) {
     sandbox.run_ok(&["cluster", "stop", "g1-1", "--dir", "data"]);
 }
 
-/// Returns a unique value of 32 KiB or more. About 14 values reach the file size limit.
+/// Returns a unique value of 32 KiB or more. The test of a full disk limits the size of files, so
+/// that the log has room for about 14 such values.
 fn value(nth: usize) -> String {
     format!("{nth} ").repeat(16 << 10)
 }
@@ -116,8 +117,8 @@ fn a_node_refuses_a_damaged_log_without_changing_it_but_accepts_a_torn_tail() {
     );
     assert!(error.contains("add a new node with a new name"), "{error}");
     assert_eq!(fs::read(&file).unwrap(), damaged, "the file stays available for a manual repair");
-    // The node accepts the intact log with a torn frame at the end, because the node never
-    // acknowledged that frame.
+    // Undo the damage and append a torn tail. The node may drop this incomplete record, because the
+    // node never acknowledged it.
     fs::write(&file, [&intact[..], b"SL\x01\x00 half of a frame"].concat()).unwrap();
     let node = sandbox.spawn(&start_args(), "restored.log");
     (0..3).for_each(|nth| assert_value(&sandbox, nth));

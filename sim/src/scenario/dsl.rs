@@ -1,8 +1,9 @@
 //! A small language (DSL) for scripts: methods of [`Plan`] that the scenarios of all suites share.
 //!
-//! Most targeted scenarios run on a [`controlled_cluster`]. Its election timeouts outlast a short
-//! script. So a server campaigns only when the script moves the server's clock forward. The seed
-//! still decides the delays of messages and disks.
+//! Most targeted scenarios run on a [`controlled_cluster`]. The election timeouts of this cluster
+//! are 10 to 20 s, and a short script ends before they expire. So a server campaigns only when the
+//! script moves the server's clock forward. The seed still decides the delays of messages and
+//! disks.
 
 use super::builder::PlanBuilder;
 use crate::plan::{
@@ -68,9 +69,9 @@ impl Plan {
         self.act(Action::Crash { who, power: true })
     }
 
-    /// Cuts the power of a server at its next `effect`, such as a write or a send. The effect
-    /// counts only if the name of its file, message kind or event starts with the argument `on`.
-    /// The server restarts 10 ms later.
+    /// Cuts the power of a server at its next `effect`, such as a write or a send. `on` selects the
+    /// effect by a prefix of its file name, message kind or event name. The server restarts 10 ms
+    /// later.
     pub(super) fn power_off_at(
         &mut self,
         who: u32,
@@ -116,8 +117,8 @@ impl Plan {
         })
     }
 
-    /// Makes the final phase recover a random majority before the other servers. This majority must
-    /// make progress alone.
+    /// In the final phase, a random majority of the servers recovers first. This majority must make
+    /// progress alone.
     pub(super) fn recover_majority_first(&mut self) {
         self.final_phase =
             FinalPhase { core: Some(Selector::All.any(self.majority())), ..FinalPhase::default() };
@@ -231,8 +232,8 @@ impl Plan {
 
 /// Commands and operations of clients.
 impl Plan {
-    /// Waits until the commands with a tag are durable on these servers. A timeout is a violation:
-    /// the rest of the script needs these commands, whether or not the run has a planted bug.
+    /// Waits until the commands with a tag are durable on these servers. A timeout is a violation,
+    /// because the rest of the script needs these commands.
     pub(super) fn await_stored(&mut self, tag: &str, on: Selector) -> &mut Plan {
         let condition = Condition::Stored { tag: tag.into(), on };
         self.then(Step::Await {
@@ -252,7 +253,8 @@ impl Plan {
         self.act(Action::Invoke { client, op })
     }
 
-    /// Waits until a client has completed `count` requested operations since the start of the run.
+    /// Waits until a client has completed `count` of the operations that [`Plan::invoke`] has
+    /// queued. The count begins at the start of the run.
     pub(super) fn await_completed(&mut self, client: u32, count: u32) -> &mut Plan {
         let condition = Condition::Completed { client, count };
         self.then(Step::Await {

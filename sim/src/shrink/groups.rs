@@ -5,8 +5,8 @@ use super::search::Edit;
 use crate::plan::{Action, KvOp, Op, Plan};
 use labrpc::NodeId;
 
-/// Returns edits that remove groups, then edits that remove servers from each group. In both parts,
-/// the edit that removes the most comes first.
+/// Returns edits that remove groups, then edits that remove servers from each group. Edits that
+/// remove more groups, or more servers, come first.
 pub(super) fn fewer_nodes(plan: &Plan) -> Vec<Edit> {
     let groups =
         (1..plan.groups).map(|groups| -> Edit { Box::new(move |plan| limit_groups(plan, groups)) });
@@ -38,8 +38,8 @@ fn limit_groups(plan: &mut Plan, groups: u32) {
     }
 }
 
-/// Adapts the plan to the remaining groups and servers: operations, clocks, voters, and the servers
-/// that the final phase recovers first.
+/// Updates the parts of the plan that may refer to removed groups or servers. These parts are the
+/// operations, the clocks, the voters and the final phase.
 fn adapt_to_size(plan: &mut Plan) {
     let size = Plan { groups: plan.groups, servers: plan.servers, ..Plan::default() };
     for client in &mut plan.clients {
@@ -68,8 +68,8 @@ fn adapt_to_size(plan: &mut Plan) {
     plan.voters = plan.voters.map(|voters| voters.min(plan.servers));
 }
 
-/// Edits an operation so that it names only groups and servers that `size` has. Returns whether the
-/// operation still has a purpose.
+/// Removes from an operation all groups and servers that do not exist in the plan `size`. Returns
+/// whether the operation still has a purpose.
 fn prune(op: &mut KvOp, size: &Plan) -> bool {
     match op {
         KvOp::Join { groups: named } | KvOp::Leave { groups: named } => {

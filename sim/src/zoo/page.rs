@@ -212,13 +212,13 @@ source without them.
 
 Each bug has two measurements:
 
-- The first runs *the course's scenarios*. Its checks use only what clients and services observe:
+- One measurement uses *the course's scenarios*. It checks only what clients and services observe:
   {checks}.
   These checks detect about as much as the tests of the course.
-- The second runs *`hunt`*, which draws the faults from the seed. It uses all checks.
+- The other measurement uses all checks and *`hunt`*, which draws the faults from the seed.
 
-A run is one seed of one scenario. All scenarios run for the first seed, then for the next, in a
-fixed order that does not depend on the bug.
+A run is one seed of one scenario. A measurement runs all scenarios with the first seed, then all
+with the second seed, and so on. The order of the scenarios does not depend on the bug.
 
 Each bug has an estimated difficulty. The checks should detect an easy bug within 20 runs, a medium
 one within 500, and a hard one within 5,000. The estimates assume random faults of all kinds, three
@@ -235,11 +235,12 @@ A cell contains:
 - the detection rate, with its exact 95 % confidence interval (Clopper and Pearson);
 - the median number of runs per detection, and the mean virtual time per detection;
 - the check that detected the bug most often;
-- in how many of the first {sample} runs the bug was *active*: it changed at least one event. A bug
-  that was never active is untested.
+- the number of runs, among the first {sample}, in which the bug was *active*. A bug is active if
+  it changes at least one event. A bug that was never active is untested.
 
-A failed run counts as a detection if the same run passes without the bug. A measurement that stops
-at a detection slightly overestimates the rate, especially if it has few detections.
+A failed run counts as a detection if the same run passes without the bug. If a measurement stops
+because it has enough detections, its last run is always a detection. Such a measurement slightly
+overestimates the rate.
 {tables}
 ## The bugs
 

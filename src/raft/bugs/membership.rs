@@ -48,8 +48,8 @@ macro_rules! with_membership_bugs {
         rule: "thesis 4.2.2",
         directed: ("leader-needed-until-it-is-gone", "progress"),
     }
-    /// A server truncates the entry of a configuration, but keeps using this configuration
-    /// (thesis 4.1).
+    /// A server truncates its log and so removes a configuration entry. But the server keeps using
+    /// the removed configuration (thesis 4.1).
     CutMembershipInForce = "cut-membership-in-force" {
         layer: Membership,
         difficulty: (Medium, because "as in Figure 8, two leaders must append conflicting entries"),
@@ -57,7 +57,8 @@ macro_rules! with_membership_bugs {
         directed: ("change-that-is-cut-off", "election-safety"),
     }
     /// A server copies the configuration of its previous snapshot into a new snapshot. The new
-    /// snapshot should contain the latest configuration that it covers (thesis 5.1).
+    /// snapshot should contain the configuration that was in force at the snapshot's last entry
+    /// (thesis 5.1).
     MembershipNotInSnapshot = "membership-not-in-snapshot" {
         layer: Membership,
         difficulty: (Easy, because "any election after a restart shows the bug"),
