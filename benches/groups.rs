@@ -40,8 +40,8 @@ fn main() {
     );
     let (duration, limit) = (moved.duration, moved.limit());
     println!(
-        "the new owner serves the shard {duration:.1?} after both groups have the configuration; \
-         limit: {limit:.1?}"
+        "time from when both groups have the configuration until the new owner serves the shard: \
+         {duration:.1?} (allowed: {limit:.1?})"
     );
     for (when, times) in [("during the move", &moved.during), ("before and after", &moved.baseline)]
     {

@@ -6,7 +6,7 @@
 //! since other programs may use the machine.
 
 use rustix::time::{ClockId, clock_gettime};
-use sim::history::Outcome as Told;
+use sim::history::Outcome;
 use sim::lin;
 use sim::plan::Plan;
 use sim::runner::{Record, RunOutcome, RunReport, run_plan};
@@ -46,7 +46,6 @@ fn cpu_time() -> Duration {
     clock_gettime(ClockId::ProcessCPUTime).try_into().expect("CPU time is not negative")
 }
 
-/// Calls `work`. Returns the CPU time that the call took, and its result.
 fn timed<T>(work: impl FnOnce() -> T) -> (Duration, T) {
     let before = cpu_time();
     let outcome = work();
@@ -83,7 +82,10 @@ impl ScenarioLine<'_> {
         ScenarioLine {
             messages: report.messages,
             events: report.events,
-            completed: operations.iter().filter(|op| matches!(op.outcome, Told::Ok { .. })).count(),
+            completed: operations
+                .iter()
+                .filter(|op| matches!(op.outcome, Outcome::Ok { .. }))
+                .count(),
             invoked: operations.len(),
             seconds: report.virtual_nanos as f64 / 1e9,
             digest: report.digest,

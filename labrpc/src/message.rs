@@ -84,7 +84,7 @@ pub enum Direction {
 /// A received one-way message.
 #[derive(Clone, Debug)]
 pub struct OneWayMessage {
-    /// The sender.
+    /// The network fills in this id, so `body` need not name the sender.
     pub from: NodeId,
     /// Tells the receiver how to decode `body`.
     pub kind: Kind,
@@ -96,7 +96,7 @@ pub struct OneWayMessage {
 /// deadline.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// The caller.
+    /// The network fills in this id, so `body` need not name the caller.
     pub from: NodeId,
     /// Tells the receiver how to decode `body`.
     pub kind: Kind,
@@ -111,7 +111,6 @@ pub struct Request {
 
 #[cfg(feature = "sim")]
 impl Request {
-    /// A request in the simulated network.
     pub(crate) fn simulated(from: NodeId, kind: Kind, body: Bytes, call: u64) -> Request {
         Request {
             from,

@@ -53,8 +53,7 @@ pub enum CertificateError {
 
 impl CertificateAuthority {
     /// Creates a CA and a client certificate in `dir`, and enables TLS in the cluster
-    /// configuration. If `dir` does not exist, creates it so that only its owner has access (mode
-    /// 0700).
+    /// configuration. Creates `dir` with mode 0700 (owner only) if it does not exist.
     ///
     /// # Errors
     /// [`CertificateError::Write`] if a file cannot be written.

@@ -70,7 +70,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "§5.2: at most one vote in a term",
         directed: ("second-candidate-of-a-term", "monotonic"),
     }
-    /// Half of an even number of servers elects a leader (§5.2 demands more than half).
+    /// If the number of voters is even, a candidate wins with exactly half of the votes (§5.2
+    /// demands more than half).
     ElectionQuorumEven = "election-quorum-even" {
         layer: Election,
         difficulty: Easy,
@@ -172,8 +173,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "thesis 6.4, step 3",
         directed: ("refusal-of-an-append-from-before-a-restart", "read-index"),
     }
-    /// A leader answers a confirmed read before the service has applied the index of the read
-    /// (thesis 6.4, step 4).
+    /// A leader confirms its leadership for a read. It then answers before the service has applied
+    /// the log up to the read index (thesis 6.4, step 4).
     ReadBeforeApply = "read-before-apply" {
         layer: Replication,
         difficulty: (Easy, because "a single reply shows the bug"),
@@ -390,8 +391,9 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "thesis 3.8: a server that lost its state cannot rejoin under its old identity",
         directed: ("bit-flip-before-the-last-write", "recovery"),
     }
-    /// Each record in the write-ahead log states which earlier records are durable. A server also
-    /// includes records that it has not synced yet. So recovery mistakes a torn write for damage.
+    /// Each record in the write-ahead log states which earlier records are durable. With the bug, a
+    /// server marks records as durable before it has synced them. So recovery mistakes a torn write
+    /// for damage.
     DurableMarkTooEarly = "durable-mark-too-early" {
         layer: Persistence,
         difficulty: (Easy, because "each write of several records shows the bug"),
@@ -439,8 +441,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "thesis 3.8; Figure 3, Leader Completeness",
         directed: ("candidate-that-has-lost-entries", "leader-completeness"),
     }
-    /// A follower considers its loss repaired when it accepts the next AppendEntries, even if
-    /// entries are still missing.
+    /// A follower has lost entries that it acknowledged. After it accepts the next AppendEntries,
+    /// it acts as if it had all these entries again, even if some are still missing.
     LossForgottenTooEarly = "loss-forgotten-too-early" {
         layer: Persistence,
         difficulty: (Medium, because "the leader must fail during the repair"),
@@ -502,8 +504,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "thesis 6.4.1: a transfer needs no election timeout",
         directed: none,
     }
-    /// A follower that has received the index of a read answers at once, before its service has
-    /// applied this index (thesis 6.4, step 4).
+    /// A follower receives a read index and answers the read at once, before its service has
+    /// applied the log up to this index (thesis 6.4, step 4).
     FollowerReadBeforeApply = "follower-read-before-apply" {
         layer: Replication,
         difficulty: (Easy, because "one read at a follower that lags shows the bug"),
@@ -519,8 +521,8 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "thesis 6.4, step 3",
         directed: none,
     }
-    /// A follower uses the reply to an earlier request as the index of its current read. But the
-    /// leader may have committed more entries since that reply.
+    /// A follower asks the leader for a read index, and uses the index from the reply to an earlier
+    /// request. But the leader may have committed more entries since that reply.
     EarlierReadIndexAccepted = "earlier-read-index-accepted" {
         layer: Replication,
         difficulty: (Medium, because "the reply to one request must arrive after the next request"),

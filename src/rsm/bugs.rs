@@ -17,8 +17,8 @@ bugs! { ($) rsm OF_REQUESTS
         rule: "§8; thesis 6.3",
         directed: ("kv-answer-that-is-lost", "reply-matches-log"),
     }
-    /// Snapshots contain the sessions without their latest commands and replies (§8; Students'
-    /// Guide: duplicate detection is part of the state).
+    /// When a service takes a snapshot, it omits the latest command and reply of each session (§8;
+    /// Students' Guide: duplicate detection is part of the state).
     DedupNotInSnapshot = "dedup-not-in-snapshot" {
         layer: Service,
         difficulty: Easy,
@@ -212,8 +212,8 @@ bugs! { ($) rsm OF_REQUESTS
 
     // Reads at followers.
 
-    /// A follower that has received the index of a read answers at once, before its service has
-    /// applied this index (thesis 6.4, step 4).
+    /// A follower receives a read index and answers the read at once, before its service has
+    /// applied the log up to this index (thesis 6.4, step 4).
     FollowerReadBeforeApply = "follower-read-before-apply" {
         layer: Service,
         difficulty: (Easy, because "one read at a follower that lags shows the bug"),
@@ -229,8 +229,8 @@ bugs! { ($) rsm OF_REQUESTS
         rule: "thesis 6.4, step 3",
         directed: ("kv-read-at-a-follower-of-a-deposed-leader", "reply-matches-log"),
     }
-    /// A follower uses the reply to an earlier request as the index of its current read. But the
-    /// leader may have committed more entries since that reply.
+    /// A follower asks the leader for a read index, and uses the index from the reply to an earlier
+    /// request. But the leader may have committed more entries since that reply.
     EarlierReadIndexAccepted = "earlier-read-index-accepted" {
         layer: Service,
         difficulty: (Medium, because "the reply to one request must arrive after the next request"),

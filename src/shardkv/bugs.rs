@@ -48,8 +48,8 @@ bugs! { ($) shardkv ALL
         rule: "the course, part 4B: duplicates are detected across moves",
         directed: ("shard-moves-under-load", "shard-ownership"),
     }
-    /// A group sends a shard before it has adopted the configuration that takes the shard away, and
-    /// continues to write to the shard.
+    /// A group sends a shard before adopting the configuration that takes the shard away. So the
+    /// group still writes to a shard that it has already sent.
     PullFromUnreadySource = "pull-from-unready-source" {
         layer: Shards,
         difficulty: Easy,
@@ -64,9 +64,9 @@ bugs! { ($) shardkv ALL
         rule: "the course, part 4B: groups exchange shards without a deadlock",
         directed: ("shard-exchanged-at-once", "convergence"),
     }
-    /// A leader fetches shards only after it has received a new configuration directly from the
-    /// controller. So if the leader changes during a move, the next leader does not continue the
-    /// move.
+    /// A leader starts to fetch shards when the controller sends it a new configuration, but not
+    /// when it finds this configuration in its log. So if the leader changes during a move, the
+    /// next leader does not continue the move.
     MigrationTaskLost = "migration-task-lost" {
         layer: Shards,
         difficulty: Medium,
@@ -161,7 +161,7 @@ bugs! { ($) shardkv ALL
     // Groups without shards.
 
     /// A group stops polling the controller once it adopts a configuration that does not list the
-    /// group. Configuration 0 is the exception.
+    /// group. The group still polls in the initial configuration 0, which lists no groups.
     NonMemberStopsPolling = "non-member-stops-polling" {
         layer: Shards,
         difficulty: (Easy, because "every group that joins after the first configuration shows the \

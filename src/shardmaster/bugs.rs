@@ -24,7 +24,7 @@ bugs! { ($) shardmaster ALL
         rule: "the course, part 4A: as few moves as possible",
         directed: ("master-groups-come-and-go", "configurations"),
     }
-    /// A rebalance follows each Move and can undo it.
+    /// The controller rebalances the shards after each Move, and so can undo the Move.
     MoveUndone = "move-undone" {
         layer: Controller,
         difficulty: Easy,

@@ -2,7 +2,7 @@
 //! test shows one property.
 
 use crate::world::{Parts, Service, lossy_replies, run};
-use labrpc::sim::{NetConditions, NodeSet, SimCommand as Order, SimDuration};
+use labrpc::sim::{NetConditions, NodeSet, SimCommand, SimDuration};
 use labrpc::{Env, Index, NodeId};
 use shardlab::kvraft::{
     self, Bug, Clerk, Consistency, Expect, Failure, KvAnswer, KvConfig, KvQuery, KvReply, MAX_KEY,
@@ -118,8 +118,8 @@ fn every_server_answers_reads_and_an_isolated_one_only_stale_reads() {
         }
         let node = cluster.leader().expect("a leader has just replied");
         let others: NodeSet = cluster.ids().into_iter().filter(|other| *other != node).collect();
-        lab.execute(Order::Cut { from: node.into(), to: others });
-        lab.execute(Order::Cut { from: others, to: node.into() });
+        lab.execute(SimCommand::Cut { from: node.into(), to: others });
+        lab.execute(SimCommand::Cut { from: others, to: node.into() });
         lab.sleep(ms(2_000)).await;
         let reads = cluster.client_of(vec![node], policy, |mut clerk| async move {
             let current = read_anywhere(&mut clerk, Consistency::Linearizable).await;
@@ -145,7 +145,7 @@ fn acknowledged_writes_survive_a_crash_of_the_leader() {
             for round in 0..3u64 {
                 let mut clerk = pending.await;
                 let leader = cluster.leader().expect("a leader has just replied");
-                lab.execute(Order::Crash { node: leader, power: true });
+                lab.execute(SimCommand::Crash { node: leader, power: true });
                 pending = cluster.client_with_defaults(move |_| async move {
                     assert_eq!(
                         clerk.append("a", "+").await,
@@ -156,7 +156,7 @@ fn acknowledged_writes_survive_a_crash_of_the_leader() {
                     clerk
                 });
                 lab.sleep(ms(1_500)).await;
-                lab.execute(Order::Boot { node: leader });
+                lab.execute(SimCommand::Boot { node: leader });
             }
             pending.await;
         });
@@ -178,10 +178,10 @@ fn restarted_servers_recover_from_snapshots_and_reach_the_same_state() {
                 })
                 .await;
             for node in 1..=3 {
-                lab.execute(Order::Crash { node: NodeId(node), power: true });
+                lab.execute(SimCommand::Crash { node: NodeId(node), power: true });
             }
             for node in 1..=3 {
-                lab.execute(Order::Boot { node: NodeId(node) });
+                lab.execute(SimCommand::Boot { node: NodeId(node) });
             }
             lab.sleep(ms(2_000)).await;
             assert!(cluster.seen(|seen| {
@@ -225,7 +225,7 @@ fn servers_count_what_they_commit_and_refuse_and_how_often_they_learn_of_a_leade
         let refused = cluster.node(leader).start(vec![0; raft::MAX_COMMAND + 1].into()).await;
         assert!(matches!(refused, Err(raft::ProposeError::TooLarge(_))), "{refused:?}");
         assert_eq!(cluster.node(leader).totals().refused, 1);
-        lab.execute(Order::Crash { node: leader, power: false });
+        lab.execute(SimCommand::Crash { node: leader, power: false });
         lab.sleep(ms(2_000)).await;
         for ((id, before), after) in cluster.ids().into_iter().zip(before).zip(count()) {
             assert_eq!(after.leader_changes > before.leader_changes, id != leader, "{id}");
@@ -302,7 +302,7 @@ fn a_client_without_a_reachable_majority_fails_at_its_deadline() {
             .await;
         let leader = cluster.leader().expect("a leader has just replied");
         for node in (1..=3).map(NodeId).filter(|&node| node != leader) {
-            lab.execute(Order::Crash { node, power: false });
+            lab.execute(SimCommand::Crash { node, power: false });
         }
         let began = lab.now();
         let outcome =
@@ -313,7 +313,7 @@ fn a_client_without_a_reachable_majority_fails_at_its_deadline() {
             "the command is in a log and may still be committed"
         );
         assert!(lab.now().since(began) < ms(1_600));
-        lab.execute(Order::Crash { node: leader, power: false });
+        lab.execute(SimCommand::Crash { node: leader, power: false });
         let began = lab.now();
         let outcome = cluster.client_with_defaults(|mut clerk| async move {
             clerk.set_retry_policy(RetryPolicy { deadline: ms(700), ..RetryPolicy::default() });
@@ -343,11 +343,11 @@ fn a_client_finds_the_new_leader_although_a_removed_server_names_the_old_one() {
         let mut servers = cluster.ids();
         servers.retain(|&server| server != old_leader);
         let removed = servers[0];
-        lab.execute(Order::ClockRate { node: removed, ppm: 1_000 });
+        lab.execute(SimCommand::ClockRate { node: removed, ppm: 1_000 });
         let change = raft::MembershipChange::Remove(removed);
         cluster.node(old_leader).propose_membership_change(change).await.unwrap();
         lab.sleep(ms(200)).await;
-        lab.execute(Order::Crash { node: old_leader, power: false });
+        lab.execute(SimCommand::Crash { node: old_leader, power: false });
         // After the old leader, the clerk asks the removed server.
         servers.insert(0, old_leader);
         let began = lab.now();
@@ -445,11 +445,11 @@ fn reads_of_an_isolated_leader(lease: Option<raft::Drift>, bug: Option<Bug>) -> 
         let leader = cluster.leader().unwrap();
         let others: Vec<NodeId> = (1..=3).map(NodeId).filter(|&node| node != leader).collect();
         for rule in crate::world::delay_replies_and_drop_appends(leader, SimDuration::millis(280)) {
-            lab.execute(Order::AddRule(rule));
+            lab.execute(SimCommand::AddRule(rule));
         }
         lab.sleep(ms(700)).await;
         for &other in &others {
-            lab.execute(Order::Cut { from: leader.into(), to: other.into() });
+            lab.execute(SimCommand::Cut { from: leader.into(), to: other.into() });
         }
         let acknowledged = Arc::new(Mutex::new(0));
         let writer_progress = acknowledged.clone();
@@ -506,8 +506,8 @@ fn writes_to_an_isolated_leader(
             })
             .collect();
         lab.sleep(ms(200)).await;
-        lab.execute(Order::Cut { from: leader.into(), to: others });
-        lab.execute(Order::Cut { from: others, to: leader.into() });
+        lab.execute(SimCommand::Cut { from: leader.into(), to: others });
+        lab.execute(SimCommand::Cut { from: others, to: leader.into() });
         lab.sleep(ms(100)).await;
         let other_writes = cluster.client_of(
             others.iter().collect(),
@@ -519,8 +519,8 @@ fn writes_to_an_isolated_leader(
             },
         );
         other_writes.await;
-        lab.execute(Order::Heal { from: leader.into(), to: others });
-        lab.execute(Order::Heal { from: others, to: leader.into() });
+        lab.execute(SimCommand::Heal { from: leader.into(), to: others });
+        lab.execute(SimCommand::Heal { from: others, to: leader.into() });
         let outcomes = futures::future::join_all(isolated_writes).await;
         (
             outcomes,
@@ -585,9 +585,9 @@ fn every_append_is_executed_once_despite_crashes_and_lost_messages() {
                 for round in 0..12 {
                     crashes.sleep(ms(700)).await;
                     let node = NodeId((1 + (seed + round * 2) % 3) as u32);
-                    crashes.execute(Order::Crash { node, power: round % 2 == 0 });
+                    crashes.execute(SimCommand::Crash { node, power: round % 2 == 0 });
                     crashes.sleep(ms(250)).await;
-                    crashes.execute(Order::Boot { node });
+                    crashes.execute(SimCommand::Boot { node });
                 }
             });
             let acknowledged: usize = futures::future::join_all(clients).await.into_iter().sum();

@@ -2,7 +2,7 @@
 //! response of that server, without the retries of a clerk.
 
 use crate::world::{Cluster, Parts, Service, run};
-use labrpc::sim::{MessageAction, NetConditions, NodeSet, Rule, SimCommand as Order};
+use labrpc::sim::{MessageAction, NetConditions, NodeSet, Rule, SimCommand};
 use labrpc::{Env, NodeId};
 use shardlab::kvraft::{
     self, Clerk, Consistency, KINDS, KvAnswer, KvCommand, KvConfig, KvQuery, KvReply,
@@ -95,16 +95,16 @@ fn a_heartbeat_does_not_make_an_old_value_young() {
         let first = first.await;
         assert!(matches!(first, Some(Response::Read { .. })), "{first:?}");
         let others: NodeSet = cluster.ids().into_iter().filter(|&other| other != node).collect();
-        lab.execute(Order::Cut { from: node.into(), to: others });
-        lab.execute(Order::Cut { from: others, to: node.into() });
+        lab.execute(SimCommand::Cut { from: node.into(), to: others });
+        lab.execute(SimCommand::Cut { from: others, to: node.into() });
         put(&cluster, "new").await;
         lab.sleep(ms(2_000)).await;
-        lab.execute(Order::Heal { from: others, to: node.into() });
+        lab.execute(SimCommand::Heal { from: others, to: node.into() });
         lab.sleep(ms(1_000)).await;
         assert!(cluster.node(node).view().leader.is_some(), "{node} receives no heartbeats");
         let (value, age) = stale_read(&cluster, node).await;
         assert!(value == "old" && age >= ms(3_000), "`{value}` is {age:?} old");
-        lab.execute(Order::Heal { from: node.into(), to: others });
+        lab.execute(SimCommand::Heal { from: node.into(), to: others });
         lab.sleep(ms(1_000)).await;
         let (value, age) = stale_read(&cluster, node).await;
         assert!(value == "new" && age < ms(300), "`{value}` is {age:?} old");
@@ -120,7 +120,7 @@ fn reads_do_not_wait_forever_for_an_entry_and_their_number_is_limited() {
         cluster.start();
         put(&cluster, "old").await;
         let node = follower(&cluster);
-        lab.execute(Order::AddRule(Rule {
+        lab.execute(SimCommand::AddRule(Rule {
             to: node.into(),
             kinds: vec!["append".into()],
             ..Rule::new("no entries", MessageAction::Drop)

@@ -3,7 +3,7 @@
 
 use crate::world::controller::{Master, masters, servers_of};
 use crate::world::{Cluster, Parts, Service, delay_replies_and_drop_appends, lossy_replies, run};
-use labrpc::sim::{NetConditions, SimCommand as Order, SimDuration, SimHandle};
+use labrpc::sim::{NetConditions, SimCommand, SimDuration, SimHandle};
 use labrpc::{Env, NodeId, Rng};
 use shardlab::kvraft::{Expect, KvReply};
 use shardlab::raft::Node;
@@ -103,11 +103,11 @@ impl ShardedStore {
     }
 
     fn crash(&self, lab: &SimHandle, nodes: &[NodeId]) {
-        nodes.iter().for_each(|&node| lab.execute(Order::Crash { node, power: true }));
+        nodes.iter().for_each(|&node| lab.execute(SimCommand::Crash { node, power: true }));
     }
 
     fn boot(&self, lab: &SimHandle, nodes: &[NodeId]) {
-        nodes.iter().for_each(|&node| lab.execute(Order::Boot { node }));
+        nodes.iter().for_each(|&node| lab.execute(SimCommand::Boot { node }));
     }
 }
 
@@ -210,8 +210,8 @@ fn a_client_with_a_short_deadline_finds_the_new_owner_after_the_old_owner_crashe
     });
 }
 
-/// Crashes group 1 and removes it, so that the source of the moving shards is down. For each of 30
-/// keys, returns whether group 1 owned the key, and whether a read of the key succeeds.
+/// Crashes group 1 and lets it leave. Its shards must then move while their old owner is down. For
+/// each of 30 keys, returns whether group 1 owned the key, and whether a read of the key succeeds.
 fn reads_while_a_source_is_down(bug: Option<Bug>) -> Vec<(bool, bool)> {
     run(2, NetConditions::default(), move |lab| async move {
         let store = ShardedStore::start(&lab, 1 << 20, bug);
@@ -313,7 +313,7 @@ async fn reconfigure(mut clerk: shardmaster::MasterClerk, lab: SimHandle, seed: 
     }
 }
 
-/// Crashes leaders and whole groups with power failures.
+/// Repeatedly cuts the power of a leader or of a whole group, and restarts these servers.
 async fn outages(store: Arc<ShardedStore>, lab: SimHandle, seed: u64, count: u32) {
     let mut rng = Rng::new(seed, "outages");
     for _ in 0..count {
@@ -399,7 +399,7 @@ fn appends_with_slow_followers(bug: Option<Bug>) -> Result<usize, String> {
         store.client(RetryPolicy::default(), |clerk| write_all(clerk, 1)).await;
         let leader = store.groups[0].leader().expect("a leader has just replied");
         let [delay, _] = delay_replies_and_drop_appends(leader, SimDuration::millis(150));
-        lab.execute(Order::AddRule(delay));
+        lab.execute(SimCommand::AddRule(delay));
         let patience = RetryPolicy { attempt_timeout: ms(1_000), ..RetryPolicy::default() };
         let clients: Vec<_> = (0..8)
             .map(|client| store.client(patience, move |clerk| append_suffixes(clerk, client, 12)))
@@ -417,7 +417,7 @@ fn appends_with_slow_followers(bug: Option<Bug>) -> Result<usize, String> {
 }
 
 #[test]
-fn the_new_owner_executes_a_command_that_the_old_owner_logged_too_late() {
+fn the_new_owner_executes_a_command_that_the_old_owner_logged_after_giving_up_the_shard() {
     assert_eq!(appends_with_slow_followers(None), Ok(96));
     if cfg!(feature = "zoo") {
         let lost = appends_with_slow_followers(Some(Bug::ServeAfterHandoff)).unwrap_err();

@@ -5,7 +5,7 @@ use crate::world::controller::{Master, masters, servers_of};
 use crate::world::{Cluster, Parts, Service, delay_replies_and_drop_appends};
 use labrpc::sim::{
     DiskConditions, EventTime, Finished, NetConditions, Observed, Observer, RunLimits, Setup,
-    SimCommand as Order, SimDuration, SimHandle, View, run as simulate,
+    SimCommand, SimDuration, SimHandle, View, run as simulate,
 };
 use labrpc::{Env, Event, Index, NodeId, ShardChange};
 use shardlab::kvraft::KvReply;
@@ -112,7 +112,13 @@ type Problems = Arc<Mutex<Vec<Event>>>;
 struct ProblemRecorder(Problems);
 
 impl Observer for ProblemRecorder {
-    fn observe(&mut self, _: EventTime, seen: &Observed<'_>, _: &View<'_>, _: &mut Vec<Order>) {
+    fn observe(
+        &mut self,
+        _: EventTime,
+        seen: &Observed<'_>,
+        _: &View<'_>,
+        _: &mut Vec<SimCommand>,
+    ) {
         if let Observed::Emitted { event, .. } = seen
             && matches!(
                 event,
@@ -181,7 +187,7 @@ fn a_local_read_returns_the_state_of_one_server_and_writes_nothing() {
         client(&group, |mut clerk| async move { clerk.put("a", "1").await.unwrap() }).await;
         lab.sleep(ms(1_000)).await;
         for node in [12, 13] {
-            lab.execute(Order::Crash { node: NodeId(node), power: true });
+            lab.execute(SimCommand::Crash { node: NodeId(node), power: true });
         }
         let before = group.seen(|seen| seen[0].index);
         let send = |request: Request<GroupCommand, GroupQuery>| {
@@ -305,7 +311,7 @@ fn start_corrupt_source(
         })
     });
     lab.add_node(node, DiskConditions::default(), booter);
-    lab.execute(Order::Boot { node });
+    lab.execute(SimCommand::Boot { node });
 }
 
 /// A group takes over all shards from the corrupt source.
@@ -366,7 +372,7 @@ fn a_repeated_idempotent_command_is_logged_once_while_it_is_pending() {
         let leader = one.leader().expect("no fault has occurred");
         let before = one.seen(|seen| seen.iter().map(|seen| seen.index).max()).unwrap();
         let [delay, _] = delay_replies_and_drop_appends(leader, SimDuration::millis(150));
-        lab.execute(Order::AddRule(delay));
+        lab.execute(SimCommand::AddRule(delay));
         let patience =
             RetryPolicy { attempt_timeout: ms(50), backoff: ms(10), ..RetryPolicy::default() };
         let reply = one.client_with_defaults(move |env| async move {
@@ -398,8 +404,8 @@ fn a_client_does_not_trust_an_isolated_leader_indefinitely() {
         let others: Vec<NodeId> =
             servers_of(2).into_iter().filter(|server| *server != stale).collect();
         for &other in others.iter().chain(&masters()) {
-            lab.execute(Order::Cut { from: stale.into(), to: other.into() });
-            lab.execute(Order::Cut { from: other.into(), to: stale.into() });
+            lab.execute(SimCommand::Cut { from: stale.into(), to: other.into() });
+            lab.execute(SimCommand::Cut { from: other.into(), to: stale.into() });
         }
         join(&master, 2, [stale].into_iter().chain(others).collect()).await;
         lab.sleep(ms(3_000)).await;

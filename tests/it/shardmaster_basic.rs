@@ -4,7 +4,7 @@
 use crate::world::controller::Master;
 use crate::world::{lossy_replies, run};
 use labrpc::NodeId;
-use labrpc::sim::{NetConditions, SimCommand as Order, SimDuration};
+use labrpc::sim::{NetConditions, SimCommand, SimDuration};
 use shardlab::shardmaster::{
     Bug, ConfigNum, Failure, GroupId, MAX_GROUPS_AT_ONCE, MasterClerk, MasterReply, Reads, Refusal,
     RetryPolicy, ShardConfig, ShardId,
@@ -79,7 +79,7 @@ fn each_configuration_is_created_once_and_survives_crashes_of_all_servers() {
             let mut num = 1;
             for round in 2..5 {
                 let leader = cluster.leader().expect("a leader has just replied");
-                lab.execute(Order::Crash { node: leader, power: true });
+                lab.execute(SimCommand::Crash { node: leader, power: true });
                 clerk = cluster
                     .client_with_defaults(move |_| async move {
                         assert_eq!(clerk.join([group(round)]).await, configured(num + 1));
@@ -96,14 +96,14 @@ fn each_configuration_is_created_once_and_survives_crashes_of_all_servers() {
                     .await;
                 num += 8;
                 lab.sleep(ms(1_500)).await;
-                lab.execute(Order::Boot { node: leader });
+                lab.execute(SimCommand::Boot { node: leader });
             }
             let before = all_of(&cluster, num).await;
             for node in (1..=3).map(NodeId) {
-                lab.execute(Order::Crash { node, power: true });
+                lab.execute(SimCommand::Crash { node, power: true });
             }
             for node in (1..=3).map(NodeId) {
-                lab.execute(Order::Boot { node });
+                lab.execute(SimCommand::Boot { node });
             }
             lab.sleep(ms(2_000)).await;
             let states = cluster
@@ -198,11 +198,11 @@ fn queries_to_an_isolated_leader(bug: Option<Bug>) -> IsolatedQueries {
         let leader = cluster.leader().unwrap();
         let others: Vec<NodeId> = (1..=3).map(NodeId).filter(|&node| node != leader).collect();
         for rule in crate::world::delay_replies_and_drop_appends(leader, SimDuration::millis(280)) {
-            lab.execute(Order::AddRule(rule));
+            lab.execute(SimCommand::AddRule(rule));
         }
         lab.sleep(ms(700)).await;
         for &other in &others {
-            lab.execute(Order::Cut { from: leader.into(), to: other.into() });
+            lab.execute(SimCommand::Cut { from: leader.into(), to: other.into() });
         }
         let last = Arc::new(Mutex::new(1));
         let writer_progress = last.clone();

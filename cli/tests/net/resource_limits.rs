@@ -1,5 +1,6 @@
-//! Nodes with a full disk, a damaged log, a suspended process or few file descriptors. Each node
-//! logs the problem in few lines and loses no acknowledged write.
+//! Tests how a node behaves when its disk is full, its log is damaged, its process is suspended, or
+//! it has few file descriptors. Each node logs the problem in few lines and loses no acknowledged
+//! write.
 
 use crate::sandbox::{Sandbox, wait_until};
 use server::{ClusterConfig, NodeConfig, processes};
@@ -84,7 +85,7 @@ fn a_node_with_a_full_disk_stops_and_recovers_when_there_is_space() {
     assert_eq!(lines(&log, "error: the node has stopped: ").len(), 1, "{log}");
     sandbox.run_ok(&["cluster", "restart", "g1-1", "--dir", "data"]);
     acknowledged.into_iter().for_each(|nth| assert_value(&sandbox, nth));
-    assert!(put(&sandbox, 99, "60s"), "the node accepts writes again");
+    assert!(put(&sandbox, 99, "60s"), "the node should accept writes again");
 }
 
 fn log_of(node: &NodeConfig) -> PathBuf {
@@ -116,7 +117,11 @@ fn a_node_refuses_a_damaged_log_without_changing_it_but_accepts_a_torn_tail() {
         "{code} {error}"
     );
     assert!(error.contains("add a new node with a new name"), "{error}");
-    assert_eq!(fs::read(&file).unwrap(), damaged, "the file stays available for a manual repair");
+    assert_eq!(
+        fs::read(&file).unwrap(),
+        damaged,
+        "the node should leave the damaged file unchanged"
+    );
     // Undo the damage and append a torn tail. The node may drop this incomplete record, because the
     // node never acknowledged it.
     fs::write(&file, [&intact[..], b"SL\x01\x00 half of a frame"].concat()).unwrap();
@@ -153,12 +158,12 @@ fn a_leader_repairs_a_follower_whose_log_lost_its_last_byte() {
         log.set_len(log.metadata().unwrap().len() - 1).unwrap();
         cluster("restart", &truncated);
         cluster("kill", &other);
-        assert!(put(&sandbox, 20 + nth, "60s"), "two of three servers accept writes");
+        assert!(put(&sandbox, 20 + nth, "60s"), "two of three servers should accept writes");
         assert_value(&sandbox, nth);
         cluster("restart", &other);
         ["g1-1", "g1-2", "g1-3"].into_iter().filter(|name| *name != other).all(has_logged)
     });
-    assert!(is_reported, "the leader and the follower log the loss");
+    assert!(is_reported, "the leader and the follower should log the loss");
 }
 
 fn signal(pid: i32, signal: &str) {
@@ -182,7 +187,7 @@ fn a_suspended_leader_reports_the_pause_and_reverts_no_write() {
         .expect("the leader is running");
     signal(pid, "-STOP");
     wait_until("there is another leader", || leader().filter(|now| *now != before));
-    assert!(put(&sandbox, 1, "60s"), "the other servers accept writes");
+    assert!(put(&sandbox, 1, "60s"), "the other servers should accept writes");
     // Nodes report pauses of more than 2 s.
     std::thread::sleep(Duration::from_secs(4));
     signal(pid, "-CONT");

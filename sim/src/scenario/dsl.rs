@@ -19,7 +19,7 @@ pub(super) const SETTLE: SimDuration = SimDuration::millis(50);
 /// Longer than any election timeout of [`controlled_cluster`].
 const JUMP: SimDuration = SimDuration::secs(30);
 
-/// Selects server number `n`.
+/// `s(3)` is the server that traces call S3. The name is short because scripts use it so often.
 pub(super) fn s(n: u32) -> Selector {
     Selector::s(n)
 }
@@ -69,9 +69,9 @@ impl Plan {
         self.act(Action::Crash { who, power: true })
     }
 
-    /// Cuts the power of a server at its next `effect`, such as a write or a send. `on` selects the
-    /// effect by a prefix of its file name, message kind or event name. The server restarts 10 ms
-    /// later.
+    /// Cuts the power of a server at its next `effect`, such as a write or a send. An effect counts
+    /// only if the name of its file, message kind or event begins with `on`. The server restarts
+    /// 10 ms later.
     pub(super) fn power_off_at(
         &mut self,
         who: u32,
@@ -232,8 +232,8 @@ impl Plan {
 
 /// Commands and operations of clients.
 impl Plan {
-    /// Waits until the commands with a tag are durable on these servers. A timeout is a violation,
-    /// because the rest of the script needs these commands.
+    /// Waits until the commands tagged `tag` are durable on the servers `on`. A timeout is a
+    /// violation, because the rest of the script needs these commands.
     pub(super) fn await_stored(&mut self, tag: &str, on: Selector) -> &mut Plan {
         let condition = Condition::Stored { tag: tag.into(), on };
         self.then(Step::Await {
@@ -243,7 +243,8 @@ impl Plan {
         })
     }
 
-    /// Expects that the cluster commits the commands with a tag, and that these servers apply them.
+    /// Expects that the cluster commits the commands tagged `tag`, and that the servers `on` apply
+    /// these commands.
     pub(super) fn expect_committed(&mut self, tag: &str, on: Selector) -> &mut Plan {
         self.then(Step::ExpectCommitted { tag: tag.into(), on, within: SimDuration::secs(5) })
     }

@@ -68,8 +68,8 @@ fn adapt_to_size(plan: &mut Plan) {
     plan.voters = plan.voters.map(|voters| voters.min(plan.servers));
 }
 
-/// Removes from an operation all groups and servers that do not exist in the plan `size`. Returns
-/// whether the operation still has a purpose.
+/// Removes from `op` all groups and servers that no longer exist. `size` is an empty plan with the
+/// new numbers of groups and servers. Returns whether the operation still has a purpose.
 fn prune(op: &mut KvOp, size: &Plan) -> bool {
     match op {
         KvOp::Join { groups: named } | KvOp::Leave { groups: named } => {

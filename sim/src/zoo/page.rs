@@ -170,7 +170,10 @@ fn verdict(rows: &[Row]) -> String {
         match short.as_slice() {
             [] => text.push_str("\nEvery bug is detected within its expected number of runs.\n"),
             short => {
-                text.push_str("\nNot detected within the expected number of runs:\n\n");
+                text.push_str(
+                    "\nThese bugs were detected later than expected, or never. For each detected \
+                     bug, the list gives the\nmedian number of runs:\n\n",
+                );
                 short.iter().for_each(|bug| _ = writeln!(text, "- {bug}"));
             }
         }
@@ -205,8 +208,8 @@ pub fn page(rows: &[Row], limits: &RunLimits, command: &str) -> String {
 
 A planted bug is a known mistake that you can enable (`--bug NAME`), to measure what the checks
 detect. Most bugs replace one expression, at the place where people make the mistake. Without the
-feature `zoo`, the program contains no planted bugs; `cargo xtask strip-bugs --out DIR` writes the
-source without them.
+feature `zoo`, the program contains no planted bugs. `cargo xtask strip-bugs --out DIR` copies the
+source code to `DIR` and removes the bugs from the copy.
 
 `{command}` generates this page.
 
@@ -233,7 +236,8 @@ A cell contains:
 
 - the numbers of detections and of runs;
 - the detection rate, with its exact 95 % confidence interval (Clopper and Pearson);
-- the median number of runs per detection, and the mean virtual time per detection;
+- the median number of runs from one detection (or the start) to the next detection;
+- the virtual time of all runs, divided by the number of detections;
 - the check that detected the bug most often;
 - the number of runs, among the first {sample}, in which the bug was *active*. A bug is active if
   it changes at least one event. A bug that was never active is untested.
@@ -245,7 +249,8 @@ overestimates the rate.
 ## The bugs
 
 Each bug has a scenario that targets it. `cargo test` runs this scenario with twenty seeds. With the
-bug, the check in the table must be the first to fail. Without the bug, the scenario must pass.
+bug, the first check that fails must be the one in the last column below. Without the bug, the
+scenario must pass.
 
 | bug | what is wrong | where | rule | difficulty | scenario | check |
 |-----|---------------|-------|------|------------|----------|-------|
@@ -370,7 +375,7 @@ mod tests {
         assert!(text.contains("| easy | 2 | 1 | 2 | 2 | 0 | 0 |"), "{text}");
         assert!(text.contains("| medium | 2 | 0 | 1 | 1 | 1 | 0 |"), "{text}");
         assert!(text.contains("| hard | 2 | 0 | 0 | 0 | 1 | 1 |"), "{text}");
-        let short = "expected number of runs:\n\n- `slow` (easy, 21 runs)\n\
+        let short = "median number of runs:\n\n- `slow` (easy, 21 runs)\n\
                      - `missed` (medium, not in 2000 runs)\n\
                      - `given-up` (hard, not in 20 runs, where the measurement stopped)\n\
                      - `dead` (hard, untested)\n";

@@ -20,7 +20,7 @@ macro_rules! with_membership_bugs {
     /// A leader starts a membership change before the previous one is committed (thesis 4.1).
     ChangesOverlap = "changes-overlap" {
         layer: Membership,
-        difficulty: (Easy, because "a check detects the bug in a single log"),
+        difficulty: (Easy, because "the log of one server is enough to show the bug"),
         rule: "thesis 4.1: one change at a time",
         directed: ("two-changes-at-once", "membership-change"),
     }
@@ -77,8 +77,8 @@ macro_rules! with_membership_bugs {
     /// in its log (thesis 4.1).
     MembershipAfterCommit = "membership-after-commit" {
         layer: Membership,
-        difficulty: (Easy, because "in most changes, the leader sends nothing to a new server \
-            until the change is committed"),
+        difficulty: (Easy, because "most changes show the bug, which makes the leader ignore a new \
+            server until the change is committed"),
         rule: "thesis 4.1: the latest in the log, committed or not",
         directed: ("removal-of-a-dead-server", "progress"),
     }
@@ -109,8 +109,8 @@ macro_rules! with_membership_bugs {
         rule: "thesis 4.2.2: step down when the change is committed",
         directed: ("removal-committed-with-a-later-entry", "progress"),
     }
-    /// A server votes only for members of its current configuration, although it may lack the
-    /// change that added the candidate (thesis 4.1).
+    /// A server votes only for members of its current configuration. So a server denies its vote to
+    /// a new member until it receives the entry that adds this member (thesis 4.1).
     VoteForMembersOnly = "vote-for-members-only" {
         layer: Membership,
         difficulty: (Medium, because "the bug violates only liveness, like \

@@ -1,12 +1,12 @@
 //! Measures the operations of a run in virtual time.
 
-use sim::history::{Operation, Outcome as Told};
+use sim::history::{Operation, Outcome};
 use sim::runner::RunReport;
 use std::time::Duration;
 
 /// The invocation and completion times of an operation that returned.
 pub fn completed(operation: &Operation) -> Option<(Duration, Duration)> {
-    let Told::Ok { at, .. } = &operation.outcome else { return None };
+    let Outcome::Ok { at, .. } = &operation.outcome else { return None };
     Some((Duration::from_nanos(operation.invoked.nanos), Duration::from_nanos(at.nanos)))
 }
 
