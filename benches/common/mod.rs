@@ -1,11 +1,12 @@
-//! Shared by the benchmarks of services: executes the course scenarios of some suites repeatedly.
+//! Runs the course's scenarios repeatedly and times them. The benchmarks of the services share this
+//! code, and each benchmark chooses the suites to run.
 //!
 //! The benchmarks print the numbers of operations and messages of each scenario. These numbers show
 //! whether a faster run merely did less work. The benchmarks measure CPU time and not elapsed time,
 //! since other programs may use the machine.
 
 use rustix::time::{ClockId, clock_gettime};
-use sim::history::Outcome as Told;
+use sim::history::Outcome;
 use sim::lin;
 use sim::plan::Plan;
 use sim::runner::{Record, RunOutcome, RunReport, run_plan};
@@ -45,7 +46,6 @@ fn cpu_time() -> Duration {
     clock_gettime(ClockId::ProcessCPUTime).try_into().expect("CPU time is not negative")
 }
 
-/// Calls `work`. Returns the CPU time that the call took, and its result.
 fn timed<T>(work: impl FnOnce() -> T) -> (Duration, T) {
     let before = cpu_time();
     let outcome = work();
@@ -82,7 +82,10 @@ impl ScenarioLine<'_> {
         ScenarioLine {
             messages: report.messages,
             events: report.events,
-            completed: operations.iter().filter(|op| matches!(op.outcome, Told::Ok { .. })).count(),
+            completed: operations
+                .iter()
+                .filter(|op| matches!(op.outcome, Outcome::Ok { .. }))
+                .count(),
             invoked: operations.len(),
             seconds: report.virtual_nanos as f64 / 1e9,
             digest: report.digest,

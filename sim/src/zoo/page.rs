@@ -170,7 +170,10 @@ fn verdict(rows: &[Row]) -> String {
         match short.as_slice() {
             [] => text.push_str("\nEvery bug is detected within its expected number of runs.\n"),
             short => {
-                text.push_str("\nNot detected within the expected number of runs:\n\n");
+                text.push_str(
+                    "\nThese bugs were detected later than expected, or never. For each detected \
+                     bug, the list gives the\nmedian number of runs:\n\n",
+                );
                 short.iter().for_each(|bug| _ = writeln!(text, "- {bug}"));
             }
         }
@@ -205,20 +208,20 @@ pub fn page(rows: &[Row], limits: &RunLimits, command: &str) -> String {
 
 A planted bug is a known mistake that you can enable (`--bug NAME`), to measure what the checks
 detect. Most bugs replace one expression, at the place where people make the mistake. Without the
-feature `zoo`, the program contains no planted bugs; `cargo xtask strip-bugs --out DIR` writes the
-source without them.
+feature `zoo`, the program contains no planted bugs. `cargo xtask strip-bugs --out DIR` copies the
+source code to `DIR` and removes the bugs from the copy.
 
 `{command}` generates this page.
 
 Each bug has two measurements:
 
-- The first runs *the course's scenarios*. Its checks use only what clients and services observe:
+- One measurement uses *the course's scenarios*. It checks only what clients and services observe:
   {checks}.
   These checks detect about as much as the tests of the course.
-- The second runs *`hunt`*, which draws the faults from the seed. It uses all checks.
+- The other measurement uses all checks and *`hunt`*, which draws the faults from the seed.
 
-A run is one seed of one scenario. All scenarios run for the first seed, then for the next, in a
-fixed order that does not depend on the bug.
+A run is one seed of one scenario. A measurement runs all scenarios with the first seed, then all
+with the second seed, and so on. The order of the scenarios does not depend on the bug.
 
 Each bug has an estimated difficulty. The checks should detect an easy bug within 20 runs, a medium
 one within 500, and a hard one within 5,000. The estimates assume random faults of all kinds, three
@@ -233,18 +236,21 @@ A cell contains:
 
 - the numbers of detections and of runs;
 - the detection rate, with its exact 95 % confidence interval (Clopper and Pearson);
-- the median number of runs per detection, and the mean virtual time per detection;
+- the median number of runs from one detection (or the start) to the next detection;
+- the virtual time of all runs, divided by the number of detections;
 - the check that detected the bug most often;
-- in how many of the first {sample} runs the bug was *active*: it changed at least one event. A bug
-  that was never active is untested.
+- the number of runs, among the first {sample}, in which the bug was *active*. A bug is active if
+  it changes at least one event. A bug that was never active is untested.
 
-A failed run counts as a detection if the same run passes without the bug. A measurement that stops
-at a detection slightly overestimates the rate, especially if it has few detections.
+A failed run counts as a detection if the same run passes without the bug. If a measurement stops
+because it has enough detections, its last run is always a detection. Such a measurement slightly
+overestimates the rate.
 {tables}
 ## The bugs
 
 Each bug has a scenario that targets it. `cargo test` runs this scenario with twenty seeds. With the
-bug, the check in the table must be the first to fail. Without the bug, the scenario must pass.
+bug, the first check that fails must be the one in the last column below. Without the bug, the
+scenario must pass.
 
 | bug | what is wrong | where | rule | difficulty | scenario | check |
 |-----|---------------|-------|------|------------|----------|-------|
@@ -369,7 +375,7 @@ mod tests {
         assert!(text.contains("| easy | 2 | 1 | 2 | 2 | 0 | 0 |"), "{text}");
         assert!(text.contains("| medium | 2 | 0 | 1 | 1 | 1 | 0 |"), "{text}");
         assert!(text.contains("| hard | 2 | 0 | 0 | 0 | 1 | 1 |"), "{text}");
-        let short = "expected number of runs:\n\n- `slow` (easy, 21 runs)\n\
+        let short = "median number of runs:\n\n- `slow` (easy, 21 runs)\n\
                      - `missed` (medium, not in 2000 runs)\n\
                      - `given-up` (hard, not in 20 runs, where the measurement stopped)\n\
                      - `dead` (hard, untested)\n";

@@ -20,7 +20,7 @@ macro_rules! with_membership_bugs {
     /// A leader starts a membership change before the previous one is committed (thesis 4.1).
     ChangesOverlap = "changes-overlap" {
         layer: Membership,
-        difficulty: (Easy, because "a check detects the bug in a single log"),
+        difficulty: (Easy, because "the log of one server is enough to show the bug"),
         rule: "thesis 4.1: one change at a time",
         directed: ("two-changes-at-once", "membership-change"),
     }
@@ -48,8 +48,8 @@ macro_rules! with_membership_bugs {
         rule: "thesis 4.2.2",
         directed: ("leader-needed-until-it-is-gone", "progress"),
     }
-    /// A server truncates the entry of a configuration, but keeps using this configuration
-    /// (thesis 4.1).
+    /// A server truncates its log and so removes a configuration entry. But the server keeps using
+    /// the removed configuration (thesis 4.1).
     CutMembershipInForce = "cut-membership-in-force" {
         layer: Membership,
         difficulty: (Medium, because "as in Figure 8, two leaders must append conflicting entries"),
@@ -57,7 +57,8 @@ macro_rules! with_membership_bugs {
         directed: ("change-that-is-cut-off", "election-safety"),
     }
     /// A server copies the configuration of its previous snapshot into a new snapshot. The new
-    /// snapshot should contain the latest configuration that it covers (thesis 5.1).
+    /// snapshot should contain the configuration that was in force at the snapshot's last entry
+    /// (thesis 5.1).
     MembershipNotInSnapshot = "membership-not-in-snapshot" {
         layer: Membership,
         difficulty: (Easy, because "any election after a restart shows the bug"),
@@ -76,8 +77,8 @@ macro_rules! with_membership_bugs {
     /// in its log (thesis 4.1).
     MembershipAfterCommit = "membership-after-commit" {
         layer: Membership,
-        difficulty: (Easy, because "in most changes, the leader sends nothing to a new server \
-            until the change is committed"),
+        difficulty: (Easy, because "most changes show the bug, which makes the leader ignore a new \
+            server until the change is committed"),
         rule: "thesis 4.1: the latest in the log, committed or not",
         directed: ("removal-of-a-dead-server", "progress"),
     }
@@ -108,8 +109,8 @@ macro_rules! with_membership_bugs {
         rule: "thesis 4.2.2: step down when the change is committed",
         directed: ("removal-committed-with-a-later-entry", "progress"),
     }
-    /// A server votes only for members of its current configuration, although it may lack the
-    /// change that added the candidate (thesis 4.1).
+    /// A server votes only for members of its current configuration. So a server denies its vote to
+    /// a new member until it receives the entry that adds this member (thesis 4.1).
     VoteForMembersOnly = "vote-for-members-only" {
         layer: Membership,
         difficulty: (Medium, because "the bug violates only liveness, like \
