@@ -99,10 +99,10 @@ impl Env {
     /// From now on, the node accepts each peer with a higher boot number than it knows, even if the
     /// disk of the peer is outdated. This is a bug, planted to test the checks of the simulator.
     /// Real hosts ignore this call.
-    pub fn trust_boot_numbers(&self) {
+    pub fn plant_boot_number_bug(&self) {
         match &self.backend {
             #[cfg(feature = "sim")]
-            Backend::Sim(env) => env.trust_boot_numbers(),
+            Backend::Sim(env) => env.plant_boot_number_bug(),
             #[cfg(feature = "net")]
             Backend::Net(_) => {}
         }
@@ -386,12 +386,12 @@ impl Sleep {
     }
 
     /// The wake-up time.
-    pub fn until(&self) -> Time {
+    pub fn deadline(&self) -> Time {
         match &self.0 {
             #[cfg(feature = "sim")]
-            SleepBackend::Sim(sleep) => sleep.until(),
+            SleepBackend::Sim(sleep) => sleep.deadline(),
             #[cfg(feature = "net")]
-            SleepBackend::Net(sleep) => sleep.until(),
+            SleepBackend::Net(sleep) => sleep.deadline(),
         }
     }
 }

@@ -71,6 +71,7 @@ mod env;
 mod event;
 mod event_display;
 mod id;
+mod locks;
 mod message;
 #[cfg(feature = "net")]
 pub mod net;
@@ -78,7 +79,6 @@ pub mod persister;
 mod rng;
 #[cfg(feature = "sim")]
 pub mod sim;
-mod sync;
 mod time;
 pub mod wal;
 
@@ -87,7 +87,7 @@ pub use disk_op::DiskError;
 pub use env::{Env, Sleep};
 pub use event::{EntryPayload, Event, Index, Members, Role, ShardChange, Term, VoteRefusal};
 pub use id::{Boot, NodeId};
+pub use locks::lock;
 pub use message::{CallError, Direction, Kind, OneWayMessage, Request};
 pub use rng::Rng;
-pub use sync::lock;
 pub use time::Time;

@@ -115,7 +115,7 @@ pub async fn run(
     let booted = async {
         let members = data_dir.initial_members();
         let boot = boot(cluster, node, (own, load), bug, &host, &stop_requested, members);
-        match select(pin!(boot), pin!(host.halted())).await {
+        match select(pin!(boot), pin!(host.wait_until_halted())).await {
             Either::Left((server, _)) => server,
             Either::Right((reason, _)) => Err(NodeError::Halted(reason)),
         }
@@ -128,7 +128,7 @@ pub async fn run(
             return Ok(());
         }
     };
-    let outcome = match select(pin!(host.halted()), stop).await {
+    let outcome = match select(pin!(host.wait_until_halted()), stop).await {
         Either::Left((reason, _)) => Err(NodeError::Halted(reason)),
         Either::Right(_) => leave(&host, &server, gateway).await,
     };
@@ -151,7 +151,7 @@ async fn leave(
         }
         transfer_leadership(&env, server).await;
     };
-    match select(pin!(leaving), pin!(host.halted())).await {
+    match select(pin!(leaving), pin!(host.wait_until_halted())).await {
         Either::Left(_) => Ok(()),
         Either::Right((reason, _)) => Err(NodeError::Halted(reason)),
     }

@@ -136,7 +136,7 @@ impl Node {
             env.refuse_outdated_peers();
         }
         if bug!(raft, BootNumberTrusted) {
-            env.trust_boot_numbers();
+            env.plant_boot_number_bug();
         }
         let shared = Arc::new(Shared {
             view: Mutex::new(raft.view()),

@@ -51,7 +51,7 @@ impl NetSleep {
         self.until = until;
     }
 
-    pub fn until(&self) -> Time {
+    pub fn deadline(&self) -> Time {
         self.until
     }
 

@@ -143,7 +143,7 @@ async fn write_all_that_waits<W: AsyncWrite + Unpin>(
 ///
 /// # Errors
 /// The error of the system, usually because the connection has ended.
-pub fn tune(stream: &TcpStream, timeout: Duration) -> io::Result<()> {
+pub fn configure_socket(stream: &TcpStream, timeout: Duration) -> io::Result<()> {
     use rustix::net::sockopt;
     stream.set_nodelay(true)?;
     sockopt::set_socket_keepalive(stream, true)?;

@@ -4,7 +4,7 @@ use super::env::NetEnv;
 use super::histogram::Durations;
 use super::peer::Peer;
 use crate::id::NodeId;
-use crate::sync::read;
+use crate::locks::read;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};

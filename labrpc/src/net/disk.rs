@@ -8,7 +8,7 @@ use super::disk_directory::Directory;
 use super::histogram::Histogram;
 use super::latest_boots::LatestBoots;
 use crate::disk_op::{DiskError, DiskOp};
-use crate::sync::lock;
+use crate::locks::lock;
 use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -122,7 +122,7 @@ impl DiskThread {
     }
 
     /// Waits until the thread has released the directory.
-    pub async fn ended(&self) {
+    pub async fn wait_until_released(&self) {
         if let Some(ended) = self.ended.lock().await.take() {
             // The thread never sends a value; it drops its end.
             let _ = ended.await;

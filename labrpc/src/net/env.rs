@@ -17,9 +17,9 @@ use super::tls::Tls;
 use crate::disk_op::{DiskError, DiskOp};
 use crate::event::Event;
 use crate::id::{Boot, NodeId};
+use crate::locks::{read, write};
 use crate::message::{CallError, Direction, Kind, OneWayMessage, Request};
 use crate::rng::Rng;
-use crate::sync::{read, write};
 use crate::time::Time;
 use bytes::Bytes;
 use futures::FutureExt;
@@ -97,7 +97,7 @@ impl NetEnv {
     }
 
     /// Waits until the node halts. Returns the reason.
-    pub async fn halted(&self) -> String {
+    pub async fn wait_until_halted(&self) -> String {
         self.shutdown.halted.cancelled().await;
         self.shutdown.why.get().cloned().unwrap_or_default()
     }

@@ -2,7 +2,7 @@
 
 use crate::event::{Event, ShardChange};
 use crate::id::NodeId;
-use crate::sync::lock;
+use crate::locks::lock;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 

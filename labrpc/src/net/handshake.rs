@@ -256,7 +256,7 @@ pub enum HandshakeError {
 impl From<io::Error> for HandshakeError {
     fn from(why: io::Error) -> HandshakeError {
         match why.get_ref().and_then(|inner| inner.downcast_ref()) {
-            Some(inner) => tls::explain(inner),
+            Some(inner) => tls::to_handshake_error(inner),
             // Drop the error text of the TLS library, which does not help an operator.
             None if why.kind() == io::ErrorKind::UnexpectedEof => {
                 HandshakeError::Io(why.kind().into())

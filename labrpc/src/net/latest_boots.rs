@@ -11,7 +11,7 @@ use super::handshake::Remote;
 use super::tls::is_node;
 use crate::boots::{Claim, PeerBoots, Refusal};
 use crate::id::NodeId;
-use crate::sync::lock;
+use crate::locks::lock;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
@@ -88,7 +88,7 @@ impl LatestBoots {
     }
 
     /// Waits until a later boot of this peer is known.
-    pub(super) async fn superseded(&self, peer: Remote) {
+    pub(super) async fn wait_until_superseded(&self, peer: Remote) {
         loop {
             // Created before the check, so that no change is missed.
             let change = self.0.changed.notified();

@@ -70,7 +70,7 @@ async fn serve(env: &Arc<NetEnv>, stream: TcpStream, address: SocketAddr) {
     env.save_peers().await;
     let outbox = Arc::new(Outbox::new(env.limits.queue));
     let ended = pin!(connection::run(stream, env, remote.node, Side::Accepted, &outbox));
-    let why = match select(ended, pin!(env.identity.peers.superseded(remote))).await {
+    let why = match select(ended, pin!(env.identity.peers.wait_until_superseded(remote))).await {
         Either::Left((why, _)) => why,
         Either::Right(_) => WireError::Superseded,
     };
@@ -98,10 +98,10 @@ fn refuse(env: &NetEnv, address: SocketAddr, why: fmt::Arguments<'_>) {
 }
 
 async fn welcome(env: &NetEnv, stream: TcpStream) -> Result<(Stream, Remote), HandshakeError> {
-    connection::tune(&stream, env.limits.unanswered)?;
+    connection::configure_socket(&stream, env.limits.unanswered)?;
     let timeout = env.limits.handshake;
     let answered = async {
-        let (mut stream, peer_cert) = tls::accepted(env.tls.as_ref(), stream).await?;
+        let (mut stream, peer_cert) = tls::prepare_incoming(env.tls.as_ref(), stream).await?;
         let remote =
             handshake::answer(&mut stream, &env.identity, peer_cert.as_ref(), entropy()).await?;
         Ok((stream, remote))

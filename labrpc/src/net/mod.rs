@@ -80,7 +80,7 @@ pub mod tls;
 pub use crate::boots::BootHistory;
 pub(crate) use clock::NetSleep;
 pub use config::{FIRST_CLIENT, HostConfig, Limits, QueueLimit, ReplyObserver, Secret};
-pub use connection::tune;
+pub use connection::configure_socket;
 pub use counters::{
     Counters, DiskCounters, DiskLatencies, MessageCounters, PeerCounters, QueueLengths,
 };
@@ -95,8 +95,8 @@ pub use tls::{Tls, TlsError, TlsFiles, certificate_name};
 
 use crate::env::Env;
 use crate::id::{Boot, NodeId};
+use crate::locks::{lock, read};
 use crate::message::{Kind, Request};
-use crate::sync::{lock, read};
 use disk::DiskThread;
 use disk_directory::Directory;
 use entropy::entropy;
@@ -267,8 +267,8 @@ impl Host {
 
     /// Waits until the node halts ([`Env::halt`]), and returns the reason. The process should then
     /// exit with an error.
-    pub async fn halted(&self) -> String {
-        self.env.halted().await
+    pub async fn wait_until_halted(&self) -> String {
+        self.env.wait_until_halted().await
     }
 
     /// Ends the boot. On return, all tasks have ended, the port is free and the directory is
@@ -276,7 +276,7 @@ impl Host {
     pub async fn stop(&self) {
         self.env.end();
         self.env.shutdown.tasks.wait().await;
-        self.env.disk.ended().await;
+        self.env.disk.wait_until_released().await;
     }
 }
 
@@ -317,7 +317,7 @@ pub async fn probe(
     let asked = async {
         let stream =
             tokio::net::TcpStream::connect(address).await.map_err(HandshakeError::Unreachable)?;
-        let (mut stream, peer_cert) = tls::dialled(tls, stream).await?;
+        let (mut stream, peer_cert) = tls::prepare_outgoing(tls, stream).await?;
         handshake::probe(&mut stream, peer_cert.as_ref(), entropy()).await
     };
     let answer =

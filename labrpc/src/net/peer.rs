@@ -10,8 +10,8 @@ use super::rate_limiter::RateLimiter;
 use super::router::Outbox;
 use super::tls::{self, Stream};
 use crate::id::NodeId;
+use crate::locks::lock;
 use crate::rng::Rng;
-use crate::sync::lock;
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -126,8 +126,8 @@ async fn connect(
     let timeout = env.limits.handshake;
     let dialled = async {
         let stream = TcpStream::connect(address).await.map_err(HandshakeError::Unreachable)?;
-        connection::tune(&stream, env.limits.unanswered)?;
-        let (mut stream, peer_cert) = tls::dialled(env.tls.as_ref(), stream).await?;
+        connection::configure_socket(&stream, env.limits.unanswered)?;
+        let (mut stream, peer_cert) = tls::prepare_outgoing(env.tls.as_ref(), stream).await?;
         let remote =
             handshake::dial(&mut stream, &env.identity, id, peer_cert.as_ref(), entropy()).await?;
         Ok((stream, remote))

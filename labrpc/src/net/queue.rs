@@ -1,7 +1,7 @@
 //! A queue with one reader, bounded in messages and in bytes. Writers never wait.
 
 use super::config::QueueLimit;
-use crate::sync::lock;
+use crate::locks::lock;
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};

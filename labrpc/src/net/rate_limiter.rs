@@ -1,7 +1,7 @@
 //! Rate limits for log lines: a remote peer that connects in an endless loop must not fill the disk
 //! with log lines.
 
-use crate::sync::lock;
+use crate::locks::lock;
 use crate::time::Time;
 use std::fmt;
 use std::sync::Mutex;

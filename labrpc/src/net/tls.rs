@@ -216,7 +216,7 @@ async fn refuse(mut stream: TcpStream) -> HandshakeError {
 }
 
 /// Prepares a connection that this host opened. Returns the peer's certificate if TLS is used.
-pub(crate) async fn dialled(
+pub(crate) async fn prepare_outgoing(
     tls: Option<&Tls>,
     stream: TcpStream,
 ) -> Result<(Stream, Option<PeerCertificate>), HandshakeError> {
@@ -225,7 +225,7 @@ pub(crate) async fn dialled(
 }
 
 /// Prepares a connection that this host accepted. Returns the peer's certificate if TLS is used.
-pub(crate) async fn accepted(
+pub(crate) async fn prepare_incoming(
     tls: Option<&Tls>,
     stream: TcpStream,
 ) -> Result<(Stream, Option<PeerCertificate>), HandshakeError> {
@@ -397,7 +397,7 @@ fn own(files: &TlsFiles, provider: &CryptoProvider) -> Result<CertifiedKey, TlsE
 }
 
 /// Translates a TLS error for operators.
-pub(super) fn explain(error: &rustls::Error) -> HandshakeError {
+pub(super) fn to_handshake_error(error: &rustls::Error) -> HandshakeError {
     use AlertDescription as Alert;
     match error {
         rustls::Error::NoCertificatesPresented => HandshakeError::NoCertificate,

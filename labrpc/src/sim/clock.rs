@@ -29,7 +29,7 @@ impl NodeClock {
     }
 
     /// The first virtual time, not before `now`, at which the clock shows `local` or later.
-    pub fn when(&self, local: Time, now: u64) -> u64 {
+    pub fn virtual_time_of(&self, local: Time, now: u64) -> u64 {
         let Some(ahead) = local.nanos().checked_sub(self.showed) else {
             return now;
         };
@@ -68,7 +68,7 @@ mod tests {
             clock.set_rate(rate, 1_000);
             for ahead in [0, 1, 2, 3, 1_000_003] {
                 let goal = Time::from_nanos(clock.local(1_000).nanos() + ahead);
-                let at = clock.when(goal, 1_000);
+                let at = clock.virtual_time_of(goal, 1_000);
                 assert!(clock.local(at) >= goal);
                 assert!(at == 1_000 || clock.local(at - 1) < goal, "rate {rate}: too late");
             }
@@ -84,7 +84,7 @@ mod tests {
         clock.jump(50, 1_000);
         assert_eq!(clock.local(1_000).nanos(), before.nanos() + 50);
         assert_eq!(
-            clock.when(before, 1_000),
+            clock.virtual_time_of(before, 1_000),
             1_000,
             "a deadline that the clock jumped over is due now"
         );

@@ -17,7 +17,7 @@ impl World {
         }
         // If a command removes or damages durable data, its event follows the change, so that the
         // observer can read the result.
-        if !command.has_own_events() && command.takes_data().is_none() {
+        if !command.has_own_events() && command.node_losing_data().is_none() {
             self.record(&Observed::Executed { command: &command });
         }
         match command {
@@ -154,7 +154,7 @@ impl SimCommand {
     }
 
     /// The node whose durable data this command removes or damages.
-    pub fn takes_data(&self) -> Option<NodeId> {
+    pub fn node_losing_data(&self) -> Option<NodeId> {
         match self {
             SimCommand::Corrupt { node, .. }
             | SimCommand::Truncate { node, .. }

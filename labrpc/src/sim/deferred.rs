@@ -2,7 +2,7 @@
 //! or inside a timer callback.
 
 use super::env::SimEnv;
-use super::panic_guard::guarded;
+use super::panic_guard::end_run_on_panic;
 use super::world::{Deferred, SharedWorld};
 use crate::env::Env;
 use crate::id::NodeId;
@@ -64,5 +64,5 @@ fn start(node: NodeId, shared: &Arc<SharedWorld>, handle: &Handle) {
     });
     // The task also calls `boot_fn`, so a panic before the first await is caught as well.
     let boot = async move { boot_fn(env).await };
-    drop(machine.spawn(guarded(shared.clone(), node, boot)));
+    drop(machine.spawn(end_run_on_panic(shared.clone(), node, boot)));
 }

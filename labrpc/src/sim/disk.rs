@@ -173,7 +173,7 @@ impl SimDisk {
     }
 
     /// The total size of all files in bytes, including pending changes.
-    pub fn used(&self) -> u64 {
+    pub fn used_bytes(&self) -> u64 {
         self.current.values().map(|id| self.inodes[id].len).sum()
     }
 

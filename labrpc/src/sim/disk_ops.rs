@@ -153,7 +153,7 @@ impl World {
             DiskOp::Append { file, bytes } | DiskOp::WriteAt { file, bytes, .. } => {
                 if conditions
                     .capacity
-                    .is_some_and(|capacity| disk.used() + bytes.len() as u64 > capacity)
+                    .is_some_and(|capacity| disk.used_bytes() + bytes.len() as u64 > capacity)
                 {
                     Err(DiskError::Full(file.to_string()))
                 } else if rng.chance(conditions.write_error) {

@@ -6,7 +6,7 @@
 
 use super::disk_ops::Issued;
 use super::observe::{Effect, Observed};
-use super::panic_guard::guarded;
+use super::panic_guard::end_run_on_panic;
 use super::world::{BootId, SharedWorld};
 use crate::disk_op::{DiskError, DiskOp};
 use crate::event::Event;
@@ -44,7 +44,7 @@ impl SimEnv {
     }
 
     /// Only a planted bug calls this function.
-    pub fn trust_boot_numbers(&self) {
+    pub fn plant_boot_number_bug(&self) {
         self.shared.lock().nodes[self.boot_id.node.slot()].trusts_boot_numbers = true;
     }
 
@@ -62,7 +62,11 @@ impl SimEnv {
     pub fn spawn(&self, task: BoxFuture<'static, ()>) {
         let is_running = self.shared.lock().is_running(self.boot_id);
         if is_running {
-            drop(self.machine.spawn(guarded(self.shared.clone(), self.boot_id.node, task)));
+            drop(self.machine.spawn(end_run_on_panic(
+                self.shared.clone(),
+                self.boot_id.node,
+                task,
+            )));
         }
     }
 
@@ -260,7 +264,7 @@ impl SimSleep {
         self.until = until;
     }
 
-    pub fn until(&self) -> Time {
+    pub fn deadline(&self) -> Time {
         self.until
     }
 }

@@ -65,7 +65,7 @@ use crate::id::NodeId;
 use crate::time::Time;
 use futures::future::{BoxFuture, LocalBoxFuture};
 use madsim::runtime::{Handle, Runtime};
-use panic_guard::guarded;
+use panic_guard::end_run_on_panic;
 use std::any::Any;
 use std::fmt;
 use std::future::{Future, poll_fn};
@@ -267,7 +267,7 @@ impl SimHandle {
     /// [`Ending::Panic`] for node 0, which stands for the driver.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let task: BoxFuture<'static, ()> = Box::pin(task);
-        drop(self.env.machine.spawn(guarded(self.env.shared.clone(), NodeId(0), task)));
+        drop(self.env.machine.spawn(end_run_on_panic(self.env.shared.clone(), NodeId(0), task)));
     }
 
     /// Adds a note to the trace.

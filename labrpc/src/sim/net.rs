@@ -87,7 +87,7 @@ impl Network {
         self.cut.get(from.slot()).is_some_and(|cut| cut.contains(to))
     }
 
-    pub fn held(&self, rule: &str) -> usize {
+    pub fn held_count(&self, rule: &str) -> usize {
         self.held.iter().filter(|(name, _)| name == rule).count()
     }
 
@@ -159,7 +159,13 @@ impl Network {
             let mut rng = HashRng::new(seed ^ (0x11 << 8) ^ of, words);
             rng.duration_in(base) + rng.duration_in(spread)
         };
-        match self.rules.judge(packet.from, packet.to, packet.kind, packet.direction, seed) {
+        match self.rules.apply_first_match(
+            packet.from,
+            packet.to,
+            packet.kind,
+            packet.direction,
+            seed,
+        ) {
             Some((_, MessageAction::Drop)) => SendOutcome::Lost(DropReason::Rule),
             Some((name, MessageAction::Hold)) => {
                 let name = name.to_string();
@@ -268,7 +274,7 @@ impl World {
         let refused = match packet.direction {
             Direction::OneWay => node.inbox.is_full().then_some(DropReason::Overflow),
             Direction::Request => node.requests.is_full().then_some(DropReason::Overflow),
-            Direction::Reply => (!node.calls.waits(packet.call)).then_some(DropReason::Late),
+            Direction::Reply => (!node.calls.is_awaited(packet.call)).then_some(DropReason::Late),
         };
         if let Some(why) = refused {
             return self.lose(&packet, why);

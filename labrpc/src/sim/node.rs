@@ -105,7 +105,7 @@ impl Node {
 
     /// Discards the node's memory. Returns its disk operations in flight, which may still take
     /// effect.
-    pub fn forget(&mut self) -> Vec<InFlight> {
+    pub fn discard_memory(&mut self) -> Vec<InFlight> {
         self.inbox = Inbox::default();
         self.requests = Inbox::default();
         self.calls = Calls::default();
@@ -179,7 +179,7 @@ impl Calls {
     }
 
     /// Whether the caller still waits for the reply.
-    pub fn waits(&self, call: u64) -> bool {
+    pub fn is_awaited(&self, call: u64) -> bool {
         self.waiting.contains_key(&call)
     }
 
@@ -271,7 +271,7 @@ impl Sleeps {
     }
 
     /// Removes the scheduled times up to `at`, whose events have occurred.
-    pub fn fired(&mut self, at: u64) {
+    pub fn remove_fired(&mut self, at: u64) {
         self.armed.retain(|&armed| armed > at);
     }
 }

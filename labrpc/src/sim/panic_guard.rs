@@ -63,7 +63,7 @@ pub(crate) fn describe(payload: &(dyn Any + Send)) -> String {
 }
 
 /// Runs a task, and ends the run if the task panics.
-pub(crate) async fn guarded(
+pub(crate) async fn end_run_on_panic(
     shared: Arc<SharedWorld>,
     node: NodeId,
     task: impl Future<Output = ()>,

@@ -58,7 +58,7 @@ impl<T> EventQueue<T> {
     }
 
     /// Whether the event is still queued.
-    pub fn waits(&self, ticket: Ticket) -> bool {
+    pub fn is_queued(&self, ticket: Ticket) -> bool {
         self.slots[ticket.slot as usize].as_ref().is_some_and(|entry| entry.number == ticket.number)
     }
 
@@ -108,7 +108,7 @@ mod tests {
         assert_eq!(queue.pop_due(1), Some(("a", true)));
         queue.push(2, "b");
         queue.mark_has_timer(first);
-        assert!(!queue.waits(first));
+        assert!(!queue.is_queued(first));
         assert_eq!(queue.pop_due(2), Some(("b", false)));
     }
 }

@@ -268,7 +268,7 @@ impl Rules {
     }
 
     /// The action of the first rule that applies, with the rule's name.
-    pub fn judge(
+    pub fn apply_first_match(
         &mut self,
         from: NodeId,
         to: NodeId,
@@ -317,12 +317,15 @@ mod tests {
         rules.add(only_second);
         rules.add(Rule::new("rest", MessageAction::Drop));
         assert_eq!(rules.unused().count(), 2);
-        let mut ask =
-            || rules.judge(A, B, VOTE, Direction::OneWay, 1).map(|(name, _)| name.to_string());
+        let mut ask = || {
+            rules
+                .apply_first_match(A, B, VOTE, Direction::OneWay, 1)
+                .map(|(name, _)| name.to_string())
+        };
         assert_eq!([ask(), ask(), ask()].map(Option::unwrap), ["rest", "second", "rest"]);
         assert_eq!(rules.unused().count(), 0);
         rules.remove("rest");
-        assert!(rules.judge(B, A, VOTE, Direction::OneWay, 1).is_none());
+        assert!(rules.apply_first_match(B, A, VOTE, Direction::OneWay, 1).is_none());
     }
 
     #[test]
@@ -333,17 +336,18 @@ mod tests {
             directions: vec![Direction::Reply],
             ..Rule::new("replies", MessageAction::Drop)
         });
-        assert!(rules.judge(A, B, VOTE, Direction::Reply, 1).is_some());
-        assert!(rules.judge(A, B, VOTE, Direction::Request, 1).is_none());
-        assert!(rules.judge(A, B, Kind::new("append"), Direction::Reply, 1).is_none());
+        assert!(rules.apply_first_match(A, B, VOTE, Direction::Reply, 1).is_some());
+        assert!(rules.apply_first_match(A, B, VOTE, Direction::Request, 1).is_none());
+        assert!(rules.apply_first_match(A, B, Kind::new("append"), Direction::Reply, 1).is_none());
     }
 
     #[test]
     fn a_rule_applies_with_its_stated_probability() {
         let mut rules = Rules::default();
         rules.add(Rule { chance: 300_000, ..Rule::new("some", MessageAction::Drop) });
-        let hits =
-            (0..1_000).filter(|_| rules.judge(A, B, VOTE, Direction::OneWay, 7).is_some()).count();
+        let hits = (0..1_000)
+            .filter(|_| rules.apply_first_match(A, B, VOTE, Direction::OneWay, 7).is_some())
+            .count();
         assert!((250..350).contains(&hits), "{hits} of 1,000 at 30 %");
     }
 

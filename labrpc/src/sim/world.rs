@@ -19,7 +19,7 @@ use super::observe::{
 use super::queue::{EventQueue, Ticket};
 use super::rule::NodeSet;
 use crate::id::NodeId;
-use crate::sync::lock;
+use crate::locks::lock;
 use crate::time::Time;
 use madsim::runtime::NodeHandle;
 use std::collections::{BTreeMap, VecDeque};
@@ -321,7 +321,7 @@ impl World {
         self.run_due();
         let mut tickets = std::mem::take(&mut self.without_timer);
         for ticket in tickets.drain(..) {
-            if self.queue.waits(ticket) {
+            if self.queue.is_queued(ticket) {
                 if self.timer.set(ticket.at) {
                     self.queue.mark_has_timer(ticket);
                 } else {
@@ -347,7 +347,7 @@ impl World {
                 self.end(Ending::Budget(format!("more than {} of virtual time", self.limits.time)))
             }
             Scheduled::Wakeup { node, at } => {
-                self.nodes[node.slot()].sleeps.fired(at);
+                self.nodes[node.slot()].sleeps.remove_fired(at);
                 self.wake_sleepers(node);
             }
         }
@@ -375,7 +375,7 @@ impl World {
     /// Schedules a wake-up for the moment when the node's clock shows `until`.
     pub fn schedule_wakeup(&mut self, id: NodeId, until: Time) {
         let node = &mut self.nodes[id.slot()];
-        let at = node.clock.when(until, self.now);
+        let at = node.clock.virtual_time_of(until, self.now);
         if node.sleeps.arm(at) {
             self.schedule(at, Scheduled::Wakeup { node: id, at });
         }
@@ -401,7 +401,7 @@ impl World {
         }
         node.state = NodeState::Down;
         let pending = node.disk.has_unsynced_changes() || !node.disk_in_flight.is_empty();
-        let flights = node.forget();
+        let flights = node.discard_memory();
         self.disk_abandon(boot_id, flights.into_iter());
         if power {
             self.fail_power(boot_id);
@@ -564,8 +564,8 @@ impl View<'_> {
     }
 
     /// The number of messages held by the rules with this name.
-    pub fn held(&self, rule: &str) -> usize {
-        self.0.net.held(rule)
+    pub fn held_count(&self, rule: &str) -> usize {
+        self.0.net.held_count(rule)
     }
 
     /// The counters of the run so far.

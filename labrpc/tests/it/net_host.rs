@@ -331,7 +331,7 @@ fn a_node_with_an_old_or_empty_disk_is_refused_and_does_not_start_again() {
         for dir in [&old, &empty] {
             let two = start_in(dir, S2, Some(&one)).unwrap();
             two.env().send(S1, PING, vec![1]);
-            let why = soon(&one.env(), two.halted()).await;
+            let why = soon(&one.env(), two.wait_until_halted()).await;
             assert!(why.contains("because it has heard from a boot 2"), "{why}");
             two.stop().await;
             let error = start_in(dir, S2, None).err().unwrap().to_string();
@@ -364,7 +364,7 @@ fn of_two_processes_with_one_id_the_earlier_boot_is_refused() {
                 }
             }
         });
-        let why = soon(&env, first.halted()).await;
+        let why = soon(&env, first.wait_until_halted()).await;
         assert!(why.contains("two processes use its id"), "{why}");
         assert!(can_talk(&second, &one).await);
     });
@@ -421,7 +421,10 @@ fn the_host_reports_why_a_node_halted() {
             }
         });
         let watch = Host::start(HostConfig::new(S2, 7)).unwrap();
-        assert_eq!(soon(&watch.env(), host.halted()).await, "the disk failed: replace it");
+        assert_eq!(
+            soon(&watch.env(), host.wait_until_halted()).await,
+            "the disk failed: replace it"
+        );
         assert!(
             logs.one("STOPS: the disk failed: replace it").starts_with("ERROR shardlab::event"),
             "{logs:?}"
@@ -429,7 +432,7 @@ fn the_host_reports_why_a_node_halted() {
 
         let host = Host::start(config(S1)).unwrap();
         host.env().spawn(async { panic!("on purpose") });
-        let why = soon(&watch.env(), host.halted()).await;
+        let why = soon(&watch.env(), host.wait_until_halted()).await;
         assert_eq!(why, "a task of the node panicked: on purpose");
     });
 }

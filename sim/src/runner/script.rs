@@ -362,7 +362,7 @@ impl PlanRunner {
             Condition::Down(who) => self.resolve(who).and(self.up()).is_empty(),
             Condition::Up(who) => self.resolve(who).minus(self.up()).is_empty(),
             Condition::Held { rule, count } => {
-                self.lab.view(|view| view.held(rule)) >= *count as usize
+                self.lab.view(|view| view.held_count(rule)) >= *count as usize
             }
             Condition::CaughtUp(who) => {
                 let who = self.resolve(who);

@@ -33,7 +33,7 @@ pub async fn a_sleep_can_be_rescheduled_while_it_waits<W: TestWorld>(world: W) {
     let mut sleep = env.sleep(ms(200));
     assert!(poll!(&mut sleep).is_pending());
     sleep.reset(start + ms(300));
-    assert_eq!(sleep.until(), start + ms(300));
+    assert_eq!(sleep.deadline(), start + ms(300));
     (&mut sleep).await;
     assert!(env.now() >= start + ms(300), "the sleep was postponed");
 

@@ -10,7 +10,7 @@ use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use labrpc::net::tls::linger;
-use labrpc::net::{RateLimiter, StartError, Tls, bind, tune};
+use labrpc::net::{RateLimiter, StartError, Tls, bind, configure_socket};
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -127,7 +127,7 @@ impl HttpServer {
         let mut first = [0];
         let waited = timeout(self.limits.idle, stream.peek(&mut first)).await;
         // Load balancers connect and send nothing.
-        if !matches!(waited, Ok(Ok(1))) || tune(&stream, self.limits.unread).is_err() {
+        if !matches!(waited, Ok(Ok(1))) || configure_socket(&stream, self.limits.unread).is_err() {
             return;
         }
         // A method begins with a letter, and empty lines may precede it.

@@ -545,7 +545,7 @@ impl Monitor {
                 self.timers_disturbed(stamp, *node, None);
             }
             Observed::Executed { command } => {
-                if let Some(node) = command.takes_data() {
+                if let Some(node) = command.node_losing_data() {
                     self.data_lost(stamp, node, view);
                 }
             }
