@@ -19,7 +19,7 @@ use futures::future::{Either, select};
 use labrpc::net::{AdminRequests, Counters, Host, HostConfig, StartError, Tls};
 use labrpc::{Env, NodeId};
 use shardlab::raft::{self, DriverOptions, ProposeError};
-use shardlab::rsm::{self, Request, Response, Servers};
+use shardlab::rsm::{self, Request, Response, SharedServers};
 use shardlab::shardkv::{self, ShardKv, Timing};
 use shardlab::shardmaster::{self, ShardMaster};
 use std::future::Future;
@@ -285,7 +285,7 @@ async fn boot_service(
                 shardkv::GroupSettings { group, shards: cluster.shards, ..Default::default() };
             let masters =
                 cluster.with_role(NodeRole::Controller).map(|node| node.id).collect::<Vec<_>>();
-            let masters = Servers::from(masters);
+            let masters = SharedServers::from(masters);
             env.spawn(refresh_controller(masters.clone(), registry.clone(), env.clone()));
             let timing = Timing::default();
             let mut config =
@@ -298,7 +298,7 @@ async fn boot_service(
 }
 
 /// Keeps the list of the controller's servers current: the controller's members can change.
-async fn refresh_controller(masters: Servers, registry: Registry, env: Env) {
+async fn refresh_controller(masters: SharedServers, registry: Registry, env: Env) {
     loop {
         masters.set(&registry.with_role(NodeRole::Controller));
         env.sleep(CONTROLLER_REFRESH_INTERVAL).await;

@@ -19,7 +19,11 @@ impl Clerk {
     ///
     /// # Panics
     /// If `servers` is empty.
-    pub fn new(env: Env, servers: impl Into<rsm::Servers>, retry_policy: RetryPolicy) -> Clerk {
+    pub fn new(
+        env: Env,
+        servers: impl Into<rsm::SharedServers>,
+        retry_policy: RetryPolicy,
+    ) -> Clerk {
         Clerk(rsm::ServiceClerk::new(env, servers, KINDS, retry_policy))
     }
 

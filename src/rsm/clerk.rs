@@ -7,7 +7,7 @@
 use super::bugs::{Bug, bug};
 use super::machine::{StateMachine, TooLarge};
 use super::message::{Consistency, Kinds, ReplicaAnswer, Request, Response};
-use super::servers::Servers;
+use super::servers::SharedServers;
 use super::sessions::SessionId;
 use bytes::Bytes;
 use labrpc::{Env, Event, Index, NodeId, Time};
@@ -90,7 +90,7 @@ impl Failure {
 pub struct ServiceClerk<M: StateMachine> {
     env: Env,
     /// The shared list of servers, which may change at any time.
-    shared_servers: Servers,
+    shared_servers: SharedServers,
     /// The clerk's copy of that list.
     servers: Arc<[NodeId]>,
     kinds: Kinds,
@@ -118,7 +118,7 @@ impl<M: StateMachine> ServiceClerk<M> {
     /// If `servers` is empty.
     pub fn new(
         env: Env,
-        servers: impl Into<Servers>,
+        servers: impl Into<SharedServers>,
         kinds: Kinds,
         config: RetryPolicy,
     ) -> ServiceClerk<M> {

@@ -15,7 +15,7 @@
 //! * `server`: the driver between a replica, its [`crate::raft::Node`] and its clients;
 //! * `reconciler`: [`Reconciler`], background work of the leader;
 //! * `clerk`: the client, which finds the leader and retries;
-//! * `servers`: [`Servers`], the shared list of a service's addresses.
+//! * `servers`: [`SharedServers`], the shared list of a service's addresses.
 //!
 //! Only `server`, `servers`, `reconciler`, `clerk` and the laboratory's adapter `lab` do I/O or
 //! hold locks. The other files are pure.
@@ -46,5 +46,5 @@ pub use observation::{Observation, Observer};
 pub use reconciler::Reconciler;
 pub use replica::{LogCommand, Replica};
 pub use server::{Server, ServerConfig, ServerParts};
-pub use servers::Servers;
+pub use servers::SharedServers;
 pub use sessions::{ApplyOutcome, DedupResult, SessionId, Sessions};

@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The servers of a service. Clones share one list, so an update reaches all clerks that use it.
 #[derive(Clone, Debug)]
-pub struct Servers(Arc<Mutex<Arc<[NodeId]>>>);
+pub struct SharedServers(Arc<Mutex<Arc<[NodeId]>>>);
 
-impl Servers {
+impl SharedServers {
     pub fn list(&self) -> Arc<[NodeId]> {
         self.lock().clone()
     }
@@ -25,8 +25,8 @@ impl Servers {
     }
 }
 
-impl From<Vec<NodeId>> for Servers {
-    fn from(servers: Vec<NodeId>) -> Servers {
-        Servers(Arc::new(Mutex::new(servers.into())))
+impl From<Vec<NodeId>> for SharedServers {
+    fn from(servers: Vec<NodeId>) -> SharedServers {
+        SharedServers(Arc::new(Mutex::new(servers.into())))
     }
 }

@@ -63,7 +63,7 @@ pub struct Clerk {
     retry_policy: RetryPolicy,
     /// Registers the session and provides the configurations.
     master: rsm::ServiceClerk<ShardMaster>,
-    masters: rsm::Servers,
+    masters: rsm::SharedServers,
     /// The latest known configuration.
     config: Option<ShardConfig>,
     /// An earlier configuration to try once, because a group has not adopted the latest one yet.
@@ -84,7 +84,11 @@ impl Clerk {
     ///
     /// # Panics
     /// If `masters` is empty.
-    pub fn new(env: Env, masters: impl Into<rsm::Servers>, retry_policy: RetryPolicy) -> Clerk {
+    pub fn new(
+        env: Env,
+        masters: impl Into<rsm::SharedServers>,
+        retry_policy: RetryPolicy,
+    ) -> Clerk {
         let masters = masters.into();
         let master =
             rsm::ServiceClerk::new(env.clone(), masters.clone(), shardmaster::KINDS, retry_policy);

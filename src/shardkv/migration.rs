@@ -14,7 +14,7 @@ use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply};
 use super::server_config::MIGRATION_KINDS;
 use super::settings::{GroupSettings, MAX_PIECE};
 use super::shard::ShardSource;
-use crate::rsm::servers::Servers;
+use crate::rsm::servers::SharedServers;
 use crate::rsm::{Kinds, Reconciler, RetryPolicy, ServiceClerk, StateMachine};
 use crate::shardmaster::{self, ConfigNum, GroupId, ShardConfig, ShardId, ShardMaster};
 use bytes::Bytes;
@@ -140,7 +140,7 @@ pub(super) struct Migration {
     env: Env,
     config: GroupSettings,
     timing: Timing,
-    masters: Servers,
+    masters: SharedServers,
     /// This server's term if it is the leader.
     term: Option<Term>,
     running: FuturesUnordered<Abortable<BoxFuture<'static, Completed>>>,
@@ -162,7 +162,7 @@ impl Migration {
         env: Env,
         settings: GroupSettings,
         timing: Timing,
-        masters: Servers,
+        masters: SharedServers,
     ) -> Migration {
         let config = GroupSettings { piece: settings.piece.clamp(1, MAX_PIECE), ..settings };
         Migration {
@@ -360,7 +360,7 @@ impl Migration {
     fn clerk<M: StateMachine>(
         &self,
         group: Option<GroupId>,
-        servers: impl Into<Servers>,
+        servers: impl Into<SharedServers>,
         kinds: Kinds,
     ) -> ServiceClerk<M> {
         let mut clerk =

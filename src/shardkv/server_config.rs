@@ -36,7 +36,7 @@ pub struct GroupConfig {
     pub service: rsm::ServiceConfig,
     pub settings: GroupSettings,
     /// The servers of the shard controller.
-    pub masters: rsm::Servers,
+    pub masters: rsm::SharedServers,
     pub timing: Timing,
 }
 

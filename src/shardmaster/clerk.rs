@@ -22,7 +22,7 @@ impl MasterClerk {
     /// If `servers` is empty.
     pub fn new(
         env: Env,
-        servers: impl Into<rsm::Servers>,
+        servers: impl Into<rsm::SharedServers>,
         retry_policy: RetryPolicy,
     ) -> MasterClerk {
         MasterClerk(rsm::ServiceClerk::new(env, servers, KINDS, retry_policy))

@@ -35,7 +35,7 @@ use clerks::{BusyClerk, Clerks, Purpose};
 use labrpc::net::{FIRST_CLIENT, Host, HostConfig, Secret, StartError, Tls, TlsFiles, probe};
 use labrpc::{Env, NodeId};
 use shardlab::kvraft::{self, Expect};
-use shardlab::rsm::{Failure, RetryPolicy, Servers, TooLarge};
+use shardlab::rsm::{Failure, RetryPolicy, SharedServers, TooLarge};
 use shardlab::shardkv;
 use shardlab::shardmaster::{self, ConfigNum, GroupId, Refusal, ShardConfig, ShardId};
 use std::collections::BTreeMap;
@@ -159,7 +159,7 @@ pub struct Client {
     host: Arc<Host>,
     registry: Registry,
     /// The servers of the controller. All clerks share the list.
-    masters: Servers,
+    masters: SharedServers,
     cluster: u64,
     retry_policy: RetryPolicy,
     clerks: Clerks,
