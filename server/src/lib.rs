@@ -52,6 +52,6 @@ pub use labrpc::net::TlsFiles;
 pub use planted_bug::PlantedBug;
 pub use registry::{NodeInfo, Registry};
 pub use status::{
-    DiskSpace, GroupMembers, LogStatus, NodeCounters, ServiceStatus, Status, details,
+    DiskSpace, GroupMembers, LogStatus, NodeCounters, ServiceStatus, Status, format_details,
     status_to_json, table,
 };

@@ -236,7 +236,7 @@ async fn boot(
     let admin =
         Admin { host: host.clone(), own, raft: raft.clone(), registry: registry.clone(), load };
     env.spawn(admin.serve(requests, stop_requested.clone()));
-    env.spawn(registry.clone().greet(host.clone(), node.role));
+    env.spawn(registry.clone().exchange_with_role(host.clone(), node.role));
     env.spawn(registry.synchronize(Arc::downgrade(host), env.clone(), true));
     let (name, role, address) = (&node.name, node.role, &node.address);
     tracing::info!(

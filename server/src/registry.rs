@@ -188,7 +188,7 @@ impl Registry {
 
     /// Exchanges entries with all nodes of a role at the same time. A node calls this when it
     /// starts. If the node has lost files, the other servers of its group then refuse it early.
-    pub(super) async fn greet(self, host: Arc<Host>, role: NodeRole) {
+    pub(super) async fn exchange_with_role(self, host: Arc<Host>, role: NodeRole) {
         let (own, ours) = (host.env().id(), self.entries());
         let peers = self.with_role(role).into_iter().filter(|peer| *peer != own);
         let exchanges = peers.map(|peer| self.exchange(&host, peer, ours.clone()));

@@ -296,7 +296,7 @@ pub fn status_to_json(cluster: u64, nodes: &[(NodeInfo, Option<Status>)]) -> ser
 }
 
 /// Formats the details of one node, to be printed below the table.
-pub fn details(status: &Status) -> String {
+pub fn format_details(status: &Status) -> String {
     let Status { boot, pid, vote, leader, log, members, counters, .. } = status;
     let named = |node: &Option<NodeId>| node.map_or("none".into(), |node| node.to_string());
     let NodeCounters {

@@ -9,8 +9,8 @@ use labrpc::NodeId;
 use serde_json::json;
 use server::client::Client;
 use server::{
-    CertificateAuthority, ClusterConfig, NodeConfig, NodeRole, details, processes, status_to_json,
-    table,
+    CertificateAuthority, ClusterConfig, NodeConfig, NodeRole, format_details, processes,
+    status_to_json, table,
 };
 use shardlab::shardmaster::{ConfigNum, GroupId, ShardId};
 use std::path::Path;
@@ -206,7 +206,9 @@ async fn status(StatusArgs { node, json, cluster }: &StatusArgs) -> CliResult {
     } else {
         print(table(&nodes))?;
         if node.is_some() {
-            print(nodes.iter().flat_map(|(_, status)| status).map(details).collect::<String>())?;
+            print(
+                nodes.iter().flat_map(|(_, status)| status).map(format_details).collect::<String>(),
+            )?;
         }
     }
     match nodes.iter().any(|(_, status)| status.is_some()) {

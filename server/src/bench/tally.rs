@@ -56,7 +56,7 @@ impl Default for OperationStats {
 impl OperationStats {
     /// Returns the number of operations that were due in the measurement period and have an
     /// outcome.
-    pub fn ended(&self) -> u64 {
+    pub fn outcome_count(&self) -> u64 {
         self.latency.len() + self.reads_without_reply + self.refused + self.unknown
     }
 
@@ -123,7 +123,7 @@ impl Tally {
     /// Returns the number of operations that were due in the measurement period and have no outcome
     /// yet.
     pub fn in_flight(&self) -> u64 {
-        self.started - self.reads.ended() - self.writes.ended()
+        self.started - self.reads.outcome_count() - self.writes.outcome_count()
     }
 }
 
@@ -174,7 +174,7 @@ mod tests {
             "{:?}",
             tally.reads.percentile(100.0)
         );
-        assert_eq!(tally.writes.ended(), 0);
+        assert_eq!(tally.writes.outcome_count(), 0);
     }
 
     #[test]

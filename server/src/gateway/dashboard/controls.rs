@@ -37,7 +37,7 @@ pub(super) enum Control {
 }
 
 /// Tells the page whether its token gives access to the controls.
-pub(super) async fn check(
+pub(super) async fn check_token(
     State(context): State<Arc<Context>>,
     headers: HeaderMap,
 ) -> Result<StatusCode, Problem> {

@@ -44,7 +44,7 @@ pub fn routes(stopping: watch::Receiver<()>) -> Router<Arc<Context>> {
         .route("/dashboard/live.js", get(live))
         .route("/dashboard/icon.svg", get(icon))
         .route("/v1/events", get(events))
-        .route("/v1/control", get(controls::check).post(controls::control))
+        .route("/v1/control", get(controls::check_token).post(controls::control))
         .layer(Extension(Arc::new(Feed::new(stopping))))
 }
 

@@ -2,7 +2,7 @@
 //!
 //! * `listener`: accepts connections;
 //! * `access`: who may do what; `limits`: what a client may cost;
-//! * `plain` and `conventional`: the key/value interfaces, on the same `operations`;
+//! * `text_kv` and `rest_kv`: the plain and the conventional interface, on the same `operations`;
 //! * `turns`: how many writes may be in progress;
 //! * `nodes`: the status of the cluster and of this node;
 //! * `request` and `problem`: what a request contains, and errors.
@@ -10,16 +10,16 @@
 //! `openapi.json` describes all paths.
 
 mod access;
-mod conventional;
 mod limits;
 mod listener;
 mod nodes;
 mod operations;
-mod plain;
 mod problem;
 mod request;
+mod rest_kv;
 #[cfg(test)]
 mod tests;
+mod text_kv;
 mod turns;
 
 pub use access::Access;
@@ -40,21 +40,21 @@ use tokio::sync::watch;
 
 /// The paths with their methods. A test compares them with `openapi.json`.
 fn paths() -> [(&'static str, MethodRouter<Arc<Context>>); 13] {
-    let item = get(conventional::get).put(conventional::put).delete(conventional::delete);
+    let item = get(rest_kv::get).put(rest_kv::put).delete(rest_kv::delete);
     [
-        ("/read", get(plain::read_all)),
-        ("/read/{*key}", get(plain::read_one)),
-        ("/write", post(plain::set)),
-        ("/update", post(plain::change)),
-        ("/delete/{*key}", get(plain::delete)),
-        ("/v1/kv", get(conventional::list)),
+        ("/read", get(text_kv::read_all)),
+        ("/read/{*key}", get(text_kv::read_one)),
+        ("/write", post(text_kv::set)),
+        ("/update", post(text_kv::update)),
+        ("/delete/{*key}", get(text_kv::delete)),
+        ("/v1/kv", get(rest_kv::list)),
         ("/v1/kv/{*key}", item),
         ("/v1/cluster", get(nodes::cluster)),
         ("/v1/nodes", get(nodes::nodes)),
         ("/metrics", get(nodes::metrics)),
         ("/healthz", get(nodes::health)),
         ("/readyz", get(nodes::readiness)),
-        ("/openapi.json", get(nodes::description)),
+        ("/openapi.json", get(nodes::openapi)),
     ]
 }
 

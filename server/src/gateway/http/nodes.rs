@@ -82,7 +82,7 @@ pub async fn metrics(State(context): State<Arc<Context>>) -> HandlerResult {
 }
 
 /// `GET /openapi.json`: a description of all paths.
-pub async fn description() -> Response {
+pub async fn openapi() -> Response {
     let text = include_str!("openapi.json");
     ([(header::CONTENT_TYPE, "application/json")], text).into_response()
 }

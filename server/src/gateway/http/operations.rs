@@ -29,14 +29,14 @@ pub async fn read(
         match found.value {
             Some(_) => Ok(found),
             None => Err(Problem::not_found("the key does not exist")
-                .with_headers(staleness(&found, consistency))),
+                .with_headers(staleness_headers(&found, consistency))),
         }
     };
     observe(context, "get", Some(&key), reading).await
 }
 
 /// The headers that say how old the result of a stale read can be.
-pub fn staleness(found: &ReadResult, consistency: Consistency) -> HeaderMap {
+pub fn staleness_headers(found: &ReadResult, consistency: Consistency) -> HeaderMap {
     let mut headers = HeaderMap::new();
     if consistency == Consistency::Stale {
         headers.insert(APPLIED_INDEX.clone(), found.index.0.into());

@@ -150,7 +150,7 @@ pub fn condition(headers: &HeaderMap) -> Result<Option<Precondition>, Problem> {
 }
 
 /// Refuses a condition where none is supported.
-pub fn no_condition(headers: &HeaderMap, operation: &str) -> Result<(), Problem> {
+pub fn reject_condition(headers: &HeaderMap, operation: &str) -> Result<(), Problem> {
     match condition(headers)? {
         None => Ok(()),
         Some(_) => Err(Problem::invalid(format!("{operation} cannot have a condition"))),

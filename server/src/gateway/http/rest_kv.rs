@@ -1,10 +1,10 @@
 //! The conventional key/value interface, `/v1/kv`: raw values, versions as entity tags, conditions,
 //! and pages of keys.
 
-use super::operations::{Page, read, scan, staleness, write};
+use super::operations::{Page, read, scan, staleness_headers, write};
 use super::problem::{HandlerResult, Problem, entity_tag, json_line};
 use super::request::{
-    Parameters, Precondition, condition, encode, idempotency_key, key, no_condition,
+    Parameters, Precondition, condition, encode, idempotency_key, key, reject_condition,
 };
 use crate::client::Consistency;
 use crate::gateway::Context;
@@ -30,7 +30,7 @@ pub async fn get(State(context): State<Arc<Context>>, uri: Uri) -> HandlerResult
         Some(_) => return Err(Problem::invalid("use `consistency=linearizable` or `stale`")),
     };
     let found = read(&context, key(&uri, PREFIX)?, consistency).await?;
-    let mut headers = staleness(&found, consistency);
+    let mut headers = staleness_headers(&found, consistency);
     headers.insert(header::ETAG, entity_tag(found.version));
     Ok((headers, found.value.unwrap_or_default()).into_response())
 }
@@ -48,7 +48,7 @@ pub async fn put(
         if !matches!(&flag[..], b"" | b"true") {
             return Err(Problem::invalid("use `?append` without a value, or omit it"));
         }
-        no_condition(&headers, "an append")?;
+        reject_condition(&headers, "an append")?;
         write(&context, KvCommand::Append { key, value }, token).await?
     } else {
         let expected = match condition(&headers)? {
@@ -78,7 +78,7 @@ pub async fn delete(
     headers: HeaderMap,
 ) -> HandlerResult {
     Parameters::of_query(&uri, &[])?;
-    no_condition(&headers, "a deletion")?;
+    reject_condition(&headers, "a deletion")?;
     let (key, token) = (key(&uri, PREFIX)?, idempotency_key(&headers)?);
     write(&context, KvCommand::Delete { key }, token).await?;
     Ok(StatusCode::NO_CONTENT.into_response())

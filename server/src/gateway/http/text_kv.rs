@@ -4,7 +4,7 @@
 
 use super::operations::{Page, read, scan, write};
 use super::problem::{HandlerResult, Problem, json_line};
-use super::request::{Parameters, idempotency_key, key, no_condition};
+use super::request::{Parameters, idempotency_key, key, reject_condition};
 use crate::client::Consistency;
 use crate::gateway::Context;
 use axum::body::Body;
@@ -113,7 +113,7 @@ fn pair(body: &Bytes) -> Result<(Bytes, Bytes), Problem> {
 /// Returns the `Idempotency-Key` of a write. Refuses a condition, which this interface cannot
 /// honour.
 fn unconditional_token(headers: &HeaderMap) -> Result<Option<Bytes>, Problem> {
-    no_condition(headers, "a write outside /v1/kv")?;
+    reject_condition(headers, "a write outside /v1/kv")?;
     idempotency_key(headers)
 }
 
@@ -129,7 +129,7 @@ pub async fn set(
 }
 
 /// `POST /update`
-pub async fn change(
+pub async fn update(
     State(context): State<Arc<Context>>,
     headers: HeaderMap,
     body: Bytes,
