@@ -23,7 +23,7 @@ use serde::Deserialize;
 use sim::plan::Knobs;
 use sim::system::{
     ApplyMsg, Booted, BugInfo, Capabilities, DiskPart, DiskSummary, DiskTracker, DurableChange,
-    MessageClass, MessageSummary, PeerSetup, RaftPeer, Recovered, SystemUnderTest, difference,
+    MessageClass, MessageSummary, PeerSetup, RaftPeer, Recovered, SystemUnderTest, append_changes,
 };
 use std::error::Error;
 use std::pin::Pin;
@@ -261,7 +261,7 @@ impl DiskTracker for DiskFollower {
             DiskPart::Directory if self.decoded.has_newest_log(disk) => Ok(()),
             DiskPart::Directory | DiskPart::Everything => {
                 let found = DecodedDisk::read(disk, &identity(self.node))?;
-                difference(&self.decoded.state, &found.state, changes);
+                append_changes(&self.decoded.state, &found.state, changes);
                 self.decoded = found;
                 // A log is complete when it gets its name. Records follow later.
                 if what == DiskPart::Directory { self.decoded.expect_sealed() } else { Ok(()) }

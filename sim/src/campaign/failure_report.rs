@@ -2,7 +2,7 @@
 //! one column for each server.
 
 use super::finding::Finding;
-use super::statistics::quantity;
+use super::statistics::format_count;
 use super::{Divergence, Job};
 use crate::oracle::Violation;
 use crate::runner::TraceLine;
@@ -53,7 +53,7 @@ pub fn failure_report(
         let is_shown = |line: &&TraceLine| line.level < TraceLevel::All && line.nth <= until;
         let lines: Vec<&TraceLine> = report.trace.iter().filter(is_shown).collect();
         let shown = &lines[lines.len().saturating_sub(LAST)..];
-        let (seen, events) = (at as f64 / 1e9, quantity(shown.len(), "event"));
+        let (seen, events) = (at as f64 / 1e9, format_count(shown.len(), "event"));
         let _ = writeln!(text, "  Last {events} (violation detected at {seen:.6} s):\n");
         text.push_str(&columns(shown, report.servers, width));
     }

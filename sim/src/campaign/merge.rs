@@ -6,7 +6,7 @@
 
 use super::Job;
 use crate::oracle::MARKS;
-use crate::plan::printable;
+use crate::plan::check_printable;
 use crate::runner::RunSummary;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -37,7 +37,7 @@ impl Series {
 
     fn check_names(&self) -> Result<(), String> {
         let names = [&self.suite, &self.scenario].into_iter().chain(&self.bug);
-        names.chain(&self.disabled_checks).try_for_each(|name| printable(name))
+        names.chain(&self.disabled_checks).try_for_each(|name| check_printable(name))
     }
 }
 
@@ -224,7 +224,7 @@ impl Merged {
         series.check_names()?;
         let texts = summary.violation.iter().map(|violation| &violation.check);
         let mut texts = texts.chain(&summary.waived).chain(&summary.not_checked);
-        texts.try_for_each(|text| printable(text))?;
+        texts.try_for_each(|text| check_printable(text))?;
         let (is_fresh, run) = self.run(series, summary.seed, line_ref.clone());
         let is_first = run.digest.is_none();
         match run.digest {

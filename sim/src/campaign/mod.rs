@@ -12,9 +12,9 @@ mod merge;
 mod pool;
 mod process;
 mod progress;
-mod results;
 mod seeds;
 mod statistics;
+mod summary;
 mod timeout;
 mod worker;
 
@@ -23,11 +23,13 @@ pub use finding::{Divergence, Finding};
 pub use interrupt::{INTERRUPTED, handle_interrupts};
 pub use merge::{BadLine, FileSummary, Merged, Run, Series, gaps};
 pub use pool::{Options, run};
-pub use results::{CutShort, Results, marks_text, remarks};
 pub use seeds::{Partition, Seeds};
-pub use statistics::{failure_interval, passes_needed, probability, quantity, statement};
+pub use statistics::{
+    conclusion, failure_interval, format_count, format_probability, passes_needed,
+};
+pub use summary::{CampaignSummary, CutShort, coverage_notes, marks_text};
 pub use timeout::run_with_timeout;
-pub use worker::{WORKER, work};
+pub use worker::{WORKER, run_worker};
 
 use crate::scenario::{Scenario, Suite};
 use serde::{Deserialize, Serialize};

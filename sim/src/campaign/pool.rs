@@ -6,7 +6,7 @@ use super::finding::Finding;
 use super::interrupt::is_interrupted;
 use super::process::Process;
 use super::progress::CampaignProgress;
-use super::results::{CutShort, Results};
+use super::summary::{CampaignSummary, CutShort};
 use super::worker::{Task, WorkerMessage};
 use crate::runner::RunSummary;
 use std::collections::VecDeque;
@@ -65,7 +65,7 @@ pub fn run(
     total: u64,
     options: &Options,
     on_finding: impl FnMut(&Job, &Finding),
-) -> std::io::Result<Results> {
+) -> std::io::Result<CampaignSummary> {
     let (sender, events) = channel();
     let mut pool = Pool {
         jobs: &mut jobs,
@@ -73,7 +73,7 @@ pub fn run(
         workers: Vec::new(),
         generation: 0,
         sender,
-        results: Results::new(total, options.json.as_deref())?,
+        results: CampaignSummary::new(total, options.json.as_deref())?,
         options: options.clone(),
         determinism: options.check_determinism.then(|| DeterminismCheck::new(options.hang_after)),
         progress: CampaignProgress::new(total, options.quiet),
@@ -100,7 +100,7 @@ struct Pool<'a> {
     workers: Vec<Worker>,
     generation: u64,
     sender: Sender<WorkerEvent>,
-    results: Results,
+    results: CampaignSummary,
     options: Options,
     determinism: Option<DeterminismCheck>,
     progress: CampaignProgress,

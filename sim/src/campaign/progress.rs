@@ -1,8 +1,8 @@
 //! The progress of a campaign: a bar if standard error is a terminal, and a line every 15 seconds
 //! if it is not.
 
-use super::results::Results;
-use super::statistics::quantity;
+use super::statistics::format_count;
+use super::summary::CampaignSummary;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::fmt::Write as _;
 use std::io::IsTerminal;
@@ -45,7 +45,7 @@ impl CampaignProgress {
         }
     }
 
-    pub fn tick(&mut self, results: &Results) {
+    pub fn tick(&mut self, results: &CampaignSummary) {
         self.bar.set_position(results.runs);
         let due =
             self.last.elapsed() > if self.is_terminal { Duration::from_millis(200) } else { EVERY };
@@ -84,7 +84,7 @@ fn progress_text(
     failures: usize,
     elapsed: Duration,
 ) -> String {
-    let mut text = format!("{runs} of {}", quantity(total, "run"));
+    let mut text = format!("{runs} of {}", format_count(total, "run"));
     if runs == 0 {
         return text;
     }
@@ -92,7 +92,7 @@ fn progress_text(
     let (rate, virtual_rate) = (runs as f64 / seconds, virtual_seconds / seconds);
     let failures = match failures {
         0 => "no failures".to_string(),
-        some => quantity(some, "failure"),
+        some => format_count(some, "failure"),
     };
     let _ = write!(text, ", {rate:.0} runs/s, {virtual_rate:.0} simulated s/s, {failures}");
     let left = Duration::from_secs((total.saturating_sub(runs) as f64 / rate) as u64);

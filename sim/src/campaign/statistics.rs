@@ -38,29 +38,29 @@ pub fn passes_needed(p: f64) -> Option<u64> {
 }
 
 /// A number of things as text, such as `1 run` and `3 runs`.
-pub fn quantity<N: Display + PartialEq + From<u8>>(count: N, thing: &str) -> String {
+pub fn format_count<N: Display + PartialEq + From<u8>>(count: N, thing: &str) -> String {
     let ending = if count == N::from(1) { "" } else { "s" };
     format!("{count} {thing}{ending}")
 }
 
 /// A probability as text, with two digits.
-pub fn probability(p: f64) -> String {
+pub fn format_probability(p: f64) -> String {
     format!("{p:.1e}").trim_end_matches("e0").into()
 }
 
 /// The conclusion from a campaign of `runs` runs, of which `failed` failed and `undecided` were
 /// inconclusive.
-pub fn statement(failed: u64, undecided: u64, runs: u64) -> String {
+pub fn conclusion(failed: u64, undecided: u64, runs: u64) -> String {
     let open = match undecided {
         0 => String::new(),
         1 => ", and 1 was inconclusive".into(),
         _ => format!(", and {undecided} were inconclusive"),
     };
-    let counts = format!("{failed} of {} failed{open}", quantity(runs, "run"));
+    let counts = format!("{failed} of {} failed{open}", format_count(runs, "run"));
     match failed {
         0 if runs == 0 => "nothing was tested, because no run ended".into(),
         0 if undecided == 0 => {
-            let bound = probability(failure_bound(runs));
+            let bound = format_probability(failure_bound(runs));
             format!("{counts}: the failure rate is below {bound} (95 % confidence)")
         }
         0 => counts,
@@ -154,19 +154,19 @@ mod tests {
     #[test]
     fn a_statement_gives_the_rate_and_its_interval() {
         assert_eq!(
-            statement(0, 0, 10_000),
+            conclusion(0, 0, 10_000),
             "0 of 10000 runs failed: the failure rate is below 3.0e-4 (95 % confidence)"
         );
-        assert_eq!(statement(0, 2, 10), "0 of 10 runs failed, and 2 were inconclusive");
+        assert_eq!(conclusion(0, 2, 10), "0 of 10 runs failed, and 2 were inconclusive");
         assert_eq!(
-            statement(3, 1, 1_000),
+            conclusion(3, 1, 1_000),
             "3 of 1000 runs failed, and 1 was inconclusive: a failure rate of 3.0e-3 (95 % \
              confidence interval: 6.2e-4 to 8.7e-3)"
         );
         assert_eq!(
-            statement(1, 0, 1),
+            conclusion(1, 0, 1),
             "1 of 1 run failed: a failure rate of 1.0 (95 % confidence interval: 2.5e-2 to 1.0)"
         );
-        assert_eq!(statement(0, 0, 0), "nothing was tested, because no run ended");
+        assert_eq!(conclusion(0, 0, 0), "nothing was tested, because no run ended");
     }
 }

@@ -42,7 +42,7 @@ pub(super) enum WorkerMessage {
 ///
 /// # Panics
 /// If the suites do not have the scenario of a task.
-pub fn work(suites: &[Suite]) -> bool {
+pub fn run_worker(suites: &[Suite]) -> bool {
     let mut arguments = std::env::args().skip(2);
     let Some(prefix) = arguments.next() else { return false };
     let survives = arguments.next().is_some_and(|argument| argument == SURVIVES_INTERRUPT);

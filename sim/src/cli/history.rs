@@ -62,7 +62,7 @@ pub fn check_history(args: &CheckHistoryArgs) -> Result<u8, Usage> {
         if args.html.is_some() && page.as_ref().is_none_or(|(_, passes)| *passes) {
             page = Some((html(&name, &history, &verdict), verdict.is_ok()));
         }
-        worst = worse(worst, code(&verdict));
+        worst = worse(worst, exit_code(&verdict));
     }
     if let Some(path) = &args.html {
         match page {
@@ -148,7 +148,7 @@ fn word(verdict: &Verdict) -> &'static str {
     }
 }
 
-fn code(verdict: &Verdict) -> u8 {
+fn exit_code(verdict: &Verdict) -> u8 {
     match verdict {
         Verdict::Ok => OK,
         Verdict::Violated(_) => VIOLATION,

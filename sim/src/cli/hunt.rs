@@ -1,6 +1,6 @@
 //! `hunt`: runs the swarm scenarios until a check fails, or until the seeds or the time run out.
 
-use super::run::{CommonArgs, code, run_campaign};
+use super::run::{CommonArgs, exit_code, run_campaign};
 use super::{Usage, show};
 use crate::campaign::Seeds;
 use crate::scenario::{Origin, Scenario, Suite};
@@ -34,7 +34,7 @@ pub fn hunt(suites: &[Suite], args: &HuntArgs) -> Result<u8, Usage> {
     // Without `--max-failures`, the first failure ends the hunt.
     let results = run_campaign(suites, &chosen, seeds, duration, 1, None, &args.common)?;
     show(results.text());
-    Ok(code(&results))
+    Ok(exit_code(&results))
 }
 
 /// The swarm scenarios of the chosen suites.

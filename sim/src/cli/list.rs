@@ -1,7 +1,7 @@
 //! `list`: lists scenarios, planted bugs, checks and coverage marks.
 
 use super::{OK, Usage, show};
-use crate::campaign::quantity;
+use crate::campaign::format_count;
 use crate::oracle::{MARKS, Needs, all_checks};
 use crate::scenario::{Origin, Suite};
 use clap::ValueEnum;
@@ -79,7 +79,7 @@ fn origin(origin: Origin) -> &'static str {
 }
 
 fn scenarios(suite: &Suite) {
-    show(format_args!("{}: {}\n", suite.name, quantity(suite.scenarios.len(), "scenario")));
+    show(format_args!("{}: {}\n", suite.name, format_count(suite.scenarios.len(), "scenario")));
     for scenario in &suite.scenarios {
         let group = origin(scenario.origin);
         show(format_args!("  {:<30} {group:<9} {}\n", scenario.name, scenario.about));
@@ -91,7 +91,7 @@ fn scenarios(suite: &Suite) {
 
 fn bugs(suite: &Suite) {
     let bugs = suite.system.bugs();
-    show(format_args!("{}: {}\n", suite.name, quantity(bugs.len(), "bug")));
+    show(format_args!("{}: {}\n", suite.name, format_count(bugs.len(), "bug")));
     for bug in bugs {
         show(format_args!("  {:<32} {}\n", bug.name, bug.about));
         if let Some((scenario, check)) = bug.directed {

@@ -93,7 +93,7 @@ pub fn main(suites: &[Suite]) -> ExitCode {
 /// commands at the end of the help.
 pub fn main_with_help(suites: &[Suite], others: &str) -> ExitCode {
     if std::env::args().nth(1).as_deref() == Some(campaign::WORKER) {
-        return ExitCode::from(if campaign::work(suites) { OK } else { USAGE });
+        return ExitCode::from(if campaign::run_worker(suites) { OK } else { USAGE });
     }
     let gap = if others.is_empty() { "" } else { "\n\n" };
     let command = Cli::command().after_help(format!("{others}{gap}{EXIT_CODES}"));

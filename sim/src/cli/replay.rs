@@ -80,7 +80,7 @@ impl Level {
 
 pub fn replay(suites: &[Suite], args: &ReplayArgs) -> Result<u8, Usage> {
     let (suite, mut plan) = find(suites, &args.what, args.seed, args.bug.as_deref())?;
-    args.disabled_checks.iter().try_for_each(|name| suggest::check(name))?;
+    args.disabled_checks.iter().try_for_each(|name| suggest::require_check(name))?;
     plan.disabled_checks.extend(args.disabled_checks.clone());
     plan.check().map_err(|error| Usage(error.to_string()))?;
     let job = Job {
@@ -173,16 +173,16 @@ pub(super) fn find<'a>(
         }
         let (suite, mut plan) = read_plan(suites, what)?;
         plan.bug = bug.map(String::from).or(plan.bug);
-        plan.bug.iter().try_for_each(|bug| suggest::bug(suites, &[suite], bug))?;
+        plan.bug.iter().try_for_each(|bug| suggest::require_bug(suites, &[suite], bug))?;
         return Ok((suite, plan));
     }
     let find = |suite: &'a Suite| suite.scenario(what).map(|scenario| (suite, scenario));
     let Some((suite, scenario)) = suites.iter().find_map(find) else {
         let names =
             suites.iter().flat_map(|suite| suite.scenarios.iter().map(|scenario| scenario.name));
-        return Err(suggest::scenario(suites, what, names));
+        return Err(suggest::unknown_scenario(suites, what, names));
     };
-    bug.iter().try_for_each(|bug| suggest::bug(suites, &[suite], bug))?;
+    bug.iter().try_for_each(|bug| suggest::require_bug(suites, &[suite], bug))?;
     Ok((suite, suite.plan(scenario, seed.unwrap_or(0), bug)))
 }
 
@@ -192,12 +192,12 @@ fn read_plan<'a>(suites: &'a [Suite], file: &str) -> Result<(&'a Suite, Plan), U
         .map_err(|error| Usage(format!("cannot read `{file}`: {error}")))?;
     let plan = Plan::from_json(&text).map_err(|error| Usage(format!("`{file}`: {error}")))?;
     let suite = suites.iter().find(|suite| suite.name == plan.suite).ok_or_else(|| {
-        suggest::unknown("suite", &plan.suite, suites.iter().map(|suite| suite.name))
+        suggest::unknown_name("suite", &plan.suite, suites.iter().map(|suite| suite.name))
     })?;
     let ops = plan.service_ops();
     let missing = match (suite.system.as_kv(), suite.system.as_controller()) {
-        (None, _) if ops.iter().any(|op| !op.is_of_controller()) => Some("key/value service"),
-        (_, None) if ops.iter().any(|op| op.is_of_controller()) => Some("shard controller"),
+        (None, _) if ops.iter().any(|op| !op.is_for_controller()) => Some("key/value service"),
+        (_, None) if ops.iter().any(|op| op.is_for_controller()) => Some("shard controller"),
         _ => None,
     };
     if let Some(missing) = missing {

@@ -3,8 +3,8 @@
 use super::campaign_runs::CampaignRuns;
 use super::{INCONCLUSIVE, INTERRUPTED, OK, Usage, VIOLATION, program, show, suggest, width};
 use crate::campaign::{
-    self, CutShort, Finding, Job, Options, Partition, Results, Seeds, failure_report, heading,
-    quantity, replay_command, run_with_timeout,
+    self, CampaignSummary, CutShort, Finding, Job, Options, Partition, Seeds, failure_report,
+    format_count, heading, replay_command, run_with_timeout,
 };
 use crate::runner::{Record, RunReport};
 use crate::scenario::{Origin, Scenario, Suite};
@@ -67,7 +67,7 @@ pub(super) struct CommonArgs {
 }
 
 pub fn run(suites: &[Suite], args: &RunArgs) -> Result<u8, Usage> {
-    let chosen = choose(suites, &args.targets, args.without_targeted)?;
+    let chosen = choose_scenarios(suites, &args.targets, args.without_targeted)?;
     let seeds = args.seeds.0.clone();
     let about = (!args.common.quiet).then(|| introduction(&chosen, &seeds));
     let default_failures = if args.common.bug.is_some() { 1 } else { 10 };
@@ -77,15 +77,15 @@ pub fn run(suites: &[Suite], args: &RunArgs) -> Result<u8, Usage> {
         show(unsupported_text(suite, args.without_targeted));
     }
     show(results.text());
-    Ok(code(&results))
+    Ok(exit_code(&results))
 }
 
 /// Tells a new user what the command does.
 fn introduction(chosen: &[(&str, &Scenario)], seeds: &Range<u64>) -> String {
     format!(
         "{} with {} each. Every run simulates a cluster, injects faults and checks the protocol.",
-        quantity(chosen.len(), "scenario"),
-        quantity(seeds.end.saturating_sub(seeds.start), "seed"),
+        format_count(chosen.len(), "scenario"),
+        format_count(seeds.end.saturating_sub(seeds.start), "seed"),
     )
 }
 
@@ -105,11 +105,11 @@ pub(super) fn run_campaign(
     default_failures: usize,
     mut introduction: Option<String>,
     common: &CommonArgs,
-) -> Result<Results, Usage> {
+) -> Result<CampaignSummary, Usage> {
     if let Some(name) = &common.bug {
-        suggest::bug(suites, &suites_of(suites, chosen), name)?;
+        suggest::require_bug(suites, &suites_of(suites, chosen), name)?;
     }
-    common.disabled_checks.iter().try_for_each(|name| suggest::check(name))?;
+    common.disabled_checks.iter().try_for_each(|name| suggest::require_check(name))?;
     let jobs = CampaignRuns::of(
         chosen,
         seeds,
@@ -150,7 +150,7 @@ fn print_reports(suites: &[Suite], failures: &[(Job, Finding)], timeout: Duratio
     }
     show(format_args!(
         "{}, each with the command that prints its report:\n",
-        quantity(others.len(), "more failure")
+        format_count(others.len(), "more failure")
     ));
     for (job, found) in others {
         show(format_args!("{}: {}\n", heading(job, found), replay_command(&program(), job)));
@@ -183,7 +183,7 @@ fn print_finding(job: &Job, found: &Finding) {
     ));
 }
 
-pub(super) fn code(results: &Results) -> u8 {
+pub(super) fn exit_code(results: &CampaignSummary) -> u8 {
     if matches!(results.cut_short, Some(CutShort::Interrupted)) {
         return INTERRUPTED;
     }
@@ -203,7 +203,7 @@ fn recorded(suites: &[Suite], job: &Job, found: &Finding, timeout: Duration) -> 
 }
 
 /// The scenarios that the targets name, or all scenarios if there are no targets.
-pub(super) fn choose<'a>(
+pub(super) fn choose_scenarios<'a>(
     suites: &'a [Suite],
     targets: &[String],
     without_targeted: bool,
@@ -217,7 +217,7 @@ pub(super) fn choose<'a>(
         || suites.iter().map(|suite| suite.name).chain(all().map(|(_, scenario)| scenario.name));
     if let Some(target) = targets.iter().find(|target| !names().any(|name| name == target.as_str()))
     {
-        return Err(suggest::scenario(suites, target, names()));
+        return Err(suggest::unknown_scenario(suites, target, names()));
     }
     let is_target = |suite: &str, scenario: &Scenario| {
         targets.is_empty()

@@ -2,7 +2,7 @@
 
 use super::replay::{find, is_file};
 use super::{INCONCLUSIVE, OK, Usage, VIOLATION, program, show, suggest, width};
-use crate::campaign::{Finding, Job, failure_report, quantity, run_with_timeout};
+use crate::campaign::{Finding, Job, failure_report, format_count, run_with_timeout};
 use crate::oracle::Violation;
 use crate::plan::Plan;
 use crate::runner::Record;
@@ -59,7 +59,7 @@ fn time(text: &str) -> Result<Duration, String> {
 
 pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
     let (suite, mut plan) = find(suites, &args.what, args.seed, args.bug.as_deref())?;
-    args.disabled_checks.iter().try_for_each(|name| suggest::check(name))?;
+    args.disabled_checks.iter().try_for_each(|name| suggest::require_check(name))?;
     plan.disabled_checks.extend(args.disabled_checks.clone());
     plan.schedule = args.schedule_seed.unwrap_or(plan.schedule);
     plan.check().map_err(|error| Usage(error.to_string()))?;
@@ -92,7 +92,7 @@ pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
     runner.finish_progress();
     write_new(&out, &least.to_json())?;
     let seconds = started.elapsed().as_secs_f64();
-    let taken = format!("{}, {seconds:.1} s", quantity(runner.runs(), "run"));
+    let taken = format!("{}, {seconds:.1} s", format_count(runner.runs(), "run"));
     confirm(suite, &ShrunkFile { out: &out, before: &plan, violation: &violation, timeout, taken })
 }
 

@@ -5,7 +5,7 @@ use crate::scenario::Suite;
 
 /// The error for an unknown name. It suggests similar names or, if there are none, the command that
 /// lists all names.
-pub fn unknown<'a>(what: &str, name: &str, known: impl Iterator<Item = &'a str>) -> Usage {
+pub fn unknown_name<'a>(what: &str, name: &str, known: impl Iterator<Item = &'a str>) -> Usage {
     let mut scored: Vec<(f64, &str)> = known.map(|known| (likeness(name, known), known)).collect();
     scored.sort_by(|one, other| other.0.total_cmp(&one.0).then(one.1.cmp(other.1)));
     scored.dedup();
@@ -23,7 +23,11 @@ pub fn unknown<'a>(what: &str, name: &str, known: impl Iterator<Item = &'a str>)
 }
 
 /// The error for an unknown scenario, for one that the system does not support, or for a suite.
-pub fn scenario<'a>(suites: &[Suite], name: &str, known: impl Iterator<Item = &'a str>) -> Usage {
+pub fn unknown_scenario<'a>(
+    suites: &[Suite],
+    name: &str,
+    known: impl Iterator<Item = &'a str>,
+) -> Usage {
     if suites.iter().any(|suite| suite.name == name) {
         return Usage(format!(
             "`{name}` is a suite; name one of its scenarios (see `list scenarios`)"
@@ -38,7 +42,7 @@ pub fn scenario<'a>(suites: &[Suite], name: &str, known: impl Iterator<Item = &'
             suite.name,
             lacks.join(" and ")
         )),
-        None => unknown("scenario", name, known),
+        None => unknown_name("scenario", name, known),
     }
 }
 
@@ -49,7 +53,7 @@ fn likeness(name: &str, known: &str) -> f64 {
 
 /// Returns an error if none of the chosen suites has this planted bug. The error names the suites
 /// that have it, or similar bugs.
-pub fn bug(suites: &[Suite], chosen: &[&Suite], name: &str) -> Result<(), Usage> {
+pub fn require_bug(suites: &[Suite], chosen: &[&Suite], name: &str) -> Result<(), Usage> {
     let bugs = |suite: &Suite| suite.system.bugs().into_iter().map(|bug| bug.name);
     let has_bug = |suite: &Suite| bugs(suite).any(|known| known == name);
     if chosen.iter().any(|suite| has_bug(suite)) {
@@ -62,7 +66,7 @@ pub fn bug(suites: &[Suite], chosen: &[&Suite], name: &str) -> Result<(), Usage>
         |suites: &[&Suite]| suites.iter().map(|suite| suite.name).collect::<Vec<_>>().join(" and ");
     let owners: Vec<&Suite> = suites.iter().filter(|suite| has_bug(suite)).collect();
     if owners.is_empty() {
-        return Err(unknown("bug", name, chosen.iter().flat_map(|suite| bugs(suite))));
+        return Err(unknown_name("bug", name, chosen.iter().flat_map(|suite| bugs(suite))));
     }
     Err(Usage(format!(
         "cannot plant `{name}` in {}: it is a bug of {} (see `list bugs`)",
@@ -72,12 +76,12 @@ pub fn bug(suites: &[Suite], chosen: &[&Suite], name: &str) -> Result<(), Usage>
 }
 
 /// Returns an error if there is no check with this name.
-pub fn check(name: &str) -> Result<(), Usage> {
+pub fn require_check(name: &str) -> Result<(), Usage> {
     let cards = crate::oracle::all_checks();
     if cards.iter().any(|card| card.id == name) {
         return Ok(());
     }
-    Err(unknown("check", name, cards.iter().map(|card| card.id)))
+    Err(unknown_name("check", name, cards.iter().map(|card| card.id)))
 }
 
 #[cfg(test)]
@@ -87,9 +91,9 @@ mod tests {
     #[test]
     fn similar_names_are_suggested_and_others_are_not() {
         let known = ["initial-election", "re-election", "figure-8", "chaos"];
-        let Usage(near) = unknown("scenario", "inital-elecion", known.into_iter());
+        let Usage(near) = unknown_name("scenario", "inital-elecion", known.into_iter());
         assert!(near.ends_with("did you mean initial-election?"), "{near}");
-        let Usage(far) = unknown("scenario", "zzz", known.into_iter());
+        let Usage(far) = unknown_name("scenario", "zzz", known.into_iter());
         assert!(far.contains("see `list scenarios`"), "{far}");
     }
 }

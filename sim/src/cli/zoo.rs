@@ -81,7 +81,7 @@ fn choose<'a>(suites: &'a [Suite], names: &[String]) -> Result<Vec<(&'a Suite, B
     let is_suite = |name: &str| suites.iter().any(|suite| suite.name == name);
     let every: Vec<&Suite> = suites.iter().collect();
     for name in names.iter().filter(|name| !is_suite(name)) {
-        suggest::bug(suites, &every, name)?;
+        suggest::require_bug(suites, &every, name)?;
     }
     let all = suites
         .iter()

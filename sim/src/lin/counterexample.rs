@@ -67,7 +67,7 @@ pub(super) fn end<S: Spec>(
     search.limit_configurations(budget(partition));
     let returns = sorted_returns(partition);
     let first = first_true(returns.len() - 1, |nth| {
-        let (mut model, ops) = spec.model(&partition.until(returns[nth]), hard);
+        let (mut model, ops) = spec.model(&partition.as_of(returns[nth]), hard);
         search.run(&mut model, &ops, MEMORY) == SearchResult::NotLinearizable
     });
     ViolationEnd { returned: returns[first], is_unwritten: false }
@@ -82,9 +82,9 @@ pub(super) fn minimize<'h, S: Spec>(
     hard: bool,
     end: ViolationEnd,
 ) -> Counterexample {
-    let until = partition.until(end.returned);
+    let until = partition.as_of(end.returned);
     if end.is_unwritten {
-        let core = until.forget(|op| op.returned != end.returned);
+        let core = until.with_unknown_outcomes(|op| op.returned != end.returned);
         return describe(history, &until, &core, end.returned, |_| SearchResult::LimitReached);
     }
     search.limit_configurations(budget(partition));
@@ -95,7 +95,7 @@ pub(super) fn minimize<'h, S: Spec>(
     let returns = sorted_returns(&until);
 
     // The latest start of the window.
-    let after = |from: u64| until.forget(|op| op.returned <= from);
+    let after = |from: u64| until.with_unknown_outcomes(|op| op.returned <= from);
     let forgotten = first_true(returns.len() - 1, |nth| !is_violated(&after(returns[nth])));
     let mut core = if forgotten == 0 { until.clone() } else { after(returns[forgotten - 1]) };
 
@@ -104,7 +104,7 @@ pub(super) fn minimize<'h, S: Spec>(
         candidates.clear();
     }
     for id in candidates {
-        let without = core.forget(|op| op.id == id);
+        let without = core.with_unknown_outcomes(|op| op.id == id);
         if is_violated(&without) {
             core = without;
         }
@@ -140,7 +140,7 @@ fn describe<'h>(
     let mut operations: Vec<&PartitionOp<'h>> =
         returned(until).filter(|op| op.returned >= from).collect();
     operations.sort_by_key(|op| op.invoked);
-    let before = until.forget(|op| op.returned == to);
+    let before = until.with_unknown_outcomes(|op| op.returned == to);
     let prefix = match run(&before) {
         SearchResult::Linearizable(order) => {
             order.into_iter().map(|nth| before.ops[nth].id).collect()

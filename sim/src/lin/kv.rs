@@ -148,7 +148,7 @@ impl<'h> KvModel<'h> {
             self.uses_versions |= match op {
                 KvOp::CasVersion { .. } => true,
                 KvOp::Read { reported, excluded, .. } => *reported != 0 || *excluded != 0,
-                op => op.reported() != 0,
+                op => op.reported_version() != 0,
             };
         }
         let deletes = |timed: &Timed<KvOp<'h>>| {
@@ -163,7 +163,9 @@ impl<'h> KvModel<'h> {
                 KvOp::Read { value: Some(value), reported, .. } if *reported != 0 => {
                     self.read_versions.push((*reported, *value))
                 }
-                op if op.reported() != 0 => self.written_versions.push(op.reported()),
+                op if op.reported_version() != 0 => {
+                    self.written_versions.push(op.reported_version())
+                }
                 _ => {}
             }
         }
@@ -236,14 +238,14 @@ impl<'h> KvModel<'h> {
             KvOp::CasVersion { expect, succeeded: true, .. } => Some(*expect),
             KvOp::Read { reported: 0, .. } => None,
             KvOp::Read { reported, .. } => Some(*reported),
-            op => op.reported().checked_sub(1),
+            op => op.reported_version().checked_sub(1),
         }
     }
 }
 
 impl KvOp<'_> {
     /// The reported version of the value after the operation, or 0.
-    pub(super) fn reported(&self) -> u64 {
+    pub(super) fn reported_version(&self) -> u64 {
         match self {
             KvOp::Read { reported, .. }
             | KvOp::Put { reported, .. }

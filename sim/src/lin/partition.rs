@@ -60,7 +60,7 @@ impl<'h> Partition<'h> {
     }
 
     /// The partition as it was known after event `last`.
-    pub(super) fn until(&self, last: u64) -> Partition<'h> {
+    pub(super) fn as_of(&self, last: u64) -> Partition<'h> {
         let begun = self.ops.iter().filter(|op| op.invoked <= last).cloned();
         let ops = begun
             .filter_map(|op| if op.returned > last { op.with_unknown_outcome() } else { Some(op) });
@@ -70,7 +70,10 @@ impl<'h> Partition<'h> {
     }
 
     /// The partition with the outcome of some operations unknown.
-    pub(super) fn forget(&self, forget: impl Fn(&PartitionOp<'h>) -> bool) -> Partition<'h> {
+    pub(super) fn with_unknown_outcomes(
+        &self,
+        forget: impl Fn(&PartitionOp<'h>) -> bool,
+    ) -> Partition<'h> {
         let ops = self
             .ops
             .iter()

@@ -56,8 +56,8 @@ impl<'h> KvModel<'h> {
                     tree.set_version(content, version);
                 }
             }
-            if op.reported() != 0 && !matches!(op, KvOp::Read { .. }) {
-                tree.set_version(tree.result_of(nth), op.reported());
+            if op.reported_version() != 0 && !matches!(op, KvOp::Read { .. }) {
+                tree.set_version(tree.result_of(nth), op.reported_version());
             }
         }
         Some(tree)

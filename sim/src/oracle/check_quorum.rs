@@ -8,7 +8,7 @@
 //!
 //! - A running server handles messages and timers within [`HANDLED_WITHIN`]. If the leader was
 //!   paused, or if its clock has jumped or changed its rate, then its next check still follows
-//!   within *E*. [`GhostState::measured`] counts only from then on, by the leader's own clock.
+//!   within *E*. [`GhostState::min_elapsed`] counts only from then on, by the leader's own clock.
 //! - This check counts every answer that arrives at the leader, so *t* is never too early.
 //! - If the voters have changed, the time starts again.
 
@@ -73,7 +73,7 @@ impl CheckQuorum {
     /// Checks a server that sends a message as leader.
     fn still_leads(&mut self, known: &GhostState, node: NodeId, limit: Duration) -> CheckResult {
         let Some(leader) = self.leaders.get_mut(&node) else { return Ok(()) };
-        if known.measured(node, leader.confirmed) <= limit {
+        if known.min_elapsed(node, leader.confirmed) <= limit {
             return Ok(());
         }
         let (now, configuration) = (known.stamp.at, known.configuration_of(node));
@@ -83,7 +83,7 @@ impl CheckQuorum {
         }
         let last = leader.last_majority(node, configuration.majority(), now);
         leader.confirmed = leader.confirmed.max(last.unwrap_or(now));
-        let silence = known.measured(node, leader.confirmed);
+        let silence = known.min_elapsed(node, leader.confirmed);
         if silence <= limit {
             return Ok(());
         }

@@ -164,7 +164,7 @@ mod tests {
     /// the configuration, it comes from the committed log.
     #[test]
     fn a_server_without_events_is_checked_against_the_configuration_on_its_disk() {
-        let mut harness = Harness::silent(3, CommitQuorum);
+        let mut harness = Harness::without_events(3, CommitQuorum);
         let members = Members { voters: vec![NodeId(1)], learners: Vec::new() };
         let content = EntryPayload::Membership(Box::new(members));
         let hash = super::super::hash_of_payload(&content);

@@ -90,7 +90,7 @@ impl DisruptiveServer {
         let Some(contact) = self.servers.get_mut(&node) else { return Ok(()) };
         contact.update_handled(known.stamp.at);
         let Some((heard, at)) = contact.handled else { return Ok(()) };
-        let passed = known.measured(node, at);
+        let passed = known.min_elapsed(node, at);
         let is_recent = known.is_steady_since(node, at) && passed + HANDLED_WITHIN < self.timeout;
         if heard != term || !is_recent {
             return Ok(());

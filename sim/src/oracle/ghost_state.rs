@@ -237,15 +237,15 @@ impl GhostState {
     /// The minimum time for which a timer of this server has run if it was set at `since`, by the
     /// server's own clock. Leaves out the time before the server's last pause, and before the last
     /// jump or change of rate of its clock.
-    pub fn measured(&self, node: NodeId, since: Time) -> Duration {
+    pub fn min_elapsed(&self, node: NodeId, since: Time) -> Duration {
         let server = self.server(node);
         let span = self.stamp.at.since(since.max(server.steady_since));
         let nanos = span.as_nanos() * u128::from(server.clock_rate) / 1_000_000;
         Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 
-    /// Whether the timers of a server have run evenly since `since`. Then [`GhostState::measured`]
-    /// returns all the time that has passed on the server's clock.
+    /// Whether the timers of a server have run evenly since `since`. Then
+    /// [`GhostState::min_elapsed`] returns all the time that has passed on the server's clock.
     pub fn is_steady_since(&self, node: NodeId, since: Time) -> bool {
         self.server(node).steady_since <= since
     }

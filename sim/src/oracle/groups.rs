@@ -346,7 +346,7 @@ impl Oracles {
 
     /// Whether all servers run and can exchange messages, without any rule that changes the
     /// traffic.
-    pub fn can_all_talk(&self, view: &View<'_>) -> bool {
+    pub fn is_fully_connected(&self, view: &View<'_>) -> bool {
         let servers: Vec<NodeId> = self
             .groups
             .iter()

@@ -12,7 +12,7 @@
 //!   the round started (§5.4), unless a leader of a later term committed the entry. If a later term
 //!   has a leader, the check ignores the promotion.
 //! - The time counts by the leader's own clock. If the leader is paused or its clock jumps, a round
-//!   seems longer, never shorter. [`GhostState::measured`] leaves out the time before that.
+//!   seems longer, never shorter. [`GhostState::min_elapsed`] leaves out the time before that.
 //! - The disk of a learner can lose entries after the learner has acknowledged them. The check
 //!   ignores such a learner.
 
@@ -73,7 +73,7 @@ impl Invariant for LearnerCaughtUp {
             let Some(entry) = known.committed(missing).filter(|_| !server.lost_data) else {
                 continue;
             };
-            let passed = known.measured(*node, entry.since);
+            let passed = known.min_elapsed(*node, entry.since);
             if passed > self.limit {
                 return Err(format!(
                     "{node} makes the learner {voter} a voter, but {voter} lacks {missing}, which \

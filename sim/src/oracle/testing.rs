@@ -29,7 +29,7 @@ impl<I: Invariant> Harness<I> {
     }
 
     /// Creates servers 1 to `n`, which emit no events.
-    pub fn silent(n: u32, invariant: I) -> Harness<I> {
+    pub fn without_events(n: u32, invariant: I) -> Harness<I> {
         Harness { known: GhostState::new(n), now: Time::ZERO, invariant }
     }
 

@@ -4,7 +4,7 @@
 //! The limit cannot raise a false alarm. When a transfer starts, the leader sets a deadline, at
 //! most an election timeout ahead. A running server handles an expired timer within
 //! [`HANDLED_WITHIN`]. If the leader was paused, or if its clock has jumped or changed its rate,
-//! then at most an election timeout is left until the deadline. [`GhostState::measured`] counts
+//! then at most an election timeout is left until the deadline. [`GhostState::min_elapsed`] counts
 //! only from then on, by the leader's own clock.
 
 use super::ghost_state::HANDLED_WITHIN;
@@ -56,7 +56,7 @@ impl Invariant for TransferEnds {
             // Only a leader sends AppendEntries and InstallSnapshot, so the server still leads.
             Fact::Sent { packet, .. } => {
                 let Some((to, since)) = self.transfers.get(&packet.from) else { return Ok(()) };
-                let passed = known.measured(packet.from, *since);
+                let passed = known.min_elapsed(packet.from, *since);
                 if passed > self.timeout + HANDLED_WITHIN {
                     return Err(format!(
                         "{} has been transferring its leadership to {to} for {passed:?} by its \

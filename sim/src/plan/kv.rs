@@ -118,7 +118,7 @@ pub enum KvOp {
 
 impl KvOp {
     /// Whether this operation is for a shard controller.
-    pub fn is_of_controller(&self) -> bool {
+    pub fn is_for_controller(&self) -> bool {
         matches!(
             self,
             KvOp::Join { .. }

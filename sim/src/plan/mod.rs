@@ -12,7 +12,7 @@ pub(crate) mod trigger;
 
 pub use crate::system::{Knobs, ReadMode};
 pub use check::PlanError;
-pub(crate) use check::printable;
+pub(crate) use check::check_printable;
 pub use kv::KvOp;
 pub use selector::Selector;
 pub use step::{Action, Condition, OnTimeout, RuleAction, Step};

@@ -95,12 +95,12 @@ impl Selector {
     }
 
     /// The largest server number that the selector mentions, or 0.
-    pub fn largest(&self) -> u32 {
+    pub fn max_server_number(&self) -> u32 {
         match self {
             Selector::Server(node) => node.0,
-            Selector::Not(inner) | Selector::Any(_, inner) => inner.largest(),
+            Selector::Not(inner) | Selector::Any(_, inner) => inner.max_server_number(),
             Selector::Or(one, other) | Selector::And(one, other) => {
-                one.largest().max(other.largest())
+                one.max_server_number().max(other.max_server_number())
             }
             _ => 0,
         }

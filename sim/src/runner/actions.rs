@@ -295,7 +295,8 @@ impl PlanRunner {
     fn keep_up(&mut self, at_least: usize) {
         for group in self.by_group(self.all()) {
             let mut up = self.up().and(group);
-            let mut down: Vec<NodeId> = group.minus(up).minus(self.outdated()).iter().collect();
+            let mut down: Vec<NodeId> =
+                group.minus(up).minus(self.outdated_servers()).iter().collect();
             self.rng.shuffle(&mut down);
             while up.len() < at_least
                 && let Some(node) = down.pop()
@@ -362,7 +363,8 @@ impl PlanRunner {
         let to = self.resolve_and_log(to);
         for part in self.by_group(to) {
             let Some(to) = part.iter().next() else { continue };
-            let Some((leader, _)) = self.leader_of(self.up().and(self.group_of(to))) else {
+            let Some((leader, _)) = self.leader_of(self.up().and(self.servers_in_group_of(to)))
+            else {
                 continue;
             };
             if let Some(peer) = self.shared.peer(&self.lab, leader) {

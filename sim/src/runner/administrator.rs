@@ -78,7 +78,7 @@ impl PlanRunner {
     fn check_membership(&mut self, wanted: NodeSet) {
         let Some(node) = wanted.iter().next() else { return };
         let Configuration { voters, members } =
-            self.known(node, |known| known.configuration().clone());
+            self.with_ghost_state(node, |known| known.configuration().clone());
         if (voters, members) != (wanted, wanted) {
             let detail = format!(
                 "a leader confirmed the voters {wanted}, but the committed voters are {voters}, \
@@ -90,7 +90,9 @@ impl PlanRunner {
 
     /// Requests one membership change from a server that claims to lead the group of these voters.
     async fn step_towards(&mut self, rng: &mut Rng, voters: NodeSet) {
-        let Some(group) = voters.iter().next().map(|node| self.group_of(node)) else { return };
+        let Some(group) = voters.iter().next().map(|node| self.servers_in_group_of(node)) else {
+            return;
+        };
         let leads =
             |node: &NodeId| self.shared.peer(&self.lab, *node).is_some_and(|peer| peer.state().1);
         let leaders: Vec<NodeId> = self.up().and(group).iter().filter(leads).collect();

@@ -95,7 +95,7 @@ async fn refuse_to_start(env: Env, lab: &SimHandle, why: &str) {
     // The oracle follows only the first process of each server.
     if !lab.is_second_process(&env) {
         lab.note(Some(node), &format!("REFUSES to start: {why}"));
-        if lab.with_observer(|monitor: &mut Monitor| monitor.refuses_to_start(node, why)) {
+        if lab.with_observer(|monitor: &mut Monitor| monitor.report_refusal(node, why)) {
             lab.execute(SimCommand::End);
         }
     }

@@ -59,7 +59,7 @@ impl PlanRunner {
     /// commit depends on such an acknowledgement.
     fn can_be_spared(&self, node: NodeId) -> bool {
         let others = self.undamaged_servers().minus(node.into());
-        self.known(node, |known| {
+        self.with_ghost_state(node, |known| {
             let is_committed = known.server(node).durable.log.last() <= known.commit_index();
             is_committed && known.configuration().has_majority(others)
         })
@@ -106,7 +106,7 @@ impl PlanRunner {
 
     /// The servers that a peer has refused or would refuse, because their disks are outdated or
     /// were emptied. These servers cannot return to their group.
-    pub fn outdated(&self) -> NodeSet {
+    pub fn outdated_servers(&self) -> NodeSet {
         self.lab.view(|view| self.all().iter().filter(|node| view.is_outdated(*node)).collect())
     }
 }

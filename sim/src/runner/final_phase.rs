@@ -29,7 +29,7 @@ impl PlanRunner {
         self.lab.execute(SimCommand::DisarmCrashes);
         self.end_second_process();
         if let Some(core) = &phase.core {
-            let core = self.resolve_and_log(core).minus(self.outdated());
+            let core = self.resolve_and_log(core).minus(self.outdated_servers());
             self.lab.note(None, &format!("PHASE recover: only {core} is healed"));
             self.heal_core(core);
             for part in self.by_group_or_empty(core) {
@@ -65,7 +65,7 @@ impl PlanRunner {
     /// is reported as not tested.
     fn is_majority(&self, phase: &str, nodes: NodeSet) -> bool {
         let is_majority = nodes.iter().next().is_some_and(|node| {
-            self.known(node, |known| known.configuration().has_majority(nodes))
+            self.with_ghost_state(node, |known| known.configuration().has_majority(nodes))
         });
         if !is_majority {
             self.report_unreached(format!("{phase}: {nodes} are no majority"));
@@ -77,7 +77,7 @@ impl PlanRunner {
     pub fn undamaged_servers(&self) -> NodeSet {
         let corrupted =
             self.lab.with_observer(|monitor: &mut Monitor| monitor.disk_faults().corrupted());
-        self.all().minus(corrupted).minus(self.outdated())
+        self.all().minus(corrupted).minus(self.outdated_servers())
     }
 
     /// The healthy members of each group. A set may be empty.
@@ -91,7 +91,7 @@ impl PlanRunner {
 
     /// The members of a group, according to its committed configuration.
     pub fn members(&self, group: NodeSet) -> NodeSet {
-        let of = |node: NodeId| self.known(node, |known| known.configuration().members);
+        let of = |node: NodeId| self.with_ghost_state(node, |known| known.configuration().members);
         group.iter().next().map_or(NodeSet::NONE, of)
     }
 
@@ -103,7 +103,7 @@ impl PlanRunner {
         let are_reached = |runner: &mut PlanRunner| {
             runner.shared.target_voters.pending().is_empty().then_some(())
         };
-        self.until(deadline, are_reached).await;
+        self.wait_until(deadline, are_reached).await;
         for voters in self.shared.target_voters.pending() {
             if voters.minus(self.undamaged_servers()).is_empty() {
                 let detail =
@@ -201,7 +201,7 @@ impl PlanRunner {
             })
         };
         let settled = |runner: &mut PlanRunner| unsettled(runner).is_none().then_some(());
-        if self.until(deadline, settled).await.is_none() {
+        if self.wait_until(deadline, settled).await.is_none() {
             let why = unsettled(self)
                 .unwrap_or_else(|| "the last shard had only just reached its owner".into());
             self.violate("convergence", format!("{timeout:?} after all faults ended, {why}"))?;
@@ -214,7 +214,7 @@ impl PlanRunner {
     async fn until_equal(&mut self, nodes: NodeSet, deadline: Time) -> Option<String> {
         let differ = |runner: &PlanRunner, (leader, term): (NodeId, Term)| {
             // A membership change may complete or be truncated only now.
-            runner.known(leader, |known| {
+            runner.with_ghost_state(leader, |known| {
                 difference(known, known.configuration().members.and(nodes), term)
             })
         };
@@ -222,7 +222,7 @@ impl PlanRunner {
             let leader = runner.leader_of(nodes)?;
             differ(runner, leader).is_none().then_some(())
         };
-        if self.until(deadline, are_equal).await.is_some() {
+        if self.wait_until(deadline, are_equal).await.is_some() {
             return None;
         }
         Some(match self.leader_of(nodes) {

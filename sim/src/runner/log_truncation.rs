@@ -62,7 +62,7 @@ impl PlanRunner {
     /// server.
     fn others_have(&self, node: NodeId, index: Index) -> bool {
         let others = self.undamaged_servers().minus(node.into());
-        self.known(node, |known| {
+        self.with_ghost_state(node, |known| {
             let Some(entry) = known.server(node).durable.log.get(index) else { return false };
             let copies = known.lasting_copies(index, entry.term, entry.hash).and(others);
             index <= known.commit_index() && known.configuration().has_majority(copies)

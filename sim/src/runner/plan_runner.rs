@@ -91,7 +91,7 @@ impl PlanRunner {
     pub async fn run(&mut self) -> Notes {
         self.start_all();
         let plan = self.plan.clone();
-        let outcome = self.steps(&plan.script).await;
+        let outcome = self.run_steps(&plan.script).await;
         let skipped = outcome == Err(Stop::Skip);
         if outcome.is_ok() {
             self.wait_for_faults().await;
@@ -125,7 +125,8 @@ impl PlanRunner {
 
     /// Waits until all timed faults have happened, because the script may end before them.
     async fn wait_for_faults(&mut self) {
-        self.until(Time::NEVER, |runner| (runner.shared.faults_left() == 0).then_some(())).await;
+        self.wait_until(Time::NEVER, |runner| (runner.shared.faults_left() == 0).then_some(()))
+            .await;
     }
 
     // --- situations that did not occur
@@ -163,7 +164,7 @@ impl PlanRunner {
     }
 
     /// Returns all servers in the group of a server.
-    pub fn group_of(&self, node: NodeId) -> NodeSet {
+    pub fn servers_in_group_of(&self, node: NodeId) -> NodeSet {
         let group = self.plan.group_of(node).expect("only servers belong to a group");
         self.plan.group_servers(group).into_iter().collect()
     }
@@ -234,13 +235,13 @@ impl PlanRunner {
     fn pick_by_log<K: Ord>(&self, of: NodeSet, key: impl Fn(&GhostState, NodeId) -> K) -> NodeSet {
         let first = |part: NodeSet| {
             let member = part.iter().next()?;
-            self.known(member, |known| part.iter().max_by_key(|node| key(known, *node)))
+            self.with_ghost_state(member, |known| part.iter().max_by_key(|node| key(known, *node)))
         };
         self.by_group(of).into_iter().filter_map(first).collect()
     }
 
     /// Reads the oracle's ghost state of a server's group.
-    pub fn known<T>(&self, of: NodeId, look: impl FnOnce(&GhostState) -> T) -> T {
+    pub fn with_ghost_state<T>(&self, of: NodeId, look: impl FnOnce(&GhostState) -> T) -> T {
         self.lab
             .with_observer(|monitor: &mut Monitor| look(monitor.oracles.ghost_state_of_server(of)))
     }
@@ -248,8 +249,8 @@ impl PlanRunner {
     /// Whether the command is committed, and applied by all of these servers that belong to its
     /// group.
     pub fn is_applied(&self, on: NodeSet, proposed: Proposed) -> bool {
-        let on = on.and(self.group_of(proposed.at));
-        self.known(proposed.at, |known| {
+        let on = on.and(self.servers_in_group_of(proposed.at));
+        self.with_ghost_state(proposed.at, |known| {
             let entry = known.committed(proposed.index);
             let is_committed = entry.is_some_and(|entry| entry.hash == proposed.hash);
             is_committed && on.iter().all(|node| known.server(node).applied >= proposed.index)
@@ -259,7 +260,7 @@ impl PlanRunner {
     // --- waiting
 
     /// Waits until `condition` returns a value. Returns `None` at the deadline.
-    pub async fn until<T>(
+    pub async fn wait_until<T>(
         &mut self,
         deadline: Time,
         mut condition: impl FnMut(&mut PlanRunner) -> Option<T>,
@@ -286,13 +287,15 @@ impl PlanRunner {
         proposed: Proposed,
         deadline: Time,
     ) -> bool {
-        let group = self.group_of(proposed.at);
+        let group = self.servers_in_group_of(proposed.at);
         let on = on.and(group);
         loop {
-            let (missing, is_committed): (NodeSet, bool) = self.known(proposed.at, |known| {
-                let missing = on.iter().filter(|node| known.server(*node).applied < proposed.index);
-                (missing.collect(), known.commit_index() >= proposed.index)
-            });
+            let (missing, is_committed): (NodeSet, bool) =
+                self.with_ghost_state(proposed.at, |known| {
+                    let missing =
+                        on.iter().filter(|node| known.server(*node).applied < proposed.index);
+                    (missing.collect(), known.commit_index() >= proposed.index)
+                });
             if missing.is_empty() && is_committed {
                 return self.is_applied(on, proposed);
             }

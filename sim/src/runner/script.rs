@@ -17,7 +17,7 @@ const PROPOSE_AGAIN_AFTER: Duration = Duration::from_secs(2);
 
 impl PlanRunner {
     /// Executes the steps in order.
-    pub fn steps<'a>(
+    pub fn run_steps<'a>(
         &'a mut self,
         steps: &'a [Step],
     ) -> Pin<Box<dyn Future<Output = Result<(), Stop>> + 'a>> {
@@ -63,7 +63,7 @@ impl PlanRunner {
             }
             Step::Repeat { times, steps } => {
                 for _ in 0..*times {
-                    self.steps(steps).await?;
+                    self.run_steps(steps).await?;
                 }
                 Ok(())
             }
@@ -78,7 +78,7 @@ impl PlanRunner {
             let nodes = runner.resolve(of);
             runner.leaders_among(nodes)
         };
-        match self.until(deadline, lead).await {
+        match self.wait_until(deadline, lead).await {
             Some(leaders) => {
                 for (node, term) in leaders {
                     self.lab.note(None, &format!("{node} leads in {term}"));
@@ -200,7 +200,7 @@ impl PlanRunner {
         let deadline = self.lab.now() + timeout.0;
         while self.lab.now() < deadline {
             let via = self.resolve(via).and(group);
-            let Some((leader, _)) = self.until(deadline, |runner| runner.leader_of(via)).await
+            let Some((leader, _)) = self.wait_until(deadline, |runner| runner.leader_of(via)).await
             else {
                 break;
             };
@@ -238,7 +238,7 @@ impl PlanRunner {
         let deadline: Time = self.lab.now() + timeout;
         let command = self.new_command(16);
         loop {
-            let leader = self.until(deadline, |runner| runner.leader_of(on)).await;
+            let leader = self.wait_until(deadline, |runner| runner.leader_of(on)).await;
             let Some((leader, term)) = leader else {
                 return self.violate(
                     "progress",
@@ -283,8 +283,9 @@ impl PlanRunner {
     fn expect_none(&mut self, tag: &str) -> Result<(), Stop> {
         let proposed = self.tags.get(tag).cloned().unwrap_or_default();
         let is_committed = |command: &&Proposed| {
-            let hash = self
-                .known(command.at, |known| known.committed(command.index).map(|entry| entry.hash));
+            let hash = self.with_ghost_state(command.at, |known| {
+                known.committed(command.index).map(|entry| entry.hash)
+            });
             hash == Some(command.hash)
         };
         match proposed.iter().find(is_committed).copied() {
@@ -340,7 +341,7 @@ impl PlanRunner {
     ) -> Result<(), Stop> {
         let deadline = self.lab.now() + timeout.0;
         let is_met = |runner: &mut PlanRunner| runner.is_met(condition).then_some(());
-        if self.until(deadline, is_met).await.is_some() {
+        if self.wait_until(deadline, is_met).await.is_some() {
             return Ok(());
         }
         let detail = format!("not reached within {timeout}: {condition:?}");
@@ -367,7 +368,7 @@ impl PlanRunner {
             Condition::CaughtUp(who) => {
                 let who = self.resolve(who);
                 who.iter().all(|node| {
-                    self.known(node, |known| {
+                    self.with_ghost_state(node, |known| {
                         known.server(node).durable.log.last() >= known.commit_index()
                     })
                 })
@@ -387,8 +388,9 @@ impl PlanRunner {
             }
             Condition::Snapshot(who) => {
                 let who = self.resolve(who);
-                who.iter()
-                    .all(|node| self.known(node, |known| known.server(node).durable.log.base.0 > 0))
+                who.iter().all(|node| {
+                    self.with_ghost_state(node, |known| known.server(node).durable.log.base.0 > 0)
+                })
             }
         }
     }
@@ -396,8 +398,8 @@ impl PlanRunner {
     /// Whether a server's disk holds all of these commands that were proposed to its group. False
     /// if there are none.
     fn is_stored(&self, tagged: &[Proposed], node: NodeId) -> bool {
-        let group = self.group_of(node);
-        self.known(node, |known| {
+        let group = self.servers_in_group_of(node);
+        self.with_ghost_state(node, |known| {
             let log = &known.server(node).durable.log;
             let holds = |command: &Proposed| {
                 log.get(command.index)
@@ -411,7 +413,7 @@ impl PlanRunner {
     async fn wait_for_clients(&mut self, timeout: SimDuration) -> Result<(), Stop> {
         let deadline = self.lab.now() + timeout.0;
         let finished = |runner: &mut PlanRunner| (runner.shared.busy_clients() == 0).then_some(());
-        match self.until(deadline, finished).await {
+        match self.wait_until(deadline, finished).await {
             Some(()) => Ok(()),
             None => {
                 let busy = self.shared.busy_clients();
@@ -433,7 +435,7 @@ impl PlanRunner {
                 runner.lab.with_observer(|monitor: &mut Monitor| monitor.disk_faults().refused());
             (who.minus(refused).is_empty() && who.and(runner.up()).is_empty()).then_some(())
         };
-        match self.until(deadline, refused).await {
+        match self.wait_until(deadline, refused).await {
             Some(()) => Ok(()),
             None => self.violate("agreement", format!("{who} started from a corrupted disk")),
         }
@@ -462,7 +464,7 @@ impl PlanRunner {
         let is_small = |runner: &mut PlanRunner| {
             largest(runner).is_none_or(|(bytes, _)| bytes <= at_most).then_some(())
         };
-        if self.until(deadline, is_small).await.is_some() {
+        if self.wait_until(deadline, is_small).await.is_some() {
             return Ok(());
         }
         let Some((bytes, node)) = largest(self) else { return Ok(()) };

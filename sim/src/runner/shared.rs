@@ -134,7 +134,7 @@ impl Shared {
         });
         let claims: Vec<(NodeId, Term)> = claims.collect();
         let is_violated = lab.with_observer(|monitor: &mut Monitor| {
-            claims.iter().for_each(|(node, term)| monitor.claims_leadership(*node, *term));
+            claims.iter().for_each(|(node, term)| monitor.report_leadership_claim(*node, *term));
             monitor.violation.is_some()
         });
         if is_violated {

@@ -120,15 +120,15 @@ impl TraceRecorder {
     }
 
     /// Writes an event without the decoded content of its message.
-    pub fn undecoded(&mut self, stamp: EventTime, seen: &Observed<'_>) {
+    pub fn write_undecoded(&mut self, stamp: EventTime, seen: &Observed<'_>) {
         match *seen {
             Observed::Sent { packet, sending } => self.sent(stamp, packet, None, sending),
             Observed::Delivered { packet } => self.delivered(stamp, packet, None),
-            _ => self.other(stamp, seen),
+            _ => self.write_event(stamp, seen),
         }
     }
 
-    pub fn durable(&mut self, stamp: EventTime, node: NodeId, change: &DurableChange) {
+    pub fn write_durable_change(&mut self, stamp: EventTime, node: NodeId, change: &DurableChange) {
         let text = match change {
             DurableChange::HardState { term, vote } => {
                 format!(
@@ -146,7 +146,7 @@ impl TraceRecorder {
     }
 
     /// Writes any event except a sent or delivered message.
-    pub fn other(&mut self, stamp: EventTime, seen: &Observed<'_>) {
+    pub fn write_event(&mut self, stamp: EventTime, seen: &Observed<'_>) {
         let (node, level, text) = match seen {
             Observed::Sent { .. } | Observed::Delivered { .. } => return,
             Observed::Lost { packet, why } => {
@@ -195,7 +195,7 @@ impl TraceRecorder {
 
 /// Returns the name and the details of a fault, or of its end, for the history. `None` for other
 /// events.
-pub(super) fn fault(seen: &Observed<'_>) -> Option<(String, String)> {
+pub(super) fn describe_fault(seen: &Observed<'_>) -> Option<(String, String)> {
     Some(match seen {
         Observed::Crashed { node, power: true, .. } => ("power-failure".into(), node.to_string()),
         Observed::Crashed { node, power: false, .. } => ("crash".into(), node.to_string()),

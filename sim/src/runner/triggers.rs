@@ -83,7 +83,7 @@ impl Triggers {
         }
     }
 
-    pub fn are_none(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.armed.is_empty()
     }
 

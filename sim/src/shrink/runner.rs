@@ -142,7 +142,7 @@ impl Runner {
     }
 
     /// Whether a run violates the same check as the original plan.
-    pub fn is_same(&self, report: &RunReport) -> bool {
+    pub fn violates_same_check(&self, report: &RunReport) -> bool {
         report.violation().is_some_and(|violation| violation.check == self.violation.check)
     }
 
@@ -161,7 +161,7 @@ impl Runner {
             }
             report
         };
-        let Some(report) = run(plan).filter(|report| self.is_same(report)) else {
+        let Some(report) = run(plan).filter(|report| self.violates_same_check(report)) else {
             return (None, 1);
         };
         let failed = Failed::of(&report);

@@ -63,7 +63,7 @@ impl Search<'_> {
         let is_free = guard.allows_script_edits(&self.plan);
         // Events after the violation did not cause it.
         if is_free {
-            self.edits("time", times::cuts(self.tester.violation_time(), guard));
+            self.edits("time", times::end_early(self.tester.violation_time(), guard));
             let sleep = times::sleep_for_late_faults(self.tester.violation_time(), guard);
             self.edits("time", vec![sleep]);
         }
@@ -77,12 +77,12 @@ impl Search<'_> {
         self.script(is_free);
         self.edits("final phase", reset::final_phase());
         self.edits("conditions", reset::conditions());
-        self.edits("pauses", times::pauses(&self.plan));
+        self.edits("pauses", times::without_pauses(&self.plan));
         if is_free {
             self.edits("servers", groups::fewer_nodes(&self.plan));
             self.edits("knobs", reset::knobs());
             self.edits("triggers", times::triggers(&self.plan));
-            self.edits("times", times::shorter(&self.plan));
+            self.edits("times", times::shorten_waits(&self.plan));
         }
         !is_same(&before, &self.plan)
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 /// Edits that end the plan after 1/4, 2/4, 3/4 or all of the time until the violation: later faults
 /// and clients are removed, and longer sleeps are shortened. Later faults that the guard protects
 /// move to the new end.
-pub(super) fn cuts(seen: SimDuration, guard: FairnessGuard) -> Vec<Edit> {
+pub(super) fn end_early(seen: SimDuration, guard: FairnessGuard) -> Vec<Edit> {
     let parts = [1, 2, 3, 4].map(|part| whole(seen.0 * part / 4));
     let cut_at = |until| -> Edit { Box::new(move |plan| cut(plan, until, guard)) };
     parts.into_iter().map(cut_at).collect()
@@ -42,7 +42,7 @@ fn cut(plan: &mut Plan, until: SimDuration, guard: FairnessGuard) {
 
 /// Edits that halve the sleeps and the times of the faults, all together, and then remove or halve
 /// individual ones.
-pub(super) fn shorter(plan: &Plan) -> Vec<Edit> {
+pub(super) fn shorten_waits(plan: &Plan) -> Vec<Edit> {
     let mut edits: Vec<Edit> = vec![Box::new(|plan| {
         plan.faults.iter_mut().for_each(|fault| fault.at = half(fault.at));
         each_sleep(plan, |_, span| *span = half(*span));
@@ -91,7 +91,7 @@ fn each_sleep(plan: &mut Plan, mut change: impl FnMut(usize, &mut SimDuration)) 
 }
 
 /// Edits that let clients start at once and never pause: first all clients, then individual ones.
-pub(super) fn pauses(plan: &Plan) -> Vec<Edit> {
+pub(super) fn without_pauses(plan: &Plan) -> Vec<Edit> {
     let mut edits: Vec<Edit> =
         vec![Box::new(|plan| (0..plan.clients.len()).for_each(|at| remove_pauses(plan, at)))];
     edits.extend(
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn nothing_happens_after_the_cut() {
-        let cut = each(cuts(SimDuration::secs(6), FairnessGuard::None));
+        let cut = each(end_early(SimDuration::secs(6), FairnessGuard::None));
         let counts: Vec<(usize, usize)> =
             cut.iter().map(|plan| (plan.faults.len(), plan.clients.len())).collect();
         assert_eq!(counts, [(1, 0), (1, 2), (1, 2), (2, 2)]);
@@ -242,7 +242,7 @@ mod tests {
 
     #[test]
     fn actions_that_undo_faults_happen_at_the_cut_if_there_is_no_control_run() {
-        let cut = each(cuts(SimDuration::secs(6), FairnessGuard::KeepRemedies));
+        let cut = each(end_early(SimDuration::secs(6), FairnessGuard::KeepRemedies));
         let times: Vec<SimDuration> = cut[3].faults.iter().map(|fault| fault.at).collect();
         assert_eq!(times, [1, 5, 6].map(SimDuration::secs));
     }
@@ -267,7 +267,7 @@ mod tests {
             });
             sleeps
         };
-        let edited = each(shorter(&plan()));
+        let edited = each(shorten_waits(&plan()));
         assert_eq!(edited.len(), 1 + 2 * 2 + 2 * 3);
         assert_eq!(sleeps(&edited[0]), [4_000, 1]);
         assert_eq!(edited[0].faults[0].at, SimDuration::millis(500));
@@ -279,7 +279,7 @@ mod tests {
     #[test]
     fn counts_pauses_and_triggers_are_simplified() {
         let mut all = plan();
-        for edits in [counts(&plan()), pauses(&plan()), triggers(&plan())] {
+        for edits in [counts(&plan()), without_pauses(&plan()), triggers(&plan())] {
             edits.iter().for_each(|edit| edit(&mut all));
         }
         assert!(matches!(all.script[1], Step::Agree { count: 1, .. }), "{:?}", all.script);

@@ -174,7 +174,7 @@ impl<S: SystemUnderTest + ?Sized> DiskTracker for WholeDisk<S> {
         changes: &mut Vec<DurableChange>,
     ) -> Result<(), String> {
         let found = self.system.recover(self.node, disk)?;
-        difference(&self.last, &found, changes);
+        append_changes(&self.last, &found, changes);
         self.last = found;
         Ok(())
     }
@@ -185,7 +185,7 @@ impl<S: SystemUnderTest + ?Sized> DiskTracker for WholeDisk<S> {
 }
 
 /// Appends the changes that lead from one durable state to another.
-pub fn difference(old: &Recovered, new: &Recovered, changes: &mut Vec<DurableChange>) {
+pub fn append_changes(old: &Recovered, new: &Recovered, changes: &mut Vec<DurableChange>) {
     if (old.term, old.vote) != (new.term, new.vote) {
         changes.push(DurableChange::HardState { term: new.term, vote: new.vote });
     }

@@ -14,7 +14,7 @@ mod message;
 mod raft_peer;
 
 pub use bugs::{BugClassification, BugInfo, Difficulty, Layer};
-pub use disk::{DiskPart, DiskSummary, DiskTracker, DurableChange, Recovered, difference};
+pub use disk::{DiskPart, DiskSummary, DiskTracker, DurableChange, Recovered, append_changes};
 pub use knobs::{Knobs, ReadMode};
 pub use message::{MessageClass, MessageSummary};
 pub use raft_peer::{ApplyMsg, RaftPeer, ServiceEvent, ServiceObserver};

@@ -70,13 +70,13 @@ impl Cache {
     }
 
     /// The cached measurement for the bug, the column and the limits of `like`.
-    pub fn cell(&self, like: &Measurement) -> Option<&Measurement> {
+    pub fn measurement(&self, like: &Measurement) -> Option<&Measurement> {
         let limits = |cell: &Measurement| (cell.cap, cell.wanted, cell.sample);
         self.cells.get(&key(like)).filter(|known| limits(known) == limits(like))
     }
 
     /// The cached result of a run without a planted bug.
-    pub fn clean(&self, suite: &str, scenario: &str, seed: u64) -> Option<&Baseline> {
+    pub fn baseline(&self, suite: &str, scenario: &str, seed: u64) -> Option<&Baseline> {
         self.clean.get(&(suite.into(), scenario.into(), seed))
     }
 
@@ -84,7 +84,7 @@ impl Cache {
     ///
     /// # Errors
     /// If it cannot be written.
-    pub fn add_cell(&mut self, cell: Measurement) -> Result<()> {
+    pub fn add_measurement(&mut self, cell: Measurement) -> Result<()> {
         write(&mut self.cells_file, &cell)?;
         self.cells.insert(key(&cell), cell);
         Ok(())
@@ -94,7 +94,7 @@ impl Cache {
     ///
     /// # Errors
     /// If it cannot be written.
-    pub fn add_clean(&mut self, run: Baseline) -> Result<()> {
+    pub fn add_baseline(&mut self, run: Baseline) -> Result<()> {
         write(&mut self.clean_file, &run)?;
         self.clean.insert((run.suite.clone(), run.scenario.clone(), run.seed), run);
         Ok(())
@@ -190,37 +190,41 @@ mod tests {
     fn a_reopened_cache_has_its_results() {
         let folder = Folder::of("again");
         let mut cache = folder.open("one");
-        cache.add_cell(cell("a")).unwrap();
-        cache.add_clean(run(4, Some("budget-exceeded"))).unwrap();
+        cache.add_measurement(cell("a")).unwrap();
+        cache.add_baseline(run(4, Some("budget-exceeded"))).unwrap();
         let cache = folder.open("one");
         assert_eq!(
-            cache.cell(&Measurement { runs: 0, detections: Vec::new(), ..cell("a") }),
+            cache.measurement(&Measurement { runs: 0, detections: Vec::new(), ..cell("a") }),
             Some(&cell("a"))
         );
-        assert_eq!(cache.clean("raft", "s", 4), Some(&run(4, Some("budget-exceeded"))));
-        assert_eq!((cache.cell(&cell("b")), cache.clean("raft", "s", 5)), (None, None));
+        assert_eq!(cache.baseline("raft", "s", 4), Some(&run(4, Some("budget-exceeded"))));
+        assert_eq!((cache.measurement(&cell("b")), cache.baseline("raft", "s", 5)), (None, None));
     }
 
     #[test]
     fn results_with_other_limits_or_builds_do_not_count() {
         let folder = Folder::of("otherwise");
-        folder.open("one").add_cell(cell("a")).unwrap();
-        folder.open("one").add_clean(run(4, None)).unwrap();
+        folder.open("one").add_measurement(cell("a")).unwrap();
+        folder.open("one").add_baseline(run(4, None)).unwrap();
         let cache = folder.open("one");
-        assert_eq!(cache.cell(&Measurement { cap: 200, ..cell("a") }), None, "with another cap");
         assert_eq!(
-            cache.cell(&Measurement { wanted: 5, ..cell("a") }),
+            cache.measurement(&Measurement { cap: 200, ..cell("a") }),
+            None,
+            "with another cap"
+        );
+        assert_eq!(
+            cache.measurement(&Measurement { wanted: 5, ..cell("a") }),
             None,
             "with more detections"
         );
         assert_eq!(
-            cache.cell(&Measurement { column: Method::Course, ..cell("a") }),
+            cache.measurement(&Measurement { column: Method::Course, ..cell("a") }),
             None,
             "in the other column"
         );
         let other = folder.open("another");
         assert_eq!(
-            (other.cell(&cell("a")), other.clean("raft", "s", 4)),
+            (other.measurement(&cell("a")), other.baseline("raft", "s", 4)),
             (None, None),
             "with another program"
         );
@@ -229,17 +233,20 @@ mod tests {
     #[test]
     fn an_incomplete_line_is_ignored() {
         let folder = Folder::of("apart");
-        folder.open("one").add_cell(cell("a")).unwrap();
+        folder.open("one").add_measurement(cell("a")).unwrap();
         let path = folder.0.join("cells.jsonl");
         let whole = std::fs::read_to_string(&path).unwrap();
         let half = serde_json::to_string(&cell("b")).unwrap();
         std::fs::write(&path, format!("{whole}{}", &half[..half.len() / 2])).unwrap();
         let mut cache = folder.open("one");
-        assert_eq!((cache.cell(&cell("a")), cache.cell(&cell("b"))), (Some(&cell("a")), None));
-        cache.add_cell(cell("b")).unwrap();
+        assert_eq!(
+            (cache.measurement(&cell("a")), cache.measurement(&cell("b"))),
+            (Some(&cell("a")), None)
+        );
+        cache.add_measurement(cell("b")).unwrap();
         let cache = folder.open("one");
         assert_eq!(
-            (cache.cell(&cell("a")), cache.cell(&cell("b"))),
+            (cache.measurement(&cell("a")), cache.measurement(&cell("b"))),
             (Some(&cell("a")), Some(&cell("b")))
         );
     }

@@ -61,7 +61,7 @@ impl Method {
     }
 
     /// The checks that are disabled for this column.
-    pub fn mute(self) -> Vec<String> {
+    pub fn disabled_checks(self) -> Vec<String> {
         let is_on = |id: &str| match self {
             Method::Course => CLIENT_SIDE.contains(&id) || ENDS_THE_RUN.contains(&id),
             Method::Hunt => true,
@@ -111,8 +111,8 @@ mod tests {
 
     #[test]
     fn the_course_column_has_only_client_side_checks() {
-        assert!(Method::Hunt.mute().is_empty());
-        let (muted, all) = (Method::Course.mute(), all_checks().len());
+        assert!(Method::Hunt.disabled_checks().is_empty());
+        let (muted, all) = (Method::Course.disabled_checks(), all_checks().len());
         assert_eq!(
             muted.len() + Method::client_side_checks().count(),
             all,

@@ -135,12 +135,12 @@ pub fn measure(
         active: 0,
         nanos: 0,
     };
-    if let Some(known) = cache.cell(&cell) {
+    if let Some(known) = cache.measurement(&cell) {
         return Ok(known.clone());
     }
     let mut search = BugSearch {
         scenarios: column.scenarios(suite),
-        disabled_checks: column.mute(),
+        disabled_checks: column.disabled_checks(),
         cell,
         options,
         cache,
@@ -149,7 +149,7 @@ pub fn measure(
         search.run_until_detected()?;
     }
     let cell = search.cell;
-    cache.add_cell(cell.clone())?;
+    cache.add_measurement(cell.clone())?;
     Ok(cell)
 }
 
@@ -203,7 +203,7 @@ impl BugSearch<'_> {
     }
 
     fn record(&mut self, nth: u64, line: &Line) {
-        let clean = self.cache.clean(&self.cell.suite, &line.scenario, line.seed);
+        let clean = self.cache.baseline(&self.cell.suite, &line.scenario, line.seed);
         let cell = &mut self.cell;
         cell.runs += 1;
         cell.nanos += line.virtual_nanos;
@@ -268,7 +268,7 @@ fn run_jobs(
 /// Repeats runs without their bug and with all checks, unless the cache has the results.
 fn without_bug(jobs: &[&Job], options: &Options, cache: &mut Cache) -> Result<()> {
     let unknown =
-        jobs.iter().filter(|job| cache.clean(&job.suite, &job.scenario, job.seed).is_none());
+        jobs.iter().filter(|job| cache.baseline(&job.suite, &job.scenario, job.seed).is_none());
     let jobs: Vec<Job> = unknown
         .map(|job| Job { bug: None, disabled_checks: Vec::new(), ..Job::clone(job) })
         .collect();
@@ -278,7 +278,7 @@ fn without_bug(jobs: &[&Job], options: &Options, cache: &mut Cache) -> Result<()
     let lines = run_jobs(&jobs, usize::MAX, options, cache.scratch_path())?;
     for (job, line) in jobs.iter().zip(lines) {
         let check = line.failure().map(|(check, _)| check.to_string());
-        cache.add_clean(Baseline {
+        cache.add_baseline(Baseline {
             build: cache.build().into(),
             suite: job.suite.clone(),
             scenario: line.scenario,

@@ -5,7 +5,7 @@
 //! is an estimate from a campaign, the calculation uses the lower end of its confidence interval.
 
 use super::{Merged, Usage, series_name};
-use crate::campaign::{failure_interval, passes_needed, probability, quantity};
+use crate::campaign::{failure_interval, format_count, format_probability, passes_needed};
 use std::fmt::Write as _;
 use std::str::FromStr;
 
@@ -66,12 +66,12 @@ impl Rate {
 
     /// The rate as text, and how many runs must pass.
     fn rate_text(self) -> String {
-        let (low, needed) = (probability(self.low()), quantity(self.needed(), "run"));
+        let (low, needed) = (format_probability(self.low()), format_count(self.needed(), "run"));
         let before = match self {
             Rate::Counted(failed, runs) => {
-                format!("{failed} of {} failed, so p was at least {low}", quantity(runs, "run"))
+                format!("{failed} of {} failed, so p was at least {low}", format_count(runs, "run"))
             }
-            Rate::Known(p) => format!("a run failed with p = {}", probability(p)),
+            Rate::Known(p) => format!("a run failed with p = {}", format_probability(p)),
         };
         format!("{before}; at that rate, {needed} in a row pass with a probability of at most 5 %")
     }
@@ -81,7 +81,7 @@ impl Rate {
         format!(
             "{}: {} must pass to show at 95 % confidence that the rate fell\n",
             self.rate_text(),
-            quantity(self.needed(), "clean seed")
+            format_count(self.needed(), "clean seed")
         )
     }
 
@@ -103,11 +103,19 @@ impl FixVerdict {
         let _ = write!(self.text, "    {}: ", rate.rate_text());
         self.text.push_str(&match (failed, needed.saturating_sub(clean)) {
             (1.., _) => {
-                format!("NOT FIXED: {failed} of {} failed", quantity(failed + clean, "new seed"))
+                format!(
+                    "NOT FIXED: {failed} of {} failed",
+                    format_count(failed + clean, "new seed")
+                )
             }
-            (0, 0) => format!("FIXED at 95 % confidence: {} passed", quantity(clean, "new seed")),
+            (0, 0) => {
+                format!("FIXED at 95 % confidence: {} passed", format_count(clean, "new seed"))
+            }
             (0, more) => {
-                format!("NOT YET: {} passed, {more} more must pass", quantity(clean, "new seed"))
+                format!(
+                    "NOT YET: {} passed, {more} more must pass",
+                    format_count(clean, "new seed")
+                )
             }
         });
         if seen > 0 {

@@ -1,7 +1,7 @@
 //! Finds runs whose results are missing, for example because the file of one machine was forgotten.
 
 use super::Merged;
-use crate::campaign::{gaps, quantity};
+use crate::campaign::{format_count, gaps};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::ops::Range;
@@ -10,7 +10,7 @@ use std::ops::Range;
 const SHOWN: usize = 6;
 
 /// The suites and scenarios that have runs.
-pub fn seen(merged: &Merged) -> Vec<(String, String)> {
+pub fn scenarios_with_runs(merged: &Merged) -> Vec<(String, String)> {
     let seen: BTreeSet<_> = merged
         .runs()
         .keys()
@@ -22,7 +22,7 @@ pub fn seen(merged: &Merged) -> Vec<(String, String)> {
 /// Reports which runs of these scenarios and seeds are missing. Returns `None` if there are none. A
 /// run with a planted bug counts like any other. `chosen` must be in the order of the campaign,
 /// because the order determines the partition of each run.
-pub fn find(
+pub fn describe_missing(
     merged: &Merged,
     chosen: &[(String, String)],
     seeds: &Range<u64>,
@@ -43,7 +43,7 @@ pub fn find(
     if count == 0 {
         return None;
     }
-    let mut text = format!("MISSING: {count} of {}\n", quantity(all, "run"));
+    let mut text = format!("MISSING: {count} of {}\n", format_count(all, "run"));
     if let Some(partitions) = partitions {
         let missing = by_partition(&missing_seeds, chosen.len() as u64, seeds.start, partitions);
         for (partition, missing) in (0u128..).zip(missing).filter(|(_, missing)| *missing > 0) {
@@ -53,7 +53,7 @@ pub fn find(
                 text,
                 "    partition {}/{partitions}: {what} of its {}",
                 partition + 1,
-                quantity(its, "run")
+                format_count(its, "run")
             );
         }
     }
@@ -103,11 +103,11 @@ fn gaps_text<'a>(missing_seeds: impl Iterator<Item = (String, &'a [Range<u64>])>
         }
         let shown: Vec<String> = gaps.iter().take(SHOWN).map(range).collect();
         let dots = if gaps.len() > SHOWN { ", ..." } else { "" };
-        let seeds = quantity(size(gaps), "seed");
+        let seeds = format_count(size(gaps), "seed");
         let _ = writeln!(text, "    {name}: {seeds}: {}{dots}", shown.join(", "));
     }
     if more > 0 {
-        let _ = writeln!(text, "    and seeds of {}", quantity(more, "more scenario"));
+        let _ = writeln!(text, "    and seeds of {}", format_count(more, "more scenario"));
     }
     text
 }

@@ -3,9 +3,11 @@
 mod fix;
 mod missing_runs;
 
-use super::run::choose;
+use super::run::choose_scenarios;
 use super::{INCONCLUSIVE, OK, Usage, VIOLATION, one_line, program, show};
-use crate::campaign::{self, FileSummary, Merged, Run, Seeds, Series, quantity, replay_command};
+use crate::campaign::{
+    self, FileSummary, Merged, Run, Seeds, Series, format_count, replay_command,
+};
 use crate::oracle::MARKS;
 use crate::scenario::Suite;
 use fix::Rate;
@@ -68,15 +70,15 @@ pub fn report(suites: &[Suite], args: &ReportArgs) -> Result<u8, Usage> {
     match &args.seeds {
         Some(Seeds(seeds)) => {
             let chosen = if args.of.is_empty() {
-                missing_runs::seen(&merged)
+                missing_runs::scenarios_with_runs(&merged)
             } else {
-                let chosen = choose(suites, &args.of, args.without_targeted)?;
+                let chosen = choose_scenarios(suites, &args.of, args.without_targeted)?;
                 chosen
                     .iter()
                     .map(|(suite, scenario)| (suite.to_string(), scenario.name.to_string()))
                     .collect()
             };
-            let missing = missing_runs::find(&merged, &chosen, seeds, args.partitions);
+            let missing = missing_runs::describe_missing(&merged, &chosen, seeds, args.partitions);
             is_inconclusive |= missing.is_some();
             show(missing.unwrap_or_else(|| "no runs are missing\n".into()));
         }
@@ -92,10 +94,10 @@ pub fn report(suites: &[Suite], args: &ReportArgs) -> Result<u8, Usage> {
         show(fixed.text);
         is_inconclusive |= fixed.is_inconclusive;
     }
-    Ok(code(&merged, is_inconclusive))
+    Ok(exit_code(&merged, is_inconclusive))
 }
 
-fn code(merged: &Merged, is_inconclusive: bool) -> u8 {
+fn exit_code(merged: &Merged, is_inconclusive: bool) -> u8 {
     let mut runs = merged.runs().values().flat_map(BTreeMap::values);
     if runs.clone().any(Run::is_failure) {
         VIOLATION
@@ -136,17 +138,17 @@ fn print_bad_lines(path: &Path, read: &FileSummary) {
         eprintln!("{}:{}: {}", path.display(), bad.line, one_line(&bad.why));
     }
     if let more @ 1.. = read.bad.len().saturating_sub(BAD_SHOWN) {
-        eprintln!("{}: and {}", path.display(), quantity(more, "more line"));
+        eprintln!("{}: and {}", path.display(), format_count(more, "more line"));
     }
 }
 
 fn file_text(path: &Path, read: &FileSummary) -> String {
-    let mut text = format!("{}: {}", path.display(), quantity(read.fresh + read.again, "run"));
+    let mut text = format!("{}: {}", path.display(), format_count(read.fresh + read.again, "run"));
     if read.again > 0 {
         let _ = write!(text, ", {} of these already counted", read.again);
     }
     if !read.bad.is_empty() {
-        let _ = write!(text, "; SKIPPED {}", quantity(read.bad.len(), "unreadable line"));
+        let _ = write!(text, "; SKIPPED {}", format_count(read.bad.len(), "unreadable line"));
     }
     text + "\n"
 }
@@ -225,10 +227,10 @@ fn failures(merged: &Merged, most: usize) -> String {
 
 /// The totals, and notes on runs that did not test everything.
 fn remarks(merged: &Merged) -> String {
-    let (runs, seconds) = (quantity(merged.len(), "run"), merged.virtual_seconds);
+    let (runs, seconds) = (format_count(merged.len(), "run"), merged.virtual_seconds);
     let mut text =
         format!("{runs}: {seconds:.0} simulated seconds, {} messages\n", merged.messages);
-    text.push_str(&campaign::remarks(merged.skipped, &merged.waived, &merged.not_checked));
+    text.push_str(&campaign::coverage_notes(merged.skipped, &merged.waived, &merged.not_checked));
     text
 }
 
@@ -256,7 +258,7 @@ fn statements(merged: &Merged) -> String {
         *all += runs.len() as u64;
     }
     let line = |(series_options, [failed, undecided, all]): (&String, &[u64; 3])| {
-        let statement = campaign::statement(*failed, *undecided, *all);
+        let statement = campaign::conclusion(*failed, *undecided, *all);
         if series_options.is_empty() {
             format!("{statement}\n")
         } else {

@@ -55,7 +55,7 @@ const MAX_NODES: u32 = NodeSet::CAPACITY - 1;
 const ALWAYS_ENABLED: [&str; 2] = ["panic", "budget-exceeded"];
 
 /// Rejects text that would break the lines of a report or control the terminal.
-pub(crate) fn printable(text: &str) -> Result<(), String> {
+pub(crate) fn check_printable(text: &str) -> Result<(), String> {
     if text.contains(char::is_control) {
         return Err(format!("{text:?} contains a control character, such as a line break"));
     }

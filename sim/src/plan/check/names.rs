@@ -1,7 +1,7 @@
 //! Checks that every name in a plan is defined before its first use: servers, clients, bound names,
 //! tags, counts, rules, and images of disks. Also checks that reports can print the names.
 
-use super::{MAX_NODES, PlanError, printable, reject};
+use super::{MAX_NODES, PlanError, check_printable, reject};
 use crate::plan::trigger::NAMES;
 use crate::plan::{Action, Client, Condition, Op, Plan, Selector, Step};
 use std::collections::BTreeSet;
@@ -27,7 +27,8 @@ impl<'a> Names<'a> {
     /// part may use the rules and images of the parts before it.
     pub fn all(&mut self) -> Result<(), PlanError> {
         let plan = self.plan;
-        let check = |place: &str, text: &str| printable(text).or_else(|why| reject(place, why));
+        let check =
+            |place: &str, text: &str| check_printable(text).or_else(|why| reject(place, why));
         check("scenario", &plan.scenario)?;
         plan.sampled.iter().try_for_each(|text| check("sampled", text))?;
         plan.waived.iter().try_for_each(|text| check("waived", text))?;
@@ -88,7 +89,7 @@ impl<'a> Names<'a> {
                 format!("`{selector}`: unknown group {group}; must be 1 to {groups}"),
             );
         }
-        if selector.largest() > servers || selector.max_any_count() > servers {
+        if selector.max_server_number() > servers || selector.max_any_count() > servers {
             return reject(
                 place,
                 format!("`{selector}` refers to more servers than exist ({servers})"),
@@ -205,7 +206,7 @@ impl<'a> Names<'a> {
     }
 
     fn act(&mut self, place: &str, act: &'a Action) -> Result<(), PlanError> {
-        printable(text_of(act)).or_else(|why| reject(place, why))?;
+        check_printable(text_of(act)).or_else(|why| reject(place, why))?;
         match act {
             Action::TakeImage { .. } | Action::RollBack { .. } | Action::Clone { .. } => {
                 self.act_on_image(place, act)

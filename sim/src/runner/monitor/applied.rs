@@ -39,7 +39,7 @@ impl AppliedEntries {
 
     /// Records that a server of the group reported its state at `index`. Returns whether this is
     /// the highest such index of the group so far.
-    pub fn is_first_state(&mut self, group: GroupIndex, index: Index) -> bool {
+    pub fn record_state(&mut self, group: GroupIndex, index: Index) -> bool {
         let highest = &mut self.highest_state[group.slot()];
         let is_first = index > *highest;
         *highest = index.max(*highest);

@@ -46,7 +46,7 @@ impl DiskFaults {
     }
 
     /// A server refuses to start. Returns whether a disk fault justifies that.
-    pub fn refuse(&mut self, node: NodeId) -> bool {
+    pub fn record_refusal(&mut self, node: NodeId) -> bool {
         self.refused.insert(node);
         self.corrupted.or(self.failed_since_boot).contains(node)
     }
@@ -67,15 +67,15 @@ mod tests {
     fn only_a_server_with_a_disk_fault_may_refuse_to_start() {
         let mut faults = DiskFaults::default();
         faults.booting(NODE);
-        assert!(!faults.refuse(NODE), "its disk works");
+        assert!(!faults.record_refusal(NODE), "its disk works");
         faults.set_corrupted(NODE, true);
         faults.booting(NODE);
         assert!(faults.refused().is_empty(), "a new boot clears the refusal");
-        assert!(faults.refuse(NODE));
-        assert!(!faults.refuse(NodeId(2)));
+        assert!(faults.record_refusal(NODE));
+        assert!(!faults.record_refusal(NodeId(2)));
         assert_eq!(faults.refused(), [NODE, NodeId(2)].into_iter().collect());
         faults.set_corrupted(NODE, false);
-        assert!(!faults.refuse(NODE), "the corrupted files were replaced");
+        assert!(!faults.record_refusal(NODE), "the corrupted files were replaced");
     }
 
     #[test]
@@ -84,11 +84,11 @@ mod tests {
         faults.booting(NODE);
         faults.fail(node);
         faults.heal(node);
-        assert!(faults.refuse(NODE), "the disk failed during this boot");
+        assert!(faults.record_refusal(NODE), "the disk failed during this boot");
         faults.booting(NODE);
-        assert!(!faults.refuse(NODE), "the disk has worked since this boot");
+        assert!(!faults.record_refusal(NODE), "the disk has worked since this boot");
         faults.fail(node);
         faults.booting(NODE);
-        assert!(faults.refuse(NODE), "the disk still fails");
+        assert!(faults.record_refusal(NODE), "the disk still fails");
     }
 }

@@ -20,7 +20,7 @@ pub use waiters::Interest;
 
 use super::Record;
 use super::reports::{ClientReport, ServiceReport};
-use super::trace::{TraceLine, TraceRecorder, fault};
+use super::trace::{TraceLine, TraceRecorder, describe_fault};
 use super::triggers::Triggers;
 use crate::history::{Call, History};
 use crate::oracle::{
@@ -160,8 +160,8 @@ impl Monitor {
 
     /// A server refuses to start from its disk. Without a disk fault that is a violation. Returns
     /// whether the run ends.
-    pub fn refuses_to_start(&mut self, node: NodeId, why: &str) -> bool {
-        if self.disks.faults.refuse(node) {
+    pub fn report_refusal(&mut self, node: NodeId, why: &str) -> bool {
+        if self.disks.faults.record_refusal(node) {
             return false;
         }
         let detail = format!("{node} refuses to start: {why}");
@@ -185,7 +185,7 @@ impl Monitor {
     }
 
     /// A server told the runner that it leads.
-    pub fn claims_leadership(&mut self, node: NodeId, term: Term) {
+    pub fn report_leadership_claim(&mut self, node: NodeId, term: Term) {
         self.learn_of(self.oracles.stamp, node, &Fact::AnsweredAsLeader { node, term });
     }
 
@@ -268,7 +268,7 @@ impl Monitor {
         else {
             return;
         };
-        if self.oracles.can_all_talk(view) {
+        if self.oracles.is_fully_connected(view) {
             self.violate(runner_violation("shard-storage", detail, stamp));
         }
         self.disturbances.restart(stamp.at);
@@ -290,7 +290,7 @@ impl Monitor {
                 snapshot = Some((*index, content.len() as u64));
             }
             if let Some(trace) = &mut self.trace {
-                trace.durable(stamp, node, change);
+                trace.write_durable_change(stamp, node, change);
             }
             self.learn_of(stamp, node, &Fact::Durable { node, change });
         }
@@ -412,7 +412,7 @@ impl Monitor {
             }
         }
         // All servers of a group apply the same entries. The oracle needs each effect once.
-        if self.applied.is_first_state(group, index) {
+        if self.applied.record_state(group, index) {
             for event in events {
                 self.marks.shard_event_reported(&event);
                 if let Event::Shard { shard, config, change, .. } = &event {
@@ -522,8 +522,8 @@ impl Monitor {
     fn dispatch(&mut self, stamp: EventTime, seen: &Observed<'_>, view: &View<'_>) {
         self.check_old_copies(stamp, view);
         if let Some(trace) = &mut self.trace {
-            trace.other(stamp, seen);
-            if let Some((what, detail)) = fault(seen) {
+            trace.write_event(stamp, seen);
+            if let Some((what, detail)) = describe_fault(seen) {
                 self.history.annotate(stamp, what, detail);
             }
         }
@@ -582,10 +582,10 @@ impl Observer for Monitor {
         }
         self.oracles.stamp = stamp;
         self.disturbances.observe(stamp.at, seen);
-        if second_process::takes_part(self.second_process, seen) {
-            return self.trace.iter_mut().for_each(|trace| trace.undecoded(stamp, seen));
+        if second_process::is_involved(self.second_process, seen) {
+            return self.trace.iter_mut().for_each(|trace| trace.write_undecoded(stamp, seen));
         }
-        if !self.triggers.are_none() {
+        if !self.triggers.is_empty() {
             self.triggers.observe(stamp, seen);
         }
         match *seen {

@@ -8,7 +8,7 @@ use labrpc::NodeId;
 use labrpc::sim::Observed;
 
 /// Whether an event happens on the node `process`, or concerns a message from or to this node.
-pub fn takes_part(process: NodeId, seen: &Observed<'_>) -> bool {
+pub fn is_involved(process: NodeId, seen: &Observed<'_>) -> bool {
     match *seen {
         Observed::Sent { packet, .. }
         | Observed::Delivered { packet }

@@ -2,7 +2,7 @@
 
 use super::Job;
 use super::finding::Finding;
-use super::statistics::{quantity, statement};
+use super::statistics::{conclusion, format_count};
 use crate::oracle::MARKS;
 use crate::runner::RunSummary;
 use serde::Serialize;
@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 const FLUSH_EVERY: Duration = Duration::from_millis(500);
 
 /// The results of a campaign.
-pub struct Results {
+pub struct CampaignSummary {
     /// Executed runs.
     pub runs: u64,
     /// Runs that did not reach the situation under test.
@@ -70,9 +70,9 @@ struct FindingLine<'a> {
     detail: String,
 }
 
-impl Results {
-    pub(super) fn new(total: u64, json: Option<&Path>) -> std::io::Result<Results> {
-        Ok(Results {
+impl CampaignSummary {
+    pub(super) fn new(total: u64, json: Option<&Path>) -> std::io::Result<CampaignSummary> {
+        Ok(CampaignSummary {
             runs: 0,
             skipped: 0,
             failures: Vec::new(),
@@ -169,7 +169,7 @@ impl Results {
         let _ = writeln!(
             text,
             "{} in {seconds:.1} s ({:.0} a second): {:.0} simulated seconds, {} messages",
-            quantity(self.runs, "run"),
+            format_count(self.runs, "run"),
             self.runs as f64 / seconds,
             self.virtual_seconds,
             self.messages
@@ -180,27 +180,27 @@ impl Results {
                 "runs were repeated in another process; digests match unless reported above"
             );
         }
-        text.push_str(&remarks(self.skipped, &self.waived, &self.not_checked));
+        text.push_str(&coverage_notes(self.skipped, &self.waived, &self.not_checked));
         text.push_str(&self.early_end());
-        let _ = writeln!(text, "{}", self.statement());
+        let _ = writeln!(text, "{}", self.conclusion());
         text
     }
 
     /// Returns the reason why the campaign ended before all runs were done, as text.
     fn early_end(&self) -> String {
         let counted = self.counted_runs();
-        let made = format!("{counted} of {} done", quantity(self.total, "run"));
+        let made = format!("{counted} of {} done", format_count(self.total, "run"));
         match &self.cut_short {
             Some(CutShort::Error(error)) => format!("CUT SHORT: {error}: {made}\n"),
             Some(CutShort::Interrupted) => format!("interrupted: {made}\n"),
             Some(CutShort::Failures(most)) if counted < self.total => {
                 let later = match self.runs.saturating_sub(counted) {
                     0 => String::new(),
-                    later => format!("; not counted: {}", quantity(later, "later run")),
+                    later => format!("; not counted: {}", format_count(later, "later run")),
                 };
                 format!(
                     "stopped after {} (--max-failures): {made}{later}\n",
-                    quantity(*most, "failure")
+                    format_count(*most, "failure")
                 )
             }
             _ => String::new(),
@@ -222,7 +222,7 @@ impl Results {
     }
 
     /// Returns the conclusion about the failure rate, as text.
-    pub fn statement(&self) -> String {
+    pub fn conclusion(&self) -> String {
         let count = |is_failure: bool| {
             let found = self.job_numbers.iter().zip(&self.failures);
             let mut job_numbers: Vec<u64> = found
@@ -232,7 +232,7 @@ impl Results {
             job_numbers.dedup();
             job_numbers.len() as u64
         };
-        statement(count(true), count(false), self.counted_runs())
+        conclusion(count(true), count(false), self.counted_runs())
     }
 }
 
@@ -271,21 +271,21 @@ fn with_path(path: &Path, error: &std::io::Error) -> std::io::Error {
 }
 
 /// Notes on runs that did not test everything, as text.
-pub fn remarks(
+pub fn coverage_notes(
     skipped: u64,
     waived: &BTreeMap<String, u64>,
     not_checked: &BTreeMap<String, u64>,
 ) -> String {
     let mut text = String::new();
     if skipped > 0 {
-        let runs = quantity(skipped, "run");
+        let runs = format_count(skipped, "run");
         let _ = writeln!(text, "{runs} did not reach the situation under test");
     }
     for (why, runs) in waived {
-        let _ = writeln!(text, "waived in {}: {why}", quantity(*runs, "run"));
+        let _ = writeln!(text, "waived in {}: {why}", format_count(*runs, "run"));
     }
     for (check, runs) in not_checked {
-        let runs = quantity(*runs, "run");
+        let runs = format_count(*runs, "run");
         let _ =
             writeln!(text, "NOT CHECKED in {runs}, since the system reports too little: {check}");
     }
