@@ -19,7 +19,7 @@ use futures::future::{Either, select};
 use labrpc::net::{AdminRequests, Counters, Host, HostConfig, StartError, Tls};
 use labrpc::{Env, NodeId};
 use shardlab::raft::{self, DriverOptions, ProposeError};
-use shardlab::rsm::{self, Request, Response, Servers};
+use shardlab::rsm::{self, Request, Response, SharedServers};
 use shardlab::shardkv::{self, ShardKv, Timing};
 use shardlab::shardmaster::{self, ShardMaster};
 use std::future::Future;
@@ -115,7 +115,7 @@ pub async fn run(
     let booted = async {
         let members = data_dir.initial_members();
         let boot = boot(cluster, node, (own, load), bug, &host, &stop_requested, members);
-        match select(pin!(boot), pin!(host.halted())).await {
+        match select(pin!(boot), pin!(host.wait_until_halted())).await {
             Either::Left((server, _)) => server,
             Either::Right((reason, _)) => Err(NodeError::Halted(reason)),
         }
@@ -128,7 +128,7 @@ pub async fn run(
             return Ok(());
         }
     };
-    let outcome = match select(pin!(host.halted()), stop).await {
+    let outcome = match select(pin!(host.wait_until_halted()), stop).await {
         Either::Left((reason, _)) => Err(NodeError::Halted(reason)),
         Either::Right(_) => leave(&host, &server, gateway).await,
     };
@@ -151,7 +151,7 @@ async fn leave(
         }
         transfer_leadership(&env, server).await;
     };
-    match select(pin!(leaving), pin!(host.halted())).await {
+    match select(pin!(leaving), pin!(host.wait_until_halted())).await {
         Either::Left(_) => Ok(()),
         Either::Right((reason, _)) => Err(NodeError::Halted(reason)),
     }
@@ -236,7 +236,7 @@ async fn boot(
     let admin =
         Admin { host: host.clone(), own, raft: raft.clone(), registry: registry.clone(), load };
     env.spawn(admin.serve(requests, stop_requested.clone()));
-    env.spawn(registry.clone().greet(host.clone(), node.role));
+    env.spawn(registry.clone().exchange_with_role(host.clone(), node.role));
     env.spawn(registry.synchronize(Arc::downgrade(host), env.clone(), true));
     let (name, role, address) = (&node.name, node.role, &node.address);
     tracing::info!(
@@ -285,7 +285,7 @@ async fn boot_service(
                 shardkv::GroupSettings { group, shards: cluster.shards, ..Default::default() };
             let masters =
                 cluster.with_role(NodeRole::Controller).map(|node| node.id).collect::<Vec<_>>();
-            let masters = Servers::from(masters);
+            let masters = SharedServers::from(masters);
             env.spawn(refresh_controller(masters.clone(), registry.clone(), env.clone()));
             let timing = Timing::default();
             let mut config =
@@ -298,7 +298,7 @@ async fn boot_service(
 }
 
 /// Keeps the list of the controller's servers current: the controller's members can change.
-async fn refresh_controller(masters: Servers, registry: Registry, env: Env) {
+async fn refresh_controller(masters: SharedServers, registry: Registry, env: Env) {
     loop {
         masters.set(&registry.with_role(NodeRole::Controller));
         env.sleep(CONTROLLER_REFRESH_INTERVAL).await;
