@@ -206,8 +206,8 @@ fn messages_larger_than_a_tls_record_arrive_intact() {
 /// gets.
 #[test]
 fn a_peer_without_a_valid_certificate_is_rejected_with_a_reason() {
-    type Sign = fn(&Authority) -> Option<Arc<CertifiedKey>>;
-    let cases: [(Sign, &str, &str); 7] = [
+    type SignOrOmit = fn(&Authority) -> Option<Arc<CertifiedKey>>;
+    let cases: [(SignOrOmit, &str, &str); 7] = [
         (|_| None, "sent no certificate: configure one", "the peer received none"),
         (
             |_| Some(read(&Authority::new("another authority").of_client())),
