@@ -14,7 +14,8 @@ use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
@@ -70,6 +71,13 @@ impl Nodes {
         kill_process(pid, signal).unwrap();
     }
 
+    fn kill(&mut self, node: &NodeConfig) {
+        let mut child = self.children.remove(&node.name).expect("the node is running");
+        child.kill().unwrap();
+        let status = child.wait().unwrap();
+        assert_eq!(status.signal(), Some(9), "{} exited with {status}", node.name);
+    }
+
     /// Starts a graceful stop.
     fn terminate(&mut self, node: &NodeConfig) {
         self.signal(node, Signal::TERM);
@@ -111,7 +119,9 @@ impl Nodes {
     /// Stops all nodes gracefully. Panics if a node exits with an error.
     pub async fn stop(mut self) {
         self.assert_all_running();
-        let nodes: Vec<NodeConfig> = self.config.nodes.values().cloned().collect();
+        let is_running = |node: &&NodeConfig| self.children.contains_key(&node.name);
+        let nodes: Vec<NodeConfig> =
+            self.config.nodes.values().filter(is_running).cloned().collect();
         nodes.iter().for_each(|node| self.terminate(node));
         for node in &nodes {
             self.wait_for_exit(node).await;
@@ -120,6 +130,21 @@ impl Nodes {
 
     /// Waits until a stopping node has exited. The exit code must be 0.
     async fn wait_for_exit(&mut self, node: &NodeConfig) {
+        let status = self.exit_status(node).await;
+        assert!(status.success(), "{} stopped with {status}", node.name);
+    }
+
+    /// Starts a node that has lost its files. It must refuse to run.
+    async fn assert_start_refused(&mut self, node: &NodeConfig) {
+        self.start_node(node);
+        self.stopping.extend(self.children.remove_entry(&node.name));
+        let status = self.exit_status(node).await;
+        let log = std::fs::read_to_string(node.dir.join("log")).unwrap();
+        let is_refused = status.code() == Some(1) && log.contains("has run before");
+        assert!(is_refused, "{} lost its files, and exited with {status}", node.name);
+    }
+
+    async fn exit_status(&mut self, node: &NodeConfig) -> ExitStatus {
         let deadline = Instant::now() + STOP_TIMEOUT;
         let child = self.stopping.get_mut(&node.name).expect("the node is stopping");
         let status = loop {
@@ -129,8 +154,8 @@ impl Nodes {
             assert!(Instant::now() < deadline, "{} does not stop", node.name);
             sleep(Duration::from_millis(10)).await;
         };
-        assert!(status.success(), "{} stopped with {status}", node.name);
         self.stopping.remove(&node.name);
+        status
     }
 }
 
@@ -148,6 +173,8 @@ pub struct Nemesis {
     pub nodes: Nodes,
     client: Client,
     recorder: Recorder,
+    /// The node that has lost its disk.
+    lost: Arc<OnceLock<NodeConfig>>,
 }
 
 enum Step {
@@ -160,11 +187,11 @@ enum Step {
 impl Nemesis {
     pub async fn new(nodes: Nodes, recorder: &Recorder) -> Nemesis {
         let client = connect(&nodes.config).await;
-        Nemesis { nodes, client, recorder: recorder.clone() }
+        Nemesis { nodes, client, recorder: recorder.clone(), lost: Arc::default() }
     }
 
-    /// Executes a plan. On return all nodes are running and members of their groups, and all groups
-    /// are in the configuration.
+    /// Executes a plan. On return, all nodes with a disk are running and members of their groups,
+    /// and all groups are in the configuration.
     pub async fn execute(&mut self, plan: Vec<(Duration, Action)>) {
         let start = Instant::now();
         // Configuration changes run one after another. If one is waiting already, the next one is
@@ -180,6 +207,7 @@ impl Nemesis {
         let changing_members = tokio::spawn(change_members(
             file.clone(),
             config.clone(),
+            self.lost.clone(),
             received,
             self.recorder.clone(),
         ));
@@ -207,6 +235,10 @@ impl Nemesis {
                 }
                 Step::Fault(node, fault, duration) => {
                     let fault = self.inject_fault(&node, fault, duration);
+                    if fault == NodeFault::LoseDisk {
+                        let replace = Action::SetMembers { role: node.role, without: 0 };
+                        schedule.insert(numbered(at + duration), Step::Start(replace));
+                    }
                     schedule.insert(numbered(at + duration), Step::Heal(node, fault));
                 }
                 Step::Start(change) => {
@@ -232,6 +264,7 @@ impl Nemesis {
     /// Returns the nodes of a group in the order in which faults affect them.
     async fn targets(&self, role: NodeRole, leader: bool, first: usize) -> Vec<NodeConfig> {
         let mut nodes: Vec<NodeConfig> = self.nodes.config.with_role(role).cloned().collect();
+        nodes.retain(|node| self.lost.get().is_none_or(|lost| lost.id != node.id));
         let mut first = first;
         if leader {
             let requests = nodes.iter().map(|node| self.client.status(node.id, STATUS_TIMEOUT));
@@ -246,7 +279,7 @@ impl Nemesis {
     }
 
     /// Injects a fault. Returns the actual fault: a node that is still starting is killed instead
-    /// of stopped.
+    /// of stopped, and keeps its disk.
     fn inject_fault(
         &mut self,
         node: &NodeConfig,
@@ -254,18 +287,18 @@ impl Nemesis {
         duration: Duration,
     ) -> NodeFault {
         let has_started = processes::running_pid(node).unwrap().is_some();
-        let fault = if fault == NodeFault::Stop && !has_started { NodeFault::Kill } else { fault };
+        let needs_start = matches!(fault, NodeFault::Stop | NodeFault::LoseDisk);
+        let fault = if needs_start && !has_started { NodeFault::Kill } else { fault };
         self.log(
             &format!("{fault:?}").to_lowercase(),
             &format!("{} for {duration:.1?}", node.name),
         );
         match fault {
-            NodeFault::Kill => {
-                let mut child =
-                    self.nodes.children.remove(&node.name).expect("all nodes are running");
-                child.kill().unwrap();
-                let status = child.wait().unwrap();
-                assert_eq!(status.signal(), Some(9), "{} exited with {status}", node.name);
+            NodeFault::Kill => self.nodes.kill(node),
+            NodeFault::LoseDisk => {
+                self.nodes.kill(node);
+                std::fs::remove_dir_all(node.dir.join("disk")).unwrap();
+                self.lost.get_or_init(|| node.clone());
             }
             NodeFault::Stop => self.nodes.terminate(node),
             NodeFault::Pause => self.nodes.signal(node, Signal::STOP),
@@ -279,6 +312,7 @@ impl Nemesis {
     async fn heal(&mut self, node: &NodeConfig, fault: NodeFault) {
         match fault {
             NodeFault::Kill => self.nodes.start_node(node),
+            NodeFault::LoseDisk => self.nodes.assert_start_refused(node).await,
             NodeFault::Stop => {
                 self.nodes.wait_for_exit(node).await;
                 self.nodes.start_node(node);
@@ -351,22 +385,30 @@ async fn configure(client: Client, mut changes: mpsc::Receiver<Action>, recorder
 }
 
 /// Executes membership changes. At the end, makes all servers members, so that each server has to
-/// reach the latest state.
+/// reach the latest state. If a server has lost its disk, each change of its group leaves out this
+/// server, whichever server the plan names.
 async fn change_members(
     file: PathBuf,
     config: ClusterConfig,
+    lost: Arc<OnceLock<NodeConfig>>,
     mut changes: mpsc::Receiver<Action>,
     recorder: Recorder,
 ) {
+    let lost_in = |role| {
+        let lost = lost.get()?;
+        config.with_role(role).position(|node| node.id == lost.id)
+    };
     while let Some(change) = changes.recv().await {
         let Action::SetMembers { role, without } = change else {
             unreachable!("this is no membership change")
         };
+        let without = lost_in(role).unwrap_or(without);
+        let change = Action::SetMembers { role, without };
         let result = set_members(&file, &config, role, Some(without)).await;
         log(&recorder, "members", &format!("{change}: {}", result.unwrap_or_else(|error| error)));
     }
     for role in roles() {
-        while let Err(error) = set_members(&file, &config, role, None).await {
+        while let Err(error) = set_members(&file, &config, role, lost_in(role)).await {
             log(&recorder, "members", &error);
         }
     }

@@ -45,6 +45,9 @@ pub enum NodeFault {
     DropOutgoing,
     /// Drop messages from the rest of its group to the node.
     DropIncoming,
+    /// Kill the process and delete its files. The node must refuse to start again, and the spare
+    /// replaces it.
+    LoseDisk,
 }
 
 impl NodeFault {
@@ -54,7 +57,7 @@ impl NodeFault {
             NodeFault::Isolate => Some((true, true)),
             NodeFault::DropOutgoing => Some((true, false)),
             NodeFault::DropIncoming => Some((false, true)),
-            NodeFault::Kill | NodeFault::Stop | NodeFault::Pause => None,
+            NodeFault::Kill | NodeFault::Stop | NodeFault::Pause | NodeFault::LoseDisk => None,
         }
     }
 }
@@ -146,6 +149,11 @@ pub fn generate(seed: u64, length: Duration, links: bool) -> Vec<(Duration, Acti
             at += end + rng.duration_between(RECOVERY_TIME.0, RECOVERY_TIME.1);
         }
     }
+    // Only one disk is lost, because a group has only one spare.
+    let lost = Rng::new(seed, "lost disk").below(actions.len() as u64) as usize;
+    if let (_, Action::InjectFaults { faults, .. }) = &mut actions[lost] {
+        faults[0].fault = NodeFault::LoseDisk;
+    }
     let mut rng = Rng::new(seed, "configurations");
     let mut at = rng.duration_between(CHANGE_INTERVAL.0, CHANGE_INTERVAL.1);
     while at < length {
@@ -229,7 +237,7 @@ mod tests {
 
     #[test]
     fn every_group_recovers_between_faults_and_every_action_occurs() {
-        let mut seen = [0; 10];
+        let mut seen = [0; 11];
         for seed in 0..50 {
             let actions = generate(seed, ROUND, true);
             for role in roles() {
@@ -256,16 +264,17 @@ mod tests {
             }
             for (_, action) in &actions {
                 match action {
-                    Action::Move(shard, _) => seen[6] += usize::from(shard.0 < SHARDS),
-                    Action::Leave(_) => seen[7] += 1,
-                    Action::Join(_) => seen[8] += 1,
+                    Action::Move(shard, _) => seen[7] += usize::from(shard.0 < SHARDS),
+                    Action::Leave(_) => seen[8] += 1,
+                    Action::Join(_) => seen[9] += 1,
                     Action::SetMembers { without, .. } => {
-                        seen[9] += usize::from(*without < SERVERS + SPARES);
+                        seen[10] += usize::from(*without < SERVERS + SPARES);
                     }
                     Action::InjectFaults { .. } => {}
                 }
             }
         }
-        assert!(seen.iter().all(|count| *count > 50), "{seen:?}");
+        assert_eq!(seen[NodeFault::LoseDisk as usize], 50, "each plan loses one disk");
+        assert_eq!(seen.iter().filter(|count| **count > 50).count(), 10, "{seen:?}");
     }
 }
