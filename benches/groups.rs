@@ -40,8 +40,8 @@ fn main() {
     );
     let (duration, limit) = (moved.duration, moved.limit());
     println!(
-        "time from when both groups have the configuration until the new owner serves the shard: \
-         {duration:.1?} (allowed: {limit:.1?})"
+        "the new owner serves the shard {duration:.1?} after the old and the new owner have \
+         adopted the new configuration (allowed: {limit:.1?})"
     );
     for (when, times) in [("during the move", &moved.during), ("before and after", &moved.baseline)]
     {

@@ -19,7 +19,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// The seed whose plans have the course's own settings and sizes.
 const SEED: u64 = 0;
-/// The default number of executions of each scenario.
+/// The default number of rounds. A round runs each scenario once.
 const ROUNDS: usize = 9;
 
 /// Measures the course scenarios of these suites. The first number among the program's arguments

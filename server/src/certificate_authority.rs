@@ -40,7 +40,8 @@ pub struct CertificateAuthority {
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
     #[error(
-        "cannot use the CA key `{}`: {reason}; restore it, or sign certificates for new nodes yourself",
+        "cannot use the CA key `{}`: {reason}; restore the key, or sign certificates for new nodes \
+         yourself",
         .path.display()
     )]
     Key { path: PathBuf, reason: String },
@@ -151,7 +152,7 @@ fn ca_params(cluster: u64) -> CertificateParams {
     params
 }
 
-/// Writes a file that has its final mode from the start, so that other users can never read a key.
+/// Writes a file. Sets the mode when it creates the file, so that other users can never read a key.
 fn write(path: &Path, text: &str, mode: u32) -> Result<(), CertificateError> {
     let failed = |error| CertificateError::Write { path: path.into(), error };
     // An existing file would keep its mode.

@@ -164,8 +164,9 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         directed: ("follower-with-a-longer-stale-log", "progress"),
     }
     /// A leader restarts, wins another election, and numbers its rounds of heartbeats from 1 again.
-    /// A follower then rejects an AppendEntries from before the restart. The leader mistakes this
-    /// rejection for a reply to its current round, and confirms a read.
+    /// A follower then rejects an AppendEntries from before the restart. The rejection repeats the
+    /// old round number. So the leader mistakes the rejection for a reply to its current round, and
+    /// confirms a read.
     StaleRoundConfirmsReads = "stale-round-confirms-reads" {
         layer: Replication,
         difficulty: (Medium, because "a message must arrive after its term has ended, as for \
@@ -401,7 +402,7 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         directed: ("power-lost-while-catching-up", "recovery"),
     }
     /// A server does not store its identity at its first start. If the server later loses its log,
-    /// it starts with an empty log instead of refusing to start.
+    /// the disk looks new. So the server starts with an empty log instead of refusing to start.
     IdentityNotWritten = "identity-not-written" {
         layer: Persistence,
         difficulty: (Easy, because "the first write shows the bug"),
@@ -521,8 +522,9 @@ with_membership_bugs! { ($) raft OF_BASIC_RAFT
         rule: "thesis 6.4, step 3",
         directed: none,
     }
-    /// A follower asks the leader for a read index, and uses the index from the reply to an earlier
-    /// request. But the leader may have committed more entries since that reply.
+    /// A follower asks the leader for a read index. A late reply to an earlier request then
+    /// arrives, and the follower uses the index from this reply. But the leader may have committed
+    /// more entries since that reply.
     EarlierReadIndexAccepted = "earlier-read-index-accepted" {
         layer: Replication,
         difficulty: (Medium, because "the reply to one request must arrive after the next request"),

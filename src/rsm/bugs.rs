@@ -70,8 +70,9 @@ bugs! { ($) rsm OF_REQUESTS
         rule: "§8; the course: no more entries than operations",
         directed: ("kv-retries-at-a-slow-leader", "retry-storm"),
     }
-    /// A client gets the result of the entry at its command's index, even if that entry is another
-    /// command. Only index and term together name an entry (thesis 3.5).
+    /// A server appends a client's command at an index. The server replies with the result of the
+    /// entry at this index, even if another leader has replaced the entry. Only index and term
+    /// together name an entry (thesis 3.5).
     ReplyByIndexOnly = "reply-by-index-only" {
         layer: Service,
         difficulty: Easy,
@@ -229,8 +230,9 @@ bugs! { ($) rsm OF_REQUESTS
         rule: "thesis 6.4, step 3",
         directed: ("kv-read-at-a-follower-of-a-deposed-leader", "reply-matches-log"),
     }
-    /// A follower asks the leader for a read index, and uses the index from the reply to an earlier
-    /// request. But the leader may have committed more entries since that reply.
+    /// A follower asks the leader for a read index. A late reply to an earlier request then
+    /// arrives, and the follower uses the index from this reply. But the leader may have committed
+    /// more entries since that reply.
     EarlierReadIndexAccepted = "earlier-read-index-accepted" {
         layer: Service,
         difficulty: (Medium, because "the reply to one request must arrive after the next request"),
@@ -250,8 +252,8 @@ bugs! { ($) rsm OF_REQUESTS
     /// state that it showed before the restart.
     StaleReadAfterRestart = "stale-read-after-restart" {
         layer: Service,
-        difficulty: (Medium, because "the server must restart between two reads of one client, \
-            without a connection to its leader"),
+        difficulty: (Medium, because "the server must be cut off from its leader, and restart \
+            between two reads of one client"),
         rule: "a server never shows a client an older state than before",
         directed: ("kv-stale-read-after-a-restart", "stale-read"),
     }

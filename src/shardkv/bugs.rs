@@ -64,9 +64,9 @@ bugs! { ($) shardkv ALL
         rule: "the course, part 4B: groups exchange shards without a deadlock",
         directed: ("shard-exchanged-at-once", "convergence"),
     }
-    /// A leader starts to fetch shards when the controller sends it a new configuration, but not
-    /// when it finds this configuration in its log. So if the leader changes during a move, the
-    /// next leader does not continue the move.
+    /// A leader fetches shards only if it has asked the controller for a configuration. A later
+    /// leader finds the new configuration in its log, and does not ask. So if the leader changes
+    /// during a move, the next leader does not continue the move.
     MigrationTaskLost = "migration-task-lost" {
         layer: Shards,
         difficulty: Medium,
@@ -137,8 +137,8 @@ bugs! { ($) shardkv ALL
         rule: "the course, part 4B: a group stops serving only the shards that it loses",
         directed: ("shard-moves-under-load", "shard-ownership"),
     }
-    /// A group asks the previous owner of a shard to delete its frozen copy. If no reply arrives in
-    /// time, the group assumes that the copy is gone, and does not ask again.
+    /// The group that has received a shard asks the previous owner to delete the frozen copy. If no
+    /// reply arrives in time, the group assumes that the copy is gone, and does not ask again.
     DeletionPresumed = "deletion-presumed" {
         layer: Shards,
         difficulty: (Medium, because "the previous owner must be unreachable between two steps of \
@@ -161,7 +161,8 @@ bugs! { ($) shardkv ALL
     // Groups without shards.
 
     /// A group stops polling the controller once it adopts a configuration that does not list the
-    /// group. The group still polls in the initial configuration 0, which lists no groups.
+    /// group. The only exception is the initial configuration 0: it lists no groups, but the group
+    /// keeps polling.
     NonMemberStopsPolling = "non-member-stops-polling" {
         layer: Shards,
         difficulty: (Easy, because "every group that joins after the first configuration shows the \

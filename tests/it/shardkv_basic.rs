@@ -210,8 +210,9 @@ fn a_client_with_a_short_deadline_finds_the_new_owner_after_the_old_owner_crashe
     });
 }
 
-/// Crashes group 1 and lets it leave. Its shards must then move while their old owner is down. For
-/// each of 30 keys, returns whether group 1 owned the key, and whether a read of the key succeeds.
+/// Crashes group 1, and then asks the controller to remove the group. The new owners cannot fetch
+/// the shards of group 1 while it is down. For each of 30 keys, returns whether group 1 owned the
+/// key, and whether a read of the key succeeds.
 fn reads_while_a_source_is_down(bug: Option<Bug>) -> Vec<(bool, bool)> {
     run(2, NetConditions::default(), move |lab| async move {
         let store = ShardedStore::start(&lab, 1 << 20, bug);
@@ -370,7 +371,8 @@ async fn check_suffixes(
         acknowledged.extend(sure);
         unknown.extend(unsure);
     }
-    // The network may lose a third of all replies, and a scan needs one from each shard.
+    // The scan gets a longer deadline: it needs a reply for each shard, and the network may lose a
+    // third of all replies.
     let patience = RetryPolicy { deadline: ms(20_000), ..patience };
     let all = store.client(patience, |mut clerk| async move { clerk.scan("t", 1_000).await });
     let scanned = all.await.map_err(|failure| format!("the scan failed: {failure}"))?;
@@ -389,8 +391,8 @@ async fn check_suffixes(
     }
 }
 
-/// Delays the replies of a group's followers. The group then needs longer to commit a configuration
-/// that takes a shard away. During this time, the leader still appends commands for this shard to
+/// Delays the replies of a group's followers. The group then takes longer to commit a configuration
+/// that takes a shard away. Until the commit, the leader still appends commands for this shard to
 /// its log.
 fn appends_with_slow_followers(bug: Option<Bug>) -> Result<usize, String> {
     run(4, NetConditions::default(), move |lab| async move {

@@ -65,7 +65,10 @@ fn a_hunt_runs_the_swarm_and_stops_at_the_first_failure() {
             found.out
         );
     }
-    refused(&["hunt", "rafts"], &["no suite `rafts`", "raft, kvraft, shardmaster, shardkv"]);
+    refused(
+        &["hunt", "rafts"],
+        &["no suite `rafts`", "`raft`, `kvraft`, `shardmaster`, `shardkv`"],
+    );
 }
 
 /// Returns the path of a directory that does not exist, after removing an old one.

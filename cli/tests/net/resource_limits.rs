@@ -1,6 +1,6 @@
 //! Tests how a node behaves when its disk is full, its log is damaged, its process is suspended, or
-//! it has few file descriptors. Each node logs the problem in few lines and loses no acknowledged
-//! write.
+//! it has few file descriptors. In each case, the node must log the problem without flooding its
+//! output, and must lose no acknowledged write.
 
 use crate::sandbox::{Sandbox, wait_until};
 use server::{ClusterConfig, NodeConfig, processes};
@@ -31,8 +31,8 @@ fn stop_node(sandbox: &Sandbox) {
     sandbox.run_ok(&["cluster", "stop", "g1-1", "--dir", "data"]);
 }
 
-/// Returns a unique value of 32 KiB or more. The test of a full disk limits the size of files, so
-/// that the log has room for about 14 such values.
+/// Returns a unique value of 32 KiB or more. In the full-disk test, the log reaches the file size
+/// limit after about 14 such values.
 fn value(nth: usize) -> String {
     format!("{nth} ").repeat(16 << 10)
 }
@@ -131,8 +131,8 @@ fn a_node_refuses_a_damaged_log_without_changing_it_but_accepts_a_torn_tail() {
     assert!(sandbox.stop(node, "-TERM").success());
 }
 
-/// The follower mistakes the truncated record for a torn write. Only the leader knows that an entry
-/// is missing.
+/// The test cuts one byte off an acknowledged record in a follower's log. The follower mistakes
+/// this record for a torn tail, and drops it. Only the leader knows that an entry is missing.
 #[test]
 fn a_leader_repairs_a_follower_whose_log_lost_its_last_byte() {
     let (sandbox, config) = cluster("cut", "3");

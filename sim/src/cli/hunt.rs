@@ -10,8 +10,8 @@ use std::time::Duration;
 pub struct HuntArgs {
     /// Run only these suites [default: all].
     suites: Vec<String>,
-    /// Run each suite with these seeds: N for 0 to N-1, or A..B for A to B-1 [default: 1000; with
-    /// --for: no limit].
+    /// Run each suite with these seeds: N means 0 to N-1, and A..B means A to B-1 [default: 1000,
+    /// or no limit with --for].
     #[arg(long)]
     seeds: Option<Seeds>,
     /// Stop after this time, such as 8h or 10m. Runs that are already queued still complete.
@@ -47,8 +47,8 @@ fn choose<'a>(
     {
         let known: Vec<&str> = suites.iter().map(|suite| suite.name).collect();
         return Err(Usage(format!(
-            "there is no suite `{name}`; the suites are {}",
-            known.join(", ")
+            "there is no suite `{name}`; the suites are `{}`",
+            known.join("`, `")
         )));
     }
     let is_asked = |suite: &&Suite| names.is_empty() || names.iter().any(|name| name == suite.name);

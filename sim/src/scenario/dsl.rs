@@ -69,9 +69,9 @@ impl Plan {
         self.act(Action::Crash { who, power: true })
     }
 
-    /// Cuts the power of a server at its next `effect`, such as a write or a send. An effect counts
-    /// only if the name of its file, message kind or event begins with `on`. The server restarts
-    /// 10 ms later.
+    /// Cuts the power of a server at its next `effect`, such as a write or a send. The parameter
+    /// `on` selects the effect: it is a prefix of the file name, the message kind or the event
+    /// name. The server restarts 10 ms later.
     pub(super) fn power_off_at(
         &mut self,
         who: u32,
@@ -107,7 +107,7 @@ impl Plan {
         self.act(Action::Reconfigure { voters })
     }
 
-    /// Waits until the desired voters are in force.
+    /// Waits until the configuration in force has the desired voters.
     pub(super) fn await_reconfigured(&mut self) -> &mut Plan {
         let condition = Condition::Reconfigured;
         self.then(Step::Await {
@@ -254,8 +254,8 @@ impl Plan {
         self.act(Action::Invoke { client, op })
     }
 
-    /// Waits until a client has completed `count` of the operations that [`Plan::invoke`] has
-    /// queued. The count begins at the start of the run.
+    /// Waits until a client has completed `count` operations from [`Plan::invoke`], in total since
+    /// the start of the run.
     pub(super) fn await_completed(&mut self, client: u32, count: u32) -> &mut Plan {
         let condition = Condition::Completed { client, count };
         self.then(Step::Await {

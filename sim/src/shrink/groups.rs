@@ -57,7 +57,8 @@ fn adapt_to_size(plan: &mut Plan) {
         if let Action::Invoke { client, op } = act
             && !prune(op, &size)
         {
-            // Client 0 does not exist, so `repaired` removes the action.
+            // Mark the action for removal: client 0 does not exist, so the function
+            // `repair::repaired` later drops the action.
             *client = 0;
         }
     });

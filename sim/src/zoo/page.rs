@@ -215,10 +215,12 @@ source code to `DIR` and removes the bugs from the copy.
 
 Each bug has two measurements:
 
-- One measurement uses *the course's scenarios*. It checks only what clients and services observe:
+- One measurement uses *the course's scenarios*. This measurement checks only what clients and
+  services observe:
   {checks}.
   These checks detect about as much as the tests of the course.
-- The other measurement uses all checks and *`hunt`*, which draws the faults from the seed.
+- The other measurement uses *the scenarios of `hunt`*, which draw their faults from the seed. This
+  measurement runs all checks.
 
 A run is one seed of one scenario. A measurement runs all scenarios with the first seed, then all
 with the second seed, and so on. The order of the scenarios does not depend on the bug.

@@ -77,8 +77,8 @@ macro_rules! with_membership_bugs {
     /// in its log (thesis 4.1).
     MembershipAfterCommit = "membership-after-commit" {
         layer: Membership,
-        difficulty: (Easy, because "most changes show the bug, which makes the leader ignore a new \
-            server until the change is committed"),
+        difficulty: (Easy, because "most changes show the bug. The leader ignores a new server \
+            until the change is committed"),
         rule: "thesis 4.1: the latest in the log, committed or not",
         directed: ("removal-of-a-dead-server", "progress"),
     }
@@ -109,8 +109,8 @@ macro_rules! with_membership_bugs {
         rule: "thesis 4.2.2: step down when the change is committed",
         directed: ("removal-committed-with-a-later-entry", "progress"),
     }
-    /// A server votes only for members of its current configuration. So a server denies its vote to
-    /// a new member until it receives the entry that adds this member (thesis 4.1).
+    /// A server votes only for members of its current configuration. So a new member gets no vote
+    /// from a server that still lacks the entry that adds this member (thesis 4.1).
     VoteForMembersOnly = "vote-for-members-only" {
         layer: Membership,
         difficulty: (Medium, because "the bug violates only liveness, like \
