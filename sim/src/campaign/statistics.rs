@@ -66,7 +66,8 @@ pub fn conclusion(failed: u64, undecided: u64, runs: u64) -> String {
         0 => counts,
         _ => {
             let (low, high) = failure_interval(failed, runs);
-            let [rate, low, high] = [failed as f64 / runs as f64, low, high].map(probability);
+            let [rate, low, high] =
+                [failed as f64 / runs as f64, low, high].map(format_probability);
             format!(
                 "{counts}: a failure rate of {rate} (95 % confidence interval: {low} to {high})"
             )
