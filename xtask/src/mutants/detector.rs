@@ -75,7 +75,9 @@ pub struct Execution {
 impl Detector {
     /// The time limit in seconds for a program with a mutant. Other jobs may slow it down.
     pub fn limit(&self) -> u64 {
-        3 + (10.0 * self.cpu_seconds) as u64
+        // Some tests wait in real time.
+        let least = if self.stage == Stage::Tests { 15 } else { 3 };
+        least + (10.0 * self.cpu_seconds) as u64
     }
 
     /// Executes the command with a mutant, or with the original code if `mutant` is 0. With the
