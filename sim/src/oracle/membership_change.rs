@@ -35,6 +35,9 @@ impl Invariant for MembershipChange {
         let Some(memory) = known.memory(*node).filter(|memory| memory.role == Role::Leader) else {
             return Ok(());
         };
+        if let Some(both) = members.learners.iter().find(|it| members.voters.contains(it)) {
+            return Err(format!("{node} makes {both} both a voter and a learner at {index}"));
+        }
         let commit = memory.commit;
         if let Some((since, _)) = memory.log.configurations().last()
             && *since > commit
@@ -88,6 +91,14 @@ mod tests {
 
     fn commit(harness: &mut Harness<MembershipChange>, index: u64) {
         harness.emit(1, Event::Committed { index: Index(index) }).unwrap();
+    }
+
+    #[test]
+    fn a_promoted_server_is_no_longer_a_learner() {
+        let members = Members { voters: vec![node(1), node(2)], learners: vec![node(2)] };
+        let content = EntryPayload::Membership(Box::new(members));
+        let result = leader().emit(1, Event::Appended { index: Index(1), term: Term(2), content });
+        assert!(result.unwrap_err().contains("S2 both a voter and a learner"));
     }
 
     #[test]
