@@ -137,6 +137,8 @@ impl SystemUnderTest for ShardlabRaft {
             groups: false,
             log_repair: true,
             outdated_peers: true,
+            leases: true,
+            follower_reads: true,
         }
     }
 

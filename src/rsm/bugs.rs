@@ -160,6 +160,14 @@ bugs! { ($) rsm OF_REQUESTS
         rule: "thesis 6.3: the outcome of a command of an expired session is unknown",
         directed: ("kv-retry-after-eviction", "linearizability"),
     }
+    /// A service refuses the retry of a command that it has executed, instead of repeating the
+    /// reply. So a client that has missed the first reply never learns the outcome.
+    RetryRefusedAsStale = "retry-refused-as-stale" {
+        layer: Service,
+        difficulty: Easy,
+        rule: "§8: the service responds to a repeated command without executing it again",
+        directed: ("kv-answer-that-is-lost", "availability"),
+    }
 
     // Scans of the key/value store.
 

@@ -188,6 +188,7 @@ impl<R: Clone + Hash + Serialize + DeserializeOwned> Sessions<R> {
             Some((at, _)) if bug!(self, DedupWindowTooSmall) && index.0 > at.0 + 10 => {
                 DedupResult::Fresh
             }
+            Some(_) if bug!(self, RetryRefusedAsStale) && session.seq == seq => DedupResult::Stale,
             Some((at, reply)) if session.seq == seq => DedupResult::Duplicate(*at, reply.clone()),
             _ if seq > session.seq => DedupResult::Fresh,
             _ => DedupResult::Stale,

@@ -243,6 +243,18 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
         needs: Needs::Nothing,
     },
     CheckInfo {
+        id: "availability",
+        property: "A clerk retries an operation until its deadline, unless its session was evicted. \
+                   Operations succeed where the plan expects that",
+        source: "the course, parts 3A and 4B: a clerk keeps trying; §8",
+        lesson: "A history in which every operation fails is linearizable, and useless. Find the \
+                 last response to this client, and ask why the clerk did not try again: at \
+                 another server, at another group, or with a new session.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
         id: "configurations",
         property: "The configurations of the shard controller are numbered consecutively and never \
                    change. A single change leads from each configuration to the next. A join or \

@@ -397,6 +397,12 @@ pub enum Step {
         /// Time limit. Exceeding it violates `progress`.
         within: SimDuration,
     },
+    /// Expect that at most this many operations of all clients have ended without a reply, since
+    /// the start of the run.
+    ExpectFailedOperations {
+        /// Number of operations. Exceeding it violates `availability`.
+        at_most: u32,
+    },
     /// Expect that all these servers are down because they refused to recover from their disks.
     ExpectRecoveryRefused(Selector),
     /// Expect that the durable files of each of these servers shrink to a given size or less.

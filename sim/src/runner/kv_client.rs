@@ -3,10 +3,11 @@
 //! Each client has its own node and runs operations sequentially. Its operations and their
 //! results become the history that the checks judge.
 
+use super::operation_display::describe_call;
 use super::reports::ClientReport;
 use super::shared::Shared;
 use crate::history::{Call, Expect, Reply};
-use crate::plan::{Client, KvOp, Op};
+use crate::plan::{Client, Knobs, KvOp, Op};
 use crate::shard::{Controller, ControllerRequest};
 use crate::system::kv::{CallError, ClerkSetup, KvClerk};
 use bytes::Bytes;
@@ -14,6 +15,7 @@ use futures::FutureExt;
 use labrpc::sim::SimHandle;
 use labrpc::{Env, NodeId, Time};
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::future::Future;
 use std::pin::pin;
 use std::sync::Arc;
@@ -67,6 +69,23 @@ impl KvClient {
     /// Returns the time at which this client gives up on an operation that begins now.
     fn deadline(&self) -> Time {
         self.env.now() + self.shared.plan.knobs.operation_timeout.0
+    }
+
+    /// Counts an operation without a reply, and reports a clerk that has given up too early.
+    fn failed(&self, operation: impl Display, is_write: bool, error: CallError, deadline: Time) {
+        let outcome = match error {
+            CallError::Unknown => "with an unknown outcome",
+            CallError::Refused => "as not executed",
+        };
+        let failure = format!("client {} gave up `{operation}` {outcome}", self.number);
+        // After an eviction, a retry could execute the write twice (thesis 6.3). The default table
+        // has room for all sessions of a run.
+        let may_be_evicted =
+            is_write && self.shared.plan.knobs.max_sessions < Knobs::default().max_sessions;
+        if self.env.now() < deadline && !may_be_evicted {
+            self.lab.report(&ClientReport::GaveUp { failure: failure.clone() });
+        }
+        self.shared.operation_failed(failure);
     }
 
     /// Waits for a result. Returns `None` if the run stops its clients first.
@@ -124,8 +143,17 @@ impl Worker {
         if let Some(Ok(answer)) = &result {
             self.last_seen.update(&call, &answer.reply);
         }
-        let is_known = is_known(&result);
+        let (is_known, error) = (is_known(&result), error(&result));
         self.client.lab.report(&ClientReport::Returned { process, result });
+        // A service need not support these operations.
+        let is_optional =
+            matches!(call, Call::Cas { .. } | Call::Delete { .. } | Call::Scan { .. });
+        let is_unsupported =
+            is_optional && error == Some(CallError::Refused) && self.client.env.now() < deadline;
+        if let Some(error) = error.filter(|_| !is_unsupported) {
+            let is_write = !matches!(call, Call::Get { .. } | Call::Scan { .. });
+            self.client.failed(describe_call(&call), is_write, error, deadline);
+        }
         is_known
     }
 
@@ -134,9 +162,13 @@ impl Worker {
         let clerk = self.clerk.as_mut().expect("the plan fits the system under test");
         let deadline = self.client.deadline();
         let result = self.client.unless_stopped(clerk.read_replica(&call, true, deadline)).await;
-        if let Some(Ok(reply)) = result {
-            let client = self.client.number;
-            self.client.lab.report(&ClientReport::StaleRead { client, call, reply });
+        match result {
+            Some(Ok(reply)) => {
+                let client = self.client.number;
+                self.client.lab.report(&ClientReport::StaleRead { client, call, reply });
+            }
+            Some(Err(error)) => self.client.failed(describe_call(&call), false, error, deadline),
+            None => {}
         }
         true
     }
@@ -148,8 +180,12 @@ impl Worker {
         let controller = self.controller.as_mut().expect("the plan fits the system under test");
         let deadline = self.client.deadline();
         let result = self.client.unless_stopped(controller.request(&ask, deadline)).await;
-        let is_known = is_known(&result);
+        let (is_known, error) = (is_known(&result), error(&result));
         self.client.lab.report(&ClientReport::ControllerReturned { process, result });
+        if let Some(error) = error {
+            let is_write = !matches!(ask, ControllerRequest::Query(_));
+            self.client.failed(ask, is_write, error, deadline);
+        }
         is_known
     }
 
@@ -166,6 +202,10 @@ impl Worker {
 
 fn is_known<T>(result: &Option<Result<T, CallError>>) -> bool {
     matches!(result, Some(Ok(_) | Err(CallError::Refused)))
+}
+
+fn error<T>(result: &Option<Result<T, CallError>>) -> Option<CallError> {
+    result.as_ref()?.as_ref().err().copied()
 }
 
 /// An operation of the plan, with the values that it depends on filled in.

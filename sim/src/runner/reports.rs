@@ -91,6 +91,11 @@ pub(super) enum ClientReport {
         call: Call,
         reply: ReplicaReply,
     },
+    /// A clerk gave up an operation that it should have retried.
+    GaveUp {
+        /// A description of the client, the operation and its outcome.
+        failure: String,
+    },
 }
 
 impl ClientReport {

@@ -57,6 +57,7 @@ impl PlanRunner {
                 self.wait_for(condition, *within, *on_timeout).await
             }
             Step::AwaitClients { within } => self.wait_for_clients(*within).await,
+            Step::ExpectFailedOperations { at_most } => self.expect_failures(*at_most),
             Step::ExpectRecoveryRefused(who) => self.expect_refused(who).await,
             Step::ExpectDiskUsage { on, at_most, within } => {
                 self.expect_disk(on, *at_most, *within).await
@@ -423,6 +424,15 @@ impl PlanRunner {
                 )
             }
         }
+    }
+
+    fn expect_failures(&mut self, at_most: u32) -> Result<(), Stop> {
+        let (count, latest) = self.shared.failures();
+        if count <= at_most {
+            return Ok(());
+        }
+        let detail = format!("{latest}; failed operations: {count}, expected: at most {at_most}");
+        self.violate("availability", detail)
     }
 
     // --- disks

@@ -43,6 +43,8 @@ pub(super) struct Shared {
     faults_left: AtomicU32,
     /// By client number. Element 0 is unused.
     requests: Mutex<Vec<Requests>>,
+    /// The number of operations of clients that failed, and a description of the latest one.
+    failures: Mutex<(u32, String)>,
     unreached: Mutex<Vec<String>>,
     pub target_voters: TargetVoters,
 }
@@ -63,6 +65,7 @@ impl Shared {
             triggers_disarmed: AtomicBool::new(false),
             faults_left: AtomicU32::new(0),
             requests: Mutex::new((0..=plan.clients.len()).map(|_| Requests::default()).collect()),
+            failures: Mutex::default(),
             unreached: Mutex::new(Vec::new()),
             target_voters: TargetVoters::default(),
             plan,
@@ -173,6 +176,16 @@ impl Shared {
 
     pub fn busy_clients(&self) -> u32 {
         self.busy_clients.load(Ordering::Relaxed)
+    }
+
+    pub fn operation_failed(&self, description: String) {
+        let mut failures = lock(&self.failures);
+        *failures = (failures.0 + 1, description);
+    }
+
+    /// Returns how many operations have failed, and a description of the latest one.
+    pub fn failures(&self) -> (u32, String) {
+        lock(&self.failures).clone()
     }
 
     /// Whether clients must stop.

@@ -265,6 +265,11 @@ impl Plan {
         })
     }
 
+    /// Expects that at most this many operations have failed since the start of the run.
+    pub(super) fn expect_failures(&mut self, at_most: u32) -> &mut Plan {
+        self.then(Step::ExpectFailedOperations { at_most })
+    }
+
     /// Waits until each client has completed the operations in its list [`Client::ops`].
     pub(super) fn await_clients(&mut self) -> &mut Plan {
         self.then(Step::AwaitClients { within: SimDuration::secs(300) })

@@ -50,6 +50,10 @@ enum Requirement {
     LogRepair,
     /// Refuses peers whose disks are outdated.
     OutdatedPeers,
+    /// Answers reads under a lease.
+    Leases,
+    /// Answers reads at followers.
+    FollowerReads,
 }
 
 impl Requirement {
@@ -77,6 +81,8 @@ impl Requirement {
             Requirement::MembershipChanges => abilities.membership,
             Requirement::LogRepair => abilities.log_repair,
             Requirement::OutdatedPeers => abilities.outdated_peers,
+            Requirement::Leases => abilities.leases,
+            Requirement::FollowerReads => abilities.follower_reads,
         }
     }
 
@@ -92,6 +98,8 @@ impl Requirement {
             Requirement::MembershipChanges => "membership changes",
             Requirement::LogRepair => "the repair of truncated logs",
             Requirement::OutdatedPeers => "the refusal of peers with outdated disks",
+            Requirement::Leases => "leases",
+            Requirement::FollowerReads => "reads at followers",
         }
     }
 }

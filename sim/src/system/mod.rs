@@ -159,4 +159,8 @@ pub struct Capabilities {
     pub log_repair: bool,
     /// Servers refuse a peer whose disk is outdated ([`Env::refuse_outdated_peers`]).
     pub outdated_peers: bool,
+    /// A leader answers reads under a lease if [`Knobs::reads`] asks for that.
+    pub leases: bool,
+    /// Followers answer reads ([`kv::KvClerk::read_replica`]).
+    pub follower_reads: bool,
 }

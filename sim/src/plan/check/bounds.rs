@@ -437,6 +437,7 @@ impl Bounds<'_> {
                 reject(place, format!("the minimum {least} exceeds the maximum {most}"))
             }
             Step::ExpectNotCommitted { .. }
+            | Step::ExpectFailedOperations { .. }
             | Step::ExpectCount { .. }
             | Step::ExpectRecoveryRefused(_) => Ok(()),
             Step::Await { condition, within: limit, .. } => {

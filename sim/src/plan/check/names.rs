@@ -146,6 +146,7 @@ impl<'a> Names<'a> {
             Step::Sleep(_)
             | Step::ExpectStableTerm { .. }
             | Step::ExpectCount { .. }
+            | Step::ExpectFailedOperations { .. }
             | Step::AwaitClients { .. } => Ok(()),
         }
     }

@@ -4,6 +4,7 @@
 //! to the trace. The first violation of an enabled check ends the run.
 
 mod applied;
+mod clients;
 mod controller;
 mod disk_faults;
 mod disks;
@@ -28,7 +29,7 @@ use crate::oracle::{
     recovery_violation, runner_violation,
 };
 use crate::plan::Plan;
-use crate::system::kv::{CallError, LogPosition};
+use crate::system::kv::LogPosition;
 use crate::system::{DiskPart, DurableChange, MessageClass, MessageSummary, SystemUnderTest};
 use applied::AppliedEntries;
 use bytes::Bytes;
@@ -470,50 +471,6 @@ impl Monitor {
             None => None,
         };
         self.violate_if(violation);
-    }
-
-    // --- clients
-
-    fn client_reported(&mut self, stamp: EventTime, report: &ClientReport) {
-        match *report {
-            ClientReport::Invoked { process, ref call } => {
-                self.history.invoked(stamp, process, call);
-                self.oracles.operation_invoked(process);
-            }
-            ClientReport::Returned { process, ref result } => {
-                let call = self.history.returned(stamp, process, result.as_ref());
-                match (call, result) {
-                    (Some(call), Some(Ok(answer))) => {
-                        self.marks.completed(process, call, answer);
-                        let violation =
-                            self.oracles.operation_completed(stamp, process, call, answer);
-                        self.violate_if(violation);
-                    }
-                    (Some(_), Some(Err(CallError::Unknown))) => self.marks.outcome_unknown(),
-                    _ => {}
-                }
-            }
-            ClientReport::ControllerInvoked { process, ref ask } => {
-                self.controller.invoked(process, ask)
-            }
-            ClientReport::ControllerReturned { process, ref result } => {
-                if let Err(detail) = self.controller.returned(process, result.as_ref()) {
-                    self.violate(runner_violation("configurations", detail, stamp));
-                }
-            }
-            ClientReport::Acknowledged { node, index, hash } => {
-                self.learn_of(stamp, node, &Fact::Acked { hash, index });
-            }
-            ClientReport::StaleRead { client, ref call, ref reply } => {
-                let marks = &mut self.marks;
-                let violation =
-                    self.oracles.stale_read_completed(stamp, client, call, reply, marks);
-                self.violate_if(violation);
-            }
-            ClientReport::ReadIndex { node, index, floor, applied } => {
-                self.learn_of(stamp, node, &Fact::ReadIndexReceived { index, floor, applied });
-            }
-        }
     }
 
     // --- dispatch

@@ -1,6 +1,7 @@
 //! Scenarios of key/value services: those of the course, and extended ones. Every client history is
 //! checked for linearizability.
 
+mod availability;
 mod course;
 mod extended;
 mod follower_reads;
@@ -22,6 +23,7 @@ pub fn suite(system: Arc<dyn SystemUnderTest>) -> Suite {
     let all = [
         course::SCENARIOS,
         extended::SCENARIOS,
+        availability::SCENARIOS,
         super::swarm::KV_SWARMS,
         targeted::SCENARIOS,
         follower_reads::SCENARIOS,

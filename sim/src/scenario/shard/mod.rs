@@ -1,6 +1,7 @@
 //! Scenarios for a shard controller and a sharded store: those of the course, extended ones, and
 //! targeted ones.
 
+mod availability;
 mod master;
 mod master_targeted;
 mod migration;
@@ -33,6 +34,7 @@ pub fn kv(system: Arc<dyn SystemUnderTest>) -> Suite {
         store::SCENARIOS,
         scale::SCENARIOS,
         migration::SCENARIOS,
+        availability::SCENARIOS,
         super::swarm::SHARD_SWARMS,
         store_targeted::SCENARIOS,
     ];

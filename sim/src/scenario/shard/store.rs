@@ -151,7 +151,7 @@ fn load(clients: u32, ops: u32) -> Load {
     Load { keys: KEYS, mix: MIX, pause: SimDuration::millis(80), ..Load::of(clients, ops) }
 }
 
-fn sharded_cluster_with(builder: &mut PlanBuilder, groups: u32, load: Load) -> Plan {
+pub(super) fn sharded_cluster_with(builder: &mut PlanBuilder, groups: u32, load: Load) -> Plan {
     let mut plan = builder.plan_with_knobs(3);
     plan.groups = groups + 1;
     plan.knobs.snapshot_every = None;

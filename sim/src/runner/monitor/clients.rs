@@ -1,0 +1,55 @@
+//! Passes the reports of clients to the history and to the checks.
+
+use super::Monitor;
+use crate::oracle::{Fact, runner_violation};
+use crate::runner::reports::ClientReport;
+use crate::system::kv::CallError;
+use labrpc::sim::EventTime;
+
+impl Monitor {
+    pub(super) fn client_reported(&mut self, stamp: EventTime, report: &ClientReport) {
+        match *report {
+            ClientReport::Invoked { process, ref call } => {
+                self.history.invoked(stamp, process, call);
+                self.oracles.operation_invoked(process);
+            }
+            ClientReport::Returned { process, ref result } => {
+                let call = self.history.returned(stamp, process, result.as_ref());
+                match (call, result) {
+                    (Some(call), Some(Ok(answer))) => {
+                        self.marks.completed(process, call, answer);
+                        let violation =
+                            self.oracles.operation_completed(stamp, process, call, answer);
+                        self.violate_if(violation);
+                    }
+                    (Some(_), Some(Err(CallError::Unknown))) => self.marks.outcome_unknown(),
+                    _ => {}
+                }
+            }
+            ClientReport::ControllerInvoked { process, ref ask } => {
+                self.controller.invoked(process, ask)
+            }
+            ClientReport::ControllerReturned { process, ref result } => {
+                if let Err(detail) = self.controller.returned(process, result.as_ref()) {
+                    self.violate(runner_violation("configurations", detail, stamp));
+                }
+            }
+            ClientReport::Acknowledged { node, index, hash } => {
+                self.learn_of(stamp, node, &Fact::Acked { hash, index });
+            }
+            ClientReport::StaleRead { client, ref call, ref reply } => {
+                let marks = &mut self.marks;
+                let violation =
+                    self.oracles.stale_read_completed(stamp, client, call, reply, marks);
+                self.violate_if(violation);
+            }
+            ClientReport::GaveUp { ref failure } => {
+                let detail = format!("{failure}, although its deadline had not passed");
+                self.violate(runner_violation("availability", detail, stamp));
+            }
+            ClientReport::ReadIndex { node, index, floor, applied } => {
+                self.learn_of(stamp, node, &Fact::ReadIndexReceived { index, floor, applied });
+            }
+        }
+    }
+}
