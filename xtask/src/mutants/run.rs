@@ -20,8 +20,8 @@ pub struct Tested {
     pub change: String,
     /// `None` if the mutant survived.
     pub kill: Option<Kill>,
-    /// The names of the detectors that passed with the mutant.
-    pub survived: BTreeSet<String>,
+    /// The names of the detectors that passed with the mutant, or that exceeded its budget.
+    pub done: BTreeSet<String>,
     pub cpu_seconds: f64,
 }
 
@@ -169,8 +169,8 @@ pub fn due<'a>(build: &'a Build, mutant: u32, tested: &Tested) -> Vec<&'a Detect
     };
     let reaching = build.detectors.iter().filter(|it| it.reached.contains(&mutant));
     reaching
+        .filter(|it| !tested.done.contains(&it.name))
         .filter(is_within_budget)
-        .filter(|it| !tested.survived.contains(&it.name))
         .filter(|it| it.stage != Stage::Tests || tested.kill.is_none())
         .collect()
 }
@@ -184,7 +184,12 @@ fn test(build: &Build, mutant: u32, tested: &mut Tested, log: &Path) -> Result<(
             tested.kill = Some(Kill { commit, stage, detector: name.clone(), how: how.into() });
             break;
         }
-        tested.survived.insert(detector.name.clone());
+        tested.done.insert(detector.name.clone());
+    }
+    // The next budget is only for the scenarios that a later commit adds.
+    if !tested.is_killed_by_laboratory() {
+        let scenarios = build.detectors.iter().filter(|it| it.stage != Stage::Tests);
+        tested.done.extend(scenarios.map(|it| it.name.clone()));
     }
     Ok(())
 }

@@ -136,14 +136,14 @@ fn kill(stage: Stage, detector: &str) -> Option<Kill> {
 #[test]
 fn a_mutant_meets_each_detector_once_and_within_the_budget() {
     let detectors = vec![
-        detector(Stage::Scenarios, "old", 1.0),
+        detector(Stage::Scenarios, "old", Stage::Scenarios.budget()),
         detector(Stage::Scenarios, "new", 1.0),
-        detector(Stage::Scenarios, "slow", Stage::Scenarios.budget() - 1.5),
+        detector(Stage::Scenarios, "slow", Stage::Scenarios.budget() - 0.5),
         detector(Stage::Tests, "test", 100.0),
     ];
     let build = Build { commit: "c".into(), mutants: Vec::new(), detectors };
     let names = |mutant, kill| -> Vec<&str> {
-        let tested = Tested { kill, survived: ["old".into()].into(), ..Tested::default() };
+        let tested = Tested { kill, done: ["old".into()].into(), ..Tested::default() };
         due(&build, mutant, &tested).iter().map(|detector| &*detector.name).collect()
     };
     assert_eq!(names(1, None), ["new", "test"]);
