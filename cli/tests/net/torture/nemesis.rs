@@ -8,7 +8,7 @@ use crate::recorder::Recorder;
 use crate::sandbox::TIMEOUT;
 use rustix::process::{Pid, Signal, kill_process};
 use server::client::{Client, ClientError, ClientOptions};
-use server::{ClusterConfig, NodeConfig, NodeRole, processes};
+use server::{ClusterConfig, DataDir, NodeConfig, NodeRole, processes};
 use shardlab::shardmaster::GroupId;
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
@@ -175,6 +175,8 @@ pub struct Nemesis {
     recorder: Recorder,
     /// The node that has lost its disk.
     lost: Arc<OnceLock<NodeConfig>>,
+    /// Whether the loss of a disk is due.
+    must_lose_disk: bool,
 }
 
 enum Step {
@@ -187,7 +189,13 @@ enum Step {
 impl Nemesis {
     pub async fn new(nodes: Nodes, recorder: &Recorder) -> Nemesis {
         let client = connect(&nodes.config).await;
-        Nemesis { nodes, client, recorder: recorder.clone(), lost: Arc::default() }
+        Nemesis {
+            nodes,
+            client,
+            recorder: recorder.clone(),
+            lost: Arc::default(),
+            must_lose_disk: false,
+        }
     }
 
     /// Executes a plan. On return, all nodes with a disk are running and members of their groups,
@@ -279,7 +287,7 @@ impl Nemesis {
     }
 
     /// Injects a fault. Returns the actual fault: a node that is still starting is killed instead
-    /// of stopped, and keeps its disk.
+    /// of stopped. Such a node also keeps its disk, and the node of a later fault loses its disk.
     fn inject_fault(
         &mut self,
         node: &NodeConfig,
@@ -287,8 +295,13 @@ impl Nemesis {
         duration: Duration,
     ) -> NodeFault {
         let has_started = processes::running_pid(node).unwrap().is_some();
-        let needs_start = matches!(fault, NodeFault::Stop | NodeFault::LoseDisk);
-        let fault = if needs_start && !has_started { NodeFault::Kill } else { fault };
+        self.must_lose_disk |= fault == NodeFault::LoseDisk;
+        let has_files = has_started && DataDir::has_owner(&node.dir).unwrap();
+        let fault = match fault {
+            _ if has_files && std::mem::take(&mut self.must_lose_disk) => NodeFault::LoseDisk,
+            NodeFault::Stop | NodeFault::LoseDisk if !has_files => NodeFault::Kill,
+            fault => fault,
+        };
         self.log(
             &format!("{fault:?}").to_lowercase(),
             &format!("{} for {duration:.1?}", node.name),
