@@ -168,7 +168,11 @@ pub fn consistency(may_be_stale: bool) -> Consistency {
 
 /// Converts a clerk's failure for the laboratory.
 pub fn to_call_error(failure: Failure) -> CallError {
-    if failure.may_have_executed() { CallError::Unknown } else { CallError::Refused }
+    match failure {
+        Failure::TooLarge(_) => CallError::Unsupported,
+        _ if failure.may_have_executed() => CallError::Unknown,
+        _ => CallError::Refused,
+    }
 }
 
 /// Forwards the observations of a replica to the laboratory.

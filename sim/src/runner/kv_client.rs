@@ -76,13 +76,14 @@ impl KvClient {
         let outcome = match error {
             CallError::Unknown => "with an unknown outcome",
             CallError::Refused => "as not executed",
+            CallError::Unsupported => "as not supported",
         };
         let failure = format!("client {} gave up `{operation}` {outcome}", self.number);
         // After an eviction, a retry could execute the write twice (thesis 6.3). The default table
         // has room for all sessions of a run.
         let may_be_evicted =
             is_write && self.shared.plan.knobs.max_sessions < Knobs::default().max_sessions;
-        if self.env.now() < deadline && !may_be_evicted {
+        if self.env.now() < deadline && !may_be_evicted && error != CallError::Unsupported {
             self.lab.report(&ClientReport::GaveUp { failure: failure.clone() });
         }
         self.shared.operation_failed(failure);
@@ -148,9 +149,8 @@ impl Worker {
         // A service need not support these operations.
         let is_optional =
             matches!(call, Call::Cas { .. } | Call::Delete { .. } | Call::Scan { .. });
-        let is_unsupported =
-            is_optional && error == Some(CallError::Refused) && self.client.env.now() < deadline;
-        if let Some(error) = error.filter(|_| !is_unsupported) {
+        if let Some(error) = error.filter(|error| !is_optional || *error != CallError::Unsupported)
+        {
             let is_write = !matches!(call, Call::Get { .. } | Call::Scan { .. });
             self.client.failed(describe_call(&call), is_write, error, deadline);
         }
@@ -201,7 +201,7 @@ impl Worker {
 }
 
 fn is_known<T>(result: &Option<Result<T, CallError>>) -> bool {
-    matches!(result, Some(Ok(_) | Err(CallError::Refused)))
+    matches!(result, Some(Ok(_) | Err(CallError::Refused | CallError::Unsupported)))
 }
 
 fn error<T>(result: &Option<Result<T, CallError>>) -> Option<CallError> {

@@ -86,6 +86,7 @@ impl fmt::Display for OperationResult<'_> {
                 write!(f, "{} keys{more} at #{index}", items.len())
             }
             Some(Err(CallError::Refused)) => f.write_str("refused"),
+            Some(Err(CallError::Unsupported)) => f.write_str("not supported"),
             Some(Err(CallError::Unknown)) => f.write_str("unknown outcome"),
             None => f.write_str("unknown outcome: the run stopped its clients"),
         }
@@ -100,6 +101,7 @@ impl fmt::Display for ControllerResult<'_> {
         match self.0 {
             Some(Ok(answer)) => write!(f, "{answer}"),
             Some(Err(CallError::Refused)) => f.write_str("refused"),
+            Some(Err(CallError::Unsupported)) => f.write_str("not supported"),
             Some(Err(CallError::Unknown)) | None => f.write_str("unknown outcome"),
         }
     }

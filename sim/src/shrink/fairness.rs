@@ -7,8 +7,9 @@ use crate::plan::{Action, OnTimeout, Plan, Step};
 /// if its network partition never heals. A correct system passes all other checks, unless the plan
 /// breaks an assumption of the system. Leases, for example, need clocks that do not jump, and every
 /// system needs its durable data: see [`loses_data`].
-const LIVENESS_CHECKS: [&str; 9] = [
+const LIVENESS_CHECKS: [&str; 10] = [
     "agreement",
+    "availability",
     "convergence",
     "disk-size",
     "message-count",

@@ -155,4 +155,7 @@ pub enum CallError {
     Unknown,
     /// The operation has not taken effect and never will.
     Refused,
+    /// Like `Refused`, but a retry cannot help: the service does not support the operation, or the
+    /// operation exceeds a limit.
+    Unsupported,
 }

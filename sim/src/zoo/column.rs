@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 /// `committed-immutable` is included because no other check compares what different services apply.
 /// It also uses the commits that servers report shortly before the services apply them.
 /// `checker-inconclusive` is not included, because it says nothing about the system.
-const CLIENT_SIDE: [&str; 9] = [
+const CLIENT_SIDE: [&str; 10] = [
     "committed-immutable",
     "apply-order",
     "agreement",
@@ -19,6 +19,7 @@ const CLIENT_SIDE: [&str; 9] = [
     "message-count",
     "disk-size",
     "linearizability",
+    "availability",
     "configurations",
     "recovery-refused",
 ];

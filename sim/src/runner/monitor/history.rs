@@ -29,7 +29,7 @@ impl HistoryRecorder {
         let op = self.open.remove(&process)?;
         let outcome = match result? {
             Ok(answer) => Outcome::Ok { reply: answer.reply.clone(), at: at(stamp) },
-            Err(CallError::Refused) => Outcome::Fail { at: at(stamp) },
+            Err(CallError::Refused | CallError::Unsupported) => Outcome::Fail { at: at(stamp) },
             Err(CallError::Unknown) => Outcome::Unknown,
         };
         self.history.ret(op, outcome);
