@@ -26,6 +26,7 @@ mod shard_scale;
 mod shard_scenarios;
 mod shardkv_basic;
 mod shardkv_misconfiguration;
+mod shardkv_requests;
 mod shardmaster_basic;
 mod shardmaster_rebalance;
 mod swarms;
