@@ -405,6 +405,13 @@ fn a_delete_affects_only_the_copy_of_its_configuration() {
 }
 
 #[test]
+fn a_group_deletes_a_copy_without_waiting_for_a_later_configuration() {
+    let (mut one, _) = two_groups();
+    assert!(one.adopt(2, [2, 1, 1, 1]));
+    assert_eq!(one.delete(0, 2), GroupReply::Changed(true));
+}
+
+#[test]
 fn two_groups_can_exchange_shards() {
     let (mut one, mut two) = two_groups();
     assert!(one.adopt(2, [2, 1, 1, 1]) && two.adopt(2, [2, 1, 1, 1]));
@@ -486,6 +493,57 @@ fn truncated_and_extended_snapshots_are_rejected() {
         }
         assert!(ShardKv::restore(&group.settings, &[&whole[..], &[0]].concat()).is_err());
     }
+}
+
+#[test]
+fn a_group_is_idle_only_without_incoming_shards_frozen_copies_and_pending_deletions() {
+    let (mut one, mut two) = two_groups();
+    let is_idle = |group: &Group| group.state.status().is_idle();
+    assert!(is_idle(&one) && is_idle(&two));
+    assert!(one.adopt(2, [2, 1, 1, 1]) && two.adopt(2, [2, 1, 1, 1]));
+    assert!(!is_idle(&one) && !is_idle(&two));
+    two.fetch(0, &one);
+    assert!(!is_idle(&two), "group 1 has not deleted its copy");
+}
+
+#[test]
+fn every_server_repeats_a_reply_without_the_log_but_only_a_leader_rejects_a_command() {
+    let (one, two) = two_groups();
+    let cached = |group: &Group, seq, is_leader| {
+        group.state.cached_reply(SessionId(5), seq, &append(0, "x"), is_leader)
+    };
+    assert_eq!(cached(&one, 1, false), Some(ApplyOutcome::Repeated(Index(2), written(1, 1))));
+    assert_eq!(cached(&one, 2, true), None, "a new command needs the log");
+    assert_eq!(cached(&two, 2, true), Some(ApplyOutcome::Refused(wrong_group(1))));
+    assert_eq!(cached(&two, 2, false), None, "the state of a follower may be old");
+}
+
+#[test]
+fn only_a_frozen_copy_is_immutable_and_only_an_unserved_read_is_a_refusal() {
+    let (mut one, mut two) = two_groups();
+    let (shard, config) = (ShardId(0), ConfigNum(2));
+    let pull = GroupQuery::Pull { shard, config, offset: 0, max_bytes: 7 };
+    assert!(!one.state.is_immutable(&pull));
+    assert!(one.adopt(2, [2, 1, 1, 1]) && two.adopt(2, [2, 1, 1, 1]));
+    assert!(one.state.is_immutable(&pull) && !one.state.is_immutable(&GroupQuery::Status));
+    let answers = [one.get(0), two.get(0), one.get(1)];
+    assert_eq!(answers.each_ref().map(ShardKv::is_query_refusal), [true, true, false]);
+}
+
+#[test]
+fn the_digest_depends_on_the_content_of_served_frozen_incoming_and_unassigned_shards() {
+    let digests = |text: &str, last_owner: u64| {
+        let ((mut one, mut two), mut three) = (two_groups(), Group::of(3));
+        one.apply_once(6, 1, &append(0, text));
+        let served = one.state.digest();
+        assert!(one.adopt(2, [2, 1, 1, 1]) && two.adopt(2, [2, 1, 1, 1]));
+        let (shard, config, piece) = (ShardId(0), ConfigNum(2), bytes(text));
+        two.apply(&GroupCommand::InstallPiece { shard, config, offset: 0, total: 9, piece });
+        assert!(three.adopt(1, [last_owner; 4]) && three.adopt(2, [0; 4]));
+        [served, one.state.digest(), two.state.digest(), three.state.digest()]
+    };
+    let (first, second) = (digests("a", 1), digests("b", 2));
+    assert!(first.iter().zip(&second).all(|(a, b)| a != b), "{first:?} and {second:?}");
 }
 
 #[test]

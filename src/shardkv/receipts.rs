@@ -184,4 +184,32 @@ mod tests {
         assert_eq!(receipts.digest(), restarted.digest());
         assert_eq!(reloaded(&restarted).digest(), receipts.digest());
     }
+
+    #[test]
+    fn saved_receipts_are_rejected_if_they_are_out_of_order_or_repeat_a_token() {
+        let last_of = |tokens: &[&'static str]| {
+            let (mut receipts, mut bytes, mut start) = (Receipts::default(), Vec::new(), 0);
+            for token in tokens {
+                receipts.record(&Bytes::from(*token), &put("k", "1"), Index(1), &written(1));
+                start = std::mem::take(&mut bytes).len();
+                receipts.save(&mut bytes);
+            }
+            bytes.split_off(start)
+        };
+        let loads = |receipts: [&[u8]; 2]| Receipts::load(&receipts.concat()).is_ok();
+        let (first, third) = (last_of(&["a"]), last_of(&["a", "b", "c"]));
+        assert!(loads([&first, &third]) && !loads([&third, &first]));
+        assert!(!loads([&first, &last_of(&["b", "a"])]));
+    }
+
+    #[test]
+    fn the_digest_is_zero_without_receipts_and_differs_between_tokens() {
+        let digest = |token: &'static str| {
+            let mut receipts = Receipts::default();
+            receipts.record(&Bytes::from(token), &put("k", "1"), Index(1), &written(1));
+            receipts.digest()
+        };
+        assert_eq!(Receipts::default().digest(), 0);
+        assert_ne!(digest("a"), digest("b"));
+    }
 }

@@ -73,3 +73,27 @@ impl ServerConfig for GroupConfig {
 pub fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed> {
     Replica::<ShardKv>::digest_of_snapshot(content)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use labrpc::NodeId;
+
+    #[test]
+    fn a_bug_is_planted_in_the_group_and_also_in_rsm_if_the_mistake_is_made_there() {
+        let cases =
+            [(Bug::StopTheWorld, None), (Bug::ConfigNotInLog, Some(rsm::Bug::ReconcilerNotInLog))];
+        for (bug, in_rsm) in cases {
+            let mut config = GroupConfig {
+                raft: raft::Config::new(NodeId(1), [NodeId(1)]),
+                options: DriverOptions { inputs_per_ready: None, identity: String::new() },
+                service: rsm::ServiceConfig::default(),
+                settings: GroupSettings::default(),
+                masters: vec![NodeId(2)].into(),
+                timing: Timing::default(),
+            };
+            config.plant(Some(bug));
+            assert_eq!((config.settings.bug, config.service.bug), (Some(bug), in_rsm));
+        }
+    }
+}
