@@ -209,4 +209,10 @@ mod tests {
         let mut full = last.clone();
         assert!(!full.add(2) && full == last);
     }
+
+    #[test]
+    #[cfg(feature = "net")]
+    fn the_number_0_stands_for_no_boot_and_never_has_a_token() {
+        assert_eq!(BootHistory::starting_with(0, 7).find(0), Incarnation::default());
+    }
 }

@@ -383,4 +383,24 @@ mod tests {
         assert_eq!(texts(&bytes, &scanned), ["a"]);
         assert!(scanned.torn.is_some());
     }
+
+    #[test]
+    fn the_largest_record_is_read_back() {
+        let (mut bytes, mut tail) = (Vec::new(), Tail::new(7));
+        tail.write_next(&mut bytes, &vec![0; MAX_RECORD]);
+        assert_eq!(Tail::new(7).read_next(&bytes).map(<[u8]>::len), Some(MAX_RECORD));
+    }
+
+    #[test]
+    fn records_report_their_number_and_their_total_size() {
+        let measure = |records: &Records| (records.is_empty(), records.len(), records.size());
+        let mut records = Records::default();
+        assert_eq!(measure(&records), (true, 0, 0));
+        records.push_with(|_| {});
+        assert_eq!(measure(&records), (false, 1, 0), "an empty record is a record");
+        records.push_with(|out| out.extend_from_slice(b"abc"));
+        assert_eq!(measure(&records), (false, 2, 3));
+        let in_a_log = Records::from_ranges(vec![0; 20], vec![2..5, 10..14]);
+        assert_eq!(measure(&in_a_log), (false, 2, 7), "the bytes between records do not count");
+    }
 }

@@ -42,6 +42,15 @@ fn names_outside_the_directory_and_reserved_names_are_rejected() {
 }
 
 #[test]
+fn a_name_has_at_most_255_bytes() {
+    let home = tempfile::tempdir().unwrap();
+    let mut directory = Directory::open(home.path()).unwrap();
+    let (longest, too_long) = ("n".repeat(255), "n".repeat(256));
+    assert_eq!(directory.execute(append(&too_long, b"x")), Err(DiskError::BadName(too_long)));
+    assert_eq!(directory.execute(append(&longest, b"x")), Ok(()));
+}
+
+#[test]
 fn only_one_process_can_lock_a_directory() {
     let home = tempfile::tempdir().unwrap();
     let mut one = Directory::open(home.path()).unwrap();
@@ -80,6 +89,18 @@ fn boots_are_counted_and_a_damaged_file_is_an_error() {
 }
 
 #[test]
+fn unreadable_boots_are_never_mistaken_for_a_first_start() {
+    let home = tempfile::tempdir().unwrap();
+    let directory = Directory::open(home.path()).unwrap();
+    for file in [BOOTS, PEERS] {
+        // No user can read a link to itself, not even root.
+        std::os::unix::fs::symlink(file, home.path().join(file)).unwrap();
+    }
+    assert!(directory.count_boot(7).is_err());
+    assert!(directory.read_peers().is_err());
+}
+
+#[test]
 fn a_node_that_a_peer_has_refused_does_not_start_again() {
     let home = tempfile::tempdir().unwrap();
     let directory = Directory::open(home.path()).unwrap();
@@ -87,6 +108,7 @@ fn a_node_that_a_peer_has_refused_does_not_start_again() {
     directory.forbid_restart();
     for _ in 0..2 {
         let refused = directory.count_boot(8).unwrap_err().to_string();
+        assert!(refused.starts_with("a peer has refused this node"), "{refused}");
         assert!(refused.contains("replace the node"), "{refused}");
     }
 }
@@ -129,6 +151,16 @@ fn the_names_of_all_created_levels_are_synced() {
     // An interrupted call may have created the directory without a sync.
     assert_eq!(sync(&three), [two]);
     create_dir_durably(&three).unwrap();
+}
+
+#[test]
+fn another_process_may_create_the_directory_first_but_not_a_file_with_its_name() {
+    let home = tempfile::tempdir().unwrap();
+    let [directory, file] = ["directory", "file"].map(|name| home.path().join(name));
+    // The first sync runs after the check for the directory, and before its creation.
+    create_levels(&directory, &mut |_| fs::create_dir_all(&directory)).unwrap();
+    let refused = create_levels(&file, &mut |_| fs::write(&file, "")).unwrap_err();
+    assert_eq!(refused.kind(), ErrorKind::AlreadyExists);
 }
 
 #[test]
@@ -195,6 +227,7 @@ fn a_missing_file_is_an_error_that_does_not_stop_the_disk() {
     let mut directory = Directory::open(home.path()).unwrap();
     let missing = DiskError::NotFound("f".into());
     assert_eq!(directory.execute(sync("f")), Err(missing.clone()));
+    assert_eq!(directory.read("f"), Err(missing.clone()));
     let rename = DiskOp::Rename { from: "f".into(), to: "g".into() };
     assert_eq!(directory.execute(rename), Err(missing.clone()));
     assert_eq!(directory.execute(DiskOp::Remove { file: "f".into() }), Err(missing));

@@ -274,4 +274,26 @@ mod tests {
         }
         assert!(router.inbox.try_pop().is_none() && router.requests.try_pop().is_none());
     }
+
+    #[derive(Default)]
+    struct WakeCount(AtomicU64);
+
+    impl std::task::Wake for WakeCount {
+        fn wake(self: Arc<Self>) {
+            self.0.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    #[test]
+    fn a_reply_wakes_the_task_that_polled_the_call_last() {
+        let router = Router::new(&Limits::default());
+        let call = router.calls.open(NodeId(2));
+        let tasks: [Arc<WakeCount>; 2] = Default::default();
+        for task in &tasks {
+            let waker = Waker::from(task.clone());
+            assert_eq!(router.calls.take(call, &Context::from_waker(&waker)), None);
+        }
+        router.deliver_reply(NodeId(2), call, Bytes::new());
+        assert_eq!(tasks.map(|task| task.0.load(Ordering::Relaxed)), [0, 1]);
+    }
 }

@@ -59,6 +59,21 @@ fn the_latencies_of_the_log_and_of_snapshots_are_measured_separately() {
     });
 }
 
+#[test]
+fn opening_a_persister_reads_neither_snapshots_nor_unfinished_files() {
+    run(|_| async {
+        let home = tempfile::tempdir().unwrap();
+        let host = Host::start(HostConfig { dir: Some(home.path().into()), ..config(S1) }).unwrap();
+        let disk = host.env().disk();
+        let (mut persister, _) = Persister::open(disk.clone(), "S1", None).await.unwrap();
+        persister.write_snapshot(SnapshotId(3, 1), b"a snapshot").await.unwrap();
+        disk.append("log-00000002.tmp", "half a rewrite").await.unwrap();
+        let before = host.counters().disk.reads;
+        Persister::open(disk, "S1", None).await.unwrap();
+        assert_eq!(host.counters().disk.reads - before, 3, "the names, the identity and the log");
+    });
+}
+
 #[derive(Debug, Default)]
 struct SeenReplies(Mutex<Vec<(Request, Vec<u8>, Duration)>>);
 

@@ -23,6 +23,8 @@ mod outdated;
 #[cfg(feature = "sim")]
 mod persister;
 #[cfg(feature = "sim")]
+mod persister_files;
+#[cfg(feature = "sim")]
 mod runs;
 #[cfg(feature = "net")]
 mod strangers;

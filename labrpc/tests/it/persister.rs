@@ -266,7 +266,7 @@ fn a_missing_log_is_never_mistaken_for_a_fresh_node() {
 }
 
 /// The disk content of a node after it has run this function.
-fn disk_after<F>(act: impl Fn(Env) -> F + Send + Sync + 'static) -> BTreeMap<String, Vec<u8>>
+pub fn disk_after<F>(act: impl Fn(Env) -> F + Send + Sync + 'static) -> BTreeMap<String, Vec<u8>>
 where
     F: Future<Output = ()> + Send + 'static,
 {
