@@ -18,6 +18,7 @@ mod raft_bugs;
 mod raft_course;
 mod raft_disk;
 mod raft_faults;
+mod raft_node;
 mod raft_scripts;
 mod raft_wire;
 mod read_scale;

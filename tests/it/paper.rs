@@ -5,6 +5,7 @@
 //! breaks the rule, the test also plays the story with that bug and expects the wrong result. This
 //! proves that the test can fail.
 
+mod acknowledgements;
 mod append_entries;
 mod install_snapshot;
 mod leaders;

@@ -76,6 +76,14 @@ fn rule_5_an_older_snapshot_is_not_installed() {
     });
 }
 
+#[test]
+fn rule_5_a_snapshot_that_ends_at_the_commit_index_is_not_installed() {
+    let mut server = one_of(3).log(&[1, 1]).start(None);
+    server.receive(2, append(1, (2, 1), &[], 2));
+    assert_eq!(next_offsets(&server.receive(2, install(1, (2, 1), 0, true))), [None]);
+    assert_eq!(server.snapshots_written(), []);
+}
+
 /// Rule 5, for a snapshot from the server's own service: a leader's newer snapshot was installed in
 /// the meantime.
 #[test]
@@ -215,6 +223,24 @@ fn leaders_keep_the_entries_that_follow_a_snapshot_in_transfer() {
     assert_eq!(appends_to(5, &sent), [((4, 1), 2)]);
 }
 
+#[test]
+fn leaders_send_their_latest_snapshot_while_they_keep_entries_for_another_follower() {
+    let mut server = one_of(5).start(None);
+    server.lead();
+    server.receive(5, accepted(1, 0));
+    for index in 1..=2 {
+        server.propose();
+        server.receive(2, accepted(1, index));
+        server.receive(3, accepted(1, index));
+        server.step(Input::Compact { index: Index(index) });
+        assert_eq!(receivers("install", &server.wait(Duration::from_millis(100))), [4]);
+    }
+    // The leader keeps entry 2 for S4. S5 has received neither entry.
+    let sent = server.receive(5, rejected(1, 2, 0));
+    let [(5, Message::InstallSnapshot(chunk))] = &sent[..] else { panic!("{sent:?}") };
+    assert_eq!(chunk.snapshot.last.index, Index(2));
+}
+
 /// S1 has a snapshot up to entry 2, but is still sending the one up to entry 1 to S3.
 fn sending_an_older_snapshot() -> TestServer {
     let mut server = compacted(None);
@@ -235,15 +261,45 @@ fn leaders_switch_to_a_newer_snapshot_only_after_many_unanswered_heartbeats() {
         _ => None,
     };
     let snapshots: Vec<u64> = sent.filter_map(snapshot).collect();
-    assert!(snapshots.starts_with(&[1; 18]) && snapshots.ends_with(&[2; 5]), "{snapshots:?}");
+    assert_eq!(snapshots, [vec![1; 19], vec![2; 6]].concat());
+}
+
+/// Returns the reply to the first chunk of the snapshot up to entry 1.
+fn first_chunk_received(term: u64, done: bool) -> Message {
+    let (term, snapshot) = (Term(term), EntryId::new(Term(1), Index(1)));
+    Message::InstallSnapshotReply(InstallSnapshotReply { term, snapshot, offset: 0, next: 4, done })
+}
+
+/// A follower that is down or slow must not make the log of its leader grow without a limit.
+#[test]
+fn leaders_keep_entries_for_a_follower_until_it_is_silent_or_far_behind() {
+    let heartbeat = Duration::from_millis(100);
+    for (silence, last, next_message) in [
+        (20 * heartbeat - Duration::from_nanos(1), 2, "append"),
+        (20 * heartbeat, 2, "install"),
+        (heartbeat, 3, "append"),
+        (heartbeat, 4, "install"),
+    ] {
+        let mut server = one_of(3).with(|config| config.max_uncommitted = 3).start(None);
+        server.lead();
+        for index in 1..=last {
+            server.propose();
+            server.receive(2, accepted(1, index));
+            server.step(Input::Compact { index: Index(index) });
+            if index == 1 {
+                assert_eq!(receivers("install", &server.wait(silence)), [3]);
+            }
+        }
+        let sent = server.receive(3, first_chunk_received(1, true));
+        assert_eq!(receivers(next_message, &sent), [3], "{silence:?}, {last} entries: {sent:?}");
+    }
 }
 
 #[test]
-fn leaders_keep_entries_for_a_follower_that_is_briefly_silent() {
-    let (term, snapshot) = (Term(1), EntryId::new(Term(1), Index(1)));
-    let installed = InstallSnapshotReply { term, snapshot, offset: 0, next: 0, done: true };
-    let sent = sending_an_older_snapshot().receive(3, Message::InstallSnapshotReply(installed));
-    assert_eq!(appends_to(3, &sent), [((1, 1), 1)]);
+fn only_the_leader_of_its_term_answers_the_reply_to_a_chunk() {
+    let mut server = sending_an_older_snapshot();
+    assert_eq!(server.receive(3, first_chunk_received(0, false)), [], "an older term");
+    assert_eq!(server.receive(3, first_chunk_received(2, false)), [], "S1 is deposed");
 }
 
 #[test]

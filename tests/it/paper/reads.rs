@@ -6,9 +6,9 @@ use super::server::{
     Sent, TIMEOUT, TestServer, accepted, append, append_reply, appends_to, one_of, receivers,
     request_vote, vote_reply, votes,
 };
-use labrpc::NodeId;
+use labrpc::{NodeId, Rng, Time};
 use shardlab::raft::message::{AppendOutcome, Message, ReadIndex, ReadIndexReply, TimeoutNow};
-use shardlab::raft::{Bug, Drift, Index, Input, Term};
+use shardlab::raft::{Bug, Config, Drift, Index, Input, Raft, Saved, Term};
 use std::time::Duration;
 
 /// Returns the answer to this round from a follower that has all entries up to `index`.
@@ -91,6 +91,23 @@ fn leaders_answer_a_read_when_the_service_has_applied_its_index() {
     });
 }
 
+/// Otherwise the driver would delay the read, or wake for each entry that the service applies.
+#[test]
+fn servers_wait_for_their_service_only_while_a_read_needs_it() {
+    let config = Config::new(NodeId(1), [NodeId(1)]);
+    let mut core = Raft::new(config, Saved::default(), Time::ZERO, Rng::new(0, "paper"));
+    let now = core.deadline();
+    core.step(now, Input::Timeout);
+    while let Some(write) = core.ready().write {
+        core.step(now, Input::Durable { seq: write.seq });
+    }
+    assert!(!core.waits_for_service(), "the no-op is not applied, but nobody reads");
+    core.step(now, Input::Read { id: 0 });
+    assert!(core.waits_for_service());
+    core.step(now, Input::Applied { index: Index(1) });
+    assert!(!core.waits_for_service());
+}
+
 const STEP: Duration = Duration::from_millis(100);
 
 /// S1 leads term 2 with a lease. It sends a round of heartbeats, and S2 answers after
@@ -145,6 +162,20 @@ fn a_failed_transfer_does_not_restore_the_lease() {
         server.read();
         server.reads().to_vec()
     });
+}
+
+#[test]
+fn a_transfer_does_not_prevent_leases_in_a_later_term() {
+    let mut server = leader_with_lease(None, Duration::ZERO);
+    server.step(Input::Transfer { to: NodeId(2) });
+    server.receive(2, append(3, (2, 2), &[], 2));
+    server.lead();
+    server.propose();
+    let sent = server.wait(STEP);
+    let Some((_, Message::AppendEntries(heartbeat))) = sent.last() else { panic!("{sent:?}") };
+    server.receive(2, confirmed(4, heartbeat.round, 3));
+    server.read();
+    assert_eq!(server.reads(), [Some(3)]);
 }
 
 /// Thesis 6.4.1: the fastest clock may reach the election timeout before the leader's clock does.
@@ -254,6 +285,15 @@ fn followers_read_when_their_service_has_applied_the_index() {
     });
 }
 
+/// The first number is random, but small enough that counting up from there never overflows.
+#[test]
+fn followers_count_their_requests_upwards() {
+    let mut server = follower(None);
+    let first = index_requests(&server.follower_read())[0].1;
+    assert!(first <= u64::MAX / 2, "{first}");
+    assert_eq!(index_requests(&server.follower_read()), [(2, first + 1)]);
+}
+
 /// The network may duplicate a reply. It says nothing about entries that were committed after it.
 #[test]
 fn followers_ignore_the_reply_to_an_earlier_request() {
@@ -287,6 +327,20 @@ fn reads_of_a_follower_fail_without_a_leader() {
     server.time_out();
     server.follower_read();
     assert_eq!(server.reads(), [None, None], "the first waits for an election timeout");
+}
+
+/// The leader may be unable to hear this follower. The client should try another server.
+#[test]
+fn reads_of_a_follower_fail_after_an_election_timeout_without_a_reply() {
+    let nanosecond = Duration::from_nanos(1);
+    let mut server = follower(None);
+    server.follower_read();
+    server.wait(TIMEOUT - nanosecond);
+    server.receive(2, append(1, (1, 1), &[], 1));
+    assert_eq!(server.reads(), []);
+    server.wait(nanosecond);
+    server.receive(2, append(1, (1, 1), &[], 1));
+    assert_eq!(server.reads(), [None]);
 }
 
 /// The leader has committed entry 2, but the follower does not receive this entry. The client
