@@ -423,7 +423,8 @@ impl Driver {
         };
         let content = content.expect("the driver has passed this snapshot to the core");
         let last = write.meta.last;
-        self.offered.retain(|index, _| *index > last.index);
+        // The core has ignored or replaced all other snapshots.
+        self.offered.clear();
         self.received.clear();
         self.contents.insert(last, content.clone());
         let needed: Vec<EntryId> = self.raft.needed_snapshots().collect();
