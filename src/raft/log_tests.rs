@@ -47,8 +47,12 @@ fn a_write_of_truncated_entries_makes_nothing_durable() {
     log.mark_durable(EntryId::new(Term(1), Index(3)));
     assert_eq!(log.durable(), Index(1), "the durable entry 3 is no longer in the log");
     assert_eq!(log.take_write().unwrap().after, Index(1));
+    log.mark_durable(EntryId::new(Term(1), Index(3)));
+    assert_eq!(log.durable(), Index(1), "the write of the new entry 3 has only started");
     log.mark_durable(EntryId::new(Term(2), Index(3)));
     assert_eq!(log.durable(), Index(3));
+    log.mark_durable(EntryId::new(Term(1), Index(1)));
+    assert_eq!(log.durable(), Index(3), "durable entries stay durable");
 }
 
 #[test]
@@ -101,7 +105,24 @@ fn the_first_and_last_entry_of_a_term_are_found() {
     assert_eq!(log.first_of_term_at(Index(4)), Index(2));
     assert_eq!(log.first_of_term_at(Index(1)), Index(1));
     assert_eq!(log.last_of_term_at_most(Term(3), Index(5)), EntryId::new(Term(2), Index(4)));
+    assert_eq!(log.last_of_term_at_most(Term(2), Index(5)), EntryId::new(Term(2), Index(4)));
     assert_eq!(log.last_of_term_at_most(Term(0), Index(5)), EntryId::ZERO);
+}
+
+#[test]
+fn the_first_entry_of_a_term_is_never_a_compacted_one() {
+    let mut log = log(&[1, 1, 1, 1]);
+    log.compact(entry(2, 1).id);
+    assert_eq!(log.first_of_term_at(Index(4)), Index(3));
+}
+
+#[test]
+fn a_compaction_of_compacted_entries_changes_nothing() {
+    let mut log = log(&[1, 2, 3]);
+    for to in [entry(2, 2), entry(2, 2), entry(1, 1)] {
+        log.compact(to.id);
+        assert_eq!((log.last_compacted(), terms(&log)), (entry(2, 2).id, vec![3]));
+    }
 }
 
 #[test]
@@ -113,6 +134,7 @@ fn a_slice_respects_its_limits_but_its_first_entry_may_be_larger() {
     }
     assert_eq!(log.slice(Index(2), 2, 1_000).len(), 2);
     assert_eq!(log.slice(Index(1), 10, 25).len(), 2);
+    assert_eq!(log.slice(Index(1), 10, 30).len(), 3);
     assert_eq!(log.slice(Index(1), 10, 1).len(), 1);
     assert_eq!(log.slice(Index(6), 10, 1_000).len(), 0);
 }

@@ -289,3 +289,7 @@ impl Raft {
         self.become_follower(self.term(), None);
     }
 }
+
+#[cfg(test)]
+#[path = "membership_tests.rs"]
+mod tests;

@@ -244,6 +244,24 @@ mod tests {
     }
 
     #[test]
+    fn a_fast_round_counts_only_until_the_next_round_has_taken_the_timeout() {
+        let timeout = Duration::from_millis(300);
+        let round = CatchUpRound { target: Index(9), started: Time::ZERO, was_fast: true };
+        for (took, keeps_up) in [(timeout - Duration::from_nanos(1), true), (timeout, false)] {
+            let now = Time::ZERO + took;
+            let learner =
+                Progress { catch_up: Some(round), last_contact: now, ..replicating(5, 6) };
+            assert_eq!(learner.has_caught_up(Index(9), now, timeout), keeps_up);
+        }
+    }
+
+    #[test]
+    fn a_rejection_interrupts_replication_only_if_it_concerns_an_entry_in_flight() {
+        let interrupts = |prev| replicating(5, 9).reject(Index(prev), Index(1));
+        assert_eq!([5, 6, 8, 9].map(interrupts), [false, true, true, false]);
+    }
+
+    #[test]
     fn a_probe_ignores_rejections_of_other_requests() {
         let mut progress = Progress::new(Index(10), Time::ZERO);
         assert!(!progress.reject(Index(6), Index(3)));
@@ -303,5 +321,7 @@ mod tests {
         progress.acknowledge(Index(8));
         assert!(progress.can_send(2), "the entries up to 7 have arrived");
         assert_eq!((progress.match_index, progress.next_index), (Index(8), Index(10)));
+        progress.acknowledge(Index(9));
+        assert!(progress.can_send(1), "all entries have arrived");
     }
 }

@@ -146,4 +146,13 @@ mod tests {
         assert!(id(3, 1) > id(2, 9), "§5.4.1: the later last term is more up-to-date");
         assert!(id(2, 9) > id(2, 8), "§5.4.1: for equal terms, the longer log is more up-to-date");
     }
+
+    #[test]
+    fn the_size_of_a_payload_counts_its_bytes_or_its_node_ids() {
+        let members =
+            Membership { learners: vec![NodeId(3)], ..Membership::of([1, 2].map(NodeId)) };
+        let payloads =
+            [Payload::Noop, Payload::Command("12345".into()), Payload::Membership(members)];
+        assert_eq!(payloads.map(|payload| payload.size()), [0, 5, 3 * size_of::<NodeId>()]);
+    }
 }

@@ -6,15 +6,18 @@
 //! proves that the test can fail.
 
 mod append_entries;
+mod elections;
 mod install_snapshot;
 mod leaders;
 mod limits;
 mod membership;
 mod persistence;
 mod reads;
+mod replication;
 mod request_vote;
 mod server;
 mod servers;
+mod transfer;
 
 use shardlab::raft::Bug;
 use std::fmt::Debug;

@@ -1,7 +1,10 @@
 //! Figure 2, AppendEntries RPC, receiver implementation (§5.3).
 
 use super::rule;
-use super::server::{Id, TestServer, append, one_of, outcomes, receivers, request_vote, votes};
+use super::server::{
+    Id, TestServer, append, install, one_of, outcomes, receivers, request_vote, votes,
+};
+use labrpc::{Event, NodeId};
 use shardlab::raft::message::{AppendOutcome, Message};
 use shardlab::raft::{Bug, Index, Term};
 
@@ -57,6 +60,15 @@ fn rule_2_an_append_after_the_end_of_the_log_is_rejected() {
     assert_eq!((outcomes(&sent), server.log()), (rejected(2, 2, None), vec![1]));
 }
 
+/// Rule 2 after a snapshot (§7): the snapshot keeps the term of its last entry for this check.
+#[test]
+fn rule_2_an_append_that_conflicts_with_the_last_entry_of_a_snapshot_is_rejected() {
+    let mut server = one_of(3).start(None);
+    server.receive(2, install(1, (2, 1), 0, true));
+    let sent = server.receive(3, append(2, (2, 2), &[2], 0));
+    assert_eq!((outcomes(&sent), server.log()), (rejected(2, 2, Some(1)), vec![]));
+}
+
 /// Rule 3 (§5.3): delete an existing entry that conflicts with a new one, and all entries after it.
 #[test]
 fn rule_3_a_conflict_truncates_the_log() {
@@ -75,6 +87,24 @@ fn rule_3_without_a_conflict_the_log_is_not_truncated() {
         let sent = server.receive(2, append(1, (1, 1), &[1], 0));
         (outcomes(&sent), server.log())
     });
+}
+
+/// Rule 3 never applies to a committed entry (§5.4). A server that continued would hide the damage.
+#[test]
+#[should_panic(expected = "is committed and must not be truncated")]
+fn rule_3_a_conflict_with_a_committed_entry_stops_the_server() {
+    let mut server = one_of(3).log(&[1, 1]).start(None);
+    server.receive(2, append(1, (2, 1), &[], 2));
+    server.receive(3, append(2, (1, 1), &[2], 0));
+}
+
+/// Rule 3 after a snapshot (§7): the server skips the covered entries without comparing them.
+#[test]
+fn rule_3_an_append_never_replaces_an_entry_that_a_snapshot_covers() {
+    let mut server = one_of(3).start(None);
+    server.receive(2, install(1, (2, 1), 0, true));
+    server.receive(3, append(2, (0, 0), &[2, 2, 2], 0));
+    assert_eq!((server.view().snapshot.term, server.log()), (Term(1), vec![2]));
 }
 
 /// Rule 4: append any new entries not already in the log.
@@ -174,4 +204,29 @@ fn a_follower_does_not_campaign_without_the_entries_that_its_disk_lost() {
     rule(vec![], &[(Bug::CampaignWithoutLostEntries, vec![2, 3])], |bug| {
         receivers("vote", &after_a_loss(bug).time_out())
     });
+}
+
+#[test]
+fn a_follower_campaigns_again_as_soon_as_it_has_the_last_lost_entry() {
+    let mut server = after_a_loss(None);
+    server.receive(2, append(2, (1, 1), &[2, 2], 0));
+    assert_eq!(receivers("vote", &server.time_out()), [2, 3]);
+}
+
+/// If a disk loses the write that replaced an entry, the log is as long as before.
+#[test]
+fn a_follower_notices_that_a_replaced_entry_is_back_and_reports_the_loss_once() {
+    let mut server = one_of(3).log(&[1, 1]).term(2).start(None);
+    let mut heartbeat = append(2, (2, 2), &[], 0);
+    if let Message::AppendEntries(request) = &mut heartbeat {
+        (request.match_index, request.match_term) = (Index(2), Term(2));
+    }
+    let (last, acknowledged) = (Index(1), Index(2));
+    for _ in 0..2 {
+        let sent = server.receive(2, heartbeat.clone());
+        assert_eq!(outcomes(&sent), [AppendOutcome::EntriesLost { last }]);
+    }
+    let mut losses = server.take_events();
+    losses.retain(|event| matches!(event, Event::EntriesLost { .. }));
+    assert_eq!(losses, [Event::EntriesLost { server: NodeId(1), last, acknowledged }]);
 }

@@ -2,7 +2,7 @@
 
 use super::rule;
 use super::server::{
-    TIMEOUT, accepted, append_reply, appends_to, one_of, receivers, rejected, request_vote,
+    TIMEOUT, accepted, append, append_reply, appends_to, one_of, receivers, rejected, request_vote,
 };
 use labrpc::NodeId;
 use shardlab::raft::message::{AppendOutcome, Message};
@@ -228,4 +228,13 @@ fn leaders_give_up_a_transfer_after_an_election_timeout() {
         server.propose();
         [server.proposals()[0], server.proposals()[1]]
     });
+}
+
+/// Election Safety (§5.2). A leader that stepped down instead would hide the violation.
+#[test]
+#[should_panic(expected = "Election Safety is violated")]
+fn leaders_stop_if_another_server_leads_their_term() {
+    let mut server = one_of(3).start(None);
+    server.lead();
+    server.receive(2, append(1, (0, 0), &[], 0));
 }

@@ -1,7 +1,7 @@
 //! Resource limits. They are not in the figures, but a server that runs out of memory cannot follow
 //! the rules.
 
-use super::server::{accepted, append, appends_to, one_of};
+use super::server::{TestServer, accepted, append, appends_to, one_of};
 use bytes::Bytes;
 use shardlab::raft::{Config, MAX_COMMAND, ProposeError};
 
@@ -76,4 +76,25 @@ fn a_leader_accepts_at_most_max_uncommitted_commands() {
     server.receive(2, accepted(1, 1));
     server.propose();
     assert_eq!(server.proposals(), [Ok(1), Err(ProposeError::Busy), Ok(2)]);
+}
+
+/// Otherwise the service would wake the driver after every entry.
+#[test]
+fn a_server_waits_for_its_service_only_if_the_service_is_full_or_a_read_needs_it() {
+    let mut server = one_of(1).with(|config| config.max_unapplied = 2).start(None);
+    server.slow_service = true;
+    server.lead();
+    let mut waits = Vec::new();
+    for step in [
+        TestServer::propose,
+        TestServer::propose,
+        TestServer::apply,
+        TestServer::propose,
+        TestServer::read,
+        TestServer::apply,
+    ] {
+        step(&mut server);
+        waits.push(server.core().waits_for_service());
+    }
+    assert_eq!(waits, [false, true, false, false, true, false]);
 }

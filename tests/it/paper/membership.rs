@@ -104,6 +104,15 @@ fn a_change_needs_a_reachable_majority_of_the_new_voters() {
     });
 }
 
+/// A learner does not change the majority.
+#[test]
+fn a_learner_can_be_added_while_the_voters_are_silent() {
+    let mut server = leader(None);
+    server.wait(TIMEOUT);
+    server.change(ADD_4);
+    assert_eq!(server.proposals()[1], Ok(2));
+}
+
 #[test]
 fn changes_that_do_not_apply_are_refused() {
     let mut server = leader(None);
@@ -143,6 +152,16 @@ fn a_leader_that_removes_itself_does_not_count_itself_and_then_steps_down() {
         };
         (acknowledge(2), acknowledge(3))
     });
+}
+
+#[test]
+fn a_leader_does_not_step_down_when_an_entry_before_its_removal_commits() {
+    let mut server = leader(None);
+    server.propose();
+    server.change(REMOVE_1);
+    server.receive(2, accepted(1, 2));
+    server.receive(3, accepted(1, 2));
+    assert_eq!((server.commit(), server.view().role), (2, Role::Leader));
 }
 
 /// 4.2.2: the leader notices that its removal is committed, even if the commit index moves past the

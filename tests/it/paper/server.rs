@@ -2,7 +2,7 @@
 //! service of S1 are fast unless the test changes that.
 
 use bytes::Bytes;
-use labrpc::{NodeId, Rng, Time};
+use labrpc::{Event, NodeId, Rng, Time};
 use shardlab::raft::message::{
     AppendEntries, AppendEntriesReply, AppendOutcome, InstallSnapshot, InstallSnapshotReply,
     Message, RequestVote, RequestVoteReply,
@@ -19,6 +19,12 @@ pub const ME: u32 = 1;
 
 /// All election timeouts have this length, so that a test can tell when the timer was reset.
 pub const TIMEOUT: Duration = Duration::from_millis(300);
+
+/// The default time between heartbeats.
+pub const HEARTBEAT: Duration = Duration::from_millis(100);
+
+/// The shortest time, for tests of the last moment before a deadline.
+pub const NANOSECOND: Duration = Duration::from_nanos(1);
 
 /// The index and the term of an entry.
 pub type Id = (u64, u64);
@@ -90,6 +96,7 @@ impl Setup {
             snapshots: Vec::new(),
             reads: Vec::new(),
             proposals: Vec::new(),
+            events: Vec::new(),
         }
     }
 }
@@ -117,12 +124,18 @@ pub struct TestServer {
     snapshots: Vec<SnapshotSource>,
     reads: Vec<Option<u64>>,
     proposals: Vec<Result<u64, ProposeError>>,
+    events: Vec<Event>,
 }
 
 impl TestServer {
     /// Steps the core. Returns the messages that it sends.
     pub fn step(&mut self, input: Input) -> Sent {
-        self.core.step(self.now, input);
+        self.step_all([input])
+    }
+
+    /// Steps the core with several inputs before it does any work, as a busy driver does.
+    pub fn step_all(&mut self, inputs: impl IntoIterator<Item = Input>) -> Sent {
+        inputs.into_iter().for_each(|input| self.core.step(self.now, input));
         self.settle();
         std::mem::take(&mut self.sent)
     }
@@ -225,6 +238,16 @@ impl TestServer {
         self.core.view()
     }
 
+    /// The events since the last call.
+    pub fn take_events(&mut self) -> Vec<Event> {
+        std::mem::take(&mut self.events)
+    }
+
+    /// The core, for its getters.
+    pub fn core(&self) -> &Raft {
+        &self.core
+    }
+
     pub fn commit(&self) -> u64 {
         self.view().commit.0
     }
@@ -267,6 +290,7 @@ impl TestServer {
     /// Sends, writes and applies what the core asks for. Returns whether the core may have new work
     /// now.
     fn carry_out(&mut self, ready: Ready) -> bool {
+        self.events.extend(ready.events);
         self.sent.extend(ready.send.into_iter().map(sent));
         self.reads
             .extend(ready.reads.into_iter().map(|(_, answer)| answer.ok().map(|index| index.0)));
