@@ -89,6 +89,7 @@ fn the_map_agrees_with_a_naive_implementation() {
                 .map(|(key, (value, version))| (key.clone(), &**value, *version))
                 .collect();
             assert_eq!(entries, expected);
+            assert_eq!((kv.len(), kv.is_empty()), (reference.len(), reference.is_empty()));
         }
     }
 }
@@ -216,6 +217,17 @@ fn a_scan_is_sorted_and_limited_and_tells_if_more_keys_exist() {
     }
     let (items, more) = scan(&kv, "l", 100);
     assert!(more && items.len() == MAX_SCAN_BYTES / MAX_VALUE);
+}
+
+#[test]
+fn a_scan_stops_when_its_keys_and_values_reach_the_size_limit_exactly() {
+    let mut kv = Kv::default();
+    let value = Bytes::from(vec![0; MAX_SCAN_BYTES / 4 - 1]);
+    for key in ["a", "b", "c", "d", "e"] {
+        kv.apply(Index(1), &KvCommand::Put { key: bytes(key), value: value.clone() });
+    }
+    let answer = kv.query(&KvQuery::Scan { prefix: bytes(""), limit: 9 });
+    assert!(matches!(answer, KvAnswer::Entries { items, more: true } if items.len() == 4));
 }
 
 #[test]

@@ -155,6 +155,16 @@ mod tests {
     }
 
     #[test]
+    fn a_digest_depends_on_values_of_every_type() {
+        assert_ne!(of(&1u8), of(&2u8));
+        assert_ne!(of(&1u32), of(&2u32));
+        assert_ne!(of(&1u64), of(&2u64));
+        assert_ne!(of(&1usize), of(&2usize));
+        assert_ne!(of(&1isize), of(&2isize));
+        assert_ne!(of(&"a"), of(&"b"));
+    }
+
+    #[test]
     fn a_digest_depends_on_order_and_boundaries() {
         assert_ne!(mix(1, 2), mix(2, 1));
         assert_ne!(of(&("ab", "c")), of(&("a", "bc")));

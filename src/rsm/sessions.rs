@@ -269,6 +269,21 @@ mod tests {
     }
 
     #[test]
+    fn a_table_is_empty_until_the_first_registration() {
+        let mut sessions = sessions();
+        assert!(sessions.is_empty());
+        sessions.register(Index(1), 10);
+        assert!(!sessions.is_empty());
+    }
+
+    #[test]
+    fn serial_numbers_start_at_one() {
+        let mut sessions = sessions();
+        let id = sessions.register(Index(1), 10);
+        assert_eq!(sessions.check(Index(2), id, 0), DedupResult::Stale);
+    }
+
+    #[test]
     fn the_smallest_id_is_evicted_and_stays_evicted() {
         let mut sessions = sessions();
         let [first, second, third] = [3, 4, 9].map(|index| sessions.register(Index(index), 2));

@@ -21,6 +21,7 @@ mod raft_faults;
 mod raft_scripts;
 mod raft_wire;
 mod read_scale;
+mod rsm;
 mod script;
 mod shard_scale;
 mod shard_scenarios;
