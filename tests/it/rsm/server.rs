@@ -116,6 +116,19 @@ fn a_replica_reports_each_evicted_session_once() {
 }
 
 #[test]
+fn the_digest_of_a_replica_covers_its_state_and_its_sessions_but_not_its_index() {
+    let digest_after = |command: LogCommand<u64>| {
+        let mut replica = Replica::<Sum<false>>::new(ServiceConfig::default(), ());
+        replica.apply(Index(1), &labgob::encode(&command).unwrap());
+        replica.digest()
+    };
+    let initial = Replica::<Sum<false>>::new(ServiceConfig::default(), ()).digest();
+    assert_ne!(digest_after(LogCommand::Sessionless(5)), initial);
+    assert_ne!(digest_after(LogCommand::Register { capacity: 1 }), initial);
+    assert_eq!(digest_after(LogCommand::ReadBarrier), initial);
+}
+
+#[test]
 fn the_observer_sees_a_refusal_without_a_log_entry_but_no_repeated_reply() {
     simulate(|lab| async move {
         let server = SumServer::follower::<true>(&lab, ServiceConfig::default()).await;
