@@ -25,7 +25,7 @@ const QUERIES_PER_REPLICA: u32 = 1_000;
 /// Deadlines and back-off of a clerk, measured by the clock of its node.
 #[derive(Clone, Copy, Debug)]
 pub struct RetryPolicy {
-    /// The time for a whole operation, including all retries.
+    /// The time for a whole operation, including all retries. The last pause may end later.
     pub deadline: Duration,
     /// The time for one request to one server.
     pub attempt_timeout: Duration,
