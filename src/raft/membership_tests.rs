@@ -25,7 +25,7 @@ fn growing() -> Memberships {
 }
 
 #[test]
-fn only_a_change_that_fits_the_membership_is_worth_a_retry() {
+fn only_temporary_refusals_of_a_change_are_transient() {
     use ChangeError::*;
     let node = NodeId(1);
     for error in [TermNotCommitted, InProgress, Behind(node), TooFewReachable] {
@@ -76,7 +76,7 @@ fn a_snapshot_replaces_all_memberships_except_those_that_stay_in_the_log() {
 
 /// An observer may look only after several changes.
 #[test]
-fn a_version_never_returns() {
+fn each_change_gives_the_memberships_a_new_version() {
     let changes: [fn(&mut Memberships); 3] = [
         |memberships| memberships.truncate(Index(5)),
         |memberships| memberships.record(&entry(5, &[1])),

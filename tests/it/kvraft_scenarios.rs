@@ -2,7 +2,10 @@
 //! scenarios, each with several seeds and checked for linearizability. `SHARDLAB_SEEDS=1000` runs
 //! each scenario with 1,000 seeds.
 
+use labrpc::sim::SimDuration;
 use shardlab::suites::kvraft;
+use sim::plan::{Action, Knobs, KvOp, Step};
+use sim::runner::Record;
 use sim::scenario::Origin;
 
 /// The default number of seeds for each scenario.
@@ -67,8 +70,7 @@ fn linearizability_detects_the_bugs_that_the_log_comparison_detects() {
             for seed in 0..3 {
                 let mut plan = suite.plan(scenario, seed, Some(bug.name));
                 plan.disabled_checks.push("reply-matches-log".into());
-                let report =
-                    sim::testing::execute_plan(&suite.system, &plan, sim::runner::Record::Nothing);
+                let report = sim::testing::execute_plan(&suite.system, &plan, Record::Nothing);
                 let detected_by = report.violation().map(|violation| violation.check.as_str());
                 assert_eq!(
                     detected_by,
@@ -79,4 +81,22 @@ fn linearizability_detects_the_bugs_that_the_log_comparison_detects() {
             }
         }
     }
+}
+
+/// The clerk refuses such a write at once, and a retry could not help.
+#[test]
+fn a_write_beyond_a_limit_counts_as_failed_but_its_clerk_need_not_retry() {
+    let suite = kvraft();
+    let scenario = suite.scenario("kv-available-after-eviction").expect("the suite has it");
+    let violated_check = |at_most| {
+        let mut plan = suite.plan(scenario, 0, None);
+        plan.knobs.max_sessions = Knobs::default().max_sessions;
+        let op = KvOp::Put { key: "k".repeat(2_000), value: String::new() };
+        plan.act(Action::Invoke { client: 2, op }).sleep(SimDuration::secs(1));
+        plan.then(Step::ExpectFailedOperations { at_most });
+        let report = sim::testing::execute_plan(&suite.system, &plan, Record::Nothing);
+        report.violation().map(|violation| violation.check.clone())
+    };
+    assert_eq!(violated_check(1), None);
+    assert_eq!(violated_check(0).as_deref(), Some("availability"));
 }

@@ -4,8 +4,9 @@
 mod clerk;
 mod planting;
 mod server;
-mod stage;
+
 mod sum;
+mod sum_server;
 
 use crate::world::run;
 use labrpc::sim::{

@@ -47,7 +47,8 @@ fn a_name_has_at_most_255_bytes() {
     let mut directory = Directory::open(home.path()).unwrap();
     let (longest, too_long) = ("n".repeat(255), "n".repeat(256));
     assert_eq!(directory.execute(append(&too_long, b"x")), Err(DiskError::BadName(too_long)));
-    assert_eq!(directory.execute(append(&longest, b"x")), Ok(()));
+    // Some file systems have a lower limit, which gives another error.
+    assert_ne!(directory.execute(append(&longest, b"x")), Err(DiskError::BadName(longest)));
 }
 
 #[test]

@@ -6,10 +6,10 @@ use shardlab::raft::Index;
 use shardlab::raft::message::{AppendOutcome, Message};
 
 /// The index of the previous entry in a heartbeat, and the round of the heartbeat.
-type Beat = (u64, u64);
+type Heartbeat = (u64, u64);
 
 /// S1 has two entries. It receives these heartbeats while it writes their term to its disk.
-fn replies(heartbeats: [Beat; 2]) -> Sent {
+fn replies(heartbeats: [Heartbeat; 2]) -> Sent {
     let mut server = one_of(3).log(&[1, 1]).start(None);
     server.slow_disk = true;
     for (prev, round) in heartbeats {
@@ -22,7 +22,7 @@ fn replies(heartbeats: [Beat; 2]) -> Sent {
     server.sync()
 }
 
-fn acceptance((index, round): Beat) -> (u32, Message) {
+fn acceptance((index, round): Heartbeat) -> (u32, Message) {
     (2, append_reply(2, round, AppendOutcome::Accepted { match_index: Index(index) }))
 }
 

@@ -93,7 +93,7 @@ fn leaders_answer_a_read_when_the_service_has_applied_its_index() {
 
 /// Otherwise the driver would delay the read, or wake for each entry that the service applies.
 #[test]
-fn servers_wait_for_their_service_only_while_a_read_needs_it() {
+fn servers_wait_for_their_service_until_it_has_applied_the_index_of_a_read() {
     let config = Config::new(NodeId(1), [NodeId(1)]);
     let mut core = Raft::new(config, Saved::default(), Time::ZERO, Rng::new(0, "paper"));
     let now = core.deadline();

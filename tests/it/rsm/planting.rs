@@ -14,7 +14,7 @@ fn correct() -> KvConfig {
 }
 
 #[test]
-fn a_mistake_of_the_store_reaches_raft_only_if_it_is_made_there() {
+fn a_store_passes_only_the_planted_bugs_of_raft_to_raft() {
     let cases = [
         (rsm::Bug::NoDedup, None),
         (rsm::Bug::LeaseFromReceipt, Some(raft::Bug::LeaseFromReceipt)),
@@ -27,7 +27,7 @@ fn a_mistake_of_the_store_reaches_raft_only_if_it_is_made_there() {
 }
 
 #[test]
-fn a_mistake_of_the_controller_reaches_the_server_only_if_it_is_made_there() {
+fn a_controller_passes_only_the_planted_bugs_of_the_server_to_the_server() {
     let cases = [
         (shardmaster::Bug::DupJoin, None),
         (shardmaster::Bug::QueryLatestStale, Some(rsm::Bug::LocalRead)),

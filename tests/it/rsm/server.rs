@@ -1,9 +1,9 @@
 //! What a server responds and when, and what it appends to the log for that.
 
-use super::stage::{PEER, SumServer};
 use super::sum::{
     FINISHED_SESSION, LIMIT, REFUSED_SESSION, Sum, SumQuery, SumRequest, SumResponse,
 };
+use super::sum_server::{PEER, SumServer};
 use super::{ms, simulate};
 use labrpc::{Event, Index};
 use shardlab::rsm::reconciler::ERROR_BACKOFF;
@@ -87,7 +87,7 @@ fn a_server_takes_a_snapshot_only_when_the_log_exceeds_the_threshold() {
             let response = server.acknowledged_response(Request::ApplyIdempotent(0)).await;
             assert_eq!(response, done(index, 0));
         }
-        assert_eq!(server.backstage().snapshots, [Index(4), Index(7)]);
+        assert_eq!(server.probe().snapshots, [Index(4), Index(7)]);
     });
 }
 
@@ -134,10 +134,10 @@ fn the_observer_sees_a_refusal_without_a_log_entry_but_no_repeated_reply() {
         let server = SumServer::follower::<true>(&lab, ServiceConfig::default()).await;
         let add = |session| Request::Operate { session, seq: 1, command: 5 };
         assert_eq!(server.immediate_response(add(FINISHED_SESSION)).await, done(9, 0));
-        assert_eq!(server.backstage().refusals, 0);
+        assert_eq!(server.probe().refusals, 0);
         let response = server.immediate_response(add(REFUSED_SESSION)).await;
         assert_eq!(response, Some(Response::RefusedByState(0)));
-        assert_eq!(server.backstage().refusals, 1);
+        assert_eq!(server.probe().refusals, 1);
     });
 }
 
@@ -212,16 +212,16 @@ fn only_the_first_stale_query_after_a_start_waits_for_the_cluster() {
 fn a_command_of_the_reconciler_counts_until_it_is_applied_or_lost() {
     simulate(|lab| async move {
         let server = SumServer::leader(&lab, ServiceConfig::default()).await;
-        server.add_chore(5).await;
-        assert_eq!(server.backstage().in_log, 1);
+        server.add_reconciler_command(5).await;
+        assert_eq!(server.probe().in_log, 1);
         server.acknowledge().await;
-        assert_eq!(server.backstage().in_log, 0);
+        assert_eq!(server.probe().in_log, 0);
         assert_eq!(server.acknowledged_response(QUERY).await, read(2, 5));
-        server.add_chore(6).await;
-        server.add_chore(7).await;
-        assert_eq!(server.backstage().in_log, 2);
+        server.add_reconciler_command(6).await;
+        server.add_reconciler_command(7).await;
+        assert_eq!(server.probe().in_log, 2);
         server.depose(None).await;
-        assert_eq!(server.backstage().in_log, 0);
+        assert_eq!(server.probe().in_log, 0);
     });
 }
 
@@ -229,13 +229,13 @@ fn a_command_of_the_reconciler_counts_until_it_is_applied_or_lost() {
 fn the_reconciler_pauses_after_raft_has_rejected_its_command() {
     simulate(|lab| async move {
         let server = SumServer::follower::<false>(&lab, ServiceConfig::default()).await;
-        server.add_chore(5).await;
-        server.add_chore(6).await;
+        server.add_reconciler_command(5).await;
+        server.add_reconciler_command(6).await;
         lab.sleep(ERROR_BACKOFF - ms(3)).await;
-        assert_eq!(server.backstage().chores, [6]);
+        assert_eq!(server.probe().reconciler_commands, [6]);
         lab.sleep(ms(2)).await;
-        assert!(server.backstage().chores.is_empty());
+        assert!(server.probe().reconciler_commands.is_empty());
         lab.sleep(ERROR_BACKOFF).await;
-        assert_eq!(server.backstage().in_log, 0, "rejected commands are not in the log");
+        assert_eq!(server.probe().in_log, 0, "rejected commands are not in the log");
     });
 }

@@ -1,6 +1,6 @@
 //! How the client of the sharded store finds the owner of a key, and how long it waits.
 
-use super::fake_servers::Topic::{Config, Get, LatestConfig, Register, Scan, Status, Write};
+use super::fake_servers::RequestKind::{Config, Get, LatestConfig, Register, Scan, Status, Write};
 use super::fake_servers::{Arrival, Reaction, SHARDS, Transcript, ms, owned_by, run_against};
 use crate::world::controller::masters;
 use bytes::Bytes;
@@ -46,11 +46,11 @@ fn without_shards(num: u64) -> ShardConfig {
 
 #[test]
 fn a_rejected_client_doubles_its_pause_up_to_a_limit_and_then_tries_other_servers() {
-    let mut run = get(300, |(_, _, topic)| match topic {
+    let mut run = get(300, |(_, _, kind)| match kind {
         Get => not_ready(),
         _ => Reaction::config(owned_by(1, 1)),
     });
-    run.arrivals.retain(|(_, _, topic)| *topic == Get);
+    run.arrivals.retain(|(_, _, kind)| *kind == Get);
     let tries = [(0, 11), (10, 11), (30, 11), (70, 11), (150, 12), (230, 11)];
     assert_eq!(run.arrivals, tries.map(|(at, server)| (at, server, Get)));
     assert_eq!(run.outcome, Err(Failure::Unknown));
@@ -158,7 +158,7 @@ fn a_client_ignores_an_invalid_configuration() {
 fn a_client_reports_that_the_server_found_its_command_too_large() {
     let error = TooLarge { size: 2, limit: 1 };
     let run = run_against(
-        move |(_, _, topic)| match topic {
+        move |(_, _, kind)| match kind {
             Register => Reaction::respond(Response::Registered(SessionId(7))),
             Write => Reaction::respond(Response::TooLarge(error)),
             _ => Reaction::config(owned_by(1, 1)),
@@ -171,7 +171,7 @@ fn a_client_reports_that_the_server_found_its_command_too_large() {
 #[test]
 fn a_client_reports_an_expired_session_and_registers_a_new_one() {
     let run = run_against(
-        |(_, _, topic)| match topic {
+        |(_, _, kind)| match kind {
             Register => Reaction::respond(Response::Registered(SessionId(7))),
             Write => Reaction::respond(Response::Expired),
             _ => Reaction::config(owned_by(1, 1)),
@@ -182,15 +182,15 @@ fn a_client_reports_an_expired_session_and_registers_a_new_one() {
         },
     );
     assert_eq!(run.outcome, [Err(Failure::Unknown), Err(Failure::Unknown)]);
-    let topics: Vec<_> = run.arrivals.iter().map(|(_, _, topic)| *topic).collect();
-    assert_eq!(topics, [Register, LatestConfig, Write, Register, Write]);
+    let kinds: Vec<_> = run.arrivals.iter().map(|(_, _, kind)| *kind).collect();
+    assert_eq!(kinds, [Register, LatestConfig, Write, Register, Write]);
     let expired = Event::SessionExpired { session: 7, shard: Some(shard_of(b"k", SHARDS).0) };
     assert_eq!(run.events, [expired.clone(), expired]);
 }
 
 #[test]
 fn a_scan_reports_more_keys_only_if_it_omits_some() {
-    let script = |(_, _, topic): Arrival| match topic {
+    let script = |(_, _, kind): Arrival| match kind {
         Scan(shard) => {
             let items = vec![(Bytes::from(format!("k{shard}")), Bytes::new())];
             Reaction::answer(GroupAnswer::Found(KvAnswer::Entries { items, more: false }))
@@ -207,7 +207,7 @@ fn a_scan_reports_more_keys_only_if_it_omits_some() {
 
 #[test]
 fn a_scan_ends_at_the_last_key_of_a_shard_that_has_more() {
-    let script = |(_, _, topic): Arrival| match topic {
+    let script = |(_, _, kind): Arrival| match kind {
         Scan(shard) => {
             let items = vec![(Bytes::from(format!("k{shard}")), Bytes::new())];
             Reaction::answer(GroupAnswer::Found(KvAnswer::Entries { items, more: shard == 1 }))
@@ -223,7 +223,7 @@ fn a_scan_ends_at_the_last_key_of_a_shard_that_has_more() {
 #[test]
 fn a_stale_read_returns_the_value_with_its_position_its_server_and_its_age() {
     let (server, index) = (NodeId(12), Index(9));
-    let script = move |(_, _, topic): Arrival| match topic {
+    let script = move |(_, _, kind): Arrival| match kind {
         Get => {
             let answer =
                 GroupAnswer::Found(KvAnswer::Value { value: Some("x".into()), version: 4 });

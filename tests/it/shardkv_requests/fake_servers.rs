@@ -20,7 +20,7 @@ pub const SHARDS: u32 = 6;
 
 /// What a request asks for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Topic {
+pub enum RequestKind {
     Register,
     LatestConfig,
     Config(u64),
@@ -35,8 +35,8 @@ pub enum Topic {
     Delete(u32),
 }
 
-/// The time at which a request arrived, the server that received it, and its topic.
-pub type Arrival = (u64, u32, Topic);
+/// The time at which a request arrived, the server that received it, and its kind.
+pub type Arrival = (u64, u32, RequestKind);
 
 /// What a server does with a request.
 pub enum Reaction {
@@ -94,23 +94,25 @@ pub fn owned_by(owner: u64, num: u64) -> ShardConfig {
     }
 }
 
-fn topic(server: NodeId, body: &[u8]) -> Topic {
+fn kind_of(server: NodeId, body: &[u8]) -> RequestKind {
     if masters().contains(&server) {
         return match labgob::decode::<Request<MasterCommand, MasterQuery>>(body).unwrap() {
-            Request::Register { .. } => Topic::Register,
-            Request::Query(MasterQuery(None)) => Topic::LatestConfig,
-            Request::Query(MasterQuery(Some(num))) => Topic::Config(num.0),
+            Request::Register { .. } => RequestKind::Register,
+            Request::Query(MasterQuery(None)) => RequestKind::LatestConfig,
+            Request::Query(MasterQuery(Some(num))) => RequestKind::Config(num.0),
             other => panic!("the controller received {other:?}"),
         };
     }
     match labgob::decode::<Request<GroupCommand, GroupQuery>>(body).unwrap() {
-        Request::Operate { .. } => Topic::Write,
-        Request::Query(GroupQuery::Get { .. }) | Request::ReplicaQuery { .. } => Topic::Get,
-        Request::Query(GroupQuery::Status) => Topic::Status,
-        Request::Query(GroupQuery::Scan { shard, .. }) => Topic::Scan(shard.0),
-        Request::Query(GroupQuery::Pull { shard, offset, .. }) => Topic::Pull(shard.0, offset),
+        Request::Operate { .. } => RequestKind::Write,
+        Request::Query(GroupQuery::Get { .. }) | Request::ReplicaQuery { .. } => RequestKind::Get,
+        Request::Query(GroupQuery::Status) => RequestKind::Status,
+        Request::Query(GroupQuery::Scan { shard, .. }) => RequestKind::Scan(shard.0),
+        Request::Query(GroupQuery::Pull { shard, offset, .. }) => {
+            RequestKind::Pull(shard.0, offset)
+        }
         Request::ApplyIdempotent(GroupCommand::DeleteFrozenCopy { shard, .. }) => {
-            Topic::Delete(shard.0)
+            RequestKind::Delete(shard.0)
         }
         other => panic!("a group received {other:?}"),
     }
@@ -120,7 +122,7 @@ async fn serve(env: Env, script: Arc<impl Fn(Arrival) -> Reaction>) {
     let start = env.now();
     loop {
         let request = env.accept().await;
-        let arrival = (millis_since(start, &env), env.id().0, topic(env.id(), &request.body));
+        let arrival = (millis_since(start, &env), env.id().0, kind_of(env.id(), &request.body));
         if let Reaction::After(delay, body) = script(arrival) {
             let server = env.clone();
             env.spawn(async move {

@@ -1,7 +1,7 @@
 //! How the leader of group 2 reads configurations, fetches shards from group 1, and has group 1
 //! delete its copies. The tests take the place of Raft: they decide when commands are applied.
 
-use super::fake_servers::Topic::{Config, Delete, LatestConfig, Pull};
+use super::fake_servers::RequestKind::{Config, Delete, LatestConfig, Pull};
 use super::fake_servers::{
     Arrival, Reaction, SHARDS, Transcript, millis_since, ms, owned_by, run_against,
 };
@@ -144,7 +144,7 @@ fn a_leader_fills_its_window_after_the_first_piece_and_backs_off_from_an_unreada
 
 #[test]
 fn progress_of_another_shard_does_not_end_the_backoff() {
-    let run = migrate(2, 150, |(_, _, topic)| match topic {
+    let run = migrate(2, 150, |(_, _, kind)| match kind {
         Pull(0, _) => chunk(PIECE, 2 * PIECE),
         _ => chunk(PIECE, 2 * PIECE).delayed(100),
     });
@@ -153,8 +153,8 @@ fn progress_of_another_shard_does_not_end_the_backoff() {
 
 #[test]
 fn a_piece_waits_for_the_earlier_pieces_of_its_shard() {
-    let run = migrate(1, 100, |(_, _, topic)| {
-        chunk(PIECE, 3 * PIECE).delayed(if topic == Pull(0, 4) { 50 } else { 0 })
+    let run = migrate(1, 100, |(_, _, kind)| {
+        chunk(PIECE, 3 * PIECE).delayed(if kind == Pull(0, 4) { 50 } else { 0 })
     });
     assert_eq!(pieces(&run.outcome), [(0, 0, 0), (50, 0, 4), (50, 0, 8)]);
 }
@@ -162,7 +162,7 @@ fn a_piece_waits_for_the_earlier_pieces_of_its_shard() {
 #[test]
 fn a_shard_with_pieces_in_the_log_keeps_the_window() {
     let run = run_against(
-        |(_, _, topic)| chunk(PIECE, 9 * PIECE).delayed(if topic == Pull(0, 0) { 15 } else { 10 }),
+        |(_, _, kind)| chunk(PIECE, 9 * PIECE).delayed(if kind == Pull(0, 0) { 15 } else { 10 }),
         |env| async move {
             let mut leader = MigratingLeader { commits: false, ..MigratingLeader::new(env, 2) };
             leader.work_until(100).await;
@@ -220,7 +220,7 @@ fn a_leader_never_proposes_an_invalid_piece_but_backs_off_and_reports_the_shard_
 
 #[test]
 fn after_a_missed_deadline_a_leader_tries_new_servers_first_and_waits_twice_as_long() {
-    let run = migrate(1, 1_500, |(_, _, topic)| match topic {
+    let run = migrate(1, 1_500, |(_, _, kind)| match kind {
         LatestConfig => {
             let mut config = owned_by(1, 3);
             config.groups.insert(GroupId(1), vec![NodeId(12), NodeId(13)]);
@@ -250,7 +250,7 @@ fn a_leader_polls_until_the_next_configuration_exists_and_is_valid() {
 
 #[test]
 fn a_leader_asks_a_group_for_at_most_four_deletions_at_once() {
-    let script = |(_, _, topic): Arrival| match topic {
+    let script = |(_, _, kind): Arrival| match kind {
         Delete(_) => {
             let reply = GroupReply::Changed(true);
             Reaction::respond(Response::Done { index: Index(1), reply }).delayed(50)
@@ -268,7 +268,7 @@ fn a_leader_asks_a_group_for_at_most_four_deletions_at_once() {
         leader.work_until(150).await;
         leader.state.status()
     });
-    run.arrivals.retain(|(_, _, topic)| matches!(topic, Delete(_)));
+    run.arrivals.retain(|(_, _, kind)| matches!(kind, Delete(_)));
     run.arrivals.sort_unstable();
     let deletions = [(0, 0), (0, 1), (0, 2), (0, 3), (50, 4), (50, 5)];
     assert_eq!(run.arrivals, deletions.map(|(at, shard)| (at, 11, Delete(shard))));

@@ -259,6 +259,9 @@ impl Nemesis {
                 Step::Heal(node, fault) => self.heal(&node, fault).await,
             }
         }
+        if self.must_lose_disk {
+            self.log("skip lost disk", "each later fault hit a node that was still starting");
+        }
         drop(changes);
         let configured = tokio::time::timeout(TIMEOUT, configuring).await;
         configured.expect("all groups join in time").expect("the task does not panic");

@@ -20,17 +20,17 @@ pub const PEER: NodeId = NodeId(2);
 
 /// What the test shares with the observer and the reconciler of the server.
 #[derive(Default)]
-pub struct Backstage {
+pub struct ServerProbe {
     pub snapshots: Vec<Index>,
     pub refusals: usize,
     /// The commands that the reconciler returns when the server next polls it.
-    pub chores: Vec<u64>,
+    pub reconciler_commands: Vec<u64>,
     /// What the server told the reconciler at the last poll.
     pub in_log: usize,
     reconciler: Option<Waker>,
 }
 
-struct ScriptedReconciler(Arc<Mutex<Backstage>>);
+struct ScriptedReconciler(Arc<Mutex<ServerProbe>>);
 
 impl<const OWN_SESSIONS: bool> Reconciler<Sum<OWN_SESSIONS>> for ScriptedReconciler {
     fn poll(
@@ -40,10 +40,10 @@ impl<const OWN_SESSIONS: bool> Reconciler<Sum<OWN_SESSIONS>> for ScriptedReconci
         _: Option<Term>,
         in_log: usize,
     ) -> Vec<u64> {
-        let mut backstage = self.0.lock().unwrap();
-        backstage.in_log = in_log;
-        backstage.reconciler = Some(context.waker().clone());
-        std::mem::take(&mut backstage.chores)
+        let mut probe = self.0.lock().unwrap();
+        probe.in_log = in_log;
+        probe.reconciler = Some(context.waker().clone());
+        std::mem::take(&mut probe.reconciler_commands)
     }
 }
 
@@ -78,7 +78,7 @@ impl SentRequest {
 pub struct SumServer {
     peer: Env,
     server: Server,
-    backstage: Arc<Mutex<Backstage>>,
+    probe: Arc<Mutex<ServerProbe>>,
 }
 
 impl SumServer {
@@ -88,17 +88,17 @@ impl SumServer {
         config: ServiceConfig,
     ) -> SumServer {
         let (env, peer) = (idle_node(lab, SERVER).await, idle_node(lab, PEER).await);
-        let backstage = Arc::new(Mutex::new(Backstage::default()));
-        let into = backstage.clone();
+        let probe = Arc::new(Mutex::new(ServerProbe::default()));
+        let into = probe.clone();
         let observer = Box::new(move |what: Observation<'_>| match what {
             Observation::Snapshot { index, .. } => into.lock().unwrap().snapshots.push(index),
             Observation::Refused { .. } => into.lock().unwrap().refusals += 1,
             Observation::Applied { .. } | Observation::Restored { .. } => {}
         });
-        let config = SumConfig::<OWN_SESSIONS>(config, ScriptedReconciler(backstage.clone()));
+        let config = SumConfig::<OWN_SESSIONS>(config, ScriptedReconciler(probe.clone()));
         let server = Server::boot(env, config, Some(observer)).await.unwrap();
         lab.sleep(ms(1)).await;
-        SumServer { peer, server, backstage }
+        SumServer { peer, server, probe }
     }
 
     /// Starts the leader of term 1, which has applied its no-op at index 1.
@@ -112,8 +112,8 @@ impl SumServer {
         server
     }
 
-    pub fn backstage(&self) -> MutexGuard<'_, Backstage> {
-        self.backstage.lock().unwrap()
+    pub fn probe(&self) -> MutexGuard<'_, ServerProbe> {
+        self.probe.lock().unwrap()
     }
 
     pub fn last_index(&self) -> Index {
@@ -146,9 +146,9 @@ impl SumServer {
     }
 
     /// Gives the reconciler a command for the log.
-    pub async fn add_chore(&self, command: u64) {
-        self.backstage().chores.push(command);
-        let waker = self.backstage().reconciler.clone();
+    pub async fn add_reconciler_command(&self, command: u64) {
+        self.probe().reconciler_commands.push(command);
+        let waker = self.probe().reconciler.clone();
         waker.expect("the server has polled its reconciler").wake();
         self.peer.sleep(ms(1)).await;
     }
