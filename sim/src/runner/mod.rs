@@ -118,6 +118,7 @@ fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
             violation
                 .or_else(|| monitor.oracles.at_end(stamp, counters.messages_sent))
                 .or_else(|| check_history(plan, monitor.history(), stamp))
+                .or_else(|| monitor.early_failure.take())
         }
         Err(Ending::Observer) => monitor.violation.take(),
         Err(Ending::Panic { node, message }) => {

@@ -45,7 +45,10 @@ impl Monitor {
             }
             ClientReport::GaveUp { ref failure } => {
                 let detail = format!("{failure}, although its deadline had not passed");
-                self.violate(runner_violation("availability", detail, stamp));
+                let violation = runner_violation("availability", detail, stamp);
+                if !self.disabled_checks.contains(&violation.check) {
+                    self.early_failure.get_or_insert(violation);
+                }
             }
             ClientReport::ReadIndex { node, index, floor, applied } => {
                 self.learn_of(stamp, node, &Fact::ReadIndexReceived { index, floor, applied });

@@ -52,6 +52,9 @@ pub struct Monitor {
     pub oracles: Oracles,
     /// The first violation of an enabled check.
     pub violation: Option<Violation>,
+    /// The first clerk that gave up too early. This does not end the run, because the cause may
+    /// also violate safety, and that report would be more useful.
+    pub early_failure: Option<Violation>,
     disabled_checks: Vec<String>,
     /// Whether the system under test decodes its messages: see [`SystemUnderTest::decode`].
     pub system_decodes_messages: bool,
@@ -76,6 +79,7 @@ impl Monitor {
         Monitor {
             oracles: Oracles::new(plan, &system),
             violation: None,
+            early_failure: None,
             disabled_checks: plan.disabled_checks.clone(),
             system_decodes_messages: system.decodes_messages(),
             second_process: plan.spare_node(),
