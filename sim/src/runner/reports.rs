@@ -95,6 +95,8 @@ pub(super) enum ClientReport {
     GaveUp {
         /// A description of the client, the operation and its outcome.
         failure: String,
+        /// Whether the operation needs a session.
+        is_write: bool,
     },
 }
 

@@ -280,7 +280,7 @@ fn client(report: &ClientReport) -> (TraceLevel, String) {
         ClientReport::ReadIndex { index, .. } => {
             (TraceLevel::All, format!("a client may read at {index}"))
         }
-        ClientReport::GaveUp { failure } => (TraceLevel::Milestones, failure.clone()),
+        ClientReport::GaveUp { failure, .. } => (TraceLevel::Milestones, failure.clone()),
         ClientReport::StaleRead { client, call, reply } => {
             let result = Ok(reply.answer.clone());
             let (call, result) = (describe_call(call), OperationResult::of(Some(&result)));

@@ -1,7 +1,7 @@
 //! Passes the reports of clients to the history and to the checks.
 
 use super::Monitor;
-use crate::oracle::{Fact, runner_violation};
+use crate::oracle::{Fact, Mark, runner_violation};
 use crate::runner::reports::ClientReport;
 use crate::system::kv::CallError;
 use labrpc::sim::EventTime;
@@ -43,7 +43,9 @@ impl Monitor {
                     self.oracles.stale_read_completed(stamp, client, call, reply, marks);
                 self.violate_if(violation);
             }
-            ClientReport::GaveUp { ref failure } => {
+            ClientReport::GaveUp { is_write: true, .. }
+                if self.marks.counts()[Mark::SessionEvicted as usize] > 0 => {}
+            ClientReport::GaveUp { ref failure, .. } => {
                 let detail = format!("{failure}, although its deadline had not passed");
                 let violation = runner_violation("availability", detail, stamp);
                 if !self.disabled_checks.contains(&violation.check) {
