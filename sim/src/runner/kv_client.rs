@@ -79,8 +79,8 @@ impl KvClient {
             CallError::Unsupported => "as not supported",
         };
         let failure = format!("client {} gave up `{operation}` {outcome}", self.number);
-        // After an eviction, a retry could execute the write twice (thesis 6.3). With a small table,
-        // evictions are expected. With the default table, the monitor checks for one.
+        // After an eviction, a retry could execute the write twice (thesis 6.3). With a small
+        // table, evictions are expected. With the default table, the monitor checks for one.
         let may_be_evicted =
             is_write && self.shared.plan.knobs.max_sessions < Knobs::default().max_sessions;
         if self.env.now() < deadline && !may_be_evicted && error != CallError::Unsupported {
