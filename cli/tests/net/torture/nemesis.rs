@@ -205,11 +205,8 @@ impl Nemesis {
         // Configuration changes run one after another. If one is waiting already, the next one is
         // skipped. The same applies to membership changes.
         let (changes, received) = mpsc::channel(1);
-        let configuring = tokio::spawn(configure(
-            connect(&self.nodes.config).await,
-            received,
-            self.recorder.clone(),
-        ));
+        let client = connect(&self.nodes.config).await;
+        let configuring = tokio::spawn(configure(client, received, self.recorder.clone()));
         let (members, received) = mpsc::channel(1);
         let Nodes { config, file, .. } = &self.nodes;
         let changing_members = tokio::spawn(change_members(
