@@ -1,0 +1,202 @@
+//! Transactions: operations on the keys of one store that take effect together.
+
+use crate::expiry::Ttl;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+/// Maximum number of operations and guards in a transaction, or in a batch of transactions.
+pub const MAX_BATCH_OPS: usize = 1 << 12;
+/// Maximum size of the keys and values in a transaction, or in a batch of transactions, in bytes.
+/// It also limits the values in a reply: see [`OpStatus::ReplyTooLarge`].
+pub const MAX_BATCH_BYTES: usize = 4 << 20;
+
+/// Operations that a store executes in order, at one instant. Each sees the effects of the earlier
+/// ones. As in Redis, an operation that fails does not stop or undo the others.
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Default, Serialize, Deserialize)]
+pub struct Txn {
+    /// If any guard fails, no operation is executed.
+    pub guards: Vec<KeyGuard>,
+    pub ops: Vec<TxnOp>,
+}
+
+impl Txn {
+    /// The keys of all operations and guards, with repetitions.
+    pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.ops.iter().map(|op| &op.key).chain(self.guards.iter().map(|guard| &guard.key))
+    }
+
+    /// True if no operation can change a key. Such a transaction needs no log entry.
+    pub fn is_read_only(&self) -> bool {
+        self.ops.iter().all(|op| op.kind == OpKind::Read)
+    }
+
+    /// The number that counts against [`MAX_BATCH_OPS`].
+    pub fn op_count(&self) -> usize {
+        self.ops.len() + self.guards.len()
+    }
+
+    /// The number of bytes that count against [`MAX_BATCH_BYTES`].
+    pub fn size(&self) -> usize {
+        let values = self.ops.iter().filter_map(|op| op.kind.value());
+        self.keys().chain(values).map(Bytes::len).sum()
+    }
+}
+
+impl From<TxnOp> for Txn {
+    fn from(op: TxnOp) -> Txn {
+        Txn { guards: Vec::new(), ops: vec![op] }
+    }
+}
+
+/// Demands that a key has not changed since a client read it.
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+pub struct KeyGuard {
+    pub key: Bytes,
+    /// The expected [`KeyInfo::revision`]; 0: the key is absent. So a key that was created and
+    /// deleted again counts as unchanged, as in etcd.
+    pub revision: u64,
+}
+
+/// An operation on one key.
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+pub struct TxnOp {
+    pub key: Bytes,
+    pub condition: Precondition,
+    pub kind: OpKind,
+    /// Whether the result includes the value that the key had before the operation.
+    pub returns_value: bool,
+}
+
+impl TxnOp {
+    /// An operation without a condition that returns no value.
+    pub fn new(key: impl Into<Bytes>, kind: OpKind) -> TxnOp {
+        TxnOp { key: key.into(), condition: Precondition::Always, kind, returns_value: false }
+    }
+
+    /// Reads a key with its value.
+    pub fn get(key: impl Into<Bytes>) -> TxnOp {
+        TxnOp::new(key, OpKind::Read).returning_value()
+    }
+
+    #[must_use]
+    pub fn only_if(self, condition: Precondition) -> TxnOp {
+        TxnOp { condition, ..self }
+    }
+
+    #[must_use]
+    pub fn returning_value(self) -> TxnOp {
+        TxnOp { returns_value: true, ..self }
+    }
+}
+
+/// What must hold for an operation to take effect.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+pub enum Precondition {
+    Always,
+    Absent,
+    Present,
+    /// The key has this [`KeyInfo::version`]; 0: the key is absent.
+    Version(u64),
+    /// The key exists and has this [`KeyInfo::value_revision`].
+    ValueRevision(u64),
+}
+
+/// What an operation does. An operation that writes a value keeps the flags and the time to live of
+/// the key, except for `Set`. A new key has flags 0 and no time to live.
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+pub enum OpKind {
+    /// Changes nothing.
+    Read,
+    /// Replaces the value, the flags and the time to live. With `Ttl::Millis(0)`, equal to `Delete`.
+    Set { value: Bytes, flags: u32, ttl: Ttl },
+    /// Adds bytes at the end of the value. An absent key counts as empty.
+    Append(Bytes),
+    /// Adds bytes at the start of the value. An absent key counts as empty.
+    Prepend(Bytes),
+    /// Deletes the key. An absent key does not change.
+    Delete,
+    /// Replaces only the time to live. With `Ttl::Millis(0)`, equal to `Delete`. The key does not
+    /// change if it is absent, with `Ttl::Keep`, or with `Ttl::Never` if it has no time to live.
+    Touch(Ttl),
+    /// Adds to a signed 64-bit counter, as Redis does. An absent key counts as 0. The value must be
+    /// exactly the shortest decimal form of an `i64`: no spaces, `+`, leading zeros or `-0`.
+    Incr(i64),
+    /// Adds to an unsigned 64-bit counter and wraps around, as memcached does. An absent key counts
+    /// as 0. The value must be the decimal digits of a `u64`; leading zeros, one leading `+` and
+    /// ASCII whitespace at either end are allowed. The new value is the shortest decimal form.
+    IncrUnsigned(u64),
+    /// Like `IncrUnsigned`, but subtracts, and stops at 0.
+    DecrUnsigned(u64),
+}
+
+impl OpKind {
+    /// Sets a value without flags or a time to live.
+    pub fn set(value: impl Into<Bytes>) -> OpKind {
+        OpKind::Set { value: value.into(), flags: 0, ttl: Ttl::Never }
+    }
+
+    /// The bytes that the operation writes, if it contains any.
+    pub fn value(&self) -> Option<&Bytes> {
+        match self {
+            OpKind::Set { value, .. } | OpKind::Append(value) | OpKind::Prepend(value) => {
+                Some(value)
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The result of a transaction.
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+pub enum TxnReply {
+    /// The result of each operation.
+    Committed(Vec<OpResult>),
+    /// A guard failed. Nothing has changed.
+    Aborted,
+}
+
+/// The result of an operation. Only `Done` and `Counted` can have changed the key.
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+pub struct OpResult {
+    pub status: OpStatus,
+    /// The key before the operation; `None` if it was absent.
+    pub before: Option<KeyInfo>,
+    /// The value before the operation, if the key existed and the operation returns its value, even
+    /// if the operation failed. `None` with [`OpStatus::ReplyTooLarge`].
+    pub value: Option<Bytes>,
+}
+
+/// How an operation ended. A store tests for `ReplyTooLarge` first, and then for `ConditionFailed`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+pub enum OpStatus {
+    Done,
+    /// The counter has this value now.
+    Counted(i128),
+    ConditionFailed,
+    /// The value is not a counter of the required form.
+    NotANumber,
+    /// The result of [`OpKind::Incr`] does not fit into an `i64`.
+    Overflow,
+    /// The value would exceed [`crate::MAX_VALUE`].
+    ValueTooLarge,
+    /// The operation would return a value, but the earlier results of its transaction already have
+    /// [`MAX_BATCH_BYTES`] of values or more.
+    ReplyTooLarge,
+}
+
+/// What a store knows about an existing key, besides its value.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+pub struct KeyInfo {
+    /// The size of the value, in bytes.
+    pub len: u64,
+    /// Bits that the store keeps for memcached's clients.
+    pub flags: u32,
+    /// Starts at 1 when the key is created, and increases by 1 with every write of the value.
+    pub version: u64,
+    /// The revision of the key's last change. In contrast to a version, it never repeats.
+    pub revision: u64,
+    /// The revision of the last write of the value: [`OpKind::Touch`] does not count.
+    pub value_revision: u64,
+    /// The remaining time to live by the store's clock, rounded up; `None` if the key never expires.
+    pub ttl_millis: Option<u64>,
+}

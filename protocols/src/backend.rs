@@ -1,0 +1,86 @@
+//! What the protocols need from a store and from the node that serves them.
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use kvapi::{Txn, TxnReply};
+
+/// The result of [`Backend::submit`].
+pub type TxnFuture = BoxFuture<'static, Result<TxnReply, BackendError>>;
+
+/// A key/value store, as seen from one node.
+pub trait Backend: Sync {
+    /// The number of shards: see [`kvapi::shard_of_slot`].
+    fn shards(&self) -> u32;
+
+    /// Queues a transaction at once. It has at least one key, all its keys are in one shard, and it
+    /// is executed at most once.
+    ///
+    /// The transactions of one shard take effect in the order of these calls. So a connection can
+    /// submit a pipeline of commands before it waits for the first result. Transactions of different
+    /// shards may take effect in any order.
+    fn submit(&self, txn: Txn) -> TxnFuture;
+
+    /// The first keys with a prefix that come after `after`, in order, and whether there are more.
+    /// Returns at most `limit` keys, and at least one if there are more.
+    fn keys(
+        &self,
+        prefix: Bytes,
+        after: Option<Bytes>,
+        limit: u64,
+    ) -> BoxFuture<'_, Result<(Vec<Bytes>, bool), BackendError>>;
+
+    /// The number of keys in all shards.
+    fn count(&self) -> BoxFuture<'_, Result<u64, BackendError>>;
+
+    /// The wall clock, in milliseconds since 1970. It only converts an absolute expiry time into a
+    /// time to live.
+    fn unix_millis(&self) -> u64;
+
+    /// What a client with this password may do. `None`: the client has given no password.
+    fn permission(&self, password: Option<&[u8]>) -> Permission;
+
+    /// The owner of each shard in the latest known configuration, shard 0 first.
+    fn owners(&self) -> Vec<Option<ShardOwner>>;
+
+    /// Where clients should use a shard; `None` if this node's group owns it, or the owner is unknown.
+    fn redirection(&self, shard: u32) -> Option<Endpoint>;
+}
+
+/// Why a request has no result.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum BackendError {
+    /// The request has no effect and never will. Contains the reason, in one line.
+    #[error("not executed: {0}")]
+    NotExecuted(String),
+    /// The connection must report this error and end: the write could overtake later commands.
+    #[error("outcome unknown: the command may have been executed, or may be executed later")]
+    Unknown,
+}
+
+/// What a client may do.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Permission {
+    Nothing,
+    Read,
+    Write,
+}
+
+/// The group that owns a shard.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ShardOwner {
+    pub group: u64,
+    /// The nodes of the group that serve Redis clients, at least one. Each accepts all requests.
+    /// Clients should prefer the first.
+    pub nodes: Vec<Endpoint>,
+}
+
+/// Where a node serves Redis clients.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Endpoint {
+    /// The id of the node in its cluster.
+    pub node: u32,
+    pub host: String,
+    pub port: u16,
+    /// True for the node that this backend belongs to.
+    pub is_own: bool,
+}
