@@ -19,12 +19,16 @@
 
 mod edn;
 mod parse;
+mod txn;
+mod txn_json;
 mod write;
 
 pub use parse::{ObjectModel, ParseError};
+pub use txn::{ReportedKey, txn_reply_text, txn_text};
 pub use write::text as json_text;
 
 use bytes::Bytes;
+use kvapi::{Txn, TxnReply};
 use std::fmt;
 
 /// A key of the store under test.
@@ -71,11 +75,15 @@ pub enum Call {
     /// Read the keys with this prefix and their values, in order, and at most `limit` of them. To
     /// continue an earlier scan, set `after`: the scan then starts after this key.
     Scan { prefix: Key, limit: u32, after: Option<Key> },
+    /// Execute operations on one or more keys at one instant.
+    Txn(Txn),
 }
 
 impl Call {
-    /// The key, or the prefix of the keys.
+    /// The key, the prefix of a scan, or the first key of a transaction. A transaction without keys
+    /// has the empty key.
     pub fn key(&self) -> &Key {
+        static EMPTY: Key = Bytes::new();
         match self {
             Call::Get { key }
             | Call::Put { key, .. }
@@ -83,6 +91,24 @@ impl Call {
             | Call::Delete { key }
             | Call::Cas { key, .. }
             | Call::Scan { prefix: key, .. } => key,
+            Call::Txn(txn) => txn.keys().next().unwrap_or(&EMPTY),
+        }
+    }
+
+    /// All keys of a transaction, with repetitions. For any other call, [`Call::key`].
+    pub fn keys(&self) -> impl Iterator<Item = &Key> {
+        let (single, txn) = match self {
+            Call::Txn(txn) => (None, Some(txn)),
+            call => (Some(call.key()), None),
+        };
+        single.into_iter().chain(txn.into_iter().flat_map(Txn::keys))
+    }
+
+    /// Whether the call changes no key, whatever its reply is.
+    pub fn is_read(&self) -> bool {
+        match self {
+            Call::Txn(txn) => txn.is_read_only(),
+            call => matches!(call, Call::Get { .. } | Call::Scan { .. }),
         }
     }
 }
@@ -105,6 +131,8 @@ pub enum Reply {
     /// Response to a `Scan`: keys with values and versions, whether later keys also have the
     /// prefix, and the log index of the state that was read (0 if unknown).
     Entries { items: Vec<(Key, Value, u64)>, more: bool, index: u64 },
+    /// Response to a `Txn`. If the client learned only a part of a result, see [`ReportedKey`].
+    Txn(TxnReply),
 }
 
 /// The outcome of an operation.

@@ -3,7 +3,7 @@
 
 use super::write::name;
 use super::{At, Call, Expect, History, OpId, Operation, Outcome, ProcessId, Reply, Value};
-use super::{edn, quoted};
+use super::{edn, quoted, txn_json};
 use bytes::Bytes;
 use serde_json::{Map, Value as Json};
 use std::borrow::Cow;
@@ -24,8 +24,8 @@ pub struct ParseError {
 pub enum ObjectModel {
     /// `read`, `write` and `cas`. `get` and `put` are synonyms of the first two.
     Register,
-    /// `get`, `put`, `append`, `delete`, `cas` and `scan`. `read` and `write` are synonyms of the
-    /// first two.
+    /// `get`, `put`, `append`, `delete`, `cas`, `scan` and `txn`. `read` and `write` are synonyms
+    /// of the first two.
     Kv,
 }
 
@@ -208,6 +208,7 @@ impl Reader {
             "put" => Call::Put { key, value: value()? },
             "append" if kv => Call::Append { key, value: value()? },
             "delete" if kv => Call::Delete { key },
+            "txn" if kv => Call::Txn(txn_json::read_txn(entry)?),
             "scan" if kv => {
                 let limit = match entry.get("limit") {
                     None => u32::MAX,
@@ -229,7 +230,7 @@ impl Reader {
             }
             _ if kv => {
                 return Err(format!(
-                    "`f` is `{f}`; it must be get, put, append, delete, cas or scan"
+                    "`f` is `{f}`; it must be get, put, append, delete, cas, scan or txn"
                 ));
             }
             _ => return Err(format!("`f` is `{f}`; for a register it must be read, write or cas")),
@@ -271,6 +272,7 @@ fn reply(call: &Call, entry: &Map<String, Json>) -> Result<Reply, String> {
         Call::Delete { .. } => Reply::Deleted {
             existed: value.as_bool().ok_or("`value` of a delete must be true or false")?,
         },
+        Call::Txn(_) => Reply::Txn(txn_json::read_reply(value)?),
         Call::Scan { .. } => {
             let items = value.as_array().ok_or("`value` of a scan must be a list")?;
             let item = |item: &Json| match item.as_array().map(Vec::as_slice) {
@@ -297,7 +299,7 @@ fn cas_failed(call: &Call, entry: &Map<String, Json>) -> Result<Reply, String> {
 }
 
 /// The bytes of a JSON string or of `{"hex": ...}`. Any other value becomes its JSON text.
-fn bytes(json: &Json) -> Bytes {
+pub(super) fn bytes(json: &Json) -> Bytes {
     if let Json::String(text) = json {
         return Bytes::copy_from_slice(text.as_bytes());
     }
@@ -313,7 +315,7 @@ fn bytes(json: &Json) -> Bytes {
     decoded.unwrap_or_else(|| json.to_string().into_bytes()).into()
 }
 
-fn nullable(json: &Json) -> Option<Bytes> {
+pub(super) fn nullable(json: &Json) -> Option<Bytes> {
     if json.is_null() { None } else { Some(bytes(json)) }
 }
 
@@ -350,7 +352,7 @@ fn reads_tuple(entry: &Json) -> Option<bool> {
     if entry.get("type")?.as_str()? != "invoke" {
         return None;
     }
-    if entry.get("key").is_some() {
+    if entry.get("key").is_some() || entry.get("f")? == "txn" {
         return Some(false);
     }
     if canonical(entry.get("f")?.as_str()?) != "get" {
@@ -375,13 +377,13 @@ fn split_tuple(entry: &Map<String, Json>) -> Result<Map<String, Json>, String> {
 fn is_unsupported(call: &Call, absent: &[u8]) -> bool {
     match call {
         Call::Append { value, .. } => value.is_empty() || !absent.is_empty(),
-        Call::Cas { expect: Expect::Version(_) | Expect::Present, .. } => true,
+        Call::Cas { expect: Expect::Version(_) | Expect::Present, .. } | Call::Txn(_) => true,
         Call::Cas { value, .. } => value == absent,
         _ => false,
     }
 }
 
-fn string<'a>(entry: &'a Map<String, Json>, name: &str) -> Result<&'a str, String> {
+pub(super) fn string<'a>(entry: &'a Map<String, Json>, name: &str) -> Result<&'a str, String> {
     let there = entry.get(name).ok_or_else(|| format!("`{name}` is missing"))?;
     there.as_str().ok_or_else(|| format!("`{name}` must be a string"))
 }
@@ -432,7 +434,7 @@ mod tests {
         let add = INVOKE.replace("get", "add");
         assert_eq!(
             error(&add),
-            "line 1: `f` is `add`; it must be get, put, append, delete, cas or scan"
+            "line 1: `f` is `add`; it must be get, put, append, delete, cas, scan or txn"
         );
         let register = History::parse(&INVOKE.replace("get", "scan"), ObjectModel::Register);
         assert_eq!(

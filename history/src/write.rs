@@ -1,6 +1,7 @@
 //! Writes histories as JSON lines, with the vocabulary of Jepsen.
 //! `docs/reference/history-format.md` describes the format.
 
+use super::txn_json;
 use super::{Annotation, At, Call, Expect, History, Operation, Outcome, ProcessId, Reply};
 use bytes::Bytes;
 use serde_json::{Map, Value as Json, json};
@@ -89,6 +90,7 @@ pub(super) fn name(call: &Call) -> &'static str {
         Call::Delete { .. } => "delete",
         Call::Cas { .. } => "cas",
         Call::Scan { .. } => "scan",
+        Call::Txn(_) => "txn",
     }
 }
 
@@ -103,6 +105,11 @@ fn line(process: &ProcessId, kind: &str, call: &Call, at: At, value: Json) -> Ma
     if let Call::Scan { limit, after, .. } = call {
         line.insert("limit".into(), json!(limit));
         line.extend(after.iter().map(|after| ("after".to_string(), text(after))));
+    }
+    if let Call::Txn(txn) = call
+        && !txn.guards.is_empty()
+    {
+        line.insert("guards".into(), txn_json::write_guards(txn));
     }
     line
 }
@@ -121,6 +128,7 @@ fn arguments(call: &Call) -> Json {
         Call::Cas { expect: Expect::Present, value, .. } => {
             json!([{ "present": true }, text(value)])
         }
+        Call::Txn(txn) => txn_json::write_ops(txn),
     }
 }
 
@@ -138,6 +146,7 @@ fn reply_fields(reply: &Reply) -> Map<String, Json> {
                 items.iter().map(|(key, value, version)| json!([text(key), text(value), version]));
             json!({"value": items.collect::<Vec<_>>(), "more": more, "log": index})
         }
+        Reply::Txn(reply) => json!({"value": txn_json::write_reply(reply)}),
     };
     fields.as_object().cloned().unwrap_or_default()
 }

@@ -1,6 +1,6 @@
 //! Describes operations for reports and HTML pages.
 
-use history::{Call, Expect, Operation, Outcome, Reply, Value, quoted};
+use history::{Call, Expect, Operation, Outcome, Reply, Value, quoted, txn_reply_text, txn_text};
 
 /// Describes an operation in one line: the client, the request, the reply, and the numbers of the
 /// events at which the operation began and ended.
@@ -36,6 +36,7 @@ pub fn request_and_reply(operation: &Operation) -> String {
             let after = after.as_ref().map(|key| format!(" after {}", quoted(key)));
             format!("scan {}{} at most {limit}", quoted(prefix), after.unwrap_or_default())
         }
+        Call::Txn(txn) => txn_text(txn),
     };
     let at_version =
         |version: u64| if version == 0 { String::new() } else { format!(" at version {version}") };
@@ -51,6 +52,7 @@ pub fn request_and_reply(operation: &Operation) -> String {
             Reply::CasFailed { value: there, version } => {
                 format!("found {}{}", value(there), at_version(*version))
             }
+            Reply::Txn(reply) => txn_reply_text(reply),
             Reply::Entries { items, more, .. } => {
                 let items = items
                     .iter()
