@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 /// A reply names at most this many nodes, so that the clients of a large cluster spread out.
 const MAX_SERVERS: usize = 3;
 /// A longer line cannot be a command of this port.
-const MAX_LINE: usize = 64;
+const MAX_REQUEST: usize = 64;
 
 /// Answers `get-servers`. All connections of a node share one instance.
 #[derive(Default, Debug)]
@@ -20,8 +20,8 @@ impl Discovery {
     /// Answers the first line of `input`, like [`crate::Connection::serve`]. `live` holds the
     /// `ip:port` of the live nodes, in an order that does not change between calls.
     pub fn reply(&self, input: &mut BytesMut, live: &[String], output: &mut Vec<u8>) -> Flow {
-        let Some(end) = input.iter().take(MAX_LINE).position(|byte| *byte == b'\n') else {
-            return if input.len() < MAX_LINE { Flow::NeedInput } else { Flow::Close };
+        let Some(end) = input.iter().take(MAX_REQUEST).position(|byte| *byte == b'\n') else {
+            return if input.len() < MAX_REQUEST { Flow::NeedInput } else { Flow::Close };
         };
         match input[..end].trim_ascii() {
             b"get-servers" => {

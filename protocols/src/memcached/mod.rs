@@ -1,53 +1,22 @@
-//! The text protocol of memcached.
+//! The text protocol of memcached, with the limits and error lines of version 1.6.18.
+//!
+//! `docs/reference/memcached.md` lists the differences. The protocol has no authentication, so a
+//! connection never asks for a [`crate::Permission`]: the node decides who can connect.
 
+mod command;
+mod connection;
 mod discovery;
+mod reader;
+mod reply;
+mod stats;
 
+pub use connection::MemcachedConnection;
 pub use discovery::Discovery;
+pub use stats::{MemcachedNode, MemcachedOptions};
 
-use crate::{Backend, Connection, Flow};
-use bytes::BytesMut;
-use futures::future::BoxFuture;
-use std::sync::Arc;
+/// Maximum size of a command line with its line ending, in bytes. A `get` can name many keys.
+pub const MAX_LINE: usize = 1 << 20;
 
-/// What `stats` reports about the process.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct MemcachedOptions {
-    pub pid: u32,
-    pub started_unix_millis: u64,
-}
-
-/// The state that the memcached connections of a node share.
-#[derive(Debug)]
-pub struct MemcachedNode {
-    options: MemcachedOptions,
-}
-
-impl MemcachedNode {
-    pub fn new(options: MemcachedOptions) -> MemcachedNode {
-        MemcachedNode { options }
-    }
-}
-
-/// The connection of one memcached client.
-pub struct MemcachedConnection {
-    node: Arc<MemcachedNode>,
-}
-
-impl MemcachedConnection {
-    pub fn new(node: Arc<MemcachedNode>) -> MemcachedConnection {
-        MemcachedConnection { node }
-    }
-}
-
-impl Connection for MemcachedConnection {
-    fn serve<'a>(
-        &'a mut self,
-        _: &'a dyn Backend,
-        _: &'a mut BytesMut,
-        output: &'a mut Vec<u8>,
-    ) -> BoxFuture<'a, Flow> {
-        let pid = self.node.options.pid;
-        output.extend(format!("SERVER_ERROR process {pid} has no commands\r\n").bytes());
-        Box::pin(std::future::ready(Flow::Close))
-    }
-}
+/// The reply to `version`. Clients choose their behaviour by the number, and some reject a major
+/// version of 0. So the number is that of the protocol, and not that of this package.
+const VERSION: &str = "1.6.18-shardlab";

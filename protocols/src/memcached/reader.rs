@@ -1,0 +1,118 @@
+//! Divides the bytes of a client into lines and data blocks, however they are split.
+//!
+//! The reader examines each byte a constant number of times, and never allocates for a size that
+//! the client only claims.
+
+use super::MAX_LINE;
+use super::command::{CommandLine, KeyCommand, OtherCommand, Retrieval, Work, parse};
+use bytes::{Buf, Bytes, BytesMut};
+use kvapi::OpKind;
+
+/// The first byte of a request in the binary protocol.
+const BINARY_MAGIC: u8 = 0x80;
+const LINE_ENDING: &[u8] = b"\r\n";
+
+#[derive(Default)]
+pub(super) struct CommandReader {
+    expected: ExpectedInput,
+    has_read_a_line: bool,
+}
+
+enum ExpectedInput {
+    /// A line. The first `searched` bytes of the input contain no line feed.
+    Line { searched: usize },
+    /// The value of a command, and a line ending.
+    Value { command: KeyCommand, size: usize },
+    /// So many bytes of an oversized value.
+    Discarded(usize),
+    /// No input: the last line has more keys.
+    Keys(Retrieval),
+}
+
+impl Default for ExpectedInput {
+    fn default() -> ExpectedInput {
+        ExpectedInput::Line { searched: 0 }
+    }
+}
+
+impl CommandReader {
+    /// Takes the next unit of work from `input`; `None` if it needs more input. `now` is the Unix
+    /// time in milliseconds.
+    pub fn next(&mut self, input: &mut BytesMut, now: u64) -> Option<Work> {
+        loop {
+            match std::mem::take(&mut self.expected) {
+                ExpectedInput::Line { searched } => match self.line(input, searched, now)? {
+                    CommandLine::Complete(work) => return Some(work),
+                    CommandLine::Storage(command, size) => {
+                        self.expected = ExpectedInput::Value { command, size };
+                    }
+                    CommandLine::Oversized(work, size) => {
+                        self.expected = ExpectedInput::Discarded(size + LINE_ENDING.len());
+                        return Some(work);
+                    }
+                    CommandLine::Retrieval(keys) => self.expected = ExpectedInput::Keys(keys),
+                },
+                ExpectedInput::Value { command, size } => {
+                    if input.len() < size + LINE_ENDING.len() {
+                        self.expected = ExpectedInput::Value { command, size };
+                        return None;
+                    }
+                    return Some(with_value(command, size, input));
+                }
+                ExpectedInput::Discarded(size) => {
+                    if input.len() < size {
+                        self.expected = ExpectedInput::Discarded(size - input.len());
+                        input.clear();
+                        return None;
+                    }
+                    input.advance(size);
+                }
+                ExpectedInput::Keys(mut keys) => {
+                    let Some(command) = keys.next() else {
+                        return Some(Work::Other(OtherCommand::EndOfValues));
+                    };
+                    self.expected = ExpectedInput::Keys(keys);
+                    return Some(Work::Key(command));
+                }
+            }
+        }
+    }
+
+    fn line(&mut self, input: &mut BytesMut, searched: usize, now: u64) -> Option<CommandLine> {
+        let close = |why| Some(CommandLine::Complete(Work::Other(OtherCommand::Close(Some(why)))));
+        // Otherwise such a client would wait forever, because it sends no line feed.
+        if !self.has_read_a_line && input.first() == Some(&BINARY_MAGIC) {
+            return close("CLIENT_ERROR the binary protocol is not supported");
+        }
+        let limit = input.len().min(MAX_LINE);
+        let Some(offset) = input[searched..limit].iter().position(|byte| *byte == b'\n') else {
+            if limit == MAX_LINE {
+                return close("CLIENT_ERROR line too long");
+            }
+            self.expected = ExpectedInput::Line { searched: limit };
+            return None;
+        };
+        let line = &input[..searched + offset];
+        let parsed = parse(line.strip_suffix(b"\r").unwrap_or(line), now);
+        input.advance(searched + offset + 1);
+        self.has_read_a_line = true;
+        Some(parsed)
+    }
+}
+
+/// Completes a storage command with the data block at the start of `input`.
+fn with_value(mut command: KeyCommand, size: usize, input: &mut BytesMut) -> Work {
+    let work = if input[size..].starts_with(LINE_ENDING) {
+        if let OpKind::Set { value, .. } | OpKind::Append(value) | OpKind::Prepend(value) =
+            &mut command.op.kind
+        {
+            // A copy, so that a store that keeps the value does not keep the whole input buffer.
+            *value = Bytes::copy_from_slice(&input[..size]);
+        }
+        Work::Key(command)
+    } else {
+        Work::reply("CLIENT_ERROR bad data chunk", command.noreply)
+    };
+    input.advance(size + LINE_ENDING.len());
+    work
+}
