@@ -24,7 +24,7 @@ use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 /// The format version of the data directory.
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
 
 const IDENTITY: &str = "owner";
 const IDENTITY_DRAFT: &str = "owner.draft";
@@ -346,7 +346,7 @@ mod tests {
         let others = [
             (identity(8, 1), "cluster 7, not cluster 8"),
             (identity(7, 2), "node S1, not node S2"),
-            (NodeIdentity { format: 2, ..identity(7, 1) }, "format 1, not format 2"),
+            (NodeIdentity { format: 3, ..identity(7, 1) }, "format 2, not format 3"),
             (NodeIdentity { shards: 8, ..identity(7, 1) }, "shards 16, not shards 8"),
         ];
         for (other, expected) in others {

@@ -1,10 +1,12 @@
 //! The client of the key/value store.
 
 use super::machine::Kv;
-use super::operation::{Expect, KvAnswer, KvCommand, KvQuery, KvReply};
+use super::operation::{Expect, KvAnswer, KvCommand, KvQuery, KvReply, check_batch};
 use super::server_config::KINDS;
+use crate::rsm::bugs::bug;
 use crate::rsm::{self, Consistency, Failure, ReplicaAnswer, RetryPolicy};
 use bytes::Bytes;
+use kvapi::{ChangePage, Txn, TxnReply};
 use labrpc::{Env, Index};
 
 /// A client of the key/value store. The client runs one operation at a time.
@@ -68,6 +70,68 @@ impl Clerk {
     pub async fn scan(&mut self, prefix: impl Into<Bytes>, limit: u64) -> Result<Scanned, Failure> {
         match self.query(KvQuery::Scan { prefix: prefix.into(), limit }).await? {
             (index, KvAnswer::Entries { items, more }) => Ok(Scanned { items, more, index }),
+            _ => Err(Failure::Unknown),
+        }
+    }
+
+    /// Executes transactions in order, as one command, or as a query if they only read. Returns the
+    /// log index and the replies, which can be fewer: see [`KvReply::Batch`].
+    pub async fn transact(&mut self, batch: Vec<Txn>) -> Result<(Index, Vec<TxnReply>), Failure> {
+        check_batch(&batch)?;
+        if batch.iter().all(Txn::is_read_only) {
+            let (index, answer) = self.query(KvQuery::Batch(batch)).await?;
+            let KvAnswer::Batch(replies) = answer else { return Err(Failure::Unknown) };
+            return Ok((index, replies));
+        }
+        let batch = if bug!(self.0, ConditionCheckedAtLeader) {
+            let (_, read) = self.query(KvQuery::Batch(batch.clone())).await?;
+            let mut batch = batch;
+            if let (KvAnswer::Batch(replies), [txn]) = (read, &mut batch[..])
+                && let ([TxnReply::Committed(results)], [op]) = (&replies[..], &mut txn.ops[..])
+                && results[0].status == kvapi::OpStatus::Done
+            {
+                op.condition = kvapi::Precondition::Always;
+            }
+            batch
+        } else {
+            batch
+        };
+        if bug!(self.0, IncrRetriedAsNew)
+            && batch
+                .iter()
+                .flat_map(|txn| &txn.ops)
+                .any(|op| matches!(op.kind, kvapi::OpKind::Incr(_)))
+        {
+            let policy = self.0.config;
+            self.set_retry_policy(RetryPolicy { deadline: policy.attempt_timeout, ..policy });
+            let first_try = self.command(KvCommand::Batch(batch.clone())).await;
+            self.set_retry_policy(policy);
+            if let Ok((index, KvReply::Batch(replies))) = first_try {
+                return Ok((index, replies));
+            }
+        }
+        match self.command(KvCommand::Batch(batch)).await? {
+            (index, KvReply::Batch(replies)) => Ok((index, replies)),
+            _ => Err(Failure::Unknown),
+        }
+    }
+
+    /// The changes to keys with this prefix after the revision `after`. To learn the current
+    /// revision, pass `u64::MAX`. Also returns the last log entry that the server had applied.
+    pub async fn changes(
+        &mut self,
+        prefix: Bytes,
+        after: u64,
+    ) -> Result<(Index, ChangePage), Failure> {
+        let after = if bug!(self.0, WatchGapAtLeaderChange) {
+            let leader = self.0.presumed_leader();
+            self.get(prefix.clone()).await?;
+            if self.0.presumed_leader() == leader { after } else { u64::MAX }
+        } else {
+            after
+        };
+        match self.query(KvQuery::Changes { prefix, after }).await? {
+            (index, KvAnswer::Changes(page)) => Ok((index, page)),
             _ => Err(Failure::Unknown),
         }
     }

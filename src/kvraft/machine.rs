@@ -1,5 +1,14 @@
 //! The map of the key/value store, a pure state machine.
+//!
+//! This file has all that the course requires. `txn` adds transactions and counters, and `expiry`
+//! adds time to live.
 
+mod expiry;
+mod txn;
+
+pub(crate) use expiry::ClockStatus;
+
+use super::change_log::ChangeLog;
 use super::operation::{
     Expect, KvAnswer, KvCommand, KvQuery, KvReply, MAX_SCAN, MAX_SCAN_BYTES, MAX_VALUE,
 };
@@ -9,40 +18,70 @@ use crate::rsm::digest::{self, AppendableDigest};
 use crate::rsm::machine::{Malformed, StateMachine, TooLarge};
 use crate::rsm::snapshot_codec as codec;
 use bytes::Bytes;
+use expiry::Deadline;
+use kvapi::{ChangeKind, Ttl};
 use labrpc::Index;
 use serde::{Serialize, Serializer};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// The entry of an existing key.
-#[derive(Clone, PartialEq, Eq, Debug)]
+/// The entry of an existing key. [`kvapi::KeyInfo`] explains the numbers.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct Slot {
     value: Vec<u8>,
-    /// Starts at 1 and increases by 1 with every write.
-    version: u64,
     /// The digest of the value.
     digest: AppendableDigest,
+    version: u64,
+    revision: u64,
+    value_revision: u64,
+    flags: u32,
+    /// `None` if the key never expires.
+    deadline: Option<Deadline>,
 }
 
 impl Slot {
     fn digest(&self, key: &Bytes) -> u64 {
-        digest::mix(digest::of(key), digest::mix(self.digest.value(), self.version))
+        let Slot { version, revision, value_revision, flags, deadline, .. } = self;
+        digest::of(&(key, self.digest.value(), version, revision, value_revision, flags, deadline))
+    }
+
+    fn replace(&mut self, value: &[u8]) {
+        self.value.clear();
+        self.value.extend_from_slice(value);
+        self.digest = AppendableDigest::of(value);
     }
 }
 
+/// A store: all keys of kvraft, or the keys of one shard.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Kv {
-    /// Only planted bugs read these settings.
     config: ServiceConfig,
     map: BTreeMap<Bytes, Slot>,
     /// The sum of the digests of all slots.
     sum: u64,
+    /// In microseconds. Only ticks in the log advance it.
+    clock: u64,
+    /// An index of the keys in `map` that have a deadline.
+    deadlines: BTreeSet<(Deadline, Bytes)>,
+    changes: ChangeLog,
 }
 
 impl Kv {
+    /// Replaces the settings, for a shard that arrives in a group.
+    pub(crate) fn configure(&mut self, config: ServiceConfig) {
+        self.config = config;
+    }
+
+    fn slot(&self, key: &[u8]) -> Option<&Slot> {
+        if bug!(self, ExpiredKeyResurrects) {
+            return self.map.get(key).filter(|slot| slot.version > 0);
+        }
+        self.map.get(key)
+    }
+
     /// The value and version of a key; `(None, 0)` if it is absent.
     pub fn get(&self, key: &[u8]) -> (Option<&[u8]>, u64) {
-        self.map.get(key).map_or((None, 0), |slot| (Some(&slot.value), slot.version))
+        self.slot(key).map_or((None, 0), |slot| (Some(&slot.value), slot.version))
     }
 
     pub fn len(&self) -> usize {
@@ -58,48 +97,94 @@ impl Kv {
         self.map.iter().map(|(key, slot)| (key, &*slot.value, slot.version))
     }
 
-    /// Changes the value of a key and increments its version. Creates the key if it is absent.
-    fn write(
-        &mut self,
-        key: &Bytes,
-        change: impl FnOnce(&mut Vec<u8>, &mut AppendableDigest),
-    ) -> KvReply {
-        let empty = || Slot { value: Vec::new(), version: 0, digest: AppendableDigest::default() };
-        let slot = self.map.entry(key.clone()).or_insert_with(empty);
+    /// Edits the slot of a key, which is empty if the key is absent. Keeps the digest and the index
+    /// of deadlines current. Returns the version of the key.
+    fn edit(&mut self, key: &Bytes, edit: impl FnOnce(&mut Slot)) -> u64 {
+        let slot = self.map.entry(key.clone()).or_default();
         if slot.version > 0 {
             self.sum = self.sum.wrapping_sub(slot.digest(key));
         }
-        change(&mut slot.value, &mut slot.digest);
-        slot.version += 1;
+        let before = slot.deadline;
+        edit(slot);
         self.sum = self.sum.wrapping_add(slot.digest(key));
-        KvReply::Written { version: slot.version }
+        if slot.deadline != before {
+            if let Some(deadline) = before
+                && !(bug!(self, OverwriteKeepsDeadline) && matches!(deadline, Deadline::At(_)))
+            {
+                self.deadlines.remove(&(deadline, key.clone()));
+            }
+            self.deadlines.extend(slot.deadline.map(|deadline| (deadline, key.clone())));
+        }
+        slot.version
     }
 
-    fn put(&mut self, key: &Bytes, new: &Bytes) -> KvReply {
-        self.write(key, |value, digest| {
-            value.clear();
-            value.extend_from_slice(new);
-            *digest = AppendableDigest::of(new);
+    /// Edits a key as one change of the store. Returns the version of the key.
+    fn change(&mut self, key: &Bytes, kind: ChangeKind, edit: impl FnOnce(&mut Slot)) -> u64 {
+        let revision = self.changes.revision() + 1;
+        let version = self.edit(key, |slot| {
+            edit(slot);
+            slot.revision = revision;
+            if kind != ChangeKind::Touch {
+                (slot.version, slot.value_revision) = (slot.version + 1, revision);
+            }
+        });
+        self.changes.record(key, version, kind, self.config.change_log_bytes);
+        version
+    }
+
+    fn set(&mut self, key: &Bytes, value: &Bytes, flags: u32, ttl: Ttl) -> u64 {
+        let deadline = self.deadline(key, ttl);
+        self.change(key, ChangeKind::Put(value.clone()), |slot| {
+            slot.replace(value);
+            (slot.flags, slot.deadline) = (flags, deadline);
         })
     }
 
-    fn append(&mut self, key: &Bytes, more: &Bytes) -> KvReply {
-        let size = self.get(key).0.map_or(0, <[u8]>::len) + more.len();
-        if size > MAX_VALUE {
-            return KvReply::TooLarge(TooLarge { size: size as u64, limit: MAX_VALUE as u64 });
-        }
-        self.write(key, |value, digest| {
-            value.extend_from_slice(more);
-            digest.append(more);
-        })
+    fn put(&mut self, key: &Bytes, value: &Bytes) -> KvReply {
+        KvReply::Written { version: self.set(key, value, 0, Ttl::Never) }
     }
 
-    fn delete(&mut self, key: &Bytes) -> KvReply {
-        let removed = self.map.remove(key);
-        if let Some(slot) = &removed {
-            self.sum = self.sum.wrapping_sub(slot.digest(key));
+    fn size_after_adding(&self, key: &Bytes, more: &Bytes) -> usize {
+        self.get(key).0.map_or(0, <[u8]>::len) + more.len()
+    }
+
+    fn append(&mut self, key: &Bytes, more: &Bytes) -> u64 {
+        let version = self.change(key, ChangeKind::Append(more.clone()), |slot| {
+            slot.value.extend_from_slice(more);
+            slot.digest.append(more);
+        });
+        if bug!(self, AppendDropsFlags) {
+            self.edit(key, |slot| slot.flags = 0);
         }
-        KvReply::Deleted { existed: removed.is_some() }
+        version
+    }
+
+    fn prepend(&mut self, key: &Bytes, more: &Bytes) {
+        self.change(key, ChangeKind::Prepend(more.clone()), |slot| {
+            slot.replace(&[more, &slot.value[..]].concat());
+        });
+    }
+
+    fn touch(&mut self, key: &Bytes, ttl: Ttl) {
+        let Some(slot) = self.slot(key) else { return };
+        if ttl != Ttl::Keep && (ttl, slot.deadline) != (Ttl::Never, None) {
+            let deadline = self.deadline(key, ttl);
+            self.change(key, ChangeKind::Touch, |slot| slot.deadline = deadline);
+        }
+    }
+
+    /// Removes a key. Returns whether the key existed.
+    fn remove(&mut self, key: &Bytes, kind: ChangeKind) -> bool {
+        let Some(slot) = self.map.remove(key) else { return false };
+        self.sum = self.sum.wrapping_sub(slot.digest(key));
+        if let Some(deadline) = slot.deadline {
+            self.deadlines.remove(&(deadline, key.clone()));
+        }
+        if bug!(self, ExpiredKeyResurrects) && kind == ChangeKind::Expire {
+            self.map.insert(key.clone(), Slot { version: 0, deadline: None, ..slot });
+        }
+        self.changes.record(key, 0, kind, self.config.change_log_bytes);
+        true
     }
 
     fn cas(&mut self, key: &Bytes, expect: &Expect, new: &Bytes) -> KvReply {
@@ -179,9 +264,19 @@ impl StateMachine for Kv {
     fn apply(&mut self, _: Index, command: &KvCommand) -> KvReply {
         match command {
             KvCommand::Put { key, value } => self.put(key, value),
-            KvCommand::Append { key, value } => self.append(key, value),
-            KvCommand::Delete { key } => self.delete(key),
+            KvCommand::Append { key, value } => match self.size_after_adding(key, value) {
+                ..=MAX_VALUE => KvReply::Written { version: self.append(key, value) },
+                size => KvReply::TooLarge(TooLarge { size: size as u64, limit: MAX_VALUE as u64 }),
+            },
+            KvCommand::Delete { key } => {
+                KvReply::Deleted { existed: self.remove(key, ChangeKind::Delete) }
+            }
             KvCommand::Cas { key, expect, value } => self.cas(key, expect, value),
+            KvCommand::Batch(batch) => KvReply::Batch(self.execute_batch(batch)),
+            KvCommand::Tick(tick) => {
+                self.tick(*tick);
+                KvReply::Ticked
+            }
         }
     }
 
@@ -193,23 +288,35 @@ impl StateMachine for Kv {
             }
             KvQuery::Scan { prefix, limit } => self.scan(prefix, None, *limit),
             KvQuery::ScanAfter { prefix, after, limit } => self.scan(prefix, Some(after), *limit),
+            KvQuery::Batch(batch) => KvAnswer::Batch(self.read_batch(batch)),
+            KvQuery::Changes { prefix, after } => {
+                KvAnswer::Changes(self.changes.page(prefix, *after))
+            }
         }
     }
 
     fn snapshot(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
+        codec::put(&mut bytes, &self.clock);
+        self.changes.save(&mut bytes);
         for (key, slot) in &self.map {
-            codec::put(&mut bytes, &(key, slot.version, ByteSlice(&slot.value)));
+            let deadline = if bug!(self, TtlNotInSnapshot) { None } else { slot.deadline };
+            let numbers = (slot.version, slot.revision, slot.value_revision, slot.flags);
+            codec::put(&mut bytes, &(key, ByteSlice(&slot.value), numbers, deadline));
         }
         bytes
     }
 
     fn restore(config: &ServiceConfig, mut bytes: &[u8]) -> Result<Kv, Malformed> {
-        let mut kv = Kv::new(config);
+        let (clock, changes) = (codec::take(&mut bytes)?, ChangeLog::load(&mut bytes)?);
+        let mut kv = Kv { clock, changes, ..Kv::new(config) };
         while !bytes.is_empty() {
-            let (key, version, value): (Bytes, u64, Bytes) = codec::take(&mut bytes)?;
-            let slot = Slot { digest: AppendableDigest::of(&value), value: value.into(), version };
+            let (key, value, numbers, deadline): (Bytes, Bytes, _, _) = codec::take(&mut bytes)?;
+            let (version, revision, value_revision, flags) = numbers;
+            let (digest, value) = (AppendableDigest::of(&value), value.into());
+            let slot = Slot { value, digest, version, revision, value_revision, flags, deadline };
             kv.sum = kv.sum.wrapping_add(slot.digest(&key));
+            kv.deadlines.extend(deadline.map(|deadline| (deadline, key.clone())));
             if version == 0 || kv.map.insert(key, slot).is_some() {
                 return Err(Malformed);
             }
@@ -218,7 +325,7 @@ impl StateMachine for Kv {
     }
 
     fn digest(&self) -> u64 {
-        self.sum
+        digest::mix(self.sum, digest::mix(self.clock, self.changes.digest()))
     }
 
     fn check_size(command: &KvCommand) -> Result<(), TooLarge> {

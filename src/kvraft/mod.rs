@@ -6,7 +6,14 @@
 //! * `operation`: commands, queries and their results;
 //! * [`Kv`] in `machine`: the map, a pure state machine;
 //! * `server_config`: the configuration of a server; `clerk`: the client. Both use [`crate::rsm`].
+//!
+//! Beyond the course, the store has transactions, time to live and watchers, as [`kvapi`] specifies:
+//!
+//! * `machine/txn` and `machine/expiry` execute transactions and ticks of the store's clock;
+//! * `ticker`: the leader's reconciler, which proposes the ticks;
+//! * `change_log`: the latest changes, for watchers.
 
+mod change_log;
 mod clerk;
 #[cfg(feature = "sim")]
 pub mod lab;
@@ -15,10 +22,14 @@ pub(crate) mod machine;
 mod machine_tests;
 pub(crate) mod operation;
 mod server_config;
+pub(crate) mod ticker;
+#[cfg(test)]
+mod txn_tests;
 
 pub use crate::rsm::{
     Bug, Consistency, Failure, Observation, Observer, Reads, ReplicaAnswer, RetryPolicy, Server,
 };
+pub use change_log::CHANGE_OVERHEAD;
 pub use clerk::{Clerk, Scanned};
 pub use machine::Kv;
 pub use operation::{

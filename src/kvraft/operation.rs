@@ -5,12 +5,11 @@
 
 use crate::rsm::machine::TooLarge;
 use bytes::Bytes;
+use kvapi::{ChangePage, ClockTick, MAX_BATCH_BYTES, MAX_BATCH_OPS, Txn, TxnReply};
 use serde::{Deserialize, Serialize};
 
-/// Maximum size of a key, in bytes.
-pub const MAX_KEY: usize = 1 << 10;
-/// Maximum size of a value, in bytes.
-pub const MAX_VALUE: usize = 1 << 20;
+pub use kvapi::{MAX_KEY, MAX_VALUE};
+
 /// Maximum number of entries in the result of a scan.
 pub const MAX_SCAN: u64 = 1 << 10;
 /// A scan stops when its result has reached this size, in bytes.
@@ -19,7 +18,7 @@ pub const MAX_SCAN_BYTES: usize = 4 << 20;
 /// A write.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub enum KvCommand {
-    /// Sets the value.
+    /// Sets the value. The key loses its flags and its time to live.
     Put {
         key: Bytes,
         value: Bytes,
@@ -38,22 +37,33 @@ pub enum KvCommand {
         expect: Expect,
         value: Bytes,
     },
+    /// Executes transactions in order. A batch lets many clients of a gateway share one log entry.
+    Batch(Vec<Txn>),
+    /// Advances the clock of the store. Only the leader may propose a tick.
+    Tick(ClockTick),
 }
 
+/// Stands for the key of a command without keys.
+static NO_KEY: Bytes = Bytes::new();
+
 impl KvCommand {
+    /// The key, or the first of several; empty if the command has none.
     pub fn key(&self) -> &Bytes {
         match self {
             KvCommand::Put { key, .. }
             | KvCommand::Append { key, .. }
             | KvCommand::Delete { key }
             | KvCommand::Cas { key, .. } => key,
+            KvCommand::Batch(batch) => first_key(batch),
+            KvCommand::Tick(_) => &NO_KEY,
         }
     }
 
-    /// Checks the sizes of the key and of all values.
+    /// Checks the sizes of all keys and values.
     ///
     /// # Errors
-    /// [`TooLarge`] if the key exceeds [`MAX_KEY`], or a value exceeds [`MAX_VALUE`].
+    /// [`TooLarge`] if a key exceeds [`MAX_KEY`], a value exceeds [`MAX_VALUE`], or a batch exceeds
+    /// [`MAX_BATCH_OPS`] or [`MAX_BATCH_BYTES`].
     pub fn check(&self) -> Result<(), TooLarge> {
         within(self.key(), MAX_KEY)?;
         match self {
@@ -65,14 +75,36 @@ impl KvCommand {
                 within(value, MAX_VALUE)
             }
             KvCommand::Cas { value, .. } => within(value, MAX_VALUE),
-            KvCommand::Delete { .. } => Ok(()),
+            KvCommand::Batch(batch) => check_batch(batch),
+            KvCommand::Delete { .. } | KvCommand::Tick(_) => Ok(()),
         }
     }
 }
 
+/// The first key of a batch; empty if it has none.
+pub(crate) fn first_key(batch: &[Txn]) -> &Bytes {
+    batch.iter().flat_map(Txn::keys).next().unwrap_or(&NO_KEY)
+}
+
+/// Checks the size of a batch, and of its keys and values.
+pub(crate) fn check_batch(batch: &[Txn]) -> Result<(), TooLarge> {
+    // An empty transaction has a reply too.
+    at_most(batch.iter().map(|txn| txn.op_count().max(1)).sum(), MAX_BATCH_OPS)?;
+    for txn in batch {
+        txn.keys().try_for_each(|key| within(key, MAX_KEY))?;
+        let mut values = txn.ops.iter().filter_map(|op| op.kind.value());
+        values.try_for_each(|value| within(value, MAX_VALUE))?;
+    }
+    at_most(batch.iter().map(Txn::size).sum(), MAX_BATCH_BYTES)
+}
+
 /// Checks that a byte string is not longer than `limit`.
 pub(crate) fn within(bytes: &[u8], limit: usize) -> Result<(), TooLarge> {
-    let (size, limit) = (bytes.len() as u64, limit as u64);
+    at_most(bytes.len(), limit)
+}
+
+fn at_most(size: usize, limit: usize) -> Result<(), TooLarge> {
+    let (size, limit) = (size as u64, limit as u64);
     if size > limit { Err(TooLarge { size, limit }) } else { Ok(()) }
 }
 
@@ -101,6 +133,11 @@ pub enum KvReply {
     /// Not executed: the token of the command belongs to another command (see
     /// [`crate::shardkv::Clerk::command_once`]).
     TokenReused,
+    /// The replies to the first transactions of a batch, at least one. The store stops when these
+    /// replies contain [`MAX_BATCH_BYTES`] of values, and does not execute the other transactions.
+    Batch(Vec<TxnReply>),
+    /// For [`KvCommand::Tick`].
+    Ticked,
 }
 
 /// A read.
@@ -122,6 +159,13 @@ pub enum KvQuery {
         /// Maximum number of entries; [`MAX_SCAN`] applies as well.
         limit: u64,
     },
+    /// Runs transactions that only read. Every operation counts as [`kvapi::OpKind::Read`].
+    Batch(Vec<Txn>),
+    /// Returns the changes to keys with a prefix, after the revision `after`.
+    Changes {
+        prefix: Bytes,
+        after: u64,
+    },
 }
 
 /// The result of a [`KvQuery`].
@@ -136,4 +180,8 @@ pub enum KvAnswer {
         /// True if further keys have the prefix.
         more: bool,
     },
+    /// For [`KvQuery::Batch`]; as [`KvReply::Batch`].
+    Batch(Vec<TxnReply>),
+    /// For [`KvQuery::Changes`].
+    Changes(ChangePage),
 }

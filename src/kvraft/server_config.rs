@@ -1,6 +1,7 @@
 //! The configuration of a key/value server.
 
 use super::machine::Kv;
+use super::ticker::Ticker;
 use crate::raft::{self, DriverOptions};
 use crate::rsm::{self, Bug, Kinds, Malformed, Replica, ServerConfig, ServerParts};
 use labrpc::{Env, Kind};
@@ -33,9 +34,10 @@ impl KvConfig {
 impl ServerConfig for KvConfig {
     type Machine = Kv;
 
-    fn into_parts(self, _: &Env) -> ServerParts<Kv> {
+    fn into_parts(self, env: &Env) -> ServerParts<Kv> {
         let KvConfig { raft, options, service } = self;
-        ServerParts { raft, options, service, settings: service, reconciler: None }
+        let ticker = Box::new(Ticker::new(env.clone(), service));
+        ServerParts { raft, options, service, settings: service, reconciler: Some(ticker) }
     }
 }
 

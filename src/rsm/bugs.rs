@@ -219,6 +219,101 @@ bugs! { ($) rsm OF_REQUESTS
         directed: ("kv-update-of-an-absent-key", "reply-matches-log"),
     }
 
+    // Transactions.
+
+    /// A client that gets no reply to an increment sends the increment again as a new command. So
+    /// the counter can increase twice.
+    IncrRetriedAsNew = "incr-retried-as-new" {
+        layer: Service,
+        difficulty: Easy,
+        rule: "thesis 6.3: the serial number identifies the command",
+        directed: ("kv-counter-with-lost-answers", "linearizability"),
+    }
+    /// The condition of a write is tested in the leader's state before the write enters the log,
+    /// and not when the write is applied. So two writes that exclude each other can both succeed.
+    ConditionCheckedAtLeader = "condition-checked-at-leader" {
+        layer: Service,
+        difficulty: Easy,
+        rule: "§2: the state machine decides, in the order of the log",
+        directed: ("kv-transactions", "reply-matches-log"),
+    }
+    /// A store executes the first operation of a transaction whose guard fails, and reports that
+    /// the transaction was aborted.
+    ExecHalfApplied = "exec-half-applied" {
+        layer: Service,
+        difficulty: Easy,
+        rule: "a transaction takes effect completely or not at all",
+        directed: ("kv-transactions", "reply-matches-log"),
+    }
+    /// An append resets the flags of its key.
+    AppendDropsFlags = "append-drops-flags" {
+        layer: Service,
+        difficulty: Easy,
+        rule: "an append changes only the value",
+        directed: ("kv-transactions", "reply-matches-log"),
+    }
+
+    // Time to live.
+
+    /// Each server expires keys by its own clock, without a log entry. So the replicas disagree
+    /// about which keys exist.
+    LocalClockExpiry = "local-clock-expiry" {
+        layer: Service,
+        difficulty: Easy,
+        rule: "§2: replicas process the same commands in the same order",
+        directed: ("kv-keys-expire", "state-digest"),
+    }
+    /// Expiry only hides a key from reads. A later append brings the old value back.
+    ExpiredKeyResurrects = "expired-key-resurrects" {
+        layer: Service,
+        difficulty: Easy,
+        rule: "an expired key is absent for every operation",
+        directed: ("kv-keys-expire", "reply-matches-log"),
+    }
+    /// A snapshot omits the deadlines of the keys. A server that restores the snapshot keeps these
+    /// keys forever.
+    TtlNotInSnapshot = "ttl-not-in-snapshot" {
+        layer: Service,
+        difficulty: Easy,
+        rule: "§7: a snapshot contains the whole state",
+        directed: ("kv-keys-expire", "snapshot-matches-log"),
+    }
+    /// A time to live counts from the last tick of the store's clock. So the time between that tick
+    /// and the write counts too, and the key expires early.
+    TtlFromLastTick = "ttl-from-last-tick" {
+        layer: Service,
+        difficulty: Medium,
+        rule: "a key never expires early",
+        directed: ("kv-keys-expire", "reply-matches-log"),
+    }
+    /// A leader proposes all the time that its clock shows, without a limit. When the clock jumps,
+    /// keys expire early.
+    ClockJumpCounted = "clock-jump-counted" {
+        layer: Service,
+        difficulty: Medium,
+        rule: "a jump of a clock shortens a time to live by at most one tick",
+        directed: ("kv-expiry-when-clocks-jump", "expiry"),
+    }
+    /// When a key loses its deadline or gets a new one, the old deadline stays in the index. So the
+    /// key expires at the old time.
+    OverwriteKeepsDeadline = "overwrite-keeps-deadline" {
+        layer: Service,
+        difficulty: Easy,
+        rule: "a write replaces the time to live",
+        directed: ("kv-keys-expire", "reply-matches-log"),
+    }
+
+    // Watchers.
+
+    /// A watcher that finds a new leader continues from the current revision. So the watcher misses
+    /// the changes since its last request.
+    WatchGapAtLeaderChange = "watch-gap-at-leader-change" {
+        layer: Service,
+        difficulty: Easy,
+        rule: "a watcher receives every change once, in order",
+        directed: ("kv-watch-while-leaders-change", "watch"),
+    }
+
     // Reads at followers.
 
     /// A follower receives a read index and answers the read at once, before its service has

@@ -60,6 +60,12 @@ pub enum Failure {
     /// The command was not executed and will not be: it exceeds a limit.
     #[error("not executed: {0}")]
     TooLarge(#[from] TooLarge),
+    /// The command was not executed and will not be: its keys belong to several shards.
+    #[error(
+        "not executed: the keys belong to different shards; give them the same hash tag, as in \
+         `{{user1}}.name` and `{{user1}}.mail`"
+    )]
+    CrossShard,
     /// A group of a sharded service and its controller are configured with different numbers of
     /// shards. The group serves no shard until this is fixed. The outcome is unknown, because an
     /// earlier try may have reached another group.
@@ -81,7 +87,7 @@ impl Failure {
     pub const fn may_have_executed(&self) -> bool {
         match self {
             Failure::Unknown | Failure::ShardCountMismatch { .. } => true,
-            Failure::Unavailable | Failure::TooLarge(_) => false,
+            Failure::Unavailable | Failure::TooLarge(_) | Failure::CrossShard => false,
         }
     }
 }
@@ -94,7 +100,7 @@ pub struct ServiceClerk<M: StateMachine> {
     /// The clerk's copy of that list.
     servers: Arc<[NodeId]>,
     kinds: Kinds,
-    config: RetryPolicy,
+    pub(crate) config: RetryPolicy,
     /// The presumed leader, as an index into `servers`.
     leader: usize,
     /// The server that answered the last [`Request::ReplicaQuery`].

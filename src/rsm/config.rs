@@ -30,6 +30,9 @@ pub struct ServiceConfig {
     /// The maximum number of queries that wait for a read index. At this number, the server rejects
     /// further ones as busy.
     pub max_waiting_reads: usize,
+    /// How many bytes of its latest changes a key/value store keeps for watchers; 0: none. Must be
+    /// the same on all servers.
+    pub change_log_bytes: u64,
     pub bug: Option<Bug>,
 }
 
@@ -40,6 +43,7 @@ impl Default for ServiceConfig {
             snapshot_after: Some(1 << 20),
             reads: Reads::ReadIndex,
             max_waiting_reads: 16_384,
+            change_log_bytes: 0,
             bug: None,
         }
     }

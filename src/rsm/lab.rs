@@ -169,7 +169,7 @@ pub fn consistency(may_be_stale: bool) -> Consistency {
 /// Converts a clerk's failure for the laboratory.
 pub fn to_call_error(failure: Failure) -> CallError {
     match failure {
-        Failure::TooLarge(_) => CallError::Unsupported,
+        Failure::TooLarge(_) | Failure::CrossShard => CallError::Unsupported,
         _ if failure.may_have_executed() => CallError::Unknown,
         _ => CallError::Refused,
     }

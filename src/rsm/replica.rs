@@ -9,7 +9,7 @@ use labrpc::{Event, Index};
 use serde::{Deserialize, Serialize};
 
 /// The version of the snapshot format, stored in the first byte.
-const FORMAT: u8 = 2;
+const FORMAT: u8 = 3;
 
 /// The content of a log entry that the service has created.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -319,7 +319,7 @@ impl<M: StateMachine> Driver<M> {
         let commands = reconciler.poll(context, machine, self.leader_term, in_log);
         let progress = !commands.is_empty();
         for command in commands.into_iter().map(LogCommand::Sessionless) {
-            if bug!(self, ReconcilerNotInLog) {
+            if bug!(self, ReconcilerNotInLog) || bug!(self, LocalClockExpiry) {
                 let command = labgob::encode(&command).expect("it is far below the limit");
                 self.replica.apply(self.replica.applied(), &command);
                 continue;

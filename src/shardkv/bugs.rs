@@ -48,6 +48,21 @@ bugs! { ($) shardkv ALL
         rule: "the course, part 4B: duplicates are detected across moves",
         directed: ("shard-moves-under-load", "shard-ownership"),
     }
+    /// A shard moves without the deadlines of its keys, so these keys never expire.
+    TtlLostInMove = "ttl-lost-in-move" {
+        layer: Shards,
+        difficulty: Easy,
+        rule: "a time to live moves with its key",
+        directed: ("shard-expiry-while-shards-move", "reply-matches-log"),
+    }
+    /// A group that receives a shard writes each key of the shard again. So watchers receive these
+    /// values a second time.
+    WatchDuplicateAfterMove = "watch-duplicate-after-move" {
+        layer: Shards,
+        difficulty: Easy,
+        rule: "a watcher receives every change once, in order",
+        directed: ("shard-watch-while-shards-move", "watch"),
+    }
     /// A group sends a shard before adopting the configuration that takes the shard away. So the
     /// group still writes to a shard that it has already sent.
     PullFromUnreadySource = "pull-from-unready-source" {

@@ -16,6 +16,7 @@ use crate::rsm::{
 };
 use crate::shardmaster::{self, ConfigNum, GroupId, ShardConfig, ShardId, ShardMaster, shard_of};
 use bytes::Bytes;
+use kvapi::{ChangePage, Txn, TxnReply};
 use labrpc::{Env, Event, Index, NodeId, Time};
 use std::collections::BTreeMap;
 
@@ -157,6 +158,7 @@ impl Clerk {
                 }
             }
             (_, Response::TooLarge(error)) => Err(error.into()),
+            (_, Response::RefusedByState(GroupReply::CrossShard)) => Err(Failure::CrossShard),
             (_, Response::Expired) => {
                 self.session = None;
                 let shards = self.config.as_ref().map(|config| config.shards.len() as u32);
@@ -185,17 +187,11 @@ impl Clerk {
         &mut self,
         key: impl Into<Bytes>,
     ) -> Result<(LogPosition, Option<Bytes>, u64), Failure> {
-        let deadline = self.env.now() + self.retry_policy.deadline;
         let key = key.into();
-        let request = Request::Query(GroupQuery::Get { key: key.clone() });
-        match self.request(Target::Key(key), &request, deadline).await? {
-            (
-                group,
-                Response::Read {
-                    index,
-                    answer: GroupAnswer::Found(kvraft::KvAnswer::Value { value, version }),
-                },
-            ) => Ok((LogPosition { group, index }, value, version)),
+        match self.query(Target::Key(key.clone()), GroupQuery::Get { key }).await? {
+            (position, kvraft::KvAnswer::Value { value, version }) => {
+                Ok((position, value, version))
+            }
             _ => Err(Failure::Unknown),
         }
     }
@@ -286,6 +282,58 @@ impl Clerk {
         more |= all.len() > limit;
         all.truncate(limit);
         Ok(Scanned { items: all, more, positions })
+    }
+
+    /// Executes transactions on the keys of one shard in order, as one command, or as a query if
+    /// they only read. Returns the log position and the replies, which can be fewer: see
+    /// [`kvraft::KvReply::Batch`].
+    pub async fn transact(
+        &mut self,
+        batch: Vec<Txn>,
+    ) -> Result<(LogPosition, Vec<TxnReply>), Failure> {
+        if batch.iter().all(Txn::is_read_only) {
+            kvraft::operation::check_batch(&batch)?;
+            let target = Target::Key(kvraft::operation::first_key(&batch).clone());
+            let (position, answer) = self.query(target, GroupQuery::Batch(batch)).await?;
+            let kvraft::KvAnswer::Batch(replies) = answer else { return Err(Failure::Unknown) };
+            return Ok((position, replies));
+        }
+        match self.command(kvraft::KvCommand::Batch(batch)).await? {
+            (position, kvraft::KvReply::Batch(replies)) => Ok((position, replies)),
+            _ => Err(Failure::Unknown),
+        }
+    }
+
+    /// The changes in a shard to keys with this prefix, after the revision `after`. To learn the
+    /// current revision, pass `u64::MAX`. Also returns the last log entry that the server had
+    /// applied.
+    pub async fn changes(
+        &mut self,
+        shard: ShardId,
+        prefix: Bytes,
+        after: u64,
+    ) -> Result<(LogPosition, ChangePage), Failure> {
+        let query = GroupQuery::Changes { shard, prefix, after };
+        match self.query(Target::Shard(shard), query).await? {
+            (position, kvraft::KvAnswer::Changes(page)) => Ok((position, page)),
+            _ => Err(Failure::Unknown),
+        }
+    }
+
+    /// Runs a linearizable query on one shard.
+    async fn query(
+        &mut self,
+        target: Target,
+        query: GroupQuery,
+    ) -> Result<(LogPosition, kvraft::KvAnswer), Failure> {
+        let deadline = self.env.now() + self.retry_policy.deadline;
+        match self.request(target, &Request::Query(query), deadline).await? {
+            (group, Response::Read { index, answer: GroupAnswer::Found(answer) }) => {
+                Ok((LogPosition { group, index }, answer))
+            }
+            (_, Response::Read { answer: GroupAnswer::CrossShard, .. }) => Err(Failure::CrossShard),
+            _ => Err(Failure::Unknown),
+        }
     }
 
     /// The status of the group with these servers.
@@ -507,7 +555,7 @@ fn wrong_group(response: &GroupResponse) -> Option<(ConfigNum, u32)> {
 /// True if the group does not serve the shard, or not yet.
 fn is_not_served(response: &GroupResponse) -> bool {
     match response {
-        Response::RefusedByState(_) => true,
+        Response::RefusedByState(reply) => *reply != GroupReply::CrossShard,
         Response::Read { answer, .. } | Response::StaleRead { answer, .. } => {
             matches!(answer, GroupAnswer::WrongGroup { .. } | GroupAnswer::NotReady { .. })
         }

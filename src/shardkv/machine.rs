@@ -23,12 +23,15 @@
 //! group records where they are, because every group adopts every configuration. The next owner
 //! fetches them from there.
 
+mod owned;
+
 use super::bugs::bug;
 use super::digest_table::DigestTable;
 use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply, GroupStatus};
 use super::receipts::MAX_TOKEN;
 use super::settings::{GroupSettings, MAX_PIECE};
 use super::shard::{Frozen, Incoming, Shard, ShardSource};
+use crate::kvraft::machine::ClockStatus;
 use crate::kvraft::operation as kv;
 use crate::rsm::digest::{self, AppendableDigest};
 use crate::rsm::machine::{Malformed, StateMachine, TooLarge};
@@ -57,6 +60,8 @@ pub struct ShardKv {
     /// Received shards whose source may still have its copy, keyed by shard and by the
     /// configuration in which the source lost the shard.
     awaiting_delete: DigestTable<(ShardId, ConfigNum), ShardSource>,
+    /// The owned shards in which some key has a time to live. Derived from `owned`.
+    expiring: BTreeMap<ShardId, ClockStatus>,
     /// Events for observers; not replicated state.
     events: Vec<Event>,
 }
@@ -130,64 +135,6 @@ impl ShardKv {
             .expect("there are tables")
     }
 
-    // --- clients
-
-    /// Returns the reason why the group does not serve a shard; `None` if it does.
-    fn refusal(&self, shard: ShardId) -> Option<GroupReply> {
-        let config = self.current.num;
-        if bug!(self, StopTheWorld) && !self.incoming.rows().is_empty() {
-            Some(GroupReply::NotReady { config })
-        } else if self.owned.rows().contains_key(&shard) {
-            None
-        } else if self.incoming.rows().contains_key(&shard) {
-            Some(GroupReply::NotReady { config })
-        } else {
-            Some(GroupReply::WrongGroup { config, shards: self.shard_count() })
-        }
-    }
-
-    fn execute(
-        &mut self,
-        index: Index,
-        by: (SessionId, u64),
-        (command, token): (&kv::KvCommand, Option<&Bytes>),
-    ) -> ApplyOutcome<GroupReply> {
-        let shard = self.shard_of(command.key());
-        if bug!(self, WriteRevivesDeletedShard) && !self.owned.rows().contains_key(&shard) {
-            self.owned.insert(shard, Shard::empty());
-        }
-        let (at, max_sessions) = ((self.config.group, index), self.config.sessions);
-        match self.refusal(shard) {
-            None => {
-                let events = &mut self.events;
-                let outcome = self.owned.change(&shard, |owned| {
-                    let outcome = owned.apply_once(at, by, max_sessions, command, token);
-                    events.extend(owned.take_events(shard));
-                    outcome
-                });
-                outcome.expect("`refusal` checked that the shard is owned").map(GroupReply::Done)
-            }
-            Some(_) if bug!(self, ServeAfterHandoff) && !self.owned.rows().contains_key(&shard) => {
-                let outcome = Shard::empty().apply_once(at, by, max_sessions, command, token);
-                outcome.map(GroupReply::Done)
-            }
-            Some(refusal) => ApplyOutcome::Refused(refusal),
-        }
-    }
-
-    fn read(&self, shard: ShardId, query: &kv::KvQuery) -> GroupAnswer {
-        match (self.refusal(shard), self.owned.rows().get(&shard)) {
-            (None, Some(owned)) => GroupAnswer::Found(owned.kv.query(query)),
-            (Some(GroupReply::NotReady { .. }), None)
-                if bug!(self, ScanSkipsIncoming) && !matches!(query, kv::KvQuery::Get { .. }) =>
-            {
-                GroupAnswer::Found(Shard::empty().kv.query(query))
-            }
-            (Some(GroupReply::NotReady { config }), _) => GroupAnswer::NotReady { config },
-            _ => GroupAnswer::WrongGroup { config: self.current.num, shards: self.shard_count() },
-        }
-    }
-
     // --- configurations
 
     fn adopt(&mut self, next: &ShardConfig) -> bool {
@@ -237,7 +184,17 @@ impl ShardKv {
     }
 
     fn freeze(&mut self, shard: ShardId, to: Option<GroupId>) {
+        if bug!(self, TtlLostInMove) {
+            self.owned.change(&shard, |owned| {
+                let persist = kvapi::OpKind::Touch(kvapi::Ttl::Never);
+                let keys = owned.kv.iter().map(|(key, ..)| key.clone());
+                let batch =
+                    keys.map(|key| kvapi::TxnOp::new(key, persist.clone()).into()).collect();
+                owned.kv.apply(Index(0), &kv::KvCommand::Batch(batch))
+            });
+        }
         let Some(owned) = self.owned.remove(&shard) else { return };
+        self.track_expiry(shard);
         let hash = owned.digest();
         let content = if bug!(self, DedupNotMigrated) {
             Shard { kv: owned.kv, ..Shard::empty() }.save().into()
@@ -251,7 +208,7 @@ impl ShardKv {
     /// The group gains a shard. `source` is `None` if no group owned the shard before.
     fn receive(&mut self, shard: ShardId, source: Option<ShardSource>) {
         let Some(source) = source else {
-            self.owned.insert(shard, Shard::empty());
+            self.own(shard, Shard::empty());
             return self.emit(shard, ShardChange::Created);
         };
         // The shard belonged to no group in between, and its frozen copy is still here.
@@ -263,7 +220,7 @@ impl ShardKv {
             return self.emit_deleted(shard, source.config);
         }
         if bug!(self, ServeBeforeData) {
-            self.owned.insert(shard, Shard::empty());
+            self.own(shard, Shard::empty());
         }
         self.incoming.insert(
             shard,
@@ -273,7 +230,15 @@ impl ShardKv {
 
     fn serve(&mut self, shard: ShardId, content: Shard, source: &ShardSource) {
         let hash = content.digest();
-        self.owned.insert(shard, content);
+        self.own(shard, content);
+        if bug!(self, WatchDuplicateAfterMove) {
+            self.owned.change(&shard, |owned| {
+                for (key, value, _) in owned.kv.clone().iter() {
+                    let (key, value) = (key.clone(), Bytes::copy_from_slice(value));
+                    owned.kv.apply(Index(0), &kv::KvCommand::Put { key, value });
+                }
+            });
+        }
         self.emit(
             shard,
             ShardChange::Installed { from: source.group.0, frozen: source.config.0, hash },
@@ -398,6 +363,7 @@ impl StateMachine for ShardKv {
             frozen: DigestTable::new(),
             unassigned: DigestTable::new(),
             awaiting_delete: DigestTable::new(),
+            expiring: BTreeMap::new(),
             events: Vec::new(),
         }
     }
@@ -413,6 +379,10 @@ impl StateMachine for ShardKv {
             GroupCommand::DeleteFrozenCopy { shard, config } => self.delete(*shard, *config),
             GroupCommand::ConfirmDeletion { shard, config } => {
                 GroupReply::Changed(self.awaiting_delete.remove(&(*shard, *config)).is_some())
+            }
+            GroupCommand::Ticks(ticks) => {
+                self.tick(ticks);
+                GroupReply::Changed(true)
             }
         }
     }
@@ -483,6 +453,10 @@ impl StateMachine for ShardKv {
                 let (prefix, after) = (prefix.clone(), after.clone());
                 self.read(*shard, &kv::KvQuery::ScanAfter { prefix, after, limit: *limit })
             }
+            GroupQuery::Batch(batch) => self.read_batch(batch),
+            GroupQuery::Changes { shard, prefix, after } => {
+                self.read(*shard, &kv::KvQuery::Changes { prefix: prefix.clone(), after: *after })
+            }
         }
     }
 
@@ -536,7 +510,7 @@ impl StateMachine for ShardKv {
         let [owned, incoming, frozen]: [u64; 3] = codec::take(bytes)?;
         for _ in 0..owned {
             let shard = codec::take(bytes)?;
-            state.owned.insert(shard, Shard::load(codec::take_bytes(bytes)?)?);
+            state.own(shard, Shard::load(codec::take_bytes(bytes)?)?);
         }
         for _ in 0..incoming {
             let (shard, source) = codec::take(bytes)?;

@@ -135,7 +135,7 @@ struct Completed {
     command: GroupCommand,
 }
 
-/// The reconciler of a group.
+/// The part of the reconciler that moves shards.
 pub(super) struct Migration {
     env: Env,
     config: GroupSettings,

@@ -11,8 +11,8 @@
 //! * `receipts`: [`Receipts`], which detect a command that several clients have sent;
 //! * `machine`: [`ShardKv`], the state machine of a group;
 //! * `digest_table`: the tables of that state, with incremental digests;
-//! * `migration`: the leader's reconciler, which reads configurations, fetches shards and has old
-//!   copies deleted;
+//! * `migration`: the leader reads configurations, fetches shards and has old copies deleted;
+//! * `reconciler`: joins the migration with the ticks that make keys expire;
 //! * `server_config`: the configuration of a server; `clerk`: the client. Both use [`crate::rsm`].
 
 pub(crate) mod bugs;
@@ -28,6 +28,7 @@ pub(crate) mod operation;
 #[cfg(test)]
 mod random_migration_tests;
 pub(crate) mod receipts;
+mod reconciler;
 mod server_config;
 pub(crate) mod settings;
 pub(crate) mod shard;

@@ -5,6 +5,7 @@ use super::shard::Executed;
 use crate::kvraft::operation as kv;
 use crate::shardmaster::types::{ConfigNum, ShardConfig, ShardId};
 use bytes::Bytes;
+use kvapi::{ClockTick, Txn};
 use serde::{Deserialize, Serialize};
 
 /// A command that changes the state of a group. Only the commands of clients belong to a session.
@@ -45,6 +46,8 @@ pub enum GroupCommand {
         token: Bytes,
         command: kv::KvCommand,
     },
+    /// Advances the clocks of shards. Ignores the shards that the group does not serve.
+    Ticks(Vec<(ShardId, ClockTick)>),
 }
 
 impl GroupCommand {
@@ -78,6 +81,8 @@ pub enum GroupReply {
     },
     /// For the other commands: whether the command changed the state.
     Changed(bool),
+    /// Not executed: the keys of the command belong to several shards.
+    CrossShard,
 }
 
 /// A query on the state of a group.
@@ -112,6 +117,14 @@ pub enum GroupQuery {
         /// Maximum number of entries; [`kv::MAX_SCAN`] applies as well.
         limit: u64,
     },
+    /// Runs transactions that only read, on the keys of one shard.
+    Batch(Vec<Txn>),
+    /// Returns the changes in one shard to keys with a prefix, after the revision `after`.
+    Changes {
+        shard: ShardId,
+        prefix: Bytes,
+        after: u64,
+    },
 }
 
 /// The configuration of a group and the state of its shards.
@@ -142,7 +155,7 @@ impl GroupStatus {
 /// The result of a [`GroupQuery`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum GroupAnswer {
-    /// For [`GroupQuery::Get`], [`GroupQuery::Scan`] and [`GroupQuery::ScanAfter`].
+    /// For the queries that read keys or their changes.
     Found(kv::KvAnswer),
     /// The group does not own the shard.
     WrongGroup {
@@ -168,4 +181,6 @@ pub enum GroupAnswer {
     /// The group has no such frozen copy. Usually the copy was deleted, because the new owner has
     /// committed the shard.
     Gone,
+    /// The keys of the query belong to several shards.
+    CrossShard,
 }

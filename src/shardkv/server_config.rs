@@ -3,7 +3,9 @@
 use super::bugs::Bug;
 use super::machine::ShardKv;
 use super::migration::{Migration, Timing};
+use super::reconciler::GroupReconciler;
 use super::settings::GroupSettings;
+use crate::kvraft::ticker::Ticker;
 use crate::raft::{self, DriverOptions};
 use crate::rsm::{self, Kinds, Malformed, Replica, ServerConfig, ServerParts};
 use crate::shardmaster::types::GroupId;
@@ -31,8 +33,8 @@ pub const MIGRATION_KINDS: Kinds = Kinds {
 pub struct GroupConfig {
     pub raft: raft::Config,
     pub options: DriverOptions,
-    /// Configuration of the replicated state machine. Its `max_sessions` has no effect:
-    /// [`GroupSettings::sessions`] limits the sessions of each shard.
+    /// Configuration of the replicated state machine. Its `max_sessions` and `change_log_bytes`
+    /// have no effect: [`GroupSettings`] has these limits for each shard.
     pub service: rsm::ServiceConfig,
     pub settings: GroupSettings,
     /// The servers of the shard controller.
@@ -62,7 +64,8 @@ impl ServerConfig for GroupConfig {
         assert!(settings.shards > 0, "a group needs at least one shard");
         assert!(settings.group != GroupId(0), "0 is not a valid group number; numbers start at 1");
         let migration = Migration::new(env.clone(), settings, timing, masters);
-        ServerParts { raft, options, service, settings, reconciler: Some(Box::new(migration)) }
+        let reconciler = GroupReconciler { migration, ticker: Ticker::new(env.clone(), service) };
+        ServerParts { raft, options, service, settings, reconciler: Some(Box::new(reconciler)) }
     }
 }
 

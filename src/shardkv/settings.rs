@@ -18,11 +18,20 @@ pub struct GroupSettings {
     /// Bytes of a shard per request, from 1 to [`MAX_PIECE`]. Larger pieces delay other messages on
     /// the same network.
     pub piece: u64,
+    /// How many bytes of its latest changes each shard keeps for watchers; 0: none.
+    pub change_log_bytes: u64,
     pub bug: Option<Bug>,
 }
 
 impl Default for GroupSettings {
     fn default() -> GroupSettings {
-        GroupSettings { group: GroupId(0), shards: 16, sessions: 1_024, piece: 64 << 10, bug: None }
+        GroupSettings {
+            group: GroupId(0),
+            shards: 16,
+            sessions: 1_024,
+            piece: 64 << 10,
+            change_log_bytes: 0,
+            bug: None,
+        }
     }
 }

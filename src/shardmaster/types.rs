@@ -4,7 +4,6 @@ use labrpc::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
-use xxhash_rust::xxh3::xxh3_64;
 
 /// A shard: a part of the key space. Numbers start at 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -107,13 +106,10 @@ impl ShardConfig {
     }
 }
 
-/// The shard of a key: the XXH3 hash of the key (64 bits, seed 0) modulo the number of shards. This
-/// formula must never change, or clients would look for existing keys in the wrong groups.
-///
-/// # Panics
-/// If `shards` is 0.
+/// The shard of a key. Each shard is a range of the hash slots of Redis Cluster
+/// ([`kvapi::slot_of`]), so keys with the same hash tag, such as `{a}.x` and `{a}.y`, share a shard.
 pub fn shard_of(key: &[u8], shards: u32) -> ShardId {
-    ShardId((xxh3_64(key) % u64::from(shards)) as u32)
+    ShardId(kvapi::shard_of_slot(kvapi::slot_of(key), shards))
 }
 
 #[cfg(test)]
@@ -123,11 +119,9 @@ mod tests {
     /// If these values change, existing keys become unreachable.
     #[test]
     fn the_shard_of_a_key_never_changes() {
-        let shards: Vec<u32> =
-            ["", "a", "b", "key-17", "\0"].map(|key| shard_of(key.as_bytes(), 1_000).0).into();
-        // The specification gives 0x2d06800538d394c2 as the XXH3 hash of the empty string.
-        assert_eq!(shards[0], (0x2d06_8005_38d3_94c2_u64 % 1_000) as u32);
-        assert_eq!(shards, [138, 719, 615, 180, 883]);
+        let shards = ["", "a", "foo", "{a}.x"].map(|key| shard_of(key.as_bytes(), 1_000).0);
+        // The slots are 0, 15,495 and 12,182 of 16,384.
+        assert_eq!(shards, [0, 945, 743, 945]);
     }
 
     #[test]

@@ -1,0 +1,164 @@
+//! How the store executes transactions. [`kvapi::Txn`] specifies them.
+//!
+//! A transaction is part of one log entry, so no other command can come between its operations.
+
+use super::Kv;
+use crate::rsm::bugs::bug;
+use bytes::Bytes;
+use kvapi::{
+    ChangeKind, KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpKind, OpResult, OpStatus, Precondition, Ttl,
+    Txn, TxnOp, TxnReply,
+};
+
+impl Kv {
+    /// Executes transactions in order, until their replies are large enough.
+    pub(super) fn execute_batch(&mut self, batch: &[Txn]) -> Vec<TxnReply> {
+        run_batch(batch, |txn| {
+            if !self.guards_hold(txn) {
+                if bug!(self, ExecHalfApplied) {
+                    _ = txn.ops.first().map(|op| self.execute(op));
+                }
+                return TxnReply::Aborted;
+            }
+            run_ops(txn, |op| {
+                let mut result = self.examine(op);
+                if result.status == OpStatus::Done {
+                    result.status = self.execute(op);
+                }
+                result
+            })
+        })
+    }
+
+    /// Like [`Kv::execute_batch`], but every operation counts as a read.
+    pub(super) fn read_batch(&self, batch: &[Txn]) -> Vec<TxnReply> {
+        run_batch(batch, |txn| {
+            if self.guards_hold(txn) {
+                run_ops(txn, |op| self.examine(op))
+            } else {
+                TxnReply::Aborted
+            }
+        })
+    }
+
+    fn guards_hold(&self, txn: &Txn) -> bool {
+        let revision = |key| self.slot(key).map_or(0, |slot| slot.revision);
+        txn.guards.iter().all(|guard| revision(&guard.key) == guard.revision)
+    }
+
+    /// Reads the key of an operation and tests its condition.
+    fn examine(&self, op: &TxnOp) -> OpResult {
+        let slot = self.slot(&op.key);
+        let holds = match op.condition {
+            Precondition::Always => true,
+            Precondition::Absent => slot.is_none(),
+            Precondition::Present => slot.is_some(),
+            Precondition::Version(version) => slot.map_or(0, |slot| slot.version) == version,
+            Precondition::ValueRevision(revision) => {
+                slot.is_some_and(|slot| slot.value_revision == revision)
+            }
+        };
+        OpResult {
+            status: if holds { OpStatus::Done } else { OpStatus::ConditionFailed },
+            before: slot.map(|slot| KeyInfo {
+                len: slot.value.len() as u64,
+                flags: slot.flags,
+                version: slot.version,
+                revision: slot.revision,
+                value_revision: slot.value_revision,
+                ttl_millis: slot.deadline.map(|deadline| self.remaining_millis(deadline)),
+            }),
+            value: slot.filter(|_| op.returns_value).map(|slot| slot.value.clone().into()),
+        }
+    }
+
+    /// Executes an operation whose condition holds.
+    fn execute(&mut self, TxnOp { key, kind, .. }: &TxnOp) -> OpStatus {
+        match kind {
+            OpKind::Read => {}
+            OpKind::Delete
+            | OpKind::Set { ttl: Ttl::Millis(0), .. }
+            | OpKind::Touch(Ttl::Millis(0)) => _ = self.remove(key, ChangeKind::Delete),
+            OpKind::Set { value, flags, ttl } => _ = self.set(key, value, *flags, *ttl),
+            OpKind::Append(more) | OpKind::Prepend(more)
+                if self.size_after_adding(key, more) > MAX_VALUE =>
+            {
+                return OpStatus::ValueTooLarge;
+            }
+            OpKind::Append(more) => _ = self.append(key, more),
+            OpKind::Prepend(more) => self.prepend(key, more),
+            OpKind::Touch(ttl) => self.touch(key, *ttl),
+            OpKind::Incr(by) => {
+                let add = |number: i64| number.checked_add(*by).map(i128::from);
+                return self.count(key, parse_signed, add);
+            }
+            OpKind::IncrUnsigned(by) => {
+                return self.count(key, parse_unsigned, |n| Some(n.wrapping_add(*by).into()));
+            }
+            OpKind::DecrUnsigned(by) => {
+                return self.count(key, parse_unsigned, |n| Some(n.saturating_sub(*by).into()));
+            }
+        }
+        OpStatus::Done
+    }
+
+    /// Replaces a counter with the result of `step`, which returns `None` for an overflow.
+    fn count<N>(
+        &mut self,
+        key: &Bytes,
+        parse: fn(&str) -> Option<N>,
+        step: impl FnOnce(N) -> Option<i128>,
+    ) -> OpStatus {
+        let (value, flags) = self.slot(key).map_or((&b"0"[..], 0), |it| (&it.value, it.flags));
+        let Some(number) = str::from_utf8(value).ok().and_then(parse) else {
+            return OpStatus::NotANumber;
+        };
+        let Some(number) = step(number) else { return OpStatus::Overflow };
+        self.set(key, &number.to_string().into(), flags, Ttl::Keep);
+        OpStatus::Counted(number)
+    }
+}
+
+/// Runs transactions until their replies contain [`MAX_BATCH_BYTES`] of values. A reply must fit
+/// into one message, and the session keeps a copy.
+fn run_batch(batch: &[Txn], mut run: impl FnMut(&Txn) -> TxnReply) -> Vec<TxnReply> {
+    let (mut replies, mut size) = (Vec::with_capacity(batch.len()), 0);
+    for txn in batch {
+        if size >= MAX_BATCH_BYTES {
+            break;
+        }
+        let reply = run(txn);
+        if let TxnReply::Committed(results) = &reply {
+            size += results.iter().map(value_size).sum::<usize>();
+        }
+        replies.push(reply);
+    }
+    replies
+}
+
+/// Runs the operations of a transaction, except those whose values no longer fit into the reply.
+fn run_ops(txn: &Txn, mut run: impl FnMut(&TxnOp) -> OpResult) -> TxnReply {
+    let mut size = 0;
+    let results = txn.ops.iter().map(|op| {
+        if op.returns_value && size >= MAX_BATCH_BYTES {
+            let read = run(&TxnOp::new(op.key.clone(), OpKind::Read));
+            return OpResult { status: OpStatus::ReplyTooLarge, ..read };
+        }
+        let result = run(op);
+        size += value_size(&result);
+        result
+    });
+    TxnReply::Committed(results.collect())
+}
+
+fn value_size(result: &OpResult) -> usize {
+    result.value.as_ref().map_or(0, Bytes::len)
+}
+
+fn parse_signed(text: &str) -> Option<i64> {
+    text.parse().ok().filter(|number: &i64| number.to_string() == text)
+}
+
+fn parse_unsigned(text: &str) -> Option<u64> {
+    text.trim_ascii().parse().ok()
+}

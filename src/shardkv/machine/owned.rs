@@ -1,0 +1,130 @@
+//! What a group does with the shards that it owns: it executes the commands and queries of clients,
+//! and the ticks of the shards' clocks.
+
+use super::ShardKv;
+use crate::kvraft::machine::ClockStatus;
+use crate::kvraft::operation as kv;
+use crate::rsm::config::ServiceConfig;
+use crate::rsm::machine::StateMachine;
+use crate::rsm::sessions::{ApplyOutcome, SessionId};
+use crate::shardkv::bugs::bug;
+use crate::shardkv::operation::{GroupAnswer, GroupReply};
+use crate::shardkv::shard::Shard;
+use crate::shardmaster::types::ShardId;
+use bytes::Bytes;
+use kvapi::{ClockTick, Txn};
+use labrpc::Index;
+
+impl ShardKv {
+    /// Begins to serve a shard.
+    pub(super) fn own(&mut self, shard: ShardId, mut content: Shard) {
+        let change_log_bytes = self.config.change_log_bytes;
+        content.kv.configure(ServiceConfig { change_log_bytes, ..ServiceConfig::default() });
+        self.owned.insert(shard, content);
+        self.track_expiry(shard);
+    }
+
+    /// Returns the reason why the group does not serve a shard; `None` if it does.
+    pub(super) fn refusal(&self, shard: ShardId) -> Option<GroupReply> {
+        let config = self.current.num;
+        if bug!(self, StopTheWorld) && !self.incoming.rows().is_empty() {
+            Some(GroupReply::NotReady { config })
+        } else if self.owned.rows().contains_key(&shard) {
+            None
+        } else if self.incoming.rows().contains_key(&shard) {
+            Some(GroupReply::NotReady { config })
+        } else {
+            Some(GroupReply::WrongGroup { config, shards: self.shard_count() })
+        }
+    }
+
+    pub(super) fn execute(
+        &mut self,
+        index: Index,
+        by: (SessionId, u64),
+        (command, token): (&kv::KvCommand, Option<&Bytes>),
+    ) -> ApplyOutcome<GroupReply> {
+        let shard = self.shard_of(command.key());
+        match command {
+            kv::KvCommand::Batch(batch) if !self.is_within(shard, batch) => {
+                return ApplyOutcome::Refused(GroupReply::CrossShard);
+            }
+            // Only the leader may advance the clock.
+            kv::KvCommand::Tick(_) => return ApplyOutcome::Refused(GroupReply::Changed(false)),
+            _ => {}
+        }
+        if bug!(self, WriteRevivesDeletedShard) && !self.owned.rows().contains_key(&shard) {
+            self.own(shard, Shard::empty());
+        }
+        let (at, max_sessions) = ((self.config.group, index), self.config.sessions);
+        match self.refusal(shard) {
+            None => {
+                let events = &mut self.events;
+                let outcome = self.owned.change(&shard, |owned| {
+                    let outcome = owned.apply_once(at, by, max_sessions, command, token);
+                    events.extend(owned.take_events(shard));
+                    outcome
+                });
+                self.track_expiry(shard);
+                outcome.expect("`refusal` checked that the shard is owned").map(GroupReply::Done)
+            }
+            Some(_) if bug!(self, ServeAfterHandoff) && !self.owned.rows().contains_key(&shard) => {
+                let outcome = Shard::empty().apply_once(at, by, max_sessions, command, token);
+                outcome.map(GroupReply::Done)
+            }
+            Some(refusal) => ApplyOutcome::Refused(refusal),
+        }
+    }
+
+    pub(super) fn read(&self, shard: ShardId, query: &kv::KvQuery) -> GroupAnswer {
+        match (self.refusal(shard), self.owned.rows().get(&shard)) {
+            (None, Some(owned)) => GroupAnswer::Found(owned.kv.query(query)),
+            (Some(GroupReply::NotReady { .. }), None)
+                if bug!(self, ScanSkipsIncoming)
+                    && matches!(
+                        query,
+                        kv::KvQuery::Scan { .. } | kv::KvQuery::ScanAfter { .. }
+                    ) =>
+            {
+                GroupAnswer::Found(Shard::empty().kv.query(query))
+            }
+            (Some(GroupReply::NotReady { config }), _) => GroupAnswer::NotReady { config },
+            _ => GroupAnswer::WrongGroup { config: self.current.num, shards: self.shard_count() },
+        }
+    }
+
+    pub(super) fn read_batch(&self, batch: &[Txn]) -> GroupAnswer {
+        let shard = self.shard_of(kv::first_key(batch));
+        if self.is_within(shard, batch) {
+            self.read(shard, &kv::KvQuery::Batch(batch.to_vec()))
+        } else {
+            GroupAnswer::CrossShard
+        }
+    }
+
+    fn is_within(&self, shard: ShardId, batch: &[Txn]) -> bool {
+        batch.iter().flat_map(Txn::keys).all(|key| self.shard_of(key) == shard)
+    }
+
+    // --- expiry
+
+    pub(super) fn tick(&mut self, ticks: &[(ShardId, ClockTick)]) {
+        for (shard, tick) in ticks {
+            self.owned.change(shard, |owned| owned.kv.tick(*tick));
+            self.track_expiry(*shard);
+        }
+    }
+
+    /// Updates `expiring` after a shard has changed, arrived or left.
+    pub(super) fn track_expiry(&mut self, shard: ShardId) {
+        match self.owned.rows().get(&shard).and_then(|owned| owned.kv.clock_status()) {
+            Some(status) => self.expiring.insert(shard, status),
+            None => self.expiring.remove(&shard),
+        };
+    }
+
+    /// The shards that need ticks, in order.
+    pub(in crate::shardkv) fn clocks(&self) -> Vec<(ShardId, ClockStatus)> {
+        self.expiring.iter().map(|(shard, status)| (*shard, *status)).collect()
+    }
+}

@@ -1,0 +1,33 @@
+//! All background work of a group's leader: it moves shards, and advances their clocks.
+
+use super::machine::ShardKv;
+use super::migration::Migration;
+use super::operation::GroupCommand;
+use crate::kvraft::ticker::Ticker;
+use crate::rsm::Reconciler;
+use crate::shardmaster::ShardId;
+use labrpc::Term;
+use std::task::Context;
+
+/// The reconciler of a group.
+pub(super) struct GroupReconciler {
+    pub migration: Migration,
+    pub ticker: Ticker<ShardId>,
+}
+
+impl Reconciler<ShardKv> for GroupReconciler {
+    fn poll(
+        &mut self,
+        context: &mut Context<'_>,
+        machine: &ShardKv,
+        leader_term: Option<Term>,
+        in_log: usize,
+    ) -> Vec<GroupCommand> {
+        let mut commands = self.migration.poll(context, machine, leader_term, in_log);
+        let ticks = self.ticker.poll_ticks(context, &machine.clocks(), leader_term, in_log);
+        if !ticks.is_empty() {
+            commands.push(GroupCommand::Ticks(ticks));
+        }
+        commands
+    }
+}
