@@ -1,48 +1,57 @@
-//! The Redis protocol, RESP2 and RESP3.
+//! The Redis protocol, RESP2 and RESP3. The replies are those of Redis 7.0, byte for byte, except
+//! for the differences in `docs/reference/redis.md`.
+//!
+//! * `request` and `reply`: the bytes on the wire;
+//! * `table`: all commands; `routing`: the shard of a command;
+//! * `connection`: the checks that all commands pass, and the pipeline;
+//! * the commands: `strings` (those with keys), `multi`, `keyspace` (with `glob`), `session`,
+//!   `info` and `cluster`.
 
-use crate::{Backend, Connection, Flow};
-use bytes::BytesMut;
-use futures::future::BoxFuture;
-use std::sync::Arc;
+mod cluster;
+mod connection;
+mod glob;
+mod info;
+mod keyspace;
+mod multi;
+mod reply;
+mod request;
+mod routing;
+mod session;
+mod strings;
+mod table;
+
+pub use connection::RedisConnection;
+
+use keyspace::ScanCursors;
+use std::sync::atomic::AtomicU64;
+
+/// Clients derive from this version which commands and reply formats they can use.
+const REDIS_VERSION: &str = "7.0.0";
 
 /// How a node presents itself to Redis clients.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct RedisOptions {
-    /// Answer `MOVED` for the keys of other groups, instead of forwarding the commands.
+    /// Act as a node of Redis Cluster: answer `MOVED` for the keys of other groups. Otherwise the
+    /// node acts as a single server, and forwards those commands.
     pub redirects: bool,
 }
 
 /// The state that the connections of a node share.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct RedisNode {
     options: RedisOptions,
+    cursors: ScanCursors,
+    /// Also the id of the latest client.
+    connections_opened: AtomicU64,
+    connections_open: AtomicU64,
 }
 
 impl RedisNode {
     pub fn new(options: RedisOptions) -> RedisNode {
-        RedisNode { options }
+        RedisNode { options, ..RedisNode::default() }
     }
-}
 
-/// The connection of one Redis client.
-pub struct RedisConnection {
-    node: Arc<RedisNode>,
-}
-
-impl RedisConnection {
-    pub fn new(node: Arc<RedisNode>) -> RedisConnection {
-        RedisConnection { node }
-    }
-}
-
-impl Connection for RedisConnection {
-    fn serve<'a>(
-        &'a mut self,
-        _: &'a dyn Backend,
-        _: &'a mut BytesMut,
-        _: &'a mut Vec<u8>,
-    ) -> BoxFuture<'a, Flow> {
-        let _ = self.node.options;
-        Box::pin(async { Flow::Close })
+    fn mode(&self) -> &'static str {
+        if self.options.redirects { "cluster" } else { "standalone" }
     }
 }

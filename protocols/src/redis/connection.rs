@@ -1,0 +1,348 @@
+//! One client's connection: the checks that every command passes, and the pipeline.
+//!
+//! Consecutive commands with keys form a *window*. The connection submits all of them before it
+//! waits for the first result. Every other request waits until the window is empty. So the replies
+//! are in order, and such a request sees the effects of all earlier ones.
+
+use super::RedisNode;
+use super::keyspace::KeyspaceQuery;
+use super::multi::{self, MultiQueue, QueuedCommand};
+use super::reply::{ErrorLine, ReplyWriter};
+use super::request::{ParsedRequest, RequestParser, RequestWords, is_option};
+use super::routing::check_keys;
+use super::session::{LocalCall, RedisSession};
+use super::strings::{ReplyForm, Translation};
+use super::table::{self, CommandHandler, CommandSpec};
+use crate::{Backend, BackendError, Connection, Flow, Permission, TxnFuture};
+use bytes::{Bytes, BytesMut};
+use futures::future::BoxFuture;
+use kvapi::{MAX_VALUE, OpKind, Txn, TxnOp, TxnReply};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// A window is full when it has this many operations, or this many bytes of keys and values.
+const WINDOW_OPS: usize = 64;
+const WINDOW_BYTES: usize = MAX_VALUE;
+/// A call of `serve` begins no further reply after this many bytes.
+const OUTPUT_BYTES: usize = 64 << 10;
+
+const REQUEST_TOO_LARGE: &str = "ERR request is too large: the limits are 1 MiB for an argument, \
+                                 4 MiB in total, and 8192 arguments";
+
+/// The connection of one Redis client.
+pub struct RedisConnection {
+    node: Arc<RedisNode>,
+    id: u64,
+    /// Created by the first call of `serve`, because it needs the backend.
+    session: Option<RedisSession>,
+    is_resp3: bool,
+    parser: RequestParser,
+    window: VecDeque<(TxnFuture, AwaitedReply)>,
+}
+
+/// What the connection does with the result of a transaction.
+enum AwaitedReply {
+    Command(ReplyForm),
+    Watch(Vec<Bytes>),
+    Exec(Vec<QueuedCommand>),
+}
+
+/// What remains to be done for a request.
+enum RequestEffect {
+    /// Nothing: the reply is written.
+    Replied,
+    Submit(Txn, AwaitedReply),
+    Query(KeyspaceQuery),
+    Close,
+}
+
+impl RedisConnection {
+    pub fn new(node: Arc<RedisNode>) -> RedisConnection {
+        node.connections_open.fetch_add(1, Relaxed);
+        RedisConnection {
+            id: node.connections_opened.fetch_add(1, Relaxed) + 1,
+            node,
+            session: None,
+            is_resp3: false,
+            parser: RequestParser::default(),
+            window: VecDeque::new(),
+        }
+    }
+
+    async fn run(
+        &mut self,
+        backend: &dyn Backend,
+        input: &mut BytesMut,
+        out: &mut ReplyWriter<'_>,
+    ) -> Flow {
+        let output_limit = out.output.len() + OUTPUT_BYTES;
+        let session = self.session.get_or_insert_with(|| RedisSession::new(self.id, backend));
+        let mut call = LocalCall { node: &self.node, backend, session, out };
+        let mut flow = Flow::Continue;
+        // The last call may have left results. Then they come first.
+        let (mut ops, mut bytes) = (if self.window.is_empty() { 0 } else { WINDOW_OPS }, 0);
+        while ops < WINDOW_OPS && bytes < WINDOW_BYTES && call.out.output.len() < output_limit {
+            let is_anonymous = call.session.permission == Permission::Nothing;
+            let Some(request) = self.parser.parse(input, is_anonymous) else {
+                flow = Flow::NeedInput;
+                break;
+            };
+            let Some(effect) = start(request, self.window.is_empty(), &mut call) else { break };
+            self.parser.finish();
+            match effect {
+                RequestEffect::Replied => {}
+                RequestEffect::Submit(txn, awaited) => {
+                    // `WATCH` and `EXEC` change the session, so nothing may follow them.
+                    let is_command = matches!(awaited, AwaitedReply::Command(_));
+                    ops += if is_command { txn.op_count() } else { WINDOW_OPS };
+                    bytes += txn.size();
+                    self.window.push_back((backend.submit(txn), awaited));
+                }
+                RequestEffect::Query(query) => {
+                    if let Err(error) = query.execute(call.node, backend, call.out).await {
+                        call.out.error(&error);
+                    }
+                    return Flow::Continue;
+                }
+                RequestEffect::Close => return Flow::Close,
+            }
+        }
+        while call.out.output.len() < output_limit {
+            let Some((result, awaited)) = self.window.pop_front() else { return flow };
+            if finish(result.await, awaited, &mut call) == Flow::Close {
+                return Flow::Close;
+            }
+        }
+        Flow::Continue
+    }
+}
+
+impl Connection for RedisConnection {
+    fn serve<'a>(
+        &'a mut self,
+        backend: &'a dyn Backend,
+        input: &'a mut BytesMut,
+        output: &'a mut Vec<u8>,
+    ) -> BoxFuture<'a, Flow> {
+        Box::pin(async move {
+            let mut out = ReplyWriter { output, is_resp3: self.is_resp3 };
+            let flow = self.run(backend, input, &mut out).await;
+            self.is_resp3 = out.is_resp3;
+            flow
+        })
+    }
+}
+
+impl Drop for RedisConnection {
+    fn drop(&mut self) {
+        self.node.connections_open.fetch_sub(1, Relaxed);
+    }
+}
+
+/// Starts a request. Returns `None` and changes nothing if the request must wait for the window.
+fn start(
+    request: ParsedRequest<'_>,
+    is_window_empty: bool,
+    call: &mut LocalCall<'_, '_>,
+) -> Option<RequestEffect> {
+    match request {
+        ParsedRequest::Words(request) if is_window_empty => {
+            Some(request.with(|words| execute(request, words, call)))
+        }
+        // The window is empty inside `MULTI`, so this command is not to be queued.
+        ParsedRequest::Words(request) => request.with(|words| {
+            let command = table::lookup(words).ok()?;
+            let CommandHandler::Store(translate) = command.handler else { return None };
+            admit(command, words, call).ok()?;
+            translate(words, call.backend).ok().map(submit)
+        }),
+        _ if !is_window_empty => None,
+        ParsedRequest::TooLarge => Some(refuse(&REQUEST_TOO_LARGE.into(), call)),
+        ParsedRequest::Malformed(error) => {
+            call.out.error(error);
+            Some(RequestEffect::Close)
+        }
+    }
+}
+
+fn submit(Translation { ops, form }: Translation) -> RequestEffect {
+    RequestEffect::Submit(Txn { guards: Vec::new(), ops }, AwaitedReply::Command(form))
+}
+
+/// Replies with an error that also dooms the current transaction.
+fn refuse(error: &ErrorLine, call: &mut LocalCall<'_, '_>) -> RequestEffect {
+    if let Some(queue) = &mut call.session.queue {
+        queue.is_refused = true;
+    }
+    call.out.error(error);
+    RequestEffect::Replied
+}
+
+/// The checks before a command is executed or queued, in the order of Redis.
+fn admit(
+    command: &CommandSpec,
+    words: &[&[u8]],
+    call: &LocalCall<'_, '_>,
+) -> Result<(), ErrorLine> {
+    let (name, permission) = (command.name, call.session.permission);
+    if !command.accepts(words.len()) {
+        Err(ErrorLine::wrong_arity(name))
+    } else if permission >= command.access.needs() {
+        check_keys(command.keys.select(words), call.backend, call.node.options)
+    } else if permission == Permission::Nothing {
+        Err("NOAUTH Authentication required.".into())
+    } else {
+        Err(format!("NOPERM this user has no permissions to run the '{name}' command").into())
+    }
+}
+
+fn execute(request: &RequestWords, words: &[&[u8]], call: &mut LocalCall<'_, '_>) -> RequestEffect {
+    let command = match table::lookup(words) {
+        Ok(command) => command,
+        // A web page can make a browser send an HTTP request whose body contains commands.
+        Err(_) if is_option(words[0], "post") || is_option(words[0], "host:") => {
+            return RequestEffect::Close;
+        }
+        Err(error) => return refuse(&error, call),
+    };
+    if let Err(error) = admit(command, words, call) {
+        if !matches!(command.handler, CommandHandler::Exec) {
+            return refuse(&error, call);
+        }
+        call.session.discard_transaction();
+        return refuse(&error.as_reason_of("EXECABORT Transaction discarded because of: "), call);
+    }
+    if let Some(queue) = &mut call.session.queue {
+        match enqueue(command, request, words, queue, call.backend) {
+            Ok(false) => {}
+            Ok(true) => {
+                call.out.status("QUEUED");
+                return RequestEffect::Replied;
+            }
+            Err(error) => return refuse(&error, call),
+        }
+    }
+    dispatch(command, words, call).unwrap_or_else(|error| {
+        call.out.error(&error);
+        RequestEffect::Replied
+    })
+}
+
+/// Queues a command inside `MULTI`. Returns false for a command that is executed at once.
+fn enqueue(
+    command: &CommandSpec,
+    request: &RequestWords,
+    words: &[&[u8]],
+    queue: &mut MultiQueue,
+    backend: &dyn Backend,
+) -> Result<bool, ErrorLine> {
+    match command.handler {
+        CommandHandler::Store(translate) => {
+            queue.reserve(request, command.keys.select(words).count())?;
+            queue.push_store(translate(words, backend));
+        }
+        CommandHandler::Local(handler) | CommandHandler::Subcommands(_, handler) => {
+            queue.reserve(request, 0)?;
+            queue.push_local(handler, request);
+        }
+        // These commands read all shards, so they cannot be part of a transaction.
+        CommandHandler::Keyspace(_) => {
+            return Err("ERR Command not allowed inside a transaction".into());
+        }
+        _ => return Ok(false),
+    }
+    Ok(true)
+}
+
+fn dispatch(
+    command: &CommandSpec,
+    words: &[&[u8]],
+    call: &mut LocalCall<'_, '_>,
+) -> Result<RequestEffect, ErrorLine> {
+    let in_multi = call.session.queue.is_some();
+    match command.handler {
+        CommandHandler::Store(translate) => return translate(words, call.backend).map(submit),
+        CommandHandler::Keyspace(parse) => return parse(words).map(RequestEffect::Query),
+        CommandHandler::Local(run) | CommandHandler::Subcommands(_, run) => run(words, call)?,
+        CommandHandler::Multi if in_multi => return Err("ERR MULTI calls can not be nested".into()),
+        CommandHandler::Multi => {
+            call.session.queue = Some(MultiQueue::default());
+            call.out.ok();
+        }
+        CommandHandler::Exec => return exec(call),
+        CommandHandler::Discard if !in_multi => return Err("ERR DISCARD without MULTI".into()),
+        CommandHandler::Discard => {
+            call.session.discard_transaction();
+            call.out.ok();
+        }
+        CommandHandler::Watch if in_multi => {
+            return Err("ERR WATCH inside MULTI is not allowed".into());
+        }
+        CommandHandler::Watch => {
+            let keys: Vec<_> = command.keys.select(words).map(Bytes::copy_from_slice).collect();
+            call.session.watched.check_room(keys.len())?;
+            let ops = keys.iter().map(|key| TxnOp::new(key.clone(), OpKind::Read)).collect();
+            let txn = Txn { guards: Vec::new(), ops };
+            return Ok(RequestEffect::Submit(txn, AwaitedReply::Watch(keys)));
+        }
+        CommandHandler::Reset => {
+            *call.session = RedisSession::new(call.session.id, call.backend);
+            call.out.is_resp3 = false;
+            call.out.status("RESET");
+        }
+        CommandHandler::Quit => {
+            call.out.ok();
+            return Ok(RequestEffect::Close);
+        }
+    }
+    Ok(RequestEffect::Replied)
+}
+
+fn exec(call: &mut LocalCall<'_, '_>) -> Result<RequestEffect, ErrorLine> {
+    let queue = call.session.queue.take().ok_or("ERR EXEC without MULTI")?;
+    let watched = std::mem::take(&mut call.session.watched);
+    if queue.is_refused {
+        return Err("EXECABORT Transaction discarded because of previous errors.".into());
+    }
+    if watched.is_incomplete {
+        call.out.null_array();
+        return Ok(RequestEffect::Replied);
+    }
+    let (txn, commands) = queue.into_txn(watched)?;
+    if txn.op_count() == 0 {
+        multi::complete(&commands, &[], call);
+        return Ok(RequestEffect::Replied);
+    }
+    let keys: Vec<&[u8]> = txn.keys().map(|key| &key[..]).collect();
+    check_keys(keys.into_iter(), call.backend, call.node.options)?;
+    Ok(RequestEffect::Submit(txn, AwaitedReply::Exec(commands)))
+}
+
+/// Writes the reply for the result of a transaction.
+fn finish(
+    result: Result<TxnReply, BackendError>,
+    awaited: AwaitedReply,
+    call: &mut LocalCall<'_, '_>,
+) -> Flow {
+    match (result, awaited) {
+        (Ok(TxnReply::Committed(results)), awaited) => match awaited {
+            AwaitedReply::Command(form) => form.write(&results, call.out),
+            AwaitedReply::Watch(keys) => {
+                call.session.watched.add(keys, &results);
+                call.out.ok();
+            }
+            AwaitedReply::Exec(commands) => multi::complete(&commands, &results, call),
+        },
+        (Ok(TxnReply::Aborted), _) => call.out.null_array(),
+        (Err(error), awaited) => {
+            call.session.watched.is_incomplete |= matches!(awaited, AwaitedReply::Watch(_));
+            let is_unknown = error == BackendError::Unknown;
+            call.out.error(&error.into());
+            if is_unknown {
+                return Flow::Close;
+            }
+        }
+    }
+    Flow::Continue
+}
