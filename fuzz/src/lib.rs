@@ -11,7 +11,9 @@
 pub mod draw;
 pub mod frames;
 pub mod handshake;
+pub mod memcached;
 pub mod messages;
+pub mod null_backend;
 pub mod wal;
 
 pub use testkit::{gauge, tape};
