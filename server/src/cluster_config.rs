@@ -17,6 +17,12 @@
 //! token_file = "http-token"      # optional: the token for other machines and for the controls
 //! tls = true                     # optional: HTTPS, with the certificates of `[tls]`
 //!
+//! [redis]                        # optional: the Redis protocol
+//! listen = "127.0.0.1:6380"      # where each node without its own `redis` listens
+//!
+//! [memcached]                    # optional: the protocol of memcached
+//! listen = "127.0.0.1:11212"     # where each node without its own `memcached` listens
+//!
 //! [[node]]
 //! name = "m1"                    # the first server of the controller
 //! address = "10.0.0.1:7001"      # where other nodes and clients connect
@@ -54,6 +60,7 @@
 //! [`labrpc::net::certificate_name`].
 
 use super::certificate_authority::{CLIENT, NAME_PLACEHOLDER};
+use super::protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
 use labrpc::NodeId;
 use labrpc::net::{FIRST_CLIENT, Secret, Tls, TlsError, TlsFiles};
 use serde::{Deserialize, Serialize};
@@ -125,11 +132,26 @@ pub struct NodeConfig {
     pub listen: Option<String>,
     /// Where this node listens for HTTP, if that differs from [`HttpConfig::listen`].
     pub http: Option<String>,
+    /// Where this node listens for Redis and memcached, if that differs from the other nodes.
+    pub protocols: ProtocolAddresses,
     pub dir: PathBuf,
     /// Whether the node joins an existing group, so that it is not an initial member.
     pub joins: bool,
     /// The name of the node that this one replaces, until the replacement is complete.
     pub replaces: Option<String>,
+}
+
+impl NodeConfig {
+    /// Returns where other programs reach a port on which this node listens.
+    pub(super) fn advertised(&self, listen: &str) -> Option<String> {
+        let (host, port) = listen.rsplit_once(':')?;
+        let host = match (host, self.address.rsplit_once(':')) {
+            // The node listens on all its addresses.
+            ("0.0.0.0" | "[::]", Some((public, _))) => public,
+            _ => host,
+        };
+        Some(format!("{host}:{port}"))
+    }
 }
 
 /// A node that was removed permanently.
@@ -163,6 +185,8 @@ pub struct ClusterConfig {
     /// name of a node, or `client`.
     pub tls: Option<TlsFiles>,
     pub http: HttpConfig,
+    pub redis: RedisConfig,
+    pub memcached: MemcachedConfig,
     /// The node that `node start` runs without `--name`.
     pub this_node: Option<String>,
     pub nodes: BTreeMap<NodeId, NodeConfig>,
@@ -187,6 +211,8 @@ impl ClusterConfig {
             secret_file: None,
             tls: None,
             http: HttpConfig::default(),
+            redis: RedisConfig::default(),
+            memcached: MemcachedConfig::default(),
             this_node: None,
             nodes: BTreeMap::new(),
             removed: BTreeMap::new(),
@@ -208,8 +234,19 @@ impl ClusterConfig {
             )
         })?;
         let (name, address) = (name.to_string(), address.to_string());
-        let (listen, http, replaces) = (None, None, None);
-        self.add(NodeConfig { id, name, role, address, listen, http, dir, joins, replaces })
+        let (listen, http, protocols, replaces) = (None, None, ProtocolAddresses::default(), None);
+        self.add(NodeConfig {
+            id,
+            name,
+            role,
+            address,
+            listen,
+            http,
+            protocols,
+            dir,
+            joins,
+            replaces,
+        })
     }
 
     pub(super) fn add(&mut self, node: NodeConfig) -> Result<(), String> {
@@ -234,7 +271,8 @@ impl ClusterConfig {
             ("listen", node.listen.as_ref()),
             ("http", node.http.as_ref()),
         ];
-        for (field, address) in addresses {
+        let protocols = node.protocols.iter().map(|(field, address)| (field, Some(address)));
+        for (field, address) in addresses.into_iter().chain(protocols) {
             if let Some(address) = address
                 && !is_host_and_port(address)
             {
@@ -295,6 +333,7 @@ impl ClusterConfig {
         if self.http.tls && self.tls.is_none() {
             return Err("`tls` of `[http]` needs the certificates of `[tls]`: add them".into());
         }
+        self.check_protocols()?;
         if self.with_role(NodeRole::Controller).next().is_none() {
             return Err(
                 "there is no node with role = \"controller\": add one, for example m1".into()
@@ -328,14 +367,9 @@ impl ClusterConfig {
 
     /// Returns the URL of a node for other programs; empty if the node does not serve HTTP.
     pub fn http_url(&self, node: &NodeConfig) -> String {
-        let listen = self.http_listen(node).and_then(|listen| listen.rsplit_once(':'));
-        let Some((host, port)) = listen else { return String::new() };
-        let host = match (host, node.address.rsplit_once(':')) {
-            // The node listens on all its addresses.
-            ("0.0.0.0" | "[::]", Some((public, _))) => public,
-            _ => host,
-        };
-        format!("{}://{host}:{port}", if self.http.tls { "https" } else { "http" })
+        let address = self.http_listen(node).and_then(|listen| node.advertised(listen));
+        let scheme = if self.http.tls { "https" } else { "http" };
+        address.map_or(String::new(), |address| format!("{scheme}://{address}"))
     }
 
     pub fn with_role(&self, role: NodeRole) -> impl Iterator<Item = &NodeConfig> {
@@ -419,7 +453,7 @@ impl ClusterConfig {
     }
 }
 
-fn is_host_and_port(address: &str) -> bool {
+pub(super) fn is_host_and_port(address: &str) -> bool {
     let parts = address.rsplit_once(':').map(|(host, port)| (host, port.parse::<u16>()));
     matches!(parts, Some((host, Ok(port))) if !host.is_empty() && port > 0)
 }

@@ -5,6 +5,7 @@ use super::cluster_config::{
     ClusterConfig, ConfigError, DEFAULT_SHARDS, HttpConfig, NodeConfig, NodeRole, RemovedNode,
     parse_name,
 };
+use super::protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
 use labrpc::NodeId;
 use labrpc::net::TlsFiles;
 use serde::{Deserialize, Serialize};
@@ -25,6 +26,10 @@ struct TomlConfig {
     tls: Option<TomlTls>,
     #[serde(default, skip_serializing_if = "is_default")]
     http: TomlHttp,
+    #[serde(default, skip_serializing_if = "is_default")]
+    redis: RedisConfig,
+    #[serde(default, skip_serializing_if = "is_default")]
+    memcached: MemcachedConfig,
     #[serde(default)]
     node: Vec<TomlNode>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -67,6 +72,12 @@ struct TomlNode {
     listen: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     http: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    redis: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    memcached: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    discovery: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     dir: Option<String>,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -111,7 +122,18 @@ impl ClusterConfig {
             let problem = error.message().trim().replace('\n', ", ");
             format!("{line}{problem} (see docs/reference/cluster.md)")
         })?;
-        let TomlConfig { cluster, shards, secret_file, this_node, tls, http, node, removed } = file;
+        let TomlConfig {
+            cluster,
+            shards,
+            secret_file,
+            this_node,
+            tls,
+            http,
+            redis,
+            memcached,
+            node,
+            removed,
+        } = file;
         let secret_file = secret_file.map(|file| base.join(file));
         let tls = tls.map(|TomlTls { ca_file, cert_file, key_file }| TlsFiles {
             ca: base.join(ca_file),
@@ -122,12 +144,15 @@ impl ClusterConfig {
         let token_file = token_file.map(|file| base.join(file));
         let http = HttpConfig { listen, token_file, tls: http_tls };
         let new = ClusterConfig::new(cluster);
-        let mut config = ClusterConfig { shards, secret_file, tls, http, this_node, ..new };
+        let mut config =
+            ClusterConfig { shards, secret_file, tls, http, redis, memcached, this_node, ..new };
         for TomlRemovedNode { name, role, id, joined } in removed {
             let (role, id) = role_and_id(&name, role, id)?;
             config.removed.insert(id, RemovedNode { name, role, joined });
         }
-        for TomlNode { name, role, id, address, listen, http, dir, joins, replaces } in node {
+        for node in node {
+            let TomlNode { name, role, id, address, listen, http, dir, joins, replaces, .. } = node;
+            let TomlNode { redis, memcached, discovery, .. } = node;
             let (role, id) = role_and_id(&name, role, id)?;
             let dir = base.join(dir.as_deref().unwrap_or(&name));
             config.add(NodeConfig {
@@ -137,6 +162,7 @@ impl ClusterConfig {
                 address,
                 listen,
                 http,
+                protocols: ProtocolAddresses { redis, memcached, discovery },
                 dir,
                 joins,
                 replaces,
@@ -168,8 +194,9 @@ impl ClusterConfig {
             (role, (implied.map(|(_, id)| id) != Some(id)).then_some(id.0))
         };
         let node = |node: &NodeConfig| {
-            let NodeConfig { id, name, role, address, listen, http, dir, joins, replaces } =
+            let NodeConfig { id, name, role, address, listen, http, dir, joins, replaces, .. } =
                 node.clone();
+            let ProtocolAddresses { redis, memcached, discovery } = node.protocols.clone();
             let ((role, id), dir) = (explicit(&name, role, id), relative(&dir));
             TomlNode {
                 role,
@@ -177,6 +204,9 @@ impl ClusterConfig {
                 address,
                 listen,
                 http,
+                redis,
+                memcached,
+                discovery,
                 dir: (dir != name).then_some(dir),
                 joins,
                 replaces,
@@ -203,6 +233,8 @@ impl ClusterConfig {
                 token_file: self.http.token_file.as_deref().map(relative),
                 tls: self.http.tls,
             },
+            redis: self.redis.clone(),
+            memcached: self.memcached.clone(),
             node: self.nodes.values().map(node).collect(),
             removed: self.removed.iter().map(removed).collect(),
         }

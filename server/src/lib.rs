@@ -11,7 +11,7 @@
 //! | module or type | purpose |
 //! |---|---|
 //! | [`client`] | the client of a cluster |
-//! | [`gateway`] | what a node offers to other programs, such as HTTP |
+//! | [`gateway`] | what a node offers to other programs: HTTP, Redis and memcached |
 //! | [`node`] | runs one node in this process |
 //! | [`processes`] | starts, stops and finds node processes on this machine |
 //! | [`metrics`] | the metrics of a node, for Prometheus |
@@ -38,6 +38,7 @@ pub mod metrics;
 pub mod node;
 mod planted_bug;
 pub mod processes;
+mod protocol_config;
 mod registry;
 mod status;
 
@@ -50,6 +51,7 @@ pub use data_dir::{DataDir, DataDirError, NodeIdentity};
 pub use history::json_text;
 pub use labrpc::net::TlsFiles;
 pub use planted_bug::PlantedBug;
+pub use protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
 pub use registry::{NodeInfo, Registry};
 pub use status::{
     DiskSpace, GroupMembers, LogStatus, NodeCounters, ServiceStatus, Status, format_details,

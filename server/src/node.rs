@@ -8,20 +8,20 @@ use super::admin::{self, AdminReply, AdminRequest, MembershipChangeReply};
 use super::client::{Client, ClientError, ClientOptions};
 use super::cluster_config::{ClusterConfig, ConfigError, NodeConfig, NodeRole};
 use super::data_dir::{DataDir, DataDirError, NodeIdentity};
-use super::gateway::http::{Access, ClientLimits, Listener, WriteTurns};
+use super::gateway::http::{Access, ClientLimits, WriteTurns};
 use super::gateway::load::LoadRecorder;
-use super::gateway::{Context, Gateway};
+use super::gateway::{Context, Gateway, Listeners};
 use super::metrics::{self, Metrics};
 use super::planted_bug::PlantedBug;
 use super::registry::{NodeInfo, Registry};
 use super::status::{self, DiskSpace, GroupMembers, NodeCounters, ServiceStatus, Status};
 use futures::future::{Either, select};
-use labrpc::net::{AdminRequests, Counters, Host, HostConfig, StartError, Tls};
+use labrpc::net::{AdminRequests, Counters, Host, HostConfig, StartError};
 use labrpc::{Env, NodeId};
 use shardlab::raft::{self, DriverOptions, ProposeError};
 use shardlab::rsm::{self, Request, Response, SharedServers};
 use shardlab::shardkv::{self, ShardKv, Timing};
-use shardlab::shardmaster::{self, ShardMaster};
+use shardlab::shardmaster::{self, GroupId, ShardMaster};
 use std::future::Future;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;
@@ -43,6 +43,8 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 const STOP_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often to check whether a leadership transfer is complete.
 const TRANSFER_POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// How much of its latest changes each shard keeps for watchers, in bytes.
+const CHANGE_LOG_BYTES: u64 = 1 << 20;
 
 /// Why a node did not start or had to stop.
 #[derive(Debug, thiserror::Error)]
@@ -59,8 +61,8 @@ pub enum NodeError {
     /// The data on the disk is damaged or incomplete.
     #[error(transparent)]
     Disk(#[from] raft::BootError),
-    /// The client with which the node serves HTTP could not start.
-    #[error("cannot serve HTTP: {0}")]
+    /// The client of the node's gateways could not start.
+    #[error("cannot start the gateways: {0}")]
     Gateway(#[from] ClientError),
     /// The node could not continue, for example because its disk failed.
     #[error("the node has stopped: {0}")]
@@ -91,7 +93,7 @@ pub async fn run(
     let listen = listen_address(node, &options)?;
     let data_dir = DataDir::lock(&node.dir, &NodeIdentity::from_config(cluster, node))?;
     // Before the host, which counts the starts of the node.
-    let http = bind_http(cluster, node, options.tls.as_ref())?;
+    let listeners = Listeners::bind(cluster, node, options.tls.as_ref())?;
     let own = own_info(cluster, node);
     let metrics = Arc::new(Metrics::new(&own));
     let host = Arc::new(Host::start(HostConfig {
@@ -107,8 +109,8 @@ pub async fn run(
     data_dir.record_identity()?;
     let own = NodeInfo { boot: host.env().boot().0, ..own };
     let load = LoadRecorder::new();
-    let start = |http| start_gateway(cluster, &own, (metrics, load.clone()), http, &options);
-    let gateway = http.map(start).transpose()?;
+    let start = |bound| start_gateway(cluster, &own, (metrics, load.clone()), bound, &options);
+    let gateway = listeners.map(start).transpose()?;
     let stop_requested = Arc::new(AtomicBool::new(false));
     let requested = wait_for_stop_request(&host, &stop_requested);
     let mut stop = pin!(async { _ = select(pin!(stop), pin!(requested)).await });
@@ -137,7 +139,7 @@ pub async fn run(
     outcome
 }
 
-/// Finishes the HTTP requests in progress, and then transfers the leadership.
+/// Finishes the requests in progress at the gateways, and then transfers the leadership.
 async fn leave(
     host: &Host,
     server: &raft::Node,
@@ -163,7 +165,7 @@ async fn wait_for_stop_request(host: &Host, requested: &AtomicBool) {
     }
 }
 
-fn resolve(address: &str) -> Result<SocketAddr, NodeError> {
+pub(crate) fn resolve(address: &str) -> Result<SocketAddr, NodeError> {
     let failed = |reason: String| NodeError::Listen { address: address.into(), reason };
     let found = address.to_socket_addrs().map_err(|error| failed(error.to_string()))?.next();
     found.ok_or_else(|| failed("the host name has no address".into()))
@@ -185,37 +187,24 @@ fn listen_address(node: &NodeConfig, options: &ClientOptions) -> Result<SocketAd
     }))
 }
 
-/// Listens for HTTP, if the node is configured to serve it. Fails if other machines could use the
-/// node without a token or certificate.
-fn bind_http(
-    cluster: &ClusterConfig,
-    node: &NodeConfig,
-    tls: Option<&Tls>,
-) -> Result<Option<(Listener, Access)>, NodeError> {
-    let Some(listen) = cluster.http_listen(node) else { return Ok(None) };
-    let address = resolve(listen)?;
-    let access = Access::new(&cluster.http, address)?;
-    let tls = tls.filter(|_| cluster.http.tls).cloned();
-    let limits = ClientLimits::for_cluster(cluster.nodes.len());
-    Ok(Some((Listener::bind(address, tls, limits)?, access)))
-}
-
 fn start_gateway(
     cluster: &ClusterConfig,
     own: &NodeInfo,
     (metrics, load): (Arc<Metrics>, LoadRecorder),
-    (listener, access): (Listener, Access),
+    (listeners, access, limits): (Listeners, Access, ClientLimits),
     options: &ClientOptions,
 ) -> Result<Gateway, NodeError> {
     let nodes = NodeInfo::all_from_config(cluster);
     let client = Client::for_gateways(cluster.cluster, nodes, options)?
-        .with_max_idle_sessions(listener.limits().writes);
-    let scans = listener.limits().scan_permits();
-    let turns = WriteTurns::new(listener.limits());
-    let (name, url) = (&own.name, &own.http);
-    tracing::info!(target: "shardlab::node", node = %own.id, "{name} serves HTTP at {url}");
+        .with_max_idle_sessions(limits.writes);
+    let (scans, turns) = (limits.scan_permits(), WriteTurns::new(limits));
+    let http = (!own.http.is_empty()).then_some(("HTTP", &own.http));
+    for (protocol, address) in http.into_iter().chain(own.protocols.iter()) {
+        let name = &own.name;
+        tracing::info!(target: "shardlab::node", node = %own.id, "{name} serves {protocol} at {address}");
+    }
     let context = Context { client, own: own.clone(), metrics, load, access, turns, scans };
-    Ok(Gateway::start(listener, context))
+    Ok(Gateway::start(listeners, context))
 }
 
 /// Boots the server and starts to answer admin requests.
@@ -281,8 +270,7 @@ async fn boot_service(
             Ok(server.node().clone())
         }
         NodeRole::Group(group) => {
-            let settings =
-                shardkv::GroupSettings { group, shards: cluster.shards, ..Default::default() };
+            let settings = group_settings(group, cluster.shards);
             let masters =
                 cluster.with_role(NodeRole::Controller).map(|node| node.id).collect::<Vec<_>>();
             let masters = SharedServers::from(masters);
@@ -295,6 +283,12 @@ async fn boot_service(
             Ok(server.node().clone())
         }
     }
+}
+
+/// The settings of a group. They determine its state, so all its servers must have the same ones.
+pub(crate) fn group_settings(group: GroupId, shards: u32) -> shardkv::GroupSettings {
+    let change_log_bytes = CHANGE_LOG_BYTES;
+    shardkv::GroupSettings { group, shards, change_log_bytes, ..Default::default() }
 }
 
 /// Keeps the list of the controller's servers current: the controller's members can change.

@@ -10,6 +10,7 @@
 
 use super::admin::{self, AdminReply, AdminRequest};
 use super::cluster_config::{ClusterConfig, NodeConfig, NodeRole, RemovedNode};
+use super::protocol_config::ProtocolAddresses;
 use labrpc::net::{FIRST_CLIENT, Host};
 use labrpc::{Env, NodeId};
 use serde::{Deserialize, Serialize};
@@ -42,6 +43,8 @@ pub struct NodeInfo {
     /// The URL at which the node serves HTTP, for example `http://10.0.0.1:8001`; empty if it does
     /// not.
     pub http: String,
+    /// Where the clients of Redis and memcached connect to the node.
+    pub protocols: ProtocolAddresses,
 }
 
 impl NodeInfo {
@@ -54,10 +57,12 @@ impl NodeInfo {
         let texts =
             [(&self.name, 64), (&self.address, 300), (&self.data_dir, 4_096), (&self.http, 310)];
         let is_node = (1..FIRST_CLIENT).contains(&self.id.0);
+        let protocols = self.protocols.iter().map(|(_, address)| (address, 300));
         is_node
             && texts
-                .iter()
-                .all(|(text, max)| text.len() <= *max && !text.contains(char::is_control))
+                .into_iter()
+                .chain(protocols)
+                .all(|(text, max)| text.len() <= max && !text.contains(char::is_control))
     }
 
     pub const fn is_removed(&self) -> bool {
@@ -74,6 +79,7 @@ impl NodeInfo {
             data_dir: String::new(),
             boot: NodeInfo::REMOVED,
             http: String::new(),
+            protocols: ProtocolAddresses::default(),
         }
     }
 
@@ -95,6 +101,7 @@ impl NodeInfo {
             data_dir: String::new(),
             boot: 0,
             http: config.http_url(node),
+            protocols: config.protocols_advertised(node),
         }
     }
 }
@@ -245,6 +252,7 @@ mod tests {
             data_dir: String::new(),
             boot,
             http: String::new(),
+            protocols: ProtocolAddresses::default(),
         }
     }
 
@@ -286,6 +294,13 @@ mod tests {
             entry(1, 1, "\x1b[2J"),
             entry(1, 1, &"a".repeat(301)),
             NodeInfo { http: "http://a:1/\n".into(), ..entry(1, 1, "a:1") },
+            NodeInfo {
+                protocols: ProtocolAddresses {
+                    redis: Some("a:1\r\n".into()),
+                    ..Default::default()
+                },
+                ..entry(1, 1, "a:1")
+            },
         ];
         assert!(registry.merge(invalid.to_vec()).is_empty() && registry.entries().is_empty());
         registry.merge((1..=MAX_ENTRIES as u32 + 5).map(|id| entry(id, 1, "a:1")).collect());

@@ -282,16 +282,20 @@ pub fn table(nodes: &[(NodeInfo, Option<Status>)]) -> String {
 
 /// The status of a cluster for programs. Unreachable nodes have the status `null`.
 pub fn status_to_json(cluster: u64, nodes: &[(NodeInfo, Option<Status>)]) -> serde_json::Value {
-    let nodes = nodes.iter().map(|(NodeInfo { id, name, role, address, http, .. }, status)| {
-        json!({
-            "id": id,
-            "name": name,
-            "role": role,
-            "address": address,
-            "http": http,
-            "status": status,
-        })
-    });
+    let nodes =
+        nodes.iter().map(|(NodeInfo { id, name, role, address, http, protocols, .. }, status)| {
+            json!({
+                "id": id,
+                "name": name,
+                "role": role,
+                "address": address,
+                "http": http,
+                "redis": protocols.redis,
+                "memcached": protocols.memcached,
+                "discovery": protocols.discovery,
+                "status": status,
+            })
+        });
     json!({ "cluster": cluster, "nodes": nodes.collect::<Vec<_>>() })
 }
 
@@ -345,8 +349,20 @@ mod tests {
     fn columns_are_aligned_and_lines_have_no_trailing_spaces() {
         let node = |name: &str, role, address: &str| {
             let (name, address, empty) = (name.into(), address.into(), String::new);
-            let (id, boot) = (NodeId(1), 1);
-            (NodeInfo { id, name, role, address, data_dir: empty(), boot, http: empty() }, None)
+            let (id, boot, protocols) = (NodeId(1), 1, Default::default());
+            (
+                NodeInfo {
+                    id,
+                    name,
+                    role,
+                    address,
+                    data_dir: empty(),
+                    boot,
+                    http: empty(),
+                    protocols,
+                },
+                None,
+            )
         };
         let mut nodes = [
             node("m1", NodeRole::Controller, "a:1"),
@@ -359,7 +375,8 @@ g1-1  group 1     10.0.0.1:7101  down   -     -    -       -        -
 ";
         assert_eq!(table(&nodes), expected);
         let node = json!({
-            "id": 1, "name": "m1", "role": "controller", "address": "a:1", "http": "", "status": null
+            "id": 1, "name": "m1", "role": "controller", "address": "a:1", "http": "",
+            "redis": null, "memcached": null, "discovery": null, "status": null
         });
         assert_eq!(status_to_json(7, &nodes[..1]), json!({ "cluster": 7, "nodes": [node] }));
         nodes[1].0.http = "http://a:2".into();

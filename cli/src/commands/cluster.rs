@@ -2,6 +2,7 @@
 
 use super::members::{MembersArgs, ReplaceArgs, members, replace};
 use super::node_startup::is_elsewhere;
+use super::ports::LocalPorts;
 use super::target::{ClusterArgs, LocalCluster, find_node};
 use super::{CliError, CliResult, block_on, print, top, up};
 use clap::{Parser, Subcommand};
@@ -42,7 +43,7 @@ enum ClusterCommand {
     Down(DownArgs),
     /// Show the status of all nodes, or the details of one node.
     Status(StatusArgs),
-    /// Show the cluster live: health, groups, nodes, HTTP load and hottest keys. Press q to quit.
+    /// Show the cluster live: health, groups, nodes, load and hottest keys. Press q to quit.
     ///
     /// Shows what the dashboard shows in a browser. If the output is not a terminal, prints the
     /// current values once, as text.
@@ -208,6 +209,10 @@ async fn status(StatusArgs { node, json, cluster }: &StatusArgs) -> CliResult {
         if node.is_some() {
             print(
                 nodes.iter().flat_map(|(_, status)| status).map(format_details).collect::<String>(),
+            )?;
+            let addresses = nodes.iter().flat_map(|(node, _)| node.protocols.iter());
+            print(
+                addresses.map(|(key, address)| format!("{key:10}{address}\n")).collect::<String>(),
             )?;
         }
     }
@@ -380,7 +385,7 @@ pub fn group_node_names(group: GroupId, replicas: u32) -> Vec<String> {
 }
 
 /// Adds nodes on free ports of this machine, with certificates if the cluster uses TLS, and with
-/// HTTP if the other nodes serve it. Set `joins` if the nodes join an existing group.
+/// the protocols of the other nodes. Set `joins` if the nodes join an existing group.
 pub fn add_nodes(
     config: &mut ClusterConfig,
     dir: &Path,
@@ -388,17 +393,10 @@ pub fn add_nodes(
     joins: bool,
 ) -> CliResult {
     let authority = CertificateAuthority::load(config).map_err(CliError::failed)?;
-    let serves_http = config.nodes.values().any(|node| node.http.is_some());
-    let count = if serves_http { 2 * names.len() } else { names.len() };
-    let mut ports = processes::free_ports(count).map_err(CliError::failed)?;
-    let mut http_ports = ports.split_off(names.len()).into_iter();
-    for (name, port) in names.iter().zip(ports) {
-        config
-            .add_named(name, &format!("127.0.0.1:{port}"), dir.join(name), joins)
-            .map_err(CliError::usage)?;
-        if let Some(added) = config.nodes.values_mut().find(|node| node.name == *name) {
-            added.http = http_ports.next().map(|port| format!("127.0.0.1:{port}"));
-        }
+    let mut ports = LocalPorts::of(config);
+    for name in names {
+        config.add_named(name, &ports.any()?, dir.join(name), joins).map_err(CliError::usage)?;
+        ports.serve_like_the_others(config, name)?;
         if let (Some(authority), Some(node)) = (&authority, config.find(name)) {
             authority.sign_node(config, node).map_err(CliError::failed)?;
         }

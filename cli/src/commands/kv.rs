@@ -71,6 +71,9 @@ pub enum KvOperation {
         key: String,
         #[command(flatten)]
         value: ValueArgs,
+        /// Let the key expire after this time [default: never]
+        #[arg(long, value_name = "DURATION", value_parser = positive_duration)]
+        ttl: Option<Duration>,
     },
     /// Set the value of a key that exists. Prints the new version. Exits with 1 if the key is
     /// absent.
@@ -86,6 +89,14 @@ pub enum KvOperation {
         key: String,
         #[command(flatten)]
         value: ValueArgs,
+    },
+    /// Add to a 64-bit counter. Prints the new value. An absent key counts as 0.
+    Incr {
+        /// Key of the counter.
+        key: String,
+        /// Number to add, which may be negative.
+        #[arg(default_value_t = 1, allow_negative_numbers = true)]
+        by: i64,
     },
     /// Delete a key. Exits with 1 if the key is absent.
     Delete {
@@ -164,6 +175,7 @@ impl KvOperation {
             | KvOperation::Put { key, .. }
             | KvOperation::Update { key, .. }
             | KvOperation::Append { key, .. }
+            | KvOperation::Incr { key, .. }
             | KvOperation::Delete { key }
             | KvOperation::Cas(CasArgs { key, .. }) => Some(key),
             KvOperation::Scan { .. } => None,
@@ -179,9 +191,10 @@ impl KvOperation {
             KvOperation::Cas(CasArgs { value, condition, .. }) => {
                 value.read(condition.expect.as_deref(), has_input)
             }
-            KvOperation::Get { .. } | KvOperation::Delete { .. } | KvOperation::Scan { .. } => {
-                Ok(InputValues::default())
-            }
+            KvOperation::Get { .. }
+            | KvOperation::Incr { .. }
+            | KvOperation::Delete { .. }
+            | KvOperation::Scan { .. } => Ok(InputValues::default()),
         }
     }
 }
@@ -211,7 +224,17 @@ pub async fn execute(
                 print([&found[..], end].concat())?;
             }
         }
-        KvOperation::Put { key, .. } => written(&key, client.put(key.clone(), value).await?)?,
+        KvOperation::Put { key, ttl: None, .. } => {
+            written(&key, client.put(key.clone(), value).await?)?
+        }
+        KvOperation::Put { key, ttl: Some(ttl), .. } => {
+            written(&key, client.put_with_ttl(key.clone(), value, ttl).await?)?
+        }
+        KvOperation::Incr { key, by } => {
+            let value = client.incr(key.clone(), by).await?;
+            let result = if json { json!({ "key": key, "value": value }) } else { json!(value) };
+            print(format!("{result}\n"))?;
+        }
         KvOperation::Update { key, .. } => {
             let version = client.update(key.clone(), value).await?;
             written(&key, version.ok_or_else(|| absent(&key))?)?;

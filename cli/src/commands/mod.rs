@@ -10,6 +10,7 @@ mod kv;
 mod members;
 mod node;
 mod node_startup;
+mod ports;
 mod shell;
 mod target;
 mod tls_args;
@@ -129,9 +130,10 @@ impl From<ClientError> for CliError {
     fn from(error: ClientError) -> CliError {
         match error {
             ClientError::TooLarge(_) => CliError::usage(error),
-            ClientError::Refused(_) | ClientError::NoOwner | ClientError::NoMajority { .. } => {
-                CliError::failed(error)
-            }
+            ClientError::Refused(_)
+            | ClientError::Counter(_)
+            | ClientError::NoOwner
+            | ClientError::NoMajority { .. } => CliError::failed(error),
             _ => CliError::unknown(error),
         }
     }

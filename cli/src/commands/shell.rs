@@ -18,11 +18,11 @@ use std::sync::{Arc, Mutex};
 
 pub const HELP: &str = "\
 Commands: get KEY, put KEY VALUE, update KEY VALUE, append KEY VALUE, delete KEY,
-cas KEY VALUE --expect OLD, scan [PREFIX], help, quit. Quoting works as in a shell:
+incr KEY [BY], cas KEY VALUE --expect OLD, scan [PREFIX], help, quit. Quoting works as in a shell:
 put \"two words\" 'and more'.";
 
-const COMMANDS: [&str; 9] =
-    ["append", "cas", "delete", "get", "help", "put", "quit", "scan", "update"];
+const COMMANDS: [&str; 10] =
+    ["append", "cas", "delete", "get", "help", "incr", "put", "quit", "scan", "update"];
 /// Maximum number of keys to remember for completion.
 const MAX_KEYS: usize = 10_000;
 

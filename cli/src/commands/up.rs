@@ -4,6 +4,7 @@ use super::cluster::{
     STATUS_TIMEOUT, add_nodes, describe_stopped, group_node_names, stop_processes,
 };
 use super::node_startup::last_error;
+use super::ports::{ProtocolArgs, connection_hints};
 use super::target::{CONFIG_FILE, LocalCluster};
 use super::{CliError, CliResult, print, shutdown_signal};
 use clap::Parser;
@@ -56,6 +57,8 @@ pub struct UpArgs {
     /// and so on. Without a PORT, the ports begin at 8001. An existing cluster keeps its ports.
     #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "8000")]
     http: Option<u16>,
+    #[command(flatten)]
+    protocols: ProtocolArgs,
 }
 
 pub async fn up(args: UpArgs) -> CliResult {
@@ -65,12 +68,13 @@ pub async fn up(args: UpArgs) -> CliResult {
         .map_err(|error| CliError::failed(format!("cannot create `{}`: {error}", dir.display())))?;
     let _lock = lock(dir)?;
     let file = dir.join(CONFIG_FILE);
-    let config =
-        if file.exists() { load_cluster(&args, &file)? } else { create_cluster(&args, &file)? };
+    let is_new = !file.exists();
+    let config = if is_new { create_cluster(&args, &file)? } else { load_cluster(&args, &file)? };
     let mut local = LocalCluster { file, config };
     if let Some(port) = args.http {
         enable_http(&mut local, port)?;
     }
+    args.protocols.apply(&mut local, is_new)?;
     let mut children = BTreeMap::new();
     let result = match select(pin!(run(&local, &mut children)), pin!(shutdown)).await {
         Either::Left((result, _)) => result,
@@ -319,7 +323,7 @@ async fn show_status(
     failures: &Failures,
     children: &mut BTreeMap<String, Child>,
 ) -> CliResult {
-    let header = connection_options(local);
+    let header = connection_options(local) + &connection_hints(&local.config);
     let is_terminal = std::io::stdout().is_terminal();
     let mut before: BTreeMap<String, String> = BTreeMap::new();
     loop {

@@ -72,6 +72,8 @@ impl Sandbox {
         for name in ["SHARDLAB_DIR", "SHARDLAB_ENDPOINT", "SHARDLAB_SECRET"] {
             command.env_remove(name);
         }
+        // The clusters of parallel tests would compete for the usual ports of Redis and memcached.
+        command.env("SHARDLAB_ANY_PORTS", "true");
         command
     }
 

@@ -59,6 +59,11 @@ impl Client {
         }
     }
 
+    /// The total time for one operation.
+    pub(crate) fn timeout(&self) -> Duration {
+        self.retry_policy.deadline
+    }
+
     /// The shard of a key and the group that owns it, as far as this client knows.
     pub(crate) fn locate(&self, key: &[u8]) -> Option<(ShardId, GroupId)> {
         self.clerks.locate(key)

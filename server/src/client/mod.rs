@@ -24,6 +24,7 @@ mod admin;
 mod clerks;
 mod gateway;
 mod read;
+mod transact;
 
 pub use read::ReadResult;
 pub use shardlab::rsm::Consistency;
@@ -36,7 +37,6 @@ use labrpc::net::{FIRST_CLIENT, Host, HostConfig, Secret, StartError, Tls, TlsFi
 use labrpc::{Env, NodeId};
 use shardlab::kvraft::{self, Expect};
 use shardlab::rsm::{Failure, RetryPolicy, SharedServers, TooLarge};
-use shardlab::shardkv;
 use shardlab::shardmaster::{self, ConfigNum, GroupId, Refusal, ShardConfig, ShardId};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -107,6 +107,9 @@ pub enum ClientError {
     /// The key or value exceeds its limit. The operation was not executed.
     #[error(transparent)]
     TooLarge(#[from] TooLarge),
+    /// A counter cannot change, for this reason. The key keeps its value.
+    #[error("not executed: {0}")]
+    Counter(&'static str),
     /// The membership change was refused, or was not complete in time.
     #[error("cannot change the members: {0}")]
     Membership(String),
@@ -135,6 +138,7 @@ impl ClientError {
             | ClientError::ReadTimeout
             | ClientError::NoOwner
             | ClientError::TooLarge(_)
+            | ClientError::Counter(_)
             | ClientError::NoMajority { .. }
             | ClientError::Refused(_) => false,
         }
@@ -429,9 +433,7 @@ impl Client {
     /// Takes an idle clerk or creates one.
     fn take_clerk(&self, purpose: Purpose) -> BusyClerk<'_> {
         self.masters.set(&self.registry.with_role(NodeRole::Controller));
-        self.clerks.take(purpose, || {
-            shardkv::Clerk::new(self.host.env(), self.masters.clone(), self.retry_policy)
-        })
+        self.clerks.take(purpose, || self.create_clerk())
     }
 
     // --- the controller

@@ -50,6 +50,20 @@ impl LoadRecorder {
         self.lock().record(number, key, shard, group, is_write, elapsed);
     }
 
+    /// Like [`LoadRecorder::record`] for each key, whether it was written, and the elapsed time.
+    /// Takes the lock only once.
+    pub fn record_all<'a>(
+        &self,
+        shard: u32,
+        group: GroupId,
+        requests: impl Iterator<Item = (&'a [u8], bool, Duration)>,
+    ) {
+        let (number, mut slices) = (slice_number(self.start.elapsed()), self.lock());
+        for (key, is_write, elapsed) in requests {
+            slices.record(number, key, shard, group, is_write, elapsed);
+        }
+    }
+
     /// Returns the load of the last three minutes.
     pub fn report(&self) -> LoadReport {
         let number = slice_number(self.start.elapsed());

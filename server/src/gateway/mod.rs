@@ -5,13 +5,17 @@
 
 pub mod dashboard;
 pub mod http;
+mod listeners;
 pub mod load;
+mod tcp;
 pub mod top_keys;
+
+pub use listeners::Listeners;
 
 use super::client::Client;
 use super::metrics::Metrics;
 use super::registry::NodeInfo;
-use http::{Access, Listener, WriteTurns};
+use http::{Access, WriteTurns};
 use load::LoadRecorder;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,6 +35,7 @@ pub struct Context {
     pub metrics: Arc<Metrics>,
     /// What the gateways of this node have seen.
     pub load: LoadRecorder,
+    /// Who may use HTTP.
     pub access: Access,
     pub turns: WriteTurns,
     /// One permit for each scan in progress: see [`http::ClientLimits::scans`].
@@ -45,11 +50,16 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// Serves HTTP on the current tokio runtime.
-    pub fn start(listener: Listener, context: Context) -> Gateway {
+    /// Serves clients on the current tokio runtime.
+    pub fn start(Listeners { http, tcp }: Listeners, context: Context) -> Gateway {
         let (stopping, stopped) = watch::channel(());
-        let mut tasks = JoinSet::new();
-        tasks.spawn(listener.serve(Arc::new(context), stopped));
+        let (context, mut tasks) = (Arc::new(context), JoinSet::new());
+        if let Some(listener) = http {
+            tasks.spawn(listener.serve(context.clone(), stopped.clone()));
+        }
+        if let Some(ports) = tcp {
+            tasks.spawn(ports.serve(context, stopped));
+        }
         Gateway { stopping, tasks }
     }
 
@@ -58,6 +68,6 @@ impl Gateway {
         let Gateway { stopping, mut tasks } = self;
         drop(stopping);
         // What has not finished by then ends with `tasks`.
-        let _ = timeout(GRACE, tasks.join_next()).await;
+        let _ = timeout(GRACE, async { while tasks.join_next().await.is_some() {} }).await;
     }
 }

@@ -1,7 +1,8 @@
 //! Describes log entries for people who inspect a log.
 
 use crate::cluster_config::NodeRole;
-use history::quoted;
+use history::{quoted, txn_text};
+use kvapi::{ClockTick, Txn};
 use labrpc::{Members, NodeId};
 use serde::de::DeserializeOwned;
 use shardlab::kvraft::{Expect, KvCommand};
@@ -9,9 +10,12 @@ use shardlab::raft::Payload;
 use shardlab::rsm::LogCommand;
 use shardlab::shardkv::GroupCommand;
 use shardlab::shardmaster::{GroupId, MasterCommand};
+use std::time::Duration;
 
 /// How many bytes of a key or value to show.
 const SHOWN: usize = 40;
+/// How many characters of a batch of transactions to show.
+const SHOWN_OF_BATCH: usize = 200;
 
 /// Describes the content of an entry in the log of a node with this role.
 pub fn describe(payload: &Payload, role: NodeRole) -> String {
@@ -75,6 +79,10 @@ fn of_group(command: &GroupCommand) -> String {
         GroupCommand::ClientOnce { token, command } => {
             format!("{} with token {}", of_client(command), start(token))
         }
+        GroupCommand::Ticks(ticks) => {
+            let ticks = ticks.iter().map(|(shard, tick)| format!("{shard} {}", of_tick(tick)));
+            format!("tick {}", ticks.collect::<Vec<_>>().join(", "))
+        }
     }
 }
 
@@ -92,7 +100,20 @@ fn of_client(command: &KvCommand) -> String {
             };
             format!("put {} {} if {condition}", start(key), start(value))
         }
+        KvCommand::Batch(batch) => of_batch(batch),
+        KvCommand::Tick(tick) => format!("tick {}", of_tick(tick)),
     }
+}
+
+fn of_tick(ClockTick { from, to }: &ClockTick) -> String {
+    format!("from {:?} to {:?}", Duration::from_micros(*from), Duration::from_micros(*to))
+}
+
+fn of_batch(batch: &[Txn]) -> String {
+    let mut all =
+        batch.iter().flat_map(|txn| format!(" [{}]", txn_text(txn)).chars().collect::<Vec<_>>());
+    let shown: String = all.by_ref().take(SHOWN_OF_BATCH).collect();
+    format!("batch of {}:{shown}{}", batch.len(), if all.next().is_some() { "..." } else { "" })
 }
 
 /// The start of a key or value as text.
@@ -130,7 +151,13 @@ mod tests {
         let moves = MasterCommand::Move { shard: ShardId(3), to: GroupId(2) };
         let delete = GroupCommand::DeleteFrozenCopy { shard: ShardId(3), config: ConfigNum(0) };
         let members = Membership::of([2, 1].map(NodeId));
+        let tick =
+            GroupCommand::Ticks(vec![(ShardId(3), ClockTick { from: 1_000, to: 2_000_000 })]);
+        let batch = KvCommand::Batch(vec![kvapi::TxnOp::get("a").into(); 100]);
+        let batch = describe(&logged(&LogCommand::Sessionless(GroupCommand::Client(batch))), group);
+        assert!(batch.starts_with("batch of 100: [") && batch.len() == 216, "{batch}");
         let cases = [
+            (logged(&LogCommand::Sessionless(tick)), group, "tick shard 3 from 1ms to 2s".into()),
             (Payload::Noop, group, "no-op".to_string()),
             (Payload::Membership(members), group, "members S1 S2".into()),
             (put("x\n".into()), group, r#"put "a" "x\n" (session 7, command 2)"#.into()),

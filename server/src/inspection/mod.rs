@@ -8,13 +8,14 @@ mod report;
 
 use super::cluster_config::NodeRole;
 use super::data_dir::{self, DISK, DataDirError, NodeIdentity};
+use super::node::group_settings;
 use super::status::ServiceStatus;
 use bytes::Bytes;
 use labrpc::Index;
 use labrpc::persister::{self, RecoveryError};
 use shardlab::raft::{Payload, Saved, storage};
 use shardlab::rsm::{Malformed, Replica, ServiceConfig, StateMachine};
-use shardlab::shardkv::{GroupSettings, Shard, ShardKv};
+use shardlab::shardkv::{Shard, ShardKv};
 use shardlab::shardmaster::{MasterQuery, MasterSettings, ShardId, ShardMaster};
 use std::collections::BTreeMap;
 use std::fs;
@@ -240,7 +241,7 @@ fn state(
             (ServiceStatus::from(&latest), Vec::new())
         }
         NodeRole::Group(group) => {
-            let settings = GroupSettings { group, shards: node.shards, ..GroupSettings::default() };
+            let settings = group_settings(group, node.shards);
             let replica = replay::<ShardKv>(settings, snapshot, saved, until);
             let replica = replica.map_err(unreadable)?;
             (replica.machine().status().into(), keys_of(replica.machine()))

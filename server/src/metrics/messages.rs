@@ -9,11 +9,10 @@ use bytes::Bytes;
 use labrpc::Kind;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use shardlab::kvraft::KvReply;
 use shardlab::raft::message::kind;
 use shardlab::rsm::{Kinds, Request, Response};
-use shardlab::shardkv::{self, GroupReply};
-use shardlab::shardmaster::{self, MasterCommand, MasterQuery, MasterReply};
+use shardlab::shardkv;
+use shardlab::shardmaster::{self, GroupId, MasterCommand, MasterQuery, MasterReply};
 
 /// The kinds of messages that a node exchanges with other nodes and with clients.
 pub(crate) fn kinds() -> Vec<Kind> {
@@ -65,10 +64,13 @@ fn store_command(request: &[u8]) -> Option<&'static str> {
             StoreWrite::Append => "append",
             StoreWrite::Delete => "delete",
             StoreWrite::Cas => "cas",
+            StoreWrite::Batch => "batch",
         }),
         Request::Query(query) | Request::ReplicaQuery { query, .. } => match query {
             StoreQuery::Get => Some("get"),
             StoreQuery::Scan | StoreQuery::ScanAfter => Some("scan"),
+            StoreQuery::Batch => Some("read_batch"),
+            StoreQuery::Changes => Some("changes"),
             StoreQuery::Status | StoreQuery::Pull => None,
         },
         _ => None,
@@ -107,17 +109,17 @@ fn outcome<R: DeserializeOwned, A: DeserializeOwned>(
     })
 }
 
-fn of_write(reply: GroupReply) -> &'static str {
+fn of_write(reply: StoreReply) -> &'static str {
     match reply {
-        GroupReply::Done(executed) => match executed.reply {
-            KvReply::Written { .. } | KvReply::Deleted { existed: true } => "ok",
-            KvReply::Deleted { existed: false } => "not_found",
-            KvReply::CasFailed { .. } => "condition_failed",
-            KvReply::TooLarge(_) | KvReply::TokenReused => "refused",
+        StoreReply::Done((_, written)) => match written {
+            WriteReply::Written | WriteReply::Deleted(true) | WriteReply::Batch => "ok",
+            WriteReply::Deleted(false) => "not_found",
+            WriteReply::CasFailed => "condition_failed",
+            WriteReply::TooLarge | WriteReply::TokenReused => "refused",
         },
-        GroupReply::WrongGroup { .. } => "redirected",
-        GroupReply::NotReady { .. } => "unavailable",
-        GroupReply::Changed(_) => "refused",
+        StoreReply::WrongGroup => "redirected",
+        StoreReply::NotReady => "unavailable",
+        StoreReply::Changed | StoreReply::CrossShard => "refused",
     }
 }
 
@@ -126,7 +128,7 @@ fn of_read(answer: StoreAnswer) -> &'static str {
         StoreAnswer::Found(StoreResult::Value(None)) => "not_found",
         StoreAnswer::WrongGroup => "redirected",
         StoreAnswer::NotReady => "unavailable",
-        StoreAnswer::Found(StoreResult::Value(Some(())) | StoreResult::Entries) => "ok",
+        StoreAnswer::Found(_) => "ok",
     }
 }
 
@@ -156,6 +158,29 @@ enum StoreWrite {
     Append,
     Delete,
     Cas,
+    Batch,
+}
+
+/// The start of a [`shardkv::GroupReply`].
+#[derive(Deserialize)]
+enum StoreReply {
+    Done((GroupId, WriteReply)),
+    WrongGroup,
+    NotReady,
+    Changed,
+    CrossShard,
+}
+
+/// The start of a [`shardlab::kvraft::KvReply`].
+#[derive(Deserialize)]
+enum WriteReply {
+    Written,
+    /// Whether the key existed.
+    Deleted(bool),
+    CasFailed,
+    TooLarge,
+    TokenReused,
+    Batch,
 }
 
 /// The start of a [`shardkv::GroupQuery`].
@@ -166,6 +191,8 @@ enum StoreQuery {
     Status,
     Pull,
     ScanAfter,
+    Batch,
+    Changes,
 }
 
 /// The start of a [`shardkv::GroupAnswer`]. The further variants answer other queries.
@@ -182,16 +209,18 @@ enum StoreResult {
     /// `None` if the key is absent.
     Value(Option<()>),
     Entries,
+    Batch,
+    Changes,
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use labrpc::{Index, NodeId};
-    use shardlab::kvraft::{Expect, KvAnswer, KvCommand};
+    use shardlab::kvraft::{Expect, KvAnswer, KvCommand, KvReply};
     use shardlab::rsm::{Consistency, SessionId};
-    use shardlab::shardkv::{Executed, GroupAnswer, GroupCommand, GroupQuery};
-    use shardlab::shardmaster::{ConfigNum, GroupId, Refusal, ShardConfig};
+    use shardlab::shardkv::{Executed, GroupAnswer, GroupCommand, GroupQuery, GroupReply};
+    use shardlab::shardmaster::{ConfigNum, Refusal, ShardConfig};
 
     fn key() -> Bytes {
         "k".repeat(300).into()
@@ -238,6 +267,7 @@ mod tests {
                 KvReply::CasFailed { value: old, version: 4 },
                 ("cas", "condition_failed"),
             ),
+            (KvCommand::Batch(Vec::new()), KvReply::Batch(Vec::new()), ("batch", "ok")),
         ];
         for (command, reply, expected) in cases {
             let reply = GroupReply::Done(Executed { group: GroupId(70_000), reply });
@@ -281,6 +311,12 @@ mod tests {
             let entries = read(GroupAnswer::Found(KvAnswer::Entries { items, more: true }));
             assert_eq!(described(Request::Query(query), entries), Some(("scan", "ok")));
         }
+        let batch = Request::Query(GroupQuery::Batch(Vec::new()));
+        let replies = read(GroupAnswer::Found(KvAnswer::Batch(Vec::new())));
+        assert_eq!(described(batch, replies), Some(("read_batch", "ok")));
+        let changes = Request::Query(GroupQuery::Changes { shard, prefix: key(), after: 1 });
+        let page = KvAnswer::Changes(kvapi::ChangePage::Compacted { oldest: 2 });
+        assert_eq!(described(changes, read(GroupAnswer::Found(page))), Some(("changes", "ok")));
         let gone = read(GroupAnswer::Gone);
         assert_eq!(described(Request::Query(GroupQuery::Status), gone), None);
     }

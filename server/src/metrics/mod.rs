@@ -56,13 +56,13 @@ impl Metrics {
         }
     }
 
-    /// Counts a request of a client. `interface` is `http` or `native`, `command` is for example
-    /// `put`, and `outcome` is one of:
+    /// Counts a request of a client. `interface` is `http`, `redis`, `memcached` or `native`,
+    /// `command` is for example `put`, and `outcome` is one of:
     ///
     /// * `ok`;
     /// * `not_found`: the key does not exist;
     /// * `condition_failed`: the key does not have the expected value or version;
-    /// * `refused`: the request is invalid or too large, or the node has too many HTTP writes in
+    /// * `refused`: the request is invalid or too large, or the node has too many requests in
     ///   progress;
     /// * `redirected`: another node must execute the request;
     /// * `unavailable`: not executed, because the cluster cannot execute it now;

@@ -36,6 +36,7 @@ impl TestDir {
             data_dir: self.0.display().to_string(),
             boot: 3,
             http: String::new(),
+            protocols: Default::default(),
         })
     }
 }

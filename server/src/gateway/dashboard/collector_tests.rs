@@ -91,6 +91,7 @@ fn node(role: NodeRole, nth: u32) -> (NodeInfo, Option<Status>) {
         data_dir: String::new(),
         boot: 1,
         http: String::new(),
+        protocols: Default::default(),
     };
     let service = match group {
         0 => ServiceStatus::Controller { config: ConfigNum(1), groups: 2 },

@@ -15,7 +15,7 @@
 
 use super::problem::Problem;
 use super::request::has_effect;
-use crate::cluster_config::{ConfigError, HttpConfig};
+use crate::cluster_config::{ClusterConfig, ConfigError, HttpConfig};
 use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode, Version, header};
 use std::net::{IpAddr, SocketAddr};
@@ -46,27 +46,64 @@ impl Access {
     /// [`ConfigError`] if the token is unusable, or if other machines could use the node without a
     /// token or certificate.
     pub fn new(config: &HttpConfig, listen: SocketAddr) -> Result<Access, ConfigError> {
-        let token = config.token_file.as_deref().map(read_token).transpose()?;
+        let advice = "set `token_file` or `tls` in `[http]`";
+        Access::for_port(config.token_file.as_deref(), config.tls, listen, "HTTP", advice)
+    }
+
+    /// The same rules for Redis, whose clients send the token as their password.
+    pub(crate) fn for_redis(
+        cluster: &ClusterConfig,
+        listen: SocketAddr,
+    ) -> Result<Access, ConfigError> {
+        let advice = "set `token_file` in `[http]` or `tls` in `[redis]`";
+        let token_file = cluster.http.token_file.as_deref();
+        Access::for_port(token_file, cluster.redis.tls, listen, "Redis", advice)
+    }
+
+    fn for_port(
+        token_file: Option<&Path>,
+        has_tls: bool,
+        listen: SocketAddr,
+        protocol: &str,
+        advice: &str,
+    ) -> Result<Access, ConfigError> {
+        let token = token_file.map(read_token).transpose()?;
         let is_local = listen.ip().is_loopback();
-        let demands_token = !is_local && !config.tls;
-        let demands_local_name = is_local && !config.tls;
+        let demands_token = !is_local && !has_tls;
+        let demands_local_name = is_local && !has_tls;
         if demands_token && token.is_none() {
             return Err(ConfigError {
                 location: "the cluster configuration".into(),
                 problem: format!(
-                    "other machines could use HTTP on {listen} without a token: set \
-                     `token_file` or `tls` in `[http]`, or listen on 127.0.0.1"
+                    "other machines could use {protocol} on {listen} without a token: {advice}, \
+                     or listen on 127.0.0.1"
                 ),
             });
         }
         Ok(Access { token, demands_token, demands_local_name })
     }
 
+    pub(crate) fn demands_token(&self) -> bool {
+        self.demands_token
+    }
+
     /// Returns whether a request has the token, which also unlocks the controls of the dashboard.
     pub fn is_admin(&self, headers: &HeaderMap) -> bool {
-        let token = self.token.as_deref().zip(bearer(headers));
+        bearer(headers).is_some_and(|given| self.is_token(given))
+    }
+
+    /// Returns whether a Redis client with this password, or without one, may use the store. If
+    /// there is no token, every password is correct, as in Redis.
+    pub(crate) fn admits(&self, password: Option<&[u8]>) -> bool {
+        match password {
+            Some(password) => self.token.is_none() || self.is_token(password),
+            None => !self.demands_token,
+        }
+    }
+
+    fn is_token(&self, given: &[u8]) -> bool {
         // In constant time, so that the duration does not reveal how many bytes are correct.
-        token.is_some_and(|(token, given)| bool::from(token.ct_eq(given)))
+        self.token.as_deref().is_some_and(|token| bool::from(token.ct_eq(given)))
     }
 
     /// Returns why a request is refused, before its body is read.

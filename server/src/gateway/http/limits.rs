@@ -27,7 +27,7 @@ const SHARE_OF_DESCRIPTORS: u64 = 4;
 /// the sessions from before the restart for a while.
 const WRITES_OF_ALL_NODES: usize = 768;
 
-/// Resource limits and timeouts of an HTTP listener.
+/// Resource limits and timeouts of a listener.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientLimits {
     pub connections: usize,
@@ -47,10 +47,8 @@ pub struct ClientLimits {
 
 impl Default for ClientLimits {
     fn default() -> ClientLimits {
-        let descriptors = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
-        let most = descriptors.unwrap_or(u64::MAX) / SHARE_OF_DESCRIPTORS;
         ClientLimits {
-            connections: usize::try_from(most).unwrap_or(usize::MAX).clamp(1, 1_024),
+            connections: connection_limit(SHARE_OF_DESCRIPTORS),
             idle: Duration::from_secs(30),
             body: Duration::from_secs(30),
             unread: Duration::from_secs(30),
@@ -61,6 +59,12 @@ impl Default for ClientLimits {
     }
 }
 
+/// The number of connections that need at most the `share`th part of the file descriptors.
+fn connection_limit(share: u64) -> usize {
+    let descriptors = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+    usize::try_from(descriptors.unwrap_or(u64::MAX) / share).unwrap_or(usize::MAX).clamp(1, 1_024)
+}
+
 impl ClientLimits {
     /// The limits of each node in a cluster with this number of nodes. With up to 512 nodes, the
     /// writes of all nodes together need at most as many sessions as a shard has.
@@ -69,6 +73,12 @@ impl ClientLimits {
         // At least two, so that one group cannot use all.
         let writes = (WRITES_OF_ALL_NODES / nodes.max(1)).clamp(2, limits.writes);
         ClientLimits { writes, ..limits }
+    }
+
+    /// The limits of HTTP, and likewise of Redis and memcached together, if a node serves both
+    /// kinds. They divide the file descriptors, so that idle Redis clients cannot lock out HTTP.
+    pub fn for_one_of_two(self) -> ClientLimits {
+        ClientLimits { connections: connection_limit(2 * SHARE_OF_DESCRIPTORS), ..self }
     }
 
     /// Creates one permit for each scan that may be in progress.
@@ -120,6 +130,9 @@ mod tests {
         for nodes in 1..=512 {
             let sessions = nodes * ClientLimits::for_cluster(nodes).writes;
             assert!(sessions as u64 <= GroupSettings::default().sessions, "{nodes} nodes");
+            // For Redis and memcached, each node has one more session in each shard.
+            let with_lanes = (sessions + nodes) as u64;
+            assert!(nodes > 341 || with_lanes <= GroupSettings::default().sessions, "{nodes}");
         }
     }
 }

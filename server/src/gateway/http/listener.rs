@@ -55,10 +55,6 @@ impl Listener {
         self.socket.local_addr()
     }
 
-    pub fn limits(&self) -> ClientLimits {
-        self.limits
-    }
-
     /// Serves until the sender of `stopping` is dropped. Then waits for requests in progress.
     pub(crate) async fn serve(self, context: Arc<Context>, mut stopping: watch::Receiver<()>) {
         let Listener { socket, tls, limits } = self;

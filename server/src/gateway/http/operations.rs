@@ -90,6 +90,7 @@ pub async fn write(
         KvCommand::Delete { .. } => "delete",
         KvCommand::Cas { expect: Expect::Present, .. } => "update",
         KvCommand::Cas { .. } => "cas",
+        KvCommand::Batch(_) | KvCommand::Tick(_) => "transaction",
     };
     let (key, absent) = (command.key().clone(), || Problem::not_found("the key does not exist"));
     let group = context.client.locate(&key).map(|(_, group)| group);
@@ -103,6 +104,9 @@ pub async fn write(
             KvReply::TooLarge(refused) => {
                 let detail = format!("not executed: {refused}");
                 Err(Problem::refused(StatusCode::PAYLOAD_TOO_LARGE, detail))
+            }
+            KvReply::Batch(_) | KvReply::Ticked => {
+                Err(Problem::unknown("outcome unknown: the reply does not fit the command"))
             }
             KvReply::TokenReused => {
                 let detail = "not executed: another write had this `Idempotency-Key`";

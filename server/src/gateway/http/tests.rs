@@ -5,7 +5,7 @@ use super::{Access, ClientLimits, Listener, WriteTurns, paths};
 use crate::client::{Client, ClientOptions};
 use crate::cluster_config::{ClusterConfig, HttpConfig};
 use crate::gateway::load::LoadRecorder;
-use crate::gateway::{Context, Gateway};
+use crate::gateway::{Context, Gateway, Listeners};
 use crate::metrics::Metrics;
 use crate::registry::NodeInfo;
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,7 +53,7 @@ fn serve_with(limits: ClientLimits, access: Access) -> Served {
             turns: WriteTurns::new(limits),
             own,
         };
-        (address, Gateway::start(listener, context))
+        (address, Gateway::start(Listeners { http: Some(listener), tcp: None }, context))
     });
     Served { address, _gateway: gateway, _runtime: runtime }
 }

@@ -1,0 +1,125 @@
+//! Binds the ports that a node's configuration asks for, and refuses those that are unsafe.
+
+use super::http::{Access, ClientLimits, Listener};
+use super::tcp::{Port, Ports};
+use crate::cluster_config::{ClusterConfig, ConfigError, NodeConfig};
+use crate::node::{NodeError, resolve};
+use labrpc::net::Tls;
+use std::net::{Ipv4Addr, SocketAddr};
+
+/// The bound ports of a node's gateways.
+pub struct Listeners {
+    pub(super) http: Option<Listener>,
+    pub(super) tcp: Option<Ports>,
+}
+
+impl Listeners {
+    /// Also returns who may use HTTP, and the limits of clients. Returns `None` if the node has no
+    /// gateway. Fails if other machines could use the node without a token or certificate.
+    pub(crate) fn bind(
+        cluster: &ClusterConfig,
+        node: &NodeConfig,
+        tls: Option<&Tls>,
+    ) -> Result<Option<(Listeners, Access, ClientLimits)>, NodeError> {
+        let listen = cluster.protocols_listen(node);
+        let resolved = |address: Option<&str>| address.map(resolve).transpose();
+        let http = resolved(cluster.http_listen(node))?;
+        let redis = resolved(listen.redis.as_deref())?;
+        let memcached = resolved(listen.memcached.as_deref())?;
+        let discovery = resolved(listen.discovery.as_deref())?;
+        let has_ports = listen.iter().next().is_some();
+        let limits = ClientLimits::for_cluster(cluster.nodes.len());
+        let limits = match (http, has_ports) {
+            (None, false) => return Ok(None),
+            (Some(_), true) => limits.for_one_of_two(),
+            _ => limits,
+        };
+        let access = Access::new(&cluster.http, http.unwrap_or((Ipv4Addr::LOCALHOST, 0).into()))?;
+        let redis_access = redis.map(|address| Access::for_redis(cluster, address)).transpose()?;
+        let demands_token = redis_access.iter().chain([&access]).any(Access::demands_token);
+        for address in memcached.into_iter().chain(discovery) {
+            check_memcached(cluster, address, demands_token)?;
+        }
+        let tls_if = |is_wanted: bool| tls.filter(|_| is_wanted).cloned();
+        let bind = |address: Option<SocketAddr>, has_tls| {
+            address.map(|address| Port::bind(address, tls_if(has_tls))).transpose()
+        };
+        let http = http.map(|address| Listener::bind(address, tls_if(cluster.http.tls), limits));
+        let ports = Ports {
+            redis: bind(redis, cluster.redis.tls)?.zip(redis_access),
+            memcached: bind(memcached, cluster.memcached.tls)?,
+            discovery: bind(discovery, cluster.memcached.tls)?,
+            redirects: cluster.redis.redirects,
+            shards: cluster.shards,
+            limits,
+        };
+        let listeners = Listeners { http: http.transpose()?, tcp: has_ports.then_some(ports) };
+        Ok(Some((listeners, access, limits)))
+    }
+}
+
+/// memcached has no passwords. So a port needs the operator's consent if other machines can reach
+/// it, or if the node demands the token on another port, even from programs on this machine.
+fn check_memcached(
+    cluster: &ClusterConfig,
+    address: SocketAddr,
+    demands_token: bool,
+) -> Result<(), ConfigError> {
+    let is_local = address.ip().is_loopback();
+    if cluster.memcached.tls || cluster.memcached.unauthenticated || (is_local && !demands_token) {
+        return Ok(());
+    }
+    let who = if is_local { "programs on this machine" } else { "other machines" };
+    Err(ConfigError {
+        location: "the cluster configuration".into(),
+        problem: format!(
+            "{who} could use memcached on {address} without a token, because the protocol has no \
+             passwords: set `tls` or `unauthenticated` in `[memcached]`, or remove the address"
+        ),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::path::Path;
+    use tokio::runtime::Builder;
+
+    /// An address for documentation, which no machine has. So a node that passes all checks fails
+    /// to listen, and the test needs no port.
+    const PUBLIC: &str = "\"192.0.2.1:1\"";
+    const ACCEPTED: &str = "this machine does not have this address";
+
+    #[test]
+    fn a_port_that_would_bypass_the_token_or_lack_one_is_refused() {
+        let file = std::env::temp_dir().join(format!("shardlab-ports-{}", std::process::id()));
+        std::fs::write(&file, "0123456789abcdef").unwrap();
+        let token = format!("http.token_file = {file:?}");
+        let redis = format!("redis.listen = {PUBLIC}");
+        let memcached = format!("memcached.listen = {PUBLIC}");
+        let discovery = format!("memcached.discovery = {PUBLIC}");
+        let (local, consent) =
+            ("memcached.listen = \"127.0.0.1:1\"", "memcached.unauthenticated = true");
+        let cases: [(&[&str], &str); 8] = [
+            (&[&redis], "other machines could use Redis on 192.0.2.1:1"),
+            (&[&redis, &token], ACCEPTED),
+            (&[&memcached], "other machines could use memcached"),
+            (&[&discovery], "other machines could use memcached"),
+            (&[&memcached, &token], "other machines could use memcached"),
+            (&[&memcached, consent], ACCEPTED),
+            (&[&redis, &token, local], "programs on this machine could use memcached"),
+            (&[&redis, &token, local, consent], ACCEPTED),
+        ];
+        let runtime = Builder::new_current_thread().enable_all().build().unwrap();
+        let _entered = runtime.enter();
+        for (lines, expected) in cases {
+            let node = "[[node]]\nname = \"m1\"\naddress = \"127.0.0.1:1\"";
+            let text = format!("cluster = 7\n{}\n{node}", lines.join("\n"));
+            let config = ClusterConfig::parse(&text, Path::new("")).unwrap();
+            let bound = Listeners::bind(&config, config.find("m1").unwrap(), None);
+            let error = bound.err().expect("the node must not listen").to_string();
+            assert!(error.contains(expected), "{lines:?}: {error}");
+        }
+        std::fs::remove_file(&file).unwrap();
+    }
+}

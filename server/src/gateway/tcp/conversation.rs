@@ -1,0 +1,236 @@
+//! Moves the bytes of one connection between its socket and its protocol.
+//!
+//! The next commands are executed only after the socket has taken the last replies. So a client
+//! that reads slowly gets its replies slowly, and they take no memory here.
+//!
+//! But many clients send a whole pipeline before they read the first reply. If the node only waited
+//! for such a client, both would wait forever. Therefore the node *reads ahead* while it cannot
+//! write: it stores the commands, and executes them later.
+
+use super::services::PortService;
+use bytes::BytesMut;
+use futures::future::{Either, select};
+use protocols::Flow;
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::io;
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
+use tokio::time::timeout;
+
+/// The usual size of a read, in bytes.
+const CHUNK: usize = 16 << 10;
+/// How far a connection reads ahead: 64 MiB.
+pub const READ_AHEAD_CHUNKS: usize = (64 << 20) / CHUNK;
+/// A connection that waits for its client keeps no larger buffers than this, in bytes.
+const IDLE_BUFFER: usize = 128 << 10;
+/// How long to discard input before closing. A socket with unread input resets the connection, and
+/// the client may then lose the last reply.
+const LINGER: Duration = Duration::from_millis(250);
+
+/// One connection.
+pub struct Conversation<'a, T> {
+    stream: T,
+    /// The input that was read ahead. Each chunk holds a permit of `budget`.
+    ahead: VecDeque<(Vec<u8>, SemaphorePermit<'a>)>,
+    budget: &'a Semaphore,
+    /// How long the client may leave a reply unread.
+    unread: Duration,
+}
+
+impl<'a, T: AsyncRead + AsyncWrite + Unpin> Conversation<'a, T> {
+    pub fn new(stream: T, budget: &'a Semaphore, unread: Duration) -> Conversation<'a, T> {
+        Conversation { stream, ahead: VecDeque::new(), budget, unread }
+    }
+
+    /// Serves commands until the client leaves or is too slow, or until the node stops.
+    pub async fn run(
+        mut self,
+        service: &impl PortService,
+        mut stopping: watch::Receiver<()>,
+    ) -> io::Result<()> {
+        let mut stopped = pin!(stopping.changed());
+        let (mut input, mut output) = (BytesMut::new(), Vec::new());
+        let (mut state, mut flow) = (None, Flow::NeedInput);
+        while flow != Flow::Close {
+            if flow == Flow::NeedInput {
+                output.shrink_to(IDLE_BUFFER);
+                match select(stopped.as_mut(), pin!(self.receive(&mut input))).await {
+                    Either::Left(_) | Either::Right((Ok(0), _)) => break,
+                    Either::Right((received, _)) => received?,
+                };
+            }
+            let state = match &mut state {
+                Some(state) => state,
+                // Any web page can make a browser send a body with commands to a loopback address.
+                None if input.starts_with(b"POST ") => break,
+                None => state.insert(service.open().await),
+            };
+            let had_large_input = input.len() > IDLE_BUFFER;
+            flow = service.serve(state, &mut input, &mut output).await;
+            if had_large_input && input.len() <= CHUNK {
+                input = BytesMut::from(&input[..]);
+            }
+            self.send(&output).await?;
+            output.clear();
+        }
+        timeout(LINGER, self.close()).await.unwrap_or(Ok(()))
+    }
+
+    /// Appends to `input`. Returns the number of new bytes, which is 0 after the end of the input.
+    async fn receive(&mut self, input: &mut BytesMut) -> io::Result<usize> {
+        while let Some((chunk, _permit)) = self.ahead.pop_front() {
+            if !chunk.is_empty() {
+                input.extend_from_slice(&chunk);
+                return Ok(chunk.len());
+            }
+        }
+        if input.capacity() - input.len() < CHUNK / 4 {
+            input.reserve(CHUNK);
+        }
+        self.stream.read_buf(input).await
+    }
+
+    async fn send(&mut self, mut output: &[u8]) -> io::Result<()> {
+        while !output.is_empty() {
+            match self.when_writable(|stream, context| stream.poll_write(context, output)).await? {
+                0 => return Err(io::ErrorKind::WriteZero.into()),
+                written => output = &output[written..],
+            }
+        }
+        self.when_writable(|stream, context| stream.poll_flush(context)).await
+    }
+
+    /// Completes a write, and reads ahead while the write has to wait.
+    async fn when_writable<R>(
+        &mut self,
+        write: impl Fn(Pin<&mut T>, &mut Context<'_>) -> Poll<io::Result<R>>,
+    ) -> io::Result<R> {
+        // Most writes do not wait, and need no timer.
+        let first = poll_fn(|context| Poll::Ready(write(Pin::new(&mut self.stream), context)));
+        if let Poll::Ready(result) = first.await {
+            return result;
+        }
+        let unread = self.unread;
+        let waiting = poll_fn(|context| {
+            let written = write(Pin::new(&mut self.stream), context);
+            if written.is_pending() {
+                self.read_ahead(context)?;
+            }
+            written
+        });
+        timeout(unread, waiting).await?
+    }
+
+    /// Stores the input that has arrived, as far as the limits permit.
+    fn read_ahead(&mut self, context: &mut Context<'_>) -> io::Result<()> {
+        loop {
+            if let Some((chunk, _)) = self.ahead.back_mut().filter(|(last, _)| last.len() < CHUNK) {
+                match pin!(self.stream.read_buf(chunk)).poll(context)? {
+                    Poll::Pending | Poll::Ready(0) => return Ok(()),
+                    Poll::Ready(_) => {}
+                }
+            } else if self.ahead.len() < READ_AHEAD_CHUNKS
+                && let Ok(permit) = self.budget.try_acquire()
+            {
+                self.ahead.push_back((Vec::with_capacity(CHUNK), permit));
+            } else {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn close(&mut self) -> io::Result<()> {
+        self.stream.shutdown().await?;
+        tokio::io::copy(&mut self.stream, &mut tokio::io::sink()).await.map(|_| ())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::future::join;
+    use tokio::io::{DuplexStream, duplex};
+    use tokio::runtime::Builder;
+
+    /// Long, because the machine can be busy.
+    const PATIENCE: Duration = Duration::from_secs(60);
+
+    struct EchoService;
+
+    impl PortService for EchoService {
+        type State = ();
+        const ERROR: &'static str = "error";
+
+        async fn open(&self) {}
+
+        async fn serve(&self, (): &mut (), input: &mut BytesMut, output: &mut Vec<u8>) -> Flow {
+            output.extend_from_slice(&input.split());
+            Flow::NeedInput
+        }
+    }
+
+    /// Runs a client, which can stop the node by dropping the sender. Returns how the conversation
+    /// has ended.
+    fn converse(
+        chunks: usize,
+        unread: Duration,
+        client: impl AsyncFnOnce(DuplexStream, watch::Sender<()>),
+    ) -> io::Result<()> {
+        let (ours, theirs) = duplex(1_000);
+        let (budget, (stopping, stopped)) = (Semaphore::new(chunks), watch::channel(()));
+        let node = Conversation::new(ours, &budget, unread).run(&EchoService, stopped);
+        let both = async { timeout(PATIENCE / 2, join(node, client(theirs, stopping))).await };
+        let runtime = Builder::new_current_thread().enable_time().build().unwrap();
+        let (ended, ()) = runtime.block_on(both).expect("node and client wait for each other");
+        assert_eq!(budget.available_permits(), chunks);
+        ended
+    }
+
+    #[test]
+    fn a_client_can_send_a_long_pipeline_and_close_its_side_before_it_reads() {
+        let sent: Vec<u8> = (0..10 * CHUNK).map(|nth| (nth % 251) as u8).collect();
+        let client = async |mut stream: DuplexStream, _running| {
+            stream.write_all(&sent).await.unwrap();
+            stream.shutdown().await.unwrap();
+            let mut received = Vec::new();
+            stream.read_to_end(&mut received).await.unwrap();
+            assert!(received == sent, "{} bytes differ from the sent ones", received.len());
+        };
+        converse(10, PATIENCE, client).unwrap();
+    }
+
+    #[test]
+    fn a_client_that_never_reads_is_disconnected_at_the_limit_of_the_read_ahead() {
+        let client = async |mut stream: DuplexStream, _running| {
+            stream.write_all(&vec![0; 4 * CHUNK]).await.unwrap_err();
+        };
+        let ended = converse(3, Duration::from_millis(50), client);
+        assert_eq!(ended.unwrap_err().kind(), io::ErrorKind::TimedOut);
+    }
+
+    #[test]
+    fn a_stopping_node_sends_its_replies_and_closes_the_connection() {
+        let client = async |mut stream: DuplexStream, running| {
+            stream.write_all(b"ab").await.unwrap();
+            assert_eq!(stream.read_u8().await.unwrap(), b'a');
+            drop(running);
+            let mut rest = Vec::new();
+            stream.read_to_end(&mut rest).await.unwrap();
+            assert_eq!(rest, b"b");
+        };
+        converse(1, PATIENCE, client).unwrap();
+    }
+
+    #[test]
+    fn the_request_of_a_browser_does_not_reach_the_protocol() {
+        let client = async |mut stream: DuplexStream, _running| {
+            stream.write_all(b"POST / HTTP/1.1\r\n\r\nflush_all\r\n").await.unwrap();
+            assert_eq!(stream.read(&mut [0]).await.unwrap(), 0);
+        };
+        converse(1, PATIENCE, client).unwrap();
+    }
+}

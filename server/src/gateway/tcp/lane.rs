@@ -1,0 +1,218 @@
+//! A lane executes the transactions of one shard, from all connections of a node.
+//!
+//! It has one batch in flight at a time. The transactions that arrive meanwhile form the next
+//! batch, which costs one request and one log entry. So batches grow with the load, transactions
+//! keep their order, and a node needs only one session in each shard.
+//!
+//! The clerk repeats a batch under the same serial number. If the clerk gives up, the transactions
+//! fail: the lane never sends them again.
+
+use super::observer::RequestObserver;
+use crate::client::{Client, ClientError};
+use futures::FutureExt;
+use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, Txn, TxnReply};
+use protocols::{BackendError, TxnFuture};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+use tokio::sync::{mpsc, oneshot};
+
+/// The most memory for the transactions in all lanes of a node, in bytes.
+const MAX_QUEUED_IN_NODE: usize = 256 << 20;
+/// Less than that, so that an unavailable shard leaves room for the others.
+const MAX_QUEUED_IN_LANE: usize = MAX_QUEUED_IN_NODE / 2;
+/// The approximate memory of a queued operation besides its key and value, in bytes.
+const OP_OVERHEAD: usize = 384;
+
+type TxnResult = Result<TxnReply, BackendError>;
+
+/// What the metrics need to know about a transaction.
+pub struct Submission {
+    pub txn: Txn,
+    pub interface: &'static str,
+    pub command: &'static str,
+    pub since: Instant,
+}
+
+struct QueuedTxn {
+    submission: Submission,
+    reply: oneshot::Sender<TxnResult>,
+}
+
+/// Counts the memory of queued transactions.
+struct QueuedBytes {
+    in_lane: AtomicUsize,
+    in_node: Arc<AtomicUsize>,
+}
+
+impl QueuedBytes {
+    fn of(txn: &Txn) -> usize {
+        txn.size() + txn.op_count() * OP_OVERHEAD
+    }
+
+    /// Counts these bytes and returns true, unless they exceed a limit.
+    fn reserve(&self, bytes: usize) -> bool {
+        let in_lane = self.in_lane.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        let in_node = self.in_node.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        let fits = in_lane <= MAX_QUEUED_IN_LANE && in_node <= MAX_QUEUED_IN_NODE;
+        if !fits {
+            self.release(bytes);
+        }
+        fits
+    }
+
+    fn release(&self, bytes: usize) {
+        self.in_lane.fetch_sub(bytes, Ordering::Relaxed);
+        self.in_node.fetch_sub(bytes, Ordering::Relaxed);
+    }
+}
+
+/// The end of a lane that connections use.
+pub struct Lane {
+    arrivals: mpsc::UnboundedSender<QueuedTxn>,
+    bytes: Arc<QueuedBytes>,
+}
+
+impl Lane {
+    /// `queued_in_node` is shared by all lanes. A transaction waits at most `timeout` for a batch.
+    pub fn new(queued_in_node: &Arc<AtomicUsize>, timeout: Duration) -> (Lane, LaneBacklog) {
+        let (sender, arrivals) = mpsc::unbounded_channel();
+        let in_node = queued_in_node.clone();
+        let bytes = Arc::new(QueuedBytes { in_lane: AtomicUsize::new(0), in_node });
+        let lane = Lane { arrivals: sender, bytes: bytes.clone() };
+        (lane, LaneBacklog { arrivals, waiting: VecDeque::new(), bytes, timeout })
+    }
+
+    /// Queues a transaction that fits into a batch. The transaction is executed even if the caller
+    /// drops the future. Fails with the reason if the lane is full.
+    pub fn submit(
+        &self,
+        txn: Txn,
+        interface: &'static str,
+        command: &'static str,
+    ) -> Result<TxnFuture, String> {
+        if !self.bytes.reserve(QueuedBytes::of(&txn)) {
+            return Err("this node has too many requests in progress; retry later".into());
+        }
+        let (is_read_only, (reply, result)) = (txn.is_read_only(), oneshot::channel());
+        let submission = Submission { txn, interface, command, since: Instant::now() };
+        let stopped = || String::from("the node is stopping");
+        self.arrivals.send(QueuedTxn { submission, reply }).map_err(|_| stopped())?;
+        Ok(Box::pin(result.map(move |result| match result {
+            Ok(result) => result,
+            Err(_) if is_read_only => Err(BackendError::NotExecuted(stopped())),
+            Err(_) => Err(BackendError::Unknown),
+        })))
+    }
+}
+
+/// The end of a lane that executes the transactions.
+pub struct LaneBacklog {
+    arrivals: mpsc::UnboundedReceiver<QueuedTxn>,
+    /// The transactions without a result, oldest first. The batch in flight is at the front.
+    waiting: VecDeque<QueuedTxn>,
+    bytes: Arc<QueuedBytes>,
+    timeout: Duration,
+}
+
+impl LaneBacklog {
+    /// Executes batches as long as the [`Lane`] exists.
+    pub async fn run(mut self, client: &Client, mut observer: RequestObserver) {
+        let mut clerk = client.create_clerk();
+        loop {
+            if self.waiting.is_empty() {
+                // A burst must not leave a large queue in every lane.
+                self.waiting.shrink_to(256);
+                let Some(first) = self.arrivals.recv().await else { return };
+                self.waiting.push_back(first);
+            }
+            // The connections that have input by now add their transactions to this batch.
+            tokio::task::yield_now().await;
+            let batch = self.next_batch(Instant::now(), &observer);
+            if batch.is_empty() {
+                continue;
+            }
+            let sent = batch.len();
+            let result = client.transact_with(&mut clerk, batch).await.map(|(group, replies)| {
+                observer.group = Some(group);
+                replies
+            });
+            self.finish_batch(sent, result, &observer);
+        }
+    }
+
+    /// Fails the transactions that have waited too long. Then returns copies of as many
+    /// transactions as fit into a batch: the group may execute only some of them.
+    fn next_batch(&mut self, now: Instant, observer: &RequestObserver) -> Vec<Txn> {
+        while let Ok(arrived) = self.arrivals.try_recv() {
+            self.waiting.push_back(arrived);
+        }
+        let is_late = |queued: &&QueuedTxn| now - queued.submission.since > self.timeout;
+        let late = self.waiting.iter().take_while(is_late).count();
+        let reason = "earlier requests for the shard took too long; retry later";
+        self.answer(late, observer, |_| Err(BackendError::NotExecuted(reason.into())));
+        let (mut ops, mut bytes) = (0, 0);
+        let all = self.waiting.iter().map(|queued| &queued.submission.txn);
+        let fitting = all.clone().take_while(|txn| {
+            (ops, bytes) = (ops + txn.op_count(), bytes + txn.size());
+            ops <= MAX_BATCH_OPS && bytes <= MAX_BATCH_BYTES
+        });
+        all.take(fitting.count()).cloned().collect()
+    }
+
+    /// Answers the `sent` transactions of a batch. Those that the group has left out stay queued.
+    fn finish_batch(
+        &mut self,
+        sent: usize,
+        result: Result<Vec<TxnReply>, ClientError>,
+        observer: &RequestObserver,
+    ) {
+        match result {
+            Ok(replies) => {
+                let (executed, mut replies) = (replies.len().min(sent), replies.into_iter());
+                self.answer(executed, observer, |_| replies.next().ok_or(BackendError::Unknown));
+            }
+            Err(error) => self.answer(sent, observer, |txn| {
+                Err(match (error.may_have_executed(), txn.is_read_only()) {
+                    (true, false) => BackendError::Unknown,
+                    (true, true) => BackendError::NotExecuted(describe(&ClientError::ReadTimeout)),
+                    (false, _) => BackendError::NotExecuted(describe(&error)),
+                })
+            }),
+        }
+    }
+
+    /// Removes the first `count` transactions, and gives each one its result.
+    fn answer(
+        &mut self,
+        count: usize,
+        observer: &RequestObserver,
+        mut result_of: impl FnMut(&Txn) -> TxnResult,
+    ) {
+        if count == 0 {
+            return;
+        }
+        let now = Instant::now();
+        let answered = self.waiting.iter().take(count).map(|queued| &queued.submission);
+        // Before the replies, after which clients send their next requests.
+        self.bytes.release(answered.clone().map(|it| QueuedBytes::of(&it.txn)).sum());
+        observer.record_load(answered, now);
+        for QueuedTxn { submission, reply } in self.waiting.drain(..count) {
+            let result = result_of(&submission.txn);
+            observer.record_outcome(&submission, &result, now);
+            // The connection may have ended.
+            let _ = reply.send(result);
+        }
+    }
+}
+
+/// The reason for a [`BackendError::NotExecuted`], whose text adds the first words.
+pub fn describe(error: &ClientError) -> String {
+    let text = error.to_string();
+    text.trim_start_matches("not executed: ").trim_start_matches("outcome unknown: ").into()
+}
+
+#[cfg(test)]
+#[path = "lane_tests.rs"]
+mod tests;

@@ -1,0 +1,70 @@
+//! The ports for the clients of Redis and memcached. The package `protocols` understands the bytes;
+//! this module gives it sockets and a store.
+//!
+//! * `listener`: accepts connections; `conversation`: moves the bytes of one connection;
+//! * `services`: what each port does with these bytes;
+//! * `backend`: the store, as the protocols see it;
+//! * `lane`: combines the transactions of all connections into batches;
+//! * `observer`: counts them in the metrics and in the load;
+//! * `topology`: the owners of the shards, and the live nodes.
+
+mod backend;
+mod conversation;
+mod lane;
+mod listener;
+mod observer;
+mod services;
+mod topology;
+
+use super::Context;
+use super::http::{Access, ClientLimits};
+use backend::{NodeBackend, NodeStore};
+pub(super) use listener::Port;
+use listener::PortBudget;
+use protocols::memcached::{Discovery, MemcachedNode, MemcachedOptions};
+use protocols::redis::{RedisNode, RedisOptions};
+use services::{DiscoveryService, MemcachedService, RedisService};
+use std::sync::Arc;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+/// The bound ports of a node, and their settings.
+pub(super) struct Ports {
+    pub redis: Option<(Port, Access)>,
+    pub memcached: Option<Port>,
+    pub discovery: Option<Port>,
+    pub redirects: bool,
+    pub shards: u32,
+    /// The three ports share one limit of connections.
+    pub limits: ClientLimits,
+}
+
+impl Ports {
+    /// Serves until the sender of `stopping` is dropped. Then waits for commands in progress.
+    pub async fn serve(self, context: Arc<Context>, stopping: watch::Receiver<()>) {
+        let Ports { redis, memcached, discovery, redirects, shards, limits } = self;
+        // These tasks outlive the connections, which may wait for them.
+        let mut background = JoinSet::new();
+        let store = Arc::new(NodeStore::start(context.clone(), shards, &mut background));
+        let budget = Arc::new(PortBudget::new(context, limits));
+        let mut listeners = JoinSet::new();
+        if let Some((port, access)) = redis {
+            let backend = NodeBackend::new(store.clone(), "redis", Some(access));
+            let node = Arc::new(RedisNode::new(RedisOptions { redirects }));
+            let service = RedisService { backend, node, redirects };
+            listeners.spawn(port.serve(service, budget.clone(), stopping.clone()));
+        }
+        if let Some(port) = memcached {
+            let backend = NodeBackend::new(store.clone(), "memcached", None);
+            let (pid, started_unix_millis) = (std::process::id(), backend::unix_millis());
+            let node = Arc::new(MemcachedNode::new(MemcachedOptions { pid, started_unix_millis }));
+            let service = MemcachedService { backend, node };
+            listeners.spawn(port.serve(service, budget.clone(), stopping.clone()));
+        }
+        if let Some(port) = discovery {
+            let service = DiscoveryService { store, discovery: Discovery::default() };
+            listeners.spawn(port.serve(service, budget, stopping));
+        }
+        while listeners.join_next().await.is_some() {}
+    }
+}

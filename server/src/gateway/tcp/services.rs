@@ -1,0 +1,95 @@
+//! What each port does with the bytes of a connection.
+
+use super::backend::{NodeBackend, NodeStore};
+use bytes::BytesMut;
+use protocols::memcached::{Discovery, MemcachedConnection, MemcachedNode};
+use protocols::redis::{RedisConnection, RedisNode};
+use protocols::{Connection, Flow};
+use std::sync::Arc;
+
+/// The protocol of a port.
+pub trait PortService: Send + Sync + 'static {
+    /// What the protocol remembers about one connection.
+    type State: Send;
+    /// The start of an error in this protocol.
+    const ERROR: &'static str;
+
+    fn open(&self) -> impl Future<Output = Self::State> + Send;
+
+    /// See [`Connection::serve`].
+    fn serve(
+        &self,
+        state: &mut Self::State,
+        input: &mut BytesMut,
+        output: &mut Vec<u8>,
+    ) -> impl Future<Output = Flow> + Send;
+}
+
+pub struct RedisService {
+    pub backend: NodeBackend,
+    pub node: Arc<RedisNode>,
+    pub redirects: bool,
+}
+
+impl PortService for RedisService {
+    type State = RedisConnection;
+    const ERROR: &'static str = "-ERR";
+
+    async fn open(&self) -> RedisConnection {
+        // A cluster client begins with `CLUSTER SLOTS`.
+        self.backend.topology().prefer_recent().await;
+        RedisConnection::new(self.node.clone())
+    }
+
+    async fn serve(
+        &self,
+        connection: &mut RedisConnection,
+        input: &mut BytesMut,
+        output: &mut Vec<u8>,
+    ) -> Flow {
+        if self.redirects {
+            self.backend.topology().require_recent().await;
+        }
+        connection.serve(&self.backend, input, output).await
+    }
+}
+
+pub struct MemcachedService {
+    pub backend: NodeBackend,
+    pub node: Arc<MemcachedNode>,
+}
+
+impl PortService for MemcachedService {
+    type State = MemcachedConnection;
+    const ERROR: &'static str = "SERVER_ERROR";
+
+    async fn open(&self) -> MemcachedConnection {
+        MemcachedConnection::new(self.node.clone())
+    }
+
+    async fn serve(
+        &self,
+        connection: &mut MemcachedConnection,
+        input: &mut BytesMut,
+        output: &mut Vec<u8>,
+    ) -> Flow {
+        connection.serve(&self.backend, input, output).await
+    }
+}
+
+pub struct DiscoveryService {
+    pub store: Arc<NodeStore>,
+    pub discovery: Discovery,
+}
+
+impl PortService for DiscoveryService {
+    type State = ();
+    const ERROR: &'static str = MemcachedService::ERROR;
+
+    async fn open(&self) {}
+
+    async fn serve(&self, (): &mut (), input: &mut BytesMut, output: &mut Vec<u8>) -> Flow {
+        self.store.topology.require_recent().await;
+        self.discovery.reply(input, &self.store.topology.live_memcached(), output)
+    }
+}
