@@ -67,6 +67,7 @@ fn naive(map: &mut BTreeMap<Bytes, (Bytes, u64)>, command: &KvCommand) -> KvRepl
             write(new.clone())
         }
         KvCommand::Cas { .. } => KvReply::CasFailed { value, version },
+        KvCommand::Batch(_) | KvCommand::Tick(_) => unreachable!("`random` returns neither"),
     }
 }
 
@@ -103,12 +104,15 @@ fn equal_maps_have_equal_digests_whatever_commands_led_to_them() {
     };
     let put = |key, value| KvCommand::Put { key: bytes(key), value: bytes(value) };
     let append = |key, value| KvCommand::Append { key: bytes(key), value: bytes(value) };
-    assert_eq!(digest(&[put("a", "1"), put("b", "2")]), digest(&[put("b", "2"), put("a", "1")]));
-    assert_eq!(digest(&[put("a", "1"), append("a", "2")]), digest(&[put("a", ""), put("a", "12")]));
-    assert_eq!(
-        digest(&[put("a", "1"), KvCommand::Delete { key: bytes("a") }]),
-        Kv::default().digest()
+    assert_ne!(
+        digest(&[put("a", "1"), put("b", "2")]),
+        digest(&[put("b", "2"), put("a", "1")]),
+        "the digest includes the revisions of the keys"
     );
+    assert_eq!(digest(&[put("a", "1"), append("a", "2")]), digest(&[put("a", ""), put("a", "12")]));
+    let deleted = |key| digest(&[put(key, "1"), KvCommand::Delete { key: bytes(key) }]);
+    assert_eq!(deleted("a"), deleted("b"));
+    assert_ne!(deleted("a"), Kv::default().digest(), "it includes the revision of the store");
     assert_ne!(
         digest(&[put("a", "1"), put("a", "12")]),
         digest(&[put("a", "12")]),

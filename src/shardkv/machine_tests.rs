@@ -21,7 +21,7 @@ fn bytes(text: &str) -> Bytes {
 }
 
 /// A key in this shard.
-fn key(shard: u32) -> String {
+pub(super) fn key(shard: u32) -> String {
     let mut keys = (0..).map(|number| format!("k{number}"));
     keys.find(|key| shard_of(key.as_bytes(), SHARDS) == ShardId(shard))
         .expect("keys are spread over all shards")
@@ -51,7 +51,7 @@ impl Group {
         Group { settings, state: ShardKv::new(&settings), index: Index(0), events: Vec::new() }
     }
 
-    fn of(group: u64) -> Group {
+    pub fn of(group: u64) -> Group {
         Group::new(settings(group))
     }
 
@@ -68,7 +68,7 @@ impl Group {
         assert_eq!(self.state.digest(), self.state.digest_from_scratch());
     }
 
-    fn adopt(&mut self, num: u64, owners: [u64; 4]) -> bool {
+    pub fn adopt(&mut self, num: u64, owners: [u64; 4]) -> bool {
         self.apply(&GroupCommand::AdoptConfig(configuration(num, owners)))
             == GroupReply::Changed(true)
     }
@@ -143,7 +143,14 @@ impl Group {
 }
 
 pub(super) fn settings(group: u64) -> GroupSettings {
-    GroupSettings { group: GroupId(group), shards: SHARDS, sessions: 3, piece: 7, bug: None }
+    GroupSettings {
+        group: GroupId(group),
+        shards: SHARDS,
+        sessions: 3,
+        piece: 7,
+        change_log_bytes: 200,
+        bug: None,
+    }
 }
 
 pub(super) fn append(shard: u32, token: &str) -> GroupCommand {

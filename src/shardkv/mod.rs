@@ -18,6 +18,8 @@
 pub(crate) mod bugs;
 mod clerk;
 mod digest_table;
+#[cfg(test)]
+mod expiry_tests;
 #[cfg(feature = "sim")]
 pub mod lab;
 pub(crate) mod machine;

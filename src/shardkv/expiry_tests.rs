@@ -1,0 +1,61 @@
+//! What a group adds to transactions and expiry: the borders of its shards.
+
+use super::machine::ShardKv;
+use super::machine_tests::{Group, key};
+use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply};
+use crate::kvraft::KvCommand;
+use crate::rsm::{ApplyOutcome, StateMachine};
+use crate::shardmaster::ShardId;
+use kvapi::{ClockTick, KeyGuard, OpKind, Ttl, Txn, TxnOp};
+
+const TICK: ClockTick = ClockTick { from: 0, to: 9 };
+
+fn set(shard: u32) -> Txn {
+    TxnOp::new(key(shard), OpKind::Set { value: "1".into(), flags: 0, ttl: Ttl::Millis(5) }).into()
+}
+
+fn owner_of_all_shards() -> Group {
+    let mut group = Group::of(1);
+    assert!(group.adopt(1, [1; 4]));
+    group
+}
+
+#[test]
+fn a_batch_with_keys_of_two_shards_is_refused_even_if_the_group_owns_both() {
+    let mut group = owner_of_all_shards();
+    let digest = group.state.digest();
+    let guards = vec![KeyGuard { key: key(1).into(), revision: 0 }];
+    for batch in [vec![set(0), set(1)], vec![Txn { guards, ..set(0) }]] {
+        assert_eq!(group.state.query(&GroupQuery::Batch(batch.clone())), GroupAnswer::CrossShard);
+        let outcome = group.apply_once(1, 1, &GroupCommand::Client(KvCommand::Batch(batch)));
+        assert_eq!(outcome, ApplyOutcome::Refused(GroupReply::CrossShard));
+    }
+    assert_eq!(group.state.digest(), digest);
+}
+
+#[test]
+fn a_client_cannot_advance_a_clock() {
+    let mut group = owner_of_all_shards();
+    let digest = group.state.digest();
+    let ticks = GroupCommand::Ticks(vec![(ShardId(0), TICK)]);
+    for command in [GroupCommand::Client(KvCommand::Tick(TICK)), ticks] {
+        group.apply_once(1, 1, &command);
+        assert!(!ShardKv::is_idempotent(&command));
+    }
+    assert_eq!(group.state.digest(), digest);
+}
+
+#[test]
+fn only_owned_shards_with_a_time_to_live_need_ticks() {
+    let mut group = owner_of_all_shards();
+    for shard in [1, 2] {
+        group.apply_once(1, 1, &GroupCommand::Client(KvCommand::Batch(vec![set(shard)])));
+    }
+    assert!(group.adopt(2, [1, 1, 2, 1]));
+    group.apply(&GroupCommand::Ticks(vec![(ShardId(1), TICK), (ShardId(2), TICK)]));
+    let restored = ShardKv::restore(&group.settings, &group.state.snapshot()).unwrap();
+    for state in [&group.state, &restored] {
+        let clocks: Vec<_> = state.clocks().iter().map(|(shard, it)| (shard.0, it.due)).collect();
+        assert_eq!(clocks, [(1, 5_009)]);
+    }
+}
