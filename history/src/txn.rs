@@ -7,8 +7,8 @@ use std::fmt::Write;
 /// What a result says about the key before the operation.
 ///
 /// The protocols of Redis and memcached reveal only a part of [`OpResult::before`]. No existing key
-/// has version 0. So a [`KeyInfo`] with version 0 encodes such a part, and its `revision` says which
-/// fields count. If all fields are 0, the result says only that the key existed.
+/// has version 0. So a [`KeyInfo`] with version 0 encodes such a part, and its `revision` says
+/// which fields count. If all fields are 0, the result says only that the key existed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReportedKey {
     /// Not even whether the key existed.

@@ -76,7 +76,8 @@ fn write_result(result: &OpResult) -> Json {
     let mut json = match result.status {
         // No counter is outside of the range of JSON's integers, but a faulty reply can be.
         OpStatus::Counted(count) => {
-            json!({"count": serde_json::to_value(count).unwrap_or_else(|_| count.to_string().into())})
+            let count = serde_json::to_value(count).unwrap_or_else(|_| count.to_string().into());
+            json!({ "count": count })
         }
         status => {
             let name = STATUSES.iter().find(|(_, other)| *other == status).map(|(name, _)| name);

@@ -36,7 +36,7 @@ pub struct CheckHistoryArgs {
 enum ModelKind {
     /// Register: read, write, compare-and-set.
     Register,
-    /// Key/value store: get, put, append, delete, compare-and-set, scan.
+    /// Key/value store: get, put, append, delete, compare-and-set, scan, transactions.
     Kv,
 }
 
@@ -205,6 +205,9 @@ fn reads_tuples(history: &History, window: &Counterexample) -> bool {
 
 /// Returns what is wrong with the operations of the conflict.
 fn reason(history: &History, window: &Counterexample) -> &'static str {
+    if !window.component.is_empty() {
+        return "No order explains the marked reply. The others are the last operations on its keys";
+    }
     let [OpId(only)] = window.conflict[..] else {
         return "These operations contradict each other";
     };

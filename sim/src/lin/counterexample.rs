@@ -28,6 +28,8 @@ const MAX_MINIMIZED: usize = 400;
 pub struct Counterexample {
     /// The key.
     pub key: Key,
+    /// If a transaction names the key: all keys that transactions connect with it. Otherwise empty.
+    pub component: Vec<Key>,
     /// The first invocation of the operations that contradict each other.
     pub from: At,
     /// The return that makes a linearization impossible.
@@ -37,6 +39,9 @@ pub struct Counterexample {
     /// Operations that contradict each other. If the reply of any one of them is ignored, there is
     /// a linearization. If the search reached its limits, there may be operations that the
     /// contradiction does not need.
+    ///
+    /// In a component: `breaking_op`, the operations on its keys that could come next instead, and
+    /// the last operations of `prefix` on these keys. The contradiction may need earlier ones.
     pub conflict: Vec<OpId>,
     /// All operations on the key that returned in the window, by invocation.
     pub operations: Vec<OpId>,
@@ -151,6 +156,7 @@ fn describe<'h>(
     let conflict: Vec<OpId> = returned(core).map(|op| op.id).collect();
     Counterexample {
         key: Bytes::copy_from_slice(core.key),
+        component: Vec::new(),
         from: conflict.iter().map(|id| invoked(*id)).min().expect("a conflict has operations"),
         to: history.operations[breaking_op.0].returned().expect("it returned there"),
         breaking_op,

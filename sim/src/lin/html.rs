@@ -1,13 +1,13 @@
 //! Renders a history as an HTML page without external files: one lane for each client, time to the
 //! right.
 //!
-//! For a violation, the page shows only the key that is not linearizable. Numbers show a
-//! linearization of the operations before the violation. Colors mark the operation that breaks
-//! linearizability, and the operations that contradict it.
+//! For a violation, the page shows only the key or the component that is not linearizable. Numbers
+//! show a linearization of the operations before the violation. Colors mark the operation that
+//! breaks linearizability, and the operations that contradict it.
 
 use super::{Counterexample, Verdict};
 use crate::history::{
-    Call, History, OpId, Operation, Outcome, ProcessId, describe, request_and_reply,
+    Call, History, Key, OpId, Operation, Outcome, ProcessId, describe, request_and_reply,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -69,10 +69,11 @@ pub fn html(name: &str, history: &History, verdict: &Verdict) -> String {
 fn shown(history: &History, window: Option<&Counterexample>) -> Vec<OpId> {
     let about = |id: &OpId| {
         let operation = &history.operations[id.0];
-        window.is_none_or(|window| match &operation.call {
-            Call::Scan { prefix, .. } => window.key.starts_with(prefix),
-            call => *call.key() == window.key,
-        })
+        let names = |key: &Key| match &operation.call {
+            Call::Scan { prefix, .. } => key.starts_with(prefix),
+            call => call.key() == key,
+        };
+        window.is_none_or(|window| names(&window.key) || window.component.iter().any(names))
     };
     let mut shown: Vec<OpId> = (0..history.operations.len()).map(OpId).filter(about).collect();
     if shown.len() > DRAWN {

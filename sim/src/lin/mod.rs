@@ -7,7 +7,8 @@
 //! The checker decides every history if it has enough memory and time. If a search reaches its
 //! memory limit, the verdict is [`Verdict::Unknown`] or a violation on another key, never success.
 //!
-//! * [`check`] checks a history, key by key;
+//! * [`check`] checks a history, key by key. Keys that share transactions are checked together, by
+//!   the model and the search in `txn`;
 //! * [`Kv`] and [`Register`] specify how a key behaves;
 //! * [`Model`] and [`Search`] check objects of other kinds. `search.rs` explains why the search is
 //!   correct.
@@ -25,6 +26,7 @@ mod search;
 mod spec;
 mod split;
 mod table;
+mod txn;
 mod unwritten;
 
 #[cfg(test)]
@@ -41,12 +43,13 @@ pub use spec::{Kv, Register, Spec};
 
 use crate::history::History;
 use std::fmt;
+use txn::{ComponentVerdict, KeyComponent};
 
 /// The limits of a check.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// The approximate memory for the search of one key, in bytes. The history and the lists of its
-    /// operations need additional memory.
+    /// The approximate memory for the search of one key or component, in bytes. The history and the
+    /// lists of its operations need additional memory.
     pub memory: usize,
 }
 
@@ -105,6 +108,8 @@ pub struct Decision<'h, S: Spec> {
     search: Search<S::State>,
     /// The keys that are not linearizable, and whether their searches needed preprocessing.
     violated: Vec<(usize, bool)>,
+    /// The violation that ends first among the keys that transactions name.
+    in_component: Option<Counterexample>,
     /// The number of keys whose searches reached the memory limit.
     undecided: usize,
 }
@@ -116,7 +121,18 @@ impl<'h, S: Spec> Decision<'h, S> {
         let mut search = Search::default();
         let mut partition = Partition::default();
         let (mut violated, mut undecided) = (Vec::new(), 0);
-        for key in 0..partitions.len() {
+        let mut is_decided = vec![false; partitions.len()];
+        let mut windows = Vec::new();
+        for keys in partitions.components().iter().filter(|_| S::HAS_TRANSACTIONS) {
+            keys.iter().for_each(|key| is_decided[*key] = true);
+            match KeyComponent::of(&partitions, keys).check(history, limits.memory) {
+                ComponentVerdict::Ok => {}
+                ComponentVerdict::Violated(window) => windows.push(window),
+                ComponentVerdict::LimitReached => undecided += keys.len(),
+            }
+        }
+        let in_component = windows.into_iter().min_by_key(|window| window.to);
+        for key in (0..partitions.len()).filter(|key| !is_decided[*key]) {
             partitions.fill(key, &mut partition);
             let (hard, searched) = run(spec, &partition, &mut search, limits);
             match searched {
@@ -125,23 +141,30 @@ impl<'h, S: Spec> Decision<'h, S> {
                 SearchResult::LimitReached => undecided += 1,
             }
         }
-        Decision { history, spec, limits, partitions, search, violated, undecided }
+        Decision { history, spec, limits, partitions, search, violated, in_component, undecided }
     }
 
     /// Whether the verdict will be [`Verdict::Violated`].
     pub fn is_violated(&self) -> bool {
-        !self.violated.is_empty()
+        !self.violated.is_empty() || self.in_component.is_some()
     }
 
     /// The verdict. However many keys are violated, only one counterexample is minimized.
     pub fn explain(self) -> Verdict {
-        let Decision { history, spec, limits, partitions, mut search, violated, undecided } = self;
+        let Decision { history, spec, limits, partitions, mut search, violated, undecided, .. } =
+            self;
         let mut partition = Partition::default();
         let ends = violated.into_iter().map(|(key, hard)| {
             partitions.fill(key, &mut partition);
             (counterexample::end(spec, &partition, &mut search, hard), key, hard)
         });
-        if let Some((end, key, hard)) = ends.min_by_key(|(end, ..)| end.returned) {
+        let first = ends.min_by_key(|(end, ..)| end.returned);
+        if let Some(window) = self.in_component
+            && first.is_none_or(|(end, ..)| window.to.nth < end.returned)
+        {
+            return Verdict::Violated(Box::new(window));
+        }
+        if let Some((end, key, hard)) = first {
             partitions.fill(key, &mut partition);
             let window =
                 counterexample::minimize(history, spec, &partition, &mut search, hard, end);

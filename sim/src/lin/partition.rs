@@ -2,12 +2,13 @@
 //! (Herlihy and Wing, *Linearizability*, 1990, Theorem 1: locality).
 //!
 //! A scan counts as a read of each key in its range. The checker does not require that these reads
-//! happen at the same instant.
+//! happen at the same instant. A transaction belongs to the partition of its first key, and joins
+//! the partitions of all its keys into a component.
 
 use super::search::NEVER;
 use super::table::{Table, hash_bytes};
 use crate::history::{Call, History, Key, OpId, Operation, Outcome, Reply};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 /// An operation, as far as it concerns one key.
@@ -89,16 +90,12 @@ impl<'h> PartitionOp<'h> {
     /// The operation with its outcome unknown; `None` for a read.
     fn with_unknown_outcome(self) -> Option<PartitionOp<'h>> {
         match self.access {
-            KeyAccess::Call(call, _) if writes(call) => {
+            KeyAccess::Call(call, _) if !call.is_read() => {
                 Some(PartitionOp { access: KeyAccess::Call(call, None), returned: NEVER, ..self })
             }
             _ => None,
         }
     }
-}
-
-fn writes(call: &Call) -> bool {
-    !matches!(call, Call::Get { .. } | Call::Scan { .. })
 }
 
 /// A history, partitioned by key.
@@ -114,6 +111,8 @@ pub struct Partitions<'h> {
     sorted: Vec<u32>,
     /// Pairs of a key and a scan that covers the key, sorted.
     scans: Vec<(u32, u32)>,
+    /// Pairs of the first key of a transaction and any of its keys.
+    links: BTreeSet<(u32, u32)>,
 }
 
 impl<'h> Partitions<'h> {
@@ -132,10 +131,15 @@ impl<'h> Partitions<'h> {
         };
         let mut of_key = Vec::with_capacity(history.operations.len());
         let mut has_scans = false;
+        let mut links = BTreeSet::new();
         let written = written_keys(history);
         for operation in &history.operations {
             let named = is_relevant(operation, &written).then(|| find(operation.call.key()));
             of_key.push(named.unwrap_or(u32::MAX));
+            if let (Some(first), Call::Txn(txn)) = (named, &operation.call) {
+                links.insert((first, first));
+                links.extend(txn.keys().map(|key| (first, find(key))));
+            }
             if let Outcome::Ok { reply: Reply::Entries { items, .. }, .. } = &operation.outcome {
                 has_scans = true;
                 items.iter().for_each(|(key, ..)| {
@@ -156,7 +160,7 @@ impl<'h> Partitions<'h> {
             to[*key as usize] += 1;
         }
         let mut partitions =
-            Partitions { history, keys, ops, starts, sorted: Vec::new(), scans: Vec::new() };
+            Partitions { history, keys, ops, starts, sorted: Vec::new(), scans: Vec::new(), links };
         if has_scans {
             partitions.assign_scans(&written);
         }
@@ -171,6 +175,28 @@ impl<'h> Partitions<'h> {
     /// Whether there are no keys.
     pub fn is_empty(&self) -> bool {
         self.keys.is_empty()
+    }
+
+    /// The keys that transactions name, by position. Keys that share a transaction are in the same
+    /// list.
+    pub fn components(&self) -> Vec<Vec<usize>> {
+        let mut neighbors: BTreeMap<u32, Vec<u32>> = BTreeMap::new();
+        for (one, other) in &self.links {
+            neighbors.entry(*one).or_default().push(*other);
+            neighbors.entry(*other).or_default().push(*one);
+        }
+        let mut components = Vec::new();
+        while let Some(first) = neighbors.keys().next() {
+            let (mut component, mut reached) = (Vec::new(), vec![*first]);
+            while let Some(key) = reached.pop() {
+                if let Some(next) = neighbors.remove(&key) {
+                    component.push(key as usize);
+                    reached.extend(next);
+                }
+            }
+            components.push(component);
+        }
+        components
     }
 
     fn assign_scans(&mut self, written: &WrittenKeys<'_>) {
@@ -254,8 +280,10 @@ fn written_keys(history: &History) -> WrittenKeys<'_> {
     let mut written = WrittenKeys::new();
     if history.operations.iter().any(says_more) {
         for Operation { call, outcome, invoked, .. } in &history.operations {
-            if writes(call) && !matches!(outcome, Outcome::Fail { .. }) {
-                written.entry(&**call.key()).or_insert(invoked.nth);
+            if !call.is_read() && !matches!(outcome, Outcome::Fail { .. }) {
+                for key in call.keys() {
+                    written.entry(&**key).or_insert(invoked.nth);
+                }
             }
         }
     }
@@ -266,7 +294,7 @@ fn written_keys(history: &History) -> WrittenKeys<'_> {
 fn is_relevant(operation: &Operation, written: &WrittenKeys<'_>) -> bool {
     match (&operation.outcome, &operation.call) {
         (Outcome::Fail { .. }, _) => false,
-        (Outcome::Unknown, call) => writes(call),
+        (Outcome::Unknown, call) => !call.is_read(),
         (Outcome::Ok { .. }, Call::Scan { .. }) => is_malformed(operation, written),
         (Outcome::Ok { .. }, _) => true,
     }

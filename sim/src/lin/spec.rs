@@ -13,6 +13,9 @@ pub trait Spec {
     /// The state of one key.
     type State: Copy + PartialEq;
 
+    /// Whether the keys support transactions. The keys that they name have a model of their own.
+    const HAS_TRANSACTIONS: bool = false;
+
     /// The model of one key, and the operations of the partition in the same order. `hard` asks for
     /// preprocessing, which pays off only if the search is expensive.
     #[allow(clippy::type_complexity)]
@@ -23,7 +26,7 @@ pub trait Spec {
     ) -> (Self::Model<'h>, Vec<Timed<<Self::Model<'h> as Model>::Op>>);
 }
 
-/// A key/value store with get, put, append, delete, compare-and-set and scan.
+/// A key/value store with get, put, append, delete, compare-and-set, scan and transactions.
 #[derive(Clone, Copy, Debug)]
 pub struct Kv;
 
@@ -35,6 +38,8 @@ pub struct Register;
 impl Spec for Kv {
     type Model<'h> = KvModel<'h>;
     type State = super::kv::State;
+
+    const HAS_TRANSACTIONS: bool = true;
 
     fn model<'h>(
         &self,

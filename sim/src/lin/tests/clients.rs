@@ -112,5 +112,6 @@ fn execute_on(there: &mut There, call: &Call) -> Reply {
         Call::Cas { .. } => Reply::CasFailed { value, version },
         Call::Delete { .. } => Reply::Deleted { existed: there.take().is_some() },
         Call::Get { .. } | Call::Scan { .. } => Reply::Value { value, version },
+        Call::Txn(_) => unreachable!("these clients use no transactions"),
     }
 }

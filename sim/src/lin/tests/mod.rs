@@ -4,7 +4,7 @@
 mod absent;
 mod clients;
 mod naive;
-mod random;
+pub(super) mod random;
 
 use super::{
     Counterexample, Kv, Limits, Partition, Partitions, Register, Search, SearchResult, Spec,

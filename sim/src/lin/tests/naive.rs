@@ -72,6 +72,7 @@ pub fn execute(store: &mut NaiveStore, call: &Call) -> Reply {
                 .collect();
             Reply::Entries { items, more, index: 0 }
         }
+        Call::Txn(_) => unreachable!("the tests in `txn` have their own store"),
     }
 }
 
