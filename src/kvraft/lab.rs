@@ -9,11 +9,12 @@ use crate::rsm::{
     Bug, Failure, LogCommand, Malformed, Observer, ReplicaAnswer, RetryPolicy, Server,
 };
 use futures::future::BoxFuture;
+use kvapi::{ClockTick, TxnReply};
 use labrpc::{Env, Index, Kind, NodeId, Time};
 use sim::history::{Call, Expect, Reply};
 use sim::system::kv::{
-    CallError, ClerkReply, ClerkSetup, KvClerk, KvSystem, LogPosition, LoggedOperation,
-    ReplicaReply,
+    CallError, ChangesReply, ChangesRequest, ClerkReply, ClerkSetup, KvClerk, KvSystem,
+    LogPosition, LoggedOperation, ReplicaReply,
 };
 use sim::system::{BugInfo, PeerSetup};
 
@@ -71,10 +72,17 @@ impl KvSystem for ShardlabKv {
     fn decode_command(&self, _: u32, bytes: &[u8]) -> Option<LoggedOperation> {
         match labgob::decode(bytes) {
             Ok(LogCommand::Operate { session, seq, command }) => {
-                let (id, call) = ([session.0, seq], to_call(command));
+                let (id, call) = ([session.0, seq], to_call(command)?);
                 Some(LoggedOperation { id, call, has_receipt: false })
             }
             _ => None,
+        }
+    }
+
+    fn decode_ticks(&self, _: u32, bytes: &[u8]) -> Vec<(Option<u32>, ClockTick)> {
+        match labgob::decode(bytes) {
+            Ok(LogCommand::Sessionless(KvCommand::Tick(tick))) => vec![(None, tick)],
+            _ => Vec::new(),
         }
     }
 }
@@ -112,8 +120,22 @@ impl KvClerk for LabClerk {
             let answer = self.clerk.query_replica(query, consistency).await;
             let ReplicaAnswer { answer, index, staleness } =
                 answer.map_err(adapter::to_call_error)?;
-            let answer = self.reply(index, read_reply(index, answer));
+            let answer =
+                self.reply(index, read_reply(index, answer).map_err(adapter::to_call_error)?);
             Ok(ReplicaReply { answer, stale_from: staleness.map(|staleness| staleness.server) })
+        })
+    }
+
+    fn changes<'a>(
+        &'a mut self,
+        request: &'a ChangesRequest,
+        deadline: Time,
+    ) -> BoxFuture<'a, Result<ChangesReply, CallError>> {
+        Box::pin(async move {
+            self.set_deadline(deadline);
+            let answer = self.clerk.changes(request.prefix.clone(), request.after).await;
+            let (index, page) = answer.map_err(adapter::to_call_error)?;
+            Ok(ChangesReply { page, position: LogPosition { group: self.group, index } })
         })
     }
 }
@@ -125,9 +147,13 @@ impl LabClerk {
     }
 
     async fn execute(&mut self, call: &Call) -> Result<ClerkReply, Failure> {
+        if let Call::Txn(txn) = call {
+            let (index, replies) = self.clerk.transact(vec![txn.clone()]).await?;
+            return Ok(self.reply(index, txn_reply(replies)?));
+        }
         if let Some(query) = to_query(call) {
             let (index, answer) = self.clerk.query(query).await?;
-            return Ok(self.reply(index, read_reply(index, answer)));
+            return Ok(self.reply(index, read_reply(index, answer)?));
         }
         let command = to_command(call.clone()).expect("every call that is not a read is a write");
         let (index, reply) = self.clerk.command(command).await?;
@@ -139,7 +165,7 @@ impl LabClerk {
     }
 }
 
-/// The query for a call of the laboratory; `None` for a write.
+/// The query for a call of the laboratory; `None` for a write or a transaction.
 fn to_query(call: &Call) -> Option<KvQuery> {
     Some(match call.clone() {
         Call::Get { key } => KvQuery::Get { key },
@@ -151,7 +177,7 @@ fn to_query(call: &Call) -> Option<KvQuery> {
     })
 }
 
-/// The command for a call of the laboratory; `None` for a read.
+/// The command for a call of the laboratory; `None` for a get or a scan.
 pub(crate) fn to_command(call: Call) -> Option<KvCommand> {
     Some(match call {
         Call::Get { .. } | Call::Scan { .. } => return None,
@@ -166,12 +192,13 @@ pub(crate) fn to_command(call: Call) -> Option<KvCommand> {
             };
             KvCommand::Cas { key, expect, value }
         }
+        Call::Txn(txn) => KvCommand::Batch(vec![txn]),
     })
 }
 
-/// The inverse of [`to_command`].
-pub(crate) fn to_call(command: KvCommand) -> Call {
-    match command {
+/// The inverse of [`to_command`]; `None` for a command that no client of the laboratory sends.
+pub(crate) fn to_call(command: KvCommand) -> Option<Call> {
+    Some(match command {
         KvCommand::Put { key, value } => Call::Put { key, value },
         KvCommand::Append { key, value } => Call::Append { key, value },
         KvCommand::Delete { key } => Call::Delete { key },
@@ -183,7 +210,19 @@ pub(crate) fn to_call(command: KvCommand) -> Call {
             };
             Call::Cas { key, expect, value }
         }
-    }
+        KvCommand::Batch(batch) => Call::Txn(only(batch)?),
+        KvCommand::Tick(_) => return None,
+    })
+}
+
+/// The element of a batch of one. The laboratory sends no other batches.
+pub(crate) fn only<T>(batch: Vec<T>) -> Option<T> {
+    <[T; 1]>::try_from(batch).ok().map(|[only]| only)
+}
+
+/// Converts the replies to a batch of one transaction.
+pub(crate) fn txn_reply(replies: Vec<TxnReply>) -> Result<Reply, Failure> {
+    only(replies).map(Reply::Txn).ok_or(Failure::Unknown)
 }
 
 /// Converts the reply to a write. `TooLarge` becomes a failure.
@@ -193,18 +232,22 @@ pub(crate) fn write_reply(reply: operation::KvReply) -> Result<Reply, Failure> {
         operation::KvReply::Deleted { existed } => Reply::Deleted { existed },
         operation::KvReply::CasFailed { value, version } => Reply::CasFailed { value, version },
         operation::KvReply::TooLarge(error) => return Err(error.into()),
-        // The laboratory uses each token for one command.
-        operation::KvReply::TokenReused => return Err(Failure::Unknown),
+        operation::KvReply::Batch(replies) => txn_reply(replies)?,
+        // The laboratory uses each token for one command, and its clients send no ticks.
+        operation::KvReply::TokenReused | operation::KvReply::Ticked => {
+            return Err(Failure::Unknown);
+        }
     })
 }
 
-fn read_reply(index: Index, answer: KvAnswer) -> Reply {
-    match answer {
+fn read_reply(index: Index, answer: KvAnswer) -> Result<Reply, Failure> {
+    Ok(match answer {
         KvAnswer::Value { value, version } => Reply::Value { value, version },
         KvAnswer::Entries { items, more } => {
             // A scan returns no versions. 0 means that the version is unknown.
             let items = items.into_iter().map(|(key, value)| (key, value, 0)).collect();
             Reply::Entries { items, more, index: index.0 }
         }
-    }
+        KvAnswer::Batch(_) | KvAnswer::Changes(_) => return Err(Failure::Unknown),
+    })
 }

@@ -139,6 +139,7 @@ impl SystemUnderTest for ShardlabRaft {
             outdated_peers: true,
             leases: true,
             follower_reads: true,
+            transactions: false,
         }
     }
 

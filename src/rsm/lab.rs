@@ -114,7 +114,8 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
     }
 
     fn capabilities(&self) -> Capabilities {
-        Capabilities { own_state: true, groups: S::HAS_GROUPS, ..ShardlabRaft.capabilities() }
+        let (groups, transactions) = (S::HAS_GROUPS, self.as_kv().is_some());
+        Capabilities { own_state: true, groups, transactions, ..ShardlabRaft.capabilities() }
     }
 
     fn as_kv(&self) -> Option<&dyn KvSystem> {
@@ -146,6 +147,7 @@ pub fn config(setup: &PeerSetup) -> (raft::Config, DriverOptions, ServiceConfig)
         } else {
             Reads::ReadIndex
         },
+        change_log_bytes: knobs.change_log_bytes.into(),
         ..ServiceConfig::default()
     };
     (raft, raft_lab::options(setup), service)

@@ -7,23 +7,24 @@ use super::migration::Timing;
 use super::operation::{GroupCommand, GroupQuery};
 use super::server_config::{GroupConfig, KINDS, MIGRATION_KINDS, digest_of_snapshot};
 use super::settings::GroupSettings;
-use crate::kvraft::lab::{to_call, to_command, write_reply};
+use crate::kvraft::lab::{only, to_call, to_command, txn_reply, write_reply};
 use crate::kvraft::operation::KvCommand;
 use crate::raft::{BootError, Node};
 use crate::rsm::digest;
 use crate::rsm::lab::{self as adapter, LabService};
 use crate::rsm::{Failure, LogCommand, Malformed, Observer, RetryPolicy, Server};
 use crate::shardmaster::lab::{ControllerClerk, ShardlabMaster};
-use crate::shardmaster::{self, GroupId, shard_of};
+use crate::shardmaster::{self, GroupId, ShardId, shard_of};
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use kvapi::ClockTick;
 use labrpc::{Env, Kind, NodeId, Time};
 use sim::history::{Call, Reply};
 use sim::plan::Knobs;
 use sim::shard::{Controller, ControllerSystem};
 use sim::system::kv::{
-    CallError, ClerkReply, ClerkSetup, KvClerk, KvSystem, LogPosition, LoggedOperation,
-    ReplicaReply,
+    CallError, ChangesReply, ChangesRequest, ClerkReply, ClerkSetup, KvClerk, KvSystem,
+    LogPosition, LoggedOperation, ReplicaReply,
 };
 use sim::system::{BugInfo, PeerSetup};
 use std::time::Duration;
@@ -41,6 +42,7 @@ fn config(setup: &PeerSetup) -> GroupConfig {
         shards: setup.knobs.shards,
         sessions: setup.knobs.max_sessions.into(),
         piece: setup.knobs.shard_chunk.into(),
+        change_log_bytes: setup.knobs.change_log_bytes.into(),
         bug: None,
     };
     let masters = setup.groups[MASTER as usize - 1].clone();
@@ -130,7 +132,7 @@ impl KvSystem for ShardlabShards {
         }
         match labgob::decode(bytes) {
             Ok(LogCommand::Operate { session, seq, command: GroupCommand::Client(command) }) => {
-                let (id, call) = ([session.0, seq], to_call(command));
+                let (id, call) = ([session.0, seq], to_call(command)?);
                 Some(LoggedOperation { id, call, has_receipt: false })
             }
             Ok(LogCommand::Operate {
@@ -139,9 +141,18 @@ impl KvSystem for ShardlabShards {
             }) => {
                 // No serial number is that high.
                 let id = [digest::of(&(command.key(), token)), u64::MAX];
-                Some(LoggedOperation { id, call: to_call(command), has_receipt: true })
+                Some(LoggedOperation { id, call: to_call(command)?, has_receipt: true })
             }
             _ => None,
+        }
+    }
+
+    fn decode_ticks(&self, group: u32, bytes: &[u8]) -> Vec<(Option<u32>, ClockTick)> {
+        match labgob::decode(bytes) {
+            Ok(LogCommand::Sessionless(GroupCommand::Ticks(ticks))) if group != MASTER => {
+                ticks.into_iter().map(|(shard, tick)| (Some(shard.0), tick)).collect()
+            }
+            _ => Vec::new(),
         }
     }
 
@@ -155,7 +166,8 @@ impl KvSystem for ShardlabShards {
             GroupQuery::Get { key } => Some(Call::Get { key }),
             GroupQuery::Scan { prefix, limit, .. } => scan(prefix, None, limit),
             GroupQuery::ScanAfter { prefix, after, limit, .. } => scan(prefix, Some(after), limit),
-            GroupQuery::Status | GroupQuery::Pull { .. } => None,
+            GroupQuery::Batch(batch) => only(batch).map(Call::Txn),
+            GroupQuery::Status | GroupQuery::Pull { .. } | GroupQuery::Changes { .. } => None,
         }
     }
 
@@ -213,6 +225,20 @@ impl KvClerk for LabClerk {
             Ok(ReplicaReply { answer, stale_from: staleness.map(|staleness| staleness.server) })
         })
     }
+
+    fn changes<'a>(
+        &'a mut self,
+        ChangesRequest { shard, prefix, after }: &'a ChangesRequest,
+        deadline: Time,
+    ) -> BoxFuture<'a, Result<ChangesReply, CallError>> {
+        Box::pin(async move {
+            self.set_deadline(deadline);
+            let shard = ShardId(shard.expect("each key of this service has a shard"));
+            let answer = self.clerk.changes(shard, prefix.clone(), *after).await;
+            let (position, page) = answer.map_err(adapter::to_call_error)?;
+            Ok(ChangesReply { page, position: to_position(position) })
+        })
+    }
 }
 
 impl LabClerk {
@@ -260,6 +286,13 @@ impl LabClerk {
                 Ok(ClerkReply {
                     reply: Reply::Entries { items, more: found.more, index: 0 },
                     positions,
+                })
+            }
+            Call::Txn(txn) => {
+                let (position, replies) = self.clerk.transact(vec![txn]).await?;
+                Ok(ClerkReply {
+                    reply: txn_reply(replies)?,
+                    positions: vec![to_position(position)],
                 })
             }
             call => {

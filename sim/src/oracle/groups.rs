@@ -5,14 +5,19 @@
 //! sent, and to the group of its receiver when it arrives. If that node is a client, the message
 //! goes to the group of the other node.
 
+mod stores;
+
+use super::expiry::ExpiryBounds;
+use super::reference_store::StoreLimits;
 use super::reply_matches_log::{self, ReplyMatchesLog};
 use super::stale_read::{self, StaleReads};
+use super::watch::Watchers;
 use super::{
     CheckInfo, CheckResult, Fact, GhostState, MARKS, Needs, Oracle, ServiceMarks, Violation,
     all_checks, runner_violation,
 };
 use crate::history::{Call, Key};
-use crate::plan::{Client, Plan};
+use crate::plan::{Client, KvOp, Plan};
 use crate::system::SystemUnderTest;
 use crate::system::kv::{ClerkReply, LogPosition, LoggedOperation, ReplicaReply};
 use labrpc::sim::{EventTime, NodeSet, Packet, View};
@@ -118,6 +123,8 @@ pub struct Oracles {
     /// Compares replies with the logs of all groups. `None`: the service does not expose its log.
     replies: Option<ReplyMatchesLog>,
     stale_reads: StaleReads,
+    expiry: ExpiryBounds,
+    watchers: Watchers,
     /// The size of the log, in bytes, at which a snapshot is due; 0 without a limit in bytes.
     threshold: u64,
     /// Checks that are impossible because the service does not expose its log.
@@ -133,13 +140,18 @@ impl Oracles {
         let has_clients = system.as_kv().is_some() && plan.clients.iter().any(Client::is_kv);
         let service = system.clone();
         let knobs = plan.knobs.clone();
-        let max_sessions = knobs.max_sessions.max(1) as usize;
+        let limits = StoreLimits {
+            sessions: knobs.max_sessions.max(1) as usize,
+            change_bytes: knobs.change_log_bytes.into(),
+        };
         let shard_of = move |key: &Key| service.as_kv()?.shard_of(&knobs, key);
         Oracles {
             threshold: plan.knobs.snapshot_bytes.map_or(0, u64::from),
             replies: exposes_log
-                .then(|| ReplyMatchesLog::new(plan.groups, max_sessions, Box::new(shard_of))),
+                .then(|| ReplyMatchesLog::new(plan.groups, limits, Box::new(shard_of))),
             stale_reads: StaleReads::default(),
+            expiry: ExpiryBounds::default(),
+            watchers: Watchers::default(),
             undecoded: if has_clients && !exposes_log {
                 checks_of_decoded_logs(plan)
             } else {
@@ -265,11 +277,12 @@ impl Oracles {
         entry: &LoggedOperation,
     ) -> Option<Violation> {
         self.stamp = stamp;
-        let result = self
-            .replies
-            .as_mut()
-            .map(|replies| replies.operation_executed(group.log_position(index), entry));
-        self.reply_violation(result)
+        let (replies, place) = (self.replies.as_mut()?, group.log_position(index));
+        let result = replies.operation_executed(place, entry);
+        if let Some(point) = replies.point_of_write(place) {
+            self.expiry.executed(point, &entry.call);
+        }
+        self.reply_violation(Some(result))
     }
 
     /// Whether the operation in `entry` has been executed before.
@@ -298,9 +311,10 @@ impl Oracles {
     }
 
     /// Records that a client of a key/value service invokes an operation.
-    pub fn operation_invoked(&mut self, client: u32) {
+    pub fn operation_invoked(&mut self, client: u32, call: &Call) {
         if let Some(replies) = &mut self.replies {
             replies.invoked(client);
+            self.expiry.invoked(self.stamp.at, client, call);
         }
     }
 
@@ -313,13 +327,8 @@ impl Oracles {
         reply: &ClerkReply,
     ) -> Option<Violation> {
         self.stamp = stamp;
-        let groups = &self.groups;
-        let applied = |LogPosition { group, index }: LogPosition| {
-            let oracle = group.checked_sub(1).and_then(|at| groups.get(at as usize));
-            oracle.is_some_and(|oracle| {
-                index == Index(0) || oracle.known.reported_state_digest(index).is_some()
-            })
-        };
+        self.expiry.completed(client);
+        let applied = |place| is_applied(&self.groups, place);
         let result =
             self.replies.as_mut().map(|replies| replies.completed(client, call, reply, applied));
         self.reply_violation(result)
@@ -407,10 +416,24 @@ impl Oracles {
     }
 }
 
+/// Whether any server has applied an entry.
+fn is_applied(groups: &[Oracle], LogPosition { group, index }: LogPosition) -> bool {
+    let oracle = group.checked_sub(1).and_then(|at| groups.get(at as usize));
+    oracle.is_some_and(|oracle| {
+        index == Index(0) || oracle.known.reported_state_digest(index).is_some()
+    })
+}
+
 /// The enabled checks that need a service that exposes its log.
 fn checks_of_decoded_logs(plan: &Plan) -> Vec<&'static str> {
     let is_missing = |check: &&CheckInfo| {
-        let applies = plan.groups > 1 || check.id != "shard-available";
+        let uses = |is_used: fn(&KvOp) -> bool| plan.service_ops().into_iter().any(is_used);
+        let applies = match check.id {
+            "shard-available" => plan.groups > 1,
+            "expiry" => uses(|op| matches!(op, KvOp::Txn(_))),
+            "watch" => uses(|op| matches!(op, KvOp::Watch { .. })),
+            _ => true,
+        };
         check.needs == Needs::Log
             && applies
             && !plan.disabled_checks.iter().any(|id| id == check.id)

@@ -108,6 +108,13 @@ marks! {
     LeaseUnderMaximalDrift = "a leader read under its lease while another server's clock ran at \
                               least 1.5 times as fast",
     LostEntriesReported = "a leader learned that a follower had lost acknowledged entries",
+    KeyExpired = "a key expired",
+    KeyExpiredAfterMove = "a key expired after its shard had moved",
+    TransactionAborted = "a transaction was aborted because a guarded key had changed",
+    WatchAcrossLeaders = "a watcher continued after a change of leader, and received changes",
+    WatchAcrossMove = "a watcher continued after its shard had moved, and received changes",
+    WatchCompacted = "a watcher asked for changes that the store no longer kept",
+    ProtocolReply = "a client received the reply to a command of Redis or memcached",
 }
 
 /// A server reaches [`Mark::ApplyBurst`] if it applies this many entries at the same instant.

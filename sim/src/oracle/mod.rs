@@ -16,6 +16,7 @@ mod commit_quorum;
 mod committed_immutable;
 mod disruptive_server;
 mod election_safety;
+mod expiry;
 mod fact;
 mod ghost_state;
 mod groups;
@@ -33,7 +34,9 @@ mod monotonic;
 mod persist_before_send;
 mod read_index;
 mod recovery;
+mod reference_changes;
 mod reference_map;
+mod reference_operations;
 mod reference_store;
 mod replication_match;
 mod reply_matches_log;
@@ -48,10 +51,12 @@ mod term_catch_up;
 mod transfer_ends;
 mod unique_entry;
 mod vote_once;
+mod watch;
 
 #[cfg(test)]
 mod testing;
 
+pub use expiry::ExpiringKey;
 pub use fact::{Fact, FactKind};
 pub use ghost_state::{Committed, Durable, GhostServer, GhostState, Memory, ServiceSnapshot};
 pub use ghost_state::{INITIAL_STATE_DIGEST, extend_state_digest};
@@ -255,6 +260,17 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
         needs: Needs::Nothing,
     },
     CheckInfo {
+        id: "protocol",
+        property: "A command of Redis or memcached becomes the one transaction that it stands for, \
+                   and its reply states the result of this transaction",
+        source: "the specifications of both protocols",
+        lesson: "The other checks see only transactions. A connection that sends another \
+                 transaction, or misreports a result, breaks their guarantees for its client.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
         id: "configurations",
         property: "The configurations of the shard controller are numbered consecutively and never \
                    change. A single change leads from each configuration to the next. A join or \
@@ -387,7 +403,8 @@ fn invariants(plan: &Plan, is_operation: retry_storm::IsOperation) -> Vec<Box<dy
 }
 
 /// Checks that compare the logs of all groups.
-static CROSS_GROUP_CHECKS: [&CheckInfo; 2] = [&reply_matches_log::INFO, &stale_read::INFO];
+static CROSS_GROUP_CHECKS: [&CheckInfo; 4] =
+    [&reply_matches_log::INFO, &stale_read::INFO, &expiry::INFO, &watch::INFO];
 
 /// All checks: the invariants, the checks across groups, and those of the runner.
 pub fn all_checks() -> Vec<&'static CheckInfo> {
@@ -401,12 +418,13 @@ pub fn all_checks() -> Vec<&'static CheckInfo> {
         .collect()
 }
 
-/// The runner's check with this name.
+/// The check with this name, among those that the runner reports.
 ///
 /// # Panics
 /// If there is none.
 pub fn runner_check(id: &str) -> &'static CheckInfo {
-    RUNNER_CHECKS.iter().find(|check| check.id == id).expect("the name is a literal in the runner")
+    let mut checks = RUNNER_CHECKS.iter().chain([&expiry::INFO]);
+    checks.find(|check| check.id == id).expect("the name is a literal in the runner")
 }
 
 /// The ghost state of one group, and the invariants that check it.

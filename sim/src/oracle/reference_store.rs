@@ -5,6 +5,7 @@
 use super::reference_map::{ReferenceMap, StorePoint};
 use crate::history::{Call, Reply};
 use crate::system::kv::LogPosition;
+use kvapi::TxnReply;
 use labrpc::{Index, ShardChange};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,6 +17,13 @@ pub enum StoreId {
     Group(u32),
     /// A shard, wherever it is.
     Shard(u32),
+}
+
+impl StoreId {
+    /// The store that an entry of a group concerns. `shard` is `None` if shards do not move.
+    pub fn of(group: u32, shard: Option<u32>) -> StoreId {
+        shard.map_or(StoreId::Group(group), StoreId::Shard)
+    }
 }
 
 impl fmt::Display for StoreId {
@@ -56,6 +64,20 @@ const PER_SESSION: u64 = 40;
 /// Bytes that a receipt takes, for its operation, its token, a log index and a reply without a
 /// value.
 const PER_RECEIPT: u64 = 80;
+/// Bytes that the result of one operation of a transaction takes besides its value, for a status,
+/// a counter and the description of a key.
+const PER_RESULT: u64 = 32;
+/// Bytes that a store takes for its revision, its clock and the number of its changes.
+const PER_STORE: u64 = 24;
+
+/// How much a service keeps for each store, besides its keys.
+#[derive(Clone, Copy, Debug)]
+pub struct StoreLimits {
+    /// The maximum number of client sessions.
+    pub sessions: usize,
+    /// The maximum cost of the changes that the service keeps for watchers, in bytes.
+    pub change_bytes: u64,
+}
 
 impl Store {
     /// Creates an empty store. A shard has no owner yet; the store of a group always belongs to the
@@ -100,20 +122,31 @@ impl Store {
         let reply = self.reference.execute(at, call);
         let value = match &reply {
             Some(Reply::CasFailed { value: Some(value), .. }) => value.len() as u64,
+            Some(Reply::Txn(TxnReply::Committed(results))) => {
+                let values = results.iter().filter_map(|result| result.value.as_ref());
+                values.map(|value| value.len() as u64).sum::<u64>()
+                    + results.len() as u64 * PER_RESULT
+            }
             _ => 0,
         };
         self.sessions.insert(session, PER_SESSION + value);
         reply
     }
 
-    /// The maximum size in bytes that the store can have now, with at most `max_sessions` client
-    /// sessions. The check does not know which sessions the service has evicted, so it counts the
-    /// largest ones.
-    pub fn bytes(&self, max_sessions: usize) -> u64 {
+    /// The maximum size in bytes that the store can have now. The check does not know which
+    /// sessions the service has evicted, so it counts the largest ones.
+    pub fn bytes(&self, limits: StoreLimits) -> u64 {
         let mut sessions: Vec<u64> = self.sessions.values().copied().collect();
         sessions.sort_unstable_by(|one, other| other.cmp(one));
-        let sessions = sessions.iter().take(max_sessions).sum::<u64>();
-        self.reference.bytes() + sessions + self.receipts * PER_RECEIPT
+        let sessions = sessions.iter().take(limits.sessions).sum::<u64>();
+        let changes = self.reference.changes.kept_bytes(limits.change_bytes);
+        PER_STORE + self.reference.bytes() + changes + sessions + self.receipts * PER_RECEIPT
+    }
+
+    /// The group that owns the store now, and the number of earlier owners.
+    pub fn owner(&self) -> Option<(u32, usize)> {
+        let last = self.tenures.last().filter(|tenure| tenure.to.is_none())?;
+        Some((last.group, self.tenures.len() - 1))
     }
 
     /// Like [`Store::point`], for an entry that is executed now: `None` if another group has owned
@@ -154,7 +187,8 @@ mod tests {
         for session in 1..=5 {
             store.execute(at, session, &Call::Delete { key: "k".into() });
         }
-        assert_eq!([2, 9].map(|most| store.bytes(most)), [2 * PER_SESSION, 5 * PER_SESSION]);
+        let bytes = |sessions| store.bytes(StoreLimits { sessions, change_bytes: 0 }) - PER_STORE;
+        assert_eq!([2, 9].map(bytes), [2 * PER_SESSION, 5 * PER_SESSION]);
     }
 
     #[test]

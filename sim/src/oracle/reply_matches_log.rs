@@ -5,7 +5,8 @@
 //! time, with this result. For a read, the reply must show the state after the entry that it names.
 //! A scan must show the keys of a store at the same entry. If the scan returns only some of these
 //! keys, they must be the first ones in order, and the reply must say that there are more. A scan
-//! that continues an earlier one skips the keys that the earlier one returned.
+//! that continues an earlier one skips the keys that the earlier one returned. A transaction counts
+//! as a read if it is read-only, and otherwise as a write. Its whole reply must match.
 //!
 //! An operation must also follow every operation that completed before it began. So a read names
 //! the latest entry that was acknowledged before the read began, or a later entry. A write names a
@@ -17,12 +18,13 @@
 //! from the group that owned the shard at the entry that the reply names. So this check covers all
 //! groups together.
 
-use super::reference_map::StorePoint;
-use super::reference_store::{Store, StoreId};
+use super::reference_map::{ReferenceMap, StorePoint, TimeToLive};
+use super::reference_store::{Store, StoreId, StoreLimits};
 use super::storage_bounds::StorageBounds;
 use super::{CheckInfo, CheckResult, Needs, When};
 use crate::history::{Call, Key, Reply};
 use crate::system::kv::{ClerkReply, LogPosition, LoggedOperation};
+use kvapi::ClockTick;
 use labrpc::{Index, ShardChange};
 use std::collections::BTreeMap;
 
@@ -84,8 +86,7 @@ pub type ShardOf = Box<dyn Fn(&Key) -> Option<u32> + Send>;
 pub struct ReplyMatchesLog {
     /// The number of groups.
     groups: u32,
-    /// The maximum number of client sessions that the service keeps for each store.
-    max_sessions: usize,
+    pub limits: StoreLimits,
     shard_of: ShardOf,
     stores: BTreeMap<StoreId, Store>,
     executed: BTreeMap<LogPosition, Executed>,
@@ -101,11 +102,11 @@ pub struct ReplyMatchesLog {
 
 impl ReplyMatchesLog {
     /// Starts with empty logs.
-    pub fn new(groups: u32, max_sessions: usize, shard_of: ShardOf) -> ReplyMatchesLog {
+    pub fn new(groups: u32, limits: StoreLimits, shard_of: ShardOf) -> ReplyMatchesLog {
         let (stores, executed, executed_at, frontier, invoked, storage) = Default::default();
         ReplyMatchesLog {
             groups,
-            max_sessions,
+            limits,
             shard_of,
             stores,
             executed,
@@ -118,7 +119,7 @@ impl ReplyMatchesLog {
 
     /// The store that a key belongs to, if `group` executes an operation on it.
     fn store_of(&self, key: &Key, group: u32) -> StoreId {
-        (self.shard_of)(key).map_or(StoreId::Group(group), StoreId::Shard)
+        StoreId::of(group, (self.shard_of)(key))
     }
 
     fn store(&mut self, id: StoreId) -> &mut Store {
@@ -139,10 +140,43 @@ impl ReplyMatchesLog {
         change: &ShardChange,
     ) {
         self.store(StoreId::Shard(shard)).shard_changed(place, change);
-        let ReplyMatchesLog { stores, storage, max_sessions, .. } = self;
-        storage.shard_changed(place, (shard, config), change, |shard| {
-            size(stores, *max_sessions, shard)
-        });
+        let ReplyMatchesLog { stores, storage, limits, .. } = self;
+        storage.shard_changed(place, (shard, config), change, |shard| size(stores, *limits, shard));
+    }
+
+    /// Records a tick in the log. Returns its point and the keys that expire, or `None` if the
+    /// store ignores the tick.
+    pub fn ticked(
+        &mut self,
+        place: LogPosition,
+        id: StoreId,
+        tick: ClockTick,
+    ) -> Option<(StorePoint, Vec<(Key, TimeToLive)>)> {
+        let store = self.store(id);
+        let at = store.current_point(place)?;
+        let expired = store.reference.tick(at, tick)?;
+        if !expired.is_empty() {
+            self.resized(place, id);
+        }
+        Some((at, expired))
+    }
+
+    fn resized(&mut self, place: LogPosition, id: StoreId) {
+        if let StoreId::Shard(_) = id {
+            let ReplyMatchesLog { stores, storage, limits, .. } = self;
+            storage.update(place, |shard| size(stores, *limits, shard));
+        }
+    }
+
+    /// The stores that a log has mentioned.
+    pub fn stores(&self) -> &BTreeMap<StoreId, Store> {
+        &self.stores
+    }
+
+    /// The store on which the entry at `place` executed an operation, and the point of the entry.
+    pub fn point_of_write(&self, place: LogPosition) -> Option<(StoreId, StorePoint)> {
+        let executed = self.executed.get(&place)?;
+        Some((self.store_of(executed.call.key(), place.group), executed.at?))
     }
 
     /// Whether the operation has been executed.
@@ -182,10 +216,7 @@ impl ReplyMatchesLog {
         store.receipts += u64::from(*has_receipt);
         self.executed
             .insert(place, Executed { call: call.clone(), at, reply, acknowledged: false });
-        if let StoreId::Shard(_) = id {
-            let ReplyMatchesLog { stores, storage, max_sessions, .. } = self;
-            storage.update(place, |shard| size(stores, *max_sessions, shard));
-        }
+        self.resized(place, id);
         Ok(())
     }
 
@@ -216,12 +247,24 @@ impl ReplyMatchesLog {
         let &[place] = &positions[..] else {
             return Err("a reply does not name the log entry that it comes from".into());
         };
-        if !matches!(call, Call::Get { .. }) {
+        if !call.is_read() {
             return self.check_write(client, call, reply, place, &invoked);
         }
         let key = call.key();
         let id = self.store_of(key, place.group);
         let at = self.read_point(client, id, place, &invoked)?;
+        if let Call::Txn(txn) = call {
+            let expected = Reply::Txn(self.store(id).reference.transact(at, txn));
+            if *reply != expected {
+                let place = self.name(place);
+                return Err(format!(
+                    "client {client} received {reply:?}, but the state after {place} gives \
+                     {expected:?}"
+                ));
+            }
+            self.frontier.advance(place, id, at);
+            return Ok(());
+        }
         let (value, version) = self.store(id).reference.get(key, at);
         let Reply::Value { value: read, version: read_version } = reply else {
             return Err(wrong_kind(client, call));
@@ -243,6 +286,20 @@ impl ReplyMatchesLog {
         let latest = StorePoint { tenure: usize::MAX, index: Index(u64::MAX) };
         let at = store.point(place)?;
         Some([at, latest].map(|at| store.reference.get(key, at)))
+    }
+
+    /// Completes a read whose reply another check compares. Returns the map and the point that the
+    /// reply must show. Fails if the read must not return the state at this point.
+    pub fn read_completed(
+        &mut self,
+        client: u32,
+        id: StoreId,
+        place: LogPosition,
+    ) -> Result<(&ReferenceMap, StorePoint), String> {
+        let invoked = self.invoked.get(&client).cloned().unwrap_or_default();
+        let at = self.read_point(client, id, place, &invoked)?;
+        self.frontier.advance(place, id, at);
+        Ok((&self.store(id).reference, at))
     }
 
     /// The point of the store that a read names. Fails if the read must not return the state at
@@ -373,8 +430,8 @@ impl ReplyMatchesLog {
 }
 
 /// The current size of a shard in bytes.
-fn size(stores: &BTreeMap<StoreId, Store>, max_sessions: usize, shard: u32) -> u64 {
-    stores.get(&StoreId::Shard(shard)).map_or(0, |store| store.bytes(max_sessions))
+fn size(stores: &BTreeMap<StoreId, Store>, limits: StoreLimits, shard: u32) -> u64 {
+    stores.get(&StoreId::Shard(shard)).map_or(0, |store| store.bytes(limits))
 }
 
 fn wrong_kind(client: u32, call: &Call) -> String {

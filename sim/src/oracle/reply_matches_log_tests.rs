@@ -20,6 +20,7 @@ fn entries(keys: &[(&'static str, &'static str)], more: bool) -> Reply {
     Reply::Entries { items: items.collect(), more, index: 0 }
 }
 
+const LIMITS: StoreLimits = StoreLimits { sessions: 10, change_bytes: 0 };
 const NOTHING: Reply = Reply::Value { value: None, version: 0 };
 const WRITTEN: Reply = Reply::Written { version: 1 };
 
@@ -36,7 +37,7 @@ struct CheckedService {
 impl CheckedService {
     fn of(groups: u32, shard_of: impl Fn(&Key) -> Option<u32> + Send + 'static) -> CheckedService {
         CheckedService {
-            check: ReplyMatchesLog::new(groups, 10, Box::new(shard_of)),
+            check: ReplyMatchesLog::new(groups, LIMITS, Box::new(shard_of)),
             applied: BTreeMap::new(),
         }
     }

@@ -5,6 +5,7 @@ use super::marks::Mark;
 use super::{GroupIndex, MARKS};
 use crate::history::{Call, Reply};
 use crate::system::kv::ClerkReply;
+use kvapi::TxnReply;
 use labrpc::{Event, Role, ShardChange};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,7 +49,8 @@ impl ServiceMarks {
         &self.counts
     }
 
-    fn hit(&mut self, mark: Mark) {
+    /// Counts a mark.
+    pub fn hit(&mut self, mark: Mark) {
         self.counts[mark as usize] += 1;
     }
 
@@ -67,8 +69,11 @@ impl ServiceMarks {
         self.hit(Mark::DamagedVoterRemoved);
     }
 
-    /// Counts the marks that the reply to an operation reaches. Only replies to scans reach marks.
+    /// Counts the marks that the reply to an operation reaches.
     pub fn completed(&mut self, client: u32, call: &Call, answer: &ClerkReply) {
+        if matches!(answer.reply, Reply::Txn(TxnReply::Aborted)) {
+            self.hit(Mark::TransactionAborted);
+        }
         let (Call::Scan { after, .. }, Reply::Entries { more, .. }) = (call, &answer.reply) else {
             return;
         };

@@ -73,6 +73,7 @@ impl StaleReads {
 
 #[cfg(test)]
 mod tests {
+    use super::super::reference_store::StoreLimits;
     use super::*;
     use crate::system::kv::{LogPosition, LoggedOperation};
 
@@ -82,7 +83,8 @@ mod tests {
 
     /// Entry 1 writes the value `a`, and entry 2 writes `b`.
     fn log() -> ReplyMatchesLog {
-        let mut replies = ReplyMatchesLog::new(1, 10, Box::new(|_| None));
+        let limits = StoreLimits { sessions: 10, change_bytes: 0 };
+        let mut replies = ReplyMatchesLog::new(1, limits, Box::new(|_| None));
         for (index, value) in [(1, "a"), (2, "b")] {
             let call = Call::Put { key: "k".into(), value: value.into() };
             let operation = LoggedOperation { id: [1, index], call, has_receipt: false };

@@ -7,6 +7,7 @@
 //! In keys, prefixes and values, a character up to U+00FF stands for one byte: the byte with the
 //! same number. So a plan can contain keys that are not valid UTF-8.
 
+use super::txn::{PlannedOp, PlannedTxn};
 use serde::{Deserialize, Serialize};
 
 /// One operation on a key/value service, or on the controller of a sharded one.
@@ -114,9 +115,34 @@ pub enum KvOp {
         /// The suffix.
         value: String,
     },
+    /// Execute a transaction.
+    Txn(PlannedTxn),
+    /// Read the changes of the keys with a prefix, after those that this client has received for
+    /// the same prefix and store. If the store no longer has them, the next `watch` continues with
+    /// the oldest changes that the store had.
+    Watch {
+        /// The prefix.
+        prefix: String,
+        /// A sharded store reports the changes in the shard of this key. `None`: of the prefix.
+        #[serde(default)]
+        store_of: Option<String>,
+        /// Skip all changes so far.
+        #[serde(default)]
+        from_now: bool,
+    },
 }
 
 impl KvOp {
+    /// A transaction without guards.
+    pub fn txn(ops: impl IntoIterator<Item = PlannedOp>) -> KvOp {
+        KvOp::Txn(PlannedTxn { ops: ops.into_iter().collect(), ..PlannedTxn::default() })
+    }
+
+    /// Reads the next changes of the keys with a prefix, in the store of this prefix.
+    pub fn watch(prefix: &str) -> KvOp {
+        KvOp::Watch { prefix: prefix.into(), store_of: None, from_now: false }
+    }
+
     /// Whether this operation is for a shard controller.
     pub fn is_for_controller(&self) -> bool {
         matches!(

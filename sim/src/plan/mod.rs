@@ -9,6 +9,7 @@ mod kv;
 mod selector;
 mod step;
 pub(crate) mod trigger;
+mod txn;
 
 pub use crate::system::{Knobs, ReadMode};
 pub use check::PlanError;
@@ -17,6 +18,7 @@ pub use kv::KvOp;
 pub use selector::Selector;
 pub use step::{Action, Condition, OnTimeout, RuleAction, Step};
 pub use trigger::{DelayedAction, Trigger, TriggerEvent};
+pub use txn::{ClientProtocol, PlannedCondition, PlannedOp, PlannedTtl, PlannedTxn, Verb};
 
 use labrpc::sim::{DiskConditions, NetConditions, RunLimits, SimDuration};
 use labrpc::{NodeId, Rng};

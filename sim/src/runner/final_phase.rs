@@ -8,17 +8,21 @@
 //!    outdated. A membership change that the plan requested must complete. Then the running members
 //!    of each group must reach the same state without the help of a new command. All replica groups
 //!    must adopt the latest configuration, and all shards must reach their owners.
-//! 3. **Verify.** The same servers must commit and apply a new command.
+//! 3. **Verify.** The same servers must commit and apply a new command. Then the keys with a short
+//!    time to live must expire.
 //!
 //! No phase checks that acknowledged commands survive, because the checks `acked-survives` and
 //! `committed-immutable` do so at every event.
 
 use super::monitor::Monitor;
 use super::plan_runner::{PlanRunner, Stop};
-use crate::oracle::GhostState;
+use crate::oracle::{ExpiringKey, GhostState};
 use labrpc::sim::{DiskConditions, NetConditions, NodeSet, SimCommand, SimDuration};
 use labrpc::{Index, NodeId, Term, Time};
 use std::time::Duration;
+
+/// The final phase does not wait for keys that have longer to live.
+const LONGEST_AWAITED_TTL: Duration = Duration::from_secs(10);
 
 impl PlanRunner {
     /// Executes the three parts of the final phase, unless the plan omits them.
@@ -47,11 +51,45 @@ impl PlanRunner {
         }
         if phase.serve {
             self.lab.note(None, "PHASE verify");
+            let mut working = NodeSet::NONE;
             for healthy in self.healthy_members() {
                 if self.is_majority("verify", healthy) {
                     self.expect_progress(healthy, phase.within.0, "after all faults").await?;
+                    working = working.or(healthy);
                 }
             }
+            self.expect_expiry(working).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the keys with a short time to live have expired, in the groups of these servers.
+    async fn expect_expiry(&mut self, working: NodeSet) -> Result<(), Stop> {
+        let expiring = |runner: &PlanRunner| {
+            runner.lab.with_observer(|monitor: &mut Monitor| monitor.oracles.expiring_keys())
+        };
+        let leader = |runner: &PlanRunner, key: &ExpiringKey| {
+            let group: NodeSet = runner.plan.group_servers(key.group).into_iter().collect();
+            runner.leader_of(group.and(working))
+        };
+        let awaited = expiring(self).into_iter().filter(|key| key.remaining <= LONGEST_AWAITED_TTL);
+        let mut awaited: Vec<_> =
+            awaited.filter_map(|key| Some((leader(self, &key)?, key))).collect();
+        awaited.sort_by_key(|(_, key)| key.within);
+        let start = self.lab.now();
+        for (first_leader, key) in awaited {
+            let is_gone = |runner: &mut PlanRunner| {
+                expiring(runner).iter().all(|other| !other.is_same(&key)).then_some(())
+            };
+            if self.wait_until(start + key.within, is_gone).await.is_some() {
+                continue;
+            }
+            // Time passes unmeasured while a group has no leader.
+            if leader(self, &key) != Some(first_leader) {
+                self.report_unreached(format!("expiry: the leader of group {} changed", key.group));
+                continue;
+            }
+            self.violate("expiry", key.describe_overdue())?;
         }
         Ok(())
     }

@@ -3,17 +3,23 @@
 //! Each client has its own node and runs operations sequentially. Its operations and their
 //! results become the history that the checks judge.
 
+mod commands;
+mod connection;
+mod transactions;
+
+use self::transactions::SeenKeys;
 use super::operation_display::describe_call;
 use super::reports::ClientReport;
 use super::shared::Shared;
 use crate::history::{Call, Expect, Reply};
-use crate::plan::{Client, Knobs, KvOp, Op};
+use crate::plan::{Client, ClientProtocol, Knobs, KvOp, Op};
 use crate::shard::{Controller, ControllerRequest};
-use crate::system::kv::{CallError, ClerkSetup, KvClerk};
+use crate::system::kv::{CallError, ChangesRequest, ClerkReply, ClerkSetup, KvClerk};
 use bytes::Bytes;
 use futures::FutureExt;
+use kvapi::{ChangePage, Txn};
 use labrpc::sim::SimHandle;
-use labrpc::{Env, NodeId, Time};
+use labrpc::{Env, NodeId, Rng, Time};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::future::Future;
@@ -48,8 +54,9 @@ impl KvClient {
         let controller =
             system.as_controller().map(|system| system.controller(self.env.clone(), setup));
         let process = self.number;
-        let mut worker =
-            Worker { client: self, clerk, controller, last_seen: LastSeen::default(), process };
+        let splits = Rng::new(self.shared.plan.seed, &format!("commands of client {process}"));
+        let last_seen = LastSeen::default();
+        let mut worker = Worker { client: self, clerk, controller, last_seen, process, splits };
         worker.client.lab.sleep_until(Time::ZERO + client.from.0).await;
         for op in &client.ops {
             let Op::Kv { after, op } = op else { continue };
@@ -110,12 +117,21 @@ struct Worker {
     last_seen: LastSeen,
     /// The process id of the next operation in the history.
     process: u32,
+    /// Decides where a command of Redis or memcached is split into pieces.
+    splits: Rng,
 }
+
+/// The result of a call. `None`: the run stopped its clients first.
+type CallResult = Option<Result<ClerkReply, CallError>>;
 
 impl Worker {
     async fn execute(&mut self, op: &KvOp) {
         let is_known = match self.last_seen.request(op) {
-            ResolvedOp::Call(call, route) => self.call(call, route).await,
+            ResolvedOp::Call(call, route) => is_known(&self.call(call, route).await),
+            ResolvedOp::Command(protocol, txn) => self.call_via(protocol, txn).await,
+            ResolvedOp::Watch { prefix, store_of, from_now } => {
+                self.watch(prefix, &store_of, from_now).await
+            }
             ResolvedOp::StaleRead(call) => self.read_stale(call).await,
             ResolvedOp::Controller(ask) => self.ask_controller(ask).await,
         };
@@ -126,8 +142,8 @@ impl Worker {
         }
     }
 
-    /// Calls the key/value service. Returns whether the outcome is known.
-    async fn call(&mut self, call: Call, route: Route) -> bool {
+    /// Calls the key/value service.
+    async fn call(&mut self, call: Call, route: Route) -> CallResult {
         let process = self.process;
         self.client.lab.report(&ClientReport::Invoked { process, call: call.clone() });
         let clerk = self.clerk.as_mut().expect("the plan fits the system under test");
@@ -144,17 +160,49 @@ impl Worker {
         if let Some(Ok(answer)) = &result {
             self.last_seen.update(&call, &answer.reply);
         }
-        let (is_known, error) = (is_known(&result), error(&result));
-        self.client.lab.report(&ClientReport::Returned { process, result });
+        let error = error(&result);
+        self.client.lab.report(&ClientReport::Returned { process, result: result.clone() });
         // A service need not support these operations.
-        let is_optional =
-            matches!(call, Call::Cas { .. } | Call::Delete { .. } | Call::Scan { .. });
+        let is_optional = matches!(
+            call,
+            Call::Cas { .. } | Call::Delete { .. } | Call::Scan { .. } | Call::Txn(_)
+        );
         if let Some(error) = error.filter(|error| !is_optional || *error != CallError::Unsupported)
         {
-            let is_write = !matches!(call, Call::Get { .. } | Call::Scan { .. });
-            self.client.failed(describe_call(&call), is_write, error, deadline);
+            self.client.failed(describe_call(&call), !call.is_read(), error, deadline);
         }
-        is_known
+        result
+    }
+
+    /// The shard of a key, if the service has shards.
+    fn shard_of(&self, key: &[u8]) -> Option<u32> {
+        let Shared { system, plan, .. } = &*self.client.shared;
+        system.as_kv()?.shard_of(&plan.knobs, key)
+    }
+
+    /// Reads the next page of changes. Returns true, because a read has no effect.
+    async fn watch(&mut self, prefix: Bytes, store_of: &[u8], from_now: bool) -> bool {
+        let (process, shard) = (self.process, self.shard_of(store_of));
+        let cursor = self.last_seen.watches.entry((shard, prefix.clone())).or_default();
+        let after = if from_now { u64::MAX } else { *cursor };
+        let request = ChangesRequest { shard, prefix, after };
+        let report = ClientReport::ChangesRequested { process, request: request.clone() };
+        self.client.lab.report(&report);
+        let clerk = self.clerk.as_mut().expect("the plan fits the system under test");
+        let deadline = self.client.deadline();
+        match self.client.unless_stopped(clerk.changes(&request, deadline)).await {
+            Some(Ok(reply)) => {
+                *cursor = match reply.page {
+                    ChangePage::Changes { until, .. } => until,
+                    ChangePage::Compacted { oldest } => oldest,
+                };
+                self.client.lab.report(&ClientReport::ChangesReceived { process, request, reply });
+            }
+            // A service need not support watchers.
+            Some(Err(CallError::Unsupported)) | None => {}
+            Some(Err(error)) => self.client.failed(request, false, error, deadline),
+        }
+        true
     }
 
     /// Reads a value that may be out of date. Returns true, because a read has no effect.
@@ -211,6 +259,13 @@ fn error<T>(result: &Option<Result<T, CallError>>) -> Option<CallError> {
 /// An operation of the plan, with the values that it depends on filled in.
 enum ResolvedOp {
     Call(Call, Route),
+    /// A transaction as a command of Redis or memcached.
+    Command(ClientProtocol, Txn),
+    Watch {
+        prefix: Bytes,
+        store_of: Bytes,
+        from_now: bool,
+    },
     StaleRead(Call),
     Controller(ControllerRequest),
 }
@@ -232,6 +287,10 @@ struct LastSeen {
     /// The prefix of the last scan, and the key after which the next page begins. `None`: the next
     /// page begins at the first key with this prefix.
     scan: (Bytes, Option<Bytes>),
+    /// The keys as transactions saw them.
+    in_transactions: SeenKeys,
+    /// The revision after which each watch continues, by shard and prefix.
+    watches: BTreeMap<(Option<u32>, Bytes), u64>,
 }
 
 /// The bytes of a text in a plan. Each character up to U+00FF stands for one byte, and each other
@@ -264,6 +323,14 @@ impl LastSeen {
                 let servers = servers.iter().copied().map(NodeId).collect();
                 return ResolvedOp::Controller(ControllerRequest::SetServers(*group, servers));
             }
+            KvOp::Watch { prefix, store_of, from_now } => {
+                let store_of = bytes(store_of.as_ref().unwrap_or(prefix));
+                return ResolvedOp::Watch { prefix: bytes(prefix), store_of, from_now: *from_now };
+            }
+            KvOp::Txn(planned) => match (planned.via, self.in_transactions.resolve(planned)) {
+                (Some(protocol), txn) => return ResolvedOp::Command(protocol, txn),
+                (None, txn) => Call::Txn(txn),
+            },
             KvOp::GetAnywhere { key, stale: true } => {
                 return ResolvedOp::StaleRead(Call::Get { key: bytes(key) });
             }
@@ -316,6 +383,7 @@ impl LastSeen {
                 let last = items.last().map(|(key, ..)| key).or(after.as_ref());
                 self.scan = (prefix.clone(), last.filter(|_| *more).cloned());
             }
+            (Call::Txn(txn), Reply::Txn(reply)) => self.in_transactions.update(txn, reply),
             _ => {}
         }
     }

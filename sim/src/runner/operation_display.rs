@@ -1,10 +1,13 @@
 //! Operations of a key/value service as text, for traces and violations.
 
-use crate::history::{Call, Expect, History, OpId, Outcome, Reply};
+use crate::history::{
+    Call, Expect, History, OpId, Outcome, Reply, quoted, txn_reply_text, txn_text,
+};
 use crate::lin::Counterexample;
 use crate::shard::ControllerReply;
 use crate::system::kv::{CallError, ClerkReply};
 use bytes::Bytes;
+use kvapi::ChangePage;
 use std::fmt;
 
 /// Bytes as text. Only the end of a long value is shown, because that is where appends change it.
@@ -55,7 +58,25 @@ pub(super) fn describe_call(call: &Call) -> String {
             let after = after.as_ref().map(|key| format!(" after {}", Text(key)));
             format!("scan {}{}, at most {limit} keys", Text(prefix), after.unwrap_or_default())
         }
+        Call::Txn(txn) => txn_text(txn),
     }
+}
+
+pub(super) fn describe_page(page: &ChangePage) -> String {
+    match page {
+        ChangePage::Changes { changes, until, latest } => {
+            let revisions: Vec<u64> = changes.iter().map(|change| change.revision).collect();
+            format!("the changes {revisions:?}, up to revision {until} of {latest}")
+        }
+        ChangePage::Compacted { oldest } => {
+            format!("no changes: compacted up to revision {oldest}")
+        }
+    }
+}
+
+/// A command of Redis or memcached, and its reply.
+pub(super) fn describe_exchange(client: u32, request: &[u8], output: &[u8]) -> String {
+    format!("client {client} sent {} and received {}", quoted(request), quoted(output))
 }
 
 /// The result of an operation. `None`: the run stopped its clients first.
@@ -85,6 +106,7 @@ impl fmt::Display for OperationResult<'_> {
                 let more = if *more { ", and more" } else { "" };
                 write!(f, "{} keys{more} at #{index}", items.len())
             }
+            Some(Ok(Reply::Txn(reply))) => f.write_str(&txn_reply_text(reply)),
             Some(Err(CallError::Refused)) => f.write_str("refused"),
             Some(Err(CallError::Unsupported)) => f.write_str("not supported"),
             Some(Err(CallError::Unknown)) => f.write_str("unknown outcome"),

@@ -4,7 +4,7 @@
 
 use crate::history::Call;
 use crate::shard::{ControllerReply, ControllerRequest};
-use crate::system::kv::{CallError, ClerkReply, ReplicaReply};
+use crate::system::kv::{CallError, ChangesReply, ChangesRequest, ClerkReply, ReplicaReply};
 use bytes::Bytes;
 use labrpc::sim::Observed;
 use labrpc::{Index, NodeId, Term};
@@ -90,6 +90,19 @@ pub(super) enum ClientReport {
         client: u32,
         call: Call,
         reply: ReplicaReply,
+    },
+    /// A watcher asks for changes. Such a read is not part of the history.
+    ChangesRequested { process: u32, request: ChangesRequest },
+    /// A watcher received changes.
+    ChangesReceived { process: u32, request: ChangesRequest, reply: ChangesReply },
+    /// A client sent a command of Redis or memcached, and received the output of the connection.
+    Conversed {
+        /// The number of the client, from 1.
+        client: u32,
+        request: Bytes,
+        output: Bytes,
+        /// What the connection did wrong.
+        flaw: Option<String>,
     },
     /// A clerk gave up an operation that it should have retried.
     GaveUp {

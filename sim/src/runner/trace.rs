@@ -1,6 +1,8 @@
 //! The trace of a run: one line of text for each event.
 
-use super::operation_display::{ControllerResult, OperationResult, describe_call};
+use super::operation_display::{
+    ControllerResult, OperationResult, describe_call, describe_exchange, describe_page,
+};
 use super::reports::{ClientReport, ServiceReport};
 use crate::plan::Plan;
 use crate::system::{DurableChange, MessageSummary, SystemUnderTest};
@@ -281,6 +283,16 @@ fn client(report: &ClientReport) -> (TraceLevel, String) {
             (TraceLevel::All, format!("a client may read at {index}"))
         }
         ClientReport::GaveUp { failure, .. } => (TraceLevel::Milestones, failure.clone()),
+        ClientReport::ChangesRequested { process, request } => {
+            (TraceLevel::Milestones, format!("client {process} asks for {request}"))
+        }
+        ClientReport::ChangesReceived { process, reply, .. } => (
+            TraceLevel::Milestones,
+            format!("client {process} receives {}", describe_page(&reply.page)),
+        ),
+        ClientReport::Conversed { client, request, output, .. } => {
+            (TraceLevel::Milestones, describe_exchange(*client, request, output))
+        }
         ClientReport::StaleRead { client, call, reply } => {
             let result = Ok(reply.answer.clone());
             let (call, result) = (describe_call(call), OperationResult::of(Some(&result)));

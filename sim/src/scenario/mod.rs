@@ -54,6 +54,8 @@ enum Requirement {
     Leases,
     /// Answers reads at followers.
     FollowerReads,
+    /// Executes transactions, expires keys and serves watchers.
+    Transactions,
 }
 
 impl Requirement {
@@ -83,6 +85,7 @@ impl Requirement {
             Requirement::OutdatedPeers => abilities.outdated_peers,
             Requirement::Leases => abilities.leases,
             Requirement::FollowerReads => abilities.follower_reads,
+            Requirement::Transactions => abilities.transactions,
         }
     }
 
@@ -100,6 +103,7 @@ impl Requirement {
             Requirement::OutdatedPeers => "the refusal of peers with outdated disks",
             Requirement::Leases => "leases",
             Requirement::FollowerReads => "reads at followers",
+            Requirement::Transactions => "transactions",
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The lists in a plan from which shrinking removes elements.
 
 use super::fairness::FairnessGuard;
-use crate::plan::{Action, Condition, Plan, Step, Trigger};
+use crate::plan::{Action, Condition, KvOp, Op, Plan, PlannedTxn, Step, Trigger};
 use std::ops::Range;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -14,6 +14,8 @@ pub(super) enum List {
     Clients,
     /// The operations of all clients.
     Ops,
+    /// The guards of all transactions, and their operations after the first.
+    TxnParts,
     /// The steps of the script. A repetition comes before its inner steps.
     Steps,
     /// Clocks that run too fast or too slow.
@@ -28,6 +30,7 @@ impl List {
             List::Reactions => "responses",
             List::Clients => "clients",
             List::Ops => "operations",
+            List::TxnParts => "transactions",
             List::Steps => "steps",
             List::Clocks => "clocks",
         }
@@ -40,6 +43,13 @@ impl List {
             List::Reactions => size.reactions,
             List::Clients => size.clients,
             List::Ops => size.ops,
+            List::TxnParts => {
+                let parts = |op: &KvOp| match op {
+                    KvOp::Txn(txn) => txn.guards.len() + txn.ops.len() - 1,
+                    _ => 0,
+                };
+                plan.service_ops().into_iter().map(parts).sum()
+            }
             List::Steps => size.steps,
             List::Clocks => plan.clocks.len(),
         }
@@ -84,6 +94,12 @@ impl List {
                     left.map(|(client, was_idle)| was_idle || !client.ops.is_empty()).collect();
                 keep_clients(&mut plan, &kept);
             }
+            List::TxnParts => each_txn(&mut plan, &mut |txn| {
+                txn.guards.retain(|_| stays(false));
+                // The first operation stays, because a transaction needs one.
+                let mut is_first = true;
+                txn.ops.retain(|_| std::mem::take(&mut is_first) || stays(false));
+            }),
             List::Steps => keep_steps(&mut plan.script, &mut stays, guard),
             List::Clocks => plan.clocks.retain(|_| stays(false)),
         }
@@ -128,6 +144,20 @@ fn keep_clients(plan: &mut Plan, kept: &[bool]) {
     each_step(&mut plan.script, &mut |step| {
         if let Step::Await { condition: Condition::Completed { client, .. }, .. } = step {
             renumber(client);
+        }
+    });
+}
+
+/// Calls a function with each transaction of a plan.
+fn each_txn(plan: &mut Plan, change: &mut impl FnMut(&mut PlannedTxn)) {
+    for op in plan.clients.iter_mut().flat_map(|client| &mut client.ops) {
+        if let Op::Kv { op: KvOp::Txn(txn), .. } = op {
+            change(txn);
+        }
+    }
+    each_action(plan, &mut |act| {
+        if let Action::Invoke { op: KvOp::Txn(txn), .. } = act {
+            change(txn);
         }
     });
 }

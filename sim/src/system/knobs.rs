@@ -73,6 +73,9 @@ pub struct Knobs {
     pub shards: u32,
     /// Size of one chunk of a shard that moves between groups, in bytes.
     pub shard_chunk: u32,
+    /// How many bytes of its latest changes a store keeps for watchers. In a sharded store, the
+    /// limit applies to each shard.
+    pub change_log_bytes: u32,
 }
 
 impl Default for Knobs {
@@ -103,6 +106,7 @@ impl Default for Knobs {
             shards: 10,
             // Small, so that the move of a shard often needs several chunks.
             shard_chunk: 200,
+            change_log_bytes: 0,
         }
     }
 }

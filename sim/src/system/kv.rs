@@ -6,9 +6,11 @@
 //! checked for linearizability. For this check, the service need not report anything about itself.
 
 use super::Knobs;
-use crate::history::{Call, Reply};
+use crate::history::{Call, Key, Reply, quoted};
 use futures::future::BoxFuture;
+use kvapi::{ChangePage, ClockTick};
 use labrpc::{Env, Index, NodeId, Time};
+use std::fmt;
 
 /// A key/value service that the runner can test.
 pub trait KvSystem: Send + Sync {
@@ -28,6 +30,13 @@ pub trait KvSystem: Send + Sync {
     fn decode_command(&self, group: u32, command: &[u8]) -> Option<LoggedOperation> {
         let _ = (group, command);
         None
+    }
+
+    /// Decodes the ticks in a command that is not an operation of a client. Each tick comes with
+    /// its shard, if the service has shards. The default suits a service without times to live.
+    fn decode_ticks(&self, group: u32, command: &[u8]) -> Vec<(Option<u32>, ClockTick)> {
+        let _ = (group, command);
+        Vec::new()
     }
 
     /// Decodes a query that a server refused
@@ -89,6 +98,39 @@ pub struct ReplicaReply {
     pub stale_from: Option<NodeId>,
 }
 
+/// A watcher's request for the next changes of a store.
+#[derive(Clone, PartialEq, Eq, Debug, Hash)]
+pub struct ChangesRequest {
+    /// The shard, if the service has shards: see [`KvSystem::shard_of`].
+    pub shard: Option<u32>,
+    /// Only the changes of keys with this prefix.
+    pub prefix: Key,
+    /// Only the changes after this revision. `u64::MAX` asks for the current revision.
+    pub after: u64,
+}
+
+impl fmt::Display for ChangesRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the changes of {}", quoted(&self.prefix))?;
+        if let Some(shard) = self.shard {
+            write!(f, " in shard {shard}")?;
+        }
+        match self.after {
+            u64::MAX => f.write_str(" from now on"),
+            after => write!(f, " after revision {after}"),
+        }
+    }
+}
+
+/// The reply to a [`ChangesRequest`].
+#[derive(Clone, PartialEq, Eq, Debug, Hash)]
+pub struct ChangesReply {
+    /// The changes.
+    pub page: ChangePage,
+    /// The last entry that the read has seen. Ignored if the service does not expose its log.
+    pub position: LogPosition,
+}
+
 /// The configuration of a clerk.
 #[derive(Clone, Debug)]
 pub struct ClerkSetup {
@@ -145,6 +187,19 @@ pub trait KvClerk: Send {
             let answer = self.call(call, deadline).await?;
             Ok(ReplicaReply { answer, stale_from: None })
         })
+    }
+
+    /// Reads changes, as a linearizable read. The default suits a service without watchers.
+    ///
+    /// # Errors
+    /// As for [`KvClerk::call`].
+    fn changes<'a>(
+        &'a mut self,
+        request: &'a ChangesRequest,
+        deadline: Time,
+    ) -> BoxFuture<'a, Result<ChangesReply, CallError>> {
+        let _ = (request, deadline);
+        Box::pin(async { Err(CallError::Unsupported) })
     }
 }
 

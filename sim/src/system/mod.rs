@@ -163,4 +163,7 @@ pub struct Capabilities {
     pub leases: bool,
     /// Followers answer reads ([`kv::KvClerk::read_replica`]).
     pub follower_reads: bool,
+    /// The key/value service executes transactions, expires keys and serves watchers, as `kvapi`
+    /// specifies.
+    pub transactions: bool,
 }

@@ -8,7 +8,8 @@
 use super::selector_size::{Scope, max_size, min_size};
 use super::{PlanError, reject};
 use crate::plan::{
-    Action, Condition, DelayedAction, Fault, Knobs, Op, Plan, RuleAction, Selector, Step, Trigger,
+    Action, Condition, DelayedAction, Fault, Knobs, KvOp, Op, Plan, PlannedTtl, RuleAction,
+    Selector, Step, Trigger, Verb,
 };
 use labrpc::sim::{
     DiskConditions, DurationRange, LatencyTail, NetConditions, RunLimits, SimDuration,
@@ -90,6 +91,9 @@ pub(super) fn all(plan: &Plan) -> Checked {
             bounds.span(&place, *after)?;
             let size = if let Op::Write { size, .. } = op { *size } else { 0 };
             command(&place, size)?;
+            if let Op::Kv { op, .. } = op {
+                bounds.service_op(&format!("{place}.op"), op)?;
+            }
             work = work.and(Work { steps: 1, bytes: size.into() });
         }
     }
@@ -333,6 +337,28 @@ impl Bounds<'_> {
         Ok(())
     }
 
+    fn service_op(&self, place: &str, op: &KvOp) -> Checked {
+        let KvOp::Txn(txn) = op else { return Ok(()) };
+        let count = txn.ops.len();
+        if count == 0 || count + txn.guards.len() > kvapi::MAX_BATCH_OPS {
+            let most = kvapi::MAX_BATCH_OPS;
+            let why = format!("{count} operations; must be 1 to {most}, including the guards");
+            return reject(&format!("{place}.txn.ops"), why);
+        }
+        for (at, op) in txn.ops.iter().enumerate() {
+            if let Verb::Set { expire: PlannedTtl::After(ttl), .. }
+            | Verb::Touch(PlannedTtl::After(ttl)) = op.verb
+            {
+                let place = format!("{place}.txn.ops[{at}]");
+                if ttl.0.subsec_nanos() % 1_000_000 != 0 {
+                    return reject(&place, format!("{ttl}; must be whole milliseconds"));
+                }
+                self.span(&place, ttl)?;
+            }
+        }
+        Ok(())
+    }
+
     fn act(&self, place: &str, act: &Action) -> Checked {
         let at = |field: &str| format!("{place}.{field}");
         match act {
@@ -340,6 +366,7 @@ impl Bounds<'_> {
                 within(&at("crash-at.nth"), *nth, 1, u32::MAX)?;
                 back_after.map_or(Ok(()), |span| self.span(&at("crash-at.back_after"), span))
             }
+            Action::Invoke { op, .. } => self.service_op(&at("invoke.op"), op),
             Action::ClockRate { ppm, .. } => clock_rate(&at("clock-rate.ppm"), *ppm),
             Action::ClockJump { by, .. } => self.span(&at("clock-jump.by"), *by),
             Action::Disk { conditions, .. } => self.disk(&at("disk.conditions"), conditions),

@@ -2,6 +2,7 @@
 
 use super::Monitor;
 use crate::oracle::{Fact, Mark, runner_violation};
+use crate::runner::operation_display::describe_exchange;
 use crate::runner::reports::ClientReport;
 use crate::system::kv::CallError;
 use labrpc::sim::EventTime;
@@ -11,7 +12,7 @@ impl Monitor {
         match *report {
             ClientReport::Invoked { process, ref call } => {
                 self.history.invoked(stamp, process, call);
-                self.oracles.operation_invoked(process);
+                self.oracles.operation_invoked(process, call);
             }
             ClientReport::Returned { process, ref result } => {
                 let call = self.history.returned(stamp, process, result.as_ref());
@@ -42,6 +43,19 @@ impl Monitor {
                 let violation =
                     self.oracles.stale_read_completed(stamp, client, call, reply, marks);
                 self.violate_if(violation);
+            }
+            ClientReport::ChangesRequested { process, .. } => {
+                self.oracles.changes_requested(process)
+            }
+            ClientReport::ChangesReceived { process, ref request, ref reply } => {
+                let violation =
+                    self.oracles.changes_received(process, request, reply, &mut self.marks);
+                self.violate_if(violation);
+            }
+            ClientReport::Conversed { flaw: None, .. } => self.marks.hit(Mark::ProtocolReply),
+            ClientReport::Conversed { client, ref request, ref output, flaw: Some(ref flaw) } => {
+                let detail = format!("{}, but {flaw}", describe_exchange(client, request, output));
+                self.violate(runner_violation("protocol", detail, stamp));
             }
             ClientReport::GaveUp { is_write: true, .. }
                 if self.marks.counts()[Mark::SessionEvicted as usize] > 0 => {}

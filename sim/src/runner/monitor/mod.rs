@@ -12,6 +12,7 @@ mod disturbances;
 mod history;
 mod second_process;
 mod shards;
+mod stores;
 mod traffic;
 mod waiters;
 
@@ -23,13 +24,12 @@ use super::Record;
 use super::reports::{ClientReport, ServiceReport};
 use super::trace::{TraceLine, TraceRecorder, describe_fault};
 use super::triggers::Triggers;
-use crate::history::{Call, History};
+use crate::history::History;
 use crate::oracle::{
     Fact, GroupIndex, Oracles, ServiceMarks, Violation, hash_of_command, hash_of_payload,
     recovery_violation, runner_violation,
 };
 use crate::plan::Plan;
-use crate::system::kv::LogPosition;
 use crate::system::{DiskPart, DurableChange, MessageClass, MessageSummary, SystemUnderTest};
 use applied::AppliedEntries;
 use bytes::Bytes;
@@ -431,52 +431,6 @@ impl Monitor {
         }
     }
 
-    fn command_applied(
-        &mut self,
-        stamp: EventTime,
-        group: GroupIndex,
-        index: Index,
-        command: &[u8],
-        executed: bool,
-    ) {
-        let LogPosition { group: number, .. } = group.log_position(index);
-        let Some(entry) = self.system.as_kv().and_then(|kv| kv.decode_command(number, command))
-        else {
-            return;
-        };
-        if executed {
-            let violation = self.oracles.operation_executed(stamp, group, index, &entry);
-            self.violate_if(violation);
-        } else if self.oracles.has_executed(group, index, &entry) {
-            self.marks.operation_duplicated();
-        }
-    }
-
-    fn service_refused(
-        &mut self,
-        stamp: EventTime,
-        group: GroupIndex,
-        index: Index,
-        request: &[u8],
-        is_query: bool,
-    ) {
-        let LogPosition { group: number, .. } = group.log_position(index);
-        let Some(kv) = self.system.as_kv() else { return };
-        let call = if is_query {
-            kv.decode_query(number, request)
-        } else {
-            kv.decode_command(number, request).map(|entry| entry.call)
-        };
-        let violation = match call {
-            // A scan reads several shards. The report does not say which of them the server refused
-            // to read.
-            Some(Call::Scan { .. }) => return self.marks.scan_refused(),
-            Some(call) => self.oracles.operation_refused(stamp, group, index, &call),
-            None => None,
-        };
-        self.violate_if(violation);
-    }
-
     // --- dispatch
 
     /// Dispatches every event except sent and delivered messages.
@@ -500,9 +454,11 @@ impl Monitor {
                 self.disk_changed(stamp, node, DiskPart::Directory, view);
             }
             Observed::Executed { command: SimCommand::ClockRate { node, ppm } } => {
+                self.oracles.clock_rate_changed(*ppm);
                 self.timers_disturbed(stamp, *node, Some(*ppm));
             }
-            Observed::Executed { command: SimCommand::ClockJump { node, .. } } => {
+            Observed::Executed { command: SimCommand::ClockJump { node, by } } => {
+                self.oracles.clock_jumped(*node, by.0);
                 self.timers_disturbed(stamp, *node, None);
             }
             Observed::Executed { command } => {

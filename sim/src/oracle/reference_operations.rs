@@ -1,0 +1,144 @@
+//! What an operation of a transaction returns and does, as the comments in `kvapi` specify it.
+//!
+//! This file shares no code with the stores under test, so that a mistake in one shows against the
+//! other.
+
+use bytes::Bytes;
+use kvapi::{
+    KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpKind, OpResult, OpStatus, Precondition, Ttl, TxnOp,
+};
+
+/// A change of one key.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum KeyEffect {
+    /// Replaces the value. `None`: the key keeps its flags.
+    Put {
+        value: Bytes,
+        flags: Option<u32>,
+        ttl: Ttl,
+    },
+    Append(Bytes),
+    Prepend(Bytes),
+    Touch(Ttl),
+    Delete,
+    Expire,
+}
+
+/// The result of an operation, and its effect if it changes the key. `found` describes the key, if
+/// it exists. The earlier results of the transaction contain `returned` bytes of values.
+pub fn evaluate(
+    op: &TxnOp,
+    found: Option<(KeyInfo, &[u8])>,
+    returned: usize,
+) -> (OpResult, Option<KeyEffect>) {
+    let before = found.map(|(info, _)| info);
+    let value = found.filter(|_| op.returns_value).map(|(_, value)| value);
+    if value.is_some() && returned >= MAX_BATCH_BYTES {
+        return (OpResult { status: OpStatus::ReplyTooLarge, before, value: None }, None);
+    }
+    let (status, effect) = if holds(op.condition, before) {
+        perform(&op.kind, found)
+    } else {
+        (OpStatus::ConditionFailed, None)
+    };
+    (OpResult { status, before, value: value.map(Bytes::copy_from_slice) }, effect)
+}
+
+fn holds(condition: Precondition, key: Option<KeyInfo>) -> bool {
+    match condition {
+        Precondition::Always => true,
+        Precondition::Absent => key.is_none(),
+        Precondition::Present => key.is_some(),
+        Precondition::Version(version) => key.map_or(0, |key| key.version) == version,
+        Precondition::ValueRevision(revision) => {
+            key.is_some_and(|key| key.value_revision == revision)
+        }
+    }
+}
+
+fn perform(kind: &OpKind, found: Option<(KeyInfo, &[u8])>) -> (OpStatus, Option<KeyEffect>) {
+    let old = found.map(|(_, value)| value);
+    let has_ttl = found.is_some_and(|(info, _)| info.ttl_millis.is_some());
+    let effect = match kind {
+        OpKind::Read | OpKind::Touch(Ttl::Keep) => None,
+        OpKind::Delete
+        | OpKind::Set { ttl: Ttl::Millis(0), .. }
+        | OpKind::Touch(Ttl::Millis(0)) => found.map(|_| KeyEffect::Delete),
+        OpKind::Touch(Ttl::Never) if !has_ttl => None,
+        OpKind::Touch(ttl) => found.map(|_| KeyEffect::Touch(*ttl)),
+        OpKind::Set { value, flags, ttl } => {
+            Some(KeyEffect::Put { value: value.clone(), flags: Some(*flags), ttl: *ttl })
+        }
+        OpKind::Append(more) | OpKind::Prepend(more)
+            if old.map_or(0, <[u8]>::len) + more.len() > MAX_VALUE =>
+        {
+            return (OpStatus::ValueTooLarge, None);
+        }
+        OpKind::Append(more) => Some(KeyEffect::Append(more.clone())),
+        OpKind::Prepend(more) => Some(KeyEffect::Prepend(more.clone())),
+        OpKind::Incr(by) => {
+            let sum = |old: i64| old.checked_add(*by).ok_or(OpStatus::Overflow);
+            return count(signed(old).and_then(sum));
+        }
+        OpKind::IncrUnsigned(by) => return count(unsigned(old).map(|old| old.wrapping_add(*by))),
+        OpKind::DecrUnsigned(by) => return count(unsigned(old).map(|old| old.saturating_sub(*by))),
+    };
+    (OpStatus::Done, effect)
+}
+
+fn count(new: Result<impl Into<i128>, OpStatus>) -> (OpStatus, Option<KeyEffect>) {
+    match new.map(Into::into) {
+        Ok(new) => {
+            let value = new.to_string().into();
+            (OpStatus::Counted(new), Some(KeyEffect::Put { value, flags: None, ttl: Ttl::Keep }))
+        }
+        Err(status) => (status, None),
+    }
+}
+
+fn signed(value: Option<&[u8]>) -> Result<i64, OpStatus> {
+    let text = String::from_utf8_lossy(value.unwrap_or(b"0"));
+    let number = text.parse().ok().filter(|number: &i64| number.to_string() == text);
+    number.ok_or(OpStatus::NotANumber)
+}
+
+fn unsigned(value: Option<&[u8]>) -> Result<u64, OpStatus> {
+    // Rust accepts the same forms: leading zeros, and one leading `+`.
+    let text = String::from_utf8_lossy(value.unwrap_or(b"0").trim_ascii());
+    text.parse().map_err(|_| OpStatus::NotANumber)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const INFO: KeyInfo =
+        KeyInfo { len: 0, flags: 0, version: 2, revision: 7, value_revision: 5, ttl_millis: None };
+
+    fn status(kind: OpKind, value: &str) -> OpStatus {
+        evaluate(&TxnOp::new("k", kind), Some((INFO, value.as_bytes())), 0).0.status
+    }
+
+    #[test]
+    fn each_kind_of_counter_has_its_own_form_and_range() {
+        assert_eq!(status(OpKind::Incr(-3), "1"), OpStatus::Counted(-2));
+        assert_eq!(status(OpKind::Incr(i64::MAX), "1"), OpStatus::Overflow);
+        for value in ["", "01", "+1", "-0", " 1"] {
+            assert_eq!(status(OpKind::Incr(1), value), OpStatus::NotANumber, "{value:?}");
+        }
+        assert_eq!(status(OpKind::IncrUnsigned(u64::MAX), " +02\n"), OpStatus::Counted(1));
+        assert_eq!(status(OpKind::DecrUnsigned(3), "2"), OpStatus::Counted(0));
+        assert_eq!(status(OpKind::IncrUnsigned(1), "-1"), OpStatus::NotANumber);
+    }
+
+    #[test]
+    fn a_failed_operation_returns_the_value_unless_the_reply_is_full() {
+        let op = TxnOp::new("k", OpKind::Delete).only_if(Precondition::Absent).returning_value();
+        let outcome = |returned| {
+            let (result, effect) = evaluate(&op, Some((INFO, b"v")), returned);
+            (result.status, result.value, effect)
+        };
+        assert_eq!(outcome(0), (OpStatus::ConditionFailed, Some("v".into()), None));
+        assert_eq!(outcome(MAX_BATCH_BYTES), (OpStatus::ReplyTooLarge, None, None));
+    }
+}
