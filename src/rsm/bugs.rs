@@ -276,7 +276,7 @@ bugs! { ($) rsm OF_REQUESTS
         layer: Service,
         difficulty: Easy,
         rule: "§7: a snapshot contains the whole state",
-        directed: ("kv-keys-expire", "snapshot-matches-log"),
+        directed: ("kv-expiry-after-a-restart", "snapshot-matches-log"),
     }
     /// A time to live counts from the last tick of the store's clock. So the time between that tick
     /// and the write counts too, and the key expires early.

@@ -78,6 +78,11 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
               data",
     },
     SecondaryCheck {
+        check: "protocol",
+        detects: None,
+        reason: "the protocols of Redis and memcached are no lab, and have no planted bugs",
+    },
+    SecondaryCheck {
         check: "checker-inconclusive",
         detects: None,
         reason: "it reports that the linearizability checker ran out of time, which says nothing \

@@ -10,6 +10,7 @@
 use super::builder::PlanBuilder;
 use super::dsl::idle_client;
 use super::kv::load::{Load, Mix};
+use super::kv::transaction_load::add_transactions;
 use super::nemesis::{self, AppliesTo, Nemesis};
 use super::raft::membership;
 use super::{Origin, Scenario, Suite, faults, replacements};
@@ -171,6 +172,7 @@ fn add_store_clients(builder: &mut PlanBuilder, plan: &mut Plan, before: usize) 
             "{servers} servers in each group, {clients} clients, {pinned} more that contact one server each, {keys} keys{edges}, waves of {wave}"
         ),
     );
+    add_transactions(builder, plan);
 }
 
 /// For some seeds, the service keeps fewer sessions than there are clients. The clients then work

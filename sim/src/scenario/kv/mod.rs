@@ -7,6 +7,8 @@ mod extended;
 mod follower_reads;
 pub(super) mod load;
 mod targeted;
+pub(super) mod transaction_load;
+mod transactions;
 
 pub use follower_reads::read_throughput;
 
@@ -27,6 +29,7 @@ pub fn suite(system: Arc<dyn SystemUnderTest>) -> Suite {
         super::swarm::KV_SWARMS,
         targeted::SCENARIOS,
         follower_reads::SCENARIOS,
+        transactions::SCENARIOS,
     ];
     Suite::of(system, all.into_iter().flatten())
 }

@@ -111,7 +111,7 @@ pub(super) fn cluster(builder: &mut PlanBuilder, clients: &[Selector]) -> Plan {
 }
 
 /// Drops the next reply of S1 to a client.
-fn drop_next_reply(plan: &mut Plan) {
+pub(super) fn drop_next_reply(plan: &mut Plan) {
     let (name, classes) = ("lost answer".into(), vec![MessageClass::ClientReply]);
     let (from, to) = (s(1), Selector::All);
     plan.act(Action::Rule {

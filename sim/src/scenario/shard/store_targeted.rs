@@ -5,11 +5,13 @@
 
 use super::store::{G2, G3, KEYS};
 use super::{QUERY_LATEST, join, leave, move_shard};
-use crate::plan::{Action, Client, KvOp, Plan, RuleAction, Selector, Trigger, TriggerEvent};
-use crate::scenario::Scenario;
+use crate::plan::{
+    Action, Client, KvOp, Plan, PlannedOp, PlannedTtl, RuleAction, Selector, Trigger, TriggerEvent,
+};
 use crate::scenario::builder::{ELECTION_TIMEOUT, PlanBuilder};
 use crate::scenario::dsl::idle_client;
 use crate::scenario::kv::load::{Load, Mix};
+use crate::scenario::{Requirement, Scenario};
 use crate::system::MessageClass;
 use labrpc::sim::{DurationRange, SimDuration};
 
@@ -69,6 +71,18 @@ pub const SCENARIOS: &[Scenario] = &[
         "A client sends each append through two clerks; the append must take effect once.",
         repeated_appends,
     ),
+    Scenario::targeted(
+        "shard-expiry-while-shards-move",
+        "All shards move while their keys have a time to live; the keys must expire at the new owner.",
+        expiring_keys_move,
+    )
+    .requires(&[Requirement::RequestKinds, Requirement::Transactions]),
+    Scenario::targeted(
+        "shard-watch-while-shards-move",
+        "A shard moves away and back between the requests of a watcher; the watcher must receive each change once.",
+        watched_shard_moves,
+    )
+    .requires(&[Requirement::RequestKinds, Requirement::Transactions]),
 ];
 
 /// Returns a plan with a controller and `groups` groups. The first group owns all shards. Client 1
@@ -267,5 +281,34 @@ fn repeated_appends(builder: &mut PlanBuilder) -> Plan {
     }
     plan.await_completed(2, 2 * KEYS as u32);
     reads(&mut plan, 2 * KEYS as u32);
+    plan
+}
+
+fn expiring_keys_move(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = filled_cluster(builder, 2);
+    let keys = ["k0", "k1", "k2"];
+    for key in keys {
+        plan.invoke(2, KvOp::txn([PlannedOp::set(key, "1;", PlannedTtl::millis(4_000))]));
+    }
+    plan.await_completed(2, KEYS as u32 + 3);
+    plan.administer([join(&[G3]), leave(&[G2])]).sleep(SimDuration::secs(2));
+    for key in keys {
+        plan.invoke(2, KvOp::txn([PlannedOp::get(key)]));
+    }
+    plan.await_completed(2, KEYS as u32 + 6);
+    plan
+}
+
+fn watched_shard_moves(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = filled_cluster(builder, 2);
+    plan.knobs.change_log_bytes = 1_000;
+    plan.invoke(2, KvOp::watch("k0"));
+    for (round, (from, to)) in (1..).zip([(G2, G3), (G3, G2)]) {
+        plan.invoke(2, KvOp::Append { key: "k0".into(), value: format!("{round};") });
+        plan.await_completed(2, KEYS as u32 + 2 * round);
+        plan.administer([join(&[to]), leave(&[from])]).sleep(SimDuration::secs(2));
+        plan.invoke(2, KvOp::watch("k0"));
+    }
+    plan.await_completed(2, KEYS as u32 + 5);
     plan
 }
