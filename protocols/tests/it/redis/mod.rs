@@ -1,0 +1,5 @@
+//! Tests of the Redis protocol: a comparison with Redis, and tests of what Redis cannot show.
+
+mod differential;
+mod directed;
+mod script;
