@@ -1,4 +1,6 @@
 //! The tests of the protocols, in one binary because linking dominates the build.
 
 mod backend;
+#[path = "../../../fuzz/src/null_backend.rs"]
+mod null_backend;
 mod redis;

@@ -2,4 +2,5 @@
 
 mod differential;
 mod directed;
+mod hostile;
 mod script;
