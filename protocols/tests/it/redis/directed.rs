@@ -1,6 +1,6 @@
 //! What the comparison with Redis cannot show: shards, failures, passing time, and limits.
 
-use super::script::array;
+use super::script::{PASSWORD, RedisScript, array};
 use crate::backend::{MemoryBackend, converse};
 use bytes::BytesMut;
 use futures::FutureExt;
@@ -152,6 +152,16 @@ fn a_reader_cannot_write_even_in_a_pipeline_or_a_transaction() {
 }
 
 #[test]
+fn no_script_of_a_reader_reaches_the_store_with_a_write() {
+    let backend = MemoryBackend::new(1).with_passwords(PASSWORD, "writer");
+    for script in (0..100).map(RedisScript::random) {
+        converse(&mut RedisConnection::new(Arc::default()), &backend, script.pieces());
+    }
+    let submitted = backend.submitted();
+    assert!(submitted.len() > 100 && submitted.iter().all(Txn::is_read_only));
+}
+
+#[test]
 fn an_http_request_ends_the_connection_before_its_body() {
     let backend = MemoryBackend::new(1);
     assert_eq!(RedisClient::new(&backend).ask("POST / HTTP/1.1;;set a 1"), "END");
@@ -183,7 +193,8 @@ fn exec_is_one_transaction_and_fails_after_a_write_of_another_client() {
     assert_eq!(backend.submitted().iter().map(Txn::op_count).collect::<Vec<_>>(), [2]);
     client.ask("watch a");
     other.ask("del a;set a 1");
-    assert_eq!(client.ask("multi;incr b;exec;get b"), "+OK +QUEUED *-1 $1 1");
+    // The second `WATCH` must not hide the change.
+    assert_eq!(client.ask("watch a;multi;incr b;exec;get b"), "+OK +OK +QUEUED *-1 $1 1");
 }
 
 #[test]
