@@ -20,9 +20,9 @@ const COMMANDS: &str = "get set mget mset del exists setnx setex psetex getset g
     strlen incr decr incrby decrby expire pexpire expireat pexpireat ttl pttl persist type scan \
     keys dbsize multi exec discard watch unwatch ping echo select hello auth reset quit info \
     readonly client cluster command config";
-const ARGUMENTS: &str = "a a b c ! ? {a}b 0 1 2 3 -1 9223372036854775807 -9223372036854775808 ex px \
-    exat pxat nx xx get keepttl persist match count type * [^a-c]\\* auth default setname getname \
-    setinfo lib-name id slots shards nodes myid keyslot info docs getkeys help";
+const ARGUMENTS: &str = "a a b c ! ? {a}b 0 1 2 3 -1 9223372036854775807 -9223372036854775808 ex \
+    px exat pxat nx xx get keepttl persist match count type * [^a-c]\\* auth default setname \
+    getname setinfo lib-name id slots shards nodes myid keyslot info docs getkeys help";
 /// The longest line that the parser accepts.
 const MAX_LINE: usize = 64 << 10;
 /// The store has only small values, so the largest reply is that of `EXEC` for other commands.

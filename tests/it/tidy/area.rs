@@ -118,7 +118,12 @@ const AREAS: &[Area] = &[
     // The vocabulary of the stores, and the protocols, which also run in simulations.
     Area { places: &["kvapi/"], world: World::Pure, ..INSIDE },
     Area { places: &["protocols/src/"], may_name: &["futures"], ..INSIDE },
-    Area { places: &["protocols/"], may_name: &["futures", "shardlab"], prints: true, ..AROUND },
+    Area {
+        places: &["protocols/"],
+        may_name: &["futures", "labrpc", "shardlab"],
+        prints: true,
+        ..AROUND
+    },
     // Histories. This package imports only `kvapi`, because both clients and checkers use it.
     Area { places: &["history/"], may_name: &["history"], ..INSIDE },
     // The simulator, which does not know the systems under test. Layers from top to bottom: command

@@ -10,20 +10,22 @@ pub const PASSWORD: &str = "secret";
 // Each list is separated by `|`. In a command, an upper-case letter stands for a random entry of
 // another list: see `ScriptWriter::expand`.
 const CREATING: &str = "set K V|set K V|set K V O|set K V O O|set K V O O O|setnx K V|setex K S V|\
-    psetex K M V|getset K V|mset K V|mset K V K V K V|append K V|incr K|decr K|incrby K V|decrby K V";
+    psetex K M V|getset K V|mset K V|mset K V K V K V|append K V|incr K|decr K|incrby K V|\
+    decrby K V";
 const DELETING: &str = "del K|del K K K|unlink K K|getdel K|expire K S|pexpire K M|expireat K A|\
     pexpireat K B|getex K O|getex K O O";
 const NEUTRAL: &str = "get K|get K|mget K K K|exists K K K|strlen K|ttl K|pttl K|type K|persist K|\
     expire K 700000|getex K|getex K persist";
-const SESSION: &str = "ping|ping V|echo V|select V|hello|hello 2|hello 3|hello 3|hello V|\
-    hello 3 H|hello 2 H H|auth W|auth default W|auth V W|client id|client getname|\
-    client setname V|client|client V|config|config get save|config get SAV? nothing|\
-    config get nothing|command getkeys mset K V K V|command getkeys del K K|command getkeys get K V|\
-    command getkeys ping V|command getkeys V V|command info nothing|cluster slots|cluster keyslot K|\
-    cluster V|readonly|readwrite|asking|info cluster|info nothing|nothing|nothing V L V|L K|\
-    multi|exec|discard|unwatch|reset";
+const SESSION: &str = "ping|ping V|echo V|select V|hello|hello 2|hello 3|hello 3|hello V|hello 3 H|\
+    hello 2 H H|auth W|auth default W|auth V W|client id|client getname|client setname V|client|\
+    client V|config|config get save|config get SAV? nothing|config get nothing|\
+    command getkeys mset K V K V|command getkeys del K K|command getkeys get K V|\
+    command getkeys ping V|command getkeys V V|command info nothing|cluster slots|\
+    cluster keyslot K|cluster V|readonly|readwrite|asking|info cluster|info nothing|nothing|\
+    nothing V L V|L K|multi|exec|discard|unwatch|reset";
 const KEYSPACE: &str = "dbsize|keys P|keys P|scan C count 1000|scan 0 match P count 1000|\
-    scan 0 count 1000 type string|scan 0 type list count 1000|scan 0 count 0|scan 0 count x|scan 0 V";
+    scan 0 count 1000 type string|scan 0 type list count 1000|scan 0 count 0|scan 0 count x|\
+    scan 0 V";
 /// No damage to one byte turns these into commands with a time to live or a normalized reply.
 const BEFORE_DAMAGE: &str = "set K V|get K|echo V|mget K K|append K V";
 
