@@ -13,6 +13,7 @@ mod load_test;
 mod members;
 mod metrics;
 mod operator_errors;
+mod protocols;
 mod recorder;
 mod resource_limits;
 mod sandbox;

@@ -1,0 +1,196 @@
+//! The real clients of Redis and memcached against real nodes.
+
+use crate::sandbox::{Sandbox, TIMEOUT, args, has_tool, text, wait_until};
+use server::{ClusterConfig, ProtocolAddresses};
+use std::fs;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+/// With 16 shards, the key `a` is in the last shard, and `b` in shard 3.
+const SHARD_OF_A: u32 = 15;
+
+fn config(sandbox: &Sandbox) -> ClusterConfig {
+    ClusterConfig::load(&sandbox.root.join("data/cluster.toml")).unwrap()
+}
+
+fn addresses(sandbox: &Sandbox, node: &str) -> ProtocolAddresses {
+    let config = config(sandbox);
+    config.protocols_advertised(config.find(node).unwrap())
+}
+
+fn port(address: &Option<String>) -> &str {
+    address.as_ref().unwrap().rsplit_once(':').unwrap().1
+}
+
+/// Runs a program with this input. Returns whether it succeeded, and the words that it printed.
+fn run(sandbox: &Sandbox, command: &str, input: &str) -> (bool, String) {
+    let words = args(command);
+    let mut command = Command::new(words[0]);
+    command.args(&words[1..]).current_dir(&sandbox.root).env_remove("REDISCLI_AUTH");
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+    child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+    let output = child.wait_with_output().unwrap();
+    let printed = text(&[output.stdout, output.stderr].concat());
+    (output.status.success(), args(&printed).join(" "))
+}
+
+/// Sends commands, which `;` separates, on one connection of redis-cli to a node.
+fn redis(sandbox: &Sandbox, node: &str, options: &str, commands: &str) -> String {
+    let command = format!("redis-cli -p {} {options}", port(&addresses(sandbox, node).redis));
+    run(sandbox, &command, &(commands.replace(';', "\n") + "\n")).1
+}
+
+fn connect(address: &Option<String>, sent: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(address.as_ref().unwrap()).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    stream.write_all(sent.as_bytes()).unwrap();
+    stream
+}
+
+/// Returns everything that a node sends until it closes the connection.
+fn until_closed(mut stream: TcpStream) -> String {
+    let mut received = String::new();
+    stream.read_to_string(&mut received).unwrap();
+    received
+}
+
+/// Moves the shard of the key `a` to a group, unless it is there.
+fn move_a_to(sandbox: &Sandbox, group: u32) {
+    sandbox.run(&args(&format!("cluster move {SHARD_OF_A} {group} --dir data")));
+}
+
+#[test]
+fn every_node_serves_real_clients_of_redis_and_memcached() {
+    if !has_tool("redis-cli", "redis-tools") || !has_tool("memccapable", "libmemcached-tools") {
+        return;
+    }
+    let mut sandbox = Sandbox::new("protocols");
+    let up = sandbox.start_cluster(&args("cluster up --groups 1 --replicas 1 --dir data"), "up");
+    let first = addresses(&sandbox, "m1");
+    let hint = format!("redis-cli -h 127.0.0.1 -p {}\n", port(&first.redis));
+    assert!(sandbox.read("up").contains(&hint), "{}", sandbox.read("up"));
+    check_commands(&sandbox);
+    check_expiry_during_a_move(&sandbox);
+    let load = "-t set,get,incr -n 480 -c 5 -P 4 -q";
+    let (passed, report) =
+        run(&sandbox, &format!("redis-benchmark -p {} {load}", port(&first.redis)), "");
+    let counted = redis(&sandbox, "g2-1", "", "get counter:__rand_int__");
+    assert!(passed && counted == "480", "counted {counted}: {report}");
+    let (passed, report) =
+        run(&sandbox, &format!("memccapable -a -t 60 -p {}", port(&first.memcached)), "");
+    assert!(passed && report.contains("All tests passed"), "{report}");
+    check_the_loss_of_a_group(&sandbox);
+    assert!(sandbox.stop(up, "-TERM").success());
+}
+
+fn check_commands(sandbox: &Sandbox) {
+    assert_eq!(redis(sandbox, "m1", "", "set b 5; incr b; get b"), "OK 6 6");
+    assert_eq!(sandbox.run_ok(&args("kv incr b -2 --dir data")), "4\n");
+    let memcached = connect(&addresses(sandbox, "g1-1").memcached, "get b\r\nquit\r\n");
+    assert_eq!(until_closed(memcached), "VALUE b 0 1\r\n4\r\nEND\r\n");
+    assert!(redis(sandbox, "g1-1", "", "mset a 1 b 2").starts_with("CROSSSLOT "));
+    let replies = redis(sandbox, "m1", "", "multi; set {t}x one; incr {t}y; exec");
+    assert_eq!(replies, "OK QUEUED QUEUED OK 1");
+    assert_eq!(redis(sandbox, "m1", "", "dbsize; keys *"), "3 b {t}x {t}y");
+    let (code, error) = sandbox.run_err(&args("kv incr {t}x --dir data"));
+    assert!(code == 1 && error.contains("not a 64-bit integer"), "{code} {error}");
+}
+
+fn check_expiry_during_a_move(sandbox: &Sandbox) {
+    assert_eq!(sandbox.run_ok(&args("kv put a 1 --ttl 1h --dir data")), "version 1\n");
+    sandbox.run_ok(&args("cluster join 2 --replicas 1 --dir data"));
+    move_a_to(sandbox, 1);
+    let start = Instant::now();
+    assert_eq!(redis(sandbox, "m1", "", "set {a}short 1 px 1500"), "OK");
+    move_a_to(sandbox, 2);
+    // The node of the new group serves Redis clients like the first ones.
+    wait_until("the key expires", || {
+        (redis(sandbox, "g2-1", "", "exists {a}short") == "0").then_some(())
+    });
+    assert!(start.elapsed() >= Duration::from_millis(1_500), "the key has expired early");
+    wait_until("the disk of group 2 has the shard without the expired key", || {
+        let keys = sandbox.run_ok(&args("inspect data/g2-1 --keys"));
+        (keys.lines().any(|line| line == "a\t1") && !keys.contains("short")).then_some(())
+    });
+    let ttl: u32 = redis(sandbox, "g1-1", "", "ttl a").parse().unwrap();
+    assert!((3_000..3_600).contains(&ttl), "{ttl}");
+}
+
+/// Group 2 owns the key `a`, and stops.
+fn check_the_loss_of_a_group(sandbox: &Sandbox) {
+    let [first, second, third] = ["m1", "g1-1", "g2-1"].map(|node| addresses(sandbox, node));
+    let discovers = |nodes: &[&ProtocolAddresses]| {
+        let reply = until_closed(connect(&first.discovery, "get-servers\r\nquit\r\n"));
+        let is_named = |node: &&ProtocolAddresses| {
+            reply.lines().any(|line| Some(line) == node.memcached.as_deref())
+        };
+        (reply.lines().count() == nodes.len() + 1 && nodes.iter().all(is_named)).then_some(())
+    };
+    wait_until("discovery names all nodes", || discovers(&[&first, &second, &third]));
+    // These nodes get a session and a connection to the group, so that they send the next write.
+    for node in ["m1", "g1-1"] {
+        assert_eq!(redis(sandbox, node, "", "set a 1"), "OK");
+    }
+    let mut idle = BufReader::new(connect(&third.redis, "PING\r\n"));
+    idle.read_line(&mut String::new()).unwrap();
+    sandbox.run_ok(&args("cluster stop g2-1 --dir data"));
+    assert_eq!(until_closed(idle.into_inner()), "");
+    let redis_write = connect(&first.redis, "INCR a\r\nPING\r\n");
+    let memcached_write = connect(&second.memcached, "incr a 1\r\nversion\r\n");
+    wait_until("discovery omits the stopped node", || discovers(&[&first, &second]));
+    for (stream, error) in [(redis_write, "-ERR"), (memcached_write, "SERVER_ERROR")] {
+        let reply = until_closed(stream);
+        let is_unknown = reply.starts_with(&format!("{error} outcome unknown"));
+        assert!(is_unknown && reply.lines().count() == 1, "{reply}");
+    }
+}
+
+#[test]
+fn a_protected_cluster_redirects_redis_clients_and_demands_its_token_or_certificates() {
+    if !has_tool("redis-cli", "redis-tools") {
+        return;
+    }
+    let mut sandbox = Sandbox::new("protocols-protected");
+    let command = "cluster up --replicas 1 --tls --redis --redis-redirects --dir data";
+    let up = sandbox.start_cluster(&args(command), "up");
+    assert_eq!(addresses(&sandbox, "m1").memcached, None, "memcached would bypass TLS");
+    for (group, owner, other) in [(1, "g1-1", "g2-1"), (2, "g2-1", "g1-1")] {
+        move_a_to(&sandbox, group);
+        let moved = format!("MOVED 15495 {}", addresses(&sandbox, owner).redis.unwrap());
+        for node in ["m1", other] {
+            wait_until(&moved, || (redis(&sandbox, node, "", "get a") == moved).then_some(()));
+        }
+        let replies = redis(&sandbox, "m1", "-c", "incr a");
+        assert!(replies.ends_with(&format!(" {group}")), "{replies}");
+    }
+    let restart = |change: &dyn Fn(&mut ClusterConfig)| {
+        let mut config = config(&sandbox);
+        change(&mut config);
+        config.save(&sandbox.root.join("data/cluster.toml")).unwrap();
+        sandbox.run(&args("cluster stop g2-1 --dir data"));
+        sandbox.run(&args("cluster restart g2-1 --dir data"))
+    };
+    let refused = restart(&|config| {
+        let node = config.nodes.values_mut().find(|node| node.name == "g2-1").unwrap();
+        node.protocols.redis = Some(format!("0.0.0.0:{}", port(&node.protocols.redis)));
+    });
+    assert!(text(&refused.stderr).contains("other machines could use Redis"), "{refused:?}");
+    let token = sandbox.root.join("data/token");
+    fs::write(&token, "0123456789abcdef").unwrap();
+    assert!(restart(&|config| config.http.token_file = Some(token.clone())).status.success());
+    assert!(redis(&sandbox, "g2-1", "", "get a").starts_with("NOAUTH "));
+    let replies = redis(&sandbox, "g2-1", "", "auth 0123456789abcdeg; get a");
+    assert!(replies.starts_with("WRONGPASS ") && replies.contains(" NOAUTH "), "{replies}");
+    assert_eq!(redis(&sandbox, "g2-1", "", "auth 0123456789abcdef; get a"), "OK 2");
+    assert!(restart(&|config| config.redis.tls = true).status.success());
+    let tls = "--tls --cacert data/tls/ca.pem";
+    let certified = format!("{tls} --cert data/tls/client.pem --key data/tls/client.key");
+    assert_eq!(redis(&sandbox, "g2-1", &format!("{certified} get a"), ""), "2");
+    for options in ["", tls] {
+        assert_ne!(redis(&sandbox, "g2-1", &format!("{options} get a"), ""), "2");
+    }
+    assert!(sandbox.stop(up, "-TERM").success());
+}
