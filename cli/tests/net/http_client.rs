@@ -117,7 +117,7 @@ impl KvBackend for HttpClient {
                 };
                 self.request(&format!("PUT {path}"), &condition, value).await?
             }
-            Call::Delete { .. } | Call::Scan { .. } => {
+            Call::Delete { .. } | Call::Scan { .. } | Call::Txn(_) => {
                 unreachable!("the load has no deletes or scans")
             }
         };

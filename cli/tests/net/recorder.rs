@@ -152,6 +152,7 @@ pub fn command(call: &Call) -> Option<kvraft::KvCommand> {
         Call::Cas { key, expect, value } => {
             kvraft::KvCommand::Cas { key, expect: expected(expect), value }
         }
+        Call::Txn(txn) => kvraft::KvCommand::Batch(vec![txn]),
         Call::Get { .. } | Call::Scan { .. } => return None,
     })
 }
@@ -170,6 +171,10 @@ pub fn reply(reply: kvraft::KvReply) -> Result<Reply, OperationError> {
         kvraft::KvReply::Written { version } => Ok(Reply::Written { version }),
         kvraft::KvReply::Deleted { existed } => Ok(Reply::Deleted { existed }),
         kvraft::KvReply::CasFailed { value, version } => Ok(Reply::CasFailed { value, version }),
+        kvraft::KvReply::Batch(mut replies) => {
+            replies.pop().map(Reply::Txn).ok_or(OperationError::Unknown)
+        }
+        kvraft::KvReply::Ticked => unreachable!("clients send no ticks"),
         kvraft::KvReply::TooLarge(_) | kvraft::KvReply::TokenReused => {
             Err(OperationError::NotExecuted)
         }

@@ -61,7 +61,9 @@ impl RecordedClerk {
             let query = KvQuery::Get { key: call.key().clone() };
             return Ok(match self.0.query(query).await?.1 {
                 KvAnswer::Value { value, version } => Ok(history::Reply::Value { value, version }),
-                KvAnswer::Entries { .. } => Err(OperationError::NotExecuted),
+                KvAnswer::Entries { .. } | KvAnswer::Batch(_) | KvAnswer::Changes(_) => {
+                    Err(OperationError::NotExecuted)
+                }
             });
         };
         Ok(reply(self.0.command(command).await?.1))

@@ -118,6 +118,7 @@ async fn execute(client: &client::Client, call: Call) -> Result<Reply, ClientErr
                 CasResult::Mismatch { value, version } => Reply::CasFailed { value, version },
             })
         }
+        Call::Txn(txn) => client.transact(txn).await.map(Reply::Txn),
         Call::Delete { .. } | Call::Scan { .. } => {
             unreachable!("the load has no deletes or scans")
         }
