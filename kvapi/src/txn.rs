@@ -171,7 +171,7 @@ pub struct OpResult {
 pub enum OpStatus {
     Done,
     /// The counter has this value now.
-    Counted(i128),
+    Counted(#[serde(with = "halves")] i128),
     ConditionFailed,
     /// The value is not a counter of the required form.
     NotANumber,
@@ -182,6 +182,20 @@ pub enum OpStatus {
     /// The operation would return a value, but the earlier results of its transaction already have
     /// [`MAX_BATCH_BYTES`] of values or more.
     ReplyTooLarge,
+}
+
+/// Encodes an `i128` as its high and its low half, because the codec has no 128-bit integers.
+mod halves {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    pub fn serialize<S: Serializer>(number: &i128, serializer: S) -> Result<S::Ok, S::Error> {
+        ((number >> 64) as i64, *number as u64).serialize(serializer)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i128, D::Error> {
+        let (high, low) = <(i64, u64)>::deserialize(deserializer)?;
+        Ok((i128::from(high) << 64) | i128::from(low))
+    }
 }
 
 /// What a store knows about an existing key, besides its value.
