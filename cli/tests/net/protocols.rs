@@ -88,9 +88,10 @@ fn every_node_serves_real_clients_of_redis_and_memcached() {
 
 fn check_commands(sandbox: &Sandbox) {
     assert_eq!(redis(sandbox, "m1", "", "set b 5; incr b; get b"), "OK 6 6");
-    assert_eq!(sandbox.run_ok(&args("kv incr b -2 --dir data")), "4\n");
-    let memcached = connect(&addresses(sandbox, "g1-1").memcached, "get b\r\nquit\r\n");
-    assert_eq!(until_closed(memcached), "VALUE b 0 1\r\n4\r\nEND\r\n");
+    assert_eq!(sandbox.run_ok(&args("kv incr b -8 --dir data")), "-2\n");
+    let commands = format!("get b\r\nset b 0 0 1\r\n0\r\nincr b {}\r\nquit\r\n", u64::MAX);
+    let replies = until_closed(connect(&addresses(sandbox, "g1-1").memcached, &commands));
+    assert_eq!(replies, format!("VALUE b 0 2\r\n-2\r\nEND\r\nSTORED\r\n{}\r\n", u64::MAX));
     assert!(redis(sandbox, "g1-1", "", "mset a 1 b 2").starts_with("CROSSSLOT "));
     let replies = redis(sandbox, "m1", "", "multi; set {t}x one; incr {t}y; exec");
     assert_eq!(replies, "OK QUEUED QUEUED OK 1");
