@@ -49,7 +49,7 @@ use subtle::ConstantTimeEq;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 /// Version of the protocol between nodes, handshake included.
-const VERSION: u16 = 3;
+const VERSION: u16 = 4;
 const MAGIC: [u8; 8] = *b"shardlab";
 /// Magic and version: the part that is the same in all versions.
 const PREAMBLE: usize = 10;

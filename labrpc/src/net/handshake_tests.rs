@@ -224,7 +224,7 @@ fn both_sides_learn_the_other_protocol_version() {
     hello.extend_from_slice(&[5; 100]);
     let (said, heard) = told(&hello);
     assert!(
-        said.starts_with("speaks protocol version 9, but this node speaks version 3"),
+        said.starts_with("speaks protocol version 9, but this node speaks version 4"),
         "{said}"
     );
     assert_eq!(heard.len(), HELLO, "the acceptor sends its own version");
