@@ -280,6 +280,10 @@ impl StateMachine for Kv {
         }
     }
 
+    fn is_internal(command: &KvCommand) -> bool {
+        matches!(command, KvCommand::Tick(_))
+    }
+
     fn query(&self, query: &KvQuery) -> KvAnswer {
         match query {
             KvQuery::Get { key } => {

@@ -180,7 +180,7 @@ pub enum KvAnswer {
         /// True if further keys have the prefix.
         more: bool,
     },
-    /// For [`KvQuery::Batch`]; as [`KvReply::Batch`].
+    /// For [`KvQuery::Batch`]; as [`KvReply::Batch`]. Empty if the batch exceeds a limit.
     Batch(Vec<TxnReply>),
     /// For [`KvQuery::Changes`].
     Changes(ChangePage),

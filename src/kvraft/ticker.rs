@@ -75,34 +75,38 @@ impl<S: Ord + Copy> Ticker<S> {
             return Vec::new();
         }
         // All stores tick together, so that one log entry serves them.
-        stores.iter().filter_map(|(store, status)| self.tick(*store, status.clock)).collect()
+        stores.iter().filter_map(|(store, _)| self.tick(*store)).collect()
     }
 
     /// Starts and stops the stopwatches as the state requires. Returns when the next tick is due;
-    /// `None` if all stores wait for a proposed tick.
+    /// `None` while ticks are in the log.
     fn align(&mut self, stores: &[(S, ClockStatus)], in_log: usize) -> Option<Time> {
         self.stopwatches.retain(|store, _| stores.binary_search_by_key(store, |it| it.0).is_ok());
+        // With overlapping entries, `in_log` might never be 0, and lost commands would go unnoticed.
+        let is_proposed = |(store, status): &(S, ClockStatus)| {
+            self.stopwatches.get(store).is_some_and(|stopwatch| stopwatch.clock > status.clock)
+        };
+        if in_log > 0 && stores.iter().any(is_proposed) {
+            return None;
+        }
         let now = self.env.now();
-        let due = stores.iter().filter_map(|&(store, ClockStatus { clock, due })| {
+        let due = stores.iter().map(|&(store, ClockStatus { clock, due })| {
             let started = Stopwatch { clock, since: now };
             let stopwatch = self.stopwatches.entry(store).or_insert(started);
-            if stopwatch.clock > clock && in_log > 0 {
-                return None;
-            }
             // The proposed tick was lost, or a tick of an earlier leader came first.
             if stopwatch.clock != clock {
                 *stopwatch = started;
             }
             let wait = Duration::from_micros(due.saturating_sub(clock));
-            Some(stopwatch.since + wait.clamp(MIN_TICK, TICK_INTERVAL))
+            stopwatch.since + wait.clamp(MIN_TICK, TICK_INTERVAL)
         });
         due.min()
     }
 
-    /// The tick for the time that has passed; `None` if there is none, or a tick is in the log.
-    fn tick(&mut self, store: S, from: u64) -> Option<(S, ClockTick)> {
-        let stopwatch = self.stopwatches.get_mut(&store).filter(|it| it.clock == from)?;
-        let now = self.env.now();
+    /// The tick for the time that has passed; `None` if there is none.
+    fn tick(&mut self, store: S) -> Option<(S, ClockTick)> {
+        let stopwatch = self.stopwatches.get_mut(&store)?;
+        let (from, now) = (stopwatch.clock, self.env.now());
         // A long interval may be a jump of this server's clock.
         let longest = if bug!(self, ClockJumpCounted) { Duration::MAX } else { MAX_TICK };
         let to = from + now.since(stopwatch.since).min(longest).as_micros() as u64;

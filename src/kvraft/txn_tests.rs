@@ -117,6 +117,7 @@ fn a_time_to_live_begins_at_the_next_tick_and_no_interval_counts_twice() {
     assert_eq!((kv.clock(), ttl(&mut kv, "k")), (5_000, Some(2)));
     tick(&mut kv, 5_000, 6_999);
     assert_eq!(ttl(&mut kv, "k"), Some(1));
+    assert!(Kv::is_internal(&KvCommand::Tick(ClockTick { from: 6_999, to: 7_000 })));
     tick(&mut kv, 6_999, 7_000);
     assert_eq!((kv.len(), kv.clock_status()), (0, None));
 }
@@ -151,6 +152,8 @@ fn a_batch_beyond_a_limit_is_refused() {
     assert!(!is_accepted(set(MAX_VALUE + 1), 1));
     let long_key = vec![set(0).into(), TxnOp::get(vec![0; MAX_KEY + 1]).into()];
     assert!(KvCommand::Batch(long_key).check().is_err());
+    let reads = KvQuery::Batch(vec![TxnOp::get("a").into(); MAX_BATCH_OPS + 1]);
+    assert_eq!(Kv::default().query(&reads), KvAnswer::Batch(Vec::new()));
 }
 
 #[test]

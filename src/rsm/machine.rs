@@ -78,6 +78,11 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
         false
     }
 
+    /// True if only the service's reconciler may propose the command, and no client.
+    fn is_internal(_command: &Self::Command) -> bool {
+        false
+    }
+
     /// Drains the events emitted since the last call. They are not replicated state.
     fn take_events(&mut self) -> Vec<Event> {
         Vec::new()

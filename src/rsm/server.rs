@@ -201,6 +201,9 @@ impl<M: StateMachine> Driver<M> {
                     let command = LogCommand::Register { capacity: self.config.max_sessions };
                     self.submit(OperationKey::Register(request.from, nonce), request, command);
                 }
+                Ok(Request::Operate { command, .. }) if M::is_internal(&command) => {
+                    self.respond(&request, Response::Malformed)
+                }
                 Ok(Request::Operate { session, seq, command }) => {
                     if let Err(error) = M::check_size(&command) {
                         self.respond(&request, Response::TooLarge(error));

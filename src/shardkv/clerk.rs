@@ -123,9 +123,9 @@ impl Clerk {
     }
 
     /// Like [`Clerk::command`], but does not execute the command if another clerk has executed it
-    /// with the same token. Returns the same reply, except that a failed compare-and-set then lacks
-    /// the value. This holds until the shard has executed [`super::MAX_RECEIPTS`] later commands
-    /// with tokens.
+    /// with the same token. Returns the same reply, but without the values that a transaction or a
+    /// failed compare-and-set has read. This holds until the shard has executed
+    /// [`super::MAX_RECEIPTS`] later commands with tokens.
     pub async fn command_once(
         &mut self,
         token: impl Into<Bytes>,

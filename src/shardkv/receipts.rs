@@ -14,6 +14,7 @@ use crate::rsm::digest;
 use crate::rsm::machine::Malformed;
 use crate::rsm::snapshot_codec as codec;
 use bytes::Bytes;
+use kvapi::TxnReply;
 use labrpc::Index;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -68,13 +69,19 @@ impl Receipts {
         index: Index,
         executed: &Executed,
     ) {
-        let reply = match &executed.reply {
+        let mut reply = match &executed.reply {
             // The value can be large, and the program can read it.
             KvReply::CasFailed { version, .. } => {
                 KvReply::CasFailed { value: None, version: *version }
             }
             reply => reply.clone(),
         };
+        if let KvReply::Batch(replies) = &mut reply {
+            for reply in replies {
+                let TxnReply::Committed(results) = reply else { continue };
+                results.iter_mut().for_each(|result| result.value = None);
+            }
+        }
         let executed = Executed { group: executed.group, reply };
         let (nth, command_digest) = (self.next(), digest::of(command));
         let receipt = Receipt { nth, command: command_digest, index, executed };

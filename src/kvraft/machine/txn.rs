@@ -3,6 +3,7 @@
 //! A transaction is part of one log entry, so no other command can come between its operations.
 
 use super::Kv;
+use crate::kvraft::operation::check_batch;
 use crate::rsm::bugs::bug;
 use bytes::Bytes;
 use kvapi::{
@@ -30,8 +31,12 @@ impl Kv {
         })
     }
 
-    /// Like [`Kv::execute_batch`], but every operation counts as a read.
+    /// Like [`Kv::execute_batch`], but every operation counts as a read. Runs no transaction of a
+    /// batch that exceeds a limit, because the reply might not fit into a message.
     pub(super) fn read_batch(&self, batch: &[Txn]) -> Vec<TxnReply> {
+        if check_batch(batch).is_err() {
+            return Vec::new();
+        }
         run_batch(batch, |txn| {
             if self.guards_hold(txn) {
                 run_ops(txn, |op| self.examine(op))

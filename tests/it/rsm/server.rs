@@ -1,7 +1,7 @@
 //! What a server responds and when, and what it appends to the log for that.
 
 use super::sum::{
-    FINISHED_SESSION, LIMIT, REFUSED_SESSION, Sum, SumQuery, SumRequest, SumResponse,
+    FINISHED_SESSION, INTERNAL, LIMIT, REFUSED_SESSION, Sum, SumQuery, SumRequest, SumResponse,
 };
 use super::sum_server::{PEER, SumServer};
 use super::{ms, simulate};
@@ -50,6 +50,8 @@ fn a_leader_refuses_an_invalid_command_without_a_log_entry() {
         let server = SumServer::leader(&lab, ServiceConfig::default()).await;
         let response = server.immediate_response(Request::ApplyIdempotent(1)).await;
         assert_eq!(response, Some(Response::Malformed), "adding 1 is not idempotent");
+        let internal = Request::Operate { session: SessionId(1), seq: 1, command: INTERNAL };
+        assert_eq!(server.immediate_response(internal).await, Some(Response::Malformed));
         let large = Request::Operate { session: SessionId(1), seq: 1, command: LIMIT + 1 };
         let error = TooLarge { size: LIMIT + 1, limit: LIMIT };
         assert_eq!(server.immediate_response(large).await, Some(Response::TooLarge(error)));

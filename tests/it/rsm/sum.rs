@@ -8,6 +8,8 @@ use shardlab::rsm::{
 
 /// The largest number that a command may add.
 pub const LIMIT: u64 = 100;
+/// No client may add this number.
+pub const INTERNAL: u64 = 97;
 /// A service with its own sessions refuses the commands of this session.
 pub const REFUSED_SESSION: SessionId = SessionId(70);
 /// A service with its own sessions has already executed the commands of this session.
@@ -55,6 +57,10 @@ impl<const OWN_SESSIONS: bool> StateMachine for Sum<OWN_SESSIONS> {
 
     fn is_idempotent(number: &u64) -> bool {
         *number == 0
+    }
+
+    fn is_internal(number: &u64) -> bool {
+        *number == INTERNAL
     }
 
     fn query(&self, query: &SumQuery) -> Option<u64> {
