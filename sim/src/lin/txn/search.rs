@@ -4,7 +4,7 @@
 //! relies on unique values to rule out most optional operations. Counters and expiry have no such
 //! values: after one wrong choice, it would try all combinations of the optional operations. This
 //! search goes best first, like the stack algorithm of sequential decoding (Jelinek, 1969). A
-//! configuration gains priority with each required operation, and loses priority with each
+//! configuration gains priority with each return that it passes, and loses priority with each
 //! optional operation that is a poor guess.
 //!
 //! # Correctness
@@ -30,12 +30,23 @@ use kvapi::{MAX_BATCH_BYTES, MAX_VALUE, Ttl};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::rc::Rc;
 
-/// The priority that a required operation adds.
+/// The priority that each passed return adds. Other lifted operations are no progress: the operation
+/// that returns first may have become impossible.
 const PROGRESS: i64 = 2;
 /// The priority that an optional operation costs if a required operation could be lifted instead.
 const UNFORCED: i64 = 4;
 /// The priority that an optional operation costs if it leads no closer to a goal.
 const AIMLESS: i64 = 4;
+/// The priority that an optional operation costs whenever its age doubles. Most operations take
+/// effect soon or never.
+const AGING: i64 = 4;
+/// The priority that an optional operation costs whenever the number of better choices doubles.
+const RANK: i64 = 2;
+/// Up to this number of returns since its invocation, an optional operation has no age.
+const YOUNG: i64 = 8;
+/// The optional operations of a node wait until the priorities have fallen by this much. So the
+/// search first tries other orders of the recent required operations, and wastes no optional one.
+const DELAY: i64 = 60;
 /// The maximum number of compared configurations that differ only in optional operations.
 const MAX_COMPARED: usize = 64;
 
@@ -47,12 +58,6 @@ struct Frontier {
     /// The required operations that may come next. The others before `next` are lifted.
     pending: Vec<usize>,
     keys: Vec<ModelKey>,
-}
-
-impl Frontier {
-    fn lifted(&self) -> usize {
-        self.next - self.pending.len()
-    }
 }
 
 struct SearchNode {
@@ -77,7 +82,7 @@ pub enum Finding {
     LimitReached,
 }
 
-/// The configuration with the most required operations, in a history without a linearization.
+/// The configuration that has passed the most returns, in a history without a linearization.
 pub struct DeadEnd {
     /// The lifted operations.
     pub order: Vec<usize>,
@@ -103,7 +108,7 @@ pub fn search(model: &mut TxnModel, ops: &[Timed<TxnSteps>], memory: usize) -> F
         }
         match candidates {
             Candidates::Required => search.lift_required(node, priority),
-            Candidates::Optional => search.lift_optional(node, priority),
+            Candidates::Optional => search.lift_optional(node, priority + DELAY),
         }
     }
     if search.model.is_incomplete {
@@ -117,13 +122,15 @@ struct BestFirst<'a> {
     ops: &'a [Timed<TxnSteps>],
     /// The number of required operations. They come before the optional ones.
     required: usize,
+    /// Their returns, sorted.
+    returns: Vec<u64>,
     goals: Vec<Vec<KeyGoal>>,
-    /// For each optional operation, the previous one that equals it.
+    /// For each optional operation, the next one that equals it.
     twins: Vec<Option<usize>>,
     /// The least number of bytes that an optional operation adds to a value.
     shortest: usize,
     nodes: Vec<SearchNode>,
-    /// The first node with the most lifted required operations, and then the fewest optional ones.
+    /// The node that has passed the most returns, with the fewest optional operations.
     best: usize,
     /// Priorities and nodes. Of equal priorities, the latest node comes first.
     queue: BinaryHeap<(i64, usize, Candidates)>,
@@ -134,13 +141,16 @@ struct BestFirst<'a> {
 impl<'a> BestFirst<'a> {
     fn new(model: &'a mut TxnModel, ops: &'a [Timed<TxnSteps>]) -> BestFirst<'a> {
         let required = ops.partition_point(|op| op.returned != NEVER);
-        let twin = |op: usize| (required..op).rfind(|other| ops[*other].op == ops[op].op);
+        let twin = |op: usize| (op + 1..ops.len()).find(|other| ops[*other].op == ops[op].op);
         let added = |step: &KeyStep| match step.effect {
             StepEffect::Append(part) | StepEffect::Prepend(part) => Some(part.len),
             _ => None,
         };
         let optional_steps = ops[required..].iter().flat_map(|op| op.op.steps());
+        let mut returns: Vec<u64> = ops[..required].iter().map(|op| op.returned).collect();
+        returns.sort_unstable();
         BestFirst {
+            returns,
             goals: goals(model.counts_versions.len(), &ops[..required], &model.values),
             twins: (required..ops.len()).map(twin).collect(),
             shortest: optional_steps.filter_map(added).min().unwrap_or(1),
@@ -155,7 +165,7 @@ impl<'a> BestFirst<'a> {
         }
     }
 
-    /// Adds a configuration. Returns false if it is dead.
+    /// Adds a configuration. `priority` is that of its origin. Returns false if it is dead.
     fn add(
         &mut self,
         mut frontier: Frontier,
@@ -171,7 +181,8 @@ impl<'a> BestFirst<'a> {
         }
         let is_alive = self.outdated(&frontier).is_none();
         let rank = |frontier: &Frontier, optional: &[u64]| {
-            (frontier.lifted(), optional.iter().map(|word| word.count_zeros()).sum::<u32>())
+            let spared: u32 = optional.iter().map(|word| word.count_zeros()).sum();
+            (self.first_return(frontier), spared, frontier.next - frontier.pending.len())
         };
         let best = self.nodes.get(self.best).map(|best| rank(&best.frontier, &best.optional));
         let is_best = best < Some(rank(&frontier, &optional));
@@ -199,6 +210,9 @@ impl<'a> BestFirst<'a> {
             self.best = self.nodes.len();
         }
         if is_alive {
+            let passed = |frontier| self.returns_before(self.first_return(frontier));
+            let before = origin.map_or(0, |(node, _)| passed(&self.nodes[node].frontier));
+            let priority = priority + PROGRESS * (passed(&frontier) - before);
             self.queue.push((priority, self.nodes.len(), Candidates::Required));
         }
         self.nodes.push(SearchNode { frontier, optional, origin });
@@ -208,6 +222,10 @@ impl<'a> BestFirst<'a> {
     /// An operation that was invoked after this event cannot come next.
     fn first_return(&self, frontier: &Frontier) -> u64 {
         frontier.pending.iter().map(|op| self.ops[*op].returned).min().unwrap_or(NEVER)
+    }
+
+    fn returns_before(&self, event: u64) -> i64 {
+        self.returns.partition_point(|returned| *returned < event) as i64
     }
 
     /// A pending operation that saw a revision that has passed (rule 2).
@@ -237,11 +255,11 @@ impl<'a> BestFirst<'a> {
         for (op, keys) in choices.into_iter().rev() {
             let pending = frontier.pending.iter().copied().filter(|other| *other != op).collect();
             let after = Frontier { next: frontier.next, pending, keys };
-            has_choice |= self.add(after, optional.clone(), Some((node, op)), priority + PROGRESS);
+            has_choice |= self.add(after, optional.clone(), Some((node, op)), priority);
         }
         if !is_read {
             let cost = if has_choice { UNFORCED } else { 0 };
-            self.queue.push((priority - cost, node, Candidates::Optional));
+            self.queue.push((priority - cost - DELAY, node, Candidates::Optional));
         }
     }
 
@@ -254,23 +272,33 @@ impl<'a> BestFirst<'a> {
         let outlook = self.outlook(&frontier, remaining());
         let first_return = self.first_return(&frontier);
         let mut choices = Vec::new();
-        for op in remaining().take_while(|op| ops[*op].invoked <= first_return) {
+        let is_invoked = |op: &usize| ops[*op].invoked <= first_return;
+        let mut is_twin = vec![false; self.twins.len()];
+        for op in remaining().take_while(is_invoked) {
+            // Rule 4. The operation stands for its twins, so the last of them has the age.
+            let next_twin = |op: &usize| self.twins[op - required].filter(is_invoked);
+            if is_twin[op - required] {
+                continue;
+            }
+            let twins = std::iter::successors(Some(op), next_twin);
+            let last = twins.inspect(|twin| is_twin[twin - required] = true).last().unwrap_or(op);
+            let age = self.returns_before(first_return) - self.returns_before(ops[last].invoked);
             let steps = &ops[op].op;
-            if self.twins[op - required].is_some_and(remains) // rule 4
-                || !steps.steps().iter().any(|step| outlook[step.key].is_due)
-            {
+            if !steps.steps().iter().any(|step| outlook[step.key].is_due) {
                 continue;
             }
             for keys in self.model.results(&frontier.keys, steps) {
                 if let Some(gain) = self.gain(&outlook, &frontier.keys, &keys) {
-                    choices.push((gain, !writes_visibly(steps), op, keys));
+                    let cost = AGING * i64::from((age / YOUNG + 1).ilog2())
+                        + if gain > 0 { 0 } else { AIMLESS };
+                    choices.push((cost, gain, !writes_visibly(steps), op, keys));
                 }
             }
         }
-        choices.sort_unstable_by_key(|(gain, is_spare, op, _)| (*gain, *is_spare, *op));
+        choices.sort_unstable_by_key(|(cost, gain, is_spare, op, _)| (-*cost, *gain, *is_spare, *op));
         let count = choices.len();
-        for (nth, (gain, _, op, keys)) in choices.into_iter().enumerate() {
-            let cost = 2 * i64::from((count - nth).ilog2()) + if gain > 0 { 0 } else { AIMLESS };
+        for (nth, (cost, _, _, op, keys)) in choices.into_iter().enumerate() {
+            let cost = cost + RANK * i64::from((count - nth).ilog2());
             let mut lifted = optional.to_vec();
             lifted[(op - required) / 64] |= 1 << ((op - required) % 64);
             let after = Frontier { next: frontier.next, pending: frontier.pending.clone(), keys };

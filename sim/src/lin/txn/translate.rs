@@ -167,7 +167,13 @@ impl Translator<'_> {
             Precondition::Version(version) => KeyTest::Version(version),
             Precondition::ValueRevision(revision) => KeyTest::ValueRevision(revision),
         };
-        let seen = result.map_or(Some(Sighting::default()), |result| self.seen(op, result))?;
+        let mut seen = result.map_or(Some(Sighting::default()), |result| self.seen(op, result))?;
+        // The search aims for the versions that it knows in advance.
+        if let (KeyTest::Version(version), Some(OpResult { status, .. })) = (test, result)
+            && matches!(status, OpStatus::Done | OpStatus::Counted(_))
+        {
+            seen.version = seen.version.or(Some(version));
+        }
         Some(KeyStep {
             test,
             effect: self.effect(&op.kind, result.is_some()),
