@@ -121,18 +121,10 @@ impl<'h, S: Spec> Decision<'h, S> {
         let mut search = Search::default();
         let mut partition = Partition::default();
         let (mut violated, mut undecided) = (Vec::new(), 0);
-        let mut is_decided = vec![false; partitions.len()];
-        let mut windows = Vec::new();
-        for keys in partitions.components().iter().filter(|_| S::HAS_TRANSACTIONS) {
-            keys.iter().for_each(|key| is_decided[*key] = true);
-            match KeyComponent::of(&partitions, keys).check(history, limits.memory) {
-                ComponentVerdict::Ok => {}
-                ComponentVerdict::Violated(window) => windows.push(window),
-                ComponentVerdict::LimitReached => undecided += keys.len(),
-            }
-        }
-        let in_component = windows.into_iter().min_by_key(|window| window.to);
-        for key in (0..partitions.len()).filter(|key| !is_decided[*key]) {
+        let mut open = if S::HAS_TRANSACTIONS { partitions.components() } else { Vec::new() };
+        let mut is_alone = vec![true; partitions.len()];
+        open.iter().flatten().for_each(|key| is_alone[*key] = false);
+        for key in (0..partitions.len()).filter(|key| is_alone[*key]) {
             partitions.fill(key, &mut partition);
             let (hard, searched) = run(spec, &partition, &mut search, limits);
             match searched {
@@ -141,6 +133,22 @@ impl<'h, S: Spec> Decision<'h, S> {
                 SearchResult::LimitReached => undecided += 1,
             }
         }
+        let mut windows = Vec::new();
+        for memory in [limits.memory.min(EASY_COMPONENT_MEMORY), limits.memory] {
+            open.retain(|keys| match KeyComponent::of(&partitions, keys).check(history, memory) {
+                ComponentVerdict::Ok => false,
+                ComponentVerdict::Violated(window) => {
+                    windows.push(window);
+                    false
+                }
+                ComponentVerdict::LimitReached => true,
+            });
+            if memory == limits.memory || !violated.is_empty() || !windows.is_empty() {
+                break;
+            }
+        }
+        undecided += open.iter().map(Vec::len).sum::<usize>();
+        let in_component = windows.into_iter().min_by_key(|window| window.to);
         Decision { history, spec, limits, partitions, search, violated, in_component, undecided }
     }
 
@@ -182,6 +190,8 @@ impl<'h, S: Spec> Decision<'h, S> {
 
 /// If a search needs more memory than this, it runs again with preprocessing.
 const EASY_MEMORY: usize = 1 << 20;
+/// If a component needs more memory than this, it gets it only if no other violation is found.
+const EASY_COMPONENT_MEMORY: usize = 16 << 20;
 
 /// Searches one partition. Also returns whether the search was expensive and needed preprocessing.
 fn run<'h, S: Spec>(

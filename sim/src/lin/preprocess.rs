@@ -10,7 +10,7 @@ use super::search::Timed;
 
 /// The state that an operation requires the key to have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Precondition {
+enum RequiredState {
     Absent,
     Present,
     Exactly(ContentId),
@@ -118,13 +118,13 @@ impl<'h> KvModel<'h> {
         let State { content, version: now } = state;
         Some(match required {
             // Only a delete leads to absence, and a delete needs no earlier optional operation.
-            Precondition::Absent => content == ABSENT,
-            Precondition::Present if version.is_none() => content != ABSENT,
-            Precondition::Present | Precondition::Anything => match version {
+            RequiredState::Absent => content == ABSENT,
+            RequiredState::Present if version.is_none() => content != ABSENT,
+            RequiredState::Present | RequiredState::Anything => match version {
                 Some(version) => now <= version,
                 None => self.uses_versions || !matches!(op, KvOp::Put { .. } | KvOp::Impossible),
             },
-            Precondition::Exactly(goal) => {
+            RequiredState::Exactly(goal) => {
                 let (few, _) = tree.token_counts(goal);
                 let (on_the_way, rest) = if content == goal {
                     (true, Some(0))
@@ -160,26 +160,26 @@ impl<'h> KvModel<'h> {
     }
 
     /// The state and the version that an operation requires, as far as they are known.
-    fn precondition(tree: &Tree<'h>, op: &KvOp<'h>) -> (Precondition, Option<u64>) {
+    fn precondition(tree: &Tree<'h>, op: &KvOp<'h>) -> (RequiredState, Option<u64>) {
         let version = Self::required_version(op);
         let required = match *op {
             KvOp::Read { value: None, .. }
             | KvOp::CasValue { expect: None, succeeded: true, .. }
             | KvOp::CasVersion { expect: 0, succeeded: true, .. }
-            | KvOp::Delete { existed: Some(false) } => Precondition::Absent,
+            | KvOp::Delete { existed: Some(false) } => RequiredState::Absent,
             KvOp::Read { value: Some(value), .. }
             | KvOp::CasValue { expect: Some(value), succeeded: true, .. } => {
-                Precondition::Exactly(tree.observed_node(value))
+                RequiredState::Exactly(tree.observed_node(value))
             }
             KvOp::CasVersion { succeeded: true, .. } | KvOp::Delete { existed: Some(true) } => {
-                Precondition::Present
+                RequiredState::Present
             }
             KvOp::Append { value, .. } => match tree.before(value.result) {
-                UNKNOWN_CONTENT => Precondition::Anything,
-                ABSENT => Precondition::Absent,
-                before => Precondition::Exactly(before),
+                UNKNOWN_CONTENT => RequiredState::Anything,
+                ABSENT => RequiredState::Absent,
+                before => RequiredState::Exactly(before),
             },
-            _ => Precondition::Anything,
+            _ => RequiredState::Anything,
         };
         (required, version)
     }

@@ -295,7 +295,8 @@ impl<'a> BestFirst<'a> {
                 }
             }
         }
-        choices.sort_unstable_by_key(|(cost, gain, is_spare, op, _)| (-*cost, *gain, *is_spare, *op));
+        choices
+            .sort_unstable_by_key(|(cost, gain, is_spare, op, _)| (-*cost, *gain, *is_spare, *op));
         let count = choices.len();
         for (nth, (cost, _, _, op, keys)) in choices.into_iter().enumerate() {
             let cost = cost + RANK * i64::from((count - nth).ilog2());
