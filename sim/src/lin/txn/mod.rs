@@ -3,6 +3,7 @@
 //! Keys that share a transaction belong to the same *component*. A component is one object, so a
 //! history is linearizable if each component is, and each other key.
 
+mod agenda;
 mod goals;
 mod model;
 mod search;

@@ -3,13 +3,11 @@
 //! The terms are those of [`lin::search`](crate::lin::search). That search goes depth first, and
 //! relies on unique values to rule out most optional operations. Counters and expiry have no such
 //! values: after one wrong choice, it would try all combinations of the optional operations. This
-//! search goes best first, like the stack algorithm of sequential decoding (Jelinek, 1969). A
-//! configuration gains priority with each return that it passes, and loses priority with each
-//! optional operation that is a poor guess.
+//! search goes best first: it keeps all open choices on an [agenda](super::agenda).
 //!
 //! # Correctness
 //!
-//! Priorities change only the order of the search. The following rules skip choices. Each keeps
+//! Costs change only the order of the search. The following rules skip choices. Each keeps
 //! the first choice of some linearization with the fewest optional operations.
 //!
 //! 1. **Reads go first.** A required operation that changes nothing is lifted as soon as it can be.
@@ -23,30 +21,24 @@
 //!    the key will be deleted or expire before. An optional operation is useless if that holds for
 //!    each key that it changes, unless it brings this about or other optional operations test it.
 
+use super::agenda::{Candidates, SearchAgenda, SearchTask};
 use super::goals::{KeyGoal, goals};
 use super::model::{KeyStep, KeyTest, ModelKey, StepEffect, TxnModel, TxnSteps};
 use crate::lin::{NEVER, Timed};
 use kvapi::{MAX_BATCH_BYTES, MAX_VALUE, Ttl};
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-/// The priority that each passed return adds. Other lifted operations are no progress: the operation
-/// that returns first may have become impossible.
-const PROGRESS: i64 = 2;
-/// The priority that an optional operation costs if a required operation could be lifted instead.
+/// The cost of an optional operation if a required operation could be lifted instead.
 const UNFORCED: i64 = 4;
-/// The priority that an optional operation costs if it leads no closer to a goal.
+/// The cost of an optional operation that leads no closer to a goal.
 const AIMLESS: i64 = 4;
-/// The priority that an optional operation costs whenever its age doubles. Most operations take
-/// effect soon or never.
+/// The cost of each doubling of the age of an optional operation: most take effect soon or never.
 const AGING: i64 = 4;
-/// The priority that an optional operation costs whenever the number of better choices doubles.
-const RANK: i64 = 2;
 /// Up to this number of returns since its invocation, an optional operation has no age.
-const YOUNG: i64 = 8;
-/// The optional operations of a node wait until the priorities have fallen by this much. So the
-/// search first tries other orders of the recent required operations, and wastes no optional one.
-const DELAY: i64 = 60;
+const YOUNG: usize = 8;
+/// The cost of each doubling of the number of better optional operations.
+const RANK: i64 = 2;
 /// The maximum number of compared configurations that differ only in optional operations.
 const MAX_COMPARED: usize = 64;
 
@@ -66,13 +58,6 @@ struct SearchNode {
     optional: Rc<[u64]>,
     /// The previous node, and the operation that was lifted there.
     origin: Option<(usize, usize)>,
-}
-
-/// The operations that the search tries next at a node. Most nodes never need the optional ones.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Candidates {
-    Required,
-    Optional,
 }
 
 /// The result of a search.
@@ -99,16 +84,16 @@ pub fn search(model: &mut TxnModel, ops: &[Timed<TxnSteps>], memory: usize) -> F
     let mut search = BestFirst::new(model, ops);
     let optional = vec![0; (ops.len() - search.required).div_ceil(64)].into();
     search.add(Frontier { next: 0, pending: Vec::new(), keys }, optional, None, 0);
-    while let Some((priority, node, candidates)) = search.queue.pop() {
+    while let Some(task) = search.agenda.pop() {
         if search.nodes[search.best].frontier.pending.is_empty() {
             return Finding::Linearizable;
         }
         if search.bytes + search.model.values.bytes() > memory {
             return Finding::LimitReached;
         }
-        match candidates {
-            Candidates::Required => search.lift_required(node, priority),
-            Candidates::Optional => search.lift_optional(node, priority + DELAY),
+        match task.candidates {
+            Candidates::Required => search.lift_required(task),
+            Candidates::Optional => search.lift_optional(task),
         }
     }
     if search.model.is_incomplete {
@@ -132,8 +117,7 @@ struct BestFirst<'a> {
     nodes: Vec<SearchNode>,
     /// The node that has passed the most returns, with the fewest optional operations.
     best: usize,
-    /// Priorities and nodes. Of equal priorities, the latest node comes first.
-    queue: BinaryHeap<(i64, usize, Candidates)>,
+    agenda: SearchAgenda,
     visited: BTreeMap<Rc<Frontier>, BTreeSet<Rc<[u64]>>>,
     bytes: usize,
 }
@@ -159,19 +143,19 @@ impl<'a> BestFirst<'a> {
             required,
             nodes: Vec::new(),
             best: 0,
-            queue: BinaryHeap::new(),
+            agenda: SearchAgenda::default(),
             visited: BTreeMap::new(),
             bytes: 0,
         }
     }
 
-    /// Adds a configuration. `priority` is that of its origin. Returns false if it is dead.
+    /// Adds a configuration. Returns false if it is dead.
     fn add(
         &mut self,
         mut frontier: Frontier,
         optional: Rc<[u64]>,
         origin: Option<(usize, usize)>,
-        priority: i64,
+        cost: i64,
     ) -> bool {
         while frontier.next < self.required
             && self.ops[frontier.next].invoked <= self.first_return(&frontier)
@@ -204,16 +188,15 @@ impl<'a> BestFirst<'a> {
                 Rc::new(frontier)
             }
         };
-        self.bytes += 200 + size_of_val(&*optional);
+        self.bytes += 240 + size_of_val(&*optional);
         self.visited.entry(frontier.clone()).or_default().insert(optional.clone());
         if is_best {
             self.best = self.nodes.len();
         }
         if is_alive {
-            let passed = |frontier| self.returns_before(self.first_return(frontier));
-            let before = origin.map_or(0, |(node, _)| passed(&self.nodes[node].frontier));
-            let priority = priority + PROGRESS * (passed(&frontier) - before);
-            self.queue.push((priority, self.nodes.len(), Candidates::Required));
+            let (node, level) =
+                (self.nodes.len(), self.returns_before(self.first_return(&frontier)));
+            self.agenda.push(SearchTask { node, candidates: Candidates::Required, level, cost });
         }
         self.nodes.push(SearchNode { frontier, optional, origin });
         is_alive
@@ -224,8 +207,8 @@ impl<'a> BestFirst<'a> {
         frontier.pending.iter().map(|op| self.ops[*op].returned).min().unwrap_or(NEVER)
     }
 
-    fn returns_before(&self, event: u64) -> i64 {
-        self.returns.partition_point(|returned| *returned < event) as i64
+    fn returns_before(&self, event: u64) -> usize {
+        self.returns.partition_point(|returned| *returned < event)
     }
 
     /// A pending operation that saw a revision that has passed (rule 2).
@@ -236,8 +219,8 @@ impl<'a> BestFirst<'a> {
         frontier.pending.iter().copied().find(|op| self.ops[*op].op.steps().iter().any(is_past))
     }
 
-    fn lift_required(&mut self, node: usize, priority: i64) {
-        let SearchNode { frontier, optional, .. } = &self.nodes[node];
+    fn lift_required(&mut self, task: SearchTask) {
+        let SearchNode { frontier, optional, .. } = &self.nodes[task.node];
         let (frontier, optional) = (frontier.clone(), optional.clone());
         let mut pending = frontier.pending.clone();
         pending.sort_by_key(|op| self.ops[*op].returned);
@@ -255,16 +238,16 @@ impl<'a> BestFirst<'a> {
         for (op, keys) in choices.into_iter().rev() {
             let pending = frontier.pending.iter().copied().filter(|other| *other != op).collect();
             let after = Frontier { next: frontier.next, pending, keys };
-            has_choice |= self.add(after, optional.clone(), Some((node, op)), priority);
+            has_choice |= self.add(after, optional.clone(), Some((task.node, op)), task.cost);
         }
         if !is_read {
-            let cost = if has_choice { UNFORCED } else { 0 };
-            self.queue.push((priority - cost - DELAY, node, Candidates::Optional));
+            let cost = task.cost + if has_choice { UNFORCED } else { 0 };
+            self.agenda.push(SearchTask { candidates: Candidates::Optional, cost, ..task });
         }
     }
 
-    fn lift_optional(&mut self, node: usize, priority: i64) {
-        let SearchNode { frontier, optional, .. } = &self.nodes[node];
+    fn lift_optional(&mut self, task: SearchTask) {
+        let SearchNode { frontier, optional, .. } = &self.nodes[task.node];
         let (frontier, optional) = (frontier.clone(), optional.clone());
         let (ops, required) = (self.ops, self.required);
         let remains = |op: usize| optional[(op - required) / 64] & 1 << ((op - required) % 64) == 0;
@@ -282,7 +265,7 @@ impl<'a> BestFirst<'a> {
             }
             let twins = std::iter::successors(Some(op), next_twin);
             let last = twins.inspect(|twin| is_twin[twin - required] = true).last().unwrap_or(op);
-            let age = self.returns_before(first_return) - self.returns_before(ops[last].invoked);
+            let age = task.level - self.returns_before(ops[last].invoked);
             let steps = &ops[op].op;
             if !steps.steps().iter().any(|step| outlook[step.key].is_due) {
                 continue;
@@ -303,7 +286,7 @@ impl<'a> BestFirst<'a> {
             let mut lifted = optional.to_vec();
             lifted[(op - required) / 64] |= 1 << ((op - required) % 64);
             let after = Frontier { next: frontier.next, pending: frontier.pending.clone(), keys };
-            self.add(after, lifted.into(), Some((node, op)), priority - cost);
+            self.add(after, lifted.into(), Some((task.node, op)), task.cost + cost);
         }
     }
 
