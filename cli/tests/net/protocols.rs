@@ -1,6 +1,6 @@
 //! The real clients of Redis and memcached against real nodes.
 
-use crate::sandbox::{Sandbox, TIMEOUT, args, has_tool, text, wait_until};
+use crate::sandbox::{Sandbox, TIMEOUT, args, free_http_ports, has_tool, text, wait_until};
 use server::{ClusterConfig, ProtocolAddresses};
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -68,19 +68,25 @@ fn every_node_serves_real_clients_of_redis_and_memcached() {
         return;
     }
     let mut sandbox = Sandbox::new("protocols");
-    let up = sandbox.start_cluster(&args("cluster up --groups 1 --replicas 1 --dir data"), "up");
+    let http = free_http_ports();
+    let command = format!("cluster up --groups 1 --replicas 1 --http {http} --dir data");
+    let up = sandbox.start_cluster(&args(&command), "up");
     let first = addresses(&sandbox, "m1");
     let hint = format!("redis-cli -h 127.0.0.1 -p {}\n", port(&first.redis));
     assert!(sandbox.read("up").contains(&hint), "{}", sandbox.read("up"));
     check_commands(&sandbox);
+    check_metrics(http + 1);
     check_expiry_during_a_move(&sandbox);
     let load = "-t set,get,incr -n 480 -c 5 -P 4 -q";
     let (passed, report) =
         run(&sandbox, &format!("redis-benchmark -p {} {load}", port(&first.redis)), "");
     let counted = redis(&sandbox, "g2-1", "", "get counter:__rand_int__");
     assert!(passed && counted == "480", "counted {counted}: {report}");
-    let (passed, report) =
-        run(&sandbox, &format!("memccapable -a -t 60 -p {}", port(&first.memcached)), "");
+    let (passed, report) = run(
+        &sandbox,
+        &format!("memccapable -a -t 60 -h 127.0.0.1 -p {}", port(&first.memcached)),
+        "",
+    );
     assert!(passed && report.contains("All tests passed"), "{report}");
     check_the_loss_of_a_group(&sandbox);
     assert!(sandbox.stop(up, "-TERM").success());
@@ -98,6 +104,16 @@ fn check_commands(sandbox: &Sandbox) {
     assert_eq!(redis(sandbox, "m1", "", "dbsize; keys *"), "3 b {t}x {t}y");
     let (code, error) = sandbox.run_err(&args("kv incr {t}x --dir data"));
     assert!(code == 1 && error.contains("not a 64-bit integer"), "{code} {error}");
+}
+
+/// The first node has served one `INCR` so far.
+fn check_metrics(port: u16) {
+    let sample = r#"interface="redis",command="incr",outcome="ok"} 1"#;
+    wait_until("the metrics count the command", || {
+        let address = Some(format!("127.0.0.1:{port}"));
+        let metrics = until_closed(connect(&address, "GET /metrics HTTP/1.0\r\n\r\n"));
+        metrics.lines().any(|line| line.ends_with(sample)).then_some(())
+    });
 }
 
 fn check_expiry_during_a_move(sandbox: &Sandbox) {
