@@ -3,6 +3,7 @@
 use super::target::ClusterArgs;
 use super::tls_args::TlsArgs;
 use super::value::{InputValues, ValueArgs};
+use super::watch::{WatchArgs, watch};
 use super::{CliError, CliResult, block_on, positive_duration, print, shell};
 use bytes::Bytes;
 use clap::{Parser, Subcommand};
@@ -44,6 +45,13 @@ pub struct KvArgs {
 enum KvCommand {
     #[command(flatten)]
     Operation(KvOperation),
+    /// Print the changes of keys as they happen: the kind, the key and the written bytes, separated
+    /// by tabs.
+    ///
+    /// Prints the changes of each key in order and exactly once, and waits while a group has no
+    /// leader. Prints the cursor to standard error at the start and at the end, and with --json in
+    /// each change. Exits with 1 if the cluster no longer has the changes after the cursor.
+    Watch(WatchArgs),
     /// Run commands interactively or from a pipe.
     ///
     /// From a pipe, continues after errors, and exits with the code of the first one.
@@ -154,7 +162,7 @@ pub fn kv(args: KvArgs) -> CliResult {
     // Before the connection exists: standard input can take any time.
     let values = match &command {
         KvCommand::Operation(operation) => operation.read_values(true)?,
-        KvCommand::Shell => InputValues::default(),
+        KvCommand::Watch(_) | KvCommand::Shell => InputValues::default(),
     };
     block_on(async {
         let (client, _) = cluster.connect().await?;
@@ -162,6 +170,7 @@ pub fn kv(args: KvArgs) -> CliResult {
             KvCommand::Operation(operation) => {
                 execute(&client, operation, values, json).await.map(|_| ())
             }
+            KvCommand::Watch(args) => watch(&client, args, json).await,
             KvCommand::Shell => shell::shell(&client, json).await,
         }
     })

@@ -17,6 +17,7 @@ mod tls_args;
 mod top;
 mod up;
 mod value;
+mod watch;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;

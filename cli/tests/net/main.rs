@@ -21,3 +21,4 @@ mod scripting;
 mod smoke;
 mod tls;
 mod torture;
+mod watch;

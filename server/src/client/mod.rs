@@ -25,9 +25,11 @@ mod clerks;
 mod gateway;
 mod read;
 mod transact;
+mod watch;
 
 pub use read::ReadResult;
 pub use shardlab::rsm::Consistency;
+pub use watch::{InvalidCursor, Watch, WatchCursor, WatchError, WatchEvent};
 
 use super::cluster_config::{ConfigError, NodeRole, read_secret, read_tls};
 use super::registry::Registry;

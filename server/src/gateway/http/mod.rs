@@ -3,6 +3,7 @@
 //! * `listener`: accepts connections;
 //! * `access`: who may do what; `limits`: what a client may cost;
 //! * `text_kv` and `rest_kv`: the plain and the conventional interface, on the same `operations`;
+//! * `watch`: the changes of keys, as server-sent events;
 //! * `turns`: how many writes may be in progress;
 //! * `nodes`: the status of the cluster and of this node;
 //! * `request` and `problem`: what a request contains, and errors.
@@ -21,6 +22,7 @@ mod rest_kv;
 mod tests;
 mod text_kv;
 mod turns;
+mod watch;
 
 pub use access::Access;
 pub use limits::ClientLimits;
@@ -36,7 +38,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 pub(super) use problem::Problem;
 use std::sync::Arc;
-use tokio::sync::watch;
+use tokio::sync::watch::Receiver;
 
 /// The paths with their methods. A test compares them with `openapi.json`.
 fn paths() -> [(&'static str, MethodRouter<Arc<Context>>); 13] {
@@ -60,11 +62,12 @@ fn paths() -> [(&'static str, MethodRouter<Arc<Context>>); 13] {
 
 /// Everything that a node serves, until the sender of `stopping` is dropped. A request first passes
 /// `access`, then `limits`.
-fn router(context: Arc<Context>, limits: ClientLimits, stopping: watch::Receiver<()>) -> Router {
+fn router(context: Arc<Context>, limits: ClientLimits, stopping: Receiver<()>) -> Router {
     let routes = paths()
         .into_iter()
         .fold(Router::new(), |routes, (path, methods)| routes.route(path, methods));
     routes
+        .merge(watch::routes(stopping.clone()))
         .merge(dashboard::routes(stopping))
         .layer(from_fn_with_state((context.clone(), limits), serve))
         .with_state(context)

@@ -1,7 +1,7 @@
 //! Raw requests to a running listener: what hostile, mistaken and slow clients send, and what they
 //! get. The cluster of the node is unreachable, so a request that passes all checks fails with 503.
 
-use super::{Access, ClientLimits, Listener, WriteTurns, paths};
+use super::{Access, ClientLimits, Listener, WriteTurns, paths, watch};
 use crate::client::{Client, ClientOptions};
 use crate::cluster_config::{ClusterConfig, HttpConfig};
 use crate::gateway::load::LoadRecorder;
@@ -163,7 +163,7 @@ fn beyond_loopback_only_a_few_paths_are_served_without_the_token() {
     let served = serve_with(ClientLimits::default(), access);
     let open = ["/", "/dashboard/live.js", "/healthz", "/readyz", "/openapi.json"];
     let all = paths().map(|(path, _)| path).into_iter().chain(["/v1/events", "/v1/control"]);
-    for path in all.chain(open) {
+    for path in all.chain(watch::PATHS).chain(open) {
         // No path supports this method, so 405 shows that the request was admitted.
         let without_token = if open.contains(&path) { 405 } else { 401 };
         for (header, status) in [
@@ -171,7 +171,7 @@ fn beyond_loopback_only_a_few_paths_are_served_without_the_token() {
             ("Authorization: Bearer 0123456789abcdeg", without_token),
             ("Authorization: Bearer 0123456789abcdef", 405),
         ] {
-            let path = path.replace("{*key}", "a");
+            let path = path.replace(['{', '*', '}'], "");
             let request = format!("TRACE {path} HTTP/1.1\r\nHost: node\r\n{header}\r\n\r\n");
             served.check(&[(&request, &[status, 200])]);
         }
@@ -324,9 +324,9 @@ fn the_description_lists_all_paths_with_their_methods() {
     // Programs can use these paths of the dashboard, too.
     let paths = paths().map(|(path, _)| path).into_iter().chain(["/v1/events", "/v1/control"]);
     // The reply to an unsupported method lists the supported ones.
-    let supported = paths.map(|path| {
-        let path = path.replace("{*key}", "{key}");
-        let target = path.replace("{key}", "a");
+    let supported = paths.chain(watch::PATHS).map(|path| {
+        let path = path.replace("{*", "{");
+        let target = path.replace(['{', '}'], "");
         let trace = format!("TRACE {target} HTTP/1.1\r\nHost: localhost\r\n\r\n{LAST}");
         let reply = served.exchange(trace.as_bytes());
         let allow = reply.lines().find_map(|line| line.strip_prefix("allow: ")).unwrap();

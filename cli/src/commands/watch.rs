@@ -1,0 +1,74 @@
+//! `shardlab kv watch`: prints the changes of keys as they happen.
+
+use super::{CliError, CliResult, shutdown_signal};
+use futures::future::{Either, select};
+use serde_json::json;
+use server::client::{Client, WatchCursor, WatchError, WatchEvent};
+use server::json_text;
+use std::io::{ErrorKind, Write, stderr, stdout};
+use std::pin::pin;
+
+#[derive(clap::Args)]
+pub struct WatchArgs {
+    /// Print only changes of keys with this prefix.
+    #[arg(default_value = "")]
+    prefix: String,
+    /// Start after this cursor of an earlier watch, or at the first write with `0`. By default,
+    /// start now.
+    #[arg(long, value_name = "CURSOR")]
+    from: Option<WatchCursor>,
+    /// Exit after this many changes.
+    #[arg(long, value_name = "N")]
+    limit: Option<u64>,
+}
+
+impl From<WatchError> for CliError {
+    fn from(error: WatchError) -> CliError {
+        match error {
+            WatchError::Compacted { .. } => CliError::failed(error),
+            WatchError::ForeignCursor => CliError::usage(error),
+            WatchError::Client(error) => error.into(),
+        }
+    }
+}
+
+pub async fn watch(client: &Client, args: WatchArgs, json: bool) -> CliResult {
+    let mut watch = client.watch(args.prefix, args.from).await?;
+    let mut signal = pin!(shutdown_signal()?);
+    // Not `eprintln`, which panics if the terminal has been closed.
+    let _ = writeln!(stderr(), "watching from {}", watch.cursor());
+    for _ in 0..args.limit.unwrap_or(u64::MAX) {
+        let event = match select(signal.as_mut(), pin!(watch.next())).await {
+            Either::Left(_) => break,
+            Either::Right((event, _)) => event?,
+        };
+        // Not `print`, which ignores a closed pipe: this command would then never end.
+        match stdout().write_all(&line(&event, json)) {
+            Ok(()) => {}
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(()),
+            Err(error) => {
+                return Err(CliError::failed(format!("cannot write to standard output: {error}")));
+            }
+        }
+    }
+    let _ = writeln!(stderr(), "continue with --from {}", watch.cursor());
+    Ok(())
+}
+
+fn line(event: &WatchEvent, json: bool) -> Vec<u8> {
+    let ((kind, value), key) = (event.kind_and_value(), &event.change.key);
+    let mut line = if json {
+        let (version, cursor) = (event.change.version, event.cursor.to_string());
+        let mut object =
+            json!({ "kind": kind, "key": json_text(key), "version": version, "cursor": cursor });
+        if let Some(value) = value {
+            object["value"] = json!(json_text(value));
+        }
+        object.to_string().into_bytes()
+    } else {
+        let fields = [kind.as_bytes(), key].into_iter().chain(value.map(|value| &value[..]));
+        fields.collect::<Vec<_>>().join(&b'\t')
+    };
+    line.push(b'\n');
+    line
+}

@@ -1,0 +1,132 @@
+//! The changes of keys as server-sent events, `/v1/watch/PREFIX`.
+//!
+//! The node reads further changes only when the connection is ready for more. So a slow watcher
+//! falls behind, but takes no more memory.
+
+use super::problem::{HandlerResult, Problem, json_line};
+use super::request::{Parameters, encode, key};
+use super::rest_kv::to_base64;
+use crate::client::{InvalidCursor, Watch, WatchCursor, WatchError, WatchEvent};
+use crate::gateway::Context;
+use axum::Router;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, Uri, header};
+use axum::response::IntoResponse;
+use axum::routing::get;
+use futures::future::ready;
+use futures::stream::{self, StreamExt};
+use serde::Serialize;
+use serde_json::json;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::timeout;
+
+/// The first two paths watch all keys.
+pub const PATHS: [&str; 3] = ["/v1/watch", "/v1/watch/", "/v1/watch/{*prefix}"];
+/// Each watcher asks the shards several times per second, and holds pages of their changes.
+const MAX_WATCHERS: usize = 32;
+/// Without changes, a watcher gets its cursor this often. An old cursor would soon be compacted,
+/// because other keys change, too.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The routes for watchers. Their streams end when the sender of `stopping` is dropped.
+pub fn routes(stopping: watch::Receiver<()>) -> Router<Arc<Context>> {
+    let seats = Arc::new(Semaphore::new(MAX_WATCHERS));
+    let handler = get(move |State(context): State<Arc<Context>>, uri: Uri, headers: HeaderMap| {
+        start(context, uri, headers, seats.clone(), stopping.clone())
+    });
+    PATHS.into_iter().fold(Router::new(), |routes, path| routes.route(path, handler.clone()))
+}
+
+/// `GET /v1/watch/PREFIX?from=&limit=`
+async fn start(
+    context: Arc<Context>,
+    uri: Uri,
+    headers: HeaderMap,
+    seats: Arc<Semaphore>,
+    mut stopping: watch::Receiver<()>,
+) -> HandlerResult {
+    let parameters = Parameters::of_query(&uri, &["from", "limit"])?;
+    let parameter = |name| parameters.get(name).map(|value| String::from_utf8_lossy(value));
+    // A browser that connects again repeats the URL, so the header is newer than `from`.
+    let last = headers.get("last-event-id").map(|id| String::from_utf8_lossy(id.as_bytes()));
+    let from = last.or(parameter("from")).map(|cursor| cursor.parse()).transpose();
+    let from = from.map_err(|error: InvalidCursor| Problem::invalid(error.to_string()))?;
+    let remaining = parameter("limit").map_or(Ok(u64::MAX), |limit| limit.parse());
+    let remaining = remaining.map_err(|_| Problem::invalid("use a number as `limit`"))?;
+    let prefix = key(&uri, "/v1/watch/")?;
+    let seat = seats.try_acquire_owned().map_err(|_| {
+        let detail = format!("this node already has {MAX_WATCHERS} watchers; use another node");
+        Problem::refused(StatusCode::TOO_MANY_REQUESTS, detail)
+    })?;
+    let watch = context.client.watch(prefix, from).await.map_err(|error| match error {
+        WatchError::Compacted { .. } => Problem::refused(StatusCode::GONE, error.to_string()),
+        WatchError::ForeignCursor => Problem::invalid(error.to_string()),
+        WatchError::Client(error) => error.into(),
+    })?;
+    let first = progress(watch.cursor());
+    let later = stream::unfold(HttpWatcher { watch, remaining, _seat: seat }, HttpWatcher::next);
+    let events = stream::once(ready(first)).chain(later).map(Ok::<String, Infallible>);
+    let events = events.take_until(async move { stopping.changed().await });
+    Ok(([(header::CONTENT_TYPE, "text/event-stream")], Body::from_stream(events)).into_response())
+}
+
+struct HttpWatcher {
+    watch: Watch,
+    /// The stream ends after so many further changes.
+    remaining: u64,
+    _seat: OwnedSemaphorePermit,
+}
+
+impl HttpWatcher {
+    async fn next(mut self) -> Option<(String, HttpWatcher)> {
+        if self.remaining == 0 {
+            return None;
+        }
+        let event = match timeout(PROGRESS_INTERVAL, self.watch.next()).await {
+            Ok(Ok(event)) => {
+                self.remaining -= 1;
+                change(&event)
+            }
+            Ok(Err(error)) => {
+                self.remaining = 0;
+                let is_compacted = matches!(error, WatchError::Compacted { .. });
+                let name = if is_compacted { "compacted" } else { "failed" };
+                event_text(self.watch.cursor(), name, &json!({ "detail": error.to_string() }))
+            }
+            Err(_) => progress(self.watch.cursor()),
+        };
+        Some((event, self))
+    }
+}
+
+/// Keys and values have the same form as in a listing.
+#[derive(Serialize)]
+struct ChangeData<'a> {
+    kind: &'a str,
+    key: String,
+    version: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    base64: Option<String>,
+}
+
+fn change(event: &WatchEvent) -> String {
+    let (kind, bytes) = event.kind_and_value();
+    let value = bytes.and_then(|bytes| str::from_utf8(bytes).ok());
+    let base64 = bytes.filter(|_| value.is_none()).map(|bytes| to_base64(bytes));
+    let (key, version) = (encode(&event.change.key), event.change.version);
+    event_text(&event.cursor, "change", &ChangeData { kind, key, version, value, base64 })
+}
+
+fn progress(cursor: &WatchCursor) -> String {
+    event_text(cursor, "progress", &json!({}))
+}
+
+fn event_text(cursor: &WatchCursor, name: &str, data: &impl Serialize) -> String {
+    format!("id: {cursor}\nevent: {name}\ndata: {}\n", json_line(data))
+}
