@@ -1,6 +1,7 @@
 //! The tests of the protocols, in one binary because linking dominates the build.
 
 mod backend;
+mod memcached;
 #[path = "../../../fuzz/src/null_backend.rs"]
 mod null_backend;
 mod redis;

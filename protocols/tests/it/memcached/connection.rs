@@ -1,0 +1,237 @@
+//! What a comparison with memcached cannot show: transactions, failures of the store, and bounds.
+
+use super::LocalClient;
+use crate::backend::MemoryBackend;
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use kvapi::{MAX_VALUE, OpKind, Ttl, Txn, TxnOp};
+use protocols::memcached::MAX_LINE;
+use protocols::{Backend, BackendError, Endpoint, Permission, ShardOwner, TxnFuture};
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, Mutex};
+
+const NOW_MILLIS: u64 = 1_800_000_000_400;
+const UNKNOWN: &str = "SERVER_ERROR outcome unknown: the command may have been executed, or may be executed later\r\n";
+const NOT_EXECUTED: &str = "SERVER_ERROR not executed: no leader\r\n";
+
+/// Records the operations. Those on the keys `unknown` and `refused` fail.
+struct ObservedBackend {
+    store: MemoryBackend,
+    ops: Mutex<Vec<TxnOp>>,
+    /// The transactions whose results the connection has not asked for yet.
+    in_progress: Arc<AtomicUsize>,
+    most_in_progress: AtomicUsize,
+}
+
+impl ObservedBackend {
+    fn new() -> ObservedBackend {
+        let (ops, in_progress, most_in_progress) = Default::default();
+        ObservedBackend { store: MemoryBackend::new(4), ops, in_progress, most_in_progress }
+    }
+
+    fn take_ops(&self) -> Vec<TxnOp> {
+        std::mem::take(&mut self.ops.lock().unwrap())
+    }
+}
+
+impl Backend for ObservedBackend {
+    fn shards(&self) -> u32 {
+        self.store.shards()
+    }
+
+    fn submit(&self, txn: Txn) -> TxnFuture {
+        let [op] = &txn.ops[..] else { panic!("{txn:?} has not exactly one operation") };
+        self.ops.lock().unwrap().push(op.clone());
+        let in_progress = self.in_progress.clone();
+        self.most_in_progress.fetch_max(in_progress.fetch_add(1, SeqCst) + 1, SeqCst);
+        let result = match &op.key[..] {
+            b"unknown" => async { Err(BackendError::Unknown) }.boxed(),
+            b"refused" => async { Err(BackendError::NotExecuted("no leader".into())) }.boxed(),
+            _ => self.store.submit(txn),
+        };
+        result.inspect(move |_| _ = in_progress.fetch_sub(1, SeqCst)).boxed()
+    }
+
+    fn keys(
+        &self,
+        prefix: Bytes,
+        after: Option<Bytes>,
+        limit: u64,
+    ) -> BoxFuture<'_, Result<(Vec<Bytes>, bool), BackendError>> {
+        self.store.keys(prefix, after, limit)
+    }
+
+    fn count(&self) -> BoxFuture<'_, Result<u64, BackendError>> {
+        self.store.count()
+    }
+
+    fn unix_millis(&self) -> u64 {
+        NOW_MILLIS
+    }
+
+    fn permission(&self, _: Option<&[u8]>) -> Permission {
+        Permission::Nothing
+    }
+
+    fn owners(&self) -> Vec<Option<ShardOwner>> {
+        self.store.owners()
+    }
+
+    fn redirection(&self, _: u32) -> Option<Endpoint> {
+        None
+    }
+}
+
+#[test]
+fn an_expiry_time_is_relative_up_to_thirty_days_and_then_absolute() {
+    let backend = ObservedBackend::new();
+    let mut client = LocalClient::new(&backend);
+    for (exptime, ttl) in [
+        ("0", Ttl::Never),
+        ("1", Ttl::Millis(1_000)),
+        ("2592000", Ttl::Millis(2_592_000_000)),
+        ("2592001", Ttl::Millis(0)),
+        ("1800000000", Ttl::Millis(0)),
+        ("1800000001", Ttl::Millis(600)),
+        ("4294967296", Ttl::Millis(4_294_967_296_000 - NOW_MILLIS)),
+        ("9223372036854775807", Ttl::Millis(u64::MAX - NOW_MILLIS)),
+        ("-1", Ttl::Millis(0)),
+    ] {
+        client
+            .say(&format!("set a 5 {exptime} 1\r\nx\r\ntouch a {exptime}\r\ngat {exptime} a\r\n"));
+        let kinds: Vec<OpKind> = backend.take_ops().into_iter().map(|op| op.kind).collect();
+        let set = OpKind::Set { value: "x".into(), flags: 5, ttl };
+        assert_eq!(kinds, [set, OpKind::Touch(ttl), OpKind::Touch(ttl)], "{exptime}");
+    }
+}
+
+#[test]
+fn numbers_out_of_range_are_refused_and_not_truncated() {
+    let backend = ObservedBackend::new();
+    for line in ["set a 4294967296 0 1", "set a 0 0 4294967297", "incr a -18446744073709551615"] {
+        let reply = LocalClient::new(&backend).say(&format!("{line}\r\n"));
+        assert!(reply.starts_with("CLIENT_ERROR "), "{line}: {reply}");
+    }
+}
+
+#[test]
+fn an_unknown_outcome_is_reported_and_ends_the_connection() {
+    for command in ["incr unknown 1", "incr unknown 1 noreply", "gat 9 unknown a"] {
+        let backend = ObservedBackend::new();
+        let mut client = LocalClient::new(&backend);
+        let replies = client.say(&format!("delete a\r\n{command}\r\nversion\r\n"));
+        assert_eq!((replies, client.is_closed), (format!("NOT_FOUND\r\n{UNKNOWN}"), true));
+        assert_eq!(backend.take_ops().iter().filter(|op| op.key == "unknown").count(), 1);
+    }
+}
+
+#[test]
+fn a_command_that_was_not_executed_gets_one_error() {
+    let backend = ObservedBackend::new();
+    let mut client = LocalClient::new(&backend);
+    assert_eq!(
+        client.say("incr refused 1\r\nset a 0 0 1\r\nx\r\n"),
+        [NOT_EXECUTED, "STORED\r\n"].concat()
+    );
+    let value = "VALUE a 0 1\r\nx\r\n";
+    let replies = client.say("get a refused a refused\r\nget a\r\n");
+    assert_eq!(replies, [value, NOT_EXECUTED, value, "END\r\n"].concat());
+    assert!(!client.is_closed);
+    for (command, replies) in [
+        ("delete refused noreply\r\n", NOT_EXECUTED.into()),
+        ("gat 9 refused unknown\r\n", [NOT_EXECUTED, UNKNOWN].concat()),
+    ] {
+        let mut client = LocalClient::new(&backend);
+        assert_eq!((client.say(command), client.is_closed), (replies, true));
+    }
+}
+
+#[test]
+fn pipelines_and_long_lists_of_keys_are_submitted_in_windows() {
+    for commands in ["incr a 1\r\n".repeat(1_000), format!("get{}\r\n", " a".repeat(1_000))] {
+        let backend = ObservedBackend::new();
+        LocalClient::new(&backend).say(&commands);
+        assert_eq!((backend.take_ops().len(), backend.most_in_progress.into_inner()), (1_000, 64));
+    }
+}
+
+#[test]
+fn one_call_writes_at_most_one_large_value() {
+    let backend = ObservedBackend::new();
+    let mut client = LocalClient::new(&backend);
+    let value = "x".repeat(MAX_VALUE);
+    assert_eq!(client.say(&format!("set a 0 0 {MAX_VALUE}\r\n{value}\r\n")), "STORED\r\n");
+    let expected = format!("VALUE a 0 {MAX_VALUE}\r\n{value}\r\n").repeat(3) + "END\r\n";
+    assert!(client.say("get a a a\r\n") == expected);
+    assert!(client.largest_output < MAX_VALUE + 100, "{}", client.largest_output);
+}
+
+#[test]
+fn an_oversized_value_is_discarded_as_it_arrives() {
+    let backend = ObservedBackend::new();
+    let mut client = LocalClient::new(&backend);
+    let part = "quit\r\n".repeat(10_000);
+    let reply = client.say(&format!("add a 0 0 {}\r\n", 100 * part.len()));
+    assert_eq!(reply, "SERVER_ERROR object too large for cache\r\n");
+    for _ in 0..100 {
+        assert_eq!((client.say(&part), client.input.len()), (String::new(), 0));
+    }
+    assert_eq!(client.say("\r\nget a\r\n"), "END\r\n");
+}
+
+#[test]
+fn a_line_is_searched_once_and_has_a_limit() {
+    let backend = ObservedBackend::new();
+    let mut client = LocalClient::new(&backend);
+    assert_eq!(client.say("get a b"), "");
+    // Only a connection that searches the old bytes again finds this line feed.
+    client.input[5] = b'\n';
+    assert_eq!(client.say(" c"), "");
+    assert_eq!(client.say(&(" ".repeat(MAX_LINE - 10) + "\n")), "END\r\n");
+    assert_eq!(client.say(&" ".repeat(MAX_LINE - 1)), "");
+    assert_eq!(client.say(" \n"), "CLIENT_ERROR line too long\r\n");
+    assert!(client.is_closed);
+}
+
+#[test]
+fn other_protocols_end_the_connection_before_they_can_write() {
+    let backend = ObservedBackend::new();
+    for (start, reply) in [
+        (&b"POST / HTTP/1.1"[..], ""),
+        (b"set / HTTP/1.1", ""),
+        (b"\x80\x0b", "CLIENT_ERROR the binary protocol is not supported\r\n"),
+    ] {
+        let mut client = LocalClient::new(&backend);
+        let replies = client.send(&[start, b"\r\n\r\nset a 0 0 1\r\nx\r\n"].concat());
+        assert_eq!((replies, client.is_closed), (reply.into(), true));
+    }
+    assert_eq!(backend.take_ops(), []);
+}
+
+#[test]
+fn flush_all_reaches_every_earlier_key_and_no_later_one() {
+    let backend = ObservedBackend::new();
+    let mut client = LocalClient::new(&backend);
+    let sets: String = (0..600).map(|key| format!("set {key} 0 0 0 noreply\r\n\r\n")).collect();
+    assert_eq!(client.say(&(sets + "flush_all 30\r\n")), "OK\r\n");
+    let delayed = OpKind::Touch(Ttl::Millis(30_000));
+    assert_eq!(backend.take_ops().iter().filter(|op| op.kind == delayed).count(), 600);
+    let replies = client.say("flush_all\r\nset a 0 0 0\r\n\r\nget a 7\r\nstats\r\ndelete a\r\n");
+    assert!(replies.starts_with("OK\r\nSTORED\r\nVALUE a 0 0\r\n\r\nEND\r\n"), "{replies}");
+    for stat in ["pid 7", "curr_items 1", "cmd_set 601", "cmd_flush 2", "cmd_get 2", "get_hits 1"] {
+        assert!(replies.contains(&format!("STAT {stat}\r\n")), "{stat}: {replies}");
+    }
+}
+
+#[test]
+fn a_failed_flush_all_reports_its_worst_outcome() {
+    let backend = ObservedBackend::new();
+    for (key, error, is_closed) in [("refused", NOT_EXECUTED, false), ("unknown", UNKNOWN, true)] {
+        let stored = backend.store.submit(TxnOp::new(key, OpKind::set("x")).into());
+        stored.now_or_never().unwrap().unwrap();
+        let mut client = LocalClient::new(&backend);
+        let expected = error.replace("ERROR", "ERROR flush_all is incomplete:");
+        assert_eq!((client.say("flush_all\r\n"), client.is_closed), (expected, is_closed));
+    }
+}
