@@ -219,7 +219,10 @@ impl Host {
         if let Some(listener) = listener {
             env.spawn_internal(listener::accept_all(env.clone(), listener));
         }
-        env.spawn_internal(clock_monitor::monitor_clocks(env.clone()));
+        // A node with gateways also has the host of a client, and reports each anomaly only once.
+        if tls::is_node(env.id) {
+            env.spawn_internal(clock_monitor::monitor_clocks(env.clone()));
+        }
         Ok(Host { env, address })
     }
 
