@@ -97,7 +97,8 @@ shardlab_native() {
 }
 
 median() {
-  sort -g "$1" | awk '{ all[NR] = $1 } END { print (all[int((NR + 1) / 2)] + all[int(NR / 2) + 1]) / 2 }'
+  sort -g "$1" |
+    awk '{ all[NR] = $1 } END { print (all[int((NR + 1) / 2)] + all[int(NR / 2) + 1]) / 2 }'
 }
 
 # Measures a case in all rounds, and prints its row. The arguments are its name and two commands.
