@@ -63,7 +63,7 @@ pub(super) enum CommandLine {
     /// A data block of this size follows. It is the value of the command's operation.
     Storage(KeyCommand, usize),
     /// A data block of this size follows, and must be discarded.
-    Oversized(Work, usize),
+    Refused(Work, usize),
     Retrieval(Retrieval),
 }
 
@@ -158,7 +158,7 @@ fn retrieval(name: &[u8], keys: &[u8], kind: OpKind) -> ParsedLine {
 fn storage(name: &[u8], arguments: &[&[u8]], noreply: bool, now: u64) -> ParsedLine {
     let key = arguments[0];
     check_key(key)?;
-    let flags = number(arguments[1]).ok_or(BAD_FORMAT)?;
+    let flags: u64 = number(arguments[1]).ok_or(BAD_FORMAT)?;
     let ttl = time_to_live(arguments[2], now).or(Err(BAD_FORMAT))?;
     let size = number(arguments[3]).filter(|size| *size <= MAX_CLAIMED_SIZE).ok_or(BAD_FORMAT)?;
     let condition = match name {
@@ -166,6 +166,10 @@ fn storage(name: &[u8], arguments: &[&[u8]], noreply: bool, now: u64) -> ParsedL
         b"add" => Precondition::Absent,
         b"cas" => Precondition::ValueRevision(number(arguments[4]).ok_or(BAD_FORMAT)?),
         _ => Precondition::Present,
+    };
+    // memcached accepts such flags. So the client sends a value, which must not run as a command.
+    let Ok(flags) = u32::try_from(flags) else {
+        return Ok(CommandLine::Refused(Work::reply(BAD_FORMAT, noreply), size));
     };
     if size > MAX_VALUE {
         let work = if name == b"set" {
@@ -175,7 +179,7 @@ fn storage(name: &[u8], arguments: &[&[u8]], noreply: bool, now: u64) -> ParsedL
         } else {
             Work::reply(super::reply::TOO_LARGE, noreply)
         };
-        return Ok(CommandLine::Oversized(work, size));
+        return Ok(CommandLine::Refused(work, size));
     }
     let kind = match name {
         b"append" => OpKind::Append(Bytes::new()),

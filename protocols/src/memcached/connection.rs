@@ -87,9 +87,10 @@ impl MemcachedConnection {
                 }
                 Err(BackendError::NotExecuted(_)) if self.has_retrieval_failed => {}
                 Err(error) => {
-                    write_line(format_args!("SERVER_ERROR {error}"), output);
-                    self.has_retrieval_failed = matches!(form, ReplyForm::Value { .. });
-                    return close_after(&error, noreply);
+                    if matches!(form, ReplyForm::Value { .. }) {
+                        self.abandon_retrieval();
+                    }
+                    return report("", error, noreply, output);
                 }
             },
             QueuedWork::Other(OtherCommand::Reply(None)) => {}
@@ -123,6 +124,17 @@ impl MemcachedConnection {
         None
     }
 
+    /// Submits no further keys of the current retrieval command, and ignores their results.
+    fn abandon_retrieval(&mut self) {
+        self.has_retrieval_failed = true;
+        let is_end = |work: &_| matches!(work, QueuedWork::Other(OtherCommand::EndOfValues));
+        // Otherwise the reader is already at a later command.
+        if !self.queue.iter().any(is_end) {
+            self.reader.skip_keys();
+            self.queue.push_back(QueuedWork::Other(OtherCommand::EndOfValues));
+        }
+    }
+
     /// Executes one page of a `flush_all`, so that the caller can stop between pages.
     async fn flush(
         &mut self,
@@ -143,18 +155,18 @@ impl MemcachedConnection {
                 self.queue.push_front(QueuedWork::Other(rest));
                 Some(Flow::Continue)
             }
-            Err(error) => {
-                write_line(format_args!("SERVER_ERROR flush_all is incomplete: {error}"), output);
-                close_after(&error, flush.noreply)
-            }
+            Err(error) => report("flush_all is incomplete: ", error, flush.noreply, output),
         }
     }
 }
 
-/// A client does not expect an error after `noreply`, and would take it for the reply to its next
-/// command. But a client must learn that its write is lost. So the connection ends then, too.
-fn close_after(error: &BackendError, noreply: bool) -> Option<Flow> {
-    (noreply || *error == BackendError::Unknown).then_some(Flow::Close)
+/// Writes an error of the store. Returns a flow if the connection must end.
+fn report(context: &str, error: BackendError, noreply: bool, output: &mut Vec<u8>) -> Option<Flow> {
+    // A client must learn that its write is lost, even with `noreply`. But it takes the line for
+    // the reply to a later command, which may have been executed. So it must not retry.
+    let error = if noreply { BackendError::Unknown } else { error };
+    write_line(format_args!("SERVER_ERROR {context}{error}"), output);
+    (error == BackendError::Unknown).then_some(Flow::Close)
 }
 
 /// Returns the last key of the page if more keys follow.

@@ -23,7 +23,7 @@ enum ExpectedInput {
     Line { searched: usize },
     /// The value of a command, and a line ending.
     Value { command: KeyCommand, size: usize },
-    /// So many bytes of an oversized value.
+    /// So many bytes of a refused value.
     Discarded(usize),
     /// No input: the last line has more keys.
     Keys(Retrieval),
@@ -46,7 +46,7 @@ impl CommandReader {
                     CommandLine::Storage(command, size) => {
                         self.expected = ExpectedInput::Value { command, size };
                     }
-                    CommandLine::Oversized(work, size) => {
+                    CommandLine::Refused(work, size) => {
                         self.expected = ExpectedInput::Discarded(size + LINE_ENDING.len());
                         return Some(work);
                     }
@@ -76,6 +76,12 @@ impl CommandReader {
                 }
             }
         }
+    }
+
+    /// Forgets the remaining keys of a retrieval command, and its end.
+    pub fn skip_keys(&mut self) {
+        debug_assert!(matches!(self.expected, ExpectedInput::Keys(_)));
+        self.expected = ExpectedInput::default();
     }
 
     fn line(&mut self, input: &mut BytesMut, searched: usize, now: u64) -> Option<CommandLine> {

@@ -113,6 +113,8 @@ fn numbers_out_of_range_are_refused_and_not_truncated() {
         let reply = LocalClient::new(&backend).say(&format!("{line}\r\n"));
         assert!(reply.starts_with("CLIENT_ERROR "), "{line}: {reply}");
     }
+    let reply = LocalClient::new(&backend).say("set a 4294967296 0 9\r\nflush_all\r\nget a\r\n");
+    assert_eq!(reply, "CLIENT_ERROR bad command line format\r\nEND\r\n");
 }
 
 #[test]
@@ -139,11 +141,23 @@ fn a_command_that_was_not_executed_gets_one_error() {
     assert_eq!(replies, [value, NOT_EXECUTED, value, "END\r\n"].concat());
     assert!(!client.is_closed);
     for (command, replies) in [
-        ("delete refused noreply\r\n", NOT_EXECUTED.into()),
+        // The client takes the error for the reply to `delete a`, which is executed.
+        ("delete refused noreply\r\ndelete a\r\n", UNKNOWN.into()),
         ("gat 9 refused unknown\r\n", [NOT_EXECUTED, UNKNOWN].concat()),
     ] {
         let mut client = LocalClient::new(&backend);
         assert_eq!((client.say(command), client.is_closed), (replies, true));
+    }
+}
+
+#[test]
+fn a_failed_retrieval_submits_no_further_window_but_the_next_command_is_complete() {
+    let backend = ObservedBackend::new();
+    let (mut client, keys) = (LocalClient::new(&backend), " a".repeat(200));
+    for (first, submitted) in [(format!("gat -1 refused{keys}"), 64), ("get refused".into(), 1)] {
+        let replies = client.say(&format!("{first}\r\nget{keys}\r\n"));
+        assert_eq!(replies, [NOT_EXECUTED, "END\r\n"].concat());
+        assert_eq!(backend.take_ops().len(), submitted + 200);
     }
 }
 
