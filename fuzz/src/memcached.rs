@@ -65,7 +65,8 @@ fn serve(stream: &[u8], pieces: &[usize]) -> (u64, bool) {
         input.extend_from_slice(piece);
         rest = others;
         loop {
-            let flow = connection.serve(&NullBackend, &mut input, &mut output).now_or_never();
+            let flow =
+                connection.serve(&NullBackend::default(), &mut input, &mut output).now_or_never();
             assert!(output.len() <= MAX_OUTPUT, "one call wrote {} bytes", output.len());
             output.drain(..).for_each(|byte| digest.write_u8(byte));
             match flow.expect("the store replies at once") {

@@ -22,7 +22,11 @@ const INFO: KeyInfo =
     KeyInfo { len: 1, flags: 0, version: 1, revision: 1, value_revision: 1, ttl_millis: Some(1) };
 
 /// The store. It panics if a transaction violates the contract of [`Backend::submit`].
-pub struct NullBackend;
+#[derive(Clone, Copy, Default)]
+pub struct NullBackend {
+    /// Whether clients must authenticate. The password `a` allows writes, and `b` allows reads.
+    pub has_passwords: bool,
+}
 
 fn execute(op: &TxnOp) -> OpResult {
     let exists = op.key.last().is_some_and(|byte| byte % 2 == 1);
@@ -78,8 +82,12 @@ impl Backend for NullBackend {
         1_800_000_000_000
     }
 
-    fn permission(&self, _: Option<&[u8]>) -> Permission {
-        Permission::Write
+    fn permission(&self, password: Option<&[u8]>) -> Permission {
+        match (self.has_passwords, password) {
+            (false, _) | (_, Some(b"a")) => Permission::Write,
+            (_, Some(b"b")) => Permission::Read,
+            _ => Permission::Nothing,
+        }
     }
 
     fn owners(&self) -> Vec<Option<ShardOwner>> {
@@ -87,7 +95,7 @@ impl Backend for NullBackend {
         vec![Some(ShardOwner { group: 1, nodes: vec![node] }), None]
     }
 
-    fn redirection(&self, _: u32) -> Option<Endpoint> {
-        None
+    fn redirection(&self, shard: u32) -> Option<Endpoint> {
+        (shard == 1).then(|| Endpoint { node: 2, host: "127.0.0.1".into(), port: 2, is_own: false })
     }
 }

@@ -32,13 +32,15 @@ const MAX_OUTPUT: usize = 10 << 20;
 pub fn holds(data: &[u8]) {
     let mut tape = Tape::new(data);
     let options = RedisOptions { redirects: tape.below(2) == 1 };
+    let backend = NullBackend { has_passwords: tape.below(4) == 1 };
     let pieces: Vec<usize> = (0..1 + tape.below(4)).map(|_| 1 + tape.below(200)).collect();
     let stream = stream(&mut tape);
-    let ((replies, output), cost) = peak_memory_of(|| serve(options, &stream, &[stream.len()]));
+    let serve = |pieces: &[usize]| serve(options, backend, &stream, pieces);
+    let ((replies, output), cost) = peak_memory_of(|| serve(&[stream.len()]));
     // A key of two bytes in an inline command becomes an operation and a result.
     let bound = 256 * stream.len() + 4 * output + (64 << 10);
     assert!(cost <= bound, "a stream of {} bytes used {cost} bytes of memory", stream.len());
-    assert_eq!(serve(options, &stream, &pieces).0, replies, "in pieces of {pieces:?}");
+    assert_eq!(serve(&pieces).0, replies, "in pieces of {pieces:?}");
 }
 
 fn stream(tape: &mut Tape<'_>) -> Vec<u8> {
@@ -71,7 +73,12 @@ fn stream(tape: &mut Tape<'_>) -> Vec<u8> {
 
 /// Serves a stream that arrives in pieces of these sizes, repeated cyclically. Returns a digest of
 /// the replies with the last flow, and the size of the largest output.
-fn serve(options: RedisOptions, mut stream: &[u8], pieces: &[usize]) -> ((u64, Flow), usize) {
+fn serve(
+    options: RedisOptions,
+    backend: NullBackend,
+    mut stream: &[u8],
+    pieces: &[usize],
+) -> ((u64, Flow), usize) {
     let mut connection = RedisConnection::new(Arc::new(RedisNode::new(options)));
     let (mut input, mut output, mut digest) = (BytesMut::new(), Vec::new(), DefaultHasher::new());
     let (mut sizes, mut flow, mut largest) = (pieces.iter().cycle(), Flow::NeedInput, 0);
@@ -80,7 +87,7 @@ fn serve(options: RedisOptions, mut stream: &[u8], pieces: &[usize]) -> ((u64, F
             let size = sizes.next().map_or(1, |size| (*size).clamp(1, stream.len()));
             input.extend_from_slice(stream.split_off(..size).expect("the size is clamped"));
         }
-        let served = connection.serve(&NullBackend, &mut input, &mut output).now_or_never();
+        let served = connection.serve(&backend, &mut input, &mut output).now_or_never();
         flow = served.expect("the store replies at once");
         assert!(output.len() <= MAX_OUTPUT, "one call wrote {} bytes", output.len());
         let kept = if flow == Flow::NeedInput { input.len() } else { 0 };

@@ -45,7 +45,7 @@ pub struct RedisConnection {
 enum AwaitedReply {
     Command(ReplyForm),
     Watch(Vec<Bytes>),
-    Exec(Vec<QueuedCommand>),
+    Exec { commands: Vec<QueuedCommand>, has_guards: bool },
 }
 
 /// What remains to be done for a request.
@@ -189,6 +189,10 @@ fn admit(
     if !command.accepts(words.len()) {
         Err(ErrorLine::wrong_arity(name))
     } else if permission >= command.access.needs() {
+        if matches!(command.handler, CommandHandler::Watch) {
+            // `watch` checks the keys, because a failure must reach `EXEC`.
+            return Ok(());
+        }
         check_keys(command.keys.select(words), call.backend, call.node.options)
     } else if permission == Permission::Nothing {
         Err("NOAUTH Authentication required.".into())
@@ -279,13 +283,7 @@ fn dispatch(
         CommandHandler::Watch if in_multi => {
             return Err("ERR WATCH inside MULTI is not allowed".into());
         }
-        CommandHandler::Watch => {
-            let keys: Vec<_> = command.keys.select(words).map(Bytes::copy_from_slice).collect();
-            call.session.watched.check_room(keys.len())?;
-            let ops = keys.iter().map(|key| TxnOp::new(key.clone(), OpKind::Read)).collect();
-            let txn = Txn { guards: Vec::new(), ops };
-            return Ok(RequestEffect::Submit(txn, AwaitedReply::Watch(keys)));
-        }
+        CommandHandler::Watch => return watch(&words[1..], call),
         CommandHandler::Reset => {
             *call.session = RedisSession::new(call.session.id, call.backend);
             call.out.is_resp3 = false;
@@ -297,6 +295,16 @@ fn dispatch(
         }
     }
     Ok(RequestEffect::Replied)
+}
+
+fn watch(keys: &[&[u8]], call: &mut LocalCall<'_, '_>) -> Result<RequestEffect, ErrorLine> {
+    let watched = &mut call.session.watched;
+    check_keys(keys.iter().copied(), call.backend, call.node.options)
+        .and_then(|()| watched.check_room(keys.len()))
+        .inspect_err(|_| watched.is_incomplete = true)?;
+    let keys: Vec<_> = keys.iter().copied().map(Bytes::copy_from_slice).collect();
+    let ops = keys.iter().map(|key| TxnOp::new(key.clone(), OpKind::Read)).collect();
+    Ok(RequestEffect::Submit(Txn { guards: Vec::new(), ops }, AwaitedReply::Watch(keys)))
 }
 
 fn exec(call: &mut LocalCall<'_, '_>) -> Result<RequestEffect, ErrorLine> {
@@ -316,7 +324,8 @@ fn exec(call: &mut LocalCall<'_, '_>) -> Result<RequestEffect, ErrorLine> {
     }
     let keys: Vec<&[u8]> = txn.keys().map(|key| &key[..]).collect();
     check_keys(keys.into_iter(), call.backend, call.node.options)?;
-    Ok(RequestEffect::Submit(txn, AwaitedReply::Exec(commands)))
+    let has_guards = !txn.guards.is_empty();
+    Ok(RequestEffect::Submit(txn, AwaitedReply::Exec { commands, has_guards }))
 }
 
 /// Writes the reply for the result of a transaction.
@@ -332,9 +341,13 @@ fn finish(
                 call.session.watched.add(keys, &results);
                 call.out.ok();
             }
-            AwaitedReply::Exec(commands) => multi::complete(&commands, &results, call),
+            AwaitedReply::Exec { commands, .. } => multi::complete(&commands, &results, call),
         },
         (Ok(TxnReply::Aborted), _) => call.out.null_array(),
+        // After `TRYAGAIN`, a client would repeat the transaction without its `WATCH`.
+        (Err(BackendError::NotExecuted(_)), AwaitedReply::Exec { has_guards: true, .. }) => {
+            call.out.null_array();
+        }
         (Err(error), awaited) => {
             call.session.watched.is_incomplete |= matches!(awaited, AwaitedReply::Watch(_));
             let is_unknown = error == BackendError::Unknown;

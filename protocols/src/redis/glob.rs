@@ -5,16 +5,12 @@
 use super::reply::ErrorLine;
 use bytes::Bytes;
 use kvapi::MAX_KEY;
-use std::ops::RangeInclusive;
 
 enum GlobPart {
     Star,
     Literal(u8),
-    /// One byte that is in a range or, if negated, in none.
-    Class {
-        ranges: Vec<RangeInclusive<u8>>,
-        is_negated: bool,
-    },
+    /// One byte of a set, which has a bit for each byte.
+    Class([u64; 4]),
 }
 
 pub struct Glob {
@@ -33,7 +29,7 @@ impl Glob {
             (part, pattern) = match pattern {
                 [] => return Ok(Glob { parts }),
                 [b'*', rest @ ..] => (GlobPart::Star, rest),
-                [b'?', rest @ ..] => (GlobPart::Class { ranges: vec![], is_negated: true }, rest),
+                [b'?', rest @ ..] => (GlobPart::Class([u64::MAX; 4]), rest),
                 [b'[', b'^', rest @ ..] => class(rest, true),
                 [b'[', rest @ ..] => class(rest, false),
                 [b'\\', byte, rest @ ..] | [byte, rest @ ..] => (GlobPart::Literal(*byte), rest),
@@ -51,8 +47,13 @@ impl Glob {
         self.parts.iter().map_while(literal).collect()
     }
 
-    /// Takes time proportional to the product of both lengths at most. After a mismatch, only the
-    /// last star needs to take more bytes: it can take whatever an earlier star could.
+    /// [`Glob::matches`] compares each byte of a key at most this often.
+    pub fn steps_per_byte(&self) -> usize {
+        self.parts.iter().skip_while(|part| !matches!(part, GlobPart::Star)).count().max(1)
+    }
+
+    /// After a mismatch, only the last star takes more bytes: it can take any bytes that an earlier
+    /// star could. So the time is not exponential.
     pub fn matches(&self, key: &[u8]) -> bool {
         // In Redis, `*` matches the empty key, but `**` does not.
         if key.is_empty() {
@@ -67,9 +68,7 @@ impl Glob {
                     continue;
                 }
                 Some(GlobPart::Literal(literal)) => literal == byte,
-                Some(GlobPart::Class { ranges, is_negated }) => {
-                    ranges.iter().any(|range| range.contains(byte)) != *is_negated
-                }
+                Some(GlobPart::Class(set)) => set[usize::from(byte / 64)] >> (byte % 64) & 1 == 1,
                 None => false,
             };
             if fits {
@@ -87,15 +86,20 @@ impl Glob {
 
 /// Parses a class up to its `]` or to the end of the pattern, and returns the rest of the pattern.
 fn class(mut pattern: &[u8], is_negated: bool) -> (GlobPart, &[u8]) {
-    let mut ranges = Vec::new();
+    let mut set = [0_u64; 4];
     loop {
         let range;
         (range, pattern) = match pattern {
             [b'\\', byte, rest @ ..] => (*byte..=*byte, rest),
-            [b']', rest @ ..] | rest @ [] => return (GlobPart::Class { ranges, is_negated }, rest),
+            [b']', rest @ ..] | rest @ [] => {
+                return (
+                    GlobPart::Class(if is_negated { set.map(|bits| !bits) } else { set }),
+                    rest,
+                );
+            }
             [from, b'-', to, rest @ ..] => (*from.min(to)..=*from.max(to), rest),
             [byte, rest @ ..] => (*byte..=*byte, rest),
         };
-        ranges.push(range);
+        range.for_each(|byte| set[usize::from(byte / 64)] |= 1 << (byte % 64));
     }
 }

@@ -9,12 +9,14 @@ use super::reply::{ErrorLine, ReplyWriter};
 use super::request::{SYNTAX_ERROR, c_string, integer_argument, is_option};
 use crate::Backend;
 use bytes::Bytes;
-use kvapi::{MAX_BATCH_BYTES, shard_of_slot, slot_of};
+use kvapi::{MAX_BATCH_BYTES, MAX_KEY, shard_of_slot, slot_of};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
 /// One request to the store reads at most this many keys.
 const MAX_PAGE: u64 = 1 << 10;
+/// Matching a page takes at most this many steps. It blocks a thread of the node meanwhile.
+const MAX_PAGE_STEPS: usize = 16 << 20;
 /// A node remembers at least this many cursors, and at most twice as many.
 const CURSORS: usize = 1 << 13;
 
@@ -141,8 +143,9 @@ struct KeyWalk<'a> {
 }
 
 impl KeyWalk<'_> {
-    /// Reads the next `count` keys with the prefix of the pattern, and returns those that match.
+    /// Reads up to `count` keys with the prefix of the pattern, and returns those that match.
     async fn page(&mut self, glob: &Glob, count: u64) -> Result<Vec<Bytes>, ErrorLine> {
+        let count = count.min((MAX_PAGE_STEPS / (MAX_KEY * glob.steps_per_byte())) as u64);
         let page = self.backend.keys(glob.prefix(), self.after.take(), count);
         let (mut keys, has_more) = page.await?;
         self.after = keys.last().cloned();

@@ -17,7 +17,7 @@ const MAX_EXEC_REPLY: usize = 2 * MAX_BATCH_BYTES;
 #[derive(Default)]
 pub struct WatchedKeys {
     revisions: BTreeMap<Bytes, u64>,
-    /// The store has not answered a `WATCH`. `EXEC` must not run without the missing guards.
+    /// A `WATCH` has failed. `EXEC` must not run without the missing guards.
     pub is_incomplete: bool,
 }
 

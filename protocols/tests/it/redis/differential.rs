@@ -141,7 +141,8 @@ fn normalize(command: &[Vec<u8>], replies: [&mut WireReply; 2], elapsed: Duratio
             let unit = if name == "ttl" { 1_000 } else { 1 };
             let [expected, actual] = [&real, &ours].map(|reply| reply.number().unwrap());
             let expected = expected.min(kvapi::MAX_TTL_MILLIS as i64 / unit);
-            let tolerance = (elapsed.as_millis() as i64 + 2_000) / unit;
+            // The servers run one after the other, and each rounds its times.
+            let tolerance = (elapsed.as_millis() as i64 + 1) / unit + 1;
             if expected > 0 && (expected - actual).abs() <= tolerance {
                 *ours = real.clone();
             }

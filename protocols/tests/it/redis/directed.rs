@@ -68,6 +68,7 @@ fn keys_of_several_shards_are_refused_and_nothing_is_executed() {
     for command in ["mset a 1 b 2", "mget a b", "del a b", "exists a b", "watch a b"] {
         assert_eq!(client.ask(command), CROSSSLOT);
     }
+    client.ask("unwatch");
     assert_eq!(client.ask("multi;incr a;incr b;exec"), format!("+OK +QUEUED +QUEUED {CROSSSLOT}"));
     assert_eq!(client.ask("multi;del a b;exec"), format!("+OK {CROSSSLOT} {EXECABORT}"));
     assert_eq!(backend.submitted(), []);
@@ -198,11 +199,15 @@ fn exec_is_one_transaction_and_fails_after_a_write_of_another_client() {
 }
 
 #[test]
-fn exec_does_not_run_after_a_watch_that_the_store_has_not_answered() {
-    let backend = MemoryBackend::new(1);
+fn exec_returns_null_after_a_failed_watch_and_if_it_needs_a_new_watch() {
+    let backend = MemoryBackend::new(2);
     let mut client = RedisClient::new(&backend);
     backend.fail_next(no_leader());
     assert!(client.ask("watch a;multi;incr a;exec").ends_with("leader +OK +QUEUED *-1"));
+    assert!(client.ask("watch a b;multi;incr a;exec").ends_with("slot +OK +QUEUED *-1"));
+    client.ask("watch a");
+    backend.fail_next(no_leader());
+    assert_eq!(client.ask("multi;incr a;exec"), "+OK +QUEUED *-1");
     assert_eq!(client.ask("multi;incr a;exec"), "+OK +QUEUED *1 :1");
 }
 
@@ -254,6 +259,18 @@ fn a_pattern_with_many_stars_does_not_take_exponential_time() {
 }
 
 #[test]
+fn a_costly_pattern_reads_small_pages() {
+    let backend = MemoryBackend::new(1);
+    let mut client = RedisClient::new(&backend);
+    (0..17).for_each(|key| drop(client.ask(&format!("incr {key}"))));
+    let mut is_complete = |pattern: &str| {
+        client.ask(&format!("scan 0 count 100 match {pattern}")).contains(" $1 0 *")
+    };
+    assert!(is_complete("*x"));
+    assert!(!is_complete(&format!("*{}", "x".repeat(1_000))));
+}
+
+#[test]
 fn sizes_beyond_the_limits_get_an_error_and_the_connection_continues() {
     let backend = MemoryBackend::new(1);
     let mut client = RedisClient::new(&backend);
@@ -268,8 +285,8 @@ fn sizes_beyond_the_limits_get_an_error_and_the_connection_continues() {
         (format!("del{}", many(MAX_BATCH_OPS + 1)), "request"),
         (format!("echo{}", many(2 * MAX_BATCH_OPS + 1)), "request"),
         (format!("command info{}", many(1_025)), "request"),
-        (format!("watch{};watch a", many(MAX_BATCH_OPS)), "set of watched keys"),
-        ("multi;incr a;exec".into(), "transaction"),
+        (format!("watch{};watch a;unwatch", many(MAX_BATCH_OPS)), "set of watched keys"),
+        (format!("watch{};multi;incr a;exec", many(MAX_BATCH_OPS)), "transaction"),
         (format!("multi;{}exec", "ping;".repeat(MAX_BATCH_OPS + 1)), "transaction"),
     ] {
         let reply = client.ask(&format!("{commands};ping"));
