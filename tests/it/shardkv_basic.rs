@@ -31,7 +31,8 @@ impl Service for GroupService {
         observer: Observer,
     ) -> Node {
         let group = GroupId(u64::from(env.id().0 / 10));
-        let settings = GroupSettings { group, shards: SHARDS, sessions: 16, piece: 40, bug: None };
+        let settings =
+            GroupSettings { group, shards: SHARDS, sessions: 16, piece: 40, ..Default::default() };
         let mut timing = Timing { poll_interval: ms(40), ..Timing::default() };
         timing.retry_policy.attempt_timeout = ms(100);
         let mut config =

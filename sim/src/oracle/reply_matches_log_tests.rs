@@ -387,3 +387,23 @@ fn a_scan_reads_every_shard_from_its_owner() {
             .is_err()
     );
 }
+
+#[test]
+fn a_read_only_transaction_shows_the_state_after_its_entry() {
+    use kvapi::{KeyInfo, OpResult, OpStatus, TxnOp, TxnReply};
+    let mut service = CheckedService::new();
+    service.invoke(1);
+    service.execute(1, 1, Some(append("a"))).unwrap();
+    service.execute(2, 2, Some(append("b"))).unwrap();
+    let read = Call::Txn(TxnOp::get("k").into());
+    let first =
+        KeyInfo { len: 1, flags: 0, version: 1, revision: 1, value_revision: 1, ttl_millis: None };
+    let reply = |info| {
+        let result =
+            OpResult { status: OpStatus::Done, before: Some(info), value: Some("a".into()) };
+        Reply::Txn(TxnReply::Committed(vec![result]))
+    };
+    assert!(service.complete(1, &read, reply(first), 2).is_err());
+    assert!(service.complete(1, &read, reply(KeyInfo { flags: 1, ..first }), 1).is_err());
+    assert_eq!(service.complete(1, &read, reply(first), 1), Ok(()));
+}

@@ -187,7 +187,7 @@ pub(super) fn each_step(steps: &mut [Step], change: &mut dyn FnMut(&mut Step)) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::{Client, DelayedAction, Fault, KvOp, Op, Selector, TriggerEvent};
+    use crate::plan::{Client, DelayedAction, Fault, KvOp, Op, PlannedOp, Selector, TriggerEvent};
     use crate::shrink::repair::repaired;
     use labrpc::sim::{DurationRange, SimDuration};
 
@@ -201,6 +201,22 @@ mod tests {
             at: SimDuration::ZERO,
             action: Action::Invoke { client, op: KvOp::Get { key: format!("of {client}") } },
         }
+    }
+
+    #[test]
+    fn a_transaction_keeps_its_first_operation() {
+        let with = |guards: &[&str], keys: &[&str]| {
+            let guards = guards.iter().map(|key| key.to_string()).collect();
+            let ops = keys.iter().map(|key| PlannedOp::get(key)).collect();
+            let op = KvOp::Txn(PlannedTxn { guards, ops, via: None });
+            let ops = vec![Op::Kv { after: SimDuration::ZERO, op }];
+            Plan { clients: vec![Client { ops, ..client(0) }], ..Plan::default() }
+        };
+        let plan = with(&["g"], &["a", "b", "c"]);
+        assert_eq!(List::TxnParts.len(&plan), 3);
+        let without = |part| List::TxnParts.without(&plan, &part, FairnessGuard::None);
+        assert_eq!(without(1..2), with(&["g"], &["a", "c"]));
+        assert_eq!(without(0..3), with(&[], &["a"]));
     }
 
     fn plan() -> Plan {

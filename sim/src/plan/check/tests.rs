@@ -1,8 +1,8 @@
 //! Which plans are rejected, and with which messages.
 
 use crate::plan::{
-    Action, Client, Condition, Fault, KvOp, OnTimeout, Op, Plan, RuleAction, Selector, Step,
-    Trigger, TriggerEvent,
+    Action, Client, Condition, Fault, KvOp, OnTimeout, Op, Plan, PlannedOp, PlannedTtl, RuleAction,
+    Selector, Step, Trigger, TriggerEvent,
 };
 use labrpc::NodeId;
 use labrpc::sim::{
@@ -206,6 +206,25 @@ fn only_a_client_without_operations_accepts_invoke() {
     let mut plan = Plan { clients: vec![busy(), client(Vec::new())], ..Plan::default() };
     fault(&mut plan, Action::Invoke { client: 2, op: op() });
     assert_eq!(plan.check(), Ok(()));
+}
+
+#[test]
+fn a_transaction_needs_an_operation_and_whole_milliseconds() {
+    let invoke = |plan: &mut Plan, op: &KvOp| {
+        plan.clients =
+            vec![Client { talks_to: Selector::All, from: SimDuration::ZERO, ops: vec![] }];
+        fault(plan, Action::Invoke { client: 1, op: op.clone() });
+    };
+    let set = |ttl| KvOp::txn([PlannedOp::set("k", "1", PlannedTtl::After(ttl))]);
+    for wrong in [KvOp::txn([]), set(SimDuration::micros(1_500)), set(TOO_LONG)] {
+        assert!(rejected(|plan| invoke(plan, &wrong)).contains("invoke.op.txn.ops"), "{wrong:?}");
+    }
+    let mut plan = Plan::default();
+    invoke(&mut plan, &set(SimDuration::millis(500)));
+    assert_eq!(Plan::from_json(&plan.to_json()), Ok(plan));
+    let text = r#"{ "txn": { "ops": [
+        { "key": "k", "do": { "set": { "value": "1", "expire": { "after": "500ms" } } } } ] } }"#;
+    assert_eq!(serde_json::from_str::<KvOp>(text).unwrap(), set(SimDuration::millis(500)));
 }
 
 /// A range whose minimum exceeds its maximum.
