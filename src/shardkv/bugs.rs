@@ -13,7 +13,7 @@ bugs! { ($) shardkv ALL
         layer: Shards,
         difficulty: Easy,
         rule: "the course, part 4B: linearizable while shards move",
-        directed: ("shard-moves-under-load", "reply-matches-log"),
+        directed: ("shard-scan-while-a-shard-is-missing", "reply-matches-log"),
     }
     /// A group checks that it owns a shard when a command arrives, not when it applies the command.
     /// If the shard has moved in between, the group acknowledges a write that the new owner never

@@ -59,7 +59,8 @@ fn the_named_check_detects_each_bug_in_its_targeted_scenario() {
 }
 
 /// `reply-matches-log` compares replies with the log. Without it, the linearizability check detects
-/// the same bugs from the client history alone.
+/// the same bugs from the client history alone. A history has no durations, so a key that expires
+/// a little early is left to `expiry`.
 #[cfg(feature = "zoo")]
 #[test]
 fn linearizability_detects_the_bugs_that_the_log_comparison_detects() {
@@ -72,9 +73,10 @@ fn linearizability_detects_the_bugs_that_the_log_comparison_detects() {
                 plan.disabled_checks.push("reply-matches-log".into());
                 let report = sim::testing::execute_plan(&suite.system, &plan, Record::Nothing);
                 let detected_by = report.violation().map(|violation| violation.check.as_str());
+                let is_about_time = bug.name == "ttl-from-last-tick";
                 assert_eq!(
                     detected_by,
-                    Some("linearizability"),
+                    Some(if is_about_time { "expiry" } else { "linearizability" }),
                     "{} in {name}, seed {seed}",
                     bug.name
                 );

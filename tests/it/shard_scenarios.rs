@@ -86,7 +86,8 @@ fn detected_by(
 }
 
 /// `reply-matches-log` compares replies with the logs. Without it, the linearizability check
-/// detects the same bugs from the client history alone.
+/// detects the same bugs from the client history alone. A key that never expires violates `expiry`
+/// before the history is checked.
 #[cfg(feature = "zoo")]
 #[test]
 fn linearizability_detects_the_bugs_that_the_log_comparison_detects() {
@@ -97,16 +98,17 @@ fn linearizability_detects_the_bugs_that_the_log_comparison_detects() {
             bugs += 1;
             for seed in 0..3 {
                 let by = detected_by(&suite, bug.name, name, seed, &["reply-matches-log"]);
+                let is_about_time = bug.name == "ttl-lost-in-move";
                 assert_eq!(
                     by.as_deref(),
-                    Some("linearizability"),
+                    Some(if is_about_time { "expiry" } else { "linearizability" }),
                     "{} in {name}, seed {seed}",
                     bug.name
                 );
             }
         }
     }
-    assert_eq!(bugs, 6);
+    assert_eq!(bugs, 7);
 }
 
 /// Without the checks of shard moves, the oracle still detects a command that two groups execute.

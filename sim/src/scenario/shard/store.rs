@@ -131,7 +131,7 @@ pub(super) const FIRST_GROUP: u32 = 2;
 pub(super) const G2: u32 = 2;
 pub(super) const G3: u32 = 3;
 pub(super) const G4: u32 = 4;
-/// Number of keys. Of the default 10 shards, 7 contain one or more of these keys.
+/// Number of keys. Of the default 10 shards, 8 contain one or more of these keys.
 pub(super) const KEYS: u64 = 20;
 /// Load with all types of operations on shared keys.
 const MIX: Mix = Mix { append: 450, put: 50, cas: 50, delete: 20, scan: 5 };
