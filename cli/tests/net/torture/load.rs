@@ -1,6 +1,8 @@
 //! The load: clients that read and write a few keys of every shard. All written values are unique.
 
 use super::plan::{ROUND, SHARDS};
+use super::shared_keys::{self, ClientInterface};
+use super::text_client::{TextClient, TextProtocol};
 use crate::http_client::HttpClient;
 use crate::recorder::{self, KvBackend, OperationError, Recorder, RecordingClient};
 use bytes::Bytes;
@@ -64,9 +66,11 @@ pub struct Endpoints {
     pub native: Vec<String>,
     /// For HTTP, as `host:port`.
     pub http: Vec<String>,
+    pub redis: Vec<String>,
+    pub memcached: Vec<String>,
 }
 
-/// The token for HTTP.
+/// The token for HTTP and Redis.
 pub const TOKEN: &str = "token-of-the-torture-test";
 
 /// The default options of a client, with the shared secret of the nodes. The token is also the
@@ -80,6 +84,7 @@ pub enum ClusterBackend {
     /// Through the public client.
     Native(client::Client),
     Http(HttpClient),
+    Text(TextClient),
 }
 
 impl ClusterBackend {
@@ -92,10 +97,42 @@ impl ClusterBackend {
             .map(ClusterBackend::Native)
     }
 
+    /// A client that tries the nodes in a random order.
+    async fn open(
+        interface: ClientInterface,
+        endpoints: Endpoints,
+        rng: &mut Rng,
+    ) -> ClusterBackend {
+        let mut shuffled = |mut nodes: Vec<String>| {
+            rng.shuffle(&mut nodes);
+            nodes
+        };
+        let text = |protocol, nodes| {
+            ClusterBackend::Text(TextClient::new(protocol, nodes, OPERATION_TIMEOUT))
+        };
+        match interface {
+            ClientInterface::Native => {
+                let nodes = shuffled(endpoints.native);
+                let connected = ClusterBackend::connect(&nodes, OPERATION_TIMEOUT).await;
+                connected.expect("all nodes are running")
+            }
+            ClientInterface::Http => {
+                let nodes = shuffled(endpoints.http);
+                ClusterBackend::Http(HttpClient::new(nodes, TOKEN, OPERATION_TIMEOUT))
+            }
+            ClientInterface::Redis => {
+                text(TextProtocol::Redis { password: TOKEN }, shuffled(endpoints.redis))
+            }
+            ClientInterface::Memcached => {
+                text(TextProtocol::Memcached, shuffled(endpoints.memcached))
+            }
+        }
+    }
+
     pub async fn close(self) {
         match self {
             ClusterBackend::Native(client) => client.close().await,
-            ClusterBackend::Http(_) => {}
+            ClusterBackend::Http(_) | ClusterBackend::Text(_) => {}
         }
     }
 }
@@ -142,6 +179,7 @@ impl KvBackend for ClusterBackend {
         let reply = match self {
             ClusterBackend::Native(client) => execute(client, call).await.map_err(classify)?,
             ClusterBackend::Http(client) => client.call(&call).await?,
+            ClusterBackend::Text(client) => client.call(&call).await?,
         };
         Ok(match reply {
             Reply::Value { value, version } if is_large => {
@@ -171,11 +209,13 @@ pub enum ClientKind {
     Busy,
     /// Only reads, with long pauses.
     Reader,
+    /// Like a busy client, but on the keys that all interfaces share.
+    Sharing(ClientInterface),
 }
 
 /// Counts the progress of a client and tells it when to stop.
 pub struct Progress {
-    kind: ClientKind,
+    pub kind: ClientKind,
     stop: AtomicBool,
     /// Completed writes of a busy client, or reads of a reader.
     done: AtomicUsize,
@@ -193,7 +233,7 @@ impl Progress {
     /// The number of further operations that prove progress.
     pub fn required(&self) -> usize {
         match self.kind {
-            ClientKind::Busy => 20,
+            ClientKind::Busy | ClientKind::Sharing(_) => 20,
             ClientKind::Reader => 3,
         }
     }
@@ -203,7 +243,7 @@ impl Progress {
     }
 }
 
-/// Runs a client until [`Progress::stop`]. Every third client uses HTTP.
+/// Runs a client until [`Progress::stop`]. Of the busy clients and readers, every third uses HTTP.
 pub async fn run_client(
     number: usize,
     seed: u64,
@@ -212,17 +252,12 @@ pub async fn run_client(
     progress: Arc<Progress>,
 ) {
     let mut rng = Rng::new(seed, &format!("client {number}"));
-    // Clients try the nodes in different orders.
-    let Endpoints { mut native, mut http } = endpoints;
-    rng.shuffle(&mut native);
-    rng.shuffle(&mut http);
-    let uses_http = number.is_multiple_of(3);
-    let cluster = if uses_http {
-        ClusterBackend::Http(HttpClient::new(http, TOKEN, OPERATION_TIMEOUT))
-    } else {
-        let connected = ClusterBackend::connect(&native, OPERATION_TIMEOUT).await;
-        connected.expect("all nodes are running")
+    let interface = match progress.kind {
+        ClientKind::Sharing(interface) => interface,
+        _ if number.is_multiple_of(3) => ClientInterface::Http,
+        _ => ClientInterface::Native,
     };
+    let cluster = ClusterBackend::open(interface, endpoints, &mut rng).await;
     let mut client = RecordingClient::new(cluster, &recorder);
     let mut words = (1..).map(|nth| Bytes::from(format!("{number}.{nth} ")));
     let mut known = BTreeMap::new();
@@ -233,17 +268,22 @@ pub async fn run_client(
                 draw(&mut rng, &key, &mut words, &known),
                 rng.duration_between(Duration::ZERO, MAX_PAUSE),
             ),
+            ClientKind::Sharing(_) => {
+                let word = words.next().expect("the sequence of words is infinite");
+                let call = shared_keys::draw(&mut rng, interface, round(&recorder), word);
+                (call, rng.duration_between(Duration::ZERO, MAX_PAUSE))
+            }
             ClientKind::Reader => (
                 Call::Get { key: key.clone() },
                 rng.duration_between(READER_PAUSE.0, READER_PAUSE.1),
             ),
         };
-        let counts = progress.kind == ClientKind::Reader || !matches!(call, Call::Get { .. });
+        let counts = progress.kind == ClientKind::Reader || !call.is_read();
         let result = client.call(call.clone()).await;
         if counts && result.is_ok() {
             progress.done.fetch_add(1, Relaxed);
         }
-        remember(&mut known, key, call, result, uses_http);
+        remember(&mut known, call, result, interface == ClientInterface::Http);
         tokio::time::sleep(pause).await;
     }
     client.into_backend().close().await;
@@ -282,11 +322,11 @@ fn draw(
 /// remembers only versions: HTTP cannot compare values.
 fn remember(
     known: &mut Known,
-    key: Bytes,
     call: Call,
     result: Result<Reply, OperationError>,
     by_version: bool,
 ) {
+    let key = call.key().clone();
     let expect = match (call, result) {
         (Call::Put { value, .. } | Call::Cas { value, .. }, Ok(Reply::Written { .. }))
             if !by_version =>

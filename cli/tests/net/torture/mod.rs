@@ -4,13 +4,19 @@
 //! * `nemesis`: executes the plan;
 //! * `links`: cuts links between nodes, if the machine supports it;
 //! * `load`: the clients and their operations;
+//! * `shared_keys`: the operations on the keys that clients of all interfaces share;
+//! * `text_client`: clients for the protocols of Redis and memcached;
+//! * `expiry_check`: checks that no key expires early;
 //! * `append_check`: checks that every acknowledged append is present once;
 //! * `run`: a complete test.
 
 mod append_check;
+mod expiry_check;
 mod links;
 mod load;
 mod nemesis;
 mod plan;
 mod run;
+mod shared_keys;
 mod tests;
+mod text_client;

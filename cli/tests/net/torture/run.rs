@@ -1,6 +1,5 @@
 //! Runs a cluster under load and faults, and checks the recorded history.
 
-use super::append_check;
 use super::links::Links;
 use super::load::{
     ClientKind, ClusterBackend, Endpoints, Progress, TOKEN, client_options, is_log, keys, round,
@@ -8,6 +7,8 @@ use super::load::{
 };
 use super::nemesis::{Nemesis, Nodes};
 use super::plan::{GROUPS, SERVERS, SHARDS, SPARES, generate, roles};
+use super::shared_keys::{self, ClientInterface, LEASE_TTL, is_lease};
+use super::{append_check, expiry_check};
 use crate::recorder::{Recorder, RecordingClient, find_violation};
 use crate::sandbox::{Sandbox, TIMEOUT};
 use server::client::{Client, ClientError};
@@ -19,7 +20,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-const CLIENTS: [(ClientKind, usize); 2] = [(ClientKind::Busy, 10), (ClientKind::Reader, 4)];
+/// Each of these clients must complete operations before and after the faults.
+const CLIENTS: [(ClientKind, usize); 6] = [
+    (ClientKind::Busy, 10),
+    (ClientKind::Reader, 4),
+    (ClientKind::Sharing(ClientInterface::Native), 1),
+    (ClientKind::Sharing(ClientInterface::Http), 1),
+    (ClientKind::Sharing(ClientInterface::Redis), 3),
+    (ClientKind::Sharing(ClientInterface::Memcached), 2),
+];
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The parameters of a test.
@@ -71,8 +80,13 @@ pub fn run(sandbox: &Sandbox, torture: &Torture) -> (Evidence, Vec<String>) {
     runtime.block_on(faults_and_load(&sandbox.root, torture, &evidence.recorder));
     let history = evidence.history();
     let mut errors = append_check::errors(&history, is_log);
+    let (early, expiries) = expiry_check::errors(&history, is_lease, LEASE_TTL);
+    errors.extend(early);
+    errors.extend((expiries == 0).then(|| "no client has seen a key expire".into()));
+    println!("{}; {expiries} replies show an expiry", summary(&history));
+    let start = Instant::now();
     errors.extend(find_violation(&history));
-    println!("{}", summary(&history));
+    println!("checked the history in {:?}", start.elapsed());
     (evidence, errors)
 }
 
@@ -98,7 +112,9 @@ async fn faults_and_load(root: &Path, torture: &Torture, recorder: &Recorder) {
     let all = nodes.config.nodes.values();
     let endpoints = Endpoints {
         native: all.clone().map(|node| node.address.clone()).collect(),
-        http: all.flat_map(|node| node.http.clone()).collect(),
+        http: all.clone().flat_map(|node| node.http.clone()).collect(),
+        redis: all.clone().flat_map(|node| node.protocols.redis.clone()).collect(),
+        memcached: all.flat_map(|node| node.protocols.memcached.clone()).collect(),
     };
     let client = connect_and_join(&endpoints.native).await;
     let mut nemesis = Nemesis::new(nodes, recorder).await;
@@ -124,6 +140,8 @@ async fn faults_and_load(root: &Path, torture: &Torture, recorder: &Recorder) {
     for client in clients {
         client.await.expect("clients do not panic");
     }
+    let done: Vec<_> = progress.iter().map(|client| (client.kind, client.done())).collect();
+    println!("completed writes, or reads of readers: {done:?}");
     read_all(&endpoints.native, recorder).await;
     wait_until("all shards are settled", async || is_settled(&client).await.then_some(())).await;
     client.close().await;
@@ -147,17 +165,20 @@ fn write_config(root: &Path, names: &[String], links: Option<&Links>) -> PathBuf
     let mut config = ClusterConfig { shards: SHARDS, ..ClusterConfig::new(77) };
     config.secret_file = Some(token_file.clone());
     config.http.token_file = Some(token_file);
-    let ports = processes::free_ports(2 * names.len()).unwrap();
-    for (nth, (name, ports)) in names.iter().zip(ports.chunks(2)).enumerate() {
-        let [address, http] = match links {
+    config.memcached.unauthenticated = true;
+    let ports = processes::free_ports(4 * names.len()).unwrap();
+    for (nth, (name, ports)) in names.iter().zip(ports.chunks(4)).enumerate() {
+        let [address, http, redis, memcached] = match links {
             Some(links) => links.sockets(name),
-            None => [0, 1].map(|which| format!("127.0.0.1:{}", ports[which])),
+            None => [0, 1, 2, 3].map(|which| format!("127.0.0.1:{}", ports[which])),
         };
         // The spares are the last servers of the controller and of each group.
         let is_spare = nth % (SERVERS + SPARES) >= SERVERS;
         config.add_named(name, &address, dir.join(name), is_spare).unwrap();
         let added = config.nodes.values_mut().find(|node| node.name == *name).unwrap();
         added.http = Some(http);
+        added.protocols.redis = Some(redis);
+        added.protocols.memcached = Some(memcached);
     }
     let file = dir.join("cluster.toml");
     config.save(&file).unwrap();
@@ -212,7 +233,8 @@ async fn wait_for_progress(progress: &[Arc<Progress>], when: &str) {
 async fn read_all(endpoints: &[String], recorder: &Recorder) {
     let reader = ClusterBackend::connect(endpoints, TIMEOUT).await.unwrap();
     let mut reader = RecordingClient::new(reader, recorder);
-    for key in (0..=round(recorder)).flat_map(keys) {
+    let all_keys = |round| keys(round).into_iter().chain(shared_keys::keys(round));
+    for key in (0..=round(recorder)).flat_map(all_keys) {
         let result = reader.call(Call::Get { key: key.clone() }).await;
         assert!(result.is_ok(), "all nodes are running, but a read of {key:?} failed");
     }

@@ -1,6 +1,6 @@
 //! Real processes under faults: they are killed, suspended and stopped at random, while shards move
-//! and clients read and write. The history must be linearizable and contain every acknowledged
-//! append once.
+//! and clients read and write through all interfaces. The history must be linearizable and contain
+//! every acknowledged append once, and no key may expire early.
 //!
 //! The test prints its seed and all faults. `SHARDLAB_TORTURE_SEED` repeats a plan, but not the
 //! exact behaviour: real processes are not deterministic. `SHARDLAB_TORTURE_ROUNDS` sets the number
@@ -75,7 +75,9 @@ fn lost_writes_of_a_planted_bug_are_detected() {
         let bug = Some("serve-before-data".into());
         let torture =
             Torture { seed: random_seed(), length: Duration::from_secs(5), bug, links: false };
-        let (_evidence, errors) = run(&sandbox, &torture);
+        let (_evidence, mut errors) = run(&sandbox, &torture);
+        // For the linearizability checker, a lost key with a time to live has merely expired.
+        errors.retain(|error| !error.starts_with("a key expired early"));
         if !errors.is_empty() {
             let is_violation = errors.iter().any(|error| error.contains("not linearizable: key "));
             assert!(is_violation, "reads must reveal the lost writes: {errors:#?}");
