@@ -1,10 +1,10 @@
 //! Decides what the search tries next. The order changes no verdict.
 //!
 //! A task has a *level*, the number of returns that its configuration has passed, and a *cost*, the
-//! sum of the poor guesses on its path. The agenda prefers high levels and low costs, like the stack
-//! algorithm of sequential decoding (Jelinek, 1969). If the search reaches no new level for a while,
-//! the wrong guess may be far back. The agenda then gives levels less and less weight, and begins
-//! again with the full weight.
+//! sum of the poor guesses on its path. The agenda prefers high levels and low costs, like the
+//! stack algorithm of sequential decoding (Jelinek, 1969). If the search reaches no new level for a
+//! while, the wrong guess may be far back. The agenda then gives levels less and less weight, and
+//! begins again with the full weight.
 
 use std::collections::BinaryHeap;
 

@@ -17,7 +17,7 @@ use super::{Counterexample, Partition, PartitionOp, Partitions, Timed};
 use crate::history::{History, OpId};
 use bytes::Bytes;
 use model::{KeyStep, TxnSteps};
-use search::{DeadEnd, Finding};
+use search::{DeadEnd, TxnSearchResult};
 
 /// How many earlier operations on each key a counterexample shows at most.
 const SHOWN_BEFORE: usize = 4;
@@ -60,11 +60,11 @@ impl<'h> KeyComponent<'h> {
     pub fn check(&self, history: &History, memory: usize) -> ComponentVerdict {
         let (mut model, ops) = translate::translate(&self.keys, &self.accesses);
         match search::search(&mut model, &ops, memory) {
-            Finding::Linearizable => ComponentVerdict::Ok,
-            Finding::NotLinearizable(end) => {
+            TxnSearchResult::Linearizable => ComponentVerdict::Ok,
+            TxnSearchResult::NotLinearizable(end) => {
                 ComponentVerdict::Violated(self.explain(history, &ops, &end))
             }
-            Finding::LimitReached => ComponentVerdict::LimitReached,
+            TxnSearchResult::LimitReached => ComponentVerdict::LimitReached,
         }
     }
 

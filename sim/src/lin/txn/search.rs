@@ -61,7 +61,7 @@ struct SearchNode {
 }
 
 /// The result of a search.
-pub enum Finding {
+pub enum TxnSearchResult {
     Linearizable,
     NotLinearizable(DeadEnd),
     LimitReached,
@@ -79,17 +79,17 @@ pub struct DeadEnd {
 
 /// Searches for a linearization, with at most about `memory` bytes. The operations must be in the
 /// order of [`sort`](crate::lin::sort).
-pub fn search(model: &mut TxnModel, ops: &[Timed<TxnSteps>], memory: usize) -> Finding {
+pub fn search(model: &mut TxnModel, ops: &[Timed<TxnSteps>], memory: usize) -> TxnSearchResult {
     let keys = vec![ModelKey::default(); model.counts_versions.len()];
     let mut search = BestFirst::new(model, ops);
     let optional = vec![0; (ops.len() - search.required).div_ceil(64)].into();
     search.add(Frontier { next: 0, pending: Vec::new(), keys }, optional, None, 0);
     while let Some(task) = search.agenda.pop() {
         if search.nodes[search.best].frontier.pending.is_empty() {
-            return Finding::Linearizable;
+            return TxnSearchResult::Linearizable;
         }
         if search.bytes + search.model.values.bytes() > memory {
-            return Finding::LimitReached;
+            return TxnSearchResult::LimitReached;
         }
         match task.candidates {
             Candidates::Required => search.lift_required(task),
@@ -97,9 +97,9 @@ pub fn search(model: &mut TxnModel, ops: &[Timed<TxnSteps>], memory: usize) -> F
         }
     }
     if search.model.is_incomplete {
-        return Finding::LimitReached;
+        return TxnSearchResult::LimitReached;
     }
-    Finding::NotLinearizable(search.dead_end())
+    TxnSearchResult::NotLinearizable(search.dead_end())
 }
 
 struct BestFirst<'a> {
