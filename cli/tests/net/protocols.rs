@@ -180,6 +180,9 @@ fn a_protected_cluster_redirects_redis_clients_and_demands_its_token_or_certific
         for node in ["m1", other] {
             wait_until(&moved, || (redis(&sandbox, node, "", "get a") == moved).then_some(()));
         }
+        let slots = redis(&sandbox, "m1", "", "cluster slots");
+        let last = format!(" 16383 127.0.0.1 {} ", port(&addresses(&sandbox, owner).redis));
+        assert!(slots.contains(&last), "{slots}");
         let replies = redis(&sandbox, "m1", "-c", "incr a");
         assert!(replies.ends_with(&format!(" {group}")), "{replies}");
     }

@@ -54,7 +54,7 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Conversation<'a, T> {
     ) -> io::Result<()> {
         let mut stopped = pin!(stopping.changed());
         let (mut input, mut output) = (BytesMut::new(), Vec::new());
-        let (mut state, mut flow) = (None, Flow::NeedInput);
+        let (mut state, mut flow, mut is_first) = (service.open(), Flow::NeedInput, true);
         while flow != Flow::Close {
             if flow == Flow::NeedInput {
                 output.shrink_to(IDLE_BUFFER);
@@ -63,14 +63,12 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Conversation<'a, T> {
                     Either::Right((received, _)) => received?,
                 };
             }
-            let state = match &mut state {
-                Some(state) => state,
-                // Any web page can make a browser send a body with commands to a loopback address.
-                None if input.starts_with(b"POST ") => break,
-                None => state.insert(service.open().await),
-            };
+            // Any web page can make a browser send a body with commands to a loopback address.
+            if std::mem::take(&mut is_first) && input.starts_with(b"POST ") {
+                break;
+            }
             let had_large_input = input.len() > IDLE_BUFFER;
-            flow = service.serve(state, &mut input, &mut output).await;
+            flow = service.serve(&mut state, &mut input, &mut output).await;
             if had_large_input && input.len() <= CHUNK {
                 input = BytesMut::from(&input[..]);
             }
@@ -165,7 +163,7 @@ mod tests {
         type State = ();
         const ERROR: &'static str = "error";
 
-        async fn open(&self) {}
+        fn open(&self) {}
 
         async fn serve(&self, (): &mut (), input: &mut BytesMut, output: &mut Vec<u8>) -> Flow {
             output.extend_from_slice(&input.split());

@@ -14,7 +14,7 @@ pub trait PortService: Send + Sync + 'static {
     /// The start of an error in this protocol.
     const ERROR: &'static str;
 
-    fn open(&self) -> impl Future<Output = Self::State> + Send;
+    fn open(&self) -> Self::State;
 
     /// See [`Connection::serve`].
     fn serve(
@@ -35,9 +35,7 @@ impl PortService for RedisService {
     type State = RedisConnection;
     const ERROR: &'static str = "-ERR";
 
-    async fn open(&self) -> RedisConnection {
-        // A cluster client begins with `CLUSTER SLOTS`.
-        self.backend.topology().prefer_recent().await;
+    fn open(&self) -> RedisConnection {
         RedisConnection::new(self.node.clone())
     }
 
@@ -47,6 +45,7 @@ impl PortService for RedisService {
         input: &mut BytesMut,
         output: &mut Vec<u8>,
     ) -> Flow {
+        // Without redirections, clients learn nothing about the owners of shards.
         if self.redirects {
             self.backend.topology().require_recent().await;
         }
@@ -63,7 +62,7 @@ impl PortService for MemcachedService {
     type State = MemcachedConnection;
     const ERROR: &'static str = "SERVER_ERROR";
 
-    async fn open(&self) -> MemcachedConnection {
+    fn open(&self) -> MemcachedConnection {
         MemcachedConnection::new(self.node.clone())
     }
 
@@ -86,7 +85,7 @@ impl PortService for DiscoveryService {
     type State = ();
     const ERROR: &'static str = MemcachedService::ERROR;
 
-    async fn open(&self) {}
+    fn open(&self) {}
 
     async fn serve(&self, (): &mut (), input: &mut BytesMut, output: &mut Vec<u8>) -> Flow {
         self.store.topology.require_recent().await;

@@ -16,7 +16,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, watch};
-use tokio::time::timeout;
 
 /// The use of an older view starts an update.
 const UPDATE_AGE: Duration = Duration::from_millis(500);
@@ -24,8 +23,6 @@ const UPDATE_AGE: Duration = Duration::from_millis(500);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// A client waits for the update of an older view. Under steady use, no view gets this old.
 const MAX_AGE: Duration = Duration::from_secs(2);
-/// How long a client waits for a view that it probably does not need.
-const SHORT_WAIT: Duration = Duration::from_millis(50);
 
 /// The result of an update.
 #[derive(Default)]
@@ -85,36 +82,22 @@ impl Topology {
         }
     }
 
-    /// Starts an update if one is due. Returns the age of the view.
-    fn demand(&self) -> Duration {
+    /// Starts an update if one is due, and waits for it if the view is too old. That takes
+    /// [`QUERY_TIMEOUT`] if a node is down. Call this before the other functions.
+    pub async fn require_recent(&self) {
         let age = self.view.borrow().age();
         if age >= UPDATE_AGE {
             self.demand.notify_one();
         }
-        age
-    }
-
-    /// Waits until the view is recent. That takes [`QUERY_TIMEOUT`] if a node is down.
-    pub async fn require_recent(&self) {
-        if self.demand() > MAX_AGE {
+        if age > MAX_AGE {
             let mut view = self.view.subscribe();
             // This fails only without a sender, and `self` has the sender.
             let _ = view.wait_for(|view| view.age() <= MAX_AGE).await;
         }
     }
 
-    /// Like [`Topology::require_recent`], but soon accepts an old view that names owners.
-    pub async fn prefer_recent(&self) {
-        let has_owners = !self.view.borrow().groups.is_empty();
-        match has_owners {
-            true => _ = timeout(SHORT_WAIT, self.require_recent()).await,
-            false => self.require_recent().await,
-        }
-    }
-
     /// See [`protocols::Backend::owners`].
     pub fn owners(&self) -> Vec<Option<ShardOwner>> {
-        self.demand();
         let view = self.view.borrow();
         (0..self.shards).map(|shard| view.owner(shard).cloned()).collect()
     }
