@@ -17,6 +17,9 @@ use tempfile::TempDir;
 /// Only a server that hangs reaches this timeout.
 const TIMEOUT: Option<Duration> = Some(Duration::from_secs(120));
 
+/// Sends a script to a server, and returns its output.
+type ScriptRunner<'a> = &'a dyn Fn(&RedisScript) -> Vec<u8>;
+
 struct RealRedis {
     process: Child,
     directory: TempDir,
@@ -167,7 +170,7 @@ fn normalize(command: &[Vec<u8>], replies: [&mut WireReply; 2], elapsed: Duratio
 /// Runs a script on both servers, and returns the replies if they are the same.
 fn compare(
     script: &RedisScript,
-    servers: [&dyn Fn(&RedisScript) -> Vec<u8>; 2],
+    servers: [ScriptRunner<'_>; 2],
     started: Instant,
 ) -> Result<Vec<WireReply>, String> {
     let [mut real, mut ours] = servers.map(|run| WireReply::parse_all(&run(script)));
@@ -208,11 +211,7 @@ fn listed_keys(replies: &[WireReply]) -> Vec<&[u8]> {
 }
 
 /// Compares the replies to each script, and the keys that the script leaves.
-fn compare_scripts(
-    seeds: impl Iterator<Item = u64>,
-    real: &RealRedis,
-    ours: &dyn Fn(&RedisScript) -> Vec<u8>,
-) {
+fn compare_scripts(seeds: impl Iterator<Item = u64>, real: &RealRedis, ours: ScriptRunner<'_>) {
     let list = for_each_key(&[b"*"], &["KEYS"]);
     ours(&for_each_key(&listed_keys(&WireReply::parse_all(&ours(&list))), &["DEL"]));
     let (mut scripts, mut replies) = (0, 0);
