@@ -70,6 +70,12 @@ impl RedisConnection {
         }
     }
 
+    /// True if the client may do nothing until it sends a password.
+    pub fn is_anonymous(&self, backend: &dyn Backend) -> bool {
+        let session = self.session.as_ref();
+        session.map_or_else(|| backend.permission(None), |it| it.permission) == Permission::Nothing
+    }
+
     async fn run(
         &mut self,
         backend: &dyn Backend,

@@ -35,7 +35,8 @@ impl Listeners {
             _ => limits,
         };
         let access = Access::new(&cluster.http, http.unwrap_or((Ipv4Addr::LOCALHOST, 0).into()))?;
-        let redis_access = redis.map(|address| Access::for_redis(cluster, address)).transpose()?;
+        let redis_access =
+            redis.map(|address| Access::for_redis(cluster, address, &access)).transpose()?;
         let demands_token = redis_access.iter().chain([&access]).any(Access::demands_token);
         for address in memcached.into_iter().chain(discovery) {
             check_memcached(cluster, address, demands_token)?;
@@ -119,6 +120,13 @@ mod tests {
             let bound = Listeners::bind(&config, config.find("m1").unwrap(), None);
             let error = bound.err().expect("the node must not listen").to_string();
             assert!(error.contains(expected), "{lines:?}: {error}");
+        }
+        let text = format!("cluster = 7\n{token}\n[[node]]\nname = \"m1\"\naddress = \"[::1]:1\"");
+        let config = ClusterConfig::parse(&text, Path::new("")).unwrap();
+        for (http, is_open) in [("127.0.0.1:1", true), ("192.0.2.1:1", false)] {
+            let http = Access::new(&config.http, http.parse().unwrap()).unwrap();
+            let redis = Access::for_redis(&config, (Ipv4Addr::LOCALHOST, 1).into(), &http).unwrap();
+            assert_eq!(redis.admits(None), is_open);
         }
         std::fs::remove_file(&file).unwrap();
     }

@@ -50,14 +50,18 @@ impl Access {
         Access::for_port(config.token_file.as_deref(), config.tls, listen, "HTTP", advice)
     }
 
-    /// The same rules for Redis, whose clients send the token as their password.
+    /// The same rules for Redis, whose clients send the token as their password. Redis must
+    /// not bypass a token that `http` demands, even on a loopback address.
     pub(crate) fn for_redis(
         cluster: &ClusterConfig,
         listen: SocketAddr,
+        http: &Access,
     ) -> Result<Access, ConfigError> {
         let advice = "set `token_file` in `[http]` or `tls` in `[redis]`";
         let token_file = cluster.http.token_file.as_deref();
-        Access::for_port(token_file, cluster.redis.tls, listen, "Redis", advice)
+        let mut access = Access::for_port(token_file, cluster.redis.tls, listen, "Redis", advice)?;
+        access.demands_token |= http.demands_token && !cluster.redis.tls;
+        Ok(access)
     }
 
     fn for_port(

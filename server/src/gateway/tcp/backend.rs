@@ -27,9 +27,9 @@ pub struct NodeStore {
 impl NodeStore {
     /// Starts the lanes and the updates of the topology in `tasks`.
     pub fn start(context: Arc<Context>, shards: u32, tasks: &mut JoinSet<()>) -> NodeStore {
-        let queued_in_node = Arc::default();
+        let memory = Arc::default();
         let start_lane = |shard| {
-            let (lane, backlog) = Lane::new(&queued_in_node, context.client.timeout());
+            let (lane, backlog) = Lane::new(&memory, context.client.timeout());
             let (metrics, load) = (context.metrics.clone(), context.load.clone());
             let (observer, context) = (RequestObserver::new(metrics, load, shard), context.clone());
             tasks.spawn(async move { backlog.run(&context.client, observer).await });

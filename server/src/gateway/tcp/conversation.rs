@@ -1,7 +1,7 @@
 //! Moves the bytes of one connection between its socket and its protocol.
 //!
 //! The next commands are executed only after the socket has taken the last replies. So a client
-//! that reads slowly gets its replies slowly, and they take no memory here.
+//! that reads slowly holds only the results of one window of commands, which `lane` counts.
 //!
 //! But many clients send a whole pipeline before they read the first reply. If the node only waited
 //! for such a client, both would wait forever. Therefore the node *reads ahead* while it cannot
@@ -19,7 +19,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// The usual size of a read, in bytes.
 const CHUNK: usize = 16 << 10;
@@ -37,13 +37,15 @@ pub struct Conversation<'a, T> {
     /// The input that was read ahead. Each chunk holds a permit of `budget`.
     ahead: VecDeque<(Vec<u8>, SemaphorePermit<'a>)>,
     budget: &'a Semaphore,
-    /// How long the client may leave a reply unread.
+    /// How long the client may leave a reply unread, or remain without the password.
     unread: Duration,
+    /// When the connection ends, unless the client authenticates. `None` if it has.
+    auth_deadline: Option<Instant>,
 }
 
 impl<'a, T: AsyncRead + AsyncWrite + Unpin> Conversation<'a, T> {
     pub fn new(stream: T, budget: &'a Semaphore, unread: Duration) -> Conversation<'a, T> {
-        Conversation { stream, ahead: VecDeque::new(), budget, unread }
+        Conversation { stream, ahead: VecDeque::new(), budget, unread, auth_deadline: None }
     }
 
     /// Serves commands until the client leaves or is too slow, or until the node stops.
@@ -56,6 +58,7 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Conversation<'a, T> {
         let (mut input, mut output) = (BytesMut::new(), Vec::new());
         let (mut state, mut flow, mut is_first) = (service.open(), Flow::NeedInput, true);
         while flow != Flow::Close {
+            self.limit_anonymous_time(service.is_anonymous(&state))?;
             if flow == Flow::NeedInput {
                 output.shrink_to(IDLE_BUFFER);
                 match select(stopped.as_mut(), pin!(self.receive(&mut input))).await {
@@ -78,6 +81,16 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Conversation<'a, T> {
         timeout(LINGER, self.close()).await.unwrap_or(Ok(()))
     }
 
+    /// Otherwise clients without the password could occupy all connections forever.
+    fn limit_anonymous_time(&mut self, is_anonymous: bool) -> io::Result<()> {
+        let begin = || Instant::now() + self.unread;
+        self.auth_deadline = is_anonymous.then(|| self.auth_deadline.unwrap_or_else(begin));
+        match self.auth_deadline {
+            Some(deadline) if Instant::now() >= deadline => Err(io::ErrorKind::TimedOut.into()),
+            _ => Ok(()),
+        }
+    }
+
     /// Appends to `input`. Returns the number of new bytes, which is 0 after the end of the input.
     async fn receive(&mut self, input: &mut BytesMut) -> io::Result<usize> {
         while let Some((chunk, _permit)) = self.ahead.pop_front() {
@@ -89,7 +102,10 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Conversation<'a, T> {
         if input.capacity() - input.len() < CHUNK / 4 {
             input.reserve(CHUNK);
         }
-        self.stream.read_buf(input).await
+        match self.auth_deadline {
+            Some(deadline) => timeout_at(deadline, self.stream.read_buf(input)).await?,
+            None => self.stream.read_buf(input).await,
+        }
     }
 
     async fn send(&mut self, mut output: &[u8]) -> io::Result<()> {
@@ -112,15 +128,15 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Conversation<'a, T> {
         if let Poll::Ready(result) = first.await {
             return result;
         }
-        let unread = self.unread;
+        let deadline = self.auth_deadline.unwrap_or_else(|| Instant::now() + self.unread);
         let waiting = poll_fn(|context| {
             let written = write(Pin::new(&mut self.stream), context);
-            if written.is_pending() {
+            if written.is_pending() && self.auth_deadline.is_none() {
                 self.read_ahead(context)?;
             }
             written
         });
-        timeout(unread, waiting).await?
+        timeout_at(deadline, waiting).await?
     }
 
     /// Stores the input that has arrived, as far as the limits permit.
@@ -160,12 +176,25 @@ mod tests {
     struct EchoService;
 
     impl PortService for EchoService {
-        type State = ();
+        /// True after the input `LOGOUT`.
+        type State = bool;
         const ERROR: &'static str = "error";
 
-        fn open(&self) {}
+        fn open(&self) -> bool {
+            false
+        }
 
-        async fn serve(&self, (): &mut (), input: &mut BytesMut, output: &mut Vec<u8>) -> Flow {
+        fn is_anonymous(&self, state: &bool) -> bool {
+            *state
+        }
+
+        async fn serve(
+            &self,
+            state: &mut bool,
+            input: &mut BytesMut,
+            output: &mut Vec<u8>,
+        ) -> Flow {
+            *state |= input.starts_with(b"LOGOUT");
             output.extend_from_slice(&input.split());
             Flow::NeedInput
         }
@@ -208,6 +237,18 @@ mod tests {
         };
         let ended = converse(3, Duration::from_millis(50), client);
         assert_eq!(ended.unwrap_err().kind(), io::ErrorKind::TimedOut);
+    }
+
+    #[test]
+    fn a_client_without_the_password_is_disconnected_whether_it_is_idle_or_busy() {
+        for chatter in [&b""[..], b"a"] {
+            let client = async |mut stream: DuplexStream, _running| {
+                stream.write_all(b"LOGOUT").await.unwrap();
+                while stream.read_u8().await.is_ok() && stream.write_all(chatter).await.is_ok() {}
+            };
+            let ended = converse(1, Duration::from_millis(50), client);
+            assert_eq!(ended.unwrap_err().kind(), io::ErrorKind::TimedOut);
+        }
     }
 
     #[test]

@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 /// The most memory for the transactions in all lanes of a node, in bytes.
 const MAX_QUEUED_IN_NODE: usize = 256 << 20;
@@ -24,8 +24,44 @@ const MAX_QUEUED_IN_NODE: usize = 256 << 20;
 const MAX_QUEUED_IN_LANE: usize = MAX_QUEUED_IN_NODE / 2;
 /// The approximate memory of a queued operation besides its key and value, in bytes.
 const OP_OVERHEAD: usize = 384;
+/// The most memory for the values in results that their connections have not taken yet, in bytes.
+const MAX_UNREAD: usize = 256 << 20;
+/// A result with fewer bytes of values does not count: a connection holds only 64 results.
+const SMALL_RESULT: usize = 4 << 10;
 
 type TxnResult = Result<TxnReply, BackendError>;
+
+/// The memory that all lanes of a node share.
+pub struct LaneMemory {
+    /// The bytes of all queued transactions.
+    queued: AtomicUsize,
+    /// One permit for each byte of [`MAX_UNREAD`].
+    unread: Arc<Semaphore>,
+}
+
+impl Default for LaneMemory {
+    fn default() -> LaneMemory {
+        LaneMemory { queued: AtomicUsize::new(0), unread: Arc::new(Semaphore::new(MAX_UNREAD)) }
+    }
+}
+
+impl LaneMemory {
+    /// Counts the values of a result until the permit is dropped. If there is no room, replaces the
+    /// result with an error.
+    fn hold(&self, txn: &Txn, result: TxnResult) -> (TxnResult, Option<OwnedSemaphorePermit>) {
+        let Ok(TxnReply::Committed(results)) = &result else { return (result, None) };
+        let bytes: usize = results.iter().flat_map(|it| &it.value).map(|value| value.len()).sum();
+        if bytes < SMALL_RESULT {
+            return (result, None);
+        }
+        let reason = "this node holds too many replies that clients have not read; retry later";
+        match self.unread.clone().try_acquire_many_owned(bytes as u32) {
+            Ok(permit) => (result, Some(permit)),
+            Err(_) if txn.is_read_only() => (Err(BackendError::NotExecuted(reason.into())), None),
+            Err(_) => (Err(BackendError::Unknown), None),
+        }
+    }
+}
 
 /// What the metrics need to know about a transaction.
 pub struct Submission {
@@ -37,13 +73,13 @@ pub struct Submission {
 
 struct QueuedTxn {
     submission: Submission,
-    reply: oneshot::Sender<TxnResult>,
+    reply: oneshot::Sender<(TxnResult, Option<OwnedSemaphorePermit>)>,
 }
 
 /// Counts the memory of queued transactions.
 struct QueuedBytes {
     in_lane: AtomicUsize,
-    in_node: Arc<AtomicUsize>,
+    in_node: Arc<LaneMemory>,
 }
 
 impl QueuedBytes {
@@ -54,7 +90,7 @@ impl QueuedBytes {
     /// Counts these bytes and returns true, unless they exceed a limit.
     fn reserve(&self, bytes: usize) -> bool {
         let in_lane = self.in_lane.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        let in_node = self.in_node.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        let in_node = self.in_node.queued.fetch_add(bytes, Ordering::Relaxed) + bytes;
         let fits = in_lane <= MAX_QUEUED_IN_LANE && in_node <= MAX_QUEUED_IN_NODE;
         if !fits {
             self.release(bytes);
@@ -64,7 +100,7 @@ impl QueuedBytes {
 
     fn release(&self, bytes: usize) {
         self.in_lane.fetch_sub(bytes, Ordering::Relaxed);
-        self.in_node.fetch_sub(bytes, Ordering::Relaxed);
+        self.in_node.queued.fetch_sub(bytes, Ordering::Relaxed);
     }
 }
 
@@ -75,10 +111,10 @@ pub struct Lane {
 }
 
 impl Lane {
-    /// `queued_in_node` is shared by all lanes. A transaction waits at most `timeout` for a batch.
-    pub fn new(queued_in_node: &Arc<AtomicUsize>, timeout: Duration) -> (Lane, LaneBacklog) {
+    /// A transaction waits at most `timeout` for a batch.
+    pub fn new(memory: &Arc<LaneMemory>, timeout: Duration) -> (Lane, LaneBacklog) {
         let (sender, arrivals) = mpsc::unbounded_channel();
-        let in_node = queued_in_node.clone();
+        let in_node = memory.clone();
         let bytes = Arc::new(QueuedBytes { in_lane: AtomicUsize::new(0), in_node });
         let lane = Lane { arrivals: sender, bytes: bytes.clone() };
         (lane, LaneBacklog { arrivals, waiting: VecDeque::new(), bytes, timeout })
@@ -100,7 +136,7 @@ impl Lane {
         let stopped = || String::from("the node is stopping");
         self.arrivals.send(QueuedTxn { submission, reply }).map_err(|_| stopped())?;
         Ok(Box::pin(result.map(move |result| match result {
-            Ok(result) => result,
+            Ok((result, _permit)) => result,
             Err(_) if is_read_only => Err(BackendError::NotExecuted(stopped())),
             Err(_) => Err(BackendError::Unknown),
         })))
@@ -199,8 +235,8 @@ impl LaneBacklog {
         self.bytes.release(answered.clone().map(|it| QueuedBytes::of(&it.txn)).sum());
         observer.record_load(answered, now);
         for QueuedTxn { submission, reply } in self.waiting.drain(..count) {
-            let result = result_of(&submission.txn);
-            observer.record_outcome(&submission, &result, now);
+            let result = self.bytes.in_node.hold(&submission.txn, result_of(&submission.txn));
+            observer.record_outcome(&submission, &result.0, now);
             // The connection may have ended.
             let _ = reply.send(result);
         }

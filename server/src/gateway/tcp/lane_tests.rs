@@ -6,7 +6,7 @@ use crate::gateway::load::LoadRecorder;
 use crate::metrics::Metrics;
 use crate::registry::NodeInfo;
 use bytes::Bytes;
-use kvapi::{MAX_VALUE, OpKind, TxnOp};
+use kvapi::{MAX_VALUE, OpKind, OpResult, OpStatus, TxnOp};
 use shardlab::rsm::Failure;
 
 const TIMEOUT: Duration = Duration::from_secs(3_600);
@@ -19,11 +19,11 @@ struct TestLane {
 }
 
 impl TestLane {
-    fn new(queued_in_node: &Arc<AtomicUsize>) -> TestLane {
+    fn new(memory: &Arc<LaneMemory>) -> TestLane {
         let mut config = ClusterConfig::new(7);
         config.add_named("m1", "127.0.0.1:1", "m1".into(), false).unwrap();
         let metrics = Arc::new(Metrics::new(&NodeInfo::all_from_config(&config)[0]));
-        let (lane, backlog) = Lane::new(queued_in_node, TIMEOUT);
+        let (lane, backlog) = Lane::new(memory, TIMEOUT);
         TestLane { lane, backlog, observer: RequestObserver::new(metrics, LoadRecorder::new(), 0) }
     }
 
@@ -106,11 +106,30 @@ fn a_write_in_a_lane_that_ends_has_an_unknown_outcome() {
 
 #[test]
 fn a_full_lane_refuses_transactions_and_leaves_room_for_another_lane() {
-    let (queued_in_node, txn) = (Arc::default(), large());
-    let mut lanes = [(); 3].map(|()| TestLane::new(&queued_in_node));
+    let (memory, txn) = (Arc::default(), large());
+    let mut lanes = [(); 3].map(|()| TestLane::new(&memory));
     let fill = |lane: &TestLane| (0..1_000).take_while(|_| lane.submit(&txn).is_ok()).count();
     assert_eq!(lanes.each_ref().map(fill), [127, 127, 1]);
     assert_eq!(lanes[0].batch().len(), 4);
     lanes[0].finish(4, Err(Failure::Unavailable));
     assert_eq!(fill(&lanes[0]), 4);
+}
+
+#[test]
+fn large_results_fail_while_clients_leave_too_many_unread() {
+    let mut lane = TestLane::new(&Arc::default());
+    let value = Some(Bytes::from(vec![0; MAX_VALUE]));
+    let reply = TxnReply::Committed(vec![OpResult { status: OpStatus::Done, before: None, value }]);
+    let mut execute = |txn: Txn| {
+        let result = lane.submit(&txn).unwrap();
+        lane.batch();
+        lane.finish(1, Ok(vec![reply.clone()]));
+        result
+    };
+    let get = || Txn::from(TxnOp::get("a"));
+    let mut unread: Vec<_> = (0..MAX_UNREAD / MAX_VALUE).map(|_| execute(get())).collect();
+    assert!(matches!(execute(get()).now_or_never(), Some(Err(BackendError::NotExecuted(_)))));
+    assert!(execute(incr(1)).now_or_never() == Some(Err(BackendError::Unknown)));
+    assert!(matches!(unread.pop().unwrap().now_or_never(), Some(Ok(_))));
+    assert!(matches!(execute(get()).now_or_never(), Some(Ok(_))));
 }

@@ -16,6 +16,11 @@ pub trait PortService: Send + Sync + 'static {
 
     fn open(&self) -> Self::State;
 
+    /// True if the client has yet to send a password.
+    fn is_anonymous(&self, _state: &Self::State) -> bool {
+        false
+    }
+
     /// See [`Connection::serve`].
     fn serve(
         &self,
@@ -37,6 +42,10 @@ impl PortService for RedisService {
 
     fn open(&self) -> RedisConnection {
         RedisConnection::new(self.node.clone())
+    }
+
+    fn is_anonymous(&self, connection: &RedisConnection) -> bool {
+        connection.is_anonymous(&self.backend)
     }
 
     async fn serve(
