@@ -59,18 +59,34 @@ fn without_servers(text: &str) -> String {
     })
 }
 
+/// Runs `redis-cli -p PORT ...` at the node that would have this port by default.
+fn redis_cli(sandbox: &Sandbox, words: &[String]) -> String {
+    let config = ClusterConfig::load(&sandbox.root.join("data/cluster.toml")).unwrap();
+    let node = config.nodes.values().nth(words[1].parse::<usize>().unwrap() - 6380).unwrap();
+    let url = format!("redis://{}", config.protocols_advertised(node).redis.unwrap());
+    let mut command = Command::new("redis-cli");
+    text(&command.args(["--no-raw", "-u", &url]).args(&words[2..]).output().unwrap().stdout)
+}
+
 /// Runs the commands of a page, and compares the output of all except `cluster up` with the page.
-/// Without curl, skips its commands. Returns the number of the last `cluster up`, which is still
-/// running.
+/// Without curl, skips its commands. Without redis-cli, stops at its first command. Returns the
+/// number of the last `cluster up`, which is still running.
 fn run_page(sandbox: &mut Sandbox, page: &str) -> usize {
     let mut running = None;
     for (nth, (command, printed)) in console_commands(&with_free_ports(page)).iter().enumerate() {
         let (program, words) = words(command);
+        if program == "redis-cli" && !has_tool("redis-cli", "redis-tools") {
+            break;
+        }
         if program == "curl" {
             if has_curl() {
                 let output = Command::new("curl").arg("-sS").args(words).output().unwrap();
                 assert_eq!(text(&output.stdout).trim_end(), printed.trim_end(), "{command}");
             }
+            continue;
+        }
+        if program == "redis-cli" {
+            assert_eq!(&redis_cli(sandbox, &words), printed, "{command}");
             continue;
         }
         assert_eq!(program, "shardlab");
