@@ -16,8 +16,8 @@ use std::sync::Arc;
 
 /// Separated by `|`. The numbers are at the limits of the protocol.
 const WORDS: &str = "get |gets |gat |gats |set |add |replace |append |prepend |cas |delete |incr |\
-    decr |touch |flush_all |version|verbosity |stats |reset|quit|noreply|HTTP/|\r\n|\r\n|\n| |a |b |\
-    ! |? |0 |1 |-1 |a 0 0 1|2592001 |1048576 |1048577 |2147483645 |18446744073709551615 ";
+    decr |touch |flush_all |version|verbosity |stats |reset|quit|noreply|HTTP/|\r\n|\r\n|\n| |a |\
+    b |! |? |0 |1 |-1 |a 0 0 1|2592001 |1048576 |1048577 |2147483645 |18446744073709551615 ";
 /// The limit of the output of one call, because the store has only small values.
 const MAX_OUTPUT: usize = 128 << 10;
 

@@ -12,7 +12,8 @@ use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 
 const NOW_MILLIS: u64 = 1_800_000_000_400;
-const UNKNOWN: &str = "SERVER_ERROR outcome unknown: the command may have been executed, or may be executed later\r\n";
+const UNKNOWN: &str = "SERVER_ERROR outcome unknown: the command may have been executed, or may \
+                       be executed later\r\n";
 const NOT_EXECUTED: &str = "SERVER_ERROR not executed: no leader\r\n";
 
 /// Records the operations. Those on the keys `unknown` and `refused` fail.
