@@ -115,7 +115,8 @@ fn a_watch_reports_exactly_the_writes_of_each_key_or_says_that_it_cannot() {
         is_started.then_some(())
     });
     let interrupted = runtime.block_on(async {
-        let watching = timeout(TIMEOUT, watch_with_interruptions(&client, start.clone()));
+        // The time includes all writes and three faults.
+        let watching = timeout(4 * TIMEOUT, watch_with_interruptions(&client, start.clone()));
         futures::join!(write_during_faults(&cluster, &client), watching).1
     });
     assert_exactly_the_writes(interrupted.unwrap(), &KEYS);
