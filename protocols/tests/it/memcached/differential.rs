@@ -63,7 +63,7 @@ impl Drop for RealMemcached {
 }
 
 enum ComparedServer<'a> {
-    Local(LocalClient<'a>),
+    Local(Box<LocalClient<'a>>),
     Remote(TcpStream),
 }
 
@@ -197,7 +197,7 @@ fn random_scripts_get_the_replies_of_memcached() {
         let mut theirs = ComparedSide::connect(&real.address);
         let mut ours = match &address {
             Some(address) => ComparedSide::connect(address),
-            None => ComparedSide::new(ComparedServer::Local(LocalClient::new(&backend))),
+            None => ComparedSide::new(ComparedServer::Local(LocalClient::new(&backend).into())),
         };
         let (mut author, mut history) = (ScriptAuthor::new(seed), Vec::new());
         for volley in author.script() {
