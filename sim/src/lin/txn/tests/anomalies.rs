@@ -69,6 +69,13 @@ fn a_transaction_takes_effect_as_a_whole() {
 }
 
 #[test]
+fn a_write_with_an_unknown_outcome_can_precede_a_transaction_that_another_key_reveals() {
+    let both = format!("{APPEND},{}", SET.replace("'a'", "'b'"));
+    let start = [(SET, ""), (&*both, ""), (&*GET.replace("'a'", "'b'"), FOUND)];
+    assert_only(&start, GET, "{'status':'done','value':'xy'}", DONE);
+}
+
+#[test]
 fn an_expired_key_stays_absent() {
     assert_only(&[(SET_WITH_TTL, DONE), (GET, FOUND), (GET, DONE)], GET, DONE, FOUND);
 }
