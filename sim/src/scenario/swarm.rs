@@ -10,7 +10,7 @@
 use super::builder::PlanBuilder;
 use super::dsl::idle_client;
 use super::kv::load::{Load, Mix};
-use super::kv::transaction_load::add_transactions;
+use super::kv::transaction_load::{add_long_clock_jumps, add_transactions};
 use super::nemesis::{self, AppliesTo, Nemesis};
 use super::raft::membership;
 use super::{Origin, Scenario, Suite, faults, replacements};
@@ -248,6 +248,9 @@ fn add_faults(builder: &mut PlanBuilder, mut plan: Plan, systems: &[AppliesTo]) 
             faults::add_family(builder, &mut plan, *family, FAULT_DURATION);
             summarize(&mut plan, format!("faults: {name}"));
         }
+    }
+    if !leases {
+        add_long_clock_jumps(builder, &mut plan, FAULT_DURATION);
     }
     if builder.rng.chance(200_000) {
         failing_disks(builder, &mut plan);

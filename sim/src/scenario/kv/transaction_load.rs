@@ -4,10 +4,12 @@
 //! `{k}.count`, which are in the same shard. So transactions meet the other operations.
 
 use crate::plan::{
-    ClientProtocol, KvOp, Op, Plan, PlannedCondition, PlannedOp, PlannedTtl, PlannedTxn, Verb,
+    Action, ClientProtocol, Fault, KvOp, Op, Plan, PlannedCondition, PlannedOp, PlannedTtl,
+    PlannedTxn, Selector, Verb,
 };
 use crate::scenario::builder::PlanBuilder;
 use labrpc::Rng;
+use labrpc::sim::SimDuration;
 
 /// The share of the seeds that have transactions, in parts per million.
 const SEEDS: u32 = 500_000;
@@ -50,6 +52,24 @@ pub fn add_transactions(builder: &PlanBuilder, plan: &mut Plan) {
         share / 10_000,
         expiring / 10_000
     ));
+}
+
+/// For some seeds with times to live, the clocks of leaders jump by more than most keys have left.
+/// The jumps among the other faults are too short and too rare to expire a key early.
+pub fn add_long_clock_jumps(builder: &PlanBuilder, plan: &mut Plan, duration: SimDuration) {
+    let mut rng = builder.separate_rng("long clock jumps");
+    let sets_ttl =
+        |op: &PlannedOp| matches!(op.verb, Verb::Set { expire: PlannedTtl::After(_), .. });
+    let has_ttl = |op: &KvOp| matches!(op, KvOp::Txn(txn) if txn.ops.iter().any(sets_ttl));
+    if !rng.chance(400_000) || !plan.service_ops().into_iter().any(has_ttl) {
+        return;
+    }
+    for _ in 0..8 {
+        let at = SimDuration::millis(rng.below(duration.0.as_millis() as u64));
+        let by = SimDuration::millis(rng.in_range(1_000..=4_000));
+        plan.faults.push(Fault { at, action: Action::ClockJump { who: Selector::Leader, by } });
+    }
+    plan.sampled.push("faults: the clocks of leaders jump by seconds".into());
 }
 
 fn key_of(op: &KvOp) -> Option<String> {
