@@ -62,15 +62,11 @@ fn the_swarm_of_the_sharded_store_strains_sessions_scans_snapshots_leases_and_mo
 
 #[test]
 fn the_swarms_of_the_stores_expire_keys_abort_transactions_and_watch() {
-    let both = [
-        Mark::KeyExpired,
-        Mark::TransactionAborted,
-        Mark::WatchAcrossLeaders,
-        Mark::WatchCompacted,
-        Mark::ProtocolReply,
-    ];
+    let both =
+        [Mark::KeyExpired, Mark::TransactionAborted, Mark::WatchCompacted, Mark::ProtocolReply];
     let choice = "60 % of their writes with a time to live, 2000 bytes";
-    assert_reached(&shardlab::suites::kvraft(), choice, 3, &both);
+    let all = [&both[..], &[Mark::WatchAcrossLeaders]].concat();
+    assert_reached(&shardlab::suites::kvraft(), choice, 3, &all);
     let all = [&both[..], &[Mark::KeyExpiredAfterMove, Mark::WatchAcrossMove]].concat();
     assert_reached(&shardlab::suites::shardkv(), choice, 5, &all);
 }

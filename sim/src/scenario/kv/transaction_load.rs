@@ -21,7 +21,7 @@ struct TxnLoad {
     share: u32,
     /// The share of the writes that give a time to live, in parts per million.
     expiring: u32,
-    /// Half of the new operations use this key, so that clients contend even if there are many keys.
+    /// Half of the new operations use this key, so that clients contend even among many keys.
     hot_key: String,
     via: Option<ClientProtocol>,
 }
