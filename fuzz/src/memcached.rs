@@ -5,13 +5,12 @@
 //! * The received bytes limit the memory use, and claimed sizes do not increase it.
 
 use super::gauge::peak_memory_of;
-use super::null_backend::NullBackend;
+use super::null_backend::{NullBackend, add_to_digest};
 use super::tape::Tape;
 use bytes::BytesMut;
 use futures::FutureExt;
 use protocols::memcached::{MAX_LINE, MemcachedConnection, MemcachedNode, MemcachedOptions};
 use protocols::{Connection, Flow};
-use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 
 /// Separated by `|`. The numbers are at the limits of the protocol.
@@ -57,7 +56,7 @@ fn stream(tape: &mut Tape<'_>) -> Vec<u8> {
 fn serve(stream: &[u8], pieces: &[usize]) -> (u64, bool) {
     let node = MemcachedNode::new(MemcachedOptions { pid: 1, started_unix_millis: 0 });
     let mut connection = MemcachedConnection::new(Arc::new(node));
-    let (mut input, mut output, mut digest) = (BytesMut::new(), Vec::new(), DefaultHasher::new());
+    let (mut input, mut output, mut digest) = (BytesMut::new(), Vec::new(), 0);
     let (mut rest, mut sizes) = (stream, pieces.iter().cycle());
     while !rest.is_empty() {
         let size = sizes.next().map_or(rest.len(), |size| (*size).clamp(1, rest.len()));
@@ -68,15 +67,15 @@ fn serve(stream: &[u8], pieces: &[usize]) -> (u64, bool) {
             let flow =
                 connection.serve(&NullBackend::default(), &mut input, &mut output).now_or_never();
             assert!(output.len() <= MAX_OUTPUT, "one call wrote {} bytes", output.len());
-            output.drain(..).for_each(|byte| digest.write_u8(byte));
+            digest = output.drain(..).fold(digest, add_to_digest);
             match flow.expect("the store replies at once") {
                 Flow::Continue => {}
                 Flow::NeedInput => break,
-                Flow::Close => return (digest.finish(), true),
+                Flow::Close => return (digest, true),
             }
         }
         let limit = MAX_LINE.max(kvapi::MAX_VALUE + 2);
         assert!(input.len() < limit, "the connection keeps {} bytes", input.len());
     }
-    (digest.finish(), false)
+    (digest, false)
 }

@@ -99,3 +99,8 @@ impl Backend for NullBackend {
         (shard == 1).then(|| Endpoint { node: 2, host: "127.0.0.1".into(), port: 2, is_own: false })
     }
 }
+
+/// Extends the digest of a connection's replies by one byte.
+pub fn add_to_digest(digest: u64, byte: u8) -> u64 {
+    (digest.rotate_left(5) ^ (u64::from(byte) + 1)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}

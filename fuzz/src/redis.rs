@@ -6,13 +6,12 @@
 //!   increase it.
 
 use super::gauge::peak_memory_of;
-use super::null_backend::NullBackend;
+use super::null_backend::{NullBackend, add_to_digest};
 use super::tape::Tape;
 use bytes::BytesMut;
 use futures::FutureExt;
 use protocols::redis::{RedisConnection, RedisNode, RedisOptions};
 use protocols::{Connection, Flow};
-use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 
 /// Separated by spaces, like [`ARGUMENTS`].
@@ -80,7 +79,7 @@ fn serve(
     pieces: &[usize],
 ) -> ((u64, Flow), usize) {
     let mut connection = RedisConnection::new(Arc::new(RedisNode::new(options)));
-    let (mut input, mut output, mut digest) = (BytesMut::new(), Vec::new(), DefaultHasher::new());
+    let (mut input, mut output, mut digest) = (BytesMut::new(), Vec::new(), 0);
     let (mut sizes, mut flow, mut largest) = (pieces.iter().cycle(), Flow::NeedInput, 0);
     while flow == Flow::Continue || (flow == Flow::NeedInput && !stream.is_empty()) {
         if flow == Flow::NeedInput {
@@ -93,7 +92,7 @@ fn serve(
         let kept = if flow == Flow::NeedInput { input.len() } else { 0 };
         assert!(kept <= MAX_LINE + 1, "the connection keeps {kept} bytes");
         largest = largest.max(output.len());
-        output.drain(..).for_each(|byte| digest.write_u8(byte));
+        digest = output.drain(..).fold(digest, add_to_digest);
     }
-    ((digest.finish(), flow), largest)
+    ((digest, flow), largest)
 }

@@ -107,7 +107,8 @@ pub enum Precondition {
 pub enum OpKind {
     /// Changes nothing.
     Read,
-    /// Replaces the value, the flags and the time to live. With `Ttl::Millis(0)`, equal to `Delete`.
+    /// Replaces the value, the flags and the time to live. With `Ttl::Millis(0)`, equal to
+    /// `Delete`.
     Set { value: Bytes, flags: u32, ttl: Ttl },
     /// Adds bytes at the end of the value. An absent key counts as empty.
     Append(Bytes),
@@ -211,6 +212,7 @@ pub struct KeyInfo {
     pub revision: u64,
     /// The revision of the last write of the value: [`OpKind::Touch`] does not count.
     pub value_revision: u64,
-    /// The remaining time to live by the store's clock, rounded up; `None` if the key never expires.
+    /// The remaining time to live by the store's clock, rounded up; `None` if the key never
+    /// expires.
     pub ttl_millis: Option<u64>,
 }

@@ -16,8 +16,8 @@ pub trait Backend: Sync {
     /// is executed at most once.
     ///
     /// The transactions of one shard take effect in the order of these calls. So a connection can
-    /// submit a pipeline of commands before it waits for the first result. Transactions of different
-    /// shards may take effect in any order.
+    /// submit a pipeline of commands before it waits for the first result. Transactions of
+    /// different shards may take effect in any order.
     fn submit(&self, txn: Txn) -> TxnFuture;
 
     /// The first keys with a prefix that come after `after`, in order, and whether there are more.
@@ -42,7 +42,8 @@ pub trait Backend: Sync {
     /// The owner of each shard in the latest known configuration, shard 0 first.
     fn owners(&self) -> Vec<Option<ShardOwner>>;
 
-    /// Where clients should use a shard; `None` if this node's group owns it, or the owner is unknown.
+    /// Where clients should use a shard; `None` if this node's group owns it, or the owner is
+    /// unknown.
     fn redirection(&self, shard: u32) -> Option<Endpoint>;
 }
 

@@ -7,7 +7,8 @@
 //! * [`Kv`] in `machine`: the map, a pure state machine;
 //! * `server_config`: the configuration of a server; `clerk`: the client. Both use [`crate::rsm`].
 //!
-//! Beyond the course, the store has transactions, time to live and watchers, as [`kvapi`] specifies:
+//! Beyond the course, the store has transactions, time to live and watchers, as [`kvapi`]
+//! specifies:
 //!
 //! * `machine/txn` and `machine/expiry` execute transactions and ticks of the store's clock;
 //! * `ticker`: the leader's reconciler, which proposes the ticks;

@@ -82,7 +82,8 @@ impl<S: Ord + Copy> Ticker<S> {
     /// `None` while ticks are in the log.
     fn align(&mut self, stores: &[(S, ClockStatus)], in_log: usize) -> Option<Time> {
         self.stopwatches.retain(|store, _| stores.binary_search_by_key(store, |it| it.0).is_ok());
-        // With overlapping entries, `in_log` might never be 0, and lost commands would go unnoticed.
+        // With overlapping entries, `in_log` might never be 0, and lost commands would go
+        // unnoticed.
         let is_proposed = |(store, status): &(S, ClockStatus)| {
             self.stopwatches.get(store).is_some_and(|stopwatch| stopwatch.clock > status.clock)
         };

@@ -1,10 +1,11 @@
 //! Transactions, expiry and changes at their limits. The laboratory compares the ordinary cases
 //! with its reference model.
 
-use super::CHANGE_OVERHEAD;
+use super::change_log::CHANGE_OVERHEAD;
 use super::machine::{ClockStatus, Kv};
 use super::operation::{KvAnswer, KvCommand, KvQuery, KvReply, MAX_KEY, MAX_SCAN, MAX_VALUE};
-use crate::rsm::{ServiceConfig, StateMachine};
+use crate::rsm::config::ServiceConfig;
+use crate::rsm::machine::StateMachine;
 use bytes::Bytes;
 use kvapi::{
     ChangeKind, ChangePage, ClockTick, KeyGuard, MAX_BATCH_OPS, MAX_TTL_MILLIS, OpKind, OpResult,

@@ -3,9 +3,10 @@
 use super::machine::ShardKv;
 use super::machine_tests::{Group, key};
 use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply};
-use crate::kvraft::KvCommand;
-use crate::rsm::{ApplyOutcome, StateMachine};
-use crate::shardmaster::ShardId;
+use crate::kvraft::operation::KvCommand;
+use crate::rsm::machine::StateMachine;
+use crate::rsm::sessions::ApplyOutcome;
+use crate::shardmaster::types::ShardId;
 use kvapi::{ClockTick, KeyGuard, OpKind, Ttl, Txn, TxnOp};
 
 const TICK: ClockTick = ClockTick { from: 0, to: 9 };

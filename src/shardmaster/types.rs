@@ -107,7 +107,8 @@ impl ShardConfig {
 }
 
 /// The shard of a key. Each shard is a range of the hash slots of Redis Cluster
-/// ([`kvapi::slot_of`]), so keys with the same hash tag, such as `{a}.x` and `{a}.y`, share a shard.
+/// ([`kvapi::slot_of`]), so keys with the same hash tag, such as `{a}.x` and `{a}.y`, share a
+/// shard.
 pub fn shard_of(key: &[u8], shards: u32) -> ShardId {
     ShardId(kvapi::shard_of_slot(kvapi::slot_of(key), shards))
 }

@@ -173,7 +173,7 @@ fn storage(name: &[u8], arguments: &[&[u8]], noreply: bool, now: u64) -> ParsedL
     };
     if size > MAX_VALUE {
         let work = if name == b"set" {
-            // The client has declared the old value outdated, so nobody may read it any more.
+            // The client has declared the old value outdated, so no client may read it again.
             let op = operation(key, OpKind::Delete);
             Work::Key(KeyCommand { op, form: ReplyForm::TooLarge, noreply })
         } else {

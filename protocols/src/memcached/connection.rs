@@ -18,7 +18,7 @@ const WINDOW: usize = 64;
 const MAX_QUEUE: usize = 4 * WINDOW;
 /// A call returns when it has appended this many bytes. The last value can exceed the limit.
 const OUTPUT_PER_CALL: usize = 256 << 10;
-/// `flush_all` lists and changes so many keys at a time.
+/// The number of keys that `flush_all` lists and changes at a time.
 const FLUSH_PAGE: u64 = 256;
 
 /// The connection of one memcached client.

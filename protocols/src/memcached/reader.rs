@@ -23,7 +23,7 @@ enum ExpectedInput {
     Line { searched: usize },
     /// The value of a command, and a line ending.
     Value { command: KeyCommand, size: usize },
-    /// So many bytes of a refused value.
+    /// This number of bytes of a refused value.
     Discarded(usize),
     /// No input: the last line has more keys.
     Keys(Retrieval),

@@ -124,7 +124,7 @@ impl ShardKv {
     }
 
     /// The shards that need ticks, in order.
-    pub(in crate::shardkv) fn clocks(&self) -> Vec<(ShardId, ClockStatus)> {
+    pub(crate) fn clocks(&self) -> Vec<(ShardId, ClockStatus)> {
         self.expiring.iter().map(|(shard, status)| (*shard, *status)).collect()
     }
 }

@@ -295,6 +295,7 @@ const AREAS: &[Area] = &[
             "src/*/clerk.rs",
             "src/*/reconciler.rs",
             "src/*/migration.rs",
+            "src/*/ticker.rs",
         ],
         may_name: &["labgob", "labrpc", "shardlab", "futures"],
         ..INSIDE

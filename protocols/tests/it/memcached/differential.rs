@@ -154,7 +154,7 @@ impl<'a> ComparedSide<'a> {
 
 fn exchange_over_tcp(mut stream: &TcpStream, pieces: &[&[u8]], closes: bool) -> Vec<u8> {
     std::thread::scope(|scope| {
-        // A server stops reading while nobody reads its replies.
+        // A server stops reading while its client does not read the replies.
         scope.spawn(move || pieces.iter().try_for_each(|piece| stream.write_all(piece)));
         let (mut replies, mut buffer) = (Vec::new(), vec![0; 1 << 16]);
         while closes || !replies.ends_with(MARK.1) {

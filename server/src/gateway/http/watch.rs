@@ -76,7 +76,7 @@ async fn start(
 
 struct HttpWatcher {
     watch: Watch,
-    /// The stream ends after so many further changes.
+    /// The stream ends after this number of further changes.
     remaining: u64,
     _seat: OwnedSemaphorePermit,
 }

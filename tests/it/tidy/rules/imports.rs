@@ -8,6 +8,8 @@ use crate::tidy::source::{Code, Source};
 
 /// The imports that a pure file may use: plain data, and operations on it.
 const PURE: &[&str] = &[
+    "crc16",
+    "kvapi",
     "bytes",
     "crc32fast",
     "labgob",
