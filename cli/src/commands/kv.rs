@@ -48,6 +48,8 @@ enum KvCommand {
     /// Print the changes of keys as they happen: the kind, the key and the written bytes, separated
     /// by tabs.
     ///
+    /// Keys and values can contain tabs and line breaks, so scripts should use --json.
+    ///
     /// Prints the changes of each key in order and exactly once, and waits while a group has no
     /// leader. Prints the cursor to standard error at the start and at the end, and with --json in
     /// each change. Exits with 1 if the cluster no longer has the changes after the cursor.

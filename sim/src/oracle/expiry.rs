@@ -79,8 +79,8 @@ pub struct ExpiryBounds {
     /// The extreme rates that any clock has had, in parts per million.
     slowest: u32,
     fastest: u32,
-    /// When the clock of a leader jumped, and how much of the jump a store may count.
-    jumps: Vec<(Time, Duration)>,
+    /// When the clock of a store's leader jumped, and how much of the jump the store may count.
+    jumps: Vec<(StoreId, Time, Duration)>,
     /// The operations that set a time to live and have no reply, with their clients and the times
     /// of their invocations, in this order.
     open: Vec<(u32, Call, Time)>,
@@ -101,8 +101,8 @@ impl ExpiryBounds {
         (self.slowest, self.fastest) = (self.slowest.min(ppm), self.fastest.max(ppm));
     }
 
-    pub fn leader_jumped(&mut self, now: Time, by: Duration) {
-        self.jumps.push((now, by.min(MAX_TICK)));
+    pub fn leader_jumped(&mut self, store: StoreId, now: Time, by: Duration) {
+        self.jumps.push((store, now, by.min(MAX_TICK)));
     }
 
     pub fn invoked(&mut self, now: Time, client: u32, call: &Call) {
@@ -123,8 +123,8 @@ impl ExpiryBounds {
         self.open.retain(|(by, ..)| *by != client);
     }
 
-    /// Records that an entry executes an operation. Of several equal operations, it may be the
-    /// earliest.
+    /// Records that an entry executes an operation. If several open operations are equal, assumes
+    /// the earliest.
     pub fn executed(&mut self, point: (StoreId, StorePoint), call: &Call) {
         if let Some((.., invoked)) = self.open.iter().find(|(_, open, _)| open == call) {
             self.began.insert(point, *invoked);
@@ -146,9 +146,14 @@ impl ExpiryBounds {
             return Err(format!("{store} gets {needless} ticks, but no key has a time to live"));
         }
         for (key, TimeToLive { millis, origin, .. }) in expired {
-            let began = self.began.get(&(store, *origin)).copied().unwrap_or(Time::ZERO);
-            let jumps = self.jumps.iter().filter(|(at, _)| *at >= began);
-            let skipped: Duration = jumps.map(|(_, by)| *by).sum();
+            let Some(&began) = self.began.get(&(store, *origin)) else {
+                let key = quoted(key);
+                return Err(format!(
+                    "{key} in {store} expires, but no client set its time to live"
+                ));
+            };
+            let jumps = self.jumps.iter().filter(|(of, at, _)| *of == store && *at >= began);
+            let skipped: Duration = jumps.map(|(.., by)| *by).sum();
             let (ttl, lived) = (Duration::from_millis(*millis), now.since(began));
             let least = ttl.saturating_sub(skipped) * TRUE_RATE / self.fastest;
             if lived + ROUNDING < least {
@@ -210,9 +215,10 @@ mod tests {
         earliest(1_500, |_| {});
         earliest(1_500, |bounds| bounds.rate_changed(500_000));
         earliest(1_000, |bounds| bounds.rate_changed(2_000_000));
-        earliest(1_500, |bounds| bounds.leader_jumped(ms(499), Duration::from_secs(9)));
-        earliest(1_250, |bounds| bounds.leader_jumped(ms(600), Duration::from_secs(9)));
-        earliest(1_490, |bounds| bounds.leader_jumped(ms(600), Duration::from_millis(10)));
+        earliest(1_500, |bounds| bounds.leader_jumped(STORE, ms(499), Duration::from_secs(9)));
+        earliest(1_500, |bounds| bounds.leader_jumped(StoreId::Group(2), ms(600), MAX_TICK));
+        earliest(1_250, |bounds| bounds.leader_jumped(STORE, ms(600), Duration::from_secs(9)));
+        earliest(1_490, |bounds| bounds.leader_jumped(STORE, ms(600), Duration::from_millis(10)));
     }
 
     #[test]

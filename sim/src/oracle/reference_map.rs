@@ -78,11 +78,12 @@ pub struct ReferenceMap {
     pub changes: ReferenceChanges,
     /// The size of the current keys and values.
     bytes: u64,
+    /// The number of current keys.
+    count: u64,
 }
 
-/// Bytes that a key takes besides its name and its value: 24 for two lengths and a version, and 10
-/// for two revisions, the flags, and a byte that says whether a time to live follows.
-const PER_KEY: u64 = 34;
+/// Bytes that a key takes besides its name and its value, for a version and two lengths.
+const PER_KEY: u64 = 24;
 /// Bytes that a time to live takes.
 const PER_TTL: u64 = 5;
 
@@ -224,7 +225,9 @@ impl ReferenceMap {
                 PER_KEY + (key.len() + len) as u64 + ttl.map_or(0, |_| PER_TTL)
             })
         };
-        self.bytes = self.bytes + size(new) - size(self.stored(key, at));
+        let old = self.stored(key, at);
+        self.bytes = self.bytes + size(new) - size(old);
+        self.count = self.count + u64::from(new.is_some()) - u64::from(old.is_some());
         match new.and_then(|new| new.ttl) {
             Some(ttl) => self.expiring.insert(key.clone(), ttl),
             None => self.expiring.remove(key),
@@ -235,6 +238,11 @@ impl ReferenceMap {
     /// The current size of the keys and values in bytes.
     pub fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// The current number of keys.
+    pub fn key_count(&self) -> u64 {
+        self.count
     }
 
     /// The current time of the store, in microseconds.

@@ -69,6 +69,8 @@ const PER_RECEIPT: u64 = 80;
 const PER_RESULT: u64 = 32;
 /// Bytes that a store takes for its revision, its clock and the number of its changes.
 const PER_STORE: u64 = 24;
+/// Bytes that a key takes for two revisions, the flags, and the mark of a time to live.
+const PER_KEY_REVISIONS: u64 = 10;
 
 /// How much a service keeps for each store, besides its keys.
 #[derive(Clone, Copy, Debug)]
@@ -77,6 +79,8 @@ pub struct StoreLimits {
     pub sessions: usize,
     /// The maximum cost of the changes that the service keeps for watchers, in bytes.
     pub change_bytes: u64,
+    /// Whether the service has transactions, and so needs revisions, flags and a clock.
+    pub has_revisions: bool,
 }
 
 impl Store {
@@ -140,7 +144,9 @@ impl Store {
         sessions.sort_unstable_by(|one, other| other.cmp(one));
         let sessions = sessions.iter().take(limits.sessions).sum::<u64>();
         let changes = self.reference.changes.kept_bytes(limits.change_bytes);
-        PER_STORE + self.reference.bytes() + changes + sessions + self.receipts * PER_RECEIPT
+        let revisions = PER_STORE + self.reference.key_count() * PER_KEY_REVISIONS;
+        let revisions = if limits.has_revisions { revisions } else { 0 };
+        revisions + self.reference.bytes() + changes + sessions + self.receipts * PER_RECEIPT
     }
 
     /// The group that owns the store now, and the number of earlier owners.
@@ -187,7 +193,9 @@ mod tests {
         for session in 1..=5 {
             store.execute(at, session, &Call::Delete { key: "k".into() });
         }
-        let bytes = |sessions| store.bytes(StoreLimits { sessions, change_bytes: 0 }) - PER_STORE;
+        let bytes = |sessions| {
+            store.bytes(StoreLimits { sessions, change_bytes: 0, has_revisions: true }) - PER_STORE
+        };
         assert_eq!([2, 9].map(bytes), [2 * PER_SESSION, 5 * PER_SESSION]);
     }
 

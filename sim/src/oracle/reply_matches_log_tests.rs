@@ -20,7 +20,7 @@ fn entries(keys: &[(&'static str, &'static str)], more: bool) -> Reply {
     Reply::Entries { items: items.collect(), more, index: 0 }
 }
 
-const LIMITS: StoreLimits = StoreLimits { sessions: 10, change_bytes: 0 };
+const LIMITS: StoreLimits = StoreLimits { sessions: 10, change_bytes: 0, has_revisions: true };
 const NOTHING: Reply = Reply::Value { value: None, version: 0 };
 const WRITTEN: Reply = Reply::Written { version: 1 };
 

@@ -83,7 +83,7 @@ mod tests {
 
     /// Entry 1 writes the value `a`, and entry 2 writes `b`.
     fn log() -> ReplyMatchesLog {
-        let limits = StoreLimits { sessions: 10, change_bytes: 0 };
+        let limits = StoreLimits { sessions: 10, change_bytes: 0, has_revisions: true };
         let mut replies = ReplyMatchesLog::new(1, limits, Box::new(|_| None));
         for (index, value) in [(1, "a"), (2, "b")] {
             let call = Call::Put { key: "k".into(), value: value.into() };

@@ -162,6 +162,10 @@ impl Worker {
         }
         let error = error(&result);
         self.client.lab.report(&ClientReport::Returned { process, result: result.clone() });
+        let error = match call {
+            Call::Txn(_) => error.map(|error| self.as_claimed(error)),
+            _ => error,
+        };
         // A service need not support these operations.
         let is_optional = matches!(
             call,
@@ -172,6 +176,12 @@ impl Worker {
             self.client.failed(describe_call(&call), !call.is_read(), error, deadline);
         }
         result
+    }
+
+    /// A service that claims to have transactions and watchers must not call them unsupported.
+    fn as_claimed(&self, error: CallError) -> CallError {
+        let is_claimed = self.client.shared.system.capabilities().transactions;
+        if is_claimed && error == CallError::Unsupported { CallError::Refused } else { error }
     }
 
     /// The shard of a key, if the service has shards.
@@ -198,9 +208,12 @@ impl Worker {
                 };
                 self.client.lab.report(&ClientReport::ChangesReceived { process, request, reply });
             }
-            // A service need not support watchers.
-            Some(Err(CallError::Unsupported)) | None => {}
-            Some(Err(error)) => self.client.failed(request, false, error, deadline),
+            Some(Err(error)) => match self.as_claimed(error) {
+                // A service need not support watchers.
+                CallError::Unsupported => {}
+                error => self.client.failed(request, false, error, deadline),
+            },
+            None => {}
         }
         true
     }

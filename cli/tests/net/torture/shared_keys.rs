@@ -11,7 +11,7 @@ use shardlab::shardmaster::shard_of;
 use sim::history::{Call, Expect};
 use std::time::Duration;
 
-/// The time to live of a lease: longer than a tick, so that its end is not the first tick.
+/// The time to live of a lease: longer than a tick, so that a lease survives the first tick.
 pub const LEASE_TTL: Duration = Duration::from_millis(400);
 
 /// How a client reaches the cluster.

@@ -78,6 +78,8 @@ fn lost_writes_of_a_planted_bug_are_detected() {
         let (_evidence, mut errors) = run(&sandbox, &torture);
         // For the linearizability checker, a lost key with a time to live has merely expired.
         errors.retain(|error| !error.starts_with("a key expired early"));
+        // These runs are short.
+        errors.retain(|error| error != "no client has seen a key expire");
         if !errors.is_empty() {
             let is_violation = errors.iter().any(|error| error.contains("not linearizable: key "));
             assert!(is_violation, "reads must reveal the lost writes: {errors:#?}");

@@ -7,8 +7,8 @@
 //!
 //! # Correctness
 //!
-//! Costs change only the order of the search. The following rules skip choices. Each keeps
-//! the first choice of some linearization with the fewest optional operations.
+//! Costs change only the order of the search. The following rules skip choices. If a
+//! linearization exists, the rules leave at least one that has the fewest optional operations.
 //!
 //! 1. **Reads go first.** A required operation that changes nothing is lifted as soon as it can be.
 //! 2. **Revisions grow.** A configuration is dead if a pending operation saw an earlier revision.
@@ -18,8 +18,8 @@
 //! 5. **Optional operations wait** until a pending operation names one of their keys, unless an
 //!    optional operation on several keys may have to follow them.
 //! 6. **Lost writes.** If a key has a higher version than the next required operation on it saw,
-//!    the key will be deleted or expire before. An optional operation is useless if that holds for
-//!    each key that it changes, unless it brings this about or other optional operations test it.
+//!    the key will be deleted or expire before. So an optional write to such keys is lost. The
+//!    search skips it, unless it helps to remove a key, or another optional operation needs it.
 
 use super::agenda::{Candidates, SearchAgenda, SearchTask};
 use super::goals::{KeyGoal, goals};

@@ -1,7 +1,7 @@
 //! The values of keys, reduced to what the clients of a history can distinguish.
 //!
 //! A value is *hidden* if it can never become a counter or a value that a client saw, whatever is
-//! added to it. Only its length matters. So the writes that nobody saw become equal, and the search
+//! added to it. Only its length matters. So the unobserved writes become equal, and the search
 //! does not try their combinations.
 
 use bytes::Bytes;

@@ -21,8 +21,14 @@ impl Oracles {
         let Some(group) = self.group_of(node) else { return };
         // A server that reports nothing may be a leader.
         let memory = self.ghost_state_of_group(group).memory(node);
-        if memory.is_none_or(|memory| memory.role == Role::Leader) {
-            self.expiry.leader_jumped(self.stamp.at, by);
+        if memory.is_some_and(|memory| memory.role != Role::Leader) {
+            return;
+        }
+        let number = group.log_position(Index(0)).group;
+        for (id, store) in self.replies.iter().flat_map(|replies| replies.stores()) {
+            if store.owner().is_some_and(|(owner, _)| owner == number) {
+                self.expiry.leader_jumped(*id, self.stamp.at, by);
+            }
         }
     }
 

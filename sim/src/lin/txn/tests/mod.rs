@@ -16,11 +16,6 @@ use kvapi::TxnReply;
 
 const KINDS: [&str; 7] = ["gi", "gic", "gsad", "gtao", "gicnd", "ggstapdoicn", "tdo"];
 
-/// The number of histories in a test. `LIN_ROUNDS` multiplies it.
-fn cases(count: u64) -> u64 {
-    count * std::env::var("LIN_ROUNDS").map_or(1, |rounds| rounds.parse().expect("a number"))
-}
-
 fn lines(history: &History) -> String {
     history.operations.iter().map(|op| describe(op) + "\n").collect()
 }
@@ -61,7 +56,7 @@ fn change_one(dice: &mut Dice, history: &mut History) {
 
 #[test]
 fn the_search_agrees_with_brute_force() {
-    let (cases, mut violated) = (cases(1_500), 0);
+    let (cases, mut violated) = (1_500, 0);
     for seed in 0..cases {
         let dice = &mut Dice(seed << 20);
         let mix = ClientMix {
@@ -104,7 +99,7 @@ fn long_mix(dice: &mut Dice) -> ClientMix {
 
 #[test]
 fn long_histories_with_many_unknown_outcomes_are_decided() {
-    for seed in 3..3 + cases(8) {
+    for seed in 3..3 + 8 {
         let dice = &mut Dice(seed << 32);
         let mix = long_mix(dice);
         let verdict = check(&clients::history(dice, mix), &Kv, Limits::default());
