@@ -69,7 +69,7 @@ fn silent_and_slow_peers_have_the_same_handshake_deadline() {
             let env = served.env.clone();
             let talk = async {
                 let Some(pause) = pause else { return std::future::pending().await };
-                for byte in b"shardlab\x03\0".iter().chain(&[0; 65]) {
+                for byte in b"shardlab\x04\0".iter().chain(&[0; 65]) {
                     if write.write_all(&[*byte]).await.is_err() {
                         break;
                     }

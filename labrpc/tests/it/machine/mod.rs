@@ -87,14 +87,14 @@ pub async fn handshake_by_hand(address: SocketAddr) -> TcpStream {
         (7u64.to_le_bytes(), [9u8, 0, 0, 0], [1u8, 0, 0, 0], [1u8, 0, 0, 0]);
     // Token 0: this node has no disk. Question 0: this node has not heard from the other one.
     let rest = [&boot[..], &[0; 8], &[0; 4], &[5; 32]].concat();
-    let hello = [&b"shardlab"[..], &[3, 0], &[0], &cluster, &node, &whom, &rest].concat();
+    let hello = [&b"shardlab"[..], &[4, 0], &[0], &cluster, &node, &whom, &rest].concat();
     // The answer to the question 0 is 0.
     stream.write_all(&[&hello[..], &[0; 8]].concat()).await.unwrap();
     let mut reply = [0; 75 + 1 + 8];
     stream.read_exact(&mut reply).await.unwrap();
     assert_eq!(
         (&reply[..10], &reply[75..]),
-        (&b"shardlab\x03\0"[..], &[0; 9][..]),
+        (&b"shardlab\x04\0"[..], &[0; 9][..]),
         "the reply is a hello, followed by a welcome and the answer 0"
     );
     stream
