@@ -201,6 +201,17 @@ impl Kv {
         }
     }
 
+    /// Appends the snapshot of the store.
+    pub(crate) fn save(&self, bytes: &mut Vec<u8>) {
+        codec::put(bytes, &self.clock);
+        self.changes.save(bytes);
+        for (key, slot) in &self.map {
+            let deadline = if bug!(self, TtlNotInSnapshot) { None } else { slot.deadline };
+            let numbers = (slot.version, slot.revision, slot.value_revision, slot.flags);
+            codec::put(bytes, &(key, ByteSlice(&slot.value), numbers, deadline));
+        }
+    }
+
     /// The first entries whose keys have this prefix and, if `after` is given, come after that key.
     fn scan(&self, prefix: &Bytes, after: Option<&Bytes>, limit: u64) -> KvAnswer {
         let limit = limit.min(MAX_SCAN) as usize;
@@ -301,13 +312,7 @@ impl StateMachine for Kv {
 
     fn snapshot(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
-        codec::put(&mut bytes, &self.clock);
-        self.changes.save(&mut bytes);
-        for (key, slot) in &self.map {
-            let deadline = if bug!(self, TtlNotInSnapshot) { None } else { slot.deadline };
-            let numbers = (slot.version, slot.revision, slot.value_revision, slot.flags);
-            codec::put(&mut bytes, &(key, ByteSlice(&slot.value), numbers, deadline));
-        }
+        self.save(&mut bytes);
         bytes
     }
 

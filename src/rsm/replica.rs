@@ -155,9 +155,11 @@ impl<M: StateMachine> Replica<M> {
 
     /// Encodes the whole state.
     pub fn snapshot(&self) -> Vec<u8> {
-        let mut bytes = vec![FORMAT, M::TAG];
-        self.sessions.save(&mut bytes);
-        bytes.extend_from_slice(&self.machine.snapshot());
+        let mut header = vec![FORMAT, M::TAG];
+        self.sessions.save(&mut header);
+        // The state can be large, and a second buffer would cost more than moving it.
+        let mut bytes = self.machine.snapshot();
+        bytes.splice(..0, header);
         bytes
     }
 

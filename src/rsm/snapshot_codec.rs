@@ -20,8 +20,16 @@ pub fn put(bytes: &mut Vec<u8>, value: &impl Serialize) {
 
 /// Appends any number of raw bytes, preceded by their 8-byte length.
 pub fn put_bytes(bytes: &mut Vec<u8>, content: &[u8]) {
-    bytes.extend_from_slice(&(content.len() as u64).to_le_bytes());
-    bytes.extend_from_slice(content);
+    put_with(bytes, |bytes| bytes.extend_from_slice(content));
+}
+
+/// Like [`put_bytes`], for the bytes that `write` appends. This saves a copy of a large state.
+pub fn put_with(bytes: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+    let start = bytes.len();
+    bytes.extend_from_slice(&[0; 8]);
+    write(bytes);
+    let length = (bytes.len() - start - 8) as u64;
+    bytes[start..start + 8].copy_from_slice(&length.to_le_bytes());
 }
 
 /// Reads the bytes that [`put_bytes`] wrote, and advances `bytes` past them.

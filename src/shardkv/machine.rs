@@ -483,7 +483,7 @@ impl StateMachine for ShardKv {
         codec::put(&mut bytes, &counts.map(|count| count as u64));
         for (shard, owned) in self.owned.rows() {
             codec::put(&mut bytes, shard);
-            codec::put_bytes(&mut bytes, &owned.save());
+            codec::put_with(&mut bytes, |bytes| owned.save_into(bytes));
         }
         for (shard, incoming) in self.incoming.rows() {
             codec::put(&mut bytes, &(shard, &incoming.source));

@@ -106,13 +106,18 @@ impl Shard {
     }
 
     pub fn save(&self) -> Vec<u8> {
-        let mut sessions = Vec::new();
-        self.sessions.save(&mut sessions);
-        self.receipts.save(&mut sessions);
         let mut bytes = Vec::new();
-        codec::put_bytes(&mut bytes, &sessions);
-        bytes.extend_from_slice(&self.kv.snapshot());
+        self.save_into(&mut bytes);
         bytes
+    }
+
+    /// Appends what [`Shard::save`] returns.
+    pub(super) fn save_into(&self, bytes: &mut Vec<u8>) {
+        codec::put_with(bytes, |bytes| {
+            self.sessions.save(bytes);
+            self.receipts.save(bytes);
+        });
+        self.kv.save(bytes);
     }
 
     /// Decodes a shard that [`Shard::save`] encoded.
