@@ -24,6 +24,7 @@ unused_variables = "deny"
 [dependencies]
 bytes = { version = "1", features = ["serde"] }
 futures = { version = "0.3", default-features = false, features = ["std", "async-await"] }
+kvapi = { path = "../../kvapi" }
 labgob = { path = "../../labgob" }
 labrpc = { path = "../../labrpc", default-features = false, features = ["sim"] }
 serde = { version = "1", features = ["derive"] }
