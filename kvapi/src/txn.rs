@@ -181,7 +181,7 @@ pub enum OpStatus {
     /// The value would exceed [`crate::MAX_VALUE`].
     ValueTooLarge,
     /// The operation would return a value, but the earlier results of its transaction already have
-    /// [`MAX_BATCH_BYTES`] of values or more.
+    /// [`MAX_BATCH_BYTES`] of values or more. Never the status if the key does not exist.
     ReplyTooLarge,
 }
 

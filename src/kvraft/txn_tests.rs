@@ -145,6 +145,16 @@ fn a_reply_has_a_bounded_size_and_says_what_was_not_executed() {
 }
 
 #[test]
+fn a_full_reply_has_room_for_a_key_that_does_not_exist() {
+    let mut kv = Kv::default();
+    run(&mut kv, "large", OpKind::set(vec![0; MAX_VALUE]));
+    let get_and_set = TxnOp::new("new", OpKind::set("1")).returning_value();
+    let ops = [vec![TxnOp::get("large"); 4], vec![get_and_set; 2]].concat();
+    let statuses: Vec<_> = results(&mut kv, ops).iter().map(|it| it.status).collect();
+    assert_eq!(statuses[4..], [OpStatus::Done, OpStatus::ReplyTooLarge]);
+}
+
+#[test]
 fn a_batch_beyond_a_limit_is_refused() {
     let is_accepted = |op: TxnOp, count| KvCommand::Batch(vec![op.into(); count]).check().is_ok();
     let set = |size| TxnOp::new("", OpKind::set(vec![0; size]));

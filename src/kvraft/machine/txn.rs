@@ -147,7 +147,10 @@ fn run_ops(txn: &Txn, mut run: impl FnMut(&TxnOp) -> OpResult) -> TxnReply {
     let results = txn.ops.iter().map(|op| {
         if op.returns_value && size >= MAX_BATCH_BYTES {
             let read = run(&TxnOp::new(op.key.clone(), OpKind::Read));
-            return OpResult { status: OpStatus::ReplyTooLarge, ..read };
+            // A key that does not exist adds no value to the reply.
+            if read.before.is_some() {
+                return OpResult { status: OpStatus::ReplyTooLarge, ..read };
+            }
         }
         let result = run(op);
         size += value_size(&result);

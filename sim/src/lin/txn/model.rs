@@ -255,7 +255,7 @@ impl TxnModel {
         key: ModelKey,
         size: usize,
     ) -> [Option<(OpStatus, ModelKey)>; 2] {
-        if step.returns_value && size >= MAX_BATCH_BYTES {
+        if step.returns_value && key.value.is_some() && size >= MAX_BATCH_BYTES {
             return [Some((OpStatus::ReplyTooLarge, key)), None];
         }
         let (passed, can_fail) = step.test.outcomes(key);

@@ -76,6 +76,15 @@ fn a_write_with_an_unknown_outcome_can_precede_a_transaction_that_another_key_re
 }
 
 #[test]
+fn a_full_reply_has_room_for_a_key_that_does_not_exist() {
+    let large = |text: &str| text.replace('x', &"x".repeat(kvapi::MAX_VALUE));
+    let ops = format!("{GET},").repeat(4) + &GET.replace("'a'", "'b'");
+    let full = format!("{},", large(FOUND)).repeat(4);
+    let (absent, refused) = (full.clone() + DONE, full + "{'status':'reply-too-large'}");
+    assert_only(&[(&large(SET), DONE)], &ops, &absent, &refused);
+}
+
+#[test]
 fn an_expired_key_stays_absent() {
     assert_only(&[(SET_WITH_TTL, DONE), (GET, FOUND), (GET, DONE)], GET, DONE, FOUND);
 }
