@@ -9,6 +9,7 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, Instant};
+pub use testkit::tool::has_tool;
 
 /// Timeout for each condition that a test waits for. Long, because the machine can be busy.
 pub const TIMEOUT: Duration = Duration::from_secs(90);
@@ -227,17 +228,6 @@ impl Drop for Sandbox {
 
 pub fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
-}
-
-/// Whether a program of another project is installed. If not, prints the reason, and the calling
-/// test does nothing. In CI, the test fails instead: `.ci/run` sets the variable `CI` and installs
-/// the program.
-pub fn has_tool(program: &str, package: &str) -> bool {
-    let Err(error) = Command::new(program).arg("--version").output() else { return true };
-    let reason = format!("cannot run {program} (Debian's package `{package}`): {error}");
-    assert!(std::env::var_os("CI").is_none(), "{reason}");
-    println!("SKIPPED: {reason}");
-    false
 }
 
 /// Polls until `check` returns a value. Panics after [`TIMEOUT`].

@@ -12,9 +12,9 @@ use protocols::{
 use shardlab::kvraft::{Kv, KvCommand, KvReply};
 use shardlab::rsm::StateMachine;
 use std::collections::VecDeque;
-use std::process::Command;
 use std::sync::{Mutex, MutexGuard};
 use std::time::{SystemTime, UNIX_EPOCH};
+pub use testkit::tool::has_tool;
 
 /// Executes each transaction when it is submitted. Keys expire only in [`MemoryBackend::advance`].
 pub struct MemoryBackend {
@@ -176,14 +176,4 @@ pub fn converse<'a>(
         }
     }
     (output, Flow::NeedInput)
-}
-
-/// Whether a program of another project is installed. If not, the calling test does nothing. In CI,
-/// the test fails instead: `.ci/run` sets the variable `CI` and installs the program.
-pub fn has_tool(program: &str, package: &str) -> bool {
-    let Err(error) = Command::new(program).arg("--version").output() else { return true };
-    let reason = format!("cannot run {program} (Debian's package `{package}`): {error}");
-    assert!(std::env::var_os("CI").is_none(), "{reason}");
-    println!("SKIPPED: {reason}");
-    false
 }

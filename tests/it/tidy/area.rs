@@ -337,6 +337,7 @@ const AREAS: &[Area] = &[
         prints: true,
         ..AROUND
     },
+    Area { places: &["testkit/src/tool.rs"], may_name: &[], prints: true, ..AROUND },
     // Properties of the decoders. The tests of labrpc include some of them, the tests of shardlab
     // the others.
     Area { places: &["testkit/"], may_name: &[], ..AROUND },
