@@ -45,6 +45,7 @@ mod rule;
 mod world;
 
 pub use any_report::AnyReport;
+pub use clock::TRUE_RATE;
 pub use conditions::{DiskConditions, LatencyTail, NetConditions};
 pub use digest::Digest;
 pub use disk::{DiskVersion, DiskView};

@@ -14,6 +14,7 @@ use super::{CheckInfo, CheckResult, Needs, When};
 use crate::history::{Call, Key, quoted};
 use kvapi::{MAX_TICK, OpKind, Ttl, TxnOp};
 use labrpc::Time;
+use labrpc::sim::TRUE_RATE;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -39,8 +40,6 @@ const ROUNDING: Duration = Duration::from_micros(100);
 /// How many ticks in a row may advance a store in which no key has a time to live. A leader
 /// proposes one such tick if it has not yet applied the removal of the last time to live.
 const MAX_NEEDLESS_TICKS: u32 = 5;
-/// The rate of a correct clock, in parts per million.
-const TRUE_RATE: u32 = 1_000_000;
 
 /// A key that has a time to live.
 #[derive(Clone, Debug)]

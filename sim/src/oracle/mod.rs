@@ -423,7 +423,7 @@ pub fn all_checks() -> Vec<&'static CheckInfo> {
 /// # Panics
 /// If there is none.
 pub fn runner_check(id: &str) -> &'static CheckInfo {
-    let mut checks = RUNNER_CHECKS.iter().chain([&expiry::INFO]);
+    let mut checks = RUNNER_CHECKS.iter().chain(CROSS_GROUP_CHECKS);
     checks.find(|check| check.id == id).expect("the name is a literal in the runner")
 }
 
