@@ -143,6 +143,7 @@ fn id(token: &Bytes, command: &KvCommand) -> ReceiptId {
 mod tests {
     use super::*;
     use crate::shardmaster::types::GroupId;
+    use kvapi::{OpResult, OpStatus, TxnOp};
 
     fn put(key: &'static str, value: &'static str) -> KvCommand {
         KvCommand::Put { key: key.into(), value: value.into() }
@@ -172,6 +173,19 @@ mod tests {
         assert_eq!(reused.reply, KvReply::TokenReused);
         assert_eq!(receipts.find(&token, &put("other", "1")), None);
         assert_eq!(receipts.find(&Bytes::from("b"), &put("k", "1")), None);
+    }
+
+    #[test]
+    fn a_receipt_keeps_no_values_of_a_batch() {
+        let executed = |value| {
+            let result = OpResult { status: OpStatus::Done, before: None, value };
+            let reply = KvReply::Batch(vec![TxnReply::Committed(vec![result])]);
+            Executed { group: GroupId(1), reply }
+        };
+        let (token, mut receipts) = (Bytes::from("a"), Receipts::default());
+        let batch = KvCommand::Batch(vec![TxnOp::get("k").into()]);
+        receipts.record(&token, &batch, Index(7), &executed(Some("large".into())));
+        assert_eq!(receipts.find(&token, &batch), Some((Index(7), executed(None))));
     }
 
     #[test]

@@ -200,6 +200,15 @@ mod tests {
     }
 
     #[test]
+    fn a_service_without_revisions_gets_no_space_for_them() {
+        let store = Store::new(StoreId::Group(2));
+        let bytes = |has_revisions| {
+            store.bytes(StoreLimits { sessions: 1, change_bytes: 0, has_revisions })
+        };
+        assert_eq!([false, true].map(bytes), [0, PER_STORE]);
+    }
+
+    #[test]
     fn a_shard_belongs_to_the_groups_it_moved_to() {
         let mut store = Store::new(StoreId::Shard(7));
         assert_eq!(store.point(place(2, 9)), None);
