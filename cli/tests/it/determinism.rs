@@ -38,6 +38,7 @@ const KEPT: &[(&str, Proof)] = &[
     ("snapshot-applied-before-durable", Proof::Bug("stale-install-rolls-back", "apply-order")),
     ("snapshot-abandoned-and-not-resent", Proof::Mark(Mark::SnapshotSent)),
     ("snapshot-durable-before-term", Proof::Bug("snapshot-before-term", "log-well-formed")),
+    ("ticks-race-with-removals", Proof::Mark(Mark::TickAfterRemoval)),
     ("burst-after-disk-stall", Proof::Mark(Mark::ApplyBurst)),
     (
         "inflight-window-full-of-lost-requests",

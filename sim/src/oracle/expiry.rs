@@ -37,9 +37,11 @@ pub(super) static INFO: CheckInfo = CheckInfo {
 const GRACE: Duration = Duration::from_secs(1);
 /// Clocks and ticks round to microseconds.
 const ROUNDING: Duration = Duration::from_micros(100);
-/// How many ticks in a row may advance a store in which no key has a time to live. A leader
-/// proposes one such tick if it has not yet applied the removal of the last time to live.
-const MAX_NEEDLESS_TICKS: u32 = 5;
+/// How many ticks may advance a store after it has lost its last time to live. A leader proposes
+/// one if it has not yet applied the removal. It proposes the next only after it has applied that
+/// tick, and so the removal too. Each new time to live can end in the same race, and restarts the
+/// count.
+const MAX_NEEDLESS_TICKS: u32 = 1;
 
 /// A key that has a time to live.
 #[derive(Clone, Debug)]
@@ -128,6 +130,11 @@ impl ExpiryBounds {
         if let Some((.., invoked)) = self.open.iter().find(|(_, open, _)| open == call) {
             self.began.insert(point, *invoked);
         }
+    }
+
+    /// Records that some key of a store has a time to live after an operation.
+    pub fn needs_ticks(&mut self, store: StoreId) {
+        self.needless_ticks.remove(&store);
     }
 
     /// Checks a tick that has advanced the clock of a store. `has_more`: other keys than the
@@ -227,5 +234,16 @@ mod tests {
         assert_eq!((0..100).try_for_each(|_| tick(true)), Ok(()));
         assert_eq!((0..MAX_NEEDLESS_TICKS).try_for_each(|_| tick(false)), Ok(()));
         assert!(tick(false).is_err());
+    }
+
+    #[test]
+    fn each_removal_of_the_last_time_to_live_excuses_one_tick() {
+        let mut bounds = ExpiryBounds::default();
+        for _ in 0..10 {
+            bounds.needs_ticks(STORE);
+            assert_eq!(bounds.ticked(ms(0), STORE, &[], false), Ok(()));
+        }
+        bounds.needs_ticks(StoreId::Group(2));
+        assert!(bounds.ticked(ms(0), STORE, &[], false).is_err());
     }
 }

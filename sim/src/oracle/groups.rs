@@ -282,6 +282,10 @@ impl Oracles {
         let result = replies.operation_executed(place, entry);
         if let Some(point) = replies.point_of_write(place) {
             self.expiry.executed(point, &entry.call);
+            let (store, _) = point;
+            if !replies.stores()[&store].reference.expiring().is_empty() {
+                self.expiry.needs_ticks(store);
+            }
         }
         self.reply_violation(Some(result))
     }

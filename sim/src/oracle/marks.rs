@@ -110,6 +110,7 @@ marks! {
     LostEntriesReported = "a leader learned that a follower had lost acknowledged entries",
     KeyExpired = "a key expired",
     KeyExpiredAfterMove = "a key expired after its shard had moved",
+    TickAfterRemoval = "a tick followed the removal of the last time to live",
     TransactionAborted = "a transaction was aborted because a guarded key had changed",
     WatchAcrossLeaders = "a watcher continued after a change of leader, and received changes",
     WatchAcrossMove = "a watcher continued after its shard had moved, and received changes",

@@ -50,6 +50,9 @@ impl Oracles {
             }
         }
         let has_more = !replies.stores()[&id].reference.expiring().is_empty();
+        if !has_more && expired.is_empty() {
+            marks.hit(Mark::TickAfterRemoval);
+        }
         let detail = self.expiry.ticked(self.stamp.at, id, &expired, has_more).err()?;
         Some(Violation::of(&expiry::INFO, detail, self.stamp))
     }
