@@ -8,6 +8,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::fs::OpenOptions;
 use std::io;
 use std::net::TcpListener;
+use std::ops::RangeInclusive;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -54,18 +55,21 @@ fn signal(node: &NodeConfig, signal: Signal) -> io::Result<bool> {
 
 /// The ports for nodes: below Linux's default range for outgoing connections. Otherwise such a
 /// connection could take the port of a node that is down.
-const PORTS: std::ops::Range<u16> = 10_000..32_768;
+pub const PORTS: RangeInclusive<u16> = 10_000..=32_767;
+
+/// The free ports in a range, from a random start. Tests each port only on demand.
+pub fn free_ports_in(range: RangeInclusive<u16>) -> io::Result<impl Iterator<Item = u16>> {
+    let mut seed = [0; 2];
+    getrandom::fill(&mut seed).map_err(|error| io::Error::other(error.to_string()))?;
+    let span = range.len();
+    let candidates = range.cycle().skip(usize::from(u16::from_le_bytes(seed))).take(span);
+    Ok(candidates.filter(|&port| TcpListener::bind(("127.0.0.1", port)).is_ok()))
+}
 
 /// Finds free ports on this machine. Fails if there are fewer than `count`. Another process can
 /// take a port before the caller uses it.
 pub fn free_ports(count: usize) -> io::Result<Vec<u16>> {
-    let mut seed = [0; 2];
-    getrandom::fill(&mut seed).map_err(|error| io::Error::other(error.to_string()))?;
-    let span = PORTS.end - PORTS.start;
-    let first = u16::from_le_bytes(seed) % span;
-    let candidates = (0..span).map(|nth| PORTS.start + (first + nth) % span);
-    let free = candidates.filter(|&port| TcpListener::bind(("127.0.0.1", port)).is_ok());
-    let ports: Vec<u16> = free.take(count).collect();
+    let ports: Vec<u16> = free_ports_in(PORTS)?.take(count).collect();
     if ports.len() < count {
         Err(io::Error::other(format!(
             "{count} free ports are needed, but there are only {}",

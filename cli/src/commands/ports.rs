@@ -1,10 +1,11 @@
 //! Chooses the ports of a cluster on this machine, and those for Redis and memcached in particular.
 
-use super::target::LocalCluster;
+use super::target::{LocalCluster, variable};
 use super::{CliError, CliResult};
 use server::{ClusterConfig, NodeConfig, processes};
 use std::collections::BTreeSet;
 use std::net::TcpListener;
+use std::ops::RangeInclusive;
 
 /// The usual ports of Redis and memcached. Nodes use the ports after them, so that they can run
 /// beside these programs.
@@ -12,6 +13,8 @@ const REDIS_PORT: u16 = 6_379;
 const MEMCACHED_PORT: u16 = 11_211;
 /// The distance from the memcached port of a node to its discovery port.
 const DISCOVERY_OFFSET: u32 = 1_000;
+/// The environment variable that limits the ports that a command chooses by itself.
+const PORT_RANGE: &str = "SHARDLAB_PORT_RANGE";
 
 #[derive(clap::Args)]
 pub struct ProtocolArgs {
@@ -85,6 +88,15 @@ pub fn connection_hints(config: &ClusterConfig) -> String {
     hints
 }
 
+fn port_range() -> Result<RangeInclusive<u16>, CliError> {
+    let Some(value) = variable(PORT_RANGE) else { return Ok(processes::PORTS) };
+    let parse = |(first, last): (&str, &str)| Some(first.parse().ok()?..=last.parse().ok()?);
+    let range = value.to_str().and_then(|text| text.split_once('-')).and_then(parse);
+    range.filter(|range| !range.is_empty() && !range.contains(&0)).ok_or_else(|| {
+        CliError::usage(format!("set {PORT_RANGE} to a range of ports, such as 20000-20099"))
+    })
+}
+
 /// Hands out loopback addresses that no node of a cluster has, whether the node is running or not.
 pub struct LocalPorts {
     taken: BTreeSet<u16>,
@@ -114,9 +126,15 @@ impl LocalPorts {
     }
 
     pub fn any(&mut self) -> Result<String, CliError> {
-        let free = processes::free_ports(self.taken.len() + 1).map_err(CliError::failed)?;
-        let port = free.into_iter().find(|port| !self.taken.contains(port));
-        self.exactly(port.expect("there are more free ports than taken ones"))
+        let range = port_range()?;
+        let mut free = processes::free_ports_in(range.clone()).map_err(CliError::failed)?;
+        let port = free.find(|port| !self.taken.contains(port)).ok_or_else(|| {
+            let (first, last) = range.into_inner();
+            CliError::failed(format!(
+                "too few of the ports {first}-{last} are free: set {PORT_RANGE} to a larger range"
+            ))
+        })?;
+        self.exactly(port)
     }
 
     /// Gives a new node a port for each protocol for which another node has its own port.

@@ -141,7 +141,7 @@ impl ClusterArgs {
 }
 
 /// Returns a variable of the environment, unless it is empty.
-fn variable(name: &str) -> Option<OsString> {
+pub fn variable(name: &str) -> Option<OsString> {
     std::env::var_os(name).filter(|value| !value.is_empty())
 }
 

@@ -216,3 +216,14 @@ fn a_scan_reads_more_keys_than_one_reply_contains() {
     assert_eq!(scan("--limit 1500"), keys[..1_500]);
     assert_eq!(scan(&format!("--limit 5000 --after {}", keys[1_499])), keys[1_500..]);
 }
+
+#[test]
+fn a_range_of_ports_that_is_invalid_or_too_small_is_reported() {
+    let sandbox = Sandbox::new("port-range");
+    for (range, expected) in [("9-3", "to a range of ports"), ("9990-9990", "to a larger range")] {
+        let mut up = sandbox.command(&args("cluster up --groups 1 --replicas 1 --dir data"));
+        let output = up.env("SHARDLAB_PORT_RANGE", range).output().unwrap();
+        let error = text(&output.stderr);
+        assert!(!output.status.success() && error.contains(expected), "{range}: {error}");
+    }
+}

@@ -33,10 +33,32 @@ pub fn args(command: &str) -> Vec<&str> {
     command.split_whitespace().collect()
 }
 
+/// The ports for the clusters of one test. If tests shared ports, one could take the port of
+/// another's node while that node is down.
+struct PortBlock {
+    range: String,
+    /// Holds the port before the range, which reserves the block, also against other processes.
+    _reservation: TcpListener,
+}
+
+impl PortBlock {
+    fn reserve() -> PortBlock {
+        // Above Linux's default range for outgoing connections.
+        let blocks = (61_000..65_500).step_by(100);
+        wait_until("a block of ports is free", || {
+            blocks.clone().find_map(|port: u16| {
+                let _reservation = TcpListener::bind(("127.0.0.1", port)).ok()?;
+                Some(PortBlock { range: format!("{}-{}", port + 1, port + 99), _reservation })
+            })
+        })
+    }
+}
+
 /// The directory of a test and the processes in it. Dropping the sandbox kills these processes.
 pub struct Sandbox {
     pub root: PathBuf,
     children: Vec<Child>,
+    ports: PortBlock,
     _lock: MachineLock,
 }
 
@@ -56,7 +78,7 @@ impl Sandbox {
             .join(format!("net-{test}-{}", std::process::id()));
         let _ = fs::remove_dir_all(&root);
         fs::create_dir_all(&root).unwrap();
-        Sandbox { root, children: Vec::new(), _lock: lock }
+        Sandbox { root, children: Vec::new(), ports: PortBlock::reserve(), _lock: lock }
     }
 
     pub fn command(&self, args: &[&str]) -> Command {
@@ -75,6 +97,7 @@ impl Sandbox {
         }
         // The clusters of parallel tests would compete for the usual ports of Redis and memcached.
         command.env("SHARDLAB_ANY_PORTS", "true");
+        command.env("SHARDLAB_PORT_RANGE", &self.ports.range);
         command
     }
 
@@ -133,10 +156,9 @@ impl Sandbox {
 
     /// Starts a command in the background after a shell has run `limits`, for example `ulimit`.
     pub fn spawn_with_limits(&mut self, limits: &str, args: &[&str], output: &str) -> usize {
-        let mut command = Command::new("sh");
+        let mut command = self.program("sh");
         let program = env!("CARGO_BIN_EXE_shardlab");
         command.args(["-c", &format!("{limits}; exec \"$0\" \"$@\""), program]).args(args);
-        command.current_dir(&self.root).stdin(Stdio::null());
         self.spawn_command(command, output)
     }
 
