@@ -109,7 +109,8 @@ pub async fn run(
     data_dir.record_identity()?;
     let own = NodeInfo { boot: host.env().boot().0, ..own };
     let load = LoadRecorder::new();
-    let start = |bound| start_gateway(cluster, &own, (metrics, load.clone()), bound, &options);
+    let start =
+        |bound| start_gateway(cluster, (&own, &host), (metrics, load.clone()), bound, &options);
     let gateway = listeners.map(start).transpose()?;
     let stop_requested = Arc::new(AtomicBool::new(false));
     let requested = wait_for_stop_request(&host, &stop_requested);
@@ -189,7 +190,7 @@ fn listen_address(node: &NodeConfig, options: &ClientOptions) -> Result<SocketAd
 
 fn start_gateway(
     cluster: &ClusterConfig,
-    own: &NodeInfo,
+    (own, host): (&NodeInfo, &Host),
     (metrics, load): (Arc<Metrics>, LoadRecorder),
     (listeners, access, limits): (Listeners, Access, ClientLimits),
     options: &ClientOptions,
@@ -197,6 +198,7 @@ fn start_gateway(
     let nodes = NodeInfo::all_from_config(cluster);
     let client = Client::for_gateways(cluster.cluster, nodes, options)?
         .with_max_idle_sessions(limits.writes);
+    client.link_to(host);
     let (scans, turns) = (limits.scan_permits(), WriteTurns::new(limits));
     let http = (!own.http.is_empty()).then_some(("HTTP", &own.http));
     for (protocol, address) in http.into_iter().chain(own.protocols.iter()) {

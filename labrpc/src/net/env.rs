@@ -171,6 +171,19 @@ impl NetEnv {
 
     /// Sets the address of a peer. Ignores the id of this node.
     pub fn set_peer(self: &Arc<Self>, id: NodeId, address: String) {
+        self.replace_peer(id, |peer| peer.connection_task(self.clone(), id, address));
+    }
+
+    /// Makes another host of this process a peer.
+    pub fn link_to(self: &Arc<Self>, other: Arc<NetEnv>) {
+        self.replace_peer(other.id, |peer| peer.link_task(self.clone(), other));
+    }
+
+    /// `carrier` returns the task that takes the messages to the peer.
+    fn replace_peer<T>(&self, id: NodeId, carrier: impl FnOnce(&Peer) -> T)
+    where
+        T: Future<Output = ()> + Send + 'static,
+    {
         if id == self.id || !self.is_running() {
             return;
         }
@@ -180,7 +193,7 @@ impl NetEnv {
             peer.counts.clone()
         });
         let peer = Peer::new(&self.limits, counts);
-        self.spawn_internal(peer.connection_task(self.clone(), id, address));
+        self.spawn_internal(carrier(&peer));
         peers.insert(id, peer);
     }
 

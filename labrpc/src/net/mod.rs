@@ -9,6 +9,7 @@
 //!           |- connections from other nodes         (listener) > handshake, then frames,
 //!           |- queues of received messages          (router)  /  optionally over TLS
 //!           |                                              (handshake, connection, frame, tls)
+//!           |- links to hosts of the same process   (local_link)
 //!           |- the latest boots of the peers        (latest_boots)
 //!           |- a thread that owns the directory     (disk, disk_directory)
 //!           |- logs and counters of events          (event_log)
@@ -70,6 +71,7 @@ pub mod handshake;
 mod histogram;
 mod latest_boots;
 mod listener;
+mod local_link;
 mod message_counts;
 mod peer;
 mod queue;
@@ -241,6 +243,12 @@ impl Host {
     /// dropped.
     pub fn set_peer(&self, peer: NodeId, address: impl Into<String>) {
         self.env.set_peer(peer, address.into());
+    }
+
+    /// Sends the messages for `peer`, a host of this process, directly to its queues, until
+    /// [`Host::set_peer`] gives it an address. The peer checks no secret or certificate.
+    pub fn link_to(&self, peer: &Host) {
+        self.env.link_to(peer.env.clone());
     }
 
     /// Returns why the last attempt to reach a peer failed. `None` if the attempt succeeded, if

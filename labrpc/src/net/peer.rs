@@ -6,6 +6,7 @@ use super::connection::{self, Side};
 use super::entropy::entropy;
 use super::env::NetEnv;
 use super::handshake::{self, HandshakeError, Remote};
+use super::local_link;
 use super::rate_limiter::RateLimiter;
 use super::router::Outbox;
 use super::tls::{self, Stream};
@@ -67,6 +68,19 @@ impl Peer {
             let _ = address_changed
                 .run_until_cancelled(maintain_connection(&env, id, &address, &outbox, &counts))
                 .await;
+        }
+    }
+
+    /// Replaces [`Peer::connection_task`] if the peer is a host of this process.
+    pub fn link_task(
+        &self,
+        env: Arc<NetEnv>,
+        peer: Arc<NetEnv>,
+    ) -> impl Future<Output = ()> + use<> {
+        let (outbox, address_changed) = (self.outbox.clone(), self.address_changed.clone());
+        self.counts.connections.fetch_add(1, Ordering::Relaxed);
+        async move {
+            address_changed.run_until_cancelled(local_link::run(&env, &peer, &outbox)).await;
         }
     }
 }

@@ -4,6 +4,7 @@ use crate::machine::{
     PING, S1, S2, answers_within, can_talk, config, handshake_by_hand, introduce, localhost, pair,
     run, soon, until,
 };
+use futures::future::{join, join_all};
 use labrpc::net::{Host, HostConfig, Limits, PeerInfo, QueueLimit, Secret, StartError, probe};
 use labrpc::persister::{Persister, RecoveryError};
 use labrpc::{CallError, DiskError, Event, Index, Kind, NodeId, Role, Term};
@@ -35,6 +36,33 @@ fn a_client_without_an_address_gets_replies() {
         );
         server.env().send(NodeId(100), PING, vec![1]);
         assert_eq!(server.counters().without_address, 1);
+    });
+}
+
+#[test]
+fn a_linked_host_is_reached_without_a_socket_until_it_stops() {
+    run(|_| async {
+        let server = Host::start(HostConfig::new(S1, 7)).unwrap();
+        let client = Host::start(HostConfig::new(NodeId(100), 7)).unwrap();
+        client.link_to(&server);
+        let (caller, callee) = (client.env(), server.env());
+        let deadline = caller.now() + Duration::from_secs(60);
+        let calls = (0..50).map(|nth| caller.call(S1, PING, vec![nth], deadline));
+        let serve_backwards = async {
+            let mut requests = Vec::new();
+            for nth in 0..50 {
+                let request = soon(&callee, callee.accept()).await;
+                assert_eq!((request.from, request.body[0]), (NodeId(100), nth));
+                requests.push(request);
+            }
+            requests.iter().rev().for_each(|request| callee.reply(request, request.body.clone()));
+        };
+        let (replies, ()) = join(join_all(calls), serve_backwards).await;
+        assert!(replies.into_iter().map(|reply| reply.unwrap()[0]).eq(0..50));
+        server.stop().await;
+        let deadline = caller.now() + Duration::from_millis(20);
+        assert_eq!(caller.call(S1, PING, vec![0], deadline).await, Err(CallError::Deadline));
+        client.stop().await;
     });
 }
 

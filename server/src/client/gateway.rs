@@ -5,6 +5,7 @@ use super::{Client, ClientError, ClientOptions, start_host};
 use crate::cluster_config::NodeRole;
 use crate::registry::{NodeInfo, Registry};
 use bytes::Bytes;
+use labrpc::net::Host;
 use shardlab::kvraft::{KvCommand, KvReply};
 use shardlab::rsm::{Failure, RetryPolicy};
 use shardlab::shardkv;
@@ -29,6 +30,11 @@ impl Client {
         registry.learn(&host, nodes);
         let client = Client::of_host(host, registry, cluster, options);
         client.ok_or_else(|| ClientError::Connect("the cluster has no controller".into()))
+    }
+
+    /// Sends the requests for the server of this process to its host directly, without TCP.
+    pub(crate) fn link_to(&self, server: &Host) {
+        self.host.link_to(server);
     }
 
     /// Executes a command. With a token, the command is executed only once, even if several clients
