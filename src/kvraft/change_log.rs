@@ -18,8 +18,8 @@ pub const CHANGE_OVERHEAD: u64 = 48;
 pub(super) struct ChangeLog {
     /// The number of all changes so far.
     revision: u64,
-    /// Consecutive changes. The last one has the current revision.
-    kept: VecDeque<KeyChange>,
+    /// Consecutive changes, with their digests. The last one has the current revision.
+    kept: VecDeque<(KeyChange, u64)>,
     /// The size of `kept`.
     bytes: u64,
     /// The sum of the digests of `kept`.
@@ -31,6 +31,11 @@ impl ChangeLog {
         self.revision
     }
 
+    /// The size of the kept changes, in bytes.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
     /// Counts a change, and keeps the latest changes that fit into `limit` bytes. Unless the limit
     /// is 0, the last change stays even if it is larger, so that a prompt watcher sees it.
     pub fn record(&mut self, key: &Bytes, version: u64, kind: ChangeKind, limit: u64) {
@@ -40,17 +45,18 @@ impl ChangeLog {
         }
         while self.bytes > limit
             && self.kept.len() > usize::from(limit > 0)
-            && let Some(oldest) = self.kept.pop_front()
+            && let Some((oldest, digest)) = self.kept.pop_front()
         {
             self.bytes -= size(&oldest);
-            self.sum = self.sum.wrapping_sub(digest::of(&oldest));
+            self.sum = self.sum.wrapping_sub(digest);
         }
     }
 
     fn push(&mut self, change: KeyChange) {
+        let digest = digest::of(&change);
         self.bytes += size(&change);
-        self.sum = self.sum.wrapping_add(digest::of(&change));
-        self.kept.push_back(change);
+        self.sum = self.sum.wrapping_add(digest);
+        self.kept.push_back((change, digest));
     }
 
     /// The changes after the revision `after` to keys with this prefix. A page has the same limits
@@ -61,7 +67,7 @@ impl ChangeLog {
             return ChangePage::Compacted { oldest };
         };
         let (mut changes, mut bytes) = (Vec::new(), 0);
-        let later = self.kept.range(skipped as usize..);
+        let later = self.kept.range(skipped as usize..).map(|(change, _)| change);
         for change in later.filter(|change| change.key.starts_with(prefix)) {
             if changes.len() as u64 >= MAX_SCAN || bytes >= MAX_SCAN_BYTES as u64 {
                 return ChangePage::Changes { changes, until: change.revision - 1, latest };
@@ -80,7 +86,7 @@ impl ChangeLog {
     /// Appends the changes to a snapshot.
     pub fn save(&self, bytes: &mut Vec<u8>) {
         codec::put(bytes, &(self.revision, self.kept.len() as u64));
-        self.kept.iter().for_each(|change| codec::put(bytes, change));
+        self.kept.iter().for_each(|(change, _)| codec::put(bytes, change));
     }
 
     /// Reads the changes that [`ChangeLog::save`] wrote, and advances `bytes` past them.

@@ -25,6 +25,9 @@ use serde::{Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+/// The usual limit of the bytes for a slot in a snapshot, besides its key and its value.
+const SLOT_OVERHEAD: usize = 40;
+
 /// The entry of an existing key. [`kvapi::KeyInfo`] explains the numbers.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct Slot {
@@ -199,6 +202,13 @@ impl Kv {
         } else {
             KvReply::CasFailed { value: value.map(Bytes::copy_from_slice), version }
         }
+    }
+
+    /// At least the size of the store's snapshot, in most cases. A large buffer that grows step by
+    /// step costs more than the encoding.
+    pub(crate) fn snapshot_capacity(&self) -> usize {
+        let slots = self.map.iter().map(|(key, slot)| key.len() + slot.value.len() + SLOT_OVERHEAD);
+        slots.sum::<usize>() + self.changes.bytes() as usize
     }
 
     /// Appends the snapshot of the store.

@@ -471,7 +471,8 @@ impl StateMachine for ShardKv {
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        let mut bytes = Vec::new();
+        let capacity = self.owned().map(|(_, shard)| shard.kv.snapshot_capacity()).sum();
+        let mut bytes = Vec::with_capacity(capacity);
         codec::put(&mut bytes, &self.current);
         codec::put(&mut bytes, self.unassigned.rows());
         codec::put(&mut bytes, &(self.awaiting_delete.rows().len() as u64));

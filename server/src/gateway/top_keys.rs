@@ -47,18 +47,35 @@ pub struct KeyCount {
 impl TopKeys {
     /// Counts one occurrence of a key.
     pub fn record(&mut self, key: &[u8]) {
-        let mut place = match self.counters.binary_search_by(|counter| counter.key[..].cmp(key)) {
+        let place = match self.counters.binary_search_by(|counter| counter.key[..].cmp(key)) {
             Ok(found) => return self.counters[found].count += 1,
             Err(place) => place,
         };
-        if self.counters.len() >= CAPACITY {
-            let lowest = (0..self.counters.len()).min_by_key(|&nth| self.counters[nth].count);
-            let lowest = lowest.expect("the sketch is full");
-            self.floor = self.counters.remove(lowest).count;
-            place -= usize::from(lowest < place);
+        let counter =
+            |excess| KeyCount { key: Bytes::copy_from_slice(key), count: excess + 1, excess };
+        if self.counters.len() < CAPACITY {
+            return self.counters.insert(place, counter(self.floor));
         }
-        let (key, excess) = (Bytes::copy_from_slice(key), self.floor);
-        self.counters.insert(place, KeyCount { key, count: excess + 1, excess });
+        let lowest = self.lowest_near(place);
+        self.floor = self.counters[lowest].count;
+        self.counters[lowest] = counter(self.floor);
+        if lowest < place {
+            self.counters[lowest..place].rotate_left(1);
+        } else {
+            self.counters[place..=lowest].rotate_right(1);
+        }
+    }
+
+    /// The position of a lowest counter. In an even load, most requests replace a counter. Then one
+    /// near `place` is usually as low as `floor`, and few counters have to move.
+    fn lowest_near(&self, place: usize) -> usize {
+        let is_lowest = |counter: &KeyCount| counter.count == self.floor;
+        let (before, after) = self.counters.split_at(place);
+        let later = after.iter().position(is_lowest).map(|offset| place + offset);
+        later.or_else(|| before.iter().rposition(is_lowest)).unwrap_or_else(|| {
+            let counts = self.counters.iter().map(|counter| counter.count);
+            counts.zip(0..).min().expect("the sketch is full").1
+        })
     }
 
     /// Combines the sketches of several streams. Merge all of them at once: each merge can double
