@@ -14,6 +14,7 @@ pub mod handshake;
 pub mod memcached;
 pub mod messages;
 pub mod null_backend;
+pub mod parsers;
 pub mod redis;
 pub mod wal;
 

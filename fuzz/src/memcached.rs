@@ -11,7 +11,7 @@ use bytes::BytesMut;
 use futures::FutureExt;
 use protocols::memcached::{MAX_LINE, MemcachedConnection, MemcachedNode, MemcachedOptions};
 use protocols::{Connection, Flow};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 /// Separated by `|`. The numbers are at the limits of the protocol.
 const WORDS: &str = "get |gets |gat |gats |set |add |replace |append |prepend |cas |delete |incr |\
@@ -35,10 +35,14 @@ pub fn holds(data: &[u8]) {
 }
 
 fn stream(tape: &mut Tape<'_>) -> Vec<u8> {
-    let words: Vec<&str> = WORDS.split('|').collect();
+    static LIST: LazyLock<Vec<&str>> = LazyLock::new(|| WORDS.split('|').collect());
     let mut stream = Vec::new();
     for _ in 0..tape.below(200) {
-        match words.get(tape.below(words.len() + 4)) {
+        // Further words would all be the same, and would only slow the fuzzer down.
+        if tape.is_empty() {
+            break;
+        }
+        match LIST.get(tape.below(LIST.len() + 4)) {
             Some(word) => stream.extend(word.as_bytes()),
             None => stream.extend(tape.bytes(20)),
         }

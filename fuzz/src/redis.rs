@@ -12,7 +12,7 @@ use bytes::BytesMut;
 use futures::FutureExt;
 use protocols::redis::{RedisConnection, RedisNode, RedisOptions};
 use protocols::{Connection, Flow};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 /// Separated by spaces, like [`ARGUMENTS`].
 const COMMANDS: &str = "get set mget mset del exists setnx setex psetex getset getdel getex append \
@@ -43,9 +43,15 @@ pub fn holds(data: &[u8]) {
 }
 
 fn stream(tape: &mut Tape<'_>) -> Vec<u8> {
-    let [commands, arguments] = [COMMANDS, ARGUMENTS].map(|list| Vec::from_iter(list.split(' ')));
+    static LISTS: LazyLock<[Vec<&str>; 2]> =
+        LazyLock::new(|| [COMMANDS, ARGUMENTS].map(|list| list.split(' ').collect()));
+    let [commands, arguments] = &*LISTS;
     let mut stream = Vec::new();
     for _ in 0..tape.below(80) {
+        // Further commands would all be the same, and would only slow the fuzzer down.
+        if tape.is_empty() {
+            break;
+        }
         let mut words = vec![Vec::from(commands[tape.below(commands.len())])];
         for _ in 0..tape.below(7) {
             let known = arguments.get(tape.below(arguments.len() + 4));

@@ -12,6 +12,11 @@ impl<'a> Tape<'a> {
         Tape { rest: bytes }
     }
 
+    /// Whether the tape has ended.
+    pub fn is_empty(&self) -> bool {
+        self.rest.is_empty()
+    }
+
     /// The next byte, or 0 at the end of the tape.
     pub fn byte(&mut self) -> u8 {
         let Some((first, rest)) = self.rest.split_first() else { return 0 };

@@ -22,20 +22,23 @@ const BAD_EXPTIME: &str = "CLIENT_ERROR invalid exptime argument";
 const BAD_DELTA: &str = "CLIENT_ERROR invalid numeric delta argument";
 
 /// One unit of work of a connection.
-pub(super) enum Work {
+#[derive(PartialEq, Eq, Debug)]
+pub enum Work {
     Key(KeyCommand),
     Other(OtherCommand),
 }
 
 /// A command, or a part of one, that is one transaction.
-pub(super) struct KeyCommand {
+#[derive(PartialEq, Eq, Debug)]
+pub struct KeyCommand {
     pub op: TxnOp,
     pub form: ReplyForm,
     pub noreply: bool,
 }
 
 /// Work that starts when all earlier commands have their replies.
-pub(super) enum OtherCommand {
+#[derive(PartialEq, Eq, Debug)]
+pub enum OtherCommand {
     /// Send this line, if there is one.
     Reply(Option<&'static str>),
     /// End the reply to a retrieval command.
@@ -49,7 +52,8 @@ pub(super) enum OtherCommand {
 }
 
 /// The remaining part of a `flush_all`.
-pub(super) struct FlushCommand {
+#[derive(PartialEq, Eq, Debug)]
+pub struct FlushCommand {
     /// The time to live that the keys get. `Ttl::Millis(0)` deletes them.
     pub ttl: Ttl,
     /// The last key that is done.
@@ -88,7 +92,12 @@ impl Iterator for Retrieval {
 }
 
 impl Work {
-    pub fn reply(line: &'static str, noreply: bool) -> Work {
+    /// Whether no further input may be read.
+    pub fn closes_connection(&self) -> bool {
+        matches!(self, Work::Other(OtherCommand::Close(_)))
+    }
+
+    pub(super) fn reply(line: &'static str, noreply: bool) -> Work {
         Work::Other(OtherCommand::Reply((!noreply).then_some(line)))
     }
 }

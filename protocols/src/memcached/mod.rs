@@ -10,8 +10,10 @@ mod reader;
 mod reply;
 mod stats;
 
+pub use command::Work;
 pub use connection::MemcachedConnection;
 pub use discovery::Discovery;
+pub use reader::CommandReader;
 pub use stats::{MemcachedNode, MemcachedOptions};
 
 /// Maximum size of a command line with its line ending, in bytes. A `get` can name many keys.

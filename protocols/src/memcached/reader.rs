@@ -12,8 +12,9 @@ use kvapi::OpKind;
 const BINARY_MAGIC: u8 = 0x80;
 const LINE_ENDING: &[u8] = b"\r\n";
 
+/// Finds the commands in the bytes of one client.
 #[derive(Default)]
-pub(super) struct CommandReader {
+pub struct CommandReader {
     expected: ExpectedInput,
     has_read_a_line: bool,
 }
@@ -79,7 +80,7 @@ impl CommandReader {
     }
 
     /// Forgets the remaining keys of a retrieval command, and its end.
-    pub fn skip_keys(&mut self) {
+    pub(super) fn skip_keys(&mut self) {
         debug_assert!(matches!(self.expected, ExpectedInput::Keys(_)));
         self.expected = ExpectedInput::default();
     }

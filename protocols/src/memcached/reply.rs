@@ -9,7 +9,7 @@ const NOT_A_NUMBER: &str = "CLIENT_ERROR cannot increment or decrement non-numer
 
 /// Which replies a command has.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum ReplyForm {
+pub enum ReplyForm {
     /// One key of `get`, `gets`, `gat` or `gats`.
     Value {
         with_unique: bool,

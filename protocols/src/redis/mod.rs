@@ -21,6 +21,8 @@ mod strings;
 mod table;
 
 pub use connection::RedisConnection;
+pub use reply::ErrorLine;
+pub use request::{ParsedRequest, RequestParser, RequestWords};
 
 use keyspace::ScanCursors;
 use std::sync::atomic::AtomicU64;

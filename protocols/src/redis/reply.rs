@@ -15,7 +15,7 @@ const FRAME_OVERHEAD: usize = 32;
 pub const MAX_QUOTE: usize = 128;
 
 /// The text of an error reply. Its first word is the error code.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ErrorLine(Vec<u8>);
 
 impl ErrorLine {

@@ -21,7 +21,7 @@ const MAX_ANONYMOUS_BULK: i64 = 16 << 10;
 const IDLE_CAPACITY: usize = 16 << 10;
 
 /// The words of a request, including the name of the command.
-#[derive(Clone, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RequestWords {
     bytes: Vec<u8>,
     ends: Vec<usize>,
@@ -85,6 +85,7 @@ enum ParserState {
     Malformed(ErrorLine),
 }
 
+/// Finds the requests in the bytes of one client, however they are split.
 #[derive(Default)]
 pub struct RequestParser {
     state: ParserState,

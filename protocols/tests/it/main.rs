@@ -4,4 +4,5 @@ mod backend;
 mod memcached;
 #[path = "../../../fuzz/src/null_backend.rs"]
 mod null_backend;
+mod parsers;
 mod redis;

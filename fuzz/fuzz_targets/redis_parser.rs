@@ -1,0 +1,6 @@
+//! See `shardlab_fuzz::parsers`.
+
+#![no_main]
+#![allow(missing_docs)] // the macro generates a public function without docs
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| shardlab_fuzz::parsers::redis_holds(data));
