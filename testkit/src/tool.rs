@@ -7,8 +7,25 @@ use std::process::Command;
 /// the program.
 pub fn has_tool(program: &str, package: &str) -> bool {
     let Err(error) = Command::new(program).arg("--version").output() else { return true };
-    let reason = format!("cannot run {program} (Debian's package `{package}`): {error}");
+    skip(&format!("cannot run {program} (Debian's package `{package}`): {error}"));
+    false
+}
+
+/// A Python interpreter that has a module. If there is none, acts like [`has_tool`].
+pub fn python_with(module: &str, package: &str) -> Option<&'static str> {
+    let has_module = |python: &&str| {
+        let output = Command::new(python).args(["-c", &format!("import {module}")]).output();
+        output.is_ok_and(|output| output.status.success())
+    };
+    // The first interpreter on the path may not see the packages of the system.
+    let found = ["python3", "/usr/bin/python3"].into_iter().find(has_module);
+    if found.is_none() {
+        skip(&format!("Python has no module {module} (Debian's package `{package}`)"));
+    }
+    found
+}
+
+fn skip(reason: &str) {
     assert!(std::env::var_os("CI").is_none(), "{reason}");
     println!("SKIPPED: {reason}");
-    false
 }

@@ -7,9 +7,14 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
+use testkit::tool::python_with;
 
 /// With 16 shards, the key `a` is in the last shard, and `b` in shard 3.
 const SHARD_OF_A: u32 = 15;
+/// Python libraries: the module, its Debian package, and a script that uses it.
+const REDIS_PY: [&str; 3] = ["redis", "python3-redis", include_str!("clients/use_redis.py")];
+const PYMEMCACHE: [&str; 3] =
+    ["pymemcache", "python3-pymemcache", include_str!("clients/use_memcached.py")];
 
 fn config(sandbox: &Sandbox) -> ClusterConfig {
     ClusterConfig::load(&sandbox.root.join("data/cluster.toml")).unwrap()
@@ -41,6 +46,13 @@ fn run(sandbox: &Sandbox, command: &str, input: &str) -> (bool, String) {
 fn redis(sandbox: &Sandbox, node: &str, options: &str, commands: &str) -> String {
     let command = format!("redis-cli -p {} {options}", port(&addresses(sandbox, node).redis));
     run(sandbox, &command, &(commands.replace(';', "\n") + "\n")).1
+}
+
+/// Runs a script that checks the replies which its library gets.
+fn run_python(sandbox: &Sandbox, [module, package, script]: [&str; 3], arguments: &str) {
+    let Some(python) = python_with(module, package) else { return };
+    let (passed, report) = run(sandbox, &format!("{python} - {arguments}"), script);
+    assert!(passed && report.ends_with("passed"), "{module}: {report}");
 }
 
 fn connect(address: &Option<String>, sent: &str) -> TcpStream {
@@ -77,11 +89,9 @@ fn every_node_serves_real_clients_of_redis_and_memcached() {
     check_commands(&sandbox);
     check_metrics(http + 1);
     check_expiry_during_a_move(&sandbox);
-    let load = "-t set,get,incr -n 480 -c 5 -P 4 -q";
-    let (passed, report) =
-        run(&sandbox, &format!("redis-benchmark -p {} {load}", port(&first.redis)), "");
-    let counted = redis(&sandbox, "g2-1", "", "get counter:__rand_int__");
-    assert!(passed && counted == "480", "counted {counted}: {report}");
+    check_redis_benchmark(&sandbox);
+    run_python(&sandbox, REDIS_PY, &format!("single {}", port(&first.redis)));
+    run_python(&sandbox, PYMEMCACHE, port(&first.memcached));
     let (passed, report) = run(
         &sandbox,
         &format!("memccapable -a -t 60 -h 127.0.0.1 -p {}", port(&first.memcached)),
@@ -104,6 +114,18 @@ fn check_commands(sandbox: &Sandbox) {
     assert_eq!(redis(sandbox, "m1", "", "dbsize; keys *"), "3 b {t}x {t}y");
     let (code, error) = sandbox.run_err(&args("kv incr {t}x --dir data"));
     assert!(code == 1 && error.contains("not a 64-bit integer"), "{code} {error}");
+}
+
+/// redis-benchmark fails at the first reply that is an error.
+fn check_redis_benchmark(sandbox: &Sandbox) {
+    let address = addresses(sandbox, "m1").redis;
+    // It has no test for `MGET`, but repeats any command.
+    for load in ["-t set,get,incr,mset", "mget {t}x {t}y"] {
+        let command = format!("redis-benchmark -p {} -n 480 -c 5 -P 4 -q {load}", port(&address));
+        let (passed, report) = run(sandbox, &command, "");
+        assert!(passed, "{load}: {report}");
+    }
+    assert_eq!(redis(sandbox, "g2-1", "", "get counter:__rand_int__"), "480");
 }
 
 /// The first node has served one `INCR` so far.
@@ -186,6 +208,8 @@ fn a_protected_cluster_redirects_redis_clients_and_demands_its_token_or_certific
         let replies = redis(&sandbox, "m1", "-c", "incr a");
         assert!(replies.ends_with(&format!(" {group}")), "{replies}");
     }
+    let address = addresses(&sandbox, "m1").redis;
+    run_python(&sandbox, REDIS_PY, &format!("cluster {}", port(&address)));
     let restart = |change: &dyn Fn(&mut ClusterConfig)| {
         let mut config = config(&sandbox);
         change(&mut config);
