@@ -195,7 +195,9 @@ fn start_gateway(
     (listeners, access, limits): (Listeners, Access, ClientLimits),
     options: &ClientOptions,
 ) -> Result<Gateway, NodeError> {
-    let nodes = NodeInfo::all_from_config(cluster);
+    let mut nodes = NodeInfo::all_from_config(cluster);
+    // With the current boot, so that a peer's outdated address of this node cannot end the link.
+    nodes.push(own.clone());
     let client = Client::for_gateways(cluster.cluster, nodes, options)?
         .with_max_idle_sessions(limits.writes);
     client.link_to(host);

@@ -114,6 +114,10 @@ fn check_commands(sandbox: &Sandbox) {
     assert_eq!(redis(sandbox, "m1", "", "dbsize; keys *"), "3 b {t}x {t}y");
     let (code, error) = sandbox.run_err(&args("kv incr {t}x --dir data"));
     assert!(code == 1 && error.contains("not a 64-bit integer"), "{code} {error}");
+    // Both nodes have forwarded commands to g1-1, but only the other node needed a connection.
+    let line = format!("connected to {} at", config(sandbox).find("g1-1").unwrap().id);
+    assert!(sandbox.read("data/m1/log").contains(&line));
+    assert!(!sandbox.read("data/g1-1/log").contains(&line), "a node has connected to itself");
 }
 
 /// redis-benchmark fails at the first reply that is an error.

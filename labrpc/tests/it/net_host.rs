@@ -59,6 +59,10 @@ fn a_linked_host_is_reached_without_a_socket_until_it_stops() {
         };
         let (replies, ()) = join(join_all(calls), serve_backwards).await;
         assert!(replies.into_iter().map(|reply| reply.unwrap()[0]).eq(0..50));
+        client.set_peer(S1, "127.0.0.1:1");
+        assert!(cannot_talk(&client, &server).await, "the address replaces the link");
+        client.link_to(&server);
+        assert!(can_talk(&client, &server).await);
         server.stop().await;
         let deadline = caller.now() + Duration::from_millis(20);
         assert_eq!(caller.call(S1, PING, vec![0], deadline).await, Err(CallError::Deadline));
