@@ -25,7 +25,7 @@ use serde::{Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// The usual limit of the bytes for a slot in a snapshot, besides its key and its value.
+/// The approximate size of a slot in a snapshot without its key and value, in bytes.
 const SLOT_OVERHEAD: usize = 40;
 
 /// The entry of an existing key. [`kvapi::KeyInfo`] explains the numbers.
@@ -204,8 +204,8 @@ impl Kv {
         }
     }
 
-    /// At least the size of the store's snapshot, in most cases. A large buffer that grows step by
-    /// step costs more than the encoding.
+    /// Estimates the size of the store's snapshot in bytes, so that its buffer is allocated once
+    /// and not copied while it grows.
     pub(crate) fn snapshot_capacity(&self) -> usize {
         let slots = self.map.iter().map(|(key, slot)| key.len() + slot.value.len() + SLOT_OVERHEAD);
         slots.sum::<usize>() + self.changes.bytes() as usize
