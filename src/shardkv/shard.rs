@@ -29,6 +29,7 @@ use bytes::Bytes;
 use labrpc::{Event, Index, NodeId};
 use serde::{Deserialize, Serialize};
 use std::hash::Hash;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// The reply to a client's command, with the group that executed the command.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
@@ -189,6 +190,7 @@ pub(super) struct Frozen {
 
 impl Digested<(ShardId, ConfigNum)> for Frozen {
     fn digest(&self, key: &(ShardId, ConfigNum)) -> u64 {
-        digest::of(&(key, self.to, self.hash))
+        // `hash` alone would not notice copies that differ in their encoded bytes.
+        digest::of(&(key, self.to, self.hash, xxh3_64(&self.content)))
     }
 }
