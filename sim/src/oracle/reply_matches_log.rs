@@ -190,10 +190,13 @@ impl ReplyMatchesLog {
         self.executed_at.contains_key(&(group, *id))
     }
 
-    /// Whether the group owns the shard of this operation after the entry at `place`.
+    /// Whether the group owns the shard of this operation after the entry at `place`. A
+    /// transaction on the keys of several shards has no shard: every group must refuse it.
     pub fn owns_shard_of(&self, place: LogPosition, call: &Call) -> bool {
         let id = self.store_of(call.key(), place.group);
+        let is_elsewhere = |key| self.store_of(key, place.group) != id;
         matches!(id, StoreId::Shard(_))
+            && !matches!(call, Call::Txn(txn) if txn.keys().any(is_elsewhere))
             && self.stores.get(&id).is_some_and(|store| store.point(place).is_some())
     }
 
