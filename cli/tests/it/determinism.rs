@@ -48,6 +48,19 @@ const KEPT: &[(&str, Proof)] = &[
         "old-disk-accepted-after-a-start-alone",
         Proof::Bug("boot-number-trusted", "leader-completeness"),
     ),
+    ("follower-stuck-after-its-log-was-cut", Proof::Bug("lost-entries-still-counted", "progress")),
+    (
+        "follower-stuck-after-its-last-write-was-damaged",
+        Proof::Bug("lost-entries-still-counted", "progress"),
+    ),
+    (
+        "committed-entries-lost-to-an-old-disk",
+        Proof::Bug("outdated-peers-heard", "leader-completeness"),
+    ),
+    (
+        "committed-entries-lost-to-an-empty-disk",
+        Proof::Bug("outdated-peers-heard", "leader-completeness"),
+    ),
 ];
 
 fn load_plan(name: &str) -> Plan {
