@@ -122,7 +122,7 @@ impl KvClerk for LabClerk {
                 answer.map_err(adapter::to_call_error)?;
             let answer =
                 self.reply(index, read_reply(index, answer).map_err(adapter::to_call_error)?);
-            Ok(ReplicaReply { answer, stale_from: staleness.map(|staleness| staleness.server) })
+            Ok(adapter::replica_reply(answer, staleness))
         })
     }
 

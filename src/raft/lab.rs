@@ -50,7 +50,7 @@ pub(crate) fn config(setup: &PeerSetup) -> Config {
     // A spare server knows no members before it receives a membership from the cluster.
     let initial = setup.voters.iter().copied().filter(|_| setup.voters.contains(&setup.me));
     let Knobs { election, heartbeat, .. } = setup.knobs;
-    let knobs = &setup.knobs;
+    let (knobs, defaults) = (&setup.knobs, Config::new(setup.me, initial));
     Config {
         election_timeout: (election.min.0, election.max.0),
         heartbeat: heartbeat.0,
@@ -63,11 +63,12 @@ pub(crate) fn config(setup: &PeerSetup) -> Config {
         retransmit_votes: knobs.retransmit_votes,
         chunk: knobs.chunk.into(),
         max_unapplied: knobs.max_unapplied.into(),
+        max_uncommitted: knobs.max_pending.map_or(defaults.max_uncommitted, u64::from),
         bug: setup
             .bug
             .as_deref()
             .and_then(|name| bugs().into_iter().find(|bug| bug.name() == name)),
-        ..Config::new(setup.me, initial)
+        ..defaults
     }
 }
 
@@ -140,6 +141,8 @@ impl SystemUnderTest for ShardlabRaft {
             leases: true,
             follower_reads: true,
             transactions: false,
+            snapshot_digests: false,
+            efficient: true,
         }
     }
 

@@ -5,7 +5,7 @@
 
 use super::{
     Consistency, Failure, Kinds, Malformed, Observation, Observer, Reads, RetryPolicy,
-    ServiceConfig,
+    ServiceConfig, Staleness,
 };
 use crate::raft::lab::{self as raft_lab, ShardlabRaft};
 use crate::raft::{self, BootError, Drift, DriverOptions, Node, Payload};
@@ -18,7 +18,7 @@ use labrpc::{Direction, Env, Index, Kind, Members, NodeId, Term, Time};
 use sim::oracle::ServiceSnapshot;
 use sim::plan::{Knobs, ReadMode};
 use sim::shard::ControllerSystem;
-use sim::system::kv::{CallError, KvSystem};
+use sim::system::kv::{CallError, ClerkReply, KvSystem, ReplicaReply};
 use sim::system::{
     Booted, BugInfo, Capabilities, DiskPart, DiskSummary, DiskTracker, DurableChange, MessageClass,
     MessageSummary, PeerSetup, RaftPeer, Recovered, ServiceEvent, ServiceObserver, SystemUnderTest,
@@ -115,7 +115,12 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
 
     fn capabilities(&self) -> Capabilities {
         let (groups, transactions) = (S::HAS_GROUPS, self.as_kv().is_some());
-        Capabilities { own_state: true, groups, transactions, ..ShardlabRaft.capabilities() }
+        let raft = ShardlabRaft.capabilities();
+        Capabilities { own_state: true, snapshot_digests: true, groups, transactions, ..raft }
+    }
+
+    fn digest_of_snapshot(&self, content: &[u8]) -> Option<u64> {
+        S::digest_of_snapshot(content).ok()
     }
 
     fn as_kv(&self) -> Option<&dyn KvSystem> {
@@ -139,6 +144,7 @@ pub fn config(setup: &PeerSetup) -> (raft::Config, DriverOptions, ServiceConfig)
     let knobs = &setup.knobs;
     let mut raft = raft_lab::config(setup);
     raft.lease = (knobs.reads == ReadMode::Lease).then_some(DRIFT);
+    let defaults = ServiceConfig::default();
     let service = ServiceConfig {
         max_sessions: knobs.max_sessions.into(),
         snapshot_after: knobs.snapshot_bytes.map(u64::from),
@@ -148,7 +154,8 @@ pub fn config(setup: &PeerSetup) -> (raft::Config, DriverOptions, ServiceConfig)
             Reads::ReadIndex
         },
         change_log_bytes: knobs.change_log_bytes.into(),
-        ..ServiceConfig::default()
+        max_waiting_reads: knobs.max_pending.map_or(defaults.max_waiting_reads, |it| it as usize),
+        ..defaults
     };
     (raft, raft_lab::options(setup), service)
 }
@@ -166,6 +173,12 @@ pub fn retry_policy_until(deadline: Time, env: &Env, policy: RetryPolicy) -> Ret
 /// What the clerk of a plan demands of a read that any server may answer.
 pub fn consistency(may_be_stale: bool) -> Consistency {
     if may_be_stale { Consistency::Stale } else { Consistency::Linearizable }
+}
+
+/// Converts the reply of any server for the laboratory.
+pub fn replica_reply(answer: ClerkReply, staleness: Option<Staleness>) -> ReplicaReply {
+    let (stale_from, age) = staleness.map(|Staleness { server, age }| (server, age)).unzip();
+    ReplicaReply { answer, stale_from, age }
 }
 
 /// Converts a clerk's failure for the laboratory.

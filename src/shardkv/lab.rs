@@ -222,7 +222,7 @@ impl KvClerk for LabClerk {
                 read.map_err(adapter::to_call_error)?;
             let reply = Reply::Value { value, version };
             let answer = ClerkReply { reply, positions: vec![to_position(position)] };
-            Ok(ReplicaReply { answer, stale_from: staleness.map(|staleness| staleness.server) })
+            Ok(adapter::replica_reply(answer, staleness))
         })
     }
 

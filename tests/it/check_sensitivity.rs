@@ -69,18 +69,33 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
     SecondaryCheck {
         check: "message-count",
         detects: None,
-        reason: "a limit of the course scenarios; a planted bug that sends more messages is also too slow",
+        reason: "a limit of single scenarios; a planted bug that sends more messages is also too slow",
     },
     SecondaryCheck {
         check: "disk-size",
         detects: None,
-        reason: "a limit of the course scenarios; `shard-storage` detects the bug that keeps too much \
+        reason: "a limit of single scenarios; `shard-storage` detects the bug that keeps too much \
               data",
     },
     SecondaryCheck {
         check: "protocol",
         detects: None,
         reason: "the protocols of Redis and memcached are no lab, and have no planted bugs",
+    },
+    SecondaryCheck {
+        check: "limits",
+        detects: None,
+        reason: "no planted bug ignores a limit; mutants of the size checks violate it",
+    },
+    SecondaryCheck {
+        check: "read-age",
+        detects: None,
+        reason: "no planted bug changes the age of a read; mutants of `stale_reads.rs` violate it",
+    },
+    SecondaryCheck {
+        check: "complete-digest",
+        detects: None,
+        reason: "it checks the digests on which other checks rely; mutants of the digests violate it",
     },
     SecondaryCheck {
         check: "checker-inconclusive",

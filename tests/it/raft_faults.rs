@@ -37,6 +37,7 @@ mod disks {
         emptied_disk,
         second_process,
         loss_that_only_the_leader_sees,
+        older_entries_return,
     }
 }
 

@@ -66,6 +66,7 @@ fn the_page_of_scenarios_is_current() {
          - *Course* scenarios are tests of MIT 6.5840 and its predecessors, under the same or similar names.\n\
          - *Extended* scenarios test what the course leaves out.\n\
          - Each *targeted* scenario is written for one planted bug, or for a few.\n\
+         - *Efficiency* scenarios bound messages, latency and disk space. They are optional.\n\
          - A *swarm* also draws which kinds of faults occur.\n",
     );
     for suite in shardlab::suites::all() {
@@ -80,6 +81,7 @@ fn the_page_of_scenarios_is_current() {
                 Origin::Extended => "extended",
                 Origin::Swarm => "swarm",
                 Origin::Targeted => "targeted",
+                Origin::Efficiency => "efficiency",
             };
             let _ = writeln!(text, "| `{}` | {origin} | {} |", scenario.name, scenario.about);
         }

@@ -75,6 +75,7 @@ fn origin(origin: Origin) -> &'static str {
         Origin::Extended => "extended",
         Origin::Swarm => "swarm",
         Origin::Targeted => "targeted",
+        Origin::Efficiency => "efficiency",
     }
 }
 

@@ -216,7 +216,7 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
     CheckInfo {
         id: "message-count",
         property: "The servers send no more messages and bytes than the work requires",
-        source: "the course's tests of RPC counts and bytes",
+        source: "the course's tests of RPC counts and bytes; the efficiency scenarios",
         lesson: "Sending every entry again and again hides bugs and does not scale. Check what \
                  triggers a message, and whether entries are sent again before the follower can \
                  answer.",
@@ -266,6 +266,40 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
         source: "the specifications of both protocols",
         lesson: "The other checks see only transactions. A connection that sends another \
                  transaction, or misreports a result, breaks their guarantees for its client.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "limits",
+        property: "A store rejects a write or a transaction that is too large, or whose key or \
+                   value is. It also rejects a transaction whose keys belong to several shards",
+        source: "this program: the limits of keys, values and transactions",
+        lesson: "Every entry must fit into a message, and a shard can move at any time without \
+                 the others. Check the limits before the command enters the log, and for each key \
+                 of a transaction.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "read-age",
+        property: "The age that a stale read states is in the range that the plan expects",
+        source: "this program: what a stale read promises",
+        lesson: "A client uses the age to decide whether it can trust the value. A heartbeat \
+                 proves that the state is current only after the server has applied the commit \
+                 index in that heartbeat.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "complete-digest",
+        property: "The digest of a service covers its whole state: if a byte of a snapshot changes \
+                   or is appended, the service refuses the snapshot or computes another digest",
+        source: "the runner: `state-digest` and `snapshot-matches-log` compare only digests",
+        lesson: "Replicas can diverge unnoticed in a field that the digest leaves out. Find the \
+                 field at this offset of the snapshot, and add it to the digest.",
         watches: &[],
         when: When::After,
         needs: Needs::Nothing,

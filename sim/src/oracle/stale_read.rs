@@ -39,7 +39,7 @@ impl StaleReads {
         &mut self,
         client: u32,
         call: &Call,
-        ReplicaReply { answer: ClerkReply { reply, positions }, stale_from }: &ReplicaReply,
+        ReplicaReply { answer: ClerkReply { reply, positions }, stale_from, .. }: &ReplicaReply,
         replies: &mut ReplyMatchesLog,
     ) -> Result<bool, String> {
         let (&[place], Reply::Value { value, version }) = (&positions[..], reply) else {
@@ -102,7 +102,7 @@ mod tests {
     ) -> Result<bool, String> {
         let reply = Reply::Value { value: Some(value.into()), version: 0 };
         let answer = ClerkReply { reply, positions: vec![place(index)] };
-        let reply = ReplicaReply { answer, stale_from: Some(NodeId(server)) };
+        let reply = ReplicaReply { answer, stale_from: Some(NodeId(server)), age: None };
         reads.completed(client, &Call::Get { key: "k".into() }, &reply, &mut log())
     }
 

@@ -403,6 +403,14 @@ pub enum Step {
         /// Number of operations. Exceeding it violates `availability`.
         at_most: u32,
     },
+    /// Expect that the latest stale read has stated an age in this range. Otherwise the run
+    /// violates `read-age`. If that read has failed or stated no age, the rest of the script is
+    /// skipped.
+    ExpectAge(DurationRange),
+    /// Expect that the digest of the state depends on each byte of the durable snapshot of each of
+    /// these servers, and on its length. Otherwise the run violates `complete-digest`. If a server
+    /// has no snapshot of at most 16 KiB with a digest, the rest of the script is skipped.
+    ExpectCompleteDigest(Selector),
     /// Expect that all these servers are down because they refused to recover from their disks.
     ExpectRecoveryRefused(Selector),
     /// Expect that the durable files of each of these servers shrink to a given size or less.

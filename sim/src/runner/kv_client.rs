@@ -5,6 +5,7 @@
 
 mod commands;
 mod connection;
+mod limits;
 mod transactions;
 
 use self::transactions::SeenKeys;
@@ -161,9 +162,15 @@ impl Worker {
             self.last_seen.update(&call, &answer.reply);
         }
         let error = error(&result);
+        let excess = self.excess(&call);
+        if let (Some(excess), Some(Ok(_))) = (&excess, &result) {
+            let client = self.client.number;
+            let detail = format!("the service executes an operation of client {client} {excess}");
+            self.client.lab.report(&ClientReport::LimitExceeded { detail });
+        }
         self.client.lab.report(&ClientReport::Returned { process, result: result.clone() });
         let error = match call {
-            Call::Txn(_) => error.map(|error| self.as_claimed(error)),
+            Call::Txn(_) if excess.is_none() => error.map(|error| self.as_claimed(error)),
             _ => error,
         };
         // A service need not support these operations.
@@ -176,6 +183,13 @@ impl Worker {
             self.client.failed(describe_call(&call), !call.is_read(), error, deadline);
         }
         result
+    }
+
+    /// Describes how an operation exceeds a limit, if the service claims to have the limits of
+    /// `kvapi`.
+    fn excess(&self, call: &Call) -> Option<String> {
+        let is_claimed = self.client.shared.system.capabilities().transactions;
+        limits::excess(call, |key| self.shard_of(key)).filter(|_| is_claimed)
     }
 
     /// A service that claims to have transactions and watchers must not call them unsupported.
@@ -223,6 +237,8 @@ impl Worker {
         let clerk = self.clerk.as_mut().expect("the plan fits the system under test");
         let deadline = self.client.deadline();
         let result = self.client.unless_stopped(clerk.read_replica(&call, true, deadline)).await;
+        let age = result.as_ref().and_then(|result| result.as_ref().ok()?.age);
+        self.client.shared.stale_read_ended(age);
         match result {
             Some(Ok(reply)) => {
                 let client = self.client.number;

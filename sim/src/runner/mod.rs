@@ -9,6 +9,7 @@
 mod actions;
 mod administrator;
 mod client;
+mod complete_digest;
 mod digest_service;
 mod disk_images;
 mod final_phase;

@@ -111,6 +111,8 @@ pub(super) enum ClientReport {
         /// Whether the operation needs a session.
         is_write: bool,
     },
+    /// The service executed an operation that it should have rejected.
+    LimitExceeded { detail: String },
 }
 
 impl ClientReport {

@@ -5,7 +5,7 @@ use super::plan_runner::{PlanRunner, Proposed, Stop};
 use crate::oracle::hash_of_command;
 use crate::plan::{Condition, OnTimeout, Selector, Step};
 use crate::system::MessageClass;
-use labrpc::sim::{DiskVersion, NodeSet, SimDuration};
+use labrpc::sim::{DiskVersion, DurationRange, NodeSet, SimDuration};
 use labrpc::{NodeId, Term, Time};
 use std::collections::BTreeSet;
 use std::pin::Pin;
@@ -58,6 +58,8 @@ impl PlanRunner {
             }
             Step::AwaitClients { within } => self.wait_for_clients(*within).await,
             Step::ExpectFailedOperations { at_most } => self.expect_failures(*at_most),
+            Step::ExpectAge(range) => self.expect_age(*range),
+            Step::ExpectCompleteDigest(who) => self.expect_complete_digest(who),
             Step::ExpectRecoveryRefused(who) => self.expect_refused(who).await,
             Step::ExpectDiskUsage { on, at_most, within } => {
                 self.expect_disk(on, *at_most, *within).await
@@ -433,6 +435,20 @@ impl PlanRunner {
         }
         let detail = format!("{latest}; failed operations: {count}, expected: at most {at_most}");
         self.violate("availability", detail)
+    }
+
+    fn expect_age(&mut self, DurationRange { min, max }: DurationRange) -> Result<(), Stop> {
+        let detail = match self.shared.latest_age() {
+            Some(age) if (min.0..=max.0).contains(&age) => return Ok(()),
+            Some(age) => format!("a stale read states the age {age:?}; expected: {min} to {max}"),
+            None => {
+                self.report_unreached(
+                    "no age to check: the latest stale read has stated none".into(),
+                );
+                return Err(Stop::Skip);
+            }
+        };
+        self.violate("read-age", detail)
     }
 
     // --- disks

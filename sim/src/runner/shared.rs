@@ -13,6 +13,7 @@ use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
+use std::time::Duration;
 
 /// The number of a boot, and the server that it started.
 type Started = (u32, Arc<dyn RaftPeer>);
@@ -45,6 +46,8 @@ pub(super) struct Shared {
     requests: Mutex<Vec<Requests>>,
     /// The number of operations of clients that failed, and a description of the latest one.
     failures: Mutex<(u32, String)>,
+    /// The age that the latest stale read has stated.
+    latest_age: Mutex<Option<Duration>>,
     unreached: Mutex<Vec<String>>,
     pub target_voters: TargetVoters,
 }
@@ -66,6 +69,7 @@ impl Shared {
             faults_left: AtomicU32::new(0),
             requests: Mutex::new((0..=plan.clients.len()).map(|_| Requests::default()).collect()),
             failures: Mutex::default(),
+            latest_age: Mutex::default(),
             unreached: Mutex::new(Vec::new()),
             target_voters: TargetVoters::default(),
             plan,
@@ -186,6 +190,15 @@ impl Shared {
     /// Returns how many operations have failed, and a description of the latest one.
     pub fn failures(&self) -> (u32, String) {
         lock(&self.failures).clone()
+    }
+
+    pub fn stale_read_ended(&self, age: Option<Duration>) {
+        *lock(&self.latest_age) = age;
+    }
+
+    /// The age that the latest stale read has stated.
+    pub fn latest_age(&self) -> Option<Duration> {
+        *lock(&self.latest_age)
     }
 
     /// Whether clients must stop.

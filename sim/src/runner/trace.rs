@@ -283,6 +283,7 @@ fn client(report: &ClientReport) -> (TraceLevel, String) {
             (TraceLevel::All, format!("a client may read at {index}"))
         }
         ClientReport::GaveUp { failure, .. } => (TraceLevel::Milestones, failure.clone()),
+        ClientReport::LimitExceeded { detail } => (TraceLevel::Milestones, detail.clone()),
         ClientReport::ChangesRequested { process, request } => {
             (TraceLevel::Milestones, format!("client {process} asks for {request}"))
         }

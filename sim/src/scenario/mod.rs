@@ -1,6 +1,8 @@
 //! Scenarios: functions from a seed to a plan.
 
+mod bounds;
 mod builder;
+mod digests;
 mod dsl;
 mod faults;
 pub mod kv;
@@ -27,6 +29,9 @@ pub enum Origin {
     Swarm,
     /// Written for one planted bug, or for a few.
     Targeted,
+    /// Bounds the messages, the latency or the disk space of one mechanism. Only systems with
+    /// [`Capabilities::efficient`](crate::system::Capabilities::efficient) run such a scenario.
+    Efficiency,
 }
 
 /// A capability that a scenario requires of the system under test.
@@ -40,6 +45,8 @@ enum Requirement {
     ReplyKinds,
     /// Names the message kinds that groups exchange.
     GroupMessageKinds,
+    /// Names the message kinds of its replies to clients.
+    ClientReplyKinds,
     /// Transfers leadership on request.
     LeadershipTransfer,
     /// Confirms reads with a read index.
@@ -56,6 +63,10 @@ enum Requirement {
     FollowerReads,
     /// Executes transactions, expires keys and serves watchers.
     Transactions,
+    /// Computes the digest of a snapshot.
+    SnapshotDigests,
+    /// Claims to meet the bounds of the efficiency scenarios.
+    Efficiency,
 }
 
 impl Requirement {
@@ -78,6 +89,7 @@ impl Requirement {
             Requirement::GroupMessageKinds => {
                 names(MessageClass::ServiceRequest) && names(MessageClass::ServiceReply)
             }
+            Requirement::ClientReplyKinds => names(MessageClass::ClientReply),
             Requirement::LeadershipTransfer => abilities.transfer,
             Requirement::ConfirmedReads => abilities.reads,
             Requirement::MembershipChanges => abilities.membership,
@@ -86,6 +98,8 @@ impl Requirement {
             Requirement::Leases => abilities.leases,
             Requirement::FollowerReads => abilities.follower_reads,
             Requirement::Transactions => abilities.transactions,
+            Requirement::SnapshotDigests => abilities.snapshot_digests,
+            Requirement::Efficiency => abilities.efficient,
         }
     }
 
@@ -96,6 +110,7 @@ impl Requirement {
             Requirement::RequestKinds => "the message kinds of requests",
             Requirement::ReplyKinds => "the message kinds of replies",
             Requirement::GroupMessageKinds => "the message kinds between groups",
+            Requirement::ClientReplyKinds => "the message kinds of replies to clients",
             Requirement::LeadershipTransfer => "leadership transfer",
             Requirement::ConfirmedReads => "confirmed reads",
             Requirement::MembershipChanges => "membership changes",
@@ -104,6 +119,8 @@ impl Requirement {
             Requirement::Leases => "leases",
             Requirement::FollowerReads => "reads at followers",
             Requirement::Transactions => "transactions",
+            Requirement::SnapshotDigests => "digests of snapshots",
+            Requirement::Efficiency => "the bounds on efficiency",
         }
     }
 }
@@ -162,6 +179,14 @@ impl Scenario {
         build: fn(&mut PlanBuilder) -> Plan,
     ) -> Scenario {
         Scenario::of(Origin::Targeted, name, about, build).requires(&[Requirement::RequestKinds])
+    }
+
+    const fn efficiency(
+        name: &'static str,
+        about: &'static str,
+        build: fn(&mut PlanBuilder) -> Plan,
+    ) -> Scenario {
+        Scenario::of(Origin::Efficiency, name, about, build).requires(&[Requirement::Efficiency])
     }
 
     const fn requires(self, requirements: &'static [Requirement]) -> Scenario {

@@ -7,13 +7,14 @@ use crate::plan::{Action, OnTimeout, Plan, Step};
 /// if its network partition never heals. A correct system passes all other checks, unless the plan
 /// breaks an assumption of the system. Leases, for example, need clocks that do not jump, and every
 /// system needs its durable data: see [`loses_data`].
-const LIVENESS_CHECKS: [&str; 10] = [
+const LIVENESS_CHECKS: [&str; 11] = [
     "agreement",
     "availability",
     "convergence",
     "disk-size",
     "message-count",
     "progress",
+    "read-age",
     "resources",
     "shard-storage",
     "budget-exceeded",
@@ -98,7 +99,7 @@ impl FairnessGuard {
         fn waits(steps: &[Step]) -> bool {
             steps.iter().any(|step| match step {
                 Step::Await { on_timeout, .. } => *on_timeout == OnTimeout::Violation,
-                Step::ExpectRecoveryRefused(_) => true,
+                Step::ExpectRecoveryRefused(_) | Step::ExpectAge(_) => true,
                 Step::Repeat { steps, .. } => waits(steps),
                 _ => false,
             })

@@ -76,6 +76,10 @@ pub struct Knobs {
     /// How many bytes of its latest changes a store keeps for watchers. In a sharded store, the
     /// limit applies to each shard.
     pub change_log_bytes: u32,
+    /// Maximum number of uncommitted entries of a leader, and of reads that wait at a server. The
+    /// server rejects further requests as busy. A leader also keeps no more entries than this for a
+    /// follower that receives a snapshot. `None`: the system's own limits.
+    pub max_pending: Option<u32>,
 }
 
 impl Default for Knobs {
@@ -107,6 +111,7 @@ impl Default for Knobs {
             // Small, so that the move of a shard often needs several chunks.
             shard_chunk: 200,
             change_log_bytes: 0,
+            max_pending: None,
         }
     }
 }

@@ -11,6 +11,7 @@ use futures::future::BoxFuture;
 use kvapi::{ChangePage, ClockTick};
 use labrpc::{Env, Index, NodeId, Time};
 use std::fmt;
+use std::time::Duration;
 
 /// A key/value service that the runner can test.
 pub trait KvSystem: Send + Sync {
@@ -96,6 +97,8 @@ pub struct ReplicaReply {
     pub answer: ClerkReply,
     /// The server that answered, if its state may be out of date. `None`: the read is linearizable.
     pub stale_from: Option<NodeId>,
+    /// How old that server says that its state is, at most. `None`: it does not say.
+    pub age: Option<Duration>,
 }
 
 /// A watcher's request for the next changes of a store.
@@ -185,7 +188,7 @@ pub trait KvClerk: Send {
         let _ = may_be_stale;
         Box::pin(async move {
             let answer = self.call(call, deadline).await?;
-            Ok(ReplicaReply { answer, stale_from: None })
+            Ok(ReplicaReply { answer, stale_from: None, age: None })
         })
     }
 

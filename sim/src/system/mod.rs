@@ -79,6 +79,14 @@ pub trait SystemUnderTest: Send + Sync + 'static {
         &[]
     }
 
+    /// The digest of the state in a snapshot of a service with its own state machine, as its
+    /// servers report it. `None`: the service refuses this snapshot. Only for systems with
+    /// [`Capabilities::snapshot_digests`].
+    fn digest_of_snapshot(&self, content: &[u8]) -> Option<u64> {
+        let _ = content;
+        None
+    }
+
     /// The optional features of the system.
     fn capabilities(&self) -> Capabilities {
         Capabilities::default()
@@ -166,4 +174,11 @@ pub struct Capabilities {
     /// The key/value service executes transactions, expires keys and serves watchers, as `kvapi`
     /// specifies.
     pub transactions: bool,
+    /// Implements [`SystemUnderTest::digest_of_snapshot`]. The snapshots that
+    /// [`SystemUnderTest::recover`] returns have the original bytes as their padding.
+    pub snapshot_digests: bool,
+    /// Meets the bounds on messages, latency and disk space of the
+    /// [efficiency scenarios](crate::scenario::Origin::Efficiency). These scenarios use all other
+    /// features too. A correct system need not meet the bounds.
+    pub efficient: bool,
 }

@@ -19,9 +19,10 @@ const OPTIONS: &str = "--jobs 1 --max-failures 1 --hang-after 20 --quiet";
 const LONGEST: u64 = 30;
 
 /// The beginnings of the names of tests that only run scenarios, as the earlier stages do.
-const SCENARIO_TESTS: [&str; 7] = [
+const SCENARIO_TESTS: [&str; 8] = [
     "commands::",
     "determinism::",
+    "efficiency::the_efficiency_scenarios_pass",
     "kvraft_scenarios::",
     "nemeses::",
     "raft_course::",

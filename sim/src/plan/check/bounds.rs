@@ -293,6 +293,7 @@ impl Bounds<'_> {
         or_none("knobs.max_entries", knobs.max_entries)?;
         or_none("knobs.inputs_per_ready", knobs.inputs_per_ready)?;
         or_none("knobs.snapshot_every", knobs.snapshot_every)?;
+        or_none("knobs.max_pending", knobs.max_pending)?;
         within("knobs.max_inflight", knobs.max_inflight, 1, MAX_QUEUE)?;
         within("knobs.max_unapplied", knobs.max_unapplied, 1, MAX_QUEUE)?;
         within("knobs.chunk", knobs.chunk, 1, MAX_CHUNK)?;
@@ -446,6 +447,8 @@ impl Bounds<'_> {
                 self.non_empty(place, of)?;
                 self.timeout(&format!("{place}.within"), *within)
             }
+            Step::ExpectAge(range) => self.spread(place, *range),
+            Step::ExpectCompleteDigest(who) => self.non_empty(place, who),
             Step::ExpectNoLeader { after, .. } => self.span(&format!("{place}.after"), *after),
             Step::Agree { count, size, via, within: limit, .. } => {
                 within(&format!("{place}.count"), *count, 1, u32::MAX)?;

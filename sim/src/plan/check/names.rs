@@ -115,9 +115,9 @@ impl<'a> Names<'a> {
             Step::WaitLeader { of, .. } | Step::ExpectNoLeader { of, .. } => {
                 self.selector(place, of)
             }
-            Step::ExpectRecoveryRefused(who) | Step::ExpectDiskUsage { on: who, .. } => {
-                self.selector(place, who)
-            }
+            Step::ExpectRecoveryRefused(who)
+            | Step::ExpectCompleteDigest(who)
+            | Step::ExpectDiskUsage { on: who, .. } => self.selector(place, who),
             Step::Agree { via, on, .. } => {
                 self.selector(place, via).and_then(|()| self.selector(place, on))
             }
@@ -147,6 +147,7 @@ impl<'a> Names<'a> {
             | Step::ExpectStableTerm { .. }
             | Step::ExpectCount { .. }
             | Step::ExpectFailedOperations { .. }
+            | Step::ExpectAge(_)
             | Step::AwaitClients { .. } => Ok(()),
         }
     }

@@ -66,6 +66,9 @@ impl Monitor {
                     self.early_failure.get_or_insert(violation);
                 }
             }
+            ClientReport::LimitExceeded { ref detail } => {
+                self.violate(runner_violation("limits", detail.clone(), stamp));
+            }
             ClientReport::ReadIndex { node, index, floor, applied } => {
                 self.learn_of(stamp, node, &Fact::ReadIndexReceived { index, floor, applied });
             }

@@ -3,8 +3,10 @@
 
 mod availability;
 mod course;
+mod efficiency;
 mod extended;
 mod follower_reads;
+pub(super) mod limits;
 pub(super) mod load;
 mod targeted;
 pub(super) mod transaction_load;
@@ -30,6 +32,9 @@ pub fn suite(system: Arc<dyn SystemUnderTest>) -> Suite {
         targeted::SCENARIOS,
         follower_reads::SCENARIOS,
         transactions::SCENARIOS,
+        limits::SCENARIOS,
+        super::digests::OF_KV,
+        efficiency::SCENARIOS,
     ];
     Suite::of(system, all.into_iter().flatten())
 }

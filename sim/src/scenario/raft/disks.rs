@@ -81,6 +81,12 @@ pub const SCENARIOS: &[Scenario] = &[
         seen_by_the_leader,
     )
     .requires(&[Requirement::LogRepair]),
+    Scenario::extended(
+        "older-entries-return",
+        "A disk loses acknowledged entries, and has the entries that they replaced again; the leader must repair this log.",
+        older_entries,
+    )
+    .requires(&[Requirement::LogRepair]),
 ];
 
 fn crash_at_any_effect(builder: &mut PlanBuilder) -> Plan {
@@ -358,5 +364,14 @@ fn seen_by_the_leader(builder: &mut PlanBuilder) -> Plan {
         plan.crash(victim.clone()).roll_back(victim.clone(), "before").restart(victim.clone());
     }
     plan.agree(Selector::All);
+    plan
+}
+
+/// After the loss, the log of S3 is not too short. Only its terms show what is missing.
+fn older_entries(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = controlled_cluster(builder, 3);
+    plan.elect(3).disconnect(s(3)).propose(s(3), 10, "older").await_stored("older", s(3));
+    plan.take_image(s(3), "older").elect(1).connect(s(3)).agree_many(2, 16, Selector::All);
+    plan.sleep(SETTLE).crash(s(3)).roll_back(s(3), "older").boot(s(3)).agree(Selector::All);
     plan
 }

@@ -6,6 +6,7 @@ mod course_2b;
 mod course_2c;
 mod course_2d;
 mod disks;
+mod efficiency;
 pub(super) mod membership;
 mod networks;
 mod targeted;
@@ -31,6 +32,7 @@ pub fn suite(system: Arc<dyn SystemUnderTest>) -> Suite {
         targeted::PERSISTENCE,
         targeted::SNAPSHOTS,
         targeted::MEMBERSHIP,
+        efficiency::SCENARIOS,
     ];
     Suite::of(system, all.into_iter().flatten())
 }

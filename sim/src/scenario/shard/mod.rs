@@ -2,12 +2,15 @@
 //! targeted ones.
 
 mod availability;
+mod efficiency;
+mod limits;
 mod master;
 mod master_targeted;
 mod migration;
 mod scale;
 mod store;
 mod store_targeted;
+pub(super) mod two_groups;
 
 pub use scale::{MOVES_AT, one_move, throughput};
 
@@ -22,9 +25,15 @@ use std::sync::Arc;
 pub fn master(system: Arc<dyn SystemUnderTest>) -> Suite {
     Suite::of(
         system,
-        [master::SCENARIOS, super::swarm::MASTER_SWARMS, master_targeted::SCENARIOS]
-            .into_iter()
-            .flatten(),
+        [
+            master::SCENARIOS,
+            super::swarm::MASTER_SWARMS,
+            master_targeted::SCENARIOS,
+            limits::MASTER_SCENARIOS,
+            super::digests::OF_MASTER,
+        ]
+        .into_iter()
+        .flatten(),
     )
 }
 
@@ -37,6 +46,9 @@ pub fn kv(system: Arc<dyn SystemUnderTest>) -> Suite {
         availability::SCENARIOS,
         super::swarm::SHARD_SWARMS,
         store_targeted::SCENARIOS,
+        limits::SCENARIOS,
+        super::digests::OF_SHARDS,
+        efficiency::SCENARIOS,
     ];
     Suite::of(system, all.into_iter().flatten())
 }

@@ -128,8 +128,8 @@ pub const SCENARIOS: &[Scenario] = &[
 /// The first group that stores shards. Group 1 is the controller.
 pub(super) const FIRST_GROUP: u32 = 2;
 /// The groups that store shards, by number.
-pub(super) const G2: u32 = 2;
-pub(super) const G3: u32 = 3;
+pub(in crate::scenario) const G2: u32 = 2;
+pub(in crate::scenario) const G3: u32 = 3;
 pub(super) const G4: u32 = 4;
 /// Number of keys. Of the default 10 shards, 8 contain one or more of these keys.
 pub(super) const KEYS: u64 = 20;

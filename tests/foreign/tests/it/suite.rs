@@ -59,49 +59,54 @@ fn the_targeted_scenarios_pass_and_run_to_the_end() {
     }
 }
 
+/// The scenarios that need a feature that this Raft lacks, except the efficiency scenarios.
+const UNSUPPORTED: &[&str] = &[
+    "leader-transfer",
+    "stale-reads",
+    "damaged-last-write",
+    "outdated-disk",
+    "emptied-disk",
+    "second-process",
+    "loss-that-only-the-leader-sees",
+    "older-entries-return",
+    "membership-dead-server",
+    "membership-one-to-five",
+    "membership-leaders-go",
+    "membership-learner-far-behind",
+    "membership-removed-unheard",
+    "membership-chaos",
+    "transfer-to-a-server-that-is-down",
+    "timeout-now-of-a-deposed-leader",
+    "refusal-of-an-append-from-before-a-restart",
+    "read-from-a-slow-service",
+    "follower-with-a-truncated-log",
+    "voter-with-an-old-disk",
+    "voter-that-has-lost-entries",
+    "candidate-that-has-lost-entries",
+    "repair-that-is-cut-off",
+    "old-disk-that-started-alone",
+    "change-that-nobody-saw",
+    "two-changes-at-once",
+    "learner-in-place-of-a-voter",
+    "leader-taken-out-alone",
+    "leader-needed-until-it-is-gone",
+    "change-that-is-cut-off",
+    "snapshot-behind-a-change",
+    "learner-that-is-down",
+    "removal-of-a-dead-server",
+    "change-that-arrives-in-a-snapshot",
+    "removal-that-needs-a-silent-server",
+    "removal-committed-with-a-later-entry",
+    "candidate-unknown-to-a-voter",
+];
+
 #[test]
 fn unsupported_scenarios_are_omitted_and_reported() {
     let suite = suite();
-    let left_out: Vec<&str> = suite.unsupported.iter().map(|(scenario, _)| scenario.name).collect();
-    let expected = [
-        "leader-transfer",
-        "stale-reads",
-        "damaged-last-write",
-        "outdated-disk",
-        "emptied-disk",
-        "second-process",
-        "loss-that-only-the-leader-sees",
-        "membership-dead-server",
-        "membership-one-to-five",
-        "membership-leaders-go",
-        "membership-learner-far-behind",
-        "membership-removed-unheard",
-        "membership-chaos",
-        "transfer-to-a-server-that-is-down",
-        "timeout-now-of-a-deposed-leader",
-        "refusal-of-an-append-from-before-a-restart",
-        "read-from-a-slow-service",
-        "follower-with-a-truncated-log",
-        "voter-with-an-old-disk",
-        "voter-that-has-lost-entries",
-        "candidate-that-has-lost-entries",
-        "repair-that-is-cut-off",
-        "old-disk-that-started-alone",
-        "change-that-nobody-saw",
-        "two-changes-at-once",
-        "learner-in-place-of-a-voter",
-        "leader-taken-out-alone",
-        "leader-needed-until-it-is-gone",
-        "change-that-is-cut-off",
-        "snapshot-behind-a-change",
-        "learner-that-is-down",
-        "removal-of-a-dead-server",
-        "change-that-arrives-in-a-snapshot",
-        "removal-that-needs-a-silent-server",
-        "removal-committed-with-a-later-entry",
-        "candidate-unknown-to-a-voter",
-    ];
-    assert_eq!(left_out, expected);
+    assert_eq!(group(Origin::Efficiency), [""; 0], "this Raft does not claim to meet their bounds");
+    let others = suite.unsupported.iter().filter(|(it, _)| it.origin != Origin::Efficiency);
+    let left_out: Vec<&str> = others.map(|(scenario, _)| scenario.name).collect();
+    assert_eq!(left_out, UNSUPPORTED);
     assert!(suite.scenarios.iter().all(|scenario| !left_out.contains(&scenario.name)));
 
     let said = program(&["list"]).stdout;
