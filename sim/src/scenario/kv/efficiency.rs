@@ -76,6 +76,11 @@ pub const SCENARIOS: &[Scenario] = &[
         ticks,
     ),
     Scenario::efficiency(
+        "kv-ticks-after-a-failed-transfer",
+        "A leader refuses its own ticks during a transfer; when it gives up the transfer, the ticks must continue.",
+        refused_ticks,
+    ),
+    Scenario::efficiency(
         "kv-snapshots-at-the-threshold",
         "A follower misses a few small writes, and then values get large; only the large values may cause snapshots.",
         snapshots,
@@ -260,6 +265,16 @@ fn ticks(builder: &mut PlanBuilder) -> Plan {
     plan.filter("acks", Filter::all(AppendReply, RuleAction::Hold)).start_count();
     // Each follower gets five or six heartbeats, and one tick.
     plan.sleep_millis(1_000).expect_sent(Append, 12..=14).release("acks");
+    plan
+}
+
+/// The successor is down, so S1 gives up the transfer after ten seconds.
+fn refused_ticks(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = cluster(builder, &[]);
+    plan.invoke(1, KvOp::txn([PlannedOp::set("k", "1", PlannedTtl::millis(4_000))])).await_done(1);
+    plan.crash(s(3)).act(Action::Transfer { to: s(3) }).sleep_millis(10_100).start_count();
+    // S2 answers ten heartbeats and ten ticks, give or take one of each.
+    plan.sleep_millis(2_000).expect_sent(AppendReply, 18..=22);
     plan
 }
 
