@@ -163,7 +163,9 @@ pub async fn sending_never_waits<W: TestWorld>(world: W) {
     // There is no await here, so only background tasks can free space in the queues.
     (0..W::BURST).for_each(|n| one.send(S2, PING, n.to_le_bytes().to_vec()));
     let (mut next, mut received) = (0, 0);
-    while let Some(message) = within(&two, ms(200), two.recv()).await {
+    // Silence means that the rest was dropped. But a busy machine may first take long to connect.
+    let timeout = |received| if received < 1_000 { ms(10_000) } else { ms(200) };
+    while let Some(message) = within(&two, timeout(received), two.recv()).await {
         let n = u32::from_le_bytes(message.body[..].try_into().unwrap());
         assert!(n >= next, "{n} arrived, but at least {next} was expected");
         next = n + 1;
