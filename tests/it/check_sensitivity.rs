@@ -100,7 +100,7 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
     SecondaryCheck {
         check: "checker-inconclusive",
         detects: None,
-        reason: "it reports that the linearizability checker ran out of time, which says nothing \
+        reason: "it reports that the linearizability checker ran out of memory, which says nothing \
               about the system",
     },
     SecondaryCheck {

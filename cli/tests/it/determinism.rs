@@ -1,6 +1,7 @@
 //! Runs are deterministic: the plan alone determines the digest, even in another process or with a
 //! trace. The regression plans of fixed bugs pass.
 
+use sim::lin::{self, Kv, Limits, Verdict};
 use sim::oracle::Mark;
 use sim::plan::Plan;
 use sim::runner::{Record, run_plan};
@@ -16,6 +17,8 @@ enum Proof {
     Bug(&'static str, &'static str),
     /// The run reaches this coverage mark.
     Mark(Mark),
+    /// Without hints, the linearizability checker needs much memory for the history.
+    HardHistory,
 }
 
 /// The regression plans. Code changes can alter a run so that its situation no longer occurs. Such
@@ -39,6 +42,7 @@ const KEPT: &[(&str, Proof)] = &[
     ("snapshot-abandoned-and-not-resent", Proof::Mark(Mark::SnapshotSent)),
     ("snapshot-durable-before-term", Proof::Bug("snapshot-before-term", "log-well-formed")),
     ("ticks-race-with-removals", Proof::Mark(Mark::TickAfterRemoval)),
+    ("history-with-many-unknown-outcomes", Proof::HardHistory),
     ("burst-after-disk-stall", Proof::Mark(Mark::ApplyBurst)),
     (
         "inflight-window-full-of-lost-requests",
@@ -84,6 +88,10 @@ fn regression_plans_pass_and_still_cover_their_situations() {
         match proof {
             Proof::Mark(mark) => {
                 assert!(report.marks[*mark as usize] > 0, "{name}: {mark:?} is not reached")
+            }
+            Proof::HardHistory => {
+                let verdict = lin::check(&report.history, &Kv, Limits { memory: 32 << 20 });
+                assert!(matches!(verdict, Verdict::Unknown(_)), "{name}: {verdict}");
             }
             Proof::Bug(..) if !cfg!(feature = "zoo") => {}
             Proof::Bug(bug, check) => {

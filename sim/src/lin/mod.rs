@@ -9,11 +9,13 @@
 //!
 //! * [`check`] checks a history, key by key. Keys that share transactions are checked together, by
 //!   the model and the search in `txn`;
+//! * [`check_with_hints`] is faster if the caller knows what became of unknown outcomes;
 //! * [`Kv`] and [`Register`] specify how a key behaves;
 //! * [`Model`] and [`Search`] check objects of other kinds. `search.rs` explains why the search is
 //!   correct.
 
 mod counterexample;
+mod hints;
 mod html;
 mod interner;
 mod kv;
@@ -33,6 +35,7 @@ mod unwritten;
 mod tests;
 
 pub use counterexample::Counterexample;
+pub use hints::{Execution, check_with_hints};
 pub use html::html;
 pub use interner::ContentInterner;
 pub use kv::{KvModel, KvOp, WrittenValue};

@@ -16,7 +16,8 @@ use super::{
     CheckInfo, CheckResult, Fact, GhostState, MARKS, Needs, Oracle, ServiceMarks, Violation,
     all_checks, runner_violation,
 };
-use crate::history::{Call, Key};
+use crate::history::{Call, Key, event_at};
+use crate::lin::Execution;
 use crate::plan::{Client, KvOp, Plan};
 use crate::system::SystemUnderTest;
 use crate::system::kv::{ClerkReply, LogPosition, LoggedOperation, ReplicaReply};
@@ -279,7 +280,7 @@ impl Oracles {
     ) -> Option<Violation> {
         self.stamp = stamp;
         let (replies, place) = (self.replies.as_mut()?, group.log_position(index));
-        let result = replies.operation_executed(place, entry);
+        let result = replies.operation_executed(event_at(stamp), place, entry);
         if let Some(point) = replies.point_of_write(place) {
             self.expiry.executed(point, &entry.call);
             let (store, _) = point;
@@ -288,6 +289,12 @@ impl Oracles {
             }
         }
         self.reply_violation(Some(result))
+    }
+
+    /// The writes that were executed, but whose replies no client has received. `None`: the service
+    /// does not expose its log.
+    pub fn unacknowledged(&self) -> Option<Vec<Execution<'_>>> {
+        self.replies.as_ref().map(ReplyMatchesLog::unacknowledged)
     }
 
     /// Whether the operation in `entry` has been executed before.

@@ -272,8 +272,8 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
     },
     CheckInfo {
         id: "limits",
-        property: "A store rejects a write or a transaction that is too large, or whose key or \
-                   value is. It also rejects a transaction whose keys belong to several shards",
+        property: "A store rejects keys, values and transactions that exceed their size limits, \
+                   and transactions whose keys belong to several shards",
         source: "this program: the limits of keys, values and transactions",
         lesson: "Every entry must fit into a message, and a shard can move at any time without \
                  the others. Check the limits before the command enters the log, and for each key \

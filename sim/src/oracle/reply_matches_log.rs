@@ -22,8 +22,9 @@ use super::reference_map::{ReferenceMap, StorePoint, TimeToLive};
 use super::reference_store::{Store, StoreId, StoreLimits};
 use super::storage_bounds::StorageBounds;
 use super::{CheckInfo, CheckResult, Needs, When};
-use crate::history::{Call, Key, Reply};
-use crate::system::kv::{ClerkReply, LogPosition, LoggedOperation};
+use crate::history::{At, Call, Key, Reply};
+use crate::lin::Execution;
+use crate::system::kv::{ClerkReply, LogPosition, LoggedOperation, spans_shards};
 use kvapi::ClockTick;
 use labrpc::{Index, ShardChange};
 use std::collections::BTreeMap;
@@ -45,6 +46,8 @@ pub(super) static INFO: CheckInfo = CheckInfo {
 /// An operation that was executed.
 struct Executed {
     call: Call,
+    /// The event at which the first server executed it.
+    event: At,
     /// The point in the life of the store; `None` if the group did not own the store.
     at: Option<StorePoint>,
     /// The result in the reference map.
@@ -179,6 +182,15 @@ impl ReplyMatchesLog {
         Some((self.store_of(executed.call.key(), place.group), executed.at?))
     }
 
+    /// The writes that were executed, but whose replies no client has received.
+    pub fn unacknowledged(&self) -> Vec<Execution<'_>> {
+        let open = self.executed.values().filter(|executed| !executed.acknowledged);
+        open.filter_map(|Executed { call, event, reply, .. }| {
+            Some(Execution { call, reply: reply.as_ref()?, at: *event })
+        })
+        .collect()
+    }
+
     /// Whether the operation has been executed.
     pub fn has_executed(
         &self,
@@ -194,9 +206,8 @@ impl ReplyMatchesLog {
     /// transaction on the keys of several shards has no shard: every group must refuse it.
     pub fn owns_shard_of(&self, place: LogPosition, call: &Call) -> bool {
         let id = self.store_of(call.key(), place.group);
-        let is_elsewhere = |key| self.store_of(key, place.group) != id;
         matches!(id, StoreId::Shard(_))
-            && !matches!(call, Call::Txn(txn) if txn.keys().any(is_elsewhere))
+            && !spans_shards(call, &self.shard_of)
             && self.stores.get(&id).is_some_and(|store| store.point(place).is_some())
     }
 
@@ -204,6 +215,7 @@ impl ReplyMatchesLog {
     /// this once for each entry, in log order.
     pub fn operation_executed(
         &mut self,
+        event: At,
         place: LogPosition,
         LoggedOperation { id: by, call, has_receipt }: &LoggedOperation,
     ) -> CheckResult {
@@ -218,7 +230,7 @@ impl ReplyMatchesLog {
         let reply = at.and_then(|at| store.execute(at, by[0], call));
         store.receipts += u64::from(*has_receipt);
         self.executed
-            .insert(place, Executed { call: call.clone(), at, reply, acknowledged: false });
+            .insert(place, Executed { call: call.clone(), event, at, reply, acknowledged: false });
         self.resized(place, id);
         Ok(())
     }

@@ -78,7 +78,7 @@ impl CheckedService {
     fn execute_in(&mut self, group: u32, index: u64, seq: u64, call: Call) -> CheckResult {
         self.applied.insert(group, Index(index));
         let operation = LoggedOperation { id: [1, seq], call, has_receipt: false };
-        self.check.operation_executed(place(group, index), &operation)
+        self.check.operation_executed(At::default(), place(group, index), &operation)
     }
 
     /// Group 1 applies an entry. `None`: the entry contains no operation.

@@ -88,7 +88,10 @@ mod tests {
         for (index, value) in [(1, "a"), (2, "b")] {
             let call = Call::Put { key: "k".into(), value: value.into() };
             let operation = LoggedOperation { id: [1, index], call, has_receipt: false };
-            assert_eq!(replies.operation_executed(place(index), &operation), Ok(()));
+            assert_eq!(
+                replies.operation_executed(Default::default(), place(index), &operation),
+                Ok(())
+            );
         }
         replies
     }

@@ -189,7 +189,7 @@ impl Worker {
     /// `kvapi`.
     fn excess(&self, call: &Call) -> Option<String> {
         let is_claimed = self.client.shared.system.capabilities().transactions;
-        limits::excess(call, |key| self.shard_of(key)).filter(|_| is_claimed)
+        is_claimed.then(|| limits::excess(call, |key| self.shard_of(key)))?
     }
 
     /// A service that claims to have transactions and watchers must not call them unsupported.

@@ -29,7 +29,6 @@ mod wait;
 pub use report::{RunOutcome, RunReport, RunSummary};
 pub use trace::{TraceLevel, TraceLine};
 
-use crate::history::History;
 use crate::lin;
 use crate::oracle::{Violation, runner_violation};
 use crate::plan::Plan;
@@ -88,12 +87,17 @@ pub fn run_plan(system: &Arc<dyn SystemUnderTest>, plan: &Plan, record: Record) 
 }
 
 /// Checks that the history of a key/value service is linearizable.
-fn check_history(plan: &Plan, history: &History, stamp: EventTime) -> Option<Violation> {
+fn check_history(plan: &Plan, monitor: &Monitor, stamp: EventTime) -> Option<Violation> {
     let is_disabled = |check| plan.disabled_checks.iter().any(|disabled| disabled == check);
-    if is_disabled("linearizability") && is_disabled("checker-inconclusive") {
+    if is_disabled("linearizability") {
         return None;
     }
-    let (check, detail, stamp) = match lin::check(history, &lin::Kv, lin::Limits::default()) {
+    let (history, limits) = (monitor.history(), lin::Limits::default());
+    let verdict = match monitor.oracles.unacknowledged() {
+        Some(executions) => lin::check_with_hints(history, executions, limits),
+        None => lin::check(history, &lin::Kv, limits),
+    };
+    let (check, detail, stamp) = match verdict {
         lin::Verdict::Ok => return None,
         lin::Verdict::Violated(window) => {
             let seen = EventTime { at: Time::from_nanos(window.to.nanos), nth: window.to.nth };
@@ -118,7 +122,7 @@ fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
             let violation = monitor.violation.take();
             violation
                 .or_else(|| monitor.oracles.at_end(stamp, counters.messages_sent))
-                .or_else(|| check_history(plan, monitor.history(), stamp))
+                .or_else(|| check_history(plan, &monitor, stamp))
                 .or_else(|| monitor.early_failure.take())
         }
         Err(Ending::Observer) => monitor.violation.take(),

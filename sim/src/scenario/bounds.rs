@@ -95,18 +95,22 @@ impl Plan {
     /// Expects that a client completes all operations that the script has requested from it so far,
     /// within this many milliseconds.
     pub(super) fn expect_done(&mut self, client: u32, millis: u64) -> &mut Plan {
-        let invoking_client = |step: &Step| match step {
-            Step::Do(Action::Invoke { client, .. }) => Some(*client),
-            _ => None,
-        };
-        let clients = self.script.iter().filter_map(invoking_client);
-        let count = clients.filter(|it| *it == client).count() as u32;
+        let count = self.requested_from(client);
         self.expect_soon(Condition::Completed { client, count }, millis)
     }
 
     /// Waits until a client has completed all operations that the script has requested from it so
     /// far. The time limit suits any correct system.
     pub(super) fn await_done(&mut self, client: u32) -> &mut Plan {
-        self.expect_done(client, 40_000)
+        self.await_completed(client, self.requested_from(client))
+    }
+
+    /// The number of operations that the script has requested from a client so far.
+    fn requested_from(&self, client: u32) -> u32 {
+        let invoking_client = |step: &Step| match step {
+            Step::Do(Action::Invoke { client, .. }) => Some(*client),
+            _ => None,
+        };
+        self.script.iter().filter_map(invoking_client).filter(|it| *it == client).count() as u32
     }
 }

@@ -217,3 +217,9 @@ pub enum CallError {
     /// operation exceeds a limit.
     Unsupported,
 }
+
+/// Whether a call is a transaction on the keys of several shards.
+pub(crate) fn spans_shards(call: &Call, shard_of: impl Fn(&Key) -> Option<u32>) -> bool {
+    let mut shards = call.keys().map(shard_of);
+    shards.next().is_some_and(|first| shards.any(|shard| shard != first))
+}

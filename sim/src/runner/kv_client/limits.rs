@@ -1,6 +1,7 @@
 //! The operations that a store must reject, whatever its state: see the limits in [`kvapi`].
 
 use crate::history::Call;
+use crate::system::kv::spans_shards;
 use kvapi::{MAX_BATCH_BYTES, MAX_KEY, MAX_VALUE};
 
 /// Describes how an operation exceeds a limit. `None`: it does not. `shard_of` returns the shard of
@@ -16,8 +17,7 @@ pub(super) fn excess(call: &Call, shard_of: impl Fn(&[u8]) -> Option<u32>) -> Op
         | Call::Append { value: new, .. }
         | Call::Cas { value: new, .. } => key(call.key()).or_else(|| value(new)),
         Call::Txn(txn) => {
-            let shard = shard_of(call.key());
-            if txn.keys().any(|key| shard_of(key) != shard) {
+            if spans_shards(call, |key| shard_of(key)) {
                 return Some("on keys of several shards".into());
             }
             let mut values = txn.ops.iter().filter_map(|op| op.kind.value());

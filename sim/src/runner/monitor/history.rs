@@ -1,6 +1,6 @@
 //! Records the history of the clients of a key/value service.
 
-use crate::history::{At, Call, History, OpId, Outcome};
+use crate::history::{Call, History, OpId, Outcome, event_at};
 use crate::system::kv::{CallError, ClerkReply};
 use labrpc::sim::EventTime;
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ pub struct HistoryRecorder {
 
 impl HistoryRecorder {
     pub fn invoked(&mut self, stamp: EventTime, process: u32, call: &Call) {
-        let op = self.history.invoke(process, call.clone(), at(stamp));
+        let op = self.history.invoke(process, call.clone(), event_at(stamp));
         self.open.insert(process, op);
     }
 
@@ -28,8 +28,10 @@ impl HistoryRecorder {
     ) -> Option<&Call> {
         let op = self.open.remove(&process)?;
         let outcome = match result? {
-            Ok(answer) => Outcome::Ok { reply: answer.reply.clone(), at: at(stamp) },
-            Err(CallError::Refused | CallError::Unsupported) => Outcome::Fail { at: at(stamp) },
+            Ok(answer) => Outcome::Ok { reply: answer.reply.clone(), at: event_at(stamp) },
+            Err(CallError::Refused | CallError::Unsupported) => {
+                Outcome::Fail { at: event_at(stamp) }
+            }
             Err(CallError::Unknown) => Outcome::Unknown,
         };
         self.history.ret(op, outcome);
@@ -38,10 +40,6 @@ impl HistoryRecorder {
 
     /// Adds a fault, or its end.
     pub fn annotate(&mut self, stamp: EventTime, what: String, detail: String) {
-        self.history.annotate(at(stamp), what, detail);
+        self.history.annotate(event_at(stamp), what, detail);
     }
-}
-
-fn at(stamp: EventTime) -> At {
-    At { nth: stamp.nth, nanos: stamp.at.nanos() }
 }

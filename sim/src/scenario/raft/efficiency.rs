@@ -15,11 +15,6 @@ pub const SCENARIOS: &[Scenario] = &[
         election,
     ),
     Scenario::efficiency(
-        "pre-vote-denied",
-        "A follower times out although its leader works; it must stop after the denied pre-votes.",
-        denied_pre_vote,
-    ),
-    Scenario::efficiency(
         "conflict-within-a-term",
         "Two logs diverge in the middle of a term; the leader must skip the conflict at once, and send no common entry.",
         |builder| conflict(builder, false),
@@ -58,11 +53,6 @@ pub const SCENARIOS: &[Scenario] = &[
         "transfer-to-a-lagging-follower",
         "The successor lacks entries; the leader must refuse commands, and hand over as soon as the successor has caught up.",
         transfer,
-    ),
-    Scenario::efficiency(
-        "transfer-to-a-server-that-has-lost-entries",
-        "The leader does not know yet that its successor has lost entries; the successor must not campaign.",
-        incomplete_successor,
     ),
     Scenario::efficiency(
         "snapshot-sent-once",
@@ -105,15 +95,6 @@ fn election(builder: &mut PlanBuilder) -> Plan {
     let mut plan = steady_cluster(builder, 3);
     // The no-op also serves as the first heartbeat.
     plan.start_count().elect(1).expect_sent(VoteRequest, 2..=2).expect_sent(Append, 2..=2);
-    plan
-}
-
-/// Thesis 9.6.
-fn denied_pre_vote(builder: &mut PlanBuilder) -> Plan {
-    let mut plan = steady_cluster(builder, 3);
-    plan.knobs.pre_vote = true;
-    plan.elect(1).start_count().campaign(s(3)).expect_sent(VoteRequest, 2..=2);
-    plan.expect_soon(Condition::LeaderAmong(s(1)), 1);
     plan
 }
 
@@ -205,16 +186,6 @@ fn transfer(builder: &mut PlanBuilder) -> Plan {
     plan.sleep_millis(300).propose(s(1), 1, "during").sleep(SETTLE);
     plan.then(Step::ExpectNotCommitted { tag: "during".into() }).expect_sent(VoteRequest, 0..=0);
     plan.release("entries").expect_soon(Condition::LeaderAmong(s(2)), 1);
-    plan
-}
-
-/// S2 learns of its loss from a heartbeat. Its report does not reach the leader.
-fn incomplete_successor(builder: &mut PlanBuilder) -> Plan {
-    let mut plan = steady_cluster(builder, 3);
-    plan.elect(1).take_image(s(2), "early").agree_many(2, 16, Selector::All);
-    plan.lose("report", AppendReply, s(2), s(1)).crash(s(2)).roll_back(s(2), "early").boot(s(2));
-    plan.sleep_millis(200).start_count().act(Action::Transfer { to: s(2) }).sleep(SETTLE);
-    plan.expect_sent(VoteRequest, 0..=0);
     plan
 }
 

@@ -83,6 +83,7 @@ const UNSUPPORTED: &[&str] = &[
     "voter-with-an-old-disk",
     "voter-that-has-lost-entries",
     "candidate-that-has-lost-entries",
+    "transfer-to-a-server-that-has-lost-entries",
     "repair-that-is-cut-off",
     "old-disk-that-started-alone",
     "change-that-nobody-saw",
