@@ -157,6 +157,8 @@ impl Records {
     /// Appends the record that `write` writes.
     pub fn push_with(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         let start = self.bytes.len();
+        // Most records are this small. From 0, the buffer would grow in several steps.
+        self.bytes.reserve(128);
         write(&mut self.bytes);
         self.ranges.push(start..self.bytes.len());
     }

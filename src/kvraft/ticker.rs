@@ -26,27 +26,13 @@ use std::time::Duration;
 /// Proposes the ticks of several stores. `S` identifies a store.
 pub(crate) struct Ticker<S> {
     env: Env,
-    /// Only planted bugs read these settings.
-    config: ServiceConfig,
-    /// This server's term if it is the leader.
-    term: Option<Term>,
-    /// The stores in which some key has a time to live.
-    stopwatches: BTreeMap<S, Stopwatch>,
+    stopwatches: Stopwatches<S>,
     timer: Option<Sleep>,
-}
-
-/// Measures the time that a store's clock does not show yet.
-#[derive(Clone, Copy)]
-struct Stopwatch {
-    /// The value of the store's clock that corresponds to `since`.
-    clock: u64,
-    /// By the clock of this server.
-    since: Time,
 }
 
 impl<S: Ord + Copy> Ticker<S> {
     pub fn new(env: Env, config: ServiceConfig) -> Ticker<S> {
-        Ticker { env, config, term: None, stopwatches: BTreeMap::new(), timer: None }
+        Ticker { env, stopwatches: Stopwatches::new(config), timer: None }
     }
 
     /// Returns the ticks to propose now. `stores` are those that need ticks, in order. The other
@@ -58,15 +44,8 @@ impl<S: Ord + Copy> Ticker<S> {
         leader_term: Option<Term>,
         in_log: usize,
     ) -> Vec<(S, ClockTick)> {
-        if std::mem::replace(&mut self.term, leader_term) != leader_term {
-            self.stopwatches.clear();
-        }
-        let is_idle = stores.is_empty() || leader_term.is_none() && !bug!(self, LocalClockExpiry);
-        if is_idle {
-            self.stopwatches.clear();
-            return Vec::new();
-        }
-        let Some(due) = self.align(stores, in_log) else { return Vec::new() };
+        let due = self.stopwatches.align(stores, leader_term, in_log, || self.env.now());
+        let Some(due) = due else { return Vec::new() };
         let timer = match &mut self.timer {
             Some(timer) if timer.deadline() == due => timer,
             timer => timer.insert(self.env.sleep_until(due)),
@@ -74,26 +53,62 @@ impl<S: Ord + Copy> Ticker<S> {
         if Pin::new(timer).poll(context).is_pending() {
             return Vec::new();
         }
-        // All stores tick together, so that one log entry serves them.
-        stores.iter().filter_map(|(store, _)| self.tick(*store)).collect()
+        self.stopwatches.tick(self.env.now())
+    }
+}
+
+/// Decides when to tick, and by how much. It reads no clock itself.
+struct Stopwatches<S> {
+    /// Only planted bugs read these settings.
+    config: ServiceConfig,
+    /// This server's term if it is the leader.
+    term: Option<Term>,
+    /// The stores in which some key has a time to live.
+    running: BTreeMap<S, Stopwatch>,
+}
+
+/// Measures the time that a store's clock does not show yet.
+#[derive(Clone, Copy)]
+struct Stopwatch {
+    /// The value of the store's clock that corresponds to `since`.
+    clock: u64,
+    /// By the clock of this server.
+    since: Time,
+}
+
+impl<S: Ord + Copy> Stopwatches<S> {
+    fn new(config: ServiceConfig) -> Stopwatches<S> {
+        Stopwatches { config, term: None, running: BTreeMap::new() }
     }
 
-    /// Starts and stops the stopwatches as the state requires. Returns when the next tick is due;
-    /// `None` while ticks are in the log.
-    fn align(&mut self, stores: &[(S, ClockStatus)], in_log: usize) -> Option<Time> {
-        self.stopwatches.retain(|store, _| stores.binary_search_by_key(store, |it| it.0).is_ok());
+    /// Starts and stops the stopwatches as the state requires. Returns when the next tick is due.
+    /// `None`: this server has nothing to measure, or its ticks are still in the log.
+    fn align(
+        &mut self,
+        stores: &[(S, ClockStatus)],
+        leader_term: Option<Term>,
+        in_log: usize,
+        now: impl FnOnce() -> Time,
+    ) -> Option<Time> {
+        if std::mem::replace(&mut self.term, leader_term) != leader_term {
+            self.running.clear();
+        }
+        if leader_term.is_none() && !bug!(self, LocalClockExpiry) {
+            return None;
+        }
+        self.running.retain(|store, _| stores.binary_search_by_key(store, |it| it.0).is_ok());
         // With overlapping entries, `in_log` might never be 0, and lost commands would go
         // unnoticed.
         let is_proposed = |(store, status): &(S, ClockStatus)| {
-            self.stopwatches.get(store).is_some_and(|stopwatch| stopwatch.clock > status.clock)
+            self.running.get(store).is_some_and(|stopwatch| stopwatch.clock > status.clock)
         };
-        if in_log > 0 && stores.iter().any(is_proposed) {
+        if stores.is_empty() || in_log > 0 && stores.iter().any(is_proposed) {
             return None;
         }
-        let now = self.env.now();
+        let now = now();
         let due = stores.iter().map(|&(store, ClockStatus { clock, due })| {
             let started = Stopwatch { clock, since: now };
-            let stopwatch = self.stopwatches.entry(store).or_insert(started);
+            let stopwatch = self.running.entry(store).or_insert(started);
             // The proposed tick was lost, or a tick of an earlier leader came first.
             if stopwatch.clock != clock {
                 *stopwatch = started;
@@ -104,17 +119,20 @@ impl<S: Ord + Copy> Ticker<S> {
         due.min()
     }
 
-    /// The tick for the time that has passed; `None` if there is none.
-    fn tick(&mut self, store: S) -> Option<(S, ClockTick)> {
-        let stopwatch = self.stopwatches.get_mut(&store)?;
-        let (from, now) = (stopwatch.clock, self.env.now());
+    /// The ticks for the time that has passed. All stores tick together, so that one log entry
+    /// serves them.
+    fn tick(&mut self, now: Time) -> Vec<(S, ClockTick)> {
         // A long interval may be a jump of this server's clock.
         let longest = if bug!(self, ClockJumpCounted) { Duration::MAX } else { MAX_TICK };
-        let to = from + now.since(stopwatch.since).min(longest).as_micros() as u64;
-        (to > from).then(|| {
-            *stopwatch = Stopwatch { clock: to, since: now };
-            (store, ClockTick { from, to })
-        })
+        let tick = |(store, stopwatch): (&S, &mut Stopwatch)| {
+            let from = stopwatch.clock;
+            let to = from + now.since(stopwatch.since).min(longest).as_micros() as u64;
+            (to > from).then(|| {
+                *stopwatch = Stopwatch { clock: to, since: now };
+                (*store, ClockTick { from, to })
+            })
+        };
+        self.running.iter_mut().filter_map(tick).collect()
     }
 }
 
@@ -129,5 +147,50 @@ impl Reconciler<Kv> for Ticker<()> {
         let store = machine.clock_status().map(|status| ((), status));
         let ticks = self.poll_ticks(context, store.as_slice(), leader_term, in_log);
         ticks.into_iter().map(|((), tick)| KvCommand::Tick(tick)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LEADS: Option<Term> = Some(Term(1));
+    /// A store whose clock is at 0, and which needs a tick after 50 ms.
+    const STATUS: ClockStatus = ClockStatus { clock: 0, due: 50_000 };
+
+    fn at(millis: u64) -> Time {
+        Time::ZERO + Duration::from_millis(millis)
+    }
+
+    /// A leader that has measured the time of store `a` since time 0.
+    fn started() -> Stopwatches<char> {
+        let mut stopwatches = Stopwatches::new(ServiceConfig::default());
+        assert_eq!(stopwatches.align(&[('a', STATUS)], LEADS, 0, || at(0)), Some(at(50)));
+        stopwatches
+    }
+
+    #[test]
+    fn only_a_leader_ticks() {
+        assert_eq!(started().align(&[('a', STATUS)], None, 0, || at(1)), None);
+    }
+
+    #[test]
+    fn other_commands_in_the_log_do_not_delay_a_tick() {
+        assert_eq!(started().align(&[('a', STATUS)], LEADS, 1, || at(1)), Some(at(50)));
+    }
+
+    #[test]
+    fn the_next_tick_waits_until_the_last_one_is_applied_or_lost() {
+        let mut stopwatches = started();
+        assert_eq!(stopwatches.tick(at(50)), [('a', ClockTick { from: 0, to: 50_000 })]);
+        assert_eq!(stopwatches.align(&[('a', STATUS)], LEADS, 1, || at(60)), None);
+        assert_eq!(stopwatches.align(&[('a', STATUS)], LEADS, 0, || at(70)), Some(at(120)));
+    }
+
+    #[test]
+    fn a_stopwatch_that_has_just_started_adds_no_empty_tick() {
+        let mut stopwatches = started();
+        stopwatches.align(&[('a', STATUS), ('b', STATUS)], LEADS, 0, || at(50));
+        assert_eq!(stopwatches.tick(at(50)), [('a', ClockTick { from: 0, to: 50_000 })]);
     }
 }

@@ -1,9 +1,11 @@
 //! Transactions, expiry and changes at their limits. The laboratory compares the ordinary cases
 //! with its reference model.
 
-use super::change_log::CHANGE_OVERHEAD;
+use super::change_log::{CHANGE_OVERHEAD, ChangeLog};
 use super::machine::{ClockStatus, Kv};
-use super::operation::{KvAnswer, KvCommand, KvQuery, KvReply, MAX_KEY, MAX_SCAN, MAX_VALUE};
+use super::operation::{
+    KvAnswer, KvCommand, KvQuery, KvReply, MAX_KEY, MAX_SCAN, MAX_SCAN_BYTES, MAX_VALUE,
+};
 use crate::rsm::config::ServiceConfig;
 use crate::rsm::machine::StateMachine;
 use bytes::Bytes;
@@ -110,6 +112,7 @@ fn a_time_to_live_begins_at_the_next_tick_and_no_interval_counts_twice() {
     let mut kv = Kv::default();
     assert_eq!(kv.clock_status(), None);
     run(&mut kv, "k", expiring(2));
+    tick(&mut kv, 0, 0);
     assert_eq!(kv.clock_status(), Some(ClockStatus { clock: 0, due: 0 }));
     tick(&mut kv, 0, 5_000);
     assert_eq!(kv.clock_status(), Some(ClockStatus { clock: 5_000, due: 7_000 }));
@@ -191,6 +194,21 @@ fn a_full_page_of_changes_says_where_the_next_one_begins() {
     (0..5).for_each(|_| _ = run(&mut kv, "b", OpKind::set(vec![0; MAX_VALUE])));
     let (large, until) = revisions(page(&kv, "b", 0));
     assert_eq!((large.len(), until), (4, MAX_SCAN + 5));
+}
+
+#[test]
+fn a_page_of_changes_is_full_at_exactly_its_limit_of_bytes() {
+    let mut kv = Kv::new(&config(u64::MAX));
+    let value = vec![0; MAX_SCAN_BYTES / 4 - CHANGE_OVERHEAD as usize - "a".len()];
+    (0..5).for_each(|_| _ = run(&mut kv, "a", OpKind::set(value.clone())));
+    assert_eq!(revisions(page(&kv, "", 0)), (vec![1, 2, 3, 4], 4));
+}
+
+#[test]
+fn a_limit_of_zero_removes_the_changes_that_an_earlier_limit_has_kept() {
+    let mut log = ChangeLog::default();
+    [1_000, 0].into_iter().for_each(|limit| log.record(&"a".into(), 1, ChangeKind::Touch, limit));
+    assert_eq!(log.page(b"", 1), ChangePage::Compacted { oldest: 2 });
 }
 
 #[test]

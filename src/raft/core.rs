@@ -224,7 +224,9 @@ impl Raft {
     pub fn ready(&mut self) -> Box<Ready> {
         self.release_messages();
         self.replicate();
-        self.output.write = self.take_write();
+        if let Some(write) = self.take_write() {
+            self.output.write = Some(write);
+        }
         self.deliver_committed();
         self.outbox.take(&mut self.output.send);
         std::mem::replace(&mut self.output, self.spare.take().unwrap_or_default())
@@ -542,9 +544,10 @@ impl Raft {
         };
         let room = (last_applied.0 + self.config.max_unapplied).saturating_sub(last_delivered.0);
         let count = last.0.saturating_sub(last_delivered.0).min(room);
-        for entry in log.slice(last_delivered.next(), count as usize, usize::MAX) {
+        for _ in 0..count {
+            let Some(entry) = log.entry(last_delivered.next()) else { break };
             *last_delivered = entry.id.index;
-            apply.push(Apply::Entry(entry));
+            apply.push(Apply::Entry(entry.clone()));
         }
     }
 

@@ -50,7 +50,10 @@ impl<T> Mailbox<T> {
         match self.items.pop_front() {
             Some(item) => Poll::Ready(item),
             None => {
-                self.reader = Some(context.waker().clone());
+                // A clone and a drop of a waker each cost an atomic operation.
+                if !self.reader.as_ref().is_some_and(|reader| reader.will_wake(context.waker())) {
+                    self.reader = Some(context.waker().clone());
+                }
                 Poll::Pending
             }
         }

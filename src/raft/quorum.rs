@@ -1,6 +1,6 @@
 //! Majorities, for elections, commitment, reads and membership changes.
 
-use super::types::{Index, Membership};
+use super::types::Membership;
 use labrpc::NodeId;
 
 /// The voters of a membership. They decide by majority. Each voter counts once, and learners do not
@@ -36,12 +36,11 @@ impl<'a> Quorum<'a> {
     }
 }
 
-/// The highest index that at least `count` of these match indexes have reached; 0 if there is none.
-pub fn quorum_index(count: usize, match_indexes: impl Iterator<Item = Index> + Clone) -> Index {
-    let is_reached = |&index: &Index| {
-        match_indexes.clone().filter(|&match_index| match_index >= index).count() >= count
-    };
-    match_indexes.clone().filter(is_reached).max().unwrap_or(Index(0))
+/// The highest value that at least `count` of these values have reached. `count` is at least 1.
+pub fn reached_by<T: Ord>(count: usize, values: impl Iterator<Item = T>) -> Option<T> {
+    let mut values: Vec<T> = values.collect();
+    values.sort_unstable();
+    values.into_iter().rev().nth(count - 1)
 }
 
 #[cfg(test)]
@@ -75,8 +74,8 @@ mod tests {
 
     #[test]
     fn the_index_that_three_of_four_reached_is_the_third_highest() {
-        assert_eq!(quorum_index(3, [5, 3, 9, 1].map(Index).into_iter()), Index(3));
-        assert_eq!(quorum_index(3, [5, 3].map(Index).into_iter()), Index(0));
+        assert_eq!(reached_by(3, [5, 3, 9, 1].into_iter()), Some(3));
+        assert_eq!(reached_by(3, [5, 3].into_iter()), None);
     }
 
     #[test]

@@ -24,6 +24,7 @@
 use super::bugs::bug;
 use super::core::Raft;
 use super::message::{Message, ReadIndex, ReadIndexReply};
+use super::quorum::reached_by;
 use super::ready::ProposeError;
 use super::types::{Index, Role};
 use labrpc::{Event, NodeId, Rng, Time};
@@ -289,7 +290,7 @@ impl Raft {
             self.leader.progress.get(&node).map_or(self.now, |progress| progress.last_contact)
         };
         let contacts = self.membership().voters.iter().map(|&voter| contact(voter));
-        contacts.filter(|&at| self.quorum().reached(|node| contact(node) >= at)).max()
+        reached_by(self.quorum().majority(), contacts)
     }
 }
 

@@ -329,6 +329,9 @@ impl Outbox {
     /// log. Returns the messages from this server to itself, such as a candidate's own vote.
     pub fn release(&mut self, me: NodeId, log: Index) -> Vec<Message> {
         let mut to_self = Vec::new();
+        if self.waiting.is_empty() {
+            return to_self;
+        }
         let durable = self.durable;
         let is_durable =
             |(promise, _, _): &mut (Promise, NodeId, Message)| promise.is_durable(durable, log);

@@ -5,7 +5,7 @@ use super::config::MAX_COMMAND;
 use super::core::Raft;
 use super::message::{AppendEntries, AppendEntriesReply, AppendOutcome, Message};
 use super::progress::{Mode, Progress};
-use super::quorum::quorum_index;
+use super::quorum::reached_by;
 use super::ready::{Promise, ProposeError};
 use super::types::{Entry, EntryId, Index, Payload, Role, Term};
 use bytes::Bytes;
@@ -283,7 +283,8 @@ impl Raft {
         } else {
             quorum.majority()
         };
-        let index = quorum_index(majority, match_indexes.chain(counts_itself.then_some(own)));
+        let stored = match_indexes.chain(counts_itself.then_some(own));
+        let Some(index) = reached_by(majority, stored) else { return };
         let is_current = log.term_at(index) == Some(self.term()) || bug!(self, CommitOldTerm);
         let before = self.volatile.commit_index;
         if index > before && is_current {

@@ -411,10 +411,9 @@ impl Reconciler<ShardKv> for Migration {
         if leader_term.is_none() {
             return Vec::new();
         }
-        if in_log == 0 {
-            let before = self.stages.len();
+        if in_log == 0 && self.stages.values().any(|stage| matches!(stage, Stage::InLog)) {
             self.on_log_drained(machine);
-            self.aligned = self.aligned.filter(|_| self.stages.len() == before);
+            self.aligned = None;
         }
         self.align_tasks(machine);
         while let Poll::Ready(Some(result)) = self.running.poll_next_unpin(context) {

@@ -2,7 +2,7 @@
 
 use super::disk::SyncPoint;
 use super::hash_rng::HashRng;
-use super::node::Node;
+use super::node::{Node, store_waker};
 use super::observe::{DiskAct, Effect, Observed};
 use super::world::{BootId, Scheduled, World};
 use crate::disk_op::{DiskError, DiskOp};
@@ -120,7 +120,7 @@ impl World {
                 Poll::Ready(outcome)
             }
             None => {
-                flight.waiter = Some(context.waker().clone());
+                store_waker(&mut flight.waiter, context);
                 Poll::Pending
             }
         }

@@ -88,7 +88,7 @@ impl SimEnv {
     }
 
     pub fn try_recv(&self) -> Option<OneWayMessage> {
-        let mut world = self.shared.lock();
+        let mut world = self.shared.lock_without_time();
         if !world.is_running(self.boot_id) {
             return None;
         }
@@ -96,7 +96,7 @@ impl SimEnv {
     }
 
     pub fn poll_recv(&self, context: &mut Context<'_>) -> Poll<OneWayMessage> {
-        let mut world = self.shared.lock();
+        let mut world = self.shared.lock_without_time();
         if !world.is_running(self.boot_id) {
             return Poll::Pending;
         }
@@ -106,6 +106,7 @@ impl SimEnv {
         }
         node.inbox.wait(context);
         if std::mem::take(&mut node.report_when_idle) {
+            world.now = world.timer.now();
             world.record(&Observed::NodeIdle { node: self.boot_id.node });
             world.run_commands();
         }
@@ -113,7 +114,7 @@ impl SimEnv {
     }
 
     pub fn poll_accept(&self, context: &mut Context<'_>) -> Poll<Request> {
-        let mut world = self.shared.lock();
+        let mut world = self.shared.lock_without_time();
         if !world.is_running(self.boot_id) {
             return Poll::Pending;
         }
@@ -187,7 +188,10 @@ impl SimEnv {
             Issued::Done(outcome) => outcome,
             Issued::Never => std::future::pending().await,
             Issued::Waiting(nth) => {
-                poll_fn(|context| self.shared.lock().disk_poll(self.boot_id, nth, context)).await
+                poll_fn(|context| {
+                    self.shared.lock_without_time().disk_poll(self.boot_id, nth, context)
+                })
+                .await
             }
         }
     }
@@ -243,7 +247,7 @@ impl Future for OpenCall<'_> {
 
 impl Drop for OpenCall<'_> {
     fn drop(&mut self) {
-        let mut world = self.env.shared.lock();
+        let mut world = self.env.shared.lock_without_time();
         if world.is_running(self.env.boot_id) {
             let node = &mut world.nodes[self.env.boot_id.node.slot()];
             node.calls.close(self.call);
@@ -296,7 +300,7 @@ impl Future for SimSleep {
 impl Drop for SimSleep {
     fn drop(&mut self) {
         if let Some(slot) = self.slot.take() {
-            let mut world = self.env.shared.lock();
+            let mut world = self.env.shared.lock_without_time();
             if world.is_running(self.env.boot_id) {
                 world.nodes[self.env.boot_id.node.slot()].sleeps.forget(slot);
             }

@@ -74,13 +74,17 @@ impl World {
     /// Checks that the disk of a peer contains the latest boot that a node knows, and remembers the
     /// current boot of the peer. Returns whether the node refuses the peer.
     fn refuses(&mut self, node: NodeId, peer: NodeId) -> bool {
+        if self.knows_latest_boot(node, peer) {
+            return false;
+        }
+        // Two processes share an id. If the node learns the boot of one, it forgets the other's.
+        if self.second_process.is_some() {
+            self.net.forget_handshakes(node);
+        }
         let id = self.identity(peer);
         let known = self.nodes[node.slot()].host.peers.latest(id);
         let history = &self.nodes[peer.slot()].host.boots;
         let mut claim = Claim { current: history.latest(), remembered: history.find(known.boot) };
-        if claim.current == known {
-            return false;
-        }
         let Node { host, state, verifies_peers, trusts_boot_numbers, .. } =
             &mut self.nodes[node.slot()];
         if *trusts_boot_numbers {
@@ -96,9 +100,23 @@ impl World {
         is_outdated && *verifies_peers
     }
 
+    fn knows_latest_boot(&self, node: NodeId, peer: NodeId) -> bool {
+        let known = self.nodes[node.slot()].host.peers.latest(self.identity(peer));
+        known == self.nodes[peer.slot()].host.boots.latest()
+    }
+
     /// Compares the boots of two nodes before `from` sends a message to `to`.
     pub fn shake_hands(&mut self, from: NodeId, to: NodeId) -> Handshake {
+        if self.net.has_handshake(from, to) { Handshake::Accepted } else { self.compare(from, to) }
+    }
+
+    #[cold]
+    fn compare(&mut self, from: NodeId, to: NodeId) -> Handshake {
         if self.identity(from) == self.identity(to) || self.net.is_cut(from, to) {
+            return Handshake::Accepted;
+        }
+        if self.knows_latest_boot(from, to) && self.knows_latest_boot(to, from) {
+            self.net.remember_handshake(from, to);
             return Handshake::Accepted;
         }
         let replies = self.nodes[to.slot()].state == NodeState::Up && !self.net.is_cut(to, from);
@@ -162,6 +180,7 @@ impl World {
             None => Some(Default::default()),
         };
         if let Some((files, host)) = replacement {
+            self.net.forget_handshakes(node);
             let node = &mut self.nodes[node.slot()];
             node.disk.restore(&files);
             node.host = host;
@@ -180,6 +199,7 @@ impl World {
         (process.boot_fn, process.disk_conditions) = (boot_fn, disk_conditions);
         (process.host, process.runs_as) = (host, Some(of));
         process.disk.restore(&files);
+        self.net.forget_handshakes(slot);
         self.net.cut(slot.into(), NodeSet::ALL);
         self.net.cut(NodeSet::ALL, slot.into());
         self.net.mend(slot.into(), near);

@@ -182,7 +182,7 @@ async fn run_world(setup: Setup, main: Main<'_>) -> Finished<()> {
                 if let Some(ending) = &world.ended {
                     return Poll::Ready(Err(ending.clone()));
                 }
-                world.end_waiter = Some(context.waker().clone());
+                node::store_waker(&mut world.end_waiter, context);
             }
             main.as_mut().poll(context).map(Ok)
         })

@@ -31,6 +31,8 @@ struct Link {
     counts: Vec<(u64, u64)>,
     /// When the link finishes transmitting all bytes sent so far, if bandwidth is limited.
     busy_until: u64,
+    /// Both nodes know each other's latest boot, so they need not compare their boots again.
+    has_handshake: bool,
 }
 
 impl Link {
@@ -85,6 +87,22 @@ impl Network {
 
     pub fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
         self.cut.get(from.slot()).is_some_and(|cut| cut.contains(to))
+    }
+
+    pub fn has_handshake(&self, from: NodeId, to: NodeId) -> bool {
+        self.links[from.slot()][to.slot()].has_handshake
+    }
+
+    pub fn remember_handshake(&mut self, from: NodeId, to: NodeId) {
+        self.links[from.slot()][to.slot()].has_handshake = true;
+    }
+
+    /// Call this when the boots of a node change, or what it knows about the boots of others.
+    pub fn forget_handshakes(&mut self, node: NodeId) {
+        for other in 0..self.links.len() {
+            self.links[node.slot()][other].has_handshake = false;
+            self.links[other][node.slot()].has_handshake = false;
+        }
     }
 
     pub fn held_count(&self, rule: &str) -> usize {

@@ -156,7 +156,7 @@ impl<T> Inbox<T> {
 }
 
 /// Stores the waker of the current task, unless it is already stored.
-fn store_waker(slot: &mut Option<Waker>, context: &Context<'_>) {
+pub(crate) fn store_waker(slot: &mut Option<Waker>, context: &Context<'_>) {
     match slot {
         Some(waker) if waker.will_wake(context.waker()) => {}
         _ => *slot = Some(context.waker().clone()),

@@ -39,9 +39,14 @@ impl SharedWorld {
 
     /// Locks the world and updates its time.
     pub fn lock(&self) -> MutexGuard<'_, World> {
-        let mut world = lock(&self.0);
+        let mut world = self.lock_without_time();
         world.now = world.timer.now();
         world
+    }
+
+    /// Locks the world for work that needs no time and records no event. This costs half as much.
+    pub fn lock_without_time(&self) -> MutexGuard<'_, World> {
+        lock(&self.0)
     }
 
     /// A timer fired, so the next event is due. See [`super::madsim_timer`] for the restrictions on
@@ -81,9 +86,13 @@ pub(crate) struct BootId {
 pub(crate) enum Scheduled {
     Arrival(Packet),
     Delivery(Packet),
-    Wakeup { node: NodeId, at: u64 },
+    Wakeup {
+        node: NodeId,
+        at: u64,
+    },
     DiskDone(BootId, u64),
-    Command(SimCommand),
+    /// Commands are large and rare, and the queue copies every event several times.
+    Command(Box<SimCommand>),
     TimeLimit,
 }
 
@@ -240,7 +249,9 @@ impl World {
             let mut commands = Vec::new();
             hook.observe(stamp, seen, &View(self), &mut commands);
             self.hook = Some(hook);
-            self.commands.extend(commands);
+            if !commands.is_empty() {
+                self.commands.extend(commands);
+            }
         }
         // After a restart a server applies its whole log at one instant. Events for individual log
         // entries are therefore no sign of an endless loop.
@@ -293,7 +304,7 @@ impl World {
 
     pub fn schedule_command(&mut self, after: u64, command: SimCommand) {
         let at = self.now.saturating_add(after);
-        self.schedule(at, Scheduled::Command(command));
+        self.schedule(at, Scheduled::Command(Box::new(command)));
     }
 
     /// Queues work that must be done outside the lock.
@@ -342,7 +353,7 @@ impl World {
             Scheduled::Arrival(packet) => self.arrive(packet),
             Scheduled::Delivery(packet) => self.deliver(packet),
             Scheduled::DiskDone(boot_id, nth) => self.disk_done(boot_id, nth),
-            Scheduled::Command(command) => self.execute(command),
+            Scheduled::Command(command) => self.execute(*command),
             Scheduled::TimeLimit => {
                 self.end(Ending::Budget(format!("more than {} of virtual time", self.limits.time)))
             }
@@ -420,6 +431,7 @@ impl World {
         let boot = node.boot;
         // No other boot of any process in this run has the same token.
         node.host.boots.add(u64::from(id.0) << 32 | u64::from(boot));
+        self.net.forget_handshakes(id);
         self.machines[id.slot()] = Some(machine);
         self.record(&Observed::Booting { node: id, boot });
         self.introduce(id);

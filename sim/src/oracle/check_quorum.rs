@@ -112,8 +112,8 @@ impl Invariant for CheckQuorum {
             Fact::Emitted { node, event: Event::Role { .. } } => _ = self.leaders.remove(node),
             Fact::Delivered { packet, wire: Some(wire) } => {
                 use MessageSummary::{AppendReply, InstallReply};
-                if let Some(leader) = self.leaders.get_mut(&packet.to)
-                    && matches!(wire, AppendReply { .. } | InstallReply { .. })
+                if matches!(wire, AppendReply { .. } | InstallReply { .. })
+                    && let Some(leader) = self.leaders.get_mut(&packet.to)
                 {
                     leader.answered.insert(packet.from, now);
                 }

@@ -412,7 +412,6 @@ impl ReplyMatchesLog {
         invoked: &Frontier,
     ) -> CheckResult {
         let (id, name) = (self.store_of(call.key(), place.group), self.name(place));
-        let not_owned = self.not_owned(client, place);
         let Some(executed) =
             self.executed.get_mut(&place).filter(|executed| executed.call == *call)
         else {
@@ -426,7 +425,7 @@ impl ReplyMatchesLog {
                  operation"
             ));
         }
-        let Some(at) = executed.at else { return Err(not_owned) };
+        let Some(at) = executed.at else { return Err(self.not_owned(client, place)) };
         if invoked.compare(place, id, at).is_le() {
             return Err(format!(
                 "client {client} wrote at {name}, but this or a later entry was acknowledged \

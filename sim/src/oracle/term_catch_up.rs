@@ -21,6 +21,7 @@ static INFO: CheckInfo = CheckInfo {
 
 #[derive(Default)]
 pub struct TermCatchUp {
+    /// Only the servers with such messages: usually none.
     servers: BTreeMap<NodeId, Heard>,
 }
 
@@ -43,19 +44,21 @@ impl Invariant for TermCatchUp {
         match fact {
             Fact::Delivered { packet, wire } => {
                 let Some(memory) = known.memory(packet.to) else { return Ok(()) };
-                let heard = self.servers.entry(packet.to).or_default();
-                if let Some((from, term)) =
-                    heard.handled.drain(..).find(|(_, term)| *term > memory.term)
-                {
-                    let (node, own) = (packet.to, memory.term);
-                    return Err(format!(
-                        "{node} handled a message of {term} from {from}, but is still in {own}"
-                    ));
+                let (node, own) = (packet.to, memory.term);
+                if let Some(heard) = self.servers.get_mut(&node) {
+                    if let Some((from, term)) = heard.handled.drain(..).find(|it| it.1 > own) {
+                        return Err(format!(
+                            "{node} handled a message of {term} from {from}, but is still in {own}"
+                        ));
+                    }
+                    if heard.waiting.is_empty() {
+                        self.servers.remove(&node);
+                    }
                 }
                 if let Some(term) = wire.and_then(|wire| wire.term())
-                    && term > memory.term
+                    && term > own
                 {
-                    heard.waiting.push((packet.from, term));
+                    self.servers.entry(node).or_default().waiting.push((packet.from, term));
                 }
                 Ok(())
             }

@@ -42,7 +42,8 @@ impl PlanRunner {
     }
 
     pub fn start_clients(&mut self) {
-        for (client, number) in self.plan.clients.clone().into_iter().zip(1..) {
+        let plan = self.plan.clone();
+        for (client, number) in plan.clients.iter().zip(1..) {
             self.shared.client_started();
             if client.is_kv() {
                 self.start_kv_client(client, number);
@@ -55,7 +56,7 @@ impl PlanRunner {
                 number,
                 rng: Rng::new(self.plan.seed, &format!("client {number}")),
             };
-            self.lab.spawn(raft_client.run(client));
+            self.lab.spawn(raft_client.run(client.clone()));
         }
     }
 
@@ -65,13 +66,13 @@ impl PlanRunner {
         (first..first + self.plan.clients.len() as u32).map(NodeId).collect()
     }
 
-    fn start_kv_client(&mut self, client: Client, number: u32) {
+    fn start_kv_client(&mut self, client: &Client, number: u32) {
         let node = NodeId(self.plan.server_count() + number);
         let servers: Vec<NodeId> = self.resolve(&client.talks_to).iter().collect();
         let (lab, shared) = (self.lab.clone(), self.shared.clone());
         let booter: BootFn = Arc::new(move |env| {
             let (lab, shared, servers) = (lab.clone(), shared.clone(), servers.clone());
-            Box::pin(KvClient { env, lab, shared, servers, number }.run(client.clone()))
+            Box::pin(KvClient { env, lab, shared, servers, number }.run())
         });
         self.lab.add_node(node, DiskConditions::default(), booter);
         self.lab.execute(SimCommand::Boot { node });

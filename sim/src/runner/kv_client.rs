@@ -13,7 +13,7 @@ use super::operation_display::describe_call;
 use super::reports::ClientReport;
 use super::shared::Shared;
 use crate::history::{Call, Expect, Reply};
-use crate::plan::{Client, ClientProtocol, Knobs, KvOp, Op};
+use crate::plan::{ClientProtocol, Knobs, KvOp, Op};
 use crate::shard::{Controller, ControllerRequest};
 use crate::system::kv::{CallError, ChangesRequest, ClerkReply, ClerkSetup, KvClerk};
 use bytes::Bytes;
@@ -43,7 +43,9 @@ pub(super) struct KvClient {
 }
 
 impl KvClient {
-    pub async fn run(self, client: Client) {
+    pub async fn run(self) {
+        let plan = self.shared.plan.clone();
+        let client = &plan.clients[self.number as usize - 1];
         let setup = ClerkSetup {
             servers: self.servers.clone(),
             groups: self.shared.plan.all_groups(),

@@ -48,6 +48,8 @@ struct Armed {
 /// All triggers of a plan.
 pub(super) struct Triggers {
     armed: Vec<Armed>,
+    /// Whether any trigger is about messages, which are half of all events.
+    watches_messages: bool,
     /// Servers whose last role event said that they lead.
     leaders: NodeSet,
     fired: VecDeque<Fired>,
@@ -75,8 +77,10 @@ impl Triggers {
             fired: 0,
             rests_until: 0,
         });
+        let armed: Vec<Armed> = armed.collect();
         Triggers {
-            armed: armed.collect(),
+            watches_messages: armed.iter().any(|trigger| !trigger.kinds.is_empty()),
+            armed,
             leaders: NodeSet::NONE,
             fired: VecDeque::new(),
             waker: None,
@@ -100,6 +104,18 @@ impl Triggers {
     }
 
     pub fn observe(&mut self, stamp: EventTime, seen: &Observed<'_>) {
+        let may_match = match seen {
+            Observed::Sent { .. } | Observed::Delivered { .. } => self.watches_messages,
+            Observed::Timer { .. } | Observed::Disk { .. } | Observed::Lost { .. } => false,
+            Observed::Reported { node, .. } => node.is_none(),
+            _ => true,
+        };
+        if may_match {
+            self.fire_matching(stamp, seen);
+        }
+    }
+
+    fn fire_matching(&mut self, stamp: EventTime, seen: &Observed<'_>) {
         let before = self.fired.len();
         for (trigger, armed) in self.armed.iter_mut().enumerate() {
             let Some(parties) = armed.matches(seen, self.leaders) else { continue };

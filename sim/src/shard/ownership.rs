@@ -211,10 +211,17 @@ impl Ownership {
     /// Describes a frozen copy that its group has kept for too long, if there is one. `since` is
     /// the time of the last event that could have delayed the deletion, such as a fault.
     pub fn find_overdue_copy(&self, now: Time, since: Time) -> Option<String> {
-        let too_long = |installed_at: Time| now.since(installed_at.max(since)) > MAX_COPY_AGE;
-        if !self.oldest.is_some_and(too_long) {
-            return None;
+        let oldest = self.oldest?;
+        if now.since(oldest.max(since)) > MAX_COPY_AGE {
+            self.overdue_copy(now, since)
+        } else {
+            None
         }
+    }
+
+    #[cold]
+    fn overdue_copy(&self, now: Time, since: Time) -> Option<String> {
+        let too_long = |installed_at: Time| now.since(installed_at.max(since)) > MAX_COPY_AGE;
         let ((group, config, shard), installed_at) =
             self.undeleted.iter().find(|(_, installed_at)| too_long(**installed_at))?;
         let kept = now.since((*installed_at).max(since));

@@ -54,7 +54,7 @@ impl MessageClass {
 }
 
 /// The content of a message, as far as the checks need it.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MessageSummary {
     /// A candidate requests a vote or, with `pre`, a pre-vote.
     VoteRequest {

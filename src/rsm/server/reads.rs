@@ -116,6 +116,9 @@ impl<M: StateMachine> Driver<M> {
 
     /// Answers the queries whose indexes are known.
     pub(super) fn poll_confirming_reads(&mut self, context: &mut Context<'_>) -> bool {
+        if self.reads.count + self.follower_reads.count == 0 {
+            return false;
+        }
         let mut answered = Vec::new();
         self.reads.poll(context, &mut answered);
         self.follower_reads.poll(context, &mut answered);

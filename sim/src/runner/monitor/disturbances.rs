@@ -49,7 +49,7 @@ impl Disturbances {
                 now
             }
             Observed::Delivered { packet } | Observed::Lost { packet, why: DropReason::Late }
-                if self.is_between_groups(packet) && now.since(packet.sent) > PROMPT =>
+                if now.since(packet.sent) > PROMPT && self.is_between_groups(packet) =>
             {
                 now
             }

@@ -46,6 +46,8 @@ use std::sync::Arc;
 use std::task::Waker;
 use waiters::Waiters;
 
+const RECENT: usize = 64;
+
 /// Dispatches the events of a run.
 pub struct Monitor {
     system: Arc<dyn SystemUnderTest>,
@@ -58,13 +60,16 @@ pub struct Monitor {
     disabled_checks: Vec<String>,
     /// Whether the system under test decodes its messages: see [`SystemUnderTest::decode`].
     pub system_decodes_messages: bool,
+    /// The numbers and summaries of recent messages, so that most are decoded only once.
+    recently_sent: [(u64, Option<MessageSummary>); RECENT],
     /// The node that runs the second process of [`Action::Clone`](crate::plan::Action::Clone).
     second_process: NodeId,
     disks: Disks,
     applied: AppliedEntries,
     pub shards: ShardTracker,
     disturbances: Disturbances,
-    traffic: TrafficCounter,
+    /// `None` until the plan starts to count. Most plans never do.
+    traffic: Option<TrafficCounter>,
     waiters: Waiters,
     history: HistoryRecorder,
     pub controller: ControllerHistory,
@@ -82,12 +87,13 @@ impl Monitor {
             early_failure: None,
             disabled_checks: plan.disabled_checks.clone(),
             system_decodes_messages: system.decodes_messages(),
+            recently_sent: [(0, None); RECENT],
             second_process: plan.spare_node(),
             disks: Disks::new(system.clone(), servers),
             applied: AppliedEntries::new(servers, plan.groups),
             shards: ShardTracker::new(servers),
             disturbances: Disturbances::new(system.kinds(MessageClass::ServiceRequest).to_vec()),
-            traffic: TrafficCounter::default(),
+            traffic: None,
             waiters: Waiters::default(),
             history: HistoryRecorder::default(),
             controller: ControllerHistory::default(),
@@ -100,8 +106,9 @@ impl Monitor {
 
     // --- questions from the runner
 
-    pub fn traffic(&self) -> TrafficCounter {
-        self.traffic.clone()
+    /// The messages since the first call of this function.
+    pub fn traffic(&mut self) -> TrafficCounter {
+        self.traffic.get_or_insert_default().clone()
     }
 
     pub fn history(&self) -> &History {
@@ -204,11 +211,14 @@ impl Monitor {
     }
 
     fn sent(&mut self, stamp: EventTime, packet: &Packet, sending: SendOutcome) {
-        self.traffic.sent(packet);
+        if let Some(traffic) = &mut self.traffic {
+            traffic.sent(packet);
+        }
         if sending == SendOutcome::Held {
             self.waiters.wake_all();
         }
         let wire = self.decode(packet);
+        self.recently_sent[packet.number as usize % RECENT] = (packet.number, wire);
         let violation =
             self.oracles.sent(stamp, packet, &Fact::Sent { packet, wire: wire.as_ref() });
         self.violate_if(violation);
@@ -218,7 +228,10 @@ impl Monitor {
     }
 
     fn delivered(&mut self, stamp: EventTime, packet: &Packet, commands: &mut Vec<SimCommand>) {
-        let wire = self.decode(packet);
+        let wire = match self.recently_sent[packet.number as usize % RECENT] {
+            (number, wire) if number == packet.number => wire,
+            _ => self.decode(packet),
+        };
         if let Some(trace) = &mut self.trace {
             trace.delivered(stamp, packet, wire.as_ref());
         }

@@ -26,7 +26,7 @@ impl Sub for Traffic {
     }
 }
 
-/// What was sent since the start of the run.
+/// What was sent since the counter was created.
 #[derive(Clone, Debug, Default)]
 pub struct TrafficCounter(Vec<(Kind, Direction, Traffic)>);
 
