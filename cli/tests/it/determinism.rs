@@ -52,6 +52,7 @@ const KEPT: &[(&str, Proof)] = &[
         "old-disk-accepted-after-a-start-alone",
         Proof::Bug("boot-number-trusted", "leader-completeness"),
     ),
+    ("second-process-votes-for-a-server", Proof::Bug("outdated-peers-heard", "election-safety")),
     ("follower-stuck-after-its-log-was-cut", Proof::Bug("lost-entries-still-counted", "progress")),
     (
         "follower-stuck-after-its-last-write-was-damaged",

@@ -2,8 +2,9 @@
 //! with earlier copies, and starts second processes under the id of a node.
 //!
 //! Real nodes identify themselves in a handshake when they connect. Simulated nodes have no
-//! connections, so they compare their boots when one of them starts, and before each message. The
-//! comparison is no event of the run. Only its effects are: a lost message, or a node that halts.
+//! connections, so they compare their boots when one of them starts, and before each message until
+//! they know each other. The comparison is no event of the run. Only its effects are: a lost
+//! message, or a node that halts.
 
 use super::node::{Node, NodeState};
 use super::observe::Observed;
