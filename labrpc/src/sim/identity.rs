@@ -78,11 +78,11 @@ impl World {
         if self.knows_latest_boot(node, peer) {
             return false;
         }
-        // Two processes share an id. If the node learns the boot of one, it forgets the other's.
-        if self.second_process.is_some() {
+        let id = self.identity(peer);
+        // If two processes share the id, the boot of one replaces that of the other.
+        if self.nodes.iter().any(|process| process.runs_as == Some(id)) {
             self.net.forget_handshakes(node);
         }
-        let id = self.identity(peer);
         let known = self.nodes[node.slot()].host.peers.latest(id);
         let history = &self.nodes[peer.slot()].host.boots;
         let mut claim = Claim { current: history.latest(), remembered: history.find(known.boot) };

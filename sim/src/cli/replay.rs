@@ -4,7 +4,7 @@ use super::{INCONCLUSIVE, OK, Usage, VIOLATION, program, show, suggest, width};
 use crate::campaign::{
     Finding, Job, failure_report, format_trace, replay_command, run_with_timeout,
 };
-use crate::lin::{Kv, Limits, Verdict, check, html};
+use crate::lin::{Kv, Limits, check, html};
 use crate::oracle::Violation;
 use crate::plan::Plan;
 use crate::runner::{Record, RunReport, TraceLevel};
@@ -134,10 +134,8 @@ fn write_history(args: &ReplayArgs, report: &RunReport) -> Result<(), Usage> {
         super::write(path, &report.history.to_lines())?;
     }
     if let Some(path) = &args.html {
-        // The run had hints, without which the same search can take much longer.
-        let has_passed = report.violation().is_none() && report.disabled_checks.is_empty();
-        let verdict =
-            if has_passed { Verdict::Ok } else { check(&report.history, &Kv, Limits::default()) };
+        let verdict = report.linearizability.clone();
+        let verdict = verdict.unwrap_or_else(|| check(&report.history, &Kv, Limits::default()));
         super::write(
             path,
             &html(&format!("{}, seed {}", report.scenario, report.seed), &report.history, &verdict),

@@ -5,7 +5,7 @@
 //!
 //! The checker does not trust these hints. A history is linearizable if any *completion* of it is:
 //! a history in which each open operation has a reply or is left out (Herlihy and Wing, 1990,
-//! section 2.2). Hints only select a completion. So wrong hints cost time, but change no verdict.
+//! section 2.2). Hints only select a completion. So a wrong hint cannot hide a violation.
 
 use super::{Kv, Limits, Verdict, check};
 use crate::history::{At, Call, History, Operation, Outcome, Reply};
@@ -27,8 +27,7 @@ pub struct Execution<'a> {
 /// Checks the history of a key/value store, like [`check`]. The hints also say that all other
 /// operations with an unknown outcome never took effect.
 pub fn check_with_hints(history: &History, hints: Vec<Execution<'_>>, limits: Limits) -> Verdict {
-    // Most histories need no hints. So campaigns also test the search on which the histories of
-    // real clusters depend.
+    // Try without hints first, so that campaigns also test the search that real histories need.
     match check(history, &Kv, Limits { memory: limits.memory.min(UNAIDED_MEMORY) }) {
         Verdict::Unknown(_) if check(&complete(history, hints), &Kv, limits).is_ok() => Verdict::Ok,
         Verdict::Ok => Verdict::Ok,

@@ -191,7 +191,7 @@ impl Worker {
     /// `kvapi`.
     fn excess(&self, call: &Call) -> Option<String> {
         let is_claimed = self.client.shared.system.capabilities().transactions;
-        is_claimed.then(|| limits::excess(call, |key| self.shard_of(key)))?
+        if is_claimed { limits::excess(call, |key| self.shard_of(key)) } else { None }
     }
 
     /// A service that claims to have transactions and watchers must not call them unsupported.

@@ -29,6 +29,7 @@ mod wait;
 pub use report::{RunOutcome, RunReport, RunSummary};
 pub use trace::{TraceLevel, TraceLine};
 
+use crate::history::History;
 use crate::lin;
 use crate::oracle::{Violation, runner_violation};
 use crate::plan::Plan;
@@ -86,26 +87,35 @@ pub fn run_plan(system: &Arc<dyn SystemUnderTest>, plan: &Plan, record: Record) 
     })
 }
 
-/// Checks that the history of a key/value service is linearizable.
-fn check_history(plan: &Plan, monitor: &Monitor, stamp: EventTime) -> Option<Violation> {
-    let is_disabled = |check| plan.disabled_checks.iter().any(|disabled| disabled == check);
-    if is_disabled("linearizability") {
-        return None;
-    }
+/// Decides whether the history of a key/value service is linearizable, unless the plan disables
+/// this check.
+fn check_history(plan: &Plan, monitor: &Monitor) -> Option<lin::Verdict> {
     let (history, limits) = (monitor.history(), lin::Limits::default());
-    let verdict = match monitor.oracles.unacknowledged() {
+    (!is_disabled(plan, "linearizability")).then(|| match monitor.oracles.unacknowledged() {
         Some(executions) => lin::check_with_hints(history, executions, limits),
         None => lin::check(history, &lin::Kv, limits),
-    };
+    })
+}
+
+fn history_violation(
+    plan: &Plan,
+    history: &History,
+    verdict: &lin::Verdict,
+    stamp: EventTime,
+) -> Option<Violation> {
     let (check, detail, stamp) = match verdict {
         lin::Verdict::Ok => return None,
         lin::Verdict::Violated(window) => {
             let seen = EventTime { at: Time::from_nanos(window.to.nanos), nth: window.to.nth };
-            ("linearizability", operation_display::describe_window(history, &window), seen)
+            ("linearizability", operation_display::describe_window(history, window), seen)
         }
-        lin::Verdict::Unknown(why) => ("checker-inconclusive", why, stamp),
+        lin::Verdict::Unknown(why) => ("checker-inconclusive", why.clone(), stamp),
     };
-    (!is_disabled(check)).then(|| runner_violation(check, detail, stamp))
+    (!is_disabled(plan, check)).then(|| runner_violation(check, detail, stamp))
+}
+
+fn is_disabled(plan: &Plan, check: &str) -> bool {
+    plan.disabled_checks.iter().any(|disabled| disabled == check)
 }
 
 fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
@@ -115,14 +125,17 @@ fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
         hook.downcast().expect("the run returns the observer that it was given");
     let nanos = u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX);
     let stamp = EventTime { at: Time::from_nanos(nanos), nth: counters.events };
-    let mut notes = Notes::default();
+    let (mut notes, mut linearizability) = (Notes::default(), None);
     let violation = match outcome {
         Ok(from_runner) => {
             notes = from_runner;
             let violation = monitor.violation.take();
             violation
                 .or_else(|| monitor.oracles.at_end(stamp, counters.messages_sent))
-                .or_else(|| check_history(plan, &monitor, stamp))
+                .or_else(|| {
+                    linearizability = check_history(plan, &monitor);
+                    history_violation(plan, monitor.history(), linearizability.as_ref()?, stamp)
+                })
                 .or_else(|| monitor.early_failure.take())
         }
         Err(Ending::Observer) => monitor.violation.take(),
@@ -161,5 +174,6 @@ fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
         shards: std::mem::take(&mut monitor.shards.log),
         trace: monitor.take_trace(),
         history: monitor.take_history(),
+        linearizability,
     }
 }

@@ -2,6 +2,7 @@
 
 use super::trace::TraceLine;
 use crate::history::History;
+use crate::lin::Verdict;
 use crate::oracle::Violation;
 use labrpc::{Event, Time};
 use serde::{Deserialize, Serialize};
@@ -67,6 +68,8 @@ pub struct RunReport {
     /// The operations of the clients of a key/value service and, if the run was recorded, the
     /// faults.
     pub history: History,
+    /// The verdict on the history. `None` if this check is disabled, or another one failed first.
+    pub linearizability: Option<Verdict>,
 }
 
 impl RunReport {

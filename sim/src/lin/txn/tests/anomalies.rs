@@ -1,7 +1,7 @@
 //! Short histories with the anomalies that the model exists to find.
 
 use crate::history::{History, ObjectModel, OpId};
-use crate::lin::{Kv, Limits, Verdict, check};
+use crate::lin::{Kv, Limits, Verdict, check, check_with_hints};
 
 /// A history of transactions, one after the other. Each is its operations and its results, as the
 /// contents of JSON lists with `'` for `"`. No results: the outcome is unknown.
@@ -58,6 +58,17 @@ fn an_increment_is_neither_doubled_nor_lost() {
 #[test]
 fn forty_increments_with_unknown_outcomes_explain_no_higher_count() {
     assert_only(&[(INCR, ""); 40], INCR, "{'count':41}", "{'count':42}");
+}
+
+#[test]
+fn hints_that_explain_nothing_leave_a_hard_history_undecided() {
+    // No sum of these even amounts explains the count, but there are 2^40 sums to try.
+    let by = |amount: u64| format!("{{'f':'incr','key':'a','value':{amount}}}");
+    let unknown: Vec<String> = (1..=40).map(|exponent| by(1 << exponent)).collect();
+    let mut txns: Vec<(&str, &str)> = unknown.iter().map(|ops| (ops.as_str(), "")).collect();
+    txns.push((INCR, "{'count':1000}"));
+    let verdict = check_with_hints(&sequence(&txns), Vec::new(), Limits { memory: 1 << 20 });
+    assert!(matches!(verdict, Verdict::Unknown(_)), "{verdict}");
 }
 
 #[test]

@@ -86,7 +86,7 @@ pub const SCENARIOS: &[Scenario] = &[
         "The leader does not know yet that its successor has lost entries; the successor must not campaign.",
         incomplete_successor,
     )
-    .requires(&[Requirement::LogRepair, Requirement::LeadershipTransfer, Requirement::ReplyKinds]),
+    .requires(&[Requirement::LogRepair, Requirement::LeadershipTransfer, Requirement::RequestKinds, Requirement::ReplyKinds]),
     Scenario::targeted(
         "repair-that-is-cut-off",
         "A follower loses entries, and the leader crashes after it has sent only one of them again; the follower must not campaign.",
