@@ -38,6 +38,7 @@ mod disks {
         second_process,
         loss_that_only_the_leader_sees,
         older_entries_return,
+        transfer_to_a_server_that_has_lost_entries,
     }
 }
 

@@ -7,8 +7,3 @@ mod text;
 
 pub use history::*;
 pub use text::{describe, request_and_reply};
-
-/// The position and time of an event of the simulator.
-pub(crate) fn event_at(stamp: labrpc::sim::EventTime) -> At {
-    At { nth: stamp.nth, nanos: stamp.at.nanos() }
-}

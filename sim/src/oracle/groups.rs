@@ -14,9 +14,9 @@ use super::stale_read::{self, StaleReads};
 use super::watch::Watchers;
 use super::{
     CheckInfo, CheckResult, Fact, GhostState, MARKS, Needs, Oracle, ServiceMarks, Violation,
-    all_checks, runner_violation,
+    all_checks, event_at, runner_violation,
 };
-use crate::history::{Call, Key, event_at};
+use crate::history::{Call, Key};
 use crate::lin::Execution;
 use crate::plan::{Client, KvOp, Plan};
 use crate::system::SystemUnderTest;

@@ -66,6 +66,7 @@ pub use marks::{MARKS, Mark, MarkCounts};
 pub use membership_history::Configuration;
 pub use service_marks::ServiceMarks;
 
+use crate::history::At;
 use crate::plan::Plan;
 use crate::system::SystemUnderTest;
 use labrpc::sim::EventTime;
@@ -555,4 +556,9 @@ pub fn recovery_violation(detail: String, stamp: EventTime) -> Violation {
 /// If the runner has no check with this name.
 pub fn runner_violation(check: &str, detail: String, stamp: EventTime) -> Violation {
     Violation::of(runner_check(check), detail, stamp)
+}
+
+/// An event of the simulator as an event of a history.
+pub(crate) fn event_at(stamp: EventTime) -> At {
+    At { nth: stamp.nth, nanos: stamp.at.nanos() }
 }

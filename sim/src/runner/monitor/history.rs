@@ -1,6 +1,7 @@
 //! Records the history of the clients of a key/value service.
 
-use crate::history::{Call, History, OpId, Outcome, event_at};
+use crate::history::{Call, History, OpId, Outcome};
+use crate::oracle::event_at;
 use crate::system::kv::{CallError, ClerkReply};
 use labrpc::sim::EventTime;
 use std::collections::BTreeMap;

@@ -3,10 +3,12 @@
 //! applied earlier entries.
 
 use crate::plan::{Action, Condition, Fault, FinalPhase, OnTimeout, Plan, Selector, Step};
+use crate::scenario::bounds::steady_cluster;
 use crate::scenario::builder::PlanBuilder;
 use crate::scenario::dsl::{SETTLE, controlled_cluster, s};
 use crate::scenario::faults::outages;
 use crate::scenario::{Requirement, Scenario};
+use crate::system::MessageClass;
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, LatencyTail, SimDuration};
 
 pub const SCENARIOS: &[Scenario] = &[
@@ -87,6 +89,12 @@ pub const SCENARIOS: &[Scenario] = &[
         older_entries,
     )
     .requires(&[Requirement::LogRepair]),
+    Scenario::extended(
+        "transfer-to-a-server-that-has-lost-entries",
+        "The leader does not know yet that its successor has lost entries; the successor must not campaign.",
+        incomplete_successor,
+    )
+    .requires(&[Requirement::LogRepair, Requirement::LeadershipTransfer, Requirement::RequestKinds, Requirement::ReplyKinds]),
 ];
 
 fn crash_at_any_effect(builder: &mut PlanBuilder) -> Plan {
@@ -373,5 +381,18 @@ fn older_entries(builder: &mut PlanBuilder) -> Plan {
     plan.elect(3).disconnect(s(3)).propose(s(3), 10, "older").await_stored("older", s(3));
     plan.take_image(s(3), "older").elect(1).connect(s(3)).agree_many(2, 16, Selector::All);
     plan.sleep(SETTLE).crash(s(3)).roll_back(s(3), "older").boot(s(3)).agree(Selector::All);
+    plan
+}
+
+/// S2 learns of its loss from a heartbeat. Its report does not reach the leader.
+fn incomplete_successor(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = steady_cluster(builder, 3);
+    plan.elect(1).take_image(s(2), "early").agree_many(2, 16, Selector::All);
+    plan.lose("report", MessageClass::AppendReply, s(2), s(1))
+        .crash(s(2))
+        .roll_back(s(2), "early")
+        .boot(s(2));
+    plan.sleep_millis(200).start_count().act(Action::Transfer { to: s(2) }).sleep(SETTLE);
+    plan.expect_sent(MessageClass::VoteRequest, 0..=0);
     plan
 }

@@ -1,7 +1,6 @@
 //! Targeted scenarios for bugs in persistence.
 
 use crate::plan::{Action, Plan, RuleAction, Selector, Step};
-use crate::scenario::bounds::steady_cluster;
 use crate::scenario::builder::PlanBuilder;
 use crate::scenario::dsl::{SETTLE, controlled_cluster, s, servers};
 use crate::scenario::{Requirement, Scenario};
@@ -81,12 +80,6 @@ pub const SCENARIOS: &[Scenario] = &[
         incomplete_candidate,
     )
     .requires(&[Requirement::LogRepair]),
-    Scenario::targeted(
-        "transfer-to-a-server-that-has-lost-entries",
-        "The leader does not know yet that its successor has lost entries; the successor must not campaign.",
-        incomplete_successor,
-    )
-    .requires(&[Requirement::LogRepair, Requirement::LeadershipTransfer, Requirement::RequestKinds, Requirement::ReplyKinds]),
     Scenario::targeted(
         "repair-that-is-cut-off",
         "A follower loses entries, and the leader crashes after it has sent only one of them again; the follower must not campaign.",
@@ -291,18 +284,5 @@ fn old_disk_alone(builder: &mut PlanBuilder) -> Plan {
     plan.crash(servers([1, 2])).roll_back(s(2), "old");
     plan.disconnect(s(2)).boot(s(2)).crash(s(2)).connect(servers([2, 3]));
     plan.restart(s(2)).sleep(SETTLE).campaign(s(3)).campaign(s(3));
-    plan
-}
-
-/// S2 learns of its loss from a heartbeat. Its report does not reach the leader.
-fn incomplete_successor(builder: &mut PlanBuilder) -> Plan {
-    let mut plan = steady_cluster(builder, 3);
-    plan.elect(1).take_image(s(2), "early").agree_many(2, 16, Selector::All);
-    plan.lose("report", MessageClass::AppendReply, s(2), s(1))
-        .crash(s(2))
-        .roll_back(s(2), "early")
-        .boot(s(2));
-    plan.sleep_millis(200).start_count().act(Action::Transfer { to: s(2) }).sleep(SETTLE);
-    plan.expect_sent(MessageClass::VoteRequest, 0..=0);
     plan
 }
