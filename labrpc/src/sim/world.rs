@@ -44,7 +44,7 @@ impl SharedWorld {
         world
     }
 
-    /// Locks the world for work that needs no time and records no event. This costs half as much.
+    /// Locks the world for work that needs no time and records no event.
     pub fn lock_without_time(&self) -> MutexGuard<'_, World> {
         lock(&self.0)
     }
