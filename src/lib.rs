@@ -8,6 +8,7 @@
 //! |---|---|
 //! | [`raft`] | replicates a log |
 //! | [`rsm`] | replicates any state machine, and executes each command of a client once |
+//! | [`engine`] | keeps the state of a service in memory or in a file |
 //! | [`kvraft`] | stores keys and values in one group of servers |
 //! | [`shardmaster`] | assigns shards of the keys to groups |
 //! | [`shardkv`] | stores keys and values in several groups, and moves shards between them |
@@ -32,6 +33,7 @@
 //! planted bug. `own_state_machine` replicates a bank account.
 
 mod bug_macros;
+pub mod engine;
 pub mod kvraft;
 pub mod raft;
 pub mod rsm;

@@ -95,6 +95,22 @@ pub fn encode_into<T: Serialize + ?Sized>(bytes: &mut Vec<u8>, value: &T) -> Res
     outcome
 }
 
+/// The number of bytes that an unsigned integer takes, or the length of a string or a sequence.
+///
+/// ```
+/// for number in [0, 250, 251, 65_535, 65_536, u64::from(u32::MAX), 1 << 32] {
+///     assert_eq!(labgob::size_of_number(number), labgob::encode(&number).unwrap().len() as u64);
+/// }
+/// ```
+pub const fn size_of_number(number: u64) -> u64 {
+    match number {
+        0..=250 => 1,
+        251..=0xffff => 3,
+        0x1_0000..=0xffff_ffff => 5,
+        _ => 9,
+    }
+}
+
 fn write<T: Serialize + ?Sized, C: Config>(
     bytes: &mut Vec<u8>,
     value: &T,

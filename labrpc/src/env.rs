@@ -3,15 +3,16 @@
 //! `Env` is a concrete type that dispatches to its backend, so protocols need no type parameter for
 //! the backend.
 
+use crate::blocking::BlockingDisk;
 use crate::disk_op::{DiskError, DiskOp};
 use crate::event::Event;
 use crate::id::{Boot, NodeId};
 use crate::message::{CallError, Kind, OneWayMessage, Request};
 #[cfg(feature = "net")]
-use crate::net::{NetEnv, NetSleep};
+use crate::net::{NetBlockingDisk, NetEnv, NetSleep};
 use crate::rng::Rng;
 #[cfg(feature = "sim")]
-use crate::sim::{SimEnv, SimSleep};
+use crate::sim::{SimBlockingDisk, SimEnv, SimSleep};
 use crate::time::Time;
 use bytes::Bytes;
 use std::future::{Future, poll_fn};
@@ -288,6 +289,31 @@ impl Env {
     }
 
     // --- disk
+
+    /// The node's disk, with operations that block.
+    pub fn blocking_disk(&self) -> BlockingDisk {
+        match &self.backend {
+            #[cfg(feature = "sim")]
+            Backend::Sim(env) => BlockingDisk(Arc::new(SimBlockingDisk(env.clone()))),
+            #[cfg(feature = "net")]
+            Backend::Net(env) => BlockingDisk(Arc::new(NetBlockingDisk(env.clone()))),
+        }
+    }
+
+    /// Runs a job that uses a [`BlockingDisk`], while the other tasks of the node continue. A real
+    /// node runs it on another thread. A simulated node waits as long as a sync would take, and
+    /// then runs the job at once. If the future is dropped, the job may or may not run.
+    pub async fn run_blocking<T: Send + 'static>(
+        &self,
+        job: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        match &self.backend {
+            #[cfg(feature = "sim")]
+            Backend::Sim(env) => env.run_blocking(job).await,
+            #[cfg(feature = "net")]
+            Backend::Net(env) => env.run_blocking(job).await,
+        }
+    }
 
     pub(crate) async fn disk_op(&self, op: DiskOp<'_>) -> Result<(), DiskError> {
         match &self.backend {

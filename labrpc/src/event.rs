@@ -371,6 +371,17 @@ pub enum Event {
         /// The shard of the command, as in [`Event::SessionEvicted`].
         shard: Option<u32>,
     },
+    /// A starting server cannot use the state of its service, and asks its group for a copy.
+    RepairStarted {
+        /// What is damaged or missing.
+        why: String,
+    },
+    /// A starting server has replaced the damaged state of its service. It has kept its vote and
+    /// its log.
+    Repaired {
+        /// The last entry that the new state covers.
+        index: Index,
+    },
     /// A follower received the index of a read from its leader (thesis 6.4).
     FollowerRead {
         /// The server that confirmed the index while it led.
@@ -409,6 +420,8 @@ impl Event {
             Event::Shard { change: ShardChange::Unreadable { .. }, .. } => "shard-unreadable",
             Event::ShardMissing { .. } => "shard-missing",
             Event::Halted { .. } => "halted",
+            Event::RepairStarted { .. } => "repair-started",
+            Event::Repaired { .. } => "repaired",
             Event::EntriesLost { .. } => "entries-lost",
             Event::TransferFailed { .. } => "transfer-failed",
             Event::LeaseRead { .. } => "lease-read",

@@ -1,7 +1,8 @@
 //! Event descriptions. Traces of the simulator and logs of real nodes describe events with the same
 //! text, apart from the content of commands.
 
-use crate::event::{EntryPayload, Event, Role, ShardChange, Term, VoteRefusal};
+use crate::event::{EntryPayload, Event, Index, Role, ShardChange, Term, VoteRefusal};
+use std::time::Duration;
 
 impl Event {
     /// Describes the event for traces and logs. `command` describes the command of an appended
@@ -62,13 +63,13 @@ impl Event {
                 )
             }
             Event::Halted { why } => format!("STOPS: {why}"),
+            Event::RepairStarted { why } => format!("REPAIRS its state: {why}"),
+            Event::Repaired { index } => format!("has repaired its state, up to {index}"),
             Event::EntriesLost { server, last, .. } => {
                 format!("{server} has LOST acknowledged entries after {last}")
             }
             Event::TransferFailed { to } => format!("gives up the transfer to {to}"),
-            Event::LeaseRead { index, left } => {
-                format!("may read at {index}: its lease lasts for another {left:?}")
-            }
+            Event::LeaseRead { index, left } => lease_words(*index, *left),
             Event::SessionEvicted { session, shard } => session_words("evicts", *session, *shard),
             Event::SessionExpired { session, shard } => session_words("has lost", *session, *shard),
             Event::FollowerRead { leader, index } => {
@@ -76,6 +77,10 @@ impl Event {
             }
         }
     }
+}
+
+fn lease_words(index: Index, left: Duration) -> String {
+    format!("may read at {index}: its lease lasts for another {left:?}")
 }
 
 fn role_words(role: Role, term: Term) -> String {

@@ -44,7 +44,7 @@
 //! # Storage
 //!
 //! The [`persister`] stores a log and snapshots on the [`Disk`] of either backend. [`wal`] defines
-//! the format of these files.
+//! the format of these files. Code that cannot wait reaches the same disk as a [`BlockingDisk`].
 //!
 //! # Observation
 //!
@@ -64,6 +64,7 @@ compile_error!(
 #[cfg(not(any(feature = "sim", feature = "net")))]
 compile_error!("labrpc needs a backend: enable its feature `sim`, its feature `net`, or both");
 
+mod blocking;
 mod boots;
 mod disk;
 mod disk_op;
@@ -82,6 +83,7 @@ pub mod sim;
 mod time;
 pub mod wal;
 
+pub use blocking::{BlockingDisk, BlockingFile};
 pub use disk::Disk;
 pub use disk_op::DiskError;
 pub use env::{Env, Sleep};

@@ -3,6 +3,7 @@
 
 use super::gateway::load::LoadReport;
 use super::registry::NodeInfo;
+use super::scrub::ScrubProgress;
 use super::status::Status;
 use labrpc::{Env, Kind, NodeId, Time};
 use serde::{Deserialize, Serialize};
@@ -23,6 +24,11 @@ pub(super) enum AdminRequest {
     Stop,
     /// Requests the load that the gateway of the node has seen.
     Load,
+    /// Starts a scrub at this rate in bytes per second, or asks for its progress.
+    Scrub {
+        id: u64,
+        rate: u64,
+    },
 }
 
 /// The reply to a request to change the voters of a group. The group changes one server at a time,
@@ -49,6 +55,7 @@ pub(super) enum AdminReply {
     /// The node accepted [`AdminRequest::Stop`] and is about to stop.
     Stopping,
     Load(LoadReport),
+    Scrub(ScrubProgress),
 }
 
 /// Sends a request to a node. Returns `None` if no valid reply arrives before the deadline.

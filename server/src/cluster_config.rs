@@ -7,6 +7,10 @@
 //! secret_file = "secret"         # optional: a secret that all nodes and clients share
 //! this_node = "g1-1"             # optional: the node that `node start` runs without --name
 //!
+//! [storage]                      # optional: where groups keep their keys
+//! engine = "disk"                # "memory" or "disk"
+//! memory = "512 MiB"             # with "disk": the memory of each node
+//!
 //! [tls]                          # optional: TLS for all connections
 //! ca_file = "tls/ca.pem"         # the certificate of the CA that signed all others
 //! cert_file = "tls/{name}.pem"   # {name} is the name of the node, or `client` for clients
@@ -61,6 +65,7 @@
 
 use super::certificate_authority::{CLIENT, NAME_PLACEHOLDER};
 use super::protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
+use super::storage_config::StorageConfig;
 use labrpc::NodeId;
 use labrpc::net::{FIRST_CLIENT, Secret, Tls, TlsError, TlsFiles};
 use serde::{Deserialize, Serialize};
@@ -187,6 +192,7 @@ pub struct ClusterConfig {
     pub http: HttpConfig,
     pub redis: RedisConfig,
     pub memcached: MemcachedConfig,
+    pub storage: StorageConfig,
     /// The node that `node start` runs without `--name`.
     pub this_node: Option<String>,
     pub nodes: BTreeMap<NodeId, NodeConfig>,
@@ -213,6 +219,7 @@ impl ClusterConfig {
             http: HttpConfig::default(),
             redis: RedisConfig::default(),
             memcached: MemcachedConfig::default(),
+            storage: StorageConfig::default(),
             this_node: None,
             nodes: BTreeMap::new(),
             removed: BTreeMap::new(),
@@ -320,6 +327,7 @@ impl ClusterConfig {
                 self.shards
             ));
         }
+        self.storage.check()?;
         if let Some(name) = &self.this_node
             && self.find(name).is_none()
         {

@@ -6,6 +6,7 @@ use super::cluster_config::{
     parse_name,
 };
 use super::protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
+use super::storage_config::StorageConfig;
 use labrpc::NodeId;
 use labrpc::net::TlsFiles;
 use serde::{Deserialize, Serialize};
@@ -30,6 +31,8 @@ struct TomlConfig {
     redis: RedisConfig,
     #[serde(default, skip_serializing_if = "is_default")]
     memcached: MemcachedConfig,
+    #[serde(default, skip_serializing_if = "is_default")]
+    storage: StorageConfig,
     #[serde(default)]
     node: Vec<TomlNode>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -131,6 +134,7 @@ impl ClusterConfig {
             http,
             redis,
             memcached,
+            storage,
             node,
             removed,
         } = file;
@@ -143,7 +147,7 @@ impl ClusterConfig {
         let TomlHttp { listen, token_file, tls: http_tls } = http;
         let token_file = token_file.map(|file| base.join(file));
         let http = HttpConfig { listen, token_file, tls: http_tls };
-        let new = ClusterConfig::new(cluster);
+        let new = ClusterConfig { storage, ..ClusterConfig::new(cluster) };
         let mut config =
             ClusterConfig { shards, secret_file, tls, http, redis, memcached, this_node, ..new };
         for TomlRemovedNode { name, role, id, joined } in removed {
@@ -223,6 +227,7 @@ impl ClusterConfig {
             shards: self.shards,
             secret_file: self.secret_file.as_deref().map(relative),
             this_node: self.this_node.clone(),
+            storage: self.storage,
             tls: self.tls.as_ref().map(|files| TomlTls {
                 ca_file: relative(&files.ca),
                 cert_file: relative(&files.cert),

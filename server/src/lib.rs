@@ -16,6 +16,8 @@
 //! | [`processes`] | starts, stops and finds node processes on this machine |
 //! | [`metrics`] | the metrics of a node, for Prometheus |
 //! | [`mod@bench`] | the load test |
+//! | [`backup`] | saves the keys of a running cluster, and restores them |
+//! | [`StorageConfig`] | the engine of a node, and its memory |
 //! | [`ClusterConfig`] | the nodes of a cluster, and the file that lists them |
 //! | [`CertificateAuthority`] | signs the certificates of a cluster that uses TLS |
 //! | [`DataDir`] | the data directory of a node, which a running node locks |
@@ -26,6 +28,7 @@
 //! | [`PlantedBug`] | a known bug to plant in a node, to show that a test detects bugs |
 
 mod admin;
+pub mod backup;
 pub mod bench;
 mod certificate_authority;
 pub mod client;
@@ -40,7 +43,9 @@ mod planted_bug;
 pub mod processes;
 mod protocol_config;
 mod registry;
+mod scrub;
 mod status;
+mod storage_config;
 
 pub use admin::MembershipChangeReply;
 pub use certificate_authority::{CertificateAuthority, CertificateError};
@@ -57,3 +62,4 @@ pub use status::{
     DiskSpace, GroupMembers, LogStatus, NodeCounters, ServiceStatus, Status, format_details,
     status_to_json, table,
 };
+pub use storage_config::{Engine, StorageConfig};

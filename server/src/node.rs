@@ -14,9 +14,10 @@ use super::gateway::{Context, Gateway, Listeners};
 use super::metrics::{self, Metrics};
 use super::planted_bug::PlantedBug;
 use super::registry::{NodeInfo, Registry};
+use super::scrub::Scrubber;
 use super::status::{self, DiskSpace, GroupMembers, NodeCounters, ServiceStatus, Status};
 use futures::future::{Either, select};
-use labrpc::net::{AdminRequests, Counters, Host, HostConfig, StartError};
+use labrpc::net::{AdminRequests, Counters, Host, HostConfig, Limits, StartError};
 use labrpc::{Env, NodeId};
 use shardlab::raft::{self, DriverOptions, ProposeError};
 use shardlab::rsm::{self, Request, Response, SharedServers};
@@ -104,6 +105,7 @@ pub async fn run(
         tls: options.tls.clone(),
         counted_kinds: metrics::messages::kinds(),
         reply_observer: Some(metrics.clone()),
+        limits: limits(cluster, node),
         ..HostConfig::new(node.id, cluster.cluster)
     })?);
     data_dir.record_identity()?;
@@ -138,6 +140,10 @@ pub async fn run(
     host.stop().await;
     tracing::info!(target: "shardlab::node", node = %node.id, "{name} has stopped");
     outcome
+}
+
+fn limits(cluster: &ClusterConfig, node: &NodeConfig) -> Limits {
+    if node.role == NodeRole::Controller { Limits::default() } else { cluster.storage.limits() }
 }
 
 /// Finishes the requests in progress at the gateways, and then transfers the leadership.
@@ -225,9 +231,9 @@ async fn boot(
     let registry = Registry::from_config(cluster);
     registry.merge(vec![own.clone()]);
     let requests = host.admin_requests(admin::KIND);
-    let raft = boot_service(cluster, node, bug, &env, &registry, initial_members).await?;
-    let admin =
-        Admin { host: host.clone(), own, raft: raft.clone(), registry: registry.clone(), load };
+    let server = boot_service(cluster, node, bug, &env, &registry, initial_members).await?;
+    let raft = server.node().clone();
+    let admin = Admin { host: host.clone(), own, server, registry: registry.clone(), load };
     env.spawn(admin.serve(requests, stop_requested.clone()));
     env.spawn(registry.clone().exchange_with_role(host.clone(), node.role));
     env.spawn(registry.synchronize(Arc::downgrade(host), env.clone(), true));
@@ -247,7 +253,7 @@ fn own_info(cluster: &ClusterConfig, node: &NodeConfig) -> NodeInfo {
     NodeInfo { data_dir, ..NodeInfo::from_config(cluster, node) }
 }
 
-/// Boots a server of the controller or of a group, as the simulator does. Returns its Raft node.
+/// Boots a server of the controller or of a group, as the simulator does.
 async fn boot_service(
     cluster: &ClusterConfig,
     node: &NodeConfig,
@@ -255,25 +261,25 @@ async fn boot_service(
     env: &Env,
     registry: &Registry,
     initial_members: &[NodeId],
-) -> Result<raft::Node, raft::BootError> {
+) -> Result<rsm::Server, raft::BootError> {
     if let Some(bug) = bug {
         let bug = bug.name();
         tracing::warn!(target: "shardlab::node", node = %node.id, "this node runs with the planted bug {bug}");
     }
-    let raft = raft::Config::new(node.id, initial_members.iter().copied());
+    let mut raft = raft::Config::new(node.id, initial_members.iter().copied());
     let identity = NodeIdentity::from_config(cluster, node).disk_owner();
     let options = DriverOptions { inputs_per_ready: None, identity };
-    let service = rsm::ServiceConfig::default();
+    let mut service = rsm::ServiceConfig::default();
     match node.role {
         NodeRole::Controller => {
             let settings =
                 shardmaster::MasterSettings { shards: cluster.shards, ..Default::default() };
             let mut config = shardmaster::MasterConfig { raft, options, service, settings };
             bug.into_iter().for_each(|bug| bug.plant_in_controller(&mut config));
-            let server = shardmaster::Server::boot(env.clone(), config, None).await?;
-            Ok(server.node().clone())
+            shardmaster::Server::boot(env.clone(), config, None).await
         }
         NodeRole::Group(group) => {
+            cluster.storage.configure(&mut raft, &mut service);
             let settings = group_settings(group, cluster.shards);
             let masters =
                 cluster.with_role(NodeRole::Controller).map(|node| node.id).collect::<Vec<_>>();
@@ -283,8 +289,7 @@ async fn boot_service(
             let mut config =
                 shardkv::GroupConfig { raft, options, service, settings, masters, timing };
             bug.into_iter().for_each(|bug| bug.plant_in_group(&mut config));
-            let server = shardkv::Server::boot(env.clone(), config, None).await?;
-            Ok(server.node().clone())
+            shardkv::Server::boot(env.clone(), config, None).await
         }
     }
 }
@@ -306,15 +311,15 @@ async fn refresh_controller(masters: SharedServers, registry: Registry, env: Env
 struct Admin {
     host: Arc<Host>,
     own: NodeInfo,
-    raft: raft::Node,
+    server: rsm::Server,
     registry: Registry,
     load: LoadRecorder,
 }
 
 impl Admin {
     async fn serve(self, requests: AdminRequests, stop_requested: Arc<AtomicBool>) {
-        let Admin { host, own, raft, registry, load } = self;
-        let env = host.env();
+        let Admin { host, own, server, registry, load } = self;
+        let (env, scrubber) = (host.env(), Scrubber::default());
         loop {
             let request = requests.accept().await;
             match labgob::decode(&request.body) {
@@ -323,7 +328,7 @@ impl Admin {
                     reply(&env, &request, &AdminReply::Registry(registry.entries()));
                 }
                 Ok(AdminRequest::ReconcileMembership(voters)) => {
-                    let (env, raft) = (env.clone(), raft.clone());
+                    let (env, raft) = (env.clone(), server.node().clone());
                     let known = registry.with_role(own.role);
                     host.env().spawn(async move {
                         let step = reconcile_membership(&raft, &voters, &known).await;
@@ -337,15 +342,19 @@ impl Admin {
                 }
                 // In a separate task: a slow service must not delay registry exchanges.
                 Ok(AdminRequest::Status) => {
-                    let (env, own, raft) = (env.clone(), own.clone(), raft.clone());
+                    let (env, own, server) = (env.clone(), own.clone(), server.clone());
                     let counters = host.counters();
                     host.env().spawn(async move {
-                        let status = status_of(&env, own, &raft, counters).await;
+                        let status = status_of(&env, own, &server, counters).await;
                         reply(&env, &request, &AdminReply::Status(Box::new(status)));
                     });
                 }
                 Ok(AdminRequest::Load) => {
                     reply(&env, &request, &AdminReply::Load(load.report()));
+                }
+                Ok(AdminRequest::Scrub { id, rate }) => {
+                    let progress = scrubber.request(&env, server.storage(), id, rate);
+                    reply(&env, &request, &AdminReply::Scrub(progress));
                 }
                 // The request may come from a newer version. Its sender gets no reply and times
                 // out.
@@ -383,7 +392,8 @@ fn reply(env: &Env, request: &labrpc::Request, reply: &AdminReply) {
     env.reply(request, labgob::encode(reply).expect("a registry is far below the size limit"));
 }
 
-async fn status_of(env: &Env, own: NodeInfo, raft: &raft::Node, counters: Counters) -> Status {
+async fn status_of(env: &Env, own: NodeInfo, server: &rsm::Server, counters: Counters) -> Status {
+    let raft = server.node();
     let service = service_status(env, own.role).await;
     let connected = counters.peers.iter().filter(|(_, peer)| peer.connections > 0);
     let NodeInfo { id, name, role, boot, data_dir, .. } = own;
@@ -403,7 +413,7 @@ async fn status_of(env: &Env, own: NodeInfo, raft: &raft::Node, counters: Counte
         members: GroupMembers::of(raft),
         accepted_by: connected.map(|(peer, _)| *peer).collect(),
         service,
-        counters: NodeCounters::new(counters, raft.totals()),
+        counters: NodeCounters::new(counters, raft.totals(), server.storage().cache_stats()),
         disk_space: DiskSpace::of(Path::new(&data_dir)),
     }
 }

@@ -8,6 +8,7 @@ use labrpc::NodeId;
 use labrpc::net::{Counters, DiskCounters, DiskLatencies, MessageCounters, QueueLengths};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use shardlab::engine::CacheStats;
 use shardlab::raft::{Membership, Node, Role, Totals, View};
 use shardlab::shardkv::GroupStatus;
 use shardlab::shardmaster::{ConfigNum, ShardConfig, ShardId};
@@ -170,10 +171,12 @@ pub struct NodeCounters {
     pub disk_latencies: DiskLatencies,
     /// Counters of the Raft server.
     pub raft: Totals,
+    /// The page cache of the disk engine; all zeros with the memory engine.
+    pub cache: CacheStats,
 }
 
 impl NodeCounters {
-    pub(super) fn new(host: Counters, raft: Totals) -> NodeCounters {
+    pub(super) fn new(host: Counters, raft: Totals, cache: CacheStats) -> NodeCounters {
         let Counters { received, overflowed, without_address, turned_away, disk, peers, .. } = host;
         let sent = peers.values().map(|peer| peer.sent).sum();
         let unsent: u64 = peers.values().map(|peer| peer.overflowed + peer.unreachable).sum();
@@ -192,6 +195,7 @@ impl NodeCounters {
             syncs,
             disk_operations,
             messages: messages.map(|(kind, counters)| (kind.to_string(), counters)).collect(),
+            cache,
             queues: host.queues,
             disk_latencies: host.disk_latencies,
             raft,

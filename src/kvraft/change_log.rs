@@ -31,11 +31,6 @@ impl ChangeLog {
         self.revision
     }
 
-    /// The size of the kept changes, in bytes.
-    pub fn bytes(&self) -> u64 {
-        self.bytes
-    }
-
     /// Counts a change, and keeps the latest changes that fit into `limit` bytes. Unless the limit
     /// is 0, the last change stays even if it is larger, so that a prompt watcher sees it.
     pub fn record(&mut self, key: &Bytes, version: u64, kind: ChangeKind, limit: u64) {

@@ -30,7 +30,7 @@ impl LabService for ShardlabKv {
         setup: PeerSetup,
         observer: Observer,
     ) -> BoxFuture<'static, Result<Node, BootError>> {
-        let (raft, options, service) = adapter::config(&setup);
+        let (raft, options, service) = adapter::config(&env, &setup);
         let mut config = KvConfig { raft, options, service };
         config.plant(setup.bug.as_deref().and_then(Bug::of_name));
         Box::pin(async move { Ok(Server::boot(env, config, Some(observer)).await?.node().clone()) })

@@ -1,9 +1,10 @@
 //! The map of the key/value store, a pure state machine.
 //!
-//! This file has all that the course requires. `txn` adds transactions and counters, and `expiry`
-//! adds time to live.
+//! This file has all that the course requires. `slot` is what the map stores for a key. `txn` adds
+//! transactions and counters, and `expiry` adds time to live.
 
 mod expiry;
+mod slot;
 mod txn;
 
 pub(crate) use expiry::ClockStatus;
@@ -12,70 +13,89 @@ use super::change_log::ChangeLog;
 use super::operation::{
     Expect, KvAnswer, KvCommand, KvQuery, KvReply, MAX_SCAN, MAX_SCAN_BYTES, MAX_VALUE,
 };
+use crate::engine::stream;
+use crate::engine::table::{AnyTable, RowValue, Table};
+use crate::engine::types::TableId;
 use crate::rsm::bugs::bug;
 use crate::rsm::config::ServiceConfig;
-use crate::rsm::digest::{self, AppendableDigest};
+use crate::rsm::digest;
 use crate::rsm::machine::{Malformed, StateMachine, TooLarge};
 use crate::rsm::snapshot_codec as codec;
 use bytes::Bytes;
-use expiry::Deadline;
+use expiry::{Deadline, Deadlines};
 use kvapi::{ChangeKind, Ttl};
 use labrpc::Index;
-use serde::{Serialize, Serializer};
-use std::collections::{BTreeMap, BTreeSet};
+use serde::{Deserialize, Serialize};
+use slot::Slot;
+use std::borrow::Cow;
 use std::ops::Bound;
 
-/// The approximate size of a slot in a snapshot without its key and value, in bytes.
-const SLOT_OVERHEAD: usize = 40;
-
-/// The entry of an existing key. [`kvapi::KeyInfo`] explains the numbers.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-struct Slot {
-    value: Vec<u8>,
-    /// The digest of the value.
-    digest: AppendableDigest,
-    version: u64,
-    revision: u64,
-    value_revision: u64,
-    flags: u32,
-    /// `None` if the key never expires.
-    deadline: Option<Deadline>,
+/// What a store knows about all its slots without reading them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+struct Totals {
+    keys: u64,
+    /// The size of [`Kv::rows`] in a stream.
+    bytes: u64,
+    /// The sum of the digests of all slots.
+    digest: u64,
 }
 
-impl Slot {
-    fn digest(&self, key: &Bytes) -> u64 {
-        let Slot { version, revision, value_revision, flags, deadline, .. } = self;
-        digest::of(&(key, self.digest.value(), version, revision, value_revision, flags, deadline))
-    }
-
-    fn replace(&mut self, value: &[u8]) {
-        self.value.clear();
-        self.value.extend_from_slice(value);
-        self.digest = AppendableDigest::of(value);
+impl Totals {
+    /// Adds a slot if `sign` is 1, or subtracts it if `sign` is -1.
+    fn count(&mut self, sign: i64, key: &Bytes, slot: &Slot) {
+        let add = |total: &mut u64, part: u64| {
+            *total = total.wrapping_add(part.wrapping_mul(sign as u64));
+        };
+        add(&mut self.keys, 1);
+        add(&mut self.bytes, stream::row_size(TableId::default(), key.len() as u64, slot.size()));
+        add(&mut self.digest, slot.digest(key));
     }
 }
 
 /// A store: all keys of kvraft, or the keys of one shard.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Kv {
     config: ServiceConfig,
-    map: BTreeMap<Bytes, Slot>,
-    /// The sum of the digests of all slots.
-    sum: u64,
+    map: Table<Slot>,
+    totals: Totals,
     /// In microseconds. Only ticks in the log advance it.
     clock: u64,
     /// An index of the keys in `map` that have a deadline.
-    deadlines: BTreeSet<(Deadline, Bytes)>,
+    deadlines: Deadlines,
     changes: ChangeLog,
 }
 
+impl Default for Kv {
+    fn default() -> Kv {
+        Kv::numbered(0, 0)
+    }
+}
+
+/// A key with its value, as [`Kv::decode_row`] returns it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StoredKey {
+    pub value: Bytes,
+    pub flags: u32,
+    /// The remaining time to live; `None` if the key never expires.
+    pub ttl_millis: Option<u64>,
+}
+
 impl Kv {
+    /// An empty store. The two numbers distinguish its tables from those of other stores in the
+    /// same engine.
+    pub(crate) fn numbered(first: u32, second: u64) -> Kv {
+        let table = |part| TableId(2 * u64::from(first) + part, second);
+        let (config, totals, changes) = Default::default();
+        let (map, deadlines) = (Table::new(table(0)), Deadlines::new(table(1)));
+        Kv { config, map, totals, clock: 0, deadlines, changes }
+    }
+
     /// Replaces the settings, for a shard that arrives in a group.
     pub(crate) fn configure(&mut self, config: ServiceConfig) {
         self.config = config;
     }
 
-    fn slot(&self, key: &[u8]) -> Option<&Slot> {
+    fn slot(&self, key: &[u8]) -> Option<Cow<'_, Slot>> {
         if bug!(self, ExpiredKeyResurrects) {
             return self.map.get(key).filter(|slot| slot.version > 0);
         }
@@ -83,40 +103,42 @@ impl Kv {
     }
 
     /// The value and version of a key; `(None, 0)` if it is absent.
-    pub fn get(&self, key: &[u8]) -> (Option<&[u8]>, u64) {
-        self.slot(key).map_or((None, 0), |slot| (Some(&slot.value), slot.version))
+    pub fn get(&self, key: &[u8]) -> (Option<Bytes>, u64) {
+        self.slot(key).map_or((None, 0), |slot| (Some(slot.value().to_vec().into()), slot.version))
     }
 
     pub fn len(&self) -> usize {
-        self.map.len()
+        self.totals.keys as usize
     }
 
     pub fn is_empty(&self) -> bool {
-        self.map.is_empty()
+        self.len() == 0
     }
 
     /// All keys with their values and versions, sorted by key.
-    pub fn iter(&self) -> impl Iterator<Item = (&Bytes, &[u8], u64)> {
-        self.map.iter().map(|(key, slot)| (key, &*slot.value, slot.version))
+    pub fn iter(&self) -> impl Iterator<Item = (Bytes, Bytes, u64)> {
+        let slots = self.map.range(Bound::Unbounded);
+        slots.map(|(key, slot)| (key, Bytes::copy_from_slice(slot.value()), slot.version))
     }
 
-    /// Edits the slot of a key, which is empty if the key is absent. Keeps the digest and the index
+    /// Edits the slot of a key, which is empty if the key is absent. Keeps the totals and the index
     /// of deadlines current. Returns the version of the key.
     fn edit(&mut self, key: &Bytes, edit: impl FnOnce(&mut Slot)) -> u64 {
-        let slot = self.map.entry(key.clone()).or_default();
+        let slot = self.map.entry(key).get_or_insert_default();
         if slot.version > 0 {
-            self.sum = self.sum.wrapping_sub(slot.digest(key));
+            slot.remember_digest();
+            self.totals.count(-1, key, slot);
         }
         let before = slot.deadline;
         edit(slot);
-        self.sum = self.sum.wrapping_add(slot.digest(key));
+        self.totals.count(1, key, slot);
         if slot.deadline != before {
             if let Some(deadline) = before
                 && !(bug!(self, OverwriteKeepsDeadline) && matches!(deadline, Deadline::At(_)))
             {
-                self.deadlines.remove(&(deadline, key.clone()));
+                self.deadlines.remove(deadline, key);
             }
-            self.deadlines.extend(slot.deadline.map(|deadline| (deadline, key.clone())));
+            slot.deadline.into_iter().for_each(|deadline| self.deadlines.insert(deadline, key));
         }
         slot.version
     }
@@ -148,14 +170,11 @@ impl Kv {
     }
 
     fn size_after_adding(&self, key: &Bytes, more: &Bytes) -> usize {
-        self.get(key).0.map_or(0, <[u8]>::len) + more.len()
+        self.slot(key).map_or(0, |slot| slot.value().len()) + more.len()
     }
 
     fn append(&mut self, key: &Bytes, more: &Bytes) -> u64 {
-        let version = self.change(key, ChangeKind::Append(more.clone()), |slot| {
-            slot.value.extend_from_slice(more);
-            slot.digest.append(more);
-        });
+        let version = self.change(key, ChangeKind::Append(more.clone()), |slot| slot.append(more));
         if bug!(self, AppendDropsFlags) {
             self.edit(key, |slot| slot.flags = 0);
         }
@@ -164,7 +183,7 @@ impl Kv {
 
     fn prepend(&mut self, key: &Bytes, more: &Bytes) {
         self.change(key, ChangeKind::Prepend(more.clone()), |slot| {
-            slot.replace(&[more, &slot.value[..]].concat());
+            slot.replace(&[more, slot.value()].concat());
         });
     }
 
@@ -179,12 +198,14 @@ impl Kv {
     /// Removes a key. Returns whether the key existed.
     fn remove(&mut self, key: &Bytes, kind: ChangeKind) -> bool {
         let Some(slot) = self.map.remove(key) else { return false };
-        self.sum = self.sum.wrapping_sub(slot.digest(key));
+        self.totals.count(-1, key, &slot);
         if let Some(deadline) = slot.deadline {
-            self.deadlines.remove(&(deadline, key.clone()));
+            self.deadlines.remove(deadline, key);
         }
         if bug!(self, ExpiredKeyResurrects) && kind == ChangeKind::Expire {
-            self.map.insert(key.clone(), Slot { version: 0, deadline: None, ..slot });
+            let mut slot = slot;
+            (slot.version, slot.deadline) = (0, None);
+            self.map.insert(key.clone(), slot);
         }
         self.changes.record(key, 0, kind, self.config.change_log_bytes);
         true
@@ -193,33 +214,11 @@ impl Kv {
     fn cas(&mut self, key: &Bytes, expect: &Expect, new: &Bytes) -> KvReply {
         let (value, version) = self.get(key);
         let matches = match expect {
-            Expect::Value(expected) => value == expected.as_deref(),
+            Expect::Value(expected) => value == *expected,
             Expect::Version(expected) => version == *expected,
             Expect::Present => value.is_some() || bug!(self, UpdateCreatesKey),
         };
-        if matches {
-            self.put(key, new)
-        } else {
-            KvReply::CasFailed { value: value.map(Bytes::copy_from_slice), version }
-        }
-    }
-
-    /// Estimates the size of the store's snapshot in bytes, so that its buffer is allocated once
-    /// and not copied while it grows.
-    pub(crate) fn snapshot_capacity(&self) -> usize {
-        let slots = self.map.iter().map(|(key, slot)| key.len() + slot.value.len() + SLOT_OVERHEAD);
-        slots.sum::<usize>() + self.changes.bytes() as usize
-    }
-
-    /// Appends the snapshot of the store.
-    pub(crate) fn save(&self, bytes: &mut Vec<u8>) {
-        codec::put(bytes, &self.clock);
-        self.changes.save(bytes);
-        for (key, slot) in &self.map {
-            let deadline = if bug!(self, TtlNotInSnapshot) { None } else { slot.deadline };
-            let numbers = (slot.version, slot.revision, slot.value_revision, slot.flags);
-            codec::put(bytes, &(key, ByteSlice(&slot.value), numbers, deadline));
-        }
+        if matches { self.put(key, new) } else { KvReply::CasFailed { value, version } }
     }
 
     /// The first entries whose keys have this prefix and, if `after` is given, come after that key.
@@ -228,14 +227,13 @@ impl Kv {
         let (mut items, mut size) = (Vec::new(), 0);
         let start = match after {
             Some(after) if after >= prefix && bug!(self, ScanRepeatsLastKey) => {
-                Bound::Included(after)
+                Bound::Included(after.clone())
             }
-            Some(after) if after >= prefix => Bound::Excluded(after),
-            _ if bug!(self, ScanSkipsPrefixKey) => Bound::Excluded(prefix),
-            _ => Bound::Included(prefix),
+            Some(after) if after >= prefix => Bound::Excluded(after.clone()),
+            _ if bug!(self, ScanSkipsPrefixKey) => Bound::Excluded(prefix.clone()),
+            _ => Bound::Included(prefix.clone()),
         };
-        let entries = self.map.range::<Bytes, _>((start, Bound::Unbounded));
-        let matching = entries.take_while(|(key, _)| {
+        let matching = self.map.range(start).take_while(|(key, _)| {
             if bug!(self, ScanEndOverflows) {
                 prefix.split_last().is_none_or(|(last, rest)| {
                     key[..] < [rest, &[last.wrapping_add(1)]].concat()[..]
@@ -249,8 +247,8 @@ impl Kv {
             if items.len() >= room || size >= MAX_SCAN_BYTES {
                 return KvAnswer::Entries { items, more: true };
             }
-            size += key.len() + slot.value.len();
-            items.push((key.clone(), Bytes::copy_from_slice(&slot.value)));
+            size += key.len() + slot.value().len();
+            items.push((key, Bytes::copy_from_slice(slot.value())));
         }
         KvAnswer::Entries {
             more: if bug!(self, FullScanSaysMore) { items.len() >= limit } else { false },
@@ -259,13 +257,61 @@ impl Kv {
     }
 }
 
-/// Serializes a byte string as a whole. For a slice, serde gives the same result more slowly, byte
-/// by byte.
-struct ByteSlice<'a>(&'a [u8]);
+/// Snapshots, and the move of a store to another group.
+impl Kv {
+    /// Appends the state of the store, except for its rows.
+    pub(crate) fn save(&self, bytes: &mut Vec<u8>) {
+        codec::put(bytes, &(self.clock, self.totals, self.deadlines.first()));
+        self.changes.save(bytes);
+    }
 
-impl Serialize for ByteSlice<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(self.0)
+    /// Reads into an empty store what [`Kv::save`] has appended.
+    pub(crate) fn load(mut self, mut bytes: &[u8]) -> Result<Kv, Malformed> {
+        let first;
+        (self.clock, self.totals, first) = codec::take(&mut bytes)?;
+        self.deadlines.restore_first(first);
+        self.changes = ChangeLog::load(&mut bytes)?;
+        if bytes.is_empty() { Ok(self) } else { Err(Malformed) }
+    }
+
+    /// The encoded slots from this key on.
+    pub(crate) fn rows(&self, from: Bytes) -> impl Iterator<Item = (Bytes, Bytes)> {
+        self.map.encoded(Bound::Included(from))
+    }
+
+    /// The size of all [`Kv::rows`] in a stream.
+    pub(crate) fn size_of_rows(&self) -> u64 {
+        self.totals.bytes
+    }
+
+    /// Prepares a loaded store whose rows are not in this engine, for [`Kv::insert_row`].
+    pub(crate) fn forget_rows(&mut self) {
+        self.totals = Totals::default();
+        self.deadlines.restore_first(None);
+    }
+
+    /// Adds one of the [`Kv::rows`] of another store.
+    pub(crate) fn insert_row(&mut self, key: &[u8], row: &[u8]) -> Result<(), Malformed> {
+        let (key, slot) = (Bytes::copy_from_slice(key), Slot::decode(row)?);
+        if slot.version == 0 || self.map.get(&key).is_some() {
+            return Err(Malformed);
+        }
+        self.edit(&key, |empty| *empty = slot);
+        Ok(())
+    }
+
+    /// Decodes a row of a checkpoint of this store. `None` if the row is no key of this store.
+    ///
+    /// # Errors
+    /// [`Malformed`].
+    pub fn decode_row(&self, table: TableId, row: &[u8]) -> Result<Option<StoredKey>, Malformed> {
+        if table != self.map.id() {
+            return Ok(None);
+        }
+        let slot = Slot::decode(row)?;
+        let ttl_millis = slot.deadline.map(|deadline| self.remaining_millis(deadline));
+        let value = Bytes::copy_from_slice(slot.value());
+        Ok(Some(StoredKey { value, flags: slot.flags, ttl_millis }))
     }
 }
 
@@ -309,7 +355,7 @@ impl StateMachine for Kv {
         match query {
             KvQuery::Get { key } => {
                 let (value, version) = self.get(key);
-                KvAnswer::Value { value: value.map(Bytes::copy_from_slice), version }
+                KvAnswer::Value { value, version }
             }
             KvQuery::Scan { prefix, limit } => self.scan(prefix, None, *limit),
             KvQuery::ScanAfter { prefix, after, limit } => self.scan(prefix, Some(after), *limit),
@@ -326,25 +372,28 @@ impl StateMachine for Kv {
         bytes
     }
 
-    fn restore(config: &ServiceConfig, mut bytes: &[u8]) -> Result<Kv, Malformed> {
-        let (clock, changes) = (codec::take(&mut bytes)?, ChangeLog::load(&mut bytes)?);
-        let mut kv = Kv { clock, changes, ..Kv::new(config) };
-        while !bytes.is_empty() {
-            let (key, value, numbers, deadline): (Bytes, Bytes, _, _) = codec::take(&mut bytes)?;
-            let (version, revision, value_revision, flags) = numbers;
-            let (digest, value) = (AppendableDigest::of(&value), value.into());
-            let slot = Slot { value, digest, version, revision, value_revision, flags, deadline };
-            kv.sum = kv.sum.wrapping_add(slot.digest(&key));
-            kv.deadlines.extend(deadline.map(|deadline| (deadline, key.clone())));
-            if version == 0 || kv.map.insert(key, slot).is_some() {
-                return Err(Malformed);
-            }
+    fn restore(config: &ServiceConfig, bytes: &[u8]) -> Result<Kv, Malformed> {
+        Kv::new(config).load(bytes)
+    }
+
+    fn visit_tables(&mut self, visit: &mut dyn FnMut(&mut dyn AnyTable)) {
+        visit(&mut self.map);
+        if !bug!(self, TtlNotInSnapshot) {
+            visit(self.deadlines.table());
         }
-        Ok(kv)
+    }
+
+    fn verify_tables(&self) -> Result<(), Malformed> {
+        let (mut totals, mut deadlines) = (Totals::default(), Vec::new());
+        for (key, slot) in self.map.range(Bound::Unbounded) {
+            totals.count(1, &key, &slot);
+            deadlines.extend(slot.deadline.map(|deadline| (deadline, key)));
+        }
+        if totals == self.totals { self.deadlines.verify(deadlines) } else { Err(Malformed) }
     }
 
     fn digest(&self) -> u64 {
-        digest::mix(self.sum, digest::mix(self.clock, self.changes.digest()))
+        digest::mix(self.totals.digest, digest::mix(self.clock, self.changes.digest()))
     }
 
     fn check_size(command: &KvCommand) -> Result<(), TooLarge> {

@@ -83,11 +83,12 @@ fn the_map_agrees_with_a_naive_implementation() {
                 naive(&mut reference, &command),
                 "{command:?}"
             );
-            let entries: Vec<_> =
-                kv.iter().map(|(key, value, version)| (key.clone(), value, version)).collect();
+            let entries: Vec<_> = kv.iter().collect();
             let expected: Vec<_> = reference
                 .iter()
-                .map(|(key, (value, version))| (key.clone(), &**value, *version))
+                .map(|(key, (value, version))| {
+                    (key.clone(), Bytes::copy_from_slice(value), *version)
+                })
                 .collect();
             assert_eq!(entries, expected);
             assert_eq!((kv.len(), kv.is_empty()), (reference.len(), reference.is_empty()));
@@ -173,7 +174,7 @@ fn a_duplicate_changes_nothing_and_gets_the_same_reply() {
     assert_eq!(first, ApplyOutcome::Executed(Index(2), KvReply::Written { version: 1 }));
     let digest = replica.digest();
     assert_eq!((replica.apply(Index(3), &append), replica.digest()), (first, digest));
-    assert_eq!(replica.machine().get(b"a"), (Some(&b"x"[..]), 1));
+    assert_eq!(replica.machine().get(b"a"), (Some(bytes("x")), 1));
 }
 
 #[test]
@@ -188,7 +189,7 @@ fn truncated_snapshots_and_other_formats_are_rejected() {
         let cut = Replica::<Kv>::restore(config, config, Index(1), &whole[..length]);
         assert!(cut.is_err(), "{length} bytes of {}", whole.len());
     }
-    let other_format = [&[9], &whole[1..]].concat();
+    let other_format = [&whole[..8], &[9], &whole[9..]].concat();
     assert!(Replica::<Kv>::restore(config, config, Index(1), &other_format).is_err());
 }
 
@@ -289,7 +290,7 @@ fn size_limits_are_exact() {
     let (before, append) =
         (kv.clone(), KvCommand::Append { key: vec![0].into(), value: bytes("x") });
     assert!(matches!(kv.apply(Index(2), &append), KvReply::TooLarge(_)));
-    assert_eq!(kv, before);
+    assert_eq!((kv.digest(), kv.get(&[0])), (before.digest(), before.get(&[0])));
 }
 
 /// Retries an append. Returns the outcome of the retry, and the value after the retry. The log

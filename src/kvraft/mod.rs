@@ -32,7 +32,7 @@ pub use crate::rsm::{
 };
 pub use change_log::CHANGE_OVERHEAD;
 pub use clerk::{Clerk, Scanned};
-pub use machine::Kv;
+pub use machine::{Kv, StoredKey};
 pub use operation::{
     Expect, KvAnswer, KvCommand, KvQuery, KvReply, MAX_KEY, MAX_SCAN, MAX_SCAN_BYTES, MAX_VALUE,
 };

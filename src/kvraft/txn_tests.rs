@@ -8,6 +8,7 @@ use super::operation::{
 };
 use crate::rsm::config::ServiceConfig;
 use crate::rsm::machine::StateMachine;
+use crate::rsm::replica::through_snapshot;
 use bytes::Bytes;
 use kvapi::{
     ChangeKind, ChangePage, ClockTick, KeyGuard, MAX_BATCH_OPS, MAX_TTL_MILLIS, OpKind, OpResult,
@@ -83,7 +84,7 @@ fn counters_accept_only_their_own_form_and_stop_at_their_limits() {
         run(&mut kv, "k", OpKind::set(value.to_string()));
         assert_eq!(run(&mut kv, "k", kind).status, status, "{value:?}");
         let after = if let OpStatus::Counted(n) = status { n.to_string() } else { value.into() };
-        assert_eq!(kv.get(b"k").0, Some(after.as_bytes()));
+        assert_eq!(kv.get(b"k").0, Some(after.into()));
     }
 }
 
@@ -239,6 +240,10 @@ fn a_restored_store_equals_the_original() {
         run(&mut kv, rng.pick::<&str>(&["a", "b", "c"]), kind);
         let from = kv.clock();
         tick(&mut kv, from, from + rng.below(2) * 1_000);
-        assert_eq!(Kv::restore(&config, &kv.snapshot()).as_ref(), Ok(&kv));
+        let (restored, snapshot) = through_snapshot(&kv, config);
+        assert_eq!((restored.digest(), restored.clock_status()), (kv.digest(), kv.clock_status()));
+        assert_eq!(through_snapshot(&restored, config).1, snapshot);
+        // The next commands read their keys from the engine.
+        kv = restored;
     }
 }

@@ -1,6 +1,7 @@
 //! The settings of one server.
 
 use super::bugs::Bug;
+use super::snapshot::MAX_UNANSWERED;
 use super::types::Membership;
 use labrpc::NodeId;
 use std::time::Duration;
@@ -58,6 +59,18 @@ pub struct Config {
     /// proposals as busy. It also keeps no more entries than this for a follower that needs a
     /// snapshot.
     pub max_uncommitted: u64,
+    /// How many bytes of its latest entries a server keeps in memory even if a snapshot covers
+    /// them. A follower that lags by less needs no snapshot. Worthwhile if the state is large.
+    pub retained_bytes: u64,
+    /// How many bytes of entries a leader keeps in memory for a follower that receives a snapshot.
+    /// If more arrive meanwhile, the follower needs another one. `None`: `max_uncommitted` entries.
+    pub transfer_log_bytes: Option<u64>,
+    /// The number of heartbeats for which a leader continues a snapshot of which the follower has a
+    /// part, if the follower acknowledges no chunk. A large snapshot deserves more patience.
+    pub snapshot_patience: u32,
+    /// A follower accepts no entries while its service lags behind the commit index by more than
+    /// this many. Otherwise a slow follower would keep ever more entries in memory.
+    pub max_backlog: u64,
     /// Enables leases (thesis 6.4.1), and states the clock drift that they must tolerate.
     ///
     /// When a majority has answered a heartbeat, the leader has a lease: for a while, it answers
@@ -123,6 +136,10 @@ impl Config {
             chunk: 64 << 10,
             max_unapplied: 4_096,
             max_uncommitted: 16_384,
+            retained_bytes: 0,
+            transfer_log_bytes: None,
+            snapshot_patience: MAX_UNANSWERED,
+            max_backlog: u64::MAX,
             lease: None,
             bug: None,
         }

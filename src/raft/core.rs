@@ -35,6 +35,11 @@ pub enum Input {
         /// The message.
         message: Message,
     },
+    /// A message of the current leader arrived, which the driver passes on later or never.
+    LeaderIsAlive {
+        /// The sender.
+        leader: NodeId,
+    },
     /// The service proposes a command. The result is in [`Ready::proposals`].
     Propose {
         /// Chosen by the caller, to identify the result.
@@ -209,6 +214,7 @@ impl Raft {
         match input {
             Input::Timeout => self.on_timeout(),
             Input::Message { from, message } => self.on_message(from, message),
+            Input::LeaderIsAlive { leader } => self.follow_leader(self.term(), leader),
             Input::Propose { id, command } => self.on_propose(id, command),
             Input::Read { id } => self.on_read(id),
             Input::FollowerRead { id } => self.on_follower_read(id),

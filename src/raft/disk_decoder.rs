@@ -33,6 +33,8 @@ pub struct DecodedDisk {
     pub members: Option<Members>,
     /// The name of the newest log; empty if there is none.
     pub log: String,
+    /// Whether to leave the content of snapshots empty, because a service keeps it elsewhere.
+    skips_content: bool,
     /// The owner of the files.
     owner: String,
     /// The length of the log when it was sealed.
@@ -46,7 +48,16 @@ impl DecodedDisk {
     /// # Errors
     /// What is damaged, missing or wrong on this disk.
     pub fn read(disk: &dyn Directory, owner: &str) -> Result<DecodedDisk, String> {
-        let mut decoded = DecodedDisk { owner: owner.into(), ..DecodedDisk::default() };
+        DecodedDisk::read_with(disk, owner, false)
+    }
+
+    /// Like [`DecodedDisk::read`]. With `skips_content`, the content of snapshots stays empty.
+    pub(super) fn read_with(
+        disk: &dyn Directory,
+        owner: &str,
+        skips_content: bool,
+    ) -> Result<DecodedDisk, String> {
+        let mut decoded = DecodedDisk { owner: owner.into(), skips_content, ..Default::default() };
         if let Some(file) = disk.content(IDENTITY) {
             sealed_content(IDENTITY, &file, IDENTITY_SALT, owner)?;
         }
@@ -71,7 +82,9 @@ impl DecodedDisk {
         }
         decoded.position.expect_torn_tail(&decoded.log, &file)?;
         // Earlier records may name older snapshots, which are gone.
-        if let Some((index, term, content)) = &mut decoded.state.snapshot {
+        if let Some((index, term, content)) = &mut decoded.state.snapshot
+            && !skips_content
+        {
             *content = snapshot_content(disk, owner, *index, *term)?;
         }
         if !changes.is_empty() {
@@ -139,7 +152,7 @@ impl DecodedDisk {
                 }
             }
             DurableChange::Snapshot { index, term, content } => {
-                if let Some(disk) = disk {
+                if let Some(disk) = disk.filter(|_| !self.skips_content) {
                     *content = snapshot_content(disk, &self.owner, *index, *term)?;
                 }
                 let in_force = self.membership_at(*index, *term);
@@ -214,7 +227,8 @@ fn expect_identity(disk: &dyn Directory) -> Result<(), String> {
     }
 }
 
-fn snapshot_content(
+/// The content of a snapshot file.
+pub(crate) fn snapshot_content(
     disk: &dyn Directory,
     owner: &str,
     Index(index): Index,

@@ -11,17 +11,17 @@ use super::core::{Input, Raft, View};
 use super::mailbox::lock;
 use super::message::{InstallSnapshot, Message};
 use super::node::{Call, Delivery, DriverOptions, Shared};
-use super::ready::{
-    Apply, Outgoing, ProposeError, Ready, ReceivedChunk, SnapshotSource, SnapshotWrite, Write,
-};
+use super::ready::{Apply, Outgoing, ProposeError, Ready, Write};
+use super::snapshot_store::{PersistSteps, SnapshotStore};
 use super::storage;
 use super::types::{EntryId, Index, Role};
 use bytes::Bytes;
+use futures::FutureExt;
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
 use labrpc::persister::Persister;
 use labrpc::wal::Records;
-use labrpc::{DiskError, Env, Sleep, Time};
+use labrpc::{DiskError, Env, NodeId, Sleep, Time};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -61,14 +61,13 @@ pub(super) struct Driver {
     raft: Raft,
     shared: Arc<Shared>,
     disk: DiskState,
-    /// The bytes of all snapshots that the core may still need ([`Raft::needed_snapshots`]).
-    contents: BTreeMap<EntryId, Bytes>,
-    /// Snapshots of the service that are not written yet.
-    offered: BTreeMap<Index, Bytes>,
-    /// The chunks of the snapshot that is being received.
-    staged: Vec<u8>,
-    /// Snapshots that are received completely, but not written yet.
-    received: BTreeMap<EntryId, Bytes>,
+    snapshots: Box<dyn SnapshotStore>,
+    /// For each follower, the chunk that the store is reading, with its request.
+    reading: BTreeMap<NodeId, (InstallSnapshot, BoxFuture<'static, (Bytes, bool)>)>,
+    /// Completes when the store has room for another chunk from the leader.
+    receiving: Option<BoxFuture<'static, ()>>,
+    /// The latest chunk that has arrived while the store had no room.
+    waiting_chunk: Option<Input>,
     calls: PendingCalls,
     /// The version of the membership that the service sees.
     membership_version: u64,
@@ -93,7 +92,7 @@ impl Driver {
         raft: Raft,
         shared: Arc<Shared>,
         persister: Persister,
-        contents: BTreeMap<EntryId, Bytes>,
+        snapshots: Box<dyn SnapshotStore>,
         config: Config,
         options: DriverOptions,
         env: Env,
@@ -104,10 +103,10 @@ impl Driver {
             shared,
             options,
             disk: DiskState::Idle(Box::new(persister)),
-            contents,
-            offered: BTreeMap::new(),
-            staged: Vec::new(),
-            received: BTreeMap::new(),
+            snapshots,
+            reading: BTreeMap::new(),
+            receiving: None,
+            waiting_chunk: None,
             calls: PendingCalls::default(),
             membership_version: 0,
             applied: Index(0),
@@ -174,6 +173,11 @@ impl Driver {
         if applied > self.applied {
             self.applied = applied;
             self.raft.step(self.now, Input::Applied { index: applied });
+            count += 1;
+        }
+        self.poll_outgoing_chunks(context);
+        if let Some(chunk) = self.poll_waiting_chunk(context) {
+            self.step(chunk);
             count += 1;
         }
         while count < limit {
@@ -251,8 +255,39 @@ impl Driver {
         self.env.poll_recv(context).map(|incoming| {
             // Ignore a message that does not decode: its sender runs another version.
             let message = labgob::decode(&incoming.body).ok()?;
-            Some(Input::Message { from: incoming.from, message })
+            // The reply to a chunk asks for the next one. So a chunk that waits slows the leader to
+            // the speed of the disk.
+            let waits = self.receiving.is_some()
+                && matches!(&message, Message::InstallSnapshot(it) if it.term == self.raft.term());
+            let input = Input::Message { from: incoming.from, message };
+            if waits {
+                self.waiting_chunk = Some(input);
+                return Some(Input::LeaderIsAlive { leader: incoming.from });
+            }
+            Some(input)
         })
+    }
+
+    fn poll_waiting_chunk(&mut self, context: &mut Context<'_>) -> Option<Input> {
+        self.receiving.take_if(|room| room.as_mut().poll(context).is_ready()).map(drop)?;
+        self.waiting_chunk.take()
+    }
+
+    /// Sends the chunks that the store has read, unless their leadership has ended meanwhile.
+    fn poll_outgoing_chunks(&mut self, context: &mut Context<'_>) {
+        if self.reading.is_empty() {
+            return;
+        }
+        let View { role, term, .. } = self.raft.view();
+        for (to, (request, mut read)) in std::mem::take(&mut self.reading) {
+            if (role, term) != (Role::Leader, request.term) {
+                continue;
+            }
+            match read.as_mut().poll(context) {
+                Poll::Ready(content) => self.send_chunk(to, request, content),
+                Poll::Pending => _ = self.reading.insert(to, (request, read)),
+            }
+        }
     }
 
     fn poll_call(&mut self, context: &mut Context<'_>) -> Poll<Option<Input>> {
@@ -276,7 +311,7 @@ impl Driver {
                 Input::FollowerRead { id }
             }
             Call::Snapshot(index, content) => {
-                self.offered.insert(index, content);
+                self.snapshots.offer(index, content);
                 Input::Compact { index }
             }
             Call::ChangeMembership(change, caller) => {
@@ -292,7 +327,7 @@ impl Driver {
     fn carry_out(&mut self, mut ready: Box<Ready>) {
         self.env.emit_all(&ready.events);
         for chunk in ready.chunks.drain(..) {
-            self.stage(chunk);
+            self.receiving = self.snapshots.receive(chunk);
         }
         // Send before the write begins: the write may drop a snapshot that `send` still reads.
         for outgoing in ready.send.drain(..) {
@@ -319,44 +354,34 @@ impl Driver {
     }
 
     fn send(&mut self, outgoing: Outgoing) {
-        let (to, message) = match outgoing {
-            Outgoing::Message { to, message } => (to, message),
+        match outgoing {
+            Outgoing::Message { to, message } => self.send_message(to, &message),
             Outgoing::Chunk { to, term, snapshot, offset, length } => {
-                let content =
-                    self.contents.get(&snapshot.last).expect("the core needs this snapshot");
-                let size = content.len() as u64;
-                let (from, until) = (offset.min(size), offset.saturating_add(length).min(size));
-                let data = content.slice(from as usize..until as usize);
-                let done = until == size;
-                (
-                    to,
-                    Message::InstallSnapshot(InstallSnapshot {
-                        term,
-                        snapshot,
-                        offset,
-                        done,
-                        data,
-                    }),
-                )
+                let (last, data) = (snapshot.last, Bytes::new());
+                let request = InstallSnapshot { term, snapshot, offset, done: false, data };
+                // The core repeats a chunk with each heartbeat, even while the store reads it.
+                if self.reading.get(&to).is_some_and(|(reading, _)| *reading == request) {
+                    return;
+                }
+                let mut read = self.snapshots.read(last, offset, length);
+                match (&mut read).now_or_never() {
+                    Some(content) => self.send_chunk(to, request, content),
+                    None => _ = self.reading.insert(to, (request, read)),
+                }
             }
-        };
+        }
+    }
+
+    fn send_chunk(&mut self, to: NodeId, request: InstallSnapshot, (data, done): (Bytes, bool)) {
+        self.send_message(to, &Message::InstallSnapshot(InstallSnapshot { data, done, ..request }));
+    }
+
+    fn send_message(&mut self, to: NodeId, message: &Message) {
         // Encode into a reused buffer and copy the result: that needs only one allocation, of the
         // exact size, for each message.
         self.scratch.clear();
-        labgob::encode_into(&mut self.scratch, &message).expect("the settings limit each message");
+        labgob::encode_into(&mut self.scratch, message).expect("the settings limit each message");
         self.env.send(to, message.kind(), Bytes::copy_from_slice(&self.scratch));
-    }
-
-    fn stage(&mut self, chunk: ReceivedChunk) {
-        self.staged.truncate(if bug!(self, RestartKeepsChunks) {
-            usize::MAX
-        } else {
-            chunk.offset as usize
-        });
-        self.staged.extend_from_slice(&chunk.data);
-        if chunk.done {
-            self.received.insert(chunk.snapshot, std::mem::take(&mut self.staged).into());
-        }
     }
 
     fn deliver(&mut self, apply: &mut Vec<Apply>) {
@@ -368,8 +393,7 @@ impl Driver {
             let delivery = match item {
                 Apply::Entry(entry) => Delivery::Entry(entry),
                 Apply::Snapshot(meta) => {
-                    let content = self.contents.get(&meta.last).cloned();
-                    let content = content.expect("the core needs this snapshot");
+                    let content = self.snapshots.deliver(meta.last);
                     Delivery::Snapshot { meta, content }
                 }
             };
@@ -388,8 +412,10 @@ impl Driver {
         else {
             unreachable!("the core returns one write at a time");
         };
-        let snapshot = write.snapshot.as_ref();
-        let snapshot = snapshot.map(|snapshot| (snapshot.meta.last, self.content_of(snapshot)));
+        let snapshot = write.snapshot.as_ref().map(|snapshot| {
+            let needed: Vec<EntryId> = self.raft.needed_snapshots().collect();
+            self.snapshots.persist(snapshot, &needed)
+        });
         let mut records = storage::records(&write);
         let mut rewrites = false;
         if snapshot.is_some() {
@@ -413,24 +439,6 @@ impl Driver {
         };
         self.disk = DiskState::Busy(write.seq, job);
     }
-
-    /// The bytes of a snapshot that is about to be written. Drops all snapshots that the core no
-    /// longer needs.
-    fn content_of(&mut self, write: &SnapshotWrite) -> Bytes {
-        let content = match write.source {
-            SnapshotSource::Service(index) => self.offered.remove(&index),
-            SnapshotSource::Leader(last) => self.received.remove(&last),
-        };
-        let content = content.expect("the driver has passed this snapshot to the core");
-        let last = write.meta.last;
-        // The core has ignored or replaced all other snapshots.
-        self.offered.clear();
-        self.received.clear();
-        self.contents.insert(last, content.clone());
-        let needed: Vec<EntryId> = self.raft.needed_snapshots().collect();
-        self.contents.retain(|id, _| needed.contains(id));
-        content
-    }
 }
 
 /// Whether the core needs the exact time of this input. For all other inputs, the last reading of
@@ -441,8 +449,8 @@ impl Driver {
 /// old reading of the clock, this time could begin before the leader sent the heartbeat, and end
 /// before the lease.
 fn needs_clock(config: &Config, input: &Input) -> bool {
-    let is_timed =
-        matches!(input, Input::Read { .. } | Input::FollowerRead { .. } | Input::Message { .. });
+    let is_timed = matches!(input, Input::Read { .. } | Input::FollowerRead { .. })
+        || matches!(input, Input::Message { .. } | Input::LeaderIsAlive { .. });
     config.lease.is_some() && is_timed
 }
 
@@ -450,22 +458,22 @@ fn needs_clock(config: &Config, input: &Input) -> bool {
 /// log (§7). The old snapshot is deleted last.
 async fn store(
     mut persister: Box<Persister>,
-    snapshot: Option<(EntryId, Bytes)>,
+    snapshot: Option<PersistSteps>,
     records: Records,
     rewrites: bool,
 ) -> Written {
     let result = async {
-        let id = snapshot.as_ref().map(|(last, _)| storage::snapshot_id(*last));
-        if let (Some((_, content)), Some(id)) = (&snapshot, id) {
-            persister.write_snapshot(id, content).await?;
+        let (before, after) = snapshot.map(|steps| (steps.before, steps.after)).unzip();
+        if let Some(before) = before {
+            before.await?;
         }
         if rewrites {
             persister.rewrite(records.iter()).await?;
         } else {
             persister.append_and_sync(records.iter()).await?;
         }
-        if id.is_some() {
-            persister.remove_other_snapshots(id).await?;
+        if let Some(after) = after {
+            after.await?;
         }
         Ok(())
     };
@@ -479,7 +487,6 @@ mod tests {
     use crate::raft::config::Drift;
     use crate::raft::message::TimeoutNow;
     use crate::raft::types::Term;
-    use labrpc::NodeId;
 
     #[test]
     fn leases_need_the_time_at_which_a_read_or_a_message_arrives() {

@@ -33,7 +33,8 @@ use std::task::{Context, Poll};
 /// This repository's Raft, for the laboratory.
 pub struct ShardlabRaft;
 
-fn identity(node: NodeId) -> String {
+/// The owner of the files of a server.
+pub(crate) fn identity(node: NodeId) -> String {
     format!("raft {node}")
 }
 
@@ -93,11 +94,11 @@ impl SystemUnderTest for ShardlabRaft {
     }
 
     fn recover(&self, node: NodeId, disk: &dyn Directory) -> Result<Recovered, String> {
-        recover(node, disk).map(|(state, _)| state).map_err(|refused| refused.to_string())
+        recover(node, disk, false).map(|(state, _)| state).map_err(|refused| refused.to_string())
     }
 
     fn follow(self: Arc<Self>, node: NodeId) -> Box<dyn DiskTracker> {
-        Box::new(DiskFollower { node, decoded: DecodedDisk::default() })
+        Box::new(DiskFollower::new(node, false))
     }
 
     fn decodes_messages(&self) -> bool {
@@ -142,6 +143,7 @@ impl SystemUnderTest for ShardlabRaft {
             follower_reads: true,
             transactions: false,
             snapshot_digests: false,
+            engines: false,
             efficient: true,
         }
     }
@@ -212,13 +214,16 @@ impl Stream for Deliveries {
 // --- the disk
 
 /// The state that the server's own code recovers from a disk, and the membership in the snapshot.
-fn recover(
+/// With `skips_content`, the content of the snapshot stays empty.
+pub(crate) fn recover(
     node: NodeId,
     disk: &dyn Directory,
+    skips_content: bool,
 ) -> Result<(Recovered, Option<Members>), Box<dyn Error>> {
     let records = persister::read_records(disk, &identity(node))?.unwrap_or_default();
     let saved = Saved::recover(records.iter())?;
     let snapshot = match saved.snapshot.as_ref().map(|meta| meta.last) {
+        Some(last) if skips_content => Some((last.index, last.term, Bytes::new())),
         Some(last) => {
             let id = storage::snapshot_id(last);
             let content = persister::read_snapshot(disk, id, &identity(node))?;
@@ -248,9 +253,34 @@ fn content(payload: Payload) -> EntryPayload {
 }
 
 /// Follows the disk of one server with the independent decoder.
-struct DiskFollower {
+pub(crate) struct DiskFollower {
     node: NodeId,
-    decoded: DecodedDisk,
+    /// Whether to leave the content of snapshots empty.
+    skips_content: bool,
+    pub decoded: DecodedDisk,
+}
+
+impl DiskFollower {
+    pub fn new(node: NodeId, skips_content: bool) -> DiskFollower {
+        DiskFollower { node, skips_content, decoded: DecodedDisk::default() }
+    }
+
+    fn read(&self, disk: &DiskView<'_>) -> Result<DecodedDisk, String> {
+        DecodedDisk::read_with(disk, &identity(self.node), self.skips_content)
+    }
+
+    /// The state that the server must recover, if its own code finds the same.
+    pub fn expected_state(&self, disk: &DiskView<'_>) -> Result<Recovered, String> {
+        let read = (!self.decoded.is_current(disk)).then(|| self.read(disk)).transpose()?;
+        let decoded = read.as_ref().unwrap_or(&self.decoded);
+        let (state, members) = recover(self.node, disk, self.skips_content)
+            .map_err(|refused| format!("the server refuses an intact disk: {refused}"))?;
+        if state == decoded.state && members == decoded.members {
+            return Ok(state);
+        }
+        let (finds, holds) = (state.summary(), decoded.state.summary());
+        Err(format!("the server misreads its disk: it finds {finds}; the disk holds {holds}"))
+    }
 }
 
 impl DiskTracker for DiskFollower {
@@ -266,7 +296,7 @@ impl DiskTracker for DiskFollower {
             // A new snapshot file matters only when a record names it.
             DiskPart::Directory if self.decoded.has_newest_log(disk) => Ok(()),
             DiskPart::Directory | DiskPart::Everything => {
-                let found = DecodedDisk::read(disk, &identity(self.node))?;
+                let found = self.read(disk)?;
                 append_changes(&self.decoded.state, &found.state, changes);
                 self.decoded = found;
                 // A log is complete when it gets its name. Records follow later.
@@ -276,17 +306,7 @@ impl DiskTracker for DiskFollower {
     }
 
     fn expected(&self, disk: &DiskView<'_>) -> Result<DiskSummary, String> {
-        let is_current = self.decoded.is_current(disk);
-        let read = (!is_current).then(|| DecodedDisk::read(disk, &identity(self.node)));
-        let read = read.transpose()?;
-        let decoded = read.as_ref().unwrap_or(&self.decoded);
-        let (state, members) = recover(self.node, disk)
-            .map_err(|refused| format!("the server refuses an intact disk: {refused}"))?;
-        if state == decoded.state && members == decoded.members {
-            return Ok(state.summary());
-        }
-        let (finds, holds) = (state.summary(), decoded.state.summary());
-        Err(format!("the server misreads its disk: it finds {finds}; the disk holds {holds}"))
+        self.expected_state(disk).map(|state| state.summary())
     }
 }
 

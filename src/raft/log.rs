@@ -105,6 +105,15 @@ impl Log {
         slice
     }
 
+    /// The index before the last entries that take at most this many bytes of memory together.
+    pub fn before_last_bytes(&self, mut bytes: u64) -> Index {
+        let fits = |entry: &&Entry| {
+            let size = (size_of::<Entry>() + entry.payload.size()) as u64;
+            bytes.checked_sub(size).map(|rest| bytes = rest).is_some()
+        };
+        Index(self.last().index.0 - self.entries.iter().rev().take_while(fits).count() as u64)
+    }
+
     /// The index of the first entry that has the same term as the entry at `index`.
     pub fn first_of_term_at(&self, index: Index) -> Index {
         let term = self.term_at(index);

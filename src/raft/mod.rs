@@ -19,8 +19,10 @@
 //! 6. `driver` and [`Node`]: a running server, and the interface for its service.
 //! 7. [`storage`]: the log on disk.
 //!
-//! Everything except `node`, `driver`, `mailbox` and the laboratory's adapter `lab` is pure: the
-//! same inputs always give the same outputs. `disk_decoder` belongs to the laboratory too.
+//! `recovery` reads the log when a server starts, and `snapshot_store` keeps the content of
+//! snapshots. Everything except these two, `node`, `driver`, `mailbox` and the laboratory's adapter
+//! `lab` is pure: the same inputs always give the same outputs. `disk_decoder` belongs to the
+//! laboratory too.
 
 pub(crate) mod bugs;
 mod config;
@@ -40,8 +42,10 @@ mod progress;
 mod quorum;
 mod reads;
 pub mod ready;
+mod recovery;
 mod replication;
 mod snapshot;
+mod snapshot_store;
 mod stale_reads;
 pub mod state;
 pub mod storage;
@@ -60,6 +64,9 @@ pub use quorum::Quorum;
 pub use ready::{
     Apply, Outgoing, ProposeError, Ready, ReceivedChunk, SnapshotSource, SnapshotWrite, Write,
 };
+pub use recovery::Recovery;
+pub use snapshot::Incoming;
+pub use snapshot_store::{PersistSteps, SnapshotStore};
 pub use types::{
     Entry, EntryId, HardState, Index, Membership, Payload, Role, Saved, SnapshotMeta, Term,
 };

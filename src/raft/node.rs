@@ -4,18 +4,21 @@
 //! and a stream of entries to apply. Calls that the Raft core must process go into a queue, from
 //! which the [driver](super::driver) takes them.
 
-use super::bugs::{Bug, bug};
+use super::bugs::bug;
 use super::config::Config;
 use super::core::{Raft, View};
 use super::driver::Driver;
 use super::mailbox::{Mailbox, ReplyFuture, lock};
 use super::membership::MembershipChange;
 use super::ready::ProposeError;
+use super::recovery::Recovery;
+use super::snapshot::Incoming;
+use super::snapshot_store::{SnapshotStore, WholeSnapshots};
 use super::storage;
-use super::types::{Entry, EntryId, Index, Membership, Role, Saved, SnapshotMeta, Term};
+use super::types::{Entry, EntryId, Index, Membership, Role, SnapshotMeta, Term};
 use bytes::Bytes;
 use futures::channel::oneshot;
-use labrpc::persister::{Persister, RecoveryError};
+use labrpc::persister::RecoveryError;
 use labrpc::{Env, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -45,6 +48,9 @@ pub enum BootError {
     /// The log on the disk is intact, but a record does not decode or an entry is missing.
     #[error(transparent)]
     Unreadable(#[from] storage::Unreadable),
+    /// The log is intact, but the service cannot use the state that it keeps beside the log.
+    #[error("{0}")]
+    Service(String),
 }
 
 /// What the service must do next.
@@ -57,6 +63,7 @@ pub enum Delivery {
         /// The last entry that the snapshot covers, and the membership there.
         meta: SnapshotMeta,
         /// The bytes that a service passed to [`Node::snapshot`], here or on another server.
+        /// With a service's own store, what [`SnapshotStore::deliver`] returns.
         content: Bytes,
     },
 }
@@ -120,17 +127,27 @@ impl Node {
     /// # Errors
     /// [`BootError`], if the disk fails, or if the server must not use the files on it.
     pub async fn boot(env: Env, config: Config, options: DriverOptions) -> Result<Node, BootError> {
-        let bug = config.bug.and_then(Bug::in_persister);
-        let (mut persister, records) = Persister::open(env.disk(), &options.identity, bug).await?;
-        let saved = Saved::recover(records.iter())?;
-        let mut contents = BTreeMap::new();
-        if let Some(meta) = &saved.snapshot {
-            let content = persister.read_snapshot(storage::snapshot_id(meta.last)).await?;
-            contents.insert(meta.last, Bytes::from(content));
+        let recovery = Recovery::read(&env, config, options).await?;
+        let (files, mut contents) = (recovery.snapshots(), BTreeMap::new());
+        let last = recovery.saved.snapshot.as_ref().map(|meta| meta.last);
+        if let Some(last) = last {
+            contents.insert(last, Bytes::from(files.read(storage::snapshot_id(last)).await?));
         }
-        let kept = saved.snapshot.as_ref().map(|meta| storage::snapshot_id(meta.last));
-        persister.remove_other_snapshots(kept).await.map_err(RecoveryError::from)?;
-        let raft = Raft::new(config.clone(), saved, env.now(), env.rng("raft"));
+        files.remove_others(last.map(storage::snapshot_id)).await.map_err(RecoveryError::from)?;
+        let store = WholeSnapshots::new(recovery.config.clone(), files, contents);
+        Ok(Node::start_with(env, recovery, Box::new(store), None))
+    }
+
+    /// Starts a server whose snapshots are in `store`. The store must have the snapshot that the
+    /// log names. `incoming` is a snapshot of which the store has received a part before this boot.
+    pub fn start_with(
+        env: Env,
+        Recovery { config, options, persister, saved }: Recovery,
+        store: Box<dyn SnapshotStore>,
+        incoming: Option<Incoming>,
+    ) -> Node {
+        let mut raft = Raft::new(config.clone(), saved, env.now(), env.rng("raft"));
+        raft.volatile.incoming = incoming;
         // A peer that has forgotten its vote or its log must not take part (thesis 3.8).
         if !bug!(raft, OutdatedPeersHeard) {
             env.refuse_outdated_peers();
@@ -150,9 +167,9 @@ impl Node {
             leader_changes: AtomicU64::new(0),
         });
         let driver =
-            Driver::new(raft, shared.clone(), persister, contents, config, options, env.clone());
+            Driver::new(raft, shared.clone(), persister, store, config, options, env.clone());
         env.spawn(driver.run());
-        Ok(Node { me: env.id(), shared })
+        Node { me: env.id(), shared }
     }
 
     /// Appends a command to the log, if this server leads. Returns the id of the entry, which may

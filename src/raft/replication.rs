@@ -337,6 +337,11 @@ impl Raft {
         {
             return self.reply_to_append(from, request.round, conflict);
         }
+        // As if the request were lost: the leader sends the entries again after a heartbeat.
+        let backlog = self.volatile.commit_index.0.saturating_sub(self.volatile.last_applied.0);
+        if backlog > self.config.max_backlog && !request.entries.is_empty() {
+            return;
+        }
         // Rules 3 and 4 (§5.3): delete conflicting entries, append new ones.
         let match_index = Index(request.prev_log.index.0 + request.entries.len() as u64);
         self.append_entries(request.entries);

@@ -15,7 +15,7 @@ use labrpc::{Event, NodeId};
 /// follower sends no reply for this long, the leader stops keeping entries for the follower. If the
 /// follower acknowledges no chunk for this long, the leader starts again with a newer snapshot, if
 /// there is one.
-const MAX_UNANSWERED: u32 = 20;
+pub(super) const MAX_UNANSWERED: u32 = 20;
 
 /// A snapshot that a leader is sending to this server.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -71,11 +71,16 @@ impl Raft {
         let patience = self.config.heartbeat * MAX_UNANSWERED;
         let is_alive = |progress: &&Progress| leads && self.now < progress.last_contact + patience;
         // A follower that falls too far behind will need a newer snapshot anyway.
-        let is_close = |index: &Index| last.0.saturating_sub(index.0) < self.config.max_uncommitted;
+        let log = &self.persistent.log;
+        let is_close = |index: &Index| match self.config.transfer_log_bytes {
+            Some(bytes) => *index >= log.before_last_bytes(bytes),
+            None => last.0.saturating_sub(index.0) < self.config.max_uncommitted,
+        };
         let followers = self.leader.progress.values().filter(is_alive);
         let kept_after = followers.filter_map(Progress::keeps_after).filter(is_close).min();
         let covered = self.persistent.durable_snapshot.last.index;
-        let index = kept_after.map_or(covered, |kept| kept.min(covered));
+        let retained_after = log.before_last_bytes(self.config.retained_bytes);
+        let index = kept_after.map_or(covered, |kept| kept.min(covered)).min(retained_after);
         if let Some(last) = self.persistent.log.id_at(index) {
             self.persistent.log.compact(if bug!(self, BoundaryTermWrong) {
                 EntryId { index, ..EntryId::ZERO }
@@ -141,9 +146,10 @@ impl Raft {
         self.outbox.send_now(peer, Message::AppendEntries(heartbeat));
         let latest = self.persistent.durable_snapshot.last;
         let Some(progress) = self.leader.progress.get_mut(&peer) else { return };
-        let Mode::Snapshot { snapshot, unanswered, .. } = &mut progress.mode else { return };
+        let Mode::Snapshot { snapshot, offset, unanswered } = &mut progress.mode else { return };
         *unanswered = unanswered.saturating_add(1);
-        if *unanswered < MAX_UNANSWERED || snapshot.last == latest {
+        let patience = if *offset > 0 { self.config.snapshot_patience } else { MAX_UNANSWERED };
+        if *unanswered < patience || snapshot.last == latest {
             return self.send_chunk(peer);
         }
         // Start again with the latest snapshot, and compact the entries that were kept for the old

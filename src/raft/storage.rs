@@ -108,7 +108,8 @@ impl Saved {
         self.entries.last().map_or(self.base(), |entry| entry.id)
     }
 
-    fn base(&self) -> EntryId {
+    /// The last entry that the snapshot covers; [`EntryId::ZERO`] if there is none.
+    pub fn base(&self) -> EntryId {
         self.snapshot.as_ref().map_or(EntryId::ZERO, |meta| meta.last)
     }
 

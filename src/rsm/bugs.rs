@@ -361,8 +361,89 @@ bugs! { ($) rsm OF_REQUESTS
         directed: ("kv-stale-read-after-a-restart", "stale-read"),
     }
 
-    ; OF_RECONCILER
-    // Only services with background work can have these.
+    // The state engine.
+
+    /// A checkpoint commits the rows first and the applied index afterwards. After a crash between
+    /// the two, the server applies entries to a state that already includes them.
+    AppliedIndexOutsideBatch = "applied-index-outside-batch" {
+        layer: Service,
+        difficulty: (Easy, because "every checkpoint leaves a wrong state on the disk for a moment"),
+        rule: "thesis 5.2: the last applied index is stored atomically with the state",
+        directed: ("kv-power-failure-in-a-checkpoint", "snapshot-matches-log"),
+    }
+    /// A checkpoint commits the rows and the applied index first, and the sessions afterwards.
+    /// After a crash between the two, the server has forgotten commands that it has executed.
+    SessionsOutsideBatch = "sessions-outside-batch" {
+        layer: Service,
+        difficulty: (Easy, because "every checkpoint leaves a wrong state on the disk for a moment"),
+        rule: "thesis 6.3: sessions are part of the state",
+        directed: ("kv-power-failure-in-a-checkpoint", "snapshot-matches-log"),
+    }
+    /// A server compacts its log when a checkpoint begins, not when it is durable.
+    CompactionBeforeCommit = "compaction-before-commit" {
+        layer: Service,
+        difficulty: (Easy, because "the log is often faster than the engine"),
+        rule: "thesis 5.2: entries are discarded only when their effects are on the disk",
+        directed: ("kv-power-failure-in-a-checkpoint", "recovery"),
+    }
+    /// While the engine commits a batch, reads see the previous checkpoint without that batch.
+    ReadsMissOpenBatch = "reads-miss-open-batch" {
+        layer: Service,
+        difficulty: (Easy, because "one command during a commit shows the bug"),
+        rule: "§2: a command sees the effects of all earlier ones",
+        directed: ("kv-commands-during-a-checkpoint", "reply-matches-log"),
+    }
+    /// A server starts with the state of its engine, but at the start of its log. It applies the
+    /// entries between the two a second time.
+    ReplayTwice = "replay-twice" {
+        layer: Service,
+        difficulty: (Medium, because "the server must crash between a checkpoint and the compaction \
+            of its log"),
+        rule: "thesis 3.8: a persistent state machine also persists its last applied index",
+        directed: ("kv-crash-before-compaction", "recovery"),
+    }
+    /// A leader reads each chunk of a snapshot from its latest checkpoint, not from the one with
+    /// which the transfer began.
+    ViewNotPinned = "view-not-pinned" {
+        layer: Service,
+        difficulty: (Medium, because "the leader must take a checkpoint during a transfer"),
+        rule: "§7: a snapshot is the state at one index",
+        directed: ("kv-snapshot-sent-under-load", "snapshot-matches-log"),
+    }
+    /// A follower has received a part of one snapshot when another one begins. It continues with
+    /// the same file, so keys that were deleted meanwhile come back.
+    PartialSnapshotKept = "partial-snapshot-kept" {
+        layer: Service,
+        difficulty: (Medium, because "a key must be deleted between two transfers"),
+        rule: "Figure 13, rule 2: the first chunk creates a new file",
+        directed: ("kv-snapshot-replaced-in-transit", "snapshot-matches-log"),
+    }
+    /// A follower renames the file of a received snapshot, and compacts its log before the new name
+    /// is durable.
+    SwitchBeforeSync = "switch-before-sync" {
+        layer: Service,
+        difficulty: (Easy, because "every installed snapshot is at risk for a moment"),
+        rule: "Figure 13, rule 5: save the snapshot file before discarding the log",
+        directed: ("kv-snapshot-sent-under-load", "recovery"),
+    }
+    /// A follower installs a snapshot, but continues to read rows from its previous checkpoint.
+    CacheKeptOverInstall = "cache-kept-over-install" {
+        layer: Service,
+        difficulty: (Easy, because "the next command for a changed key shows the bug"),
+        rule: "Figure 13, rule 8: the snapshot replaces the whole state",
+        directed: ("kv-snapshot-sent-under-load", "state-digest"),
+    }
+
+    ; OF_SHARDS
+    // Only services with background work and several tables can have these.
+
+    /// The engine keeps the rows of a table that the state no longer has.
+    DroppedTableStays = "dropped-table-stays" {
+        layer: Service,
+        difficulty: (Easy, because "every checkpoint after a deletion shows the bug"),
+        rule: "the course, challenge 1: a group deletes the shards that it no longer owns",
+        directed: none,
+    }
 
     /// A leader applies the service's background work to its own state at once, without a log
     /// entry, so no other replica learns of it (§2: replicas process the same commands in the same

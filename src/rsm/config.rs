@@ -15,6 +15,39 @@ pub enum Reads {
     ThroughLog,
 }
 
+/// Where a server keeps the rows of its state. The servers of a group need not agree, and a server
+/// converts its files when it starts with the other engine.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum EngineKind {
+    /// [`crate::engine::MemoryEngine`]. Each checkpoint is written to a new snapshot file.
+    #[default]
+    Memory,
+    /// [`crate::engine::DiskEngine`]. A checkpoint writes only what has changed.
+    Disk,
+}
+
+/// The settings of a server's engine.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct EngineConfig {
+    pub kind: EngineKind,
+    /// The size of the page cache of [`EngineKind::Disk`].
+    pub cache_bytes: u64,
+    /// With [`EngineKind::Disk`], a checkpoint begins when the changes since the last one take this
+    /// much memory. If the last one is still being committed, the server stops applying entries
+    /// until it is done. A server that receives a snapshot commits it in parts of this size.
+    pub buffer_bytes: u64,
+    /// The bytes per second at which a server sends snapshots, to all receivers together. `None`:
+    /// no limit.
+    pub transfer_rate: Option<u64>,
+}
+
+impl Default for EngineConfig {
+    fn default() -> EngineConfig {
+        let (cache_bytes, buffer_bytes) = (128 << 20, 32 << 20);
+        EngineConfig { kind: EngineKind::Memory, cache_bytes, buffer_bytes, transfer_rate: None }
+    }
+}
+
 /// The settings of one server of a service.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ServiceConfig {
@@ -22,10 +55,12 @@ pub struct ServiceConfig {
     /// log entry of the registration contains the leader's value of this setting, so all servers
     /// evict the same session.
     pub max_sessions: u64,
-    /// Take a snapshot when the log since the last one exceeds both this many bytes and the size of
-    /// that snapshot. The amortized cost per command is then constant, whatever the size of the log
-    /// or the state (thesis 5.1.2). `None`: never.
+    /// Take a checkpoint when the log since the last one exceeds both this many bytes and what that
+    /// checkpoint had to write in any case: the whole state, or with [`EngineKind::Disk`] its head.
+    /// The amortized cost per command is then constant, whatever the size of the log or the state
+    /// (thesis 5.1.2). `None`: the size of the log causes no checkpoints.
     pub snapshot_after: Option<u64>,
+    pub engine: EngineConfig,
     pub reads: Reads,
     /// The maximum number of queries that wait for a read index. At this number, the server rejects
     /// further ones as busy.
@@ -41,6 +76,7 @@ impl Default for ServiceConfig {
         ServiceConfig {
             max_sessions: 4_096,
             snapshot_after: Some(1 << 20),
+            engine: EngineConfig::default(),
             reads: Reads::ReadIndex,
             max_waiting_reads: 16_384,
             change_log_bytes: 0,

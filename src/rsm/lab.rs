@@ -3,9 +3,13 @@
 //! The servers are Raft peers that manage their state and take their snapshots themselves. The
 //! laboratory compares two snapshots by the digests of their states.
 
+mod disk;
+
+use self::disk::{ServiceDisk, SnapshotReader};
+use super::message::EXPORT;
 use super::{
-    Consistency, Failure, Kinds, Malformed, Observation, Observer, Reads, RetryPolicy,
-    ServiceConfig, Staleness,
+    Consistency, EngineConfig, EngineKind, Failure, Kinds, Malformed, Observation, Observer, Reads,
+    RetryPolicy, ServiceConfig, Staleness,
 };
 use crate::raft::lab::{self as raft_lab, ShardlabRaft};
 use crate::raft::{self, BootError, Drift, DriverOptions, Node, Payload};
@@ -13,15 +17,14 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::pending;
 use labrpc::persister::Directory;
-use labrpc::sim::DiskView;
 use labrpc::{Direction, Env, Index, Kind, Members, NodeId, Term, Time};
 use sim::oracle::ServiceSnapshot;
-use sim::plan::{Knobs, ReadMode};
+use sim::plan::{Engines, Knobs, ReadMode};
 use sim::shard::ControllerSystem;
 use sim::system::kv::{CallError, ClerkReply, KvSystem, ReplicaReply};
 use sim::system::{
-    Booted, BugInfo, Capabilities, DiskPart, DiskSummary, DiskTracker, DurableChange, MessageClass,
-    MessageSummary, PeerSetup, RaftPeer, Recovered, ServiceEvent, ServiceObserver, SystemUnderTest,
+    Booted, BugInfo, Capabilities, DiskTracker, MessageClass, MessageSummary, PeerSetup, RaftPeer,
+    Recovered, ServiceEvent, ServiceObserver, SystemUnderTest,
 };
 use std::sync::Arc;
 
@@ -85,15 +88,12 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
     }
 
     fn recover(&self, node: NodeId, disk: &dyn Directory) -> Result<Recovered, String> {
-        let mut recovered = ShardlabRaft.recover(node, disk)?;
-        if let Some((index, _, content)) = &mut recovered.snapshot {
-            *content = comparable_snapshot::<S>(*index, content);
-        }
-        Ok(recovered)
+        let (log, _) = raft_lab::recover(node, disk, true).map_err(|error| error.to_string())?;
+        SnapshotReader::new(node, Some(comparable_snapshot::<S>)).complete(log, disk)
     }
 
     fn follow(self: Arc<Self>, node: NodeId) -> Box<dyn DiskTracker> {
-        Box::new(SnapshotConverter(Arc::new(ShardlabRaft).follow(node), comparable_snapshot::<S>))
+        Box::new(ServiceDisk::new(node, comparable_snapshot::<S>))
     }
 
     fn decodes_messages(&self) -> bool {
@@ -101,7 +101,8 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
     }
 
     fn decode(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
-        let is_raft = !S::CLIENT_KINDS.contains(&kind) && !S::GROUP_KINDS.contains(&kind);
+        let others = [S::CLIENT_KINDS, S::GROUP_KINDS, &[EXPORT]];
+        let is_raft = !others.iter().any(|kinds| kinds.contains(&kind));
         if is_raft { ShardlabRaft.decode(kind, direction, body) } else { None }
     }
 
@@ -116,7 +117,8 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
     fn capabilities(&self) -> Capabilities {
         let (groups, transactions) = (S::HAS_GROUPS, self.as_kv().is_some());
         let raft = ShardlabRaft.capabilities();
-        Capabilities { own_state: true, snapshot_digests: true, groups, transactions, ..raft }
+        let (own_state, snapshot_digests, engines) = (true, true, true);
+        Capabilities { own_state, snapshot_digests, engines, groups, transactions, ..raft }
     }
 
     fn digest_of_snapshot(&self, content: &[u8]) -> Option<u64> {
@@ -139,13 +141,33 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
 /// The range of clock rates in the scenarios with leases, in parts per million.
 const DRIFT: Drift = Drift { slowest: 800_000, fastest: 1_200_000 };
 
+/// [`raft::Config::max_backlog`] with the disk engine: so small that runs reach it.
+const MAX_BACKLOG: u64 = 20;
+
 /// The settings of a server. Bugs of the service are not planted yet.
-pub fn config(setup: &PeerSetup) -> (raft::Config, DriverOptions, ServiceConfig) {
+pub fn config(env: &Env, setup: &PeerSetup) -> (raft::Config, DriverOptions, ServiceConfig) {
     let knobs = &setup.knobs;
     let mut raft = raft_lab::config(setup);
     raft.lease = (knobs.reads == ReadMode::Lease).then_some(DRIFT);
     let defaults = ServiceConfig::default();
+    let is_on_disk = match knobs.engines {
+        Engines::Memory => false,
+        Engines::Disk => true,
+        Engines::Alternating => (setup.me.0 + env.boot().0).is_multiple_of(2),
+    };
+    let engine = EngineConfig {
+        kind: if is_on_disk { EngineKind::Disk } else { EngineKind::Memory },
+        cache_bytes: knobs.cache_bytes.into(),
+        buffer_bytes: knobs.buffer_bytes.into(),
+        transfer_rate: knobs.transfer_rate.map(u64::from),
+    };
+    raft.retained_bytes = knobs.retained_log_bytes.into();
+    raft.transfer_log_bytes = (raft.retained_bytes > 0).then_some(2 * raft.retained_bytes);
+    if is_on_disk {
+        raft.max_backlog = MAX_BACKLOG;
+    }
     let service = ServiceConfig {
+        engine,
         max_sessions: knobs.max_sessions.into(),
         snapshot_after: knobs.snapshot_bytes.map(u64::from),
         reads: if knobs.reads == ReadMode::Log || !knobs.noop {
@@ -231,31 +253,6 @@ fn comparable_snapshot<S: LabService>(index: Index, content: &[u8]) -> Bytes {
     labgob::encode(&ServiceSnapshot { index, digest, ballast })
         .expect("it is hardly larger than the original")
         .into()
-}
-
-/// Follows the disk of a Raft peer and converts the snapshots that it reports.
-struct SnapshotConverter(Box<dyn DiskTracker>, fn(Index, &[u8]) -> Bytes);
-
-impl DiskTracker for SnapshotConverter {
-    fn changed(
-        &mut self,
-        disk: &DiskView<'_>,
-        what: DiskPart<'_>,
-        changes: &mut Vec<DurableChange>,
-    ) -> Result<(), String> {
-        let known = changes.len();
-        let outcome = self.0.changed(disk, what, changes);
-        for change in &mut changes[known..] {
-            if let DurableChange::Snapshot { index, content, .. } = change {
-                *content = (self.1)(*index, content);
-            }
-        }
-        outcome
-    }
-
-    fn expected(&self, disk: &DiskView<'_>) -> Result<DiskSummary, String> {
-        self.0.expected(disk)
-    }
 }
 
 /// A server of a service. The service consumes the deliveries of Raft and takes the snapshots.

@@ -1,6 +1,8 @@
 //! The interface of a service: a state, and commands that change it.
 
 use super::sessions::{ApplyOutcome, SessionId};
+use crate::engine::table::AnyTable;
+pub use crate::engine::types::Malformed;
 use labrpc::{Event, Index};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -102,14 +104,29 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
         false
     }
 
-    /// Encodes the whole state.
+    /// Encodes the whole state, except for the rows of its [tables](StateMachine::visit_tables).
     fn snapshot(&self) -> Vec<u8>;
 
-    /// Decodes a state that [`StateMachine::snapshot`] encoded.
+    /// Decodes a state that [`StateMachine::snapshot`] encoded. Its tables get their rows
+    /// afterwards.
     ///
     /// # Errors
     /// [`Malformed`], if the bytes are not a snapshot of this version.
     fn restore(settings: &Self::Settings, bytes: &[u8]) -> Result<Self, Malformed>;
+
+    /// Calls `visit` for each [`crate::engine::Table`] of the state. The server keeps their rows in
+    /// its engine, and removes a table from the engine when it is no longer visited. A state that
+    /// is always small needs no tables.
+    fn visit_tables(&mut self, _visit: &mut dyn FnMut(&mut dyn AnyTable)) {}
+
+    /// Reads all rows, and compares them with what the rest of the state says about them, such as
+    /// their digest.
+    ///
+    /// # Errors
+    /// [`Malformed`], if they differ.
+    fn verify_tables(&self) -> Result<(), Malformed> {
+        Ok(())
+    }
 
     /// A digest that is equal for equal states, whatever commands led to them.
     fn digest(&self) -> u64;
@@ -122,11 +139,6 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
         Ok(())
     }
 }
-
-/// The bytes are not a valid snapshot of this version.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("not a valid snapshot: it is damaged or was written by another version")]
-pub struct Malformed;
 
 /// A request exceeds a limit, in bytes or in items. The request has no effect.
 #[derive(

@@ -2,9 +2,14 @@
 
 use super::machine::TooLarge;
 use super::sessions::SessionId;
+use crate::raft::types::SnapshotMeta;
+use bytes::Bytes;
 use labrpc::{Index, Kind, NodeId};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
+
+/// The message kind of [`Request::Export`], for every service.
+pub const EXPORT: Kind = Kind::new("export");
 
 /// A client's request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -29,6 +34,9 @@ pub enum Request<C, Q> {
     LocalRead(Q),
     /// Run a query on this server, whether it leads or not.
     ReplicaQuery { consistency: Consistency, query: Q },
+    /// Read a chunk of a checkpoint, for a backup or for a damaged server. At offset 0, the server
+    /// chooses a checkpoint that covers `index`. Later chunks name the index of that checkpoint.
+    Export { index: Index, offset: u64 },
 }
 
 /// What the answer of any server to a query promises.
@@ -90,6 +98,19 @@ pub enum Response<R, A> {
         age_millis: u64,
         answer: A,
     },
+    /// The answer to [`Request::Export`]. Other answers are `Busy` while the server has no such
+    /// checkpoint yet, and `Expired` when it no longer has it.
+    Exported(Box<ExportedChunk>),
+}
+
+/// A part of the [stream](crate::engine::stream) of a checkpoint.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ExportedChunk {
+    pub snapshot: SnapshotMeta,
+    pub offset: u64,
+    pub data: Bytes,
+    /// Whether this is the last chunk.
+    pub done: bool,
 }
 
 /// The answer of any server to a query.
@@ -148,6 +169,7 @@ impl Kinds {
             Request::Register { .. } => self.register,
             Request::Operate { .. } | Request::ApplyIdempotent(_) => self.operate,
             Request::Query(_) | Request::LocalRead(_) | Request::ReplicaQuery { .. } => self.query,
+            Request::Export { .. } => EXPORT,
         }
     }
 }

@@ -13,17 +13,20 @@
 //! * `pending_replies`: the requests that wait for a command, so that all retries share one log
 //!   entry;
 //! * `server`: the driver between a replica, its [`crate::raft::Node`] and its clients;
+//! * `storage`: the checkpoints of a server, which are Raft's snapshots;
+//! * `download`: reads a checkpoint from a server, for a backup or a repair;
 //! * `reconciler`: [`Reconciler`], background work of the leader;
 //! * `clerk`: the client, which finds the leader and retries;
 //! * `servers`: [`SharedServers`], the shared list of a service's addresses.
 //!
-//! Only `server`, `servers`, `reconciler`, `clerk` and the laboratory's adapter `lab` do I/O or
-//! hold locks. The other files are pure.
+//! Only `server`, `storage`, `download`, `servers`, `reconciler`, `clerk` and the laboratory's
+//! adapter `lab` do I/O or hold locks. The other files are pure.
 
 pub(crate) mod bugs;
 pub mod clerk;
 pub(crate) mod config;
 pub mod digest;
+pub mod download;
 #[cfg(feature = "sim")]
 pub mod lab;
 pub(crate) mod machine;
@@ -36,10 +39,11 @@ pub mod server;
 pub mod servers;
 pub(crate) mod sessions;
 pub mod snapshot_codec;
+pub mod storage;
 
 pub use bugs::Bug;
 pub use clerk::{Failure, RetryPolicy, ServiceClerk};
-pub use config::{Reads, ServiceConfig};
+pub use config::{EngineConfig, EngineKind, Reads, ServiceConfig};
 pub use machine::{Malformed, StateMachine, TooLarge};
 pub use message::{Consistency, Kinds, ReplicaAnswer, Request, Response, Staleness};
 pub use observation::{Observation, Observer};

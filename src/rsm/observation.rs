@@ -31,11 +31,11 @@ pub enum Observation<'a> {
         index: Index,
         digest: u64,
     },
-    /// The replica took a snapshot.
+    /// The replica began a checkpoint.
     Snapshot {
-        /// The last entry that the snapshot covers.
+        /// The last entry that the checkpoint covers.
         index: Index,
-        content: &'a Bytes,
+        digest: u64,
     },
 }
 

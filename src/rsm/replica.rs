@@ -5,11 +5,18 @@ use super::config::ServiceConfig;
 use super::digest;
 use super::machine::{Malformed, StateMachine};
 use super::sessions::{ApplyOutcome, DedupResult, SessionId, Sessions};
-use labrpc::{Event, Index};
+use crate::engine::memory;
+use crate::engine::stream::Encoder;
+use crate::engine::types::{Batch, Checkpoint, Label};
+use crate::engine::view::ReadView;
+use bytes::Bytes;
+use labrpc::{Event, Index, Term};
 use serde::{Deserialize, Serialize};
+use std::ops::Bound;
+use std::sync::Arc;
 
-/// The version of the snapshot format, stored in the first byte.
-const FORMAT: u8 = 3;
+/// The version of the snapshot format, stored in the first byte of the head.
+const FORMAT: u8 = 4;
 
 /// The content of a log entry that the service has created.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -43,13 +50,23 @@ pub struct Replica<M: StateMachine> {
     sessions: Sessions<M::Reply>,
     /// The index of the last applied entry.
     applied: Index,
+    /// The view that the tables of the machine read.
+    view: ReadView,
 }
 
 impl<M: StateMachine> Replica<M> {
     /// The state before the first log entry.
     pub fn new(config: ServiceConfig, settings: M::Settings) -> Replica<M> {
         let machine = M::new(&settings);
-        Replica { config, settings, machine, sessions: Sessions::new(config), applied: Index(0) }
+        let sessions = Sessions::new(config);
+        Replica {
+            config,
+            settings,
+            machine,
+            sessions,
+            applied: Index(0),
+            view: ReadView::default(),
+        }
     }
 
     pub fn settings(&self) -> &M::Settings {
@@ -153,17 +170,93 @@ impl<M: StateMachine> Replica<M> {
         digest::mix(self.machine.digest(), self.sessions.digest())
     }
 
-    /// Encodes the whole state.
-    pub fn snapshot(&self) -> Vec<u8> {
+    // --- checkpoints
+
+    /// The rows that the state reads. [`ReadView::check`] tells whether the state is still correct.
+    pub fn view(&self) -> &ReadView {
+        &self.view
+    }
+
+    /// Moves all changes since the last call into a batch for the engine. `term` is the term of the
+    /// last applied entry. The state reads them from the batch until [`Replica::attach`].
+    pub fn take_batch(&mut self, term: Term) -> Arc<Batch> {
+        let label = Label { index: self.applied, term, received: None };
+        let dropped = if bug!(self, DroppedTableStays) { Vec::new() } else { self.view.tables() };
+        let mut batch = Batch { label, head: Some(self.head()), dropped, ..Batch::default() };
+        self.machine.visit_tables(&mut |table| {
+            if let (false, Ok(at)) = (table.is_new(), batch.dropped.binary_search(&table.id())) {
+                batch.dropped.remove(at);
+            }
+            table.move_changes(&mut batch);
+        });
+        let batch = Arc::new(batch);
+        if !bug!(self, ReadsMissOpenBatch) {
+            self.view = self.view.with(batch.clone());
+        }
+        self.machine.visit_tables(&mut |table| table.attach(&self.view));
+        batch
+    }
+
+    /// The engine has committed the last batch, with this result.
+    pub fn attach(&mut self, view: &ReadView) {
+        self.view = view.clone();
+        // A table that was created meanwhile is not part of this checkpoint.
+        self.machine.visit_tables(&mut |table| {
+            if !table.is_new() {
+                table.attach(view);
+            }
+        });
+    }
+
+    /// Encodes the state without the rows of its tables.
+    fn head(&self) -> Bytes {
         let mut header = vec![FORMAT, M::TAG];
         self.sessions.save(&mut header);
         // The state can be large, and a second buffer would cost more than moving it.
         let mut bytes = self.machine.snapshot();
         bytes.splice(..0, header);
-        bytes
+        bytes.into()
     }
 
-    /// Decodes a snapshot that was taken at `index`.
+    /// The state in a checkpoint. Reads none of its rows.
+    ///
+    /// # Errors
+    /// [`Malformed`], if the checkpoint belongs to another service or version.
+    pub fn open(
+        config: ServiceConfig,
+        settings: M::Settings,
+        Checkpoint { label, head, view }: &Checkpoint,
+    ) -> Result<Replica<M>, Malformed> {
+        let ([format, tag], mut rest) = head.split_first_chunk().ok_or(Malformed)?;
+        if (*format, *tag) != (FORMAT, M::TAG) {
+            return Err(Malformed);
+        }
+        let sessions = Sessions::load(config, &mut rest)?;
+        let mut machine = M::restore(&settings, rest)?;
+        machine.visit_tables(&mut |table| table.attach(view));
+        Ok(Replica {
+            config,
+            settings,
+            machine,
+            sessions,
+            applied: label.index,
+            view: view.clone(),
+        })
+    }
+
+    // --- whole snapshots, for tests and tools
+
+    /// Encodes the whole state as a [stream](crate::engine::stream).
+    pub fn snapshot(&mut self) -> Vec<u8> {
+        let mut rows = Vec::new();
+        self.machine.visit_tables(&mut |table| {
+            rows.extend(table.encoded(Bound::Unbounded).map(|(key, row)| (table.id(), key, row)));
+        });
+        rows.sort_unstable();
+        Encoder::new(self.head()).read((0, u64::MAX), |_, _| rows.into_iter()).0.into()
+    }
+
+    /// Decodes a snapshot that was taken at `index`, and verifies all its rows.
     ///
     /// # Errors
     /// [`Malformed`], if the bytes are not a snapshot of this service and version.
@@ -173,13 +266,12 @@ impl<M: StateMachine> Replica<M> {
         index: Index,
         bytes: &[u8],
     ) -> Result<Replica<M>, Malformed> {
-        let ([format, tag], mut rest) = bytes.split_first_chunk().ok_or(Malformed)?;
-        if (*format, *tag) != (FORMAT, M::TAG) {
-            return Err(Malformed);
-        }
-        let sessions = Sessions::load(config, &mut rest)?;
-        let machine = M::restore(&settings, rest)?;
-        Ok(Replica { config, settings, machine, sessions, applied: index })
+        let checkpoint = memory::decode(Label { index, ..Label::default() }, bytes)?;
+        let mut replica = Replica::<M>::open(config, settings, &checkpoint)?;
+        let mut unused = checkpoint.view.tables();
+        replica.machine.visit_tables(&mut |table| unused.retain(|id| *id != table.id()));
+        replica.machine.verify_tables()?;
+        if unused.is_empty() && replica.view.check().is_ok() { Ok(replica) } else { Err(Malformed) }
     }
 
     /// The digest of the state in a snapshot, as in [`super::Observation`].
@@ -187,12 +279,21 @@ impl<M: StateMachine> Replica<M> {
     /// # Errors
     /// As for [`Replica::restore`].
     pub fn digest_of_snapshot(bytes: &[u8]) -> Result<u64, Malformed> {
-        let replica = Replica::<M>::restore(
-            ServiceConfig::default(),
-            M::Settings::default(),
-            Index(0),
-            bytes,
-        )?;
-        Ok(replica.digest())
+        let (config, settings) = Default::default();
+        Ok(Replica::<M>::restore(config, settings, Index(0), bytes)?.digest())
     }
+}
+
+/// A copy of a state machine that has gone through a snapshot, and that snapshot.
+#[cfg(test)]
+pub(crate) fn through_snapshot<M: StateMachine + Clone>(
+    machine: &M,
+    settings: M::Settings,
+) -> (M, Vec<u8>) {
+    let config = ServiceConfig::default();
+    let mut replica =
+        Replica { machine: machine.clone(), ..Replica::new(config, settings.clone()) };
+    let snapshot = replica.snapshot();
+    let restored = Replica::<M>::restore(config, settings, Index(0), &snapshot);
+    (restored.expect("the snapshot is valid").machine, snapshot)
 }

@@ -12,8 +12,10 @@
 //! A waiter is identified by the index *and* the term of its entry, because the entry of another
 //! leader may replace an uncommitted one at the same index (thesis 3.5).
 
+mod checkpoints;
 mod reads;
 
+use self::checkpoints::Checkpoints;
 use self::reads::{IndexedReads, Readers};
 use super::bugs::bug;
 use super::config::{Reads, ServiceConfig};
@@ -25,6 +27,8 @@ use super::pending_replies::{OperationKey, PendingReplies};
 use super::reconciler::{ERROR_BACKOFF, Reconciler};
 use super::replica::{LogCommand, Replica};
 use super::sessions::ApplyOutcome;
+use super::storage::Storage;
+use crate::engine::EngineError;
 use crate::raft::{
     self, Delivery, Entry, EntryId, Index, Node, Payload, ProposeError, ReplyFuture, Term,
 };
@@ -34,9 +38,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::task::{Context, Poll};
-
-/// Approximate size of a log entry without its command, in bytes.
-const ENTRY_OVERHEAD: u64 = 24;
 
 /// The settings of one server of a service.
 pub trait ServerConfig {
@@ -59,6 +60,7 @@ pub struct ServerParts<M: StateMachine> {
 #[derive(Clone)]
 pub struct Server {
     node: Node,
+    storage: Storage,
 }
 
 impl Server {
@@ -75,15 +77,15 @@ impl Server {
         let ServerParts { raft, options, service: config, settings, reconciler } =
             config.into_parts(&env);
         let has_lease = raft.lease.is_some();
-        let node = Node::boot(env.clone(), raft, options).await?;
+        let (knows_members, chunk) = (!raft.membership.voters.is_empty(), raft.chunk);
+        let (node, storage, initial) = Storage::boot(&env, (raft, options), config).await?;
         let driver: Driver<C::Machine> = Driver {
             env: env.clone(),
             node: node.clone(),
             config,
             observer,
             replica: Replica::new(config, settings),
-            log_bytes: 0,
-            snapshot_bytes: 0,
+            checkpoints: Checkpoints::new(storage.clone(), &initial, knows_members, chunk),
             pending_replies: PendingReplies::default(),
             proposals: VecDeque::new(),
             waiters: BTreeMap::new(),
@@ -97,15 +99,21 @@ impl Server {
             reconciler,
             reconciler_in_log: 0,
             reconciler_backoff: None,
+            scratch: Vec::new(),
         };
         env.spawn(Box::new(driver).run());
-        Ok(Server { node })
+        Ok(Server { node, storage })
     }
 
     /// The Raft node, for its status, leadership transfers and membership changes. Do not call
     /// [`Node::deliver`]: the service needs all deliveries.
     pub fn node(&self) -> &Node {
         &self.node
+    }
+
+    /// The checkpoints of this server, for monitoring and scrubbing.
+    pub fn storage(&self) -> &Storage {
+        &self.storage
     }
 }
 
@@ -131,10 +139,7 @@ struct Driver<M: StateMachine> {
     config: ServiceConfig,
     observer: Option<Observer>,
     replica: Replica<M>,
-    /// The approximate size of the log since the last snapshot, in bytes.
-    log_bytes: u64,
-    /// The size of the last snapshot, in bytes.
-    snapshot_bytes: u64,
+    checkpoints: Checkpoints,
     pending_replies: PendingReplies<labrpc::Request>,
     /// The proposals without an answer. Raft answers them in this order.
     proposals: VecDeque<Proposal<M>>,
@@ -157,23 +162,26 @@ struct Driver<M: StateMachine> {
     reconciler_in_log: usize,
     /// Set after Raft rejected a command of the reconciler.
     reconciler_backoff: Option<Sleep>,
+    /// The buffer in which commands are encoded.
+    scratch: Vec<u8>,
 }
 
 impl<M: StateMachine> Driver<M> {
     async fn run(mut self: Box<Self>) {
-        let reason = poll_fn(|context| self.poll(context)).await;
-        self.env.halt(&reason).await;
+        let error = poll_fn(|context| self.poll(context)).await;
+        self.checkpoints.storage.fail(error);
     }
 
     /// Makes all progress that is possible now. Completes only if the server must stop, with the
     /// reason.
-    fn poll(&mut self, context: &mut Context<'_>) -> Poll<String> {
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<EngineError> {
         loop {
             let mut progress = self.accept_requests(context);
             progress |= self.poll_proposals(context);
+            progress |= self.poll_checkpoint(context);
             match self.poll_deliveries(context) {
                 Ok(delivered) => progress |= delivered,
-                Err(reason) => return Poll::Ready(reason),
+                Err(error) => return Poll::Ready(error),
             }
             progress |= self.poll_confirming_reads(context);
             progress |= self.propose_read_barrier();
@@ -181,6 +189,9 @@ impl<M: StateMachine> Driver<M> {
             // applied before leadership changed.
             self.check_leadership();
             progress |= self.poll_reconciler(context);
+            if let Err(error) = self.replica.view().check() {
+                return Poll::Ready(error);
+            }
             if !progress {
                 return Poll::Pending;
             }
@@ -237,6 +248,7 @@ impl<M: StateMachine> Driver<M> {
                 Ok(Request::ReplicaQuery { query, consistency }) => {
                     self.accept_replica_query(request, query, consistency);
                 }
+                Ok(Request::Export { index, offset }) => self.export(request, index, offset),
                 Err(_) => self.respond(&request, Response::Malformed),
             }
         }
@@ -270,7 +282,10 @@ impl<M: StateMachine> Driver<M> {
     }
 
     fn propose(&mut self, command: LogCommand<M::Command>, waiter: Waiter<M>) {
-        let command = Bytes::from(labgob::encode(&command).expect("its size was checked"));
+        // The log keeps the command, so it must not take the spare capacity of a growing buffer.
+        self.scratch.clear();
+        labgob::encode_into(&mut self.scratch, &command).expect("its size was checked");
+        let command = Bytes::copy_from_slice(&self.scratch);
         if bug!(self, AckOnAppend)
             && let (Waiter::Client(key), (_, true)) = (&waiter, self.node.state())
             && self.proposals.is_empty()
@@ -335,12 +350,17 @@ impl<M: StateMachine> Driver<M> {
 
     // --- the log
 
-    fn poll_deliveries(&mut self, context: &mut Context<'_>) -> Result<bool, String> {
+    fn poll_deliveries(&mut self, context: &mut Context<'_>) -> Result<bool, EngineError> {
         let before = self.replica.applied();
-        while let Poll::Ready(delivery) = self.node.poll_deliver(context) {
+        while self.has_room_for_changes()
+            && let Poll::Ready(delivery) = self.node.poll_deliver(context)
+        {
             match delivery {
-                Delivery::Entry(entry) => self.apply(entry),
-                Delivery::Snapshot { meta, content } => self.restore(meta.last.index, &content)?,
+                Delivery::Entry(entry) => self.apply(entry)?,
+                Delivery::Snapshot { meta, .. } => {
+                    self.restore(meta.last)?;
+                    self.reply_up_to(meta.last.index, |_| false, &ApplyOutcome::Nothing);
+                }
             }
         }
         let applied = self.replica.applied();
@@ -350,12 +370,14 @@ impl<M: StateMachine> Driver<M> {
         Ok(applied != before)
     }
 
-    fn apply(&mut self, Entry { id, payload }: Entry) {
+    fn apply(&mut self, Entry { id, payload }: Entry) -> Result<(), EngineError> {
         let command = match &payload {
             Payload::Command(command) => Some(command),
             Payload::Noop | Payload::Membership(_) => None,
         };
+        let read_before = self.replica.view().bytes_read();
         let outcome = self.replica.apply(id.index, command.map_or(&[], |command| command));
+        self.replica.view().check()?;
         self.env.emit_all(&self.replica.take_events());
         self.observe(|replica| Observation::Applied {
             index: id.index,
@@ -368,32 +390,10 @@ impl<M: StateMachine> Driver<M> {
             let (index, request) = (id.index, command);
             self.observe(|_| Observation::Refused { index, request, is_query: false });
         }
-        self.log_bytes += payload.size() as u64 + ENTRY_OVERHEAD;
         self.reply_up_to(id.index, |term| term == id.term, &outcome);
-        self.snapshot_if_due(id.index);
-    }
-
-    fn restore(&mut self, index: Index, content: &Bytes) -> Result<(), String> {
-        let restored =
-            Replica::restore(self.config, self.replica.settings().clone(), index, content);
-        self.replica =
-            restored.map_err(|error| format!("cannot restore the snapshot at {index}: {error}"))?;
-        self.observe(|replica| Observation::Restored { index, digest: replica.digest() });
-        self.log_bytes = 0;
-        self.snapshot_bytes = content.len() as u64;
-        self.reply_up_to(index, |_| false, &ApplyOutcome::Nothing);
+        self.checkpoints.count(id, &payload, self.replica.view().bytes_read() - read_before);
+        self.checkpoint_if_due();
         Ok(())
-    }
-
-    fn snapshot_if_due(&mut self, index: Index) {
-        let due = |after: u64| self.log_bytes > after.max(self.snapshot_bytes);
-        if self.config.snapshot_after.is_some_and(due) {
-            let content = Bytes::from(self.replica.snapshot());
-            self.log_bytes = 0;
-            self.snapshot_bytes = content.len() as u64;
-            self.observe(|_| Observation::Snapshot { index, content: &content });
-            self.node.snapshot(index, content);
-        }
     }
 
     fn observe<'a>(&mut self, observation: impl FnOnce(&Replica<M>) -> Observation<'a>) {
@@ -516,6 +516,10 @@ impl<M: StateMachine> Driver<M> {
     }
 
     fn respond(&self, request: &labrpc::Request, response: Response<M::Reply, M::Answer>) {
+        // After a failed read, the response may be wrong. The server is about to stop.
+        if self.replica.view().check().is_err() {
+            return;
+        }
         let body = labgob::encode(&response).expect("responses are far below the limit");
         self.env.reply(request, body);
     }

@@ -196,6 +196,13 @@ bugs! { ($) shardkv ALL
         rule: "a command with a token is executed once, whichever client sends it",
         directed: ("shard-append-through-two-clerks", "reply-matches-log"),
     }
+    /// A group deletes its copy of a shard, but the keys of the shard stay in the engine.
+    DeletedShardLeavesKeys = "deleted-shard-leaves-keys" {
+        layer: Shards,
+        difficulty: (Easy, because "every checkpoint after a deletion shows the bug"),
+        rule: "the course, challenge 1: a group deletes the shards that it no longer owns",
+        directed: ("shard-moves-between-engines", "snapshot-matches-log"),
+    }
 }
 
 impl Bug {
@@ -203,6 +210,7 @@ impl Bug {
     pub fn in_rsm(self) -> Option<rsm::Bug> {
         match self {
             Bug::ConfigNotInLog => Some(rsm::Bug::ReconcilerNotInLog),
+            Bug::DeletedShardLeavesKeys => Some(rsm::Bug::DroppedTableStays),
             _ => None,
         }
     }

@@ -28,6 +28,11 @@ impl<K: Ord, V: Digested<K>> DigestTable<K, V> {
         &self.rows
     }
 
+    /// The rows, for changes that leave their digests alone.
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
+        self.rows.values_mut()
+    }
+
     pub fn insert(&mut self, key: K, value: V) {
         self.remove(&key);
         self.sum = self.sum.wrapping_add(value.digest(&key));

@@ -35,8 +35,8 @@ pub struct ShardlabShards;
 /// The number of the shard controller's group in a plan.
 const MASTER: u32 = 1;
 
-fn config(setup: &PeerSetup) -> GroupConfig {
-    let (raft, options, service) = adapter::config(setup);
+fn config(env: &Env, setup: &PeerSetup) -> GroupConfig {
+    let (raft, options, service) = adapter::config(env, setup);
     let settings = GroupSettings {
         group: GroupId(setup.group.into()),
         shards: setup.knobs.shards,
@@ -79,7 +79,7 @@ impl LabService for ShardlabShards {
             let knobs = Knobs { max_sessions: Knobs::default().max_sessions, ..setup.knobs };
             return ShardlabMaster::boot(env, PeerSetup { knobs, ..setup }, observer);
         }
-        let config = config(&setup);
+        let config = config(&env, &setup);
         Box::pin(async move { Ok(Server::boot(env, config, Some(observer)).await?.node().clone()) })
     }
 

@@ -27,18 +27,19 @@ mod owned;
 
 use super::bugs::bug;
 use super::digest_table::DigestTable;
+use super::moving::{Frozen, Incoming};
 use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply, GroupStatus};
 use super::receipts::MAX_TOKEN;
-use super::settings::{GroupSettings, MAX_PIECE};
-use super::shard::{Frozen, Incoming, Shard, ShardSource};
+use super::settings::GroupSettings;
+use super::shard::{Shard, ShardSource};
+use crate::engine::table::AnyTable;
 use crate::kvraft::machine::ClockStatus;
 use crate::kvraft::operation as kv;
-use crate::rsm::digest::{self, AppendableDigest};
+use crate::rsm::digest;
 use crate::rsm::machine::{Malformed, StateMachine, TooLarge};
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
 use crate::rsm::snapshot_codec as codec;
 use crate::shardmaster::types::{ConfigNum, GroupId, ShardConfig, ShardId, shard_of};
-use bytes::Bytes;
 use labrpc::{Event, Index, ShardChange};
 use std::collections::BTreeMap;
 
@@ -80,7 +81,7 @@ impl ShardKv {
     /// The shards that the group is fetching, with their sources and the number of received bytes.
     pub fn incoming(&self) -> impl Iterator<Item = (ShardId, &ShardSource, u64)> {
         let rows = self.incoming.rows().iter();
-        rows.map(|(shard, incoming)| (*shard, &incoming.source, incoming.received.len() as u64))
+        rows.map(|(shard, incoming)| (*shard, &incoming.source, incoming.received))
     }
 
     /// The received shards whose sources may still have their copies.
@@ -97,6 +98,11 @@ impl ShardKv {
     /// the new owner.
     pub fn frozen(&self) -> impl Iterator<Item = (ShardId, ConfigNum, Option<GroupId>)> {
         self.frozen.rows().iter().map(|((shard, config), frozen)| (*shard, *config, frozen.to))
+    }
+
+    /// A shard that the group serves.
+    pub fn shard(&self, shard: ShardId) -> Option<&Shard> {
+        self.owned.rows().get(&shard)
     }
 
     pub fn status(&self) -> GroupStatus {
@@ -187,45 +193,39 @@ impl ShardKv {
         if bug!(self, TtlLostInMove) {
             self.owned.change(&shard, |owned| {
                 let persist = kvapi::OpKind::Touch(kvapi::Ttl::Never);
-                let keys = owned.kv.iter().map(|(key, ..)| key.clone());
+                let keys = owned.kv.iter().map(|(key, ..)| key);
                 let batch =
                     keys.map(|key| kvapi::TxnOp::new(key, persist.clone()).into()).collect();
                 owned.kv.apply(Index(0), &kv::KvCommand::Batch(batch))
             });
         }
-        let Some(owned) = self.owned.remove(&shard) else { return };
+        let Some(mut owned) = self.owned.remove(&shard) else { return };
         self.track_expiry(shard);
         let hash = owned.digest();
-        let content = if bug!(self, DedupNotMigrated) {
-            Shard { kv: owned.kv, ..Shard::empty() }.save().into()
-        } else {
-            owned.save().into()
-        };
-        self.frozen.insert((shard, self.current.num), Frozen { to, hash, content });
+        if bug!(self, DedupNotMigrated) {
+            (owned.sessions, owned.receipts) = (Shard::empty().sessions, Shard::empty().receipts);
+        }
+        self.frozen.insert((shard, self.current.num), Frozen::new(to, owned));
         self.emit(shard, ShardChange::Frozen { to: to.map(|group| group.0), hash });
     }
 
     /// The group gains a shard. `source` is `None` if no group owned the shard before.
     fn receive(&mut self, shard: ShardId, source: Option<ShardSource>) {
         let Some(source) = source else {
-            self.own(shard, Shard::empty());
+            self.own(shard, Shard::new(shard, self.current.num));
             return self.emit(shard, ShardChange::Created);
         };
         // The shard belonged to no group in between, and its frozen copy is still here.
         if source.group == self.config.group
             && let Some(frozen) = self.frozen.remove(&(shard, source.config))
         {
-            let content = Shard::load(&frozen.content).expect("`Shard::save` encoded it");
-            self.serve(shard, content, &source);
+            self.serve(shard, frozen.content, &source);
             return self.emit_deleted(shard, source.config);
         }
         if bug!(self, ServeBeforeData) {
-            self.own(shard, Shard::empty());
+            self.own(shard, Shard::new(shard, self.current.num));
         }
-        self.incoming.insert(
-            shard,
-            Incoming { source, received: Vec::new(), digest: AppendableDigest::default() },
-        );
+        self.incoming.insert(shard, Incoming::new(source));
     }
 
     fn serve(&mut self, shard: ShardId, content: Shard, source: &ShardSource) {
@@ -234,7 +234,6 @@ impl ShardKv {
         if bug!(self, WatchDuplicateAfterMove) {
             self.owned.change(&shard, |owned| {
                 for (key, value, _) in owned.kv.clone().iter() {
-                    let (key, value) = (key.clone(), Bytes::copy_from_slice(value));
                     owned.kv.apply(Index(0), &kv::KvCommand::Put { key, value });
                 }
             });
@@ -260,20 +259,19 @@ impl ShardKv {
         total: u64,
         piece: &[u8],
     ) -> bool {
-        let received = self.incoming.rows().get(&shard).map(|it| it.received.len() as u64);
+        let received = self.incoming.rows().get(&shard).map(|it| it.received);
         if config != self.current.num || received != Some(offset) {
             return false;
         }
         let is_incomplete = self.incoming.change(&shard, |incoming| {
-            incoming.received.extend_from_slice(piece);
-            incoming.digest.append(piece);
-            (incoming.received.len() as u64) < total
+            incoming.add((shard, config), piece);
+            incoming.received < total
         });
         if is_incomplete == Some(true) {
             return true;
         }
-        let incoming = self.incoming.remove(&shard).expect("the row was just changed");
-        match Shard::load(&incoming.received) {
+        let mut incoming = self.incoming.remove(&shard).expect("the row was just changed");
+        match incoming.take_complete() {
             Ok(content) => {
                 self.serve(shard, content, &incoming.source);
                 if bug!(self, ShardFetchedAgain) {
@@ -297,7 +295,7 @@ impl ShardKv {
             return GroupReply::NotReady { config: self.current.num };
         }
         if bug!(self, StaleDelete) {
-            self.owned.change(&shard, |owned| *owned = Shard::empty());
+            self.owned.change(&shard, |owned| *owned = Shard::new(shard, self.current.num));
         }
         let deleted = !bug!(self, ShardNeverGced) && self.frozen.remove(&(shard, config)).is_some();
         if deleted {
@@ -318,27 +316,21 @@ impl ShardKv {
         max_bytes: u64,
     ) -> GroupAnswer {
         let current = self.current.num;
+        let not_ready = GroupAnswer::NotReady { config: current };
         if bug!(self, PullFromUnreadySource)
             && config > current
             && let Some(owned) = self.owned.rows().get(&shard)
         {
-            return piece(&owned.save().into(), offset, max_bytes);
+            return Frozen::new(None, owned.clone()).piece(offset, max_bytes).unwrap_or(not_ready);
         }
         if config > current || bug!(self, MutualPullDeadlock) && !self.incoming.rows().is_empty() {
-            return GroupAnswer::NotReady { config: current };
+            return not_ready;
         }
         match self.frozen.rows().get(&(shard, config)) {
-            Some(frozen) => piece(&frozen.content, offset, max_bytes),
+            Some(frozen) => frozen.piece(offset, max_bytes).unwrap_or(not_ready),
             None => GroupAnswer::Gone,
         }
     }
-}
-
-fn piece(content: &Bytes, offset: u64, max_bytes: u64) -> GroupAnswer {
-    let total = content.len() as u64;
-    let start = offset.min(total);
-    let end = start.saturating_add(max_bytes.clamp(1, MAX_PIECE)).min(total);
-    GroupAnswer::Chunk { total, piece: content.slice(start as usize..end as usize) }
 }
 
 impl StateMachine for ShardKv {
@@ -471,8 +463,7 @@ impl StateMachine for ShardKv {
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        let capacity = self.owned().map(|(_, shard)| shard.kv.snapshot_capacity()).sum();
-        let mut bytes = Vec::with_capacity(capacity);
+        let mut bytes = Vec::new();
         codec::put(&mut bytes, &self.current);
         codec::put(&mut bytes, self.unassigned.rows());
         codec::put(&mut bytes, &(self.awaiting_delete.rows().len() as u64));
@@ -484,15 +475,15 @@ impl StateMachine for ShardKv {
         codec::put(&mut bytes, &counts.map(|count| count as u64));
         for (shard, owned) in self.owned.rows() {
             codec::put(&mut bytes, shard);
-            codec::put_with(&mut bytes, |bytes| owned.save_into(bytes));
+            owned.put(&mut bytes);
         }
         for (shard, incoming) in self.incoming.rows() {
-            codec::put(&mut bytes, &(shard, &incoming.source));
-            codec::put_bytes(&mut bytes, &incoming.received);
+            codec::put(&mut bytes, shard);
+            incoming.put(&mut bytes);
         }
         for (key, frozen) in self.frozen.rows() {
-            codec::put(&mut bytes, &(key, frozen.to, frozen.hash));
-            codec::put_bytes(&mut bytes, &frozen.content);
+            codec::put(&mut bytes, &(key, frozen.to));
+            frozen.content.put(&mut bytes);
         }
         bytes
     }
@@ -511,24 +502,35 @@ impl StateMachine for ShardKv {
         let [owned, incoming, frozen]: [u64; 3] = codec::take(bytes)?;
         for _ in 0..owned {
             let shard = codec::take(bytes)?;
-            state.own(shard, Shard::load(codec::take_bytes(bytes)?)?);
+            state.own(shard, Shard::take(shard, bytes)?);
         }
         for _ in 0..incoming {
-            let (shard, source) = codec::take(bytes)?;
-            let received = codec::take_bytes(bytes)?;
-            let digest = AppendableDigest::of(received);
-            state.incoming.insert(shard, Incoming { source, received: received.to_vec(), digest });
+            let shard = codec::take(bytes)?;
+            state.incoming.insert(shard, Incoming::take(shard, bytes)?);
         }
         for _ in 0..frozen {
-            let (key, to, hash) = codec::take(bytes)?;
-            let content = Bytes::copy_from_slice(codec::take_bytes(bytes)?);
-            state.frozen.insert(key, Frozen { to, hash, content });
+            let ((shard, config), to) = codec::take(bytes)?;
+            state.frozen.insert((shard, config), Frozen::new(to, Shard::take(shard, bytes)?));
         }
         if bytes.is_empty() && !state.current.shards.is_empty() {
             Ok(state)
         } else {
             Err(Malformed)
         }
+    }
+
+    fn visit_tables(&mut self, visit: &mut dyn FnMut(&mut dyn AnyTable)) {
+        let incoming = self.incoming.values_mut().filter_map(|it| it.content.as_mut());
+        let frozen = self.frozen.values_mut().map(|frozen| &mut frozen.content);
+        let shards = self.owned.values_mut().chain(incoming).chain(frozen);
+        shards.for_each(|shard| shard.kv.visit_tables(visit));
+    }
+
+    fn verify_tables(&self) -> Result<(), Malformed> {
+        let incoming = self.incoming.rows().values().filter_map(|it| it.content.as_ref());
+        let frozen = self.frozen.rows().values().map(|frozen| &frozen.content);
+        let mut shards = self.owned.rows().values().chain(incoming).chain(frozen);
+        shards.try_for_each(|shard| shard.kv.verify_tables())
     }
 
     fn digest(&self) -> u64 {

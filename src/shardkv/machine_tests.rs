@@ -9,6 +9,7 @@ use super::settings::GroupSettings;
 use super::shard::Executed;
 use crate::kvraft::operation as kv;
 use crate::rsm::machine::StateMachine;
+use crate::rsm::replica::through_snapshot;
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
 use crate::shardmaster::types::{ConfigNum, GroupId, ShardConfig, ShardId, shard_of};
 use bytes::Bytes;
@@ -135,9 +136,10 @@ impl Group {
     }
 
     pub fn restart(&mut self) {
-        let (snapshot, digest) = (self.state.snapshot(), self.state.digest());
-        self.state = ShardKv::restore(&self.settings, &snapshot).expect("the snapshot is valid");
-        assert_eq!((self.state.snapshot(), self.state.digest()), (snapshot, digest));
+        let (restored, snapshot) = through_snapshot(&self.state, self.settings);
+        assert_eq!(through_snapshot(&restored, self.settings).1, snapshot);
+        assert_eq!(restored.digest(), self.state.digest());
+        self.state = restored;
         self.check_digest();
     }
 }

@@ -26,6 +26,7 @@ pub(crate) mod machine;
 #[cfg(test)]
 mod machine_tests;
 mod migration;
+mod moving;
 pub(crate) mod operation;
 #[cfg(test)]
 mod random_migration_tests;

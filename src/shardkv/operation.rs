@@ -165,7 +165,7 @@ pub enum GroupAnswer {
         shards: u32,
     },
     /// The shard is still incoming. For [`GroupQuery::Pull`]: the group has not adopted the
-    /// configuration.
+    /// configuration, or still searches for the piece.
     NotReady {
         /// The configuration of the group.
         config: ConfigNum,

@@ -11,16 +11,15 @@
 //! to the maximum, they evict all other sessions, and the watermark exceeds every valid id. Then
 //! the shard rejects the writes of all valid sessions. The store must trust the clients that can
 //! connect to it.
-//!
-//! While a shard moves, the old owner keeps a [`Frozen`] copy, and the new owner has it as
-//! [`Incoming`].
 
 use super::digest_table::Digested;
 use super::receipts::Receipts;
+use crate::engine::stream::Encoder;
+use crate::engine::types::TableId;
 use crate::kvraft::machine::Kv;
 use crate::kvraft::operation::{KvCommand, KvReply};
 use crate::rsm::config::ServiceConfig;
-use crate::rsm::digest::{self, AppendableDigest};
+use crate::rsm::digest;
 use crate::rsm::machine::{Malformed, StateMachine};
 use crate::rsm::sessions::{ApplyOutcome, DedupResult, SessionId, Sessions};
 use crate::rsm::snapshot_codec as codec;
@@ -29,7 +28,6 @@ use bytes::Bytes;
 use labrpc::{Event, Index, NodeId};
 use serde::{Deserialize, Serialize};
 use std::hash::Hash;
-use xxhash_rust::xxh3::xxh3_64;
 
 /// The reply to a client's command, with the group that executed the command.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
@@ -44,13 +42,21 @@ pub struct Shard {
     pub kv: Kv,
     pub sessions: Sessions<Executed>,
     pub receipts: Receipts,
+    /// The configuration in which the group gained the shard. It names the tables of the shard: a
+    /// group can gain a shard again while it still has a frozen copy.
+    since: ConfigNum,
 }
 
 impl Shard {
-    /// A shard without keys or sessions.
+    /// A shard without keys or sessions, which a group gains in this configuration.
+    pub fn new(shard: ShardId, since: ConfigNum) -> Shard {
+        let (kv, sessions) = (Kv::numbered(shard.0, since.0), Sessions::new(Default::default()));
+        Shard { kv, sessions, receipts: Receipts::default(), since }
+    }
+
+    /// A shard without keys or sessions that belongs to no group.
     pub fn empty() -> Shard {
-        let sessions = Sessions::new(ServiceConfig::default());
-        Shard { kv: Kv::default(), sessions, receipts: Receipts::default() }
+        Shard::new(ShardId(0), ConfigNum(0))
     }
 
     /// Executes a command unless its session has already executed this command or a later one, or
@@ -106,14 +112,28 @@ impl Shard {
         digest::mix(self.kv.digest(), self.sessions.digest()).wrapping_add(self.receipts.digest())
     }
 
+    /// The whole [stream](crate::engine::stream) in which the shard moves.
     pub fn save(&self) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        self.save_into(&mut bytes);
-        bytes
+        self.read(&mut self.encoder(), 0, u64::MAX).0.into()
     }
 
-    /// Appends what [`Shard::save`] returns.
-    pub(super) fn save_into(&self, bytes: &mut Vec<u8>) {
+    pub(super) fn encoder(&self) -> Encoder {
+        let mut head = Vec::new();
+        self.save_head(&mut head);
+        Encoder::new(head.into())
+    }
+
+    /// A piece of the stream, and the size of the whole stream. The shard must not have changed
+    /// since it returned the encoder.
+    pub(super) fn read(&self, encoder: &mut Encoder, offset: u64, length: u64) -> (Bytes, u64) {
+        let (piece, _) = encoder.read((offset, length), |table: TableId, from| {
+            self.kv.rows(from).map(move |(key, row)| (table, key, row))
+        });
+        (piece, encoder.head_size() + self.kv.size_of_rows())
+    }
+
+    /// Appends the state of the shard, except for its rows.
+    fn save_head(&self, bytes: &mut Vec<u8>) {
         codec::put_with(bytes, |bytes| {
             self.sessions.save(bytes);
             self.receipts.save(bytes);
@@ -121,22 +141,33 @@ impl Shard {
         self.kv.save(bytes);
     }
 
-    /// Decodes a shard that [`Shard::save`] encoded.
-    ///
-    /// # Errors
-    /// [`Malformed`] if the bytes are not exactly one encoded shard.
-    pub fn load(mut bytes: &[u8]) -> Result<Shard, Malformed> {
+    /// Decodes the head of a stream.
+    pub(super) fn load_head(
+        (shard, since): (ShardId, ConfigNum),
+        mut bytes: &[u8],
+    ) -> Result<Shard, Malformed> {
         let mut saved = codec::take_bytes(&mut bytes)?;
-        let config = ServiceConfig::default();
-        let sessions = Sessions::load(config, &mut saved)?;
+        let sessions = Sessions::load(ServiceConfig::default(), &mut saved)?;
         let receipts = Receipts::load(saved)?;
-        Ok(Shard { kv: Kv::restore(&config, bytes)?, sessions, receipts })
+        Ok(Shard { kv: Kv::numbered(shard.0, since.0).load(bytes)?, sessions, receipts, since })
+    }
+
+    /// Appends the shard to the head of its group's snapshot.
+    pub(super) fn put(&self, bytes: &mut Vec<u8>) {
+        codec::put(bytes, &self.since);
+        codec::put_with(bytes, |bytes| self.save_head(bytes));
+    }
+
+    /// Reads what [`Shard::put`] has appended, and advances `bytes` past it.
+    pub(super) fn take(shard: ShardId, bytes: &mut &[u8]) -> Result<Shard, Malformed> {
+        let since = codec::take(bytes)?;
+        Shard::load_head((shard, since), codec::take_bytes(bytes)?)
     }
 }
 
 impl Digested<ShardId> for Shard {
     fn digest(&self, shard: &ShardId) -> u64 {
-        digest::mix(shard.0.into(), Shard::digest(self))
+        digest::mix(digest::mix(shard.0.into(), self.since.0), Shard::digest(self))
     }
 }
 
@@ -154,43 +185,5 @@ pub struct ShardSource {
 impl<K: Hash> Digested<K> for ShardSource {
     fn digest(&self, key: &K) -> u64 {
         digest::of(&(key, self))
-    }
-}
-
-/// A shard that a group is fetching.
-#[derive(Clone, Debug)]
-pub(super) struct Incoming {
-    pub source: ShardSource,
-    /// The received prefix of the encoded shard.
-    pub received: Vec<u8>,
-    /// The digest of `received`.
-    pub digest: AppendableDigest,
-}
-
-impl Digested<ShardId> for Incoming {
-    fn digest(&self, shard: &ShardId) -> u64 {
-        digest::mix(
-            digest::of(&(shard, &self.source, self.received.len() as u64)),
-            self.digest.value(),
-        )
-    }
-}
-
-/// A copy of a shard that a group has lost.
-#[derive(Clone, Debug)]
-pub(super) struct Frozen {
-    /// The owner of the shard in the configuration in which this group lost it; `None` if that
-    /// configuration gives the shard to no group. Later configurations do not change this field.
-    pub to: Option<GroupId>,
-    /// The digest of the shard.
-    pub hash: u64,
-    /// The shard, encoded by [`Shard::save`].
-    pub content: Bytes,
-}
-
-impl Digested<(ShardId, ConfigNum)> for Frozen {
-    fn digest(&self, key: &(ShardId, ConfigNum)) -> u64 {
-        // `hash` alone would not notice copies that differ in their encoded bytes.
-        digest::of(&(key, self.to, self.hash, xxh3_64(&self.content)))
     }
 }

@@ -28,7 +28,7 @@ impl LabService for ShardlabMaster {
         setup: PeerSetup,
         observer: Observer,
     ) -> BoxFuture<'static, Result<Node, BootError>> {
-        let (raft, options, service) = adapter::config(&setup);
+        let (raft, options, service) = adapter::config(&env, &setup);
         let settings = MasterSettings { shards: setup.knobs.shards, ..MasterSettings::default() };
         let mut config = MasterConfig { raft, options, service, settings };
         config.plant(setup.bug.as_deref().and_then(Bug::of_name));

@@ -9,7 +9,7 @@ use shardlab::kvraft::{
     MAX_VALUE, Reads, ReplicaAnswer, RetryPolicy,
 };
 use shardlab::raft::{self, Node};
-use shardlab::rsm::{Malformed, Observer};
+use shardlab::rsm::Observer;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -33,10 +33,6 @@ impl Service for KvService {
 
     fn clerk(env: Env, servers: Vec<NodeId>, patience: RetryPolicy) -> Clerk {
         Clerk::new(env, servers, patience)
-    }
-
-    fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed> {
-        kvraft::digest_of_snapshot(content)
     }
 }
 

@@ -8,7 +8,7 @@ use shardlab::kvraft::{
     self, Clerk, Consistency, KINDS, KvAnswer, KvCommand, KvConfig, KvQuery, KvReply,
 };
 use shardlab::raft::Node;
-use shardlab::rsm::{Malformed, Observer, Request, Response, RetryPolicy};
+use shardlab::rsm::{Observer, Request, Response, RetryPolicy};
 use std::time::Duration;
 
 /// The key/value service, with clients that have no clerk.
@@ -26,10 +26,6 @@ impl Service for KvWithoutClerk {
 
     fn clerk(env: Env, _: Vec<NodeId>, _: RetryPolicy) -> Env {
         env
-    }
-
-    fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed> {
-        kvraft::digest_of_snapshot(content)
     }
 }
 

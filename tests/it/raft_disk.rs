@@ -178,12 +178,12 @@ async fn write_at_random(env: Env, copies: Arc<Mutex<Vec<Files>>>) {
         let write = author.write();
         let id = write.snapshot.as_ref().map(|snapshot| storage::snapshot_id(snapshot.meta.last));
         if let Some(id) = id {
-            persister.write_snapshot(id, b"the state of the service").await.expect(HEALTHY);
+            persister.snapshots().write(id, b"the state of the service").await.expect(HEALTHY);
         }
         let records = storage::records(&write);
         persister.append_and_sync(records.iter()).await.expect(HEALTHY);
         if id.is_some() {
-            persister.remove_other_snapshots(id).await.expect(HEALTHY);
+            persister.snapshots().remove_others(id).await.expect(HEALTHY);
         }
         for record in records.iter() {
             let record = storage::decode(record).expect("the record was just encoded");

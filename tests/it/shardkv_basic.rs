@@ -7,7 +7,7 @@ use labrpc::sim::{NetConditions, SimCommand, SimDuration, SimHandle};
 use labrpc::{Env, NodeId, Rng};
 use shardlab::kvraft::{Expect, KvReply};
 use shardlab::raft::Node;
-use shardlab::rsm::{Malformed, Observer};
+use shardlab::rsm::Observer;
 use shardlab::shardkv::{
     self, Bug, Clerk, Failure, GroupConfig, GroupSettings, RetryPolicy, Timing,
 };
@@ -43,10 +43,6 @@ impl Service for GroupService {
 
     fn clerk(env: Env, servers: Vec<NodeId>, patience: RetryPolicy) -> Clerk {
         Clerk::new(env, servers, patience)
-    }
-
-    fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed> {
-        shardkv::digest_of_snapshot(content)
     }
 }
 

@@ -10,7 +10,7 @@ use labrpc::sim::{
 use labrpc::{Env, Event, Index, NodeId, ShardChange};
 use shardlab::kvraft::KvReply;
 use shardlab::raft::Node;
-use shardlab::rsm::{self, Malformed, Request, Response};
+use shardlab::rsm::{self, Request, Response};
 use shardlab::shardkv::{
     self, Clerk, Failure, GroupAnswer, GroupCommand, GroupConfig, GroupQuery,
     GroupReply as ShardReply, GroupSettings, MIGRATION_KINDS, RetryPolicy, ShardKv, Timing,
@@ -47,10 +47,6 @@ impl<const SHARD_COUNT: u32> Service for Group<SHARD_COUNT> {
     /// Each test builds its own clients on this environment.
     fn clerk(env: Env, _: Vec<NodeId>, _: RetryPolicy) -> Env {
         env
-    }
-
-    fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed> {
-        shardkv::digest_of_snapshot(content)
     }
 }
 

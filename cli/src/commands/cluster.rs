@@ -4,7 +4,7 @@ use super::members::{MembersArgs, ReplaceArgs, members, replace};
 use super::node_startup::is_elsewhere;
 use super::ports::LocalPorts;
 use super::target::{ClusterArgs, LocalCluster, find_node};
-use super::{CliError, CliResult, block_on, print, top, up};
+use super::{CliError, CliResult, block_on, print, storage, top, up};
 use clap::{Parser, Subcommand};
 use labrpc::NodeId;
 use serde_json::json;
@@ -66,6 +66,15 @@ enum ClusterCommand {
     Move(MoveArgs),
     Members(MembersArgs),
     Replace(ReplaceArgs),
+    /// Save all keys of a running cluster to a file, while the cluster continues to serve.
+    ///
+    /// The file has each shard as it was at one instant after this command began.
+    Backup(storage::BackupArgs),
+    /// Create a new cluster on this machine, with the keys of a backup.
+    ///
+    /// The cluster gets a new id, so that it cannot mix with the old one. Versions start again, and
+    /// each time to live continues where it was. Start the cluster with `cluster up`.
+    Restore(storage::RestoreArgs),
 }
 
 #[derive(Parser)]
@@ -179,6 +188,8 @@ pub fn cluster(args: ClusterCommandArgs) -> CliResult {
             }
             ClusterCommand::Members(args) => members(args).await,
             ClusterCommand::Replace(args) => replace(args).await,
+            ClusterCommand::Backup(args) => storage::backup(&args).await,
+            ClusterCommand::Restore(args) => storage::restore(args).await,
         }
     })
 }

@@ -34,7 +34,7 @@ pub struct InspectArgs {
 }
 
 pub fn inspect(InspectArgs { dir, keys, at, json }: &InspectArgs) -> CliResult {
-    let found = read(dir, *at).map_err(|error| describe(error, dir))?;
+    let found = read(dir, *at, *keys).map_err(|error| describe(error, dir))?;
     if *json {
         print(format!("{}\n", found.to_json(*keys)))?;
     } else if *keys {
@@ -50,10 +50,15 @@ pub fn inspect(InspectArgs { dir, keys, at, json }: &InspectArgs) -> CliResult {
         return Ok(());
     }
     let problems: Vec<&str> = found.problems.iter().map(|problem| &*problem.message).collect();
-    Err(CliError::failed(format!(
-        "{}; replace the node (see `cluster replace`)",
-        problems.join("; ")
-    )))
+    let is_state =
+        |file: &str| ["snap-", "snapshot `", "state-"].iter().any(|it| file.starts_with(it));
+    let advice = match found.problems.iter().all(|problem| is_state(&problem.file)) {
+        true => {
+            "a node repairs damage to its state from its group, when it meets it or after `node scrub`"
+        }
+        false => "replace the node (see `cluster replace`)",
+    };
+    Err(CliError::failed(format!("{}; {advice}", problems.join("; "))))
 }
 
 fn describe(error: InspectionError, dir: &Path) -> CliError {

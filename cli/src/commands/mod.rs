@@ -12,6 +12,7 @@ mod node;
 mod node_startup;
 mod ports;
 mod shell;
+mod storage;
 mod target;
 mod tls_args;
 mod top;

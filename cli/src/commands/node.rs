@@ -1,9 +1,10 @@
 //! `shardlab node`: runs one node in this process.
 
 use super::node_startup::check_data_dir;
+use super::storage::{ScrubArgs, StorageArgs, scrub};
 use super::target::unknown_node;
 use super::tls_args::TlsArgs;
-use super::{CliError, CliResult, runtime_error, shutdown_signal};
+use super::{CliError, CliResult, block_on, runtime_error, shutdown_signal};
 use clap::{Parser, Subcommand, ValueEnum};
 use server::{ClusterConfig, ConfigError, node};
 use std::io::IsTerminal;
@@ -13,7 +14,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// Run one node of a cluster.
+/// Run or verify one node of a cluster.
 #[derive(Parser)]
 pub struct NodeCommandArgs {
     #[command(subcommand)]
@@ -25,7 +26,12 @@ enum NodeCommand {
     /// Start a node and run it until SIGTERM, SIGINT or SIGHUP.
     ///
     /// Pass either --config, or --cluster, --dir and one --node for each node of the cluster.
-    Start(Start),
+    Start(Box<Start>),
+    /// Let a running node read all its files and verify their checksums.
+    ///
+    /// The node continues to serve. If its state is damaged, restart it: it then gets a new copy
+    /// from its group.
+    Scrub(Box<ScrubArgs>),
 }
 
 #[derive(Parser)]
@@ -59,6 +65,8 @@ struct Start {
     // These options take precedence over the configuration file.
     #[command(flatten)]
     tls: TlsArgs,
+    #[command(flatten)]
+    storage: StorageArgs,
     /// Set the format of the log on standard error.
     #[arg(long, value_enum, default_value = "text")]
     log_format: Format,
@@ -78,8 +86,16 @@ enum Format {
 }
 
 pub fn node(args: NodeCommandArgs) -> CliResult {
-    let NodeCommand::Start(start) = args.command;
+    match args.command {
+        NodeCommand::Start(start) => run(&start),
+        NodeCommand::Scrub(args) => block_on(scrub(&args)),
+    }
+}
+
+fn run(start: &Start) -> CliResult {
     let mut config = start.cluster_config().map_err(CliError::usage)?;
+    config.storage = start.storage.apply(config.storage);
+    let mut config = config.validated("the command line").map_err(CliError::usage)?;
     config.tls = start.tls.files()?.or(config.tls);
     let name = start.name.clone().or(config.this_node.clone());
     let name = name
@@ -92,6 +108,11 @@ pub fn node(args: NodeCommandArgs) -> CliResult {
     }
     let name = &this_node.name;
     start.init_log();
+    // With huge pages, the allocator keeps a quarter more memory than the node uses.
+    #[cfg(target_os = "linux")]
+    if config.storage.budget().is_some() {
+        _ = rustix::thread::disable_transparent_huge_pages(true);
+    }
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(runtime_error)?;

@@ -5,6 +5,7 @@ use super::cluster::{
 };
 use super::node_startup::last_error;
 use super::ports::{ProtocolArgs, connection_hints};
+use super::storage::StorageArgs;
 use super::target::{CONFIG_FILE, LocalCluster};
 use super::{CliError, CliResult, print, shutdown_signal};
 use clap::Parser;
@@ -31,12 +32,14 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time between two updates of the status table.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// This file exists in the directory of a cluster until `cluster restore` has written all keys.
+const RESTORING: &str = "restoring";
 
 #[derive(Parser)]
 pub struct UpArgs {
     /// Store the cluster in this directory. An existing cluster continues with its data.
     #[arg(long, value_name = "DIR", env = "SHARDLAB_DIR", hide_env_values = true)]
-    dir: PathBuf,
+    pub dir: PathBuf,
     /// Create this many replica groups [default: 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     groups: Option<u32>,
@@ -45,7 +48,7 @@ pub struct UpArgs {
     replicas: Option<u32>,
     /// Create this many shards. The number cannot change later [default: 16]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
-    shards: Option<u32>,
+    pub shards: Option<u32>,
     /// Require the shared secret in this file from all nodes and clients. An existing cluster keeps
     /// its secret.
     #[arg(long, value_name = "FILE")]
@@ -59,36 +62,92 @@ pub struct UpArgs {
     http: Option<u16>,
     #[command(flatten)]
     protocols: ProtocolArgs,
+    #[command(flatten)]
+    storage: StorageArgs,
 }
 
 pub async fn up(args: UpArgs) -> CliResult {
     let shutdown = shutdown_signal()?;
-    let dir = &args.dir;
-    create_dir_durably(dir)
-        .map_err(|error| CliError::failed(format!("cannot create `{}`: {error}", dir.display())))?;
-    let _lock = lock(dir)?;
-    let file = dir.join(CONFIG_FILE);
+    let _lock = lock(&args.dir)?;
+    if args.dir.join(RESTORING).exists() {
+        return Err(CliError::failed(format!(
+            "`cluster restore` did not finish in `{}`: remove the directory, and restore again",
+            args.dir.display()
+        )));
+    }
+    let (local, mut children) = (prepare(&args)?, BTreeMap::new());
+    let run = async {
+        let (client, failures) = start(&local, &mut children).await?;
+        show_status(&client, &local, &failures, &mut children).await
+    };
+    let result = match select(pin!(run), pin!(shutdown)).await {
+        Either::Left((result, _)) => result,
+        Either::Right(_) => Ok(()),
+    };
+    let stopped = stop(local, &mut children).await;
+    result?;
+    print(describe_stopped(stopped?))
+}
+
+/// Creates a cluster, writes the keys of a backup to it, and stops it. Returns its id.
+pub async fn restore(args: &UpArgs, backup: &Path) -> Result<u64, CliError> {
+    let shutdown = shutdown_signal()?;
+    let (_lock, dir) = (lock(&args.dir)?, args.dir.display());
+    if args.dir.join(CONFIG_FILE).exists() {
+        return Err(CliError::usage(format!(
+            "`{dir}` already contains a cluster: use a new --dir"
+        )));
+    }
+    let marker = args.dir.join(RESTORING);
+    File::create(&marker).map_err(CliError::failed)?;
+    let (local, mut children) = (prepare(args)?, BTreeMap::new());
+    let run = async {
+        let (client, _) = start(&local, &mut children).await?;
+        server::backup::restore(&client, backup).await?;
+        Ok(client.cluster_id())
+    };
+    let result = match select(pin!(run), pin!(shutdown)).await {
+        Either::Left((result, _)) => result,
+        Either::Right(_) => Err(CliError::failed(format!("interrupted: remove `{dir}`"))),
+    };
+    let stopped = stop(local, &mut children).await;
+    let id = result.and_then(|id| stopped.map(|_| id))?;
+    fs::remove_file(marker).map_err(CliError::failed)?;
+    Ok(id)
+}
+
+/// Creates or loads the configuration, and applies the options to it.
+fn prepare(args: &UpArgs) -> Result<LocalCluster, CliError> {
+    let file = args.dir.join(CONFIG_FILE);
     let is_new = !file.exists();
-    let config = if is_new { create_cluster(&args, &file)? } else { load_cluster(&args, &file)? };
+    let config = if is_new { create_cluster(args, &file)? } else { load_cluster(args, &file)? };
     let mut local = LocalCluster { file, config };
+    let storage = args.storage.apply(local.config.storage);
+    if storage != local.config.storage {
+        let config = ClusterConfig { storage, ..local.config };
+        local.config = config.validated("the command line").map_err(CliError::usage)?;
+        local.save()?;
+    }
     if let Some(port) = args.http {
         enable_http(&mut local, port)?;
     }
     args.protocols.apply(&mut local, is_new)?;
-    let mut children = BTreeMap::new();
-    let result = match select(pin!(run(&local, &mut children)), pin!(shutdown)).await {
-        Either::Left((result, _)) => result,
-        Either::Right(_) => Ok(()),
-    };
+    Ok(local)
+}
+
+/// Stops the cluster. Returns how many nodes were running.
+async fn stop(
+    local: LocalCluster,
+    children: &mut BTreeMap<String, Child>,
+) -> Result<usize, CliError> {
     // Other commands may have added nodes. Stop all nodes of the current configuration.
     let config = ClusterConfig::load(&local.file).map_err(CliError::usage)?;
     let local = LocalCluster { config, ..local };
     let nodes: Vec<&NodeConfig> = local.config.nodes.values().collect();
-    let stopped = stop_all(&nodes, &mut children).await;
+    let stopped = stop_all(&nodes, children).await;
     // Also record the nodes that were still starting.
     local.record_started();
-    result?;
-    print(describe_stopped(stopped?))
+    stopped
 }
 
 /// Stops all nodes, including those that are still starting. Returns how many were running.
@@ -111,8 +170,11 @@ async fn stop_all(
     }
 }
 
-/// Prevents a second `cluster up` in the same directory: both would start and stop the same nodes.
+/// Creates the directory, and prevents a second `cluster up` in it: both would start and stop the
+/// same nodes.
 fn lock(dir: &Path) -> Result<File, CliError> {
+    create_dir_durably(dir)
+        .map_err(|error| CliError::failed(format!("cannot create `{}`: {error}", dir.display())))?;
     let file = File::create(dir.join("up")).map_err(CliError::failed)?;
     match flock(&file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(file),
@@ -128,6 +190,7 @@ fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError>
     getrandom::fill(&mut id).map_err(CliError::failed)?;
     let mut config = ClusterConfig::new(u64::from(u32::from_le_bytes(id)).max(1));
     config.shards = args.shards.unwrap_or(config.shards);
+    config.storage = args.storage.apply(config.storage);
     let secret_file = args.secret_file.as_deref().map(std::path::absolute);
     config.secret_file = secret_file.transpose().map_err(CliError::failed)?;
     config.secret().map_err(CliError::usage)?;
@@ -224,9 +287,11 @@ fn read_secret(file: &Path) -> Result<Vec<u8>, CliError> {
     Ok(secret.trim_ascii().to_vec())
 }
 
-/// Starts all nodes that are down and, in a new cluster, lets the groups join. Then shows the
-/// status until the future is dropped.
-async fn run(local: &LocalCluster, children: &mut BTreeMap<String, Child>) -> CliResult {
+/// Starts all nodes that are down and, in a new cluster, lets the groups join.
+async fn start(
+    local: &LocalCluster,
+    children: &mut BTreeMap<String, Child>,
+) -> Result<(Client, Failures), CliError> {
     let deadline = Instant::now() + STARTUP_TIMEOUT;
     let failures = start_nodes(local, children, deadline).await?;
     let client = local.connect(STARTUP_TIMEOUT).await?;
@@ -249,7 +314,7 @@ async fn run(local: &LocalCluster, children: &mut BTreeMap<String, Child>) -> Cl
     if config.num == ConfigNum(0) && !groups.is_empty() {
         client.join_all(&groups).await?;
     }
-    show_status(&client, local, &failures, children).await
+    Ok((client, failures))
 }
 
 /// Why nodes did not start.

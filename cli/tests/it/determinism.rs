@@ -41,6 +41,8 @@ const KEPT: &[(&str, Proof)] = &[
     ("snapshot-applied-before-durable", Proof::Bug("stale-install-rolls-back", "apply-order")),
     ("snapshot-abandoned-and-not-resent", Proof::Mark(Mark::SnapshotSent)),
     ("snapshot-durable-before-term", Proof::Bug("snapshot-before-term", "log-well-formed")),
+    ("waiting-chunk-is-no-sign-of-a-leader", Proof::Mark(Mark::SnapshotSent)),
+    ("old-log-kept-beside-an-engine", Proof::Mark(Mark::SnapshotSent)),
     ("ticks-race-with-removals", Proof::Mark(Mark::TickAfterRemoval)),
     ("history-with-many-unknown-outcomes", Proof::HardHistory),
     ("burst-after-disk-stall", Proof::Mark(Mark::ApplyBurst)),

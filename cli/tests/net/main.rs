@@ -19,6 +19,7 @@ mod resource_limits;
 mod sandbox;
 mod scripting;
 mod smoke;
+mod storage;
 mod tls;
 mod torture;
 mod watch;

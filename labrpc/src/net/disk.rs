@@ -11,6 +11,7 @@ use crate::disk_op::{DiskError, DiskOp};
 use crate::locks::lock;
 use std::collections::VecDeque;
 use std::io;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
@@ -65,7 +66,7 @@ impl Counts {
         self.syncs.fetch_add(1, Ordering::Relaxed);
         if is_log(file) {
             self.log_syncs.record(elapsed);
-        } else if file.starts_with("snap-") {
+        } else if file.starts_with("snap-") || file.starts_with("state") {
             self.snapshot_syncs.record(elapsed);
         }
     }
@@ -75,7 +76,8 @@ impl Counts {
 pub(crate) struct DiskThread {
     /// `None` if there is no directory, or if the boot is over.
     requests: Mutex<Option<mpsc::Sender<DiskRequest>>>,
-    has_directory: bool,
+    /// The directory; `None` if the node has none.
+    pub path: Option<PathBuf>,
     is_over: Arc<AtomicBool>,
     /// Closed when the thread has ended and released the directory.
     ended: tokio::sync::Mutex<Option<oneshot::Receiver<()>>>,
@@ -87,7 +89,7 @@ impl DiskThread {
     pub fn none() -> DiskThread {
         DiskThread {
             requests: Mutex::new(None),
-            has_directory: false,
+            path: None,
             is_over: Arc::default(),
             ended: tokio::sync::Mutex::new(None),
             counts: Arc::default(),
@@ -99,20 +101,14 @@ impl DiskThread {
         let (requests, incoming) = mpsc::channel();
         let (end, ended) = oneshot::channel::<()>();
         let (is_over, counts) = (Arc::<AtomicBool>::default(), directory.counts.clone());
-        let over = is_over.clone();
+        let (over, path) = (is_over.clone(), Some(directory.path.clone()));
         std::thread::Builder::new().name(name).spawn(move || {
             serve(&incoming, &mut directory, &over);
             drop(directory);
             drop(end);
         })?;
         let ended = tokio::sync::Mutex::new(Some(ended));
-        Ok(DiskThread {
-            requests: Mutex::new(Some(requests)),
-            has_directory: true,
-            is_over,
-            ended,
-            counts,
-        })
+        Ok(DiskThread { requests: Mutex::new(Some(requests)), path, is_over, ended, counts })
     }
 
     /// Discards all requests that have not started.
@@ -156,7 +152,7 @@ impl DiskThread {
     /// Makes the latest known boots of the peers durable. A node without a directory keeps them
     /// only in memory.
     pub async fn save_peers(&self, peers: &LatestBoots) -> Result<(), DiskError> {
-        if !self.has_directory {
+        if self.path.is_none() {
             return Ok(());
         }
         self.request(|reply| DiskRequest::SavePeers(peers.clone(), reply)).await
@@ -164,7 +160,7 @@ impl DiskThread {
 
     /// Prevents all later starts from this directory.
     pub async fn forbid_restart(&self) {
-        if self.has_directory {
+        if self.path.is_some() {
             // `Directory` logs a failure, and the node stops in any case.
             let _ = self.request(DiskRequest::ForbidRestart).await;
         }
@@ -175,7 +171,7 @@ impl DiskThread {
         request: impl FnOnce(ReplySender<T>) -> DiskRequest,
     ) -> Result<T, DiskError> {
         let (reply, received) = oneshot::channel();
-        if !self.has_directory {
+        if self.path.is_none() {
             return Err(DiskError::NoDirectory);
         }
         if let Some(requests) = &*lock(&self.requests) {

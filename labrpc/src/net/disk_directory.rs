@@ -68,7 +68,7 @@ fn create_levels(path: &Path, sync: &mut dyn FnMut(&Path) -> io::Result<()>) -> 
 
 /// A directory with its open files.
 pub(crate) struct Directory {
-    path: PathBuf,
+    pub path: PathBuf,
     /// The open directory, to sync names.
     names: File,
     /// Files stay open until they are removed, because the kernel reports a failed write-back only
@@ -223,9 +223,11 @@ impl Directory {
     /// fail, too.
     pub fn execute(&mut self, op: DiskOp<'_>) -> Result<(), DiskError> {
         self.check_health()?;
-        check_name(op.file(), &op)?;
+        if !matches!(op, DiskOp::SyncDir) {
+            check_name(op.file())?;
+        }
         if let DiskOp::Rename { from, .. } = &op {
-            check_name(from, &op)?;
+            check_name(from)?;
         }
         let done = self.try_execute(&op);
         done.map_err(|why| match why.kind() {
@@ -328,7 +330,7 @@ impl Directory {
         inspect: impl FnOnce(&Path) -> io::Result<T>,
     ) -> Result<T, DiskError> {
         self.check_health()?;
-        check_name(file, &DiskOp::Sync { file: file.into() })?;
+        check_name(file)?;
         self.counts.reads.fetch_add(1, Ordering::Relaxed);
         inspect(&self.path.join(file)).map_err(|why| match why.kind() {
             ErrorKind::NotFound => DiskError::NotFound(file.into()),
@@ -343,23 +345,25 @@ impl Directory {
     pub fn list(&mut self) -> Result<Vec<String>, DiskError> {
         self.check_health()?;
         self.counts.reads.fetch_add(1, Ordering::Relaxed);
-        let names = || -> io::Result<Vec<String>> {
-            let mut names = Vec::new();
-            for entry in fs::read_dir(&self.path)? {
-                let entry = entry?;
-                // A name that is not UTF-8 cannot belong to the node.
-                if let Ok(name) = entry.file_name().into_string()
-                    && !RESERVED.contains(&&*name)
-                    && !entry.file_type()?.is_dir()
-                {
-                    names.push(name);
-                }
-            }
-            names.sort_unstable();
-            Ok(names)
-        };
-        names().map_err(|_| DiskError::Failed("the directory".into()))
+        list_files(&self.path).map_err(|_| DiskError::Failed("the directory".into()))
     }
+}
+
+/// Lists the names of a node's files, sorted.
+pub(super) fn list_files(directory: &Path) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        // A name that is not UTF-8 cannot belong to the node.
+        if let Ok(name) = entry.file_name().into_string()
+            && !RESERVED.contains(&&*name)
+            && !entry.file_type()?.is_dir()
+        {
+            names.push(name);
+        }
+    }
+    names.sort_unstable();
+    Ok(names)
 }
 
 /// Encodes a value for a file of the host, with a checksum.
@@ -392,17 +396,13 @@ fn missing<'a>(op: &'a DiskOp<'_>) -> &'a str {
 }
 
 /// Checks that a name denotes a file directly inside the directory.
-fn check_name(name: &str, op: &DiskOp<'_>) -> Result<(), DiskError> {
+pub(super) fn check_name(name: &str) -> Result<(), DiskError> {
     let is_fine = !name.is_empty()
         && name.len() <= 255
         && !name.contains(['/', '\\', '\0'])
         && !matches!(name, "." | "..")
         && !RESERVED.contains(&name);
-    if is_fine || matches!(op, DiskOp::SyncDir) {
-        Ok(())
-    } else {
-        Err(DiskError::BadName(name.into()))
-    }
+    if is_fine { Ok(()) } else { Err(DiskError::BadName(name.into())) }
 }
 
 #[cfg(test)]

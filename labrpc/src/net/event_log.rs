@@ -26,6 +26,8 @@ impl EventLog {
             Event::ShardConfigRefused { .. }
             | Event::ShardMissing { .. }
             | Event::EntriesLost { .. }
+            | Event::RepairStarted { .. }
+            | Event::Repaired { .. }
             | Event::Shard { change: ShardChange::Unreadable { .. }, .. } => say!(warn),
             Event::Role { .. } => say!(info),
             _ => say!(debug),

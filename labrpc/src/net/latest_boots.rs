@@ -27,12 +27,12 @@ pub struct LatestBoots(Arc<SharedTable>);
 
 #[derive(Debug, Default)]
 struct SharedTable {
-    table: Mutex<Table>,
+    table: Mutex<BootTable>,
     changed: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Table {
+struct BootTable {
     boots: PeerBoots,
     /// The nodes of the configuration.
     configured: BTreeSet<NodeId>,
@@ -42,7 +42,7 @@ struct Table {
     saved: u64,
 }
 
-impl Table {
+impl BootTable {
     /// Whether the table can contain this peer without exceeding its limit.
     fn has_room(&self, peer: NodeId) -> bool {
         let is_other = |peer: &&NodeId| !self.configured.contains(*peer);
@@ -55,7 +55,7 @@ impl Table {
 impl LatestBoots {
     /// A table with the boots that the disk contains.
     pub(super) fn from_disk(boots: PeerBoots) -> LatestBoots {
-        let table = Mutex::new(Table { boots, ..Table::default() });
+        let table = Mutex::new(BootTable { boots, ..BootTable::default() });
         LatestBoots(Arc::new(SharedTable { table, ..SharedTable::default() }))
     }
 

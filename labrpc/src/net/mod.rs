@@ -56,6 +56,7 @@
 //! A host runs on the tokio runtime on which it is started. The runtime must have timers and I/O
 //! enabled. Only the disk has its own thread.
 
+mod blocking;
 mod clock;
 mod clock_monitor;
 mod config;
@@ -80,6 +81,7 @@ mod router;
 pub mod tls;
 
 pub use crate::boots::BootHistory;
+pub(crate) use blocking::NetBlockingDisk;
 pub(crate) use clock::NetSleep;
 pub use config::{FIRST_CLIENT, HostConfig, Limits, QueueLimit, ReplyObserver, Secret};
 pub use connection::configure_socket;

@@ -77,15 +77,15 @@ impl Saver {
         identity: &str,
         bug: Option<PersisterBug>,
     ) -> Result<(Saver, LastSave), RecoveryError> {
-        let (mut persister, records) = Persister::open(disk, identity, bug).await?;
+        let (persister, records) = Persister::open(disk, identity, bug).await?;
         let last = records.iter().next_back().map(Save::decode);
         let (number, state) = last.map(|save| (save.snapshot, save.state)).unwrap_or_default();
         let id = (number > 0).then_some(SnapshotId(number, 0));
         let snapshot = match id {
-            Some(id) => persister.read_snapshot(id).await?,
+            Some(id) => persister.snapshots().read(id).await?,
             None => Vec::new(),
         };
-        persister.remove_other_snapshots(id).await?;
+        persister.snapshots().remove_others(id).await?;
         Ok((Saver { persister, snapshot: number }, LastSave { state, snapshot }))
     }
 
@@ -97,7 +97,7 @@ impl Saver {
     pub async fn save(&mut self, state: &[u8], snapshot: Option<&[u8]>) -> Result<(), DiskError> {
         if let Some(content) = snapshot {
             self.snapshot += 1;
-            self.persister.write_snapshot(SnapshotId(self.snapshot, 0), content).await?;
+            self.persister.snapshots().write(SnapshotId(self.snapshot, 0), content).await?;
         }
         let save = Save { snapshot: self.snapshot, state: state.to_vec() };
         let record = labgob::encode(&save)
@@ -111,7 +111,7 @@ impl Saver {
             self.persister.sync().await?;
         }
         if snapshot.is_some() {
-            self.persister.remove_other_snapshots(Some(SnapshotId(self.snapshot, 0))).await?;
+            self.persister.snapshots().remove_others(Some(SnapshotId(self.snapshot, 0))).await?;
         }
         Ok(())
     }

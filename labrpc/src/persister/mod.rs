@@ -23,9 +23,11 @@
 //! The persister handles bytes and numbers. The meaning of the records is up to its caller.
 
 mod course;
+mod snapshots;
 mod verify;
 
 pub use course::{LastSave, Saver};
+pub use snapshots::{SnapshotId, Snapshots};
 pub use verify::verify_file;
 
 use crate::disk::Disk;
@@ -39,33 +41,6 @@ const FORMAT: u32 = 2;
 /// The file that names the owner of the directory.
 const IDENTITY: &str = "identity";
 const IDENTITY_SALT: u32 = 0x4944_4e54;
-/// Snapshots are framed in chunks of this many bytes.
-const CHUNK: usize = 1 << 20;
-
-/// Names a snapshot. For Raft: the index and the term of the last entry that the snapshot covers.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
-pub struct SnapshotId(pub u64, pub u64);
-
-impl SnapshotId {
-    fn file(self) -> String {
-        format!("snap-{:08x}-{:08x}", self.0, self.1)
-    }
-
-    fn parse(name: &str) -> Option<SnapshotId> {
-        let (first, second) = name.strip_prefix("snap-")?.split_once('-')?;
-        Some(SnapshotId(
-            u64::from_str_radix(first, 16).ok()?,
-            u64::from_str_radix(second, 16).ok()?,
-        ))
-    }
-
-    fn salt(self) -> u32 {
-        let mut words = [0; 16];
-        words[..8].copy_from_slice(&self.0.to_le_bytes());
-        words[8..].copy_from_slice(&self.1.to_le_bytes());
-        xxhash_rust::xxh3::xxh3_64(&words) as u32 ^ 0x534e_4150
-    }
-}
 
 /// Why a node must not start from the files on its disk.
 #[derive(Debug, PartialEq, Eq, Clone, thiserror::Error)]
@@ -265,21 +240,27 @@ struct Seal {
 }
 
 impl Seal {
+    /// The seal of a file whose other frames have this many bytes.
+    fn record(identity: &str, framed: usize) -> Vec<u8> {
+        let encode = |sealed: usize| {
+            let sealed = (sealed as u64).to_le_bytes();
+            let seal = Seal { format: FORMAT, sealed, identity: identity.into() };
+            labgob::encode(&seal).expect("a seal is small")
+        };
+        encode(wal::framed(encode(0).len()) + framed)
+    }
+
     /// The bytes of a sealed file that contains these records.
     fn file<'a>(
         salt: u32,
         identity: &str,
         records: impl Iterator<Item = &'a [u8]> + Clone,
     ) -> (Vec<u8>, Tail) {
-        let head = |sealed: u64| {
-            let seal =
-                Seal { format: FORMAT, sealed: sealed.to_le_bytes(), identity: identity.into() };
-            labgob::encode(&seal).expect("a seal is small")
-        };
         let framed: usize = records.clone().map(|record| wal::framed(record.len())).sum();
-        let sealed = wal::framed(head(0).len()) + framed;
+        let seal = Seal::record(identity, framed);
+        let sealed = wal::framed(seal.len()) + framed;
         let (mut bytes, mut tail) = (Vec::with_capacity(sealed), Tail::new(salt));
-        tail.write_next(&mut bytes, &head(sealed as u64));
+        tail.write_next(&mut bytes, &seal);
         records.for_each(|record| tail.write_next(&mut bytes, record));
         assert_eq!(bytes.len(), sealed, "a seal contains the length of its file");
         (bytes, tail)
@@ -510,51 +491,9 @@ impl Persister {
         Ok(())
     }
 
-    /// Durably writes a snapshot. Call this before appending the record that refers to the
-    /// snapshot.
-    ///
-    /// # Errors
-    /// [`DiskError`].
-    pub async fn write_snapshot(
-        &mut self,
-        id: SnapshotId,
-        content: &[u8],
-    ) -> Result<(), DiskError> {
-        let (bytes, _) = Seal::file(id.salt(), &self.identity, content.chunks(CHUNK));
-        seal(&self.disk, &id.file(), bytes).await
-    }
-
-    /// Reads a snapshot.
-    ///
-    /// # Errors
-    /// [`RecoveryError`].
-    pub async fn read_snapshot(&self, id: SnapshotId) -> Result<Vec<u8>, RecoveryError> {
-        let name = id.file();
-        let image = match self.disk.read(&name).await {
-            Ok(content) => BTreeMap::from([(name, content)]),
-            Err(DiskError::NotFound(_)) => BTreeMap::new(),
-            Err(error) => return Err(error.into()),
-        };
-        read_snapshot(&image, id, &self.identity)
-    }
-
-    /// Removes all snapshots except `id`, or all if `id` is `None`. Call this only when no durable
-    /// record refers to any of the snapshots to remove.
-    ///
-    /// # Errors
-    /// [`DiskError`].
-    pub async fn remove_other_snapshots(
-        &mut self,
-        id: Option<SnapshotId>,
-    ) -> Result<(), DiskError> {
-        for name in self.disk.list().await? {
-            if let Some(found) = SnapshotId::parse(&name)
-                && Some(found) != id
-            {
-                self.disk.remove(&name).await?;
-            }
-        }
-        Ok(())
+    /// The snapshot files beside this log.
+    pub fn snapshots(&self) -> Snapshots {
+        Snapshots { disk: self.disk.clone(), identity: self.identity.clone() }
     }
 }
 

@@ -177,6 +177,31 @@ impl SimDisk {
         self.current.values().map(|id| self.inodes[id].len).sum()
     }
 
+    /// The length of a file, including pending changes.
+    pub fn size(&self, file: &str) -> Result<u64, DiskError> {
+        Ok(self.inode(file)?.1.len)
+    }
+
+    /// Reads a part of a file, including pending changes. Returns false if the file ends too early.
+    pub fn read_at(&self, file: &str, offset: u64, buffer: &mut [u8]) -> Result<bool, DiskError> {
+        let (_, inode) = self.inode(file)?;
+        if offset + buffer.len() as u64 > inode.len {
+            return Ok(false);
+        }
+        buffer.fill(0);
+        copy_overlap((0, &inode.durable), (offset, buffer));
+        for patch in &inode.pending {
+            match patch {
+                Patch::Write { offset: at, bytes } => copy_overlap((*at, bytes), (offset, buffer)),
+                Patch::Truncate { len } => {
+                    let kept = (len.saturating_sub(offset) as usize).min(buffer.len());
+                    buffer[kept..].fill(0);
+                }
+            }
+        }
+        Ok(true)
+    }
+
     pub fn append(&mut self, file: &str, bytes: Bytes) {
         let inode = self.open(file);
         let offset = inode.len;
@@ -310,6 +335,16 @@ impl SimDisk {
 
     pub fn view(&self, face: DiskVersion) -> DiskView<'_> {
         DiskView { disk: self, face }
+    }
+}
+
+/// Copies the bytes that two parts of a file have in common. Each part comes with its offset.
+fn copy_overlap((from, source): (u64, &[u8]), (to, target): (u64, &mut [u8])) {
+    let start = from.max(to);
+    let end = (from + source.len() as u64).min(to + target.len() as u64);
+    if start < end {
+        let part = &source[(start - from) as usize..(end - from) as usize];
+        target[(start - to) as usize..(end - to) as usize].copy_from_slice(part);
     }
 }
 

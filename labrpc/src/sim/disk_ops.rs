@@ -7,6 +7,7 @@ use super::observe::{DiskAct, Effect, Observed};
 use super::world::{BootId, Scheduled, World};
 use crate::disk_op::{DiskError, DiskOp};
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 /// The effect label of an operation, by which crash points select it.
 fn effect(op: &DiskOp<'_>) -> Effect {
@@ -76,6 +77,34 @@ impl World {
         node.disk_in_flight.push(flight);
         self.schedule(done_at, Scheduled::DiskDone(boot_id, nth));
         Issued::Waiting(nth)
+    }
+
+    /// Executes a blocking operation at once. It fails if the node crashes before it returns.
+    pub fn disk_execute(&mut self, boot_id: BootId, op: &DiskOp<'_>) -> Result<(), DiskError> {
+        let crashed = || Err(DiskError::Failed(op.file().into()));
+        if !self.before_effect(boot_id, effect(op), op.file()) {
+            return crashed();
+        }
+        let node = &mut self.nodes[boot_id.node.slot()];
+        node.disk_ops += 1;
+        let point = match op {
+            DiskOp::Sync { file } => Some(node.disk.sync_point(file)?),
+            _ => None,
+        };
+        let nth = node.disk_ops;
+        let outcome = self.perform(boot_id, op, point, nth);
+        if self.after_effect(boot_id, effect(op), op.file()) { outcome } else { crashed() }
+    }
+
+    /// How long a blocking job waits for the disk: as long as a sync that is issued now.
+    pub fn disk_delay(&mut self, boot_id: BootId) -> Duration {
+        if !self.is_running(boot_id) {
+            return Duration::ZERO;
+        }
+        let node = &mut self.nodes[boot_id.node.slot()];
+        node.disk_ops += 1;
+        let latency = latency(self.seed, boot_id, node, &DiskOp::SyncDir, node.disk_ops);
+        Duration::from_nanos(latency.max(node.disk_stalled_until.saturating_sub(self.now)))
     }
 
     /// Completes an operation whose latency has elapsed.

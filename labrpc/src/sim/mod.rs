@@ -23,6 +23,7 @@
 //! data.
 
 mod any_report;
+mod blocking;
 mod clock;
 mod conditions;
 mod control;
@@ -45,6 +46,7 @@ mod rule;
 mod world;
 
 pub use any_report::AnyReport;
+pub(crate) use blocking::SimBlockingDisk;
 pub use clock::TRUE_RATE;
 pub use conditions::{DiskConditions, LatencyTail, NetConditions};
 pub use digest::Digest;

@@ -50,7 +50,7 @@ fn the_latencies_of_the_log_and_of_snapshots_are_measured_separately() {
         for _ in 0..3 {
             persister.append_and_sync(std::iter::once(&b"a record"[..])).await.unwrap();
         }
-        persister.write_snapshot(SnapshotId(3, 1), b"a snapshot").await.unwrap();
+        persister.snapshots().write(SnapshotId(3, 1), b"a snapshot").await.unwrap();
         let after = host.counters().disk_latencies;
         assert_eq!(after.log_writes.count(), before.log_writes.count() + 3);
         assert_eq!(after.log_syncs.count(), before.log_syncs.count() + 3);
@@ -65,8 +65,8 @@ fn opening_a_persister_reads_neither_snapshots_nor_unfinished_files() {
         let home = tempfile::tempdir().unwrap();
         let host = Host::start(HostConfig { dir: Some(home.path().into()), ..config(S1) }).unwrap();
         let disk = host.env().disk();
-        let (mut persister, _) = Persister::open(disk.clone(), "S1", None).await.unwrap();
-        persister.write_snapshot(SnapshotId(3, 1), b"a snapshot").await.unwrap();
+        let (persister, _) = Persister::open(disk.clone(), "S1", None).await.unwrap();
+        persister.snapshots().write(SnapshotId(3, 1), b"a snapshot").await.unwrap();
         disk.append("log-00000002.tmp", "half a rewrite").await.unwrap();
         let before = host.counters().disk.reads;
         Persister::open(disk, "S1", None).await.unwrap();

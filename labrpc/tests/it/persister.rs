@@ -165,14 +165,14 @@ fn reopen_after(damage: impl Fn(&SimHandle) + Send + 'static) -> Result<usize, R
                     if env.boot().0 > 1 {
                         let read = async {
                             let (persister, records) = opened?;
-                            persister.read_snapshot(SnapshotId(1, 1)).await?;
+                            persister.snapshots().read(SnapshotId(1, 1)).await?;
                             Ok(records.len())
                         };
                         *shared.lock().unwrap() = Some(read.await);
                         return;
                     }
                     let (mut persister, _) = opened.unwrap();
-                    persister.write_snapshot(SnapshotId(1, 1), &[5; 3_000]).await.unwrap();
+                    persister.snapshots().write(SnapshotId(1, 1), &[5; 3_000]).await.unwrap();
                     for n in 0..10 {
                         persister.append([&record(n)[..]].into_iter()).await.unwrap();
                         persister.sync().await.unwrap();
@@ -238,8 +238,12 @@ fn a_missing_log_is_never_mistaken_for_a_fresh_node() {
                         }
                         let opened = Persister::open(disk, "S1", None).await;
                         match (boot, opened) {
-                            (1, Ok((mut persister, _))) if snapshot => {
-                                persister.write_snapshot(SnapshotId(1, 1), b"state").await.unwrap();
+                            (1, Ok((persister, _))) if snapshot => {
+                                persister
+                                    .snapshots()
+                                    .write(SnapshotId(1, 1), b"state")
+                                    .await
+                                    .unwrap();
                             }
                             (1, opened) => assert!(opened.is_ok()),
                             (_, opened) => {
@@ -293,8 +297,8 @@ where
 #[test]
 fn a_snapshot_is_accepted_only_complete_with_the_right_name_and_owner() {
     let image = disk_after(|env| async move {
-        let (mut persister, _) = Persister::open(env.disk(), "S1", None).await.unwrap();
-        persister.write_snapshot(SnapshotId(7, 2), b"state").await.unwrap();
+        let (persister, _) = Persister::open(env.disk(), "S1", None).await.unwrap();
+        persister.snapshots().write(SnapshotId(7, 2), b"state").await.unwrap();
     });
     let file = "snap-00000007-00000002";
     assert_eq!(read_snapshot(&image, SnapshotId(7, 2), "S1"), Ok(b"state".to_vec()));
@@ -334,7 +338,7 @@ fn a_snapshot_is_accepted_only_complete_with_the_right_name_and_owner() {
 fn each_file_is_verified_by_itself() {
     let image = disk_after(|env| async move {
         let (mut persister, _) = Persister::open(env.disk(), "S1", None).await.unwrap();
-        persister.write_snapshot(SnapshotId(7, 2), b"state").await.unwrap();
+        persister.snapshots().write(SnapshotId(7, 2), b"state").await.unwrap();
         for record in [b"one", b"two"] {
             persister.append_and_sync(std::iter::once(&record[..])).await.unwrap();
         }

@@ -121,8 +121,8 @@ impl Backend for MemoryBackend {
     ) -> BoxFuture<'_, Result<(Vec<Bytes>, bool), BackendError>> {
         self.request(|stores| {
             let all = stores.iter().flat_map(Kv::iter).map(|(key, ..)| key);
-            let wanted = |key: &&Bytes| key.starts_with(&prefix) && Some(*key) > after.as_ref();
-            let mut keys: Vec<Bytes> = all.filter(wanted).cloned().collect();
+            let wanted = |key: &Bytes| key.starts_with(&prefix) && Some(key) > after.as_ref();
+            let mut keys: Vec<Bytes> = all.filter(wanted).collect();
             keys.sort();
             let has_more = keys.len() as u64 > limit;
             keys.truncate(limit as usize);

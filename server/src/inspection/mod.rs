@@ -4,6 +4,7 @@
 //! seem damaged or missing. In this case, the module reads all files again.
 
 mod command_text;
+mod engine;
 mod report;
 
 use super::cluster_config::NodeRole;
@@ -13,8 +14,10 @@ use super::status::ServiceStatus;
 use bytes::Bytes;
 use labrpc::Index;
 use labrpc::persister::{self, RecoveryError};
+use shardlab::engine::{Checkpoint, Engine, EngineError, Label, MemoryEngine};
 use shardlab::raft::{Payload, Saved, storage};
-use shardlab::rsm::{Malformed, Replica, ServiceConfig, StateMachine};
+use shardlab::rsm::storage::engine_file;
+use shardlab::rsm::{Replica, ServiceConfig, StateMachine};
 use shardlab::shardkv::{Shard, ShardKv};
 use shardlab::shardmaster::{MasterQuery, MasterSettings, ShardId, ShardMaster};
 use std::collections::BTreeMap;
@@ -80,7 +83,7 @@ pub struct InspectedState {
     /// The last entry that this state includes.
     pub applied: u64,
     pub service: ServiceStatus,
-    /// The keys that the node serves, sorted. The controller has none.
+    /// The keys that the node serves, sorted, if they were requested. The controller has none.
     pub keys: Vec<InspectedKey>,
 }
 
@@ -93,13 +96,18 @@ pub struct InspectedKey {
 }
 
 /// Reads the data directory of a node and verifies all checksums. Applies the log up to entry
-/// `until`, or completely: the disk does not record how much of the log is committed.
+/// `until`, or completely: the disk does not record how much of the log is committed. Keeps the
+/// keys in memory only if `with_keys` is true.
 ///
 /// # Errors
 /// [`InspectionError`] if the directory belongs to no node or is not readable, or if `until` is
 /// neither the last entry of the snapshot nor in the log. Damaged files are no errors, but
 /// [`Inspection::problems`].
-pub fn inspect(path: &Path, until: Option<u64>) -> Result<Inspection, InspectionError> {
+pub fn inspect(
+    path: &Path,
+    until: Option<u64>,
+    with_keys: bool,
+) -> Result<Inspection, InspectionError> {
     let node = data_dir::read_identity(path)?
         .ok_or_else(|| InspectionError::NoNode(path.to_path_buf()))?;
     let disk = path.join(DISK);
@@ -112,7 +120,8 @@ pub fn inspect(path: &Path, until: Option<u64>) -> Result<Inspection, Inspection
             return Err(DataDirError::NoDisk { path: disk.clone() }.into());
         }
         let pid = data_dir::running_pid(path).map_err(unreadable)?;
-        let found = Inspection::of(node.clone(), pid, &files, until);
+        let contents = Contents { disk: &disk, sizes: &before, files };
+        let found = Inspection::of(node.clone(), pid, &contents, (until, with_keys));
         let is_intact = found.as_ref().is_ok_and(|found| found.problems.is_empty());
         if is_intact || attempt == ATTEMPTS || list(&disk).map_err(unreadable)? == before {
             return found;
@@ -146,13 +155,13 @@ fn list(disk: &Path) -> io::Result<BTreeMap<String, (u64, SystemTime)>> {
     Ok(files)
 }
 
-/// Reads these files. Omits those that a running node has just removed.
+/// Reads these files, except those of an engine. Omits those that a running node has just removed.
 fn read<'a>(
     disk: &Path,
     names: impl Iterator<Item = &'a String>,
 ) -> io::Result<BTreeMap<String, Vec<u8>>> {
     let mut files = BTreeMap::new();
-    for name in names {
+    for name in names.filter(|name| !name.starts_with("state")) {
         match fs::read(disk.join(name)) {
             Ok(content) => _ = files.insert(name.clone(), content),
             Err(missing) if missing.kind() == ErrorKind::NotFound => {}
@@ -162,13 +171,22 @@ fn read<'a>(
     Ok(files)
 }
 
+/// The files of a node.
+struct Contents<'a> {
+    disk: &'a Path,
+    sizes: &'a BTreeMap<String, (u64, SystemTime)>,
+    /// The content of all files except those of an engine.
+    files: BTreeMap<String, Vec<u8>>,
+}
+
 impl Inspection {
     fn of(
         node: NodeIdentity,
         pid: Option<i32>,
-        content: &BTreeMap<String, Vec<u8>>,
-        until: Option<u64>,
+        contents: &Contents<'_>,
+        (until, with_keys): (Option<u64>, bool),
     ) -> Result<Inspection, InspectionError> {
+        let content = &contents.files;
         let owner = node.disk_owner();
         let (mut files, mut problems) = (Vec::new(), Vec::new());
         for (name, bytes) in content {
@@ -184,13 +202,21 @@ impl Inspection {
             }
         };
         let saved = saved(content, &owner).map_err(&mut report).ok();
-        let state = match &saved {
-            Some(saved) => {
-                let until = until_index(saved, until)?;
-                state(&node, content, saved, until).map_err(&mut report).ok()
-            }
-            None => None,
-        };
+        let start = saved.as_ref().and_then(|saved| {
+            Some((saved, checkpoint(contents, saved, &owner).map_err(&mut report).ok()?))
+        });
+        let mut state = None;
+        let mut verified = None;
+        if let Some((saved, (file, checkpoint))) = start {
+            let until = until_index(checkpoint.label.index, saved, until)?;
+            let found = service_state(&node, &checkpoint, saved, until, with_keys);
+            state = found.map_err(|error| report(engine::problem(&file, &error))).ok();
+            verified = state.is_some().then_some(file);
+        }
+        for (name, (bytes, _)) in contents.sizes.iter().filter(|(it, _)| it.starts_with("state")) {
+            let valid = (verified.as_ref() == Some(name)).then_some(*bytes);
+            files.push(InspectedFile { name: name.clone(), bytes: *bytes, valid });
+        }
         Ok(Inspection { node, pid, files, problems, saved, state })
     }
 }
@@ -206,8 +232,11 @@ fn saved(content: &BTreeMap<String, Vec<u8>>, owner: &str) -> Result<Saved, Disk
 }
 
 /// Checks that the state after an entry can be computed. The default is the last entry.
-fn until_index(saved: &Saved, until: Option<u64>) -> Result<Index, InspectionError> {
-    let first = saved.snapshot.as_ref().map_or(0, |meta| meta.last.index.0);
+fn until_index(
+    Index(first): Index,
+    saved: &Saved,
+    until: Option<u64>,
+) -> Result<Index, InspectionError> {
     let last = saved.last().index.0;
     match until {
         Some(wanted) if !(first..=last).contains(&wanted) => {
@@ -217,55 +246,75 @@ fn until_index(saved: &Saved, until: Option<u64>) -> Result<Index, InspectionErr
     }
 }
 
+/// The checkpoint from which a server would start, and the name of its file.
+fn checkpoint(
+    contents: &Contents<'_>,
+    saved: &Saved,
+    owner: &str,
+) -> Result<(String, Checkpoint), DiskProblem> {
+    let (base, names): (_, Vec<_>) = (saved.base(), contents.sizes.keys().cloned().collect());
+    if let Some(name) = engine_file(&names, base.index) {
+        let opened = engine::open(contents.disk, name, owner);
+        let checkpoint = opened.map_err(|error| engine::problem(name, &error))?;
+        if checkpoint.label.index >= base.index {
+            return Ok((name.clone(), checkpoint));
+        }
+    }
+    let name = String::from("snapshot");
+    if saved.snapshot.is_none() {
+        return Ok((name, Checkpoint::default()));
+    }
+    let stream = persister::read_snapshot(&contents.files, storage::snapshot_id(base), owner)?;
+    let label = Label { index: base.index, term: base.term, received: None };
+    let loaded = MemoryEngine::load(label, &stream).and_then(|engine| engine.checkpoint());
+    let checkpoint = loaded.map_err(|error| engine::problem(&name, &error))?;
+    Ok((name, checkpoint))
+}
+
 /// The state of the node's service after the entry `until`.
-fn state(
+fn service_state(
     node: &NodeIdentity,
-    content: &BTreeMap<String, Vec<u8>>,
+    checkpoint: &Checkpoint,
     saved: &Saved,
     until: Index,
-) -> Result<InspectedState, DiskProblem> {
-    let snapshot = saved.snapshot.as_ref().map(|meta| storage::snapshot_id(meta.last));
-    let owner = node.disk_owner();
-    let snapshot = snapshot.map(|id| persister::read_snapshot(content, id, &owner)).transpose()?;
-    let snapshot = snapshot.as_deref();
-    let unreadable = |error: Malformed| DiskProblem {
-        file: "snapshot".into(),
-        offset: None,
-        message: format!("the latest snapshot is {error}"),
-    };
+    with_keys: bool,
+) -> Result<InspectedState, EngineError> {
     let (service, mut keys) = match node.role {
         NodeRole::Controller => {
             let settings = MasterSettings { shards: node.shards, ..MasterSettings::default() };
-            let replica = replay::<ShardMaster>(settings, snapshot, saved, until);
-            let latest = replica.map_err(unreadable)?.query(&MasterQuery(None));
-            (ServiceStatus::from(&latest), Vec::new())
+            let replica = replay::<ShardMaster>(settings, checkpoint, saved, until)?;
+            (ServiceStatus::from(&replica.query(&MasterQuery(None))), Vec::new())
         }
         NodeRole::Group(group) => {
             let settings = group_settings(group, node.shards);
-            let replica = replay::<ShardKv>(settings, snapshot, saved, until);
-            let replica = replica.map_err(unreadable)?;
-            (replica.machine().status().into(), keys_of(replica.machine()))
+            let replica = replay::<ShardKv>(settings, checkpoint, saved, until)?;
+            let keys = if with_keys { keys_of(replica.machine()) } else { Vec::new() };
+            (replica.machine().status().into(), keys)
         }
     };
+    checkpoint.view.check()?;
     keys.sort_unstable();
     Ok(InspectedState { applied: until.0, service, keys })
 }
 
-/// Applies the log to the snapshot, as a server does.
+/// Verifies all rows of a checkpoint, and applies the log to it, as a server does.
 fn replay<M: StateMachine>(
     settings: M::Settings,
-    snapshot: Option<&[u8]>,
+    checkpoint: &Checkpoint,
     saved: &Saved,
     until: Index,
-) -> Result<Replica<M>, Malformed> {
-    let config = ServiceConfig::default();
-    let mut replica = match (snapshot, &saved.snapshot) {
-        (Some(content), Some(meta)) => {
-            Replica::restore(config, settings, meta.last.index, content)?
-        }
-        _ => Replica::new(config, settings),
+) -> Result<Replica<M>, EngineError> {
+    let (config, applied) = (ServiceConfig::default(), checkpoint.label.index);
+    let mut replica = match applied {
+        Index(0) => Replica::<M>::new(config, settings),
+        _ => Replica::open(config, settings, checkpoint)?,
     };
-    for entry in saved.entries.iter().take_while(|entry| entry.id.index <= until) {
+    let verified = replica.machine().verify_tables();
+    // A read that has failed explains the rest.
+    checkpoint.view.check()?;
+    verified?;
+    let entries = saved.entries.iter().skip_while(|entry| entry.id.index <= applied);
+    for entry in entries.take_while(|entry| entry.id.index <= until) {
         let command: &[u8] = match &entry.payload {
             Payload::Command(command) => command,
             Payload::Noop | Payload::Membership(_) => &[],
@@ -280,8 +329,8 @@ fn replay<M: StateMachine>(
 fn keys_of(group: &ShardKv) -> Vec<InspectedKey> {
     let of_shard = |(shard, content): (ShardId, &Shard)| {
         let keys = content.kv.iter().map(move |(key, value, version)| InspectedKey {
-            key: key.clone(),
-            value: Bytes::copy_from_slice(value),
+            key,
+            value,
             version,
             shard,
         });

@@ -52,6 +52,7 @@ impl Inspection {
         let problem = self.problems.iter().find(|problem| problem.file == file.name);
         match (problem.map(|problem| problem.offset), file.valid) {
             (Some(Some(offset)), _) => format!("damaged at offset {offset}"),
+            (Some(None), _) if file.name.starts_with("state") => "not usable".into(),
             (Some(None), _) => "written by another node or version".into(),
             (None, Some(valid)) if valid < file.bytes => {
                 format!("intact up to offset {valid}, then an unfinished write")

@@ -250,6 +250,19 @@ pub(super) const METRICS: &[Metric] = &[
     gauge("shardlab_disk_snapshot_bytes", "Size of the snapshot on the disk.", |from| {
         optional(from.system.snapshot_bytes)
     }),
+    gauge("shardlab_engine_file_bytes", "Size of the files of the disk engine.", |from| {
+        optional(from.system.engine_bytes)
+    })
+    .like("etcd_mvcc_db_total_size_in_bytes"),
+    gauge("shardlab_engine_cache_bytes", "Size of the page cache of the disk engine.", |from| {
+        one(from.status.counters.cache.bytes)
+    }),
+    counter("shardlab_engine_cache_hits_total", "Pages that were in the cache.", |from| {
+        one(from.status.counters.cache.hits)
+    }),
+    counter("shardlab_engine_cache_misses_total", "Pages that were read from the file.", |from| {
+        one(from.status.counters.cache.misses)
+    }),
     gauge("shardlab_disk_available_bytes", "Free space for the data directory.", |from| {
         optional(from.status.disk_space.map(|space| space.free))
     }),

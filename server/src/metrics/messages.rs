@@ -31,7 +31,10 @@ pub(crate) fn kinds() -> Vec<Kind> {
     ];
     let services = [shardkv::KINDS, shardmaster::KINDS].into_iter().flat_map(of_service);
     let Kinds { operate, query, .. } = shardkv::MIGRATION_KINDS;
-    raft.into_iter().chain(services).chain([operate, query, admin::KIND]).collect()
+    raft.into_iter()
+        .chain(services)
+        .chain([operate, query, shardlab::rsm::message::EXPORT, admin::KIND])
+        .collect()
 }
 
 fn of_service(Kinds { register, operate, query }: Kinds) -> [Kind; 3] {
@@ -97,7 +100,7 @@ fn outcome<R: DeserializeOwned, A: DeserializeOwned>(
     of_answer: impl Fn(A) -> &'static str,
 ) -> Option<&'static str> {
     Some(match labgob::decode_prefix::<Response<R, A>>(reply).ok()? {
-        Response::Registered(_) => "ok",
+        Response::Registered(_) | Response::Exported(_) => "ok",
         Response::Done { reply, .. } | Response::RefusedByState(reply) => of_reply(reply),
         Response::Read { answer, .. } | Response::StaleRead { answer, .. } => of_answer(answer),
         Response::NotLeader(_) => "redirected",

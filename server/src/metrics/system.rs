@@ -22,19 +22,22 @@ pub(super) struct SystemUsage {
     pub log_bytes: Option<u64>,
     /// Size of its snapshots.
     pub snapshot_bytes: Option<u64>,
+    /// Size of the files of its disk engine.
+    pub engine_bytes: Option<u64>,
 }
 
 impl SystemUsage {
     /// Measures this process, and the files in this data directory.
     pub fn measure(data_dir: &Path) -> SystemUsage {
-        let (log_bytes, snapshot_bytes) = file_sizes(data_dir).unzip();
+        let size = |prefix| size_of_files(data_dir, prefix);
         SystemUsage {
             cpu_time: clock_gettime(ClockId::ProcessCPUTime).try_into().ok(),
             resident_bytes: fs::read_to_string("/proc/self/status").ok().and_then(resident_bytes),
             open_files: fs::read_dir("/proc/self/fd").ok().map(|files| files.count() as u64),
             max_files: getrlimit(Resource::Nofile).current,
-            log_bytes,
-            snapshot_bytes,
+            log_bytes: size("log-"),
+            snapshot_bytes: size("snap-"),
+            engine_bytes: size("state"),
         }
     }
 }
@@ -46,21 +49,13 @@ fn resident_bytes(status: String) -> Option<u64> {
     Some(kibibytes << 10)
 }
 
-/// The total sizes of the logs and of the snapshots in a data directory. There can be two of each
-/// while the server replaces the old one.
-fn file_sizes(data_dir: &Path) -> Option<(u64, u64)> {
-    let (mut logs, mut snapshots) = (0, 0);
-    for file in fs::read_dir(data_dir.join(data_dir::DISK)).ok()?.flatten() {
-        let name = file.file_name();
-        let total = match name.to_str() {
-            Some(name) if name.starts_with("log-") => &mut logs,
-            Some(name) if name.starts_with("snap-") => &mut snapshots,
-            _ => continue,
-        };
-        // The server may just have removed the file.
-        *total += file.metadata().map_or(0, |file| file.len());
-    }
-    Some((logs, snapshots))
+/// The total size of the files of one kind in a data directory. There can be two while the server
+/// replaces the old one.
+fn size_of_files(data_dir: &Path, prefix: &str) -> Option<u64> {
+    let files = fs::read_dir(data_dir.join(data_dir::DISK)).ok()?.flatten();
+    let files = files.filter(|file| file.file_name().to_string_lossy().starts_with(prefix));
+    // The server may just have removed a file.
+    Some(files.map(|file| file.metadata().map_or(0, |file| file.len())).sum())
 }
 
 #[cfg(test)]

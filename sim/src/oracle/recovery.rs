@@ -35,7 +35,9 @@ impl Invariant for Recovery {
             Fact::Booting { node, expected, was_pending, is_damaged } => {
                 self.expected.insert(*node, (*expected).clone());
                 match expected {
-                    Ok(found) => keeps(known, *node, *found, *was_pending),
+                    // A server can take snapshots before it meets the damage in its state. The
+                    // oracle cannot read them, so the disk may hold more than it knows.
+                    Ok(found) => keeps(known, *node, *found, *was_pending || *is_damaged),
                     Err(_) if *is_damaged => Ok(()),
                     Err(why) => Err(format!("{node} cannot use its disk after the crash: {why}")),
                 }

@@ -11,7 +11,7 @@ mod step;
 pub(crate) mod trigger;
 mod txn;
 
-pub use crate::system::{Knobs, ReadMode};
+pub use crate::system::{Engines, Knobs, ReadMode};
 pub use check::PlanError;
 pub(crate) use check::check_printable;
 pub use kv::KvOp;

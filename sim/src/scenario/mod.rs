@@ -65,6 +65,8 @@ enum Requirement {
     Transactions,
     /// Computes the digest of a snapshot.
     SnapshotDigests,
+    /// Can keep its state in a file.
+    Engines,
     /// Claims to meet the bounds of the efficiency scenarios.
     Efficiency,
 }
@@ -99,6 +101,7 @@ impl Requirement {
             Requirement::FollowerReads => abilities.follower_reads,
             Requirement::Transactions => abilities.transactions,
             Requirement::SnapshotDigests => abilities.snapshot_digests,
+            Requirement::Engines => abilities.engines,
             Requirement::Efficiency => abilities.efficient,
         }
     }
@@ -120,6 +123,7 @@ impl Requirement {
             Requirement::FollowerReads => "reads at followers",
             Requirement::Transactions => "transactions",
             Requirement::SnapshotDigests => "digests of snapshots",
+            Requirement::Engines => "a state engine on the disk",
             Requirement::Efficiency => "the bounds on efficiency",
         }
     }

@@ -14,7 +14,7 @@ use super::kv::transaction_load::{add_long_clock_jumps, add_transactions};
 use super::nemesis::{self, AppliesTo, Nemesis};
 use super::raft::membership;
 use super::{Origin, Scenario, Suite, faults, replacements};
-use crate::plan::{Action, Fault, KvOp, Op, Plan, ReadMode, Selector};
+use crate::plan::{Action, Engines, Fault, Knobs, KvOp, Op, Plan, ReadMode, Selector};
 use labrpc::sim::{DiskConditions, DurationRange, NetConditions, SimDuration};
 use std::time::Duration;
 
@@ -53,6 +53,8 @@ const PAUSE: SimDuration = SimDuration::millis(360);
 const BURST: usize = 20;
 /// The share of plans for a service in which servers are replaced, in parts per million.
 const REPLACEMENTS: u32 = 200_000;
+/// The share of plans for a store with the disk engine, in parts per million.
+const ENGINES: u32 = 200_000;
 
 fn raft(builder: &mut PlanBuilder) -> Plan {
     let servers = *builder.rng.pick(&[5, 5, 5, 5, 5, 7, 4, 3]);
@@ -82,6 +84,7 @@ fn kv(builder: &mut PlanBuilder) -> Plan {
     plan.knobs.reads = *builder.rng.pick(&[ReadMode::Index, ReadMode::Index, ReadMode::Log]);
     add_store_clients(builder, &mut plan, 0);
     limit_sessions(builder, &mut plan);
+    choose_engines(builder, &mut plan);
     let plan = add_faults(builder, plan, &[AppliesTo::Raft, AppliesTo::Service]);
     replace_servers(builder, plan)
 }
@@ -105,6 +108,7 @@ fn shards(builder: &mut PlanBuilder) -> Plan {
     summarize(&mut plan, summary);
     add_store_clients(builder, &mut plan, 1);
     limit_sessions(builder, &mut plan);
+    choose_engines(builder, &mut plan);
     let systems = [AppliesTo::Raft, AppliesTo::Service, AppliesTo::Shards];
     let plan = add_faults(builder, plan, &systems);
     replace_servers(builder, plan)
@@ -198,6 +202,25 @@ fn limit_sessions(builder: &PlanBuilder, plan: &mut Plan) {
     }
     let sessions = plan.knobs.max_sessions;
     summarize(plan, format!("{sessions} client sessions, clients work in bursts of {BURST}"));
+}
+
+/// For some seeds, servers keep their state in files, and send snapshots in small chunks.
+fn choose_engines(builder: &PlanBuilder, plan: &mut Plan) {
+    let mut rng = builder.separate_rng("engines");
+    if !builder.abilities.engines || !rng.chance(ENGINES) {
+        return;
+    }
+    let knobs = &mut plan.knobs;
+    knobs.engines = *rng.pick(&[Engines::Disk, Engines::Disk, Engines::Alternating]);
+    // A commit to a file costs the simulator as much time as a hundred messages.
+    knobs.snapshot_bytes = Some(*rng.pick(&[1_000, 4_000]));
+    knobs.cache_bytes = *rng.pick(&[0, 16 << 10, 1 << 20]);
+    knobs.buffer_bytes = *rng.pick(&[3_000, 20_000, 1 << 20]);
+    knobs.chunk = *rng.pick(&[4 << 10, 512, 512, 128]);
+    knobs.retained_log_bytes = *rng.pick(&[0, 0, 0, 2_000]);
+    let Knobs { engines, cache_bytes, chunk, .. } = *knobs;
+    let engines = if engines == Engines::Disk { "disk" } else { "memory and disk, in turns" };
+    summarize(plan, format!("engines: {engines}; cache of {cache_bytes} bytes, chunks of {chunk}"));
 }
 
 fn summarize(plan: &mut Plan, what: String) {

@@ -140,6 +140,11 @@ pub trait DiskTracker: Send {
     /// # Errors
     /// Why the server must refuse to start, or what its own code gets wrong when it reads the disk.
     fn expected(&self, disk: &DiskView<'_>) -> Result<DiskSummary, String>;
+
+    /// The space that the server uses on this disk, in bytes. The default is the size of all files.
+    fn used_bytes(&self, disk: &DiskView<'_>) -> u64 {
+        disk.files().filter_map(|file| disk.read(file)).map(|content| content.len() as u64).sum()
+    }
 }
 
 /// The part of a disk that has changed.

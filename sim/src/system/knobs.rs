@@ -20,6 +20,19 @@ pub enum ReadMode {
     Lease,
 }
 
+/// Where the servers of a service keep their state.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Engines {
+    /// In memory, with snapshots on the disk.
+    #[default]
+    Memory,
+    /// In a file, with a cache in memory.
+    Disk,
+    /// Neighboring servers use different engines, and a server changes its engine at each start.
+    Alternating,
+}
+
 /// The settings of the system under test.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -80,6 +93,16 @@ pub struct Knobs {
     /// server rejects further requests as busy. A leader also keeps no more entries than this for a
     /// follower that receives a snapshot. `None`: the system's own limits.
     pub max_pending: Option<u32>,
+    /// Where the servers of a service keep their state.
+    pub engines: Engines,
+    /// Size of the cache of a state in a file, in bytes.
+    pub cache_bytes: u32,
+    /// Memory for changes that such a file does not have yet, in bytes.
+    pub buffer_bytes: u32,
+    /// Bytes per second at which a server of a service sends snapshots. `None`: no limit.
+    pub transfer_rate: Option<u32>,
+    /// Bytes of its latest entries that a server of a service keeps in memory after a snapshot.
+    pub retained_log_bytes: u32,
 }
 
 impl Default for Knobs {
@@ -112,6 +135,11 @@ impl Default for Knobs {
             shard_chunk: 200,
             change_log_bytes: 0,
             max_pending: None,
+            engines: Engines::Memory,
+            cache_bytes: 1 << 20,
+            buffer_bytes: 1 << 20,
+            transfer_rate: None,
+            retained_log_bytes: 0,
         }
     }
 }

@@ -15,7 +15,7 @@ mod raft_peer;
 
 pub use bugs::{BugClassification, BugInfo, Difficulty, Layer};
 pub use disk::{DiskPart, DiskSummary, DiskTracker, DurableChange, Recovered, append_changes};
-pub use knobs::{Knobs, ReadMode};
+pub use knobs::{Engines, Knobs, ReadMode};
 pub use message::{MessageClass, MessageSummary};
 pub use raft_peer::{ApplyMsg, RaftPeer, ServiceEvent, ServiceObserver};
 
@@ -177,6 +177,9 @@ pub struct Capabilities {
     /// Implements [`SystemUnderTest::digest_of_snapshot`]. The snapshots that
     /// [`SystemUnderTest::recover`] returns have the original bytes as their padding.
     pub snapshot_digests: bool,
+    /// Keeps its state in the engines that [`Knobs::engines`] asks for, in files whose names begin
+    /// with `state`. A server that finds such a file damaged gets a new copy from its group.
+    pub engines: bool,
     /// Meets the bounds on messages, latency and disk space of the
     /// [efficiency scenarios](crate::scenario::Origin::Efficiency). These scenarios use all other
     /// features too. A correct system need not meet the bounds.

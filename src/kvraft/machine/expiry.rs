@@ -2,9 +2,13 @@
 //! and [`ClockTick`] specify the rules, and `ticker` proposes the ticks.
 
 use super::Kv;
+use crate::engine::table::{AnyTable, Table};
+use crate::engine::types::{Malformed, TableId};
 use crate::rsm::bugs::bug;
+use bytes::Bytes;
 use kvapi::{ChangeKind, ClockTick, MAX_TTL_MILLIS, Ttl};
 use serde::{Deserialize, Serialize};
+use std::ops::Bound;
 
 /// When a key expires. Times are in microseconds. The order puts the most urgent keys first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Serialize, Deserialize)]
@@ -13,6 +17,72 @@ pub(super) enum Deadline {
     AfterNextTick(u64),
     /// When the clock of the store reaches this time.
     At(u64),
+}
+
+/// The keys that have a deadline, the most urgent first.
+#[derive(Clone, Debug)]
+pub(super) struct Deadlines {
+    /// The values are empty.
+    table: Table<Bytes>,
+    /// The first row. It is needed after every command, and must not cost a read.
+    first: Option<(Deadline, Bytes)>,
+}
+
+impl Deadlines {
+    pub fn new(id: TableId) -> Deadlines {
+        Deadlines { table: Table::new(id), first: None }
+    }
+
+    pub fn table(&mut self) -> &mut dyn AnyTable {
+        &mut self.table
+    }
+
+    pub fn first(&self) -> Option<&(Deadline, Bytes)> {
+        self.first.as_ref()
+    }
+
+    pub fn restore_first(&mut self, first: Option<(Deadline, Bytes)>) {
+        self.first = first;
+    }
+
+    pub fn insert(&mut self, deadline: Deadline, key: &Bytes) {
+        self.table.insert(row_key(deadline, key), Bytes::new());
+        if self.first().is_none_or(|(first, of)| (deadline, key) < (*first, of)) {
+            self.first = Some((deadline, key.clone()));
+        }
+    }
+
+    pub fn remove(&mut self, deadline: Deadline, key: &Bytes) {
+        let row = row_key(deadline, key);
+        self.table.remove(&row);
+        if self.first().is_some_and(|(first, of)| (deadline, key) == (*first, of)) {
+            let next = self.table.range(Bound::Excluded(row)).next();
+            self.first = next.and_then(|(row, _)| parse_row_key(&row));
+        }
+    }
+
+    /// Checks that the index has exactly these keys.
+    pub fn verify(&self, mut expected: Vec<(Deadline, Bytes)>) -> Result<(), Malformed> {
+        expected.sort_unstable();
+        let rows = expected.iter().map(|(deadline, key)| (row_key(*deadline, key), Bytes::new()));
+        let is_equal = self.table.encoded(Bound::Unbounded).eq(rows);
+        if is_equal && self.first() == expected.first() { Ok(()) } else { Err(Malformed) }
+    }
+}
+
+/// The bytes of a row sort like its deadline, and then like its key.
+fn row_key(deadline: Deadline, key: &[u8]) -> Bytes {
+    let (kind, micros) = match deadline {
+        Deadline::AfterNextTick(micros) => (0, micros),
+        Deadline::At(micros) => (1, micros),
+    };
+    [&[kind][..], &micros.to_be_bytes(), key].concat().into()
+}
+
+fn parse_row_key(row: &[u8]) -> Option<(Deadline, Bytes)> {
+    let ([kind, micros @ ..], key) = row.split_first_chunk::<9>()?;
+    let deadline = if *kind == 0 { Deadline::AfterNextTick } else { Deadline::At };
+    Some((deadline(u64::from_be_bytes(*micros)), Bytes::copy_from_slice(key)))
 }
 
 /// What the leader needs to know about a store in which some key has a time to live.
@@ -67,9 +137,10 @@ impl Kv {
             return;
         }
         self.clock = to;
-        while self.deadlines.first().is_some_and(|(deadline, _)| *deadline <= Deadline::At(to))
-            && let Some((deadline, key)) = self.deadlines.pop_first()
+        while let Some((deadline, key)) = self.deadlines.first().cloned()
+            && deadline <= Deadline::At(to)
         {
+            self.deadlines.remove(deadline, &key);
             match deadline {
                 Deadline::AfterNextTick(micros) => {
                     let deadline = Deadline::At(to.saturating_add(micros));

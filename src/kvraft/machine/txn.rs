@@ -54,6 +54,7 @@ impl Kv {
     /// Reads the key of an operation and tests its condition.
     fn examine(&self, op: &TxnOp) -> OpResult {
         let slot = self.slot(&op.key);
+        let slot = slot.as_deref();
         let holds = match op.condition {
             Precondition::Always => true,
             Precondition::Absent => slot.is_none(),
@@ -66,14 +67,14 @@ impl Kv {
         OpResult {
             status: if holds { OpStatus::Done } else { OpStatus::ConditionFailed },
             before: slot.map(|slot| KeyInfo {
-                len: slot.value.len() as u64,
+                len: slot.value().len() as u64,
                 flags: slot.flags,
                 version: slot.version,
                 revision: slot.revision,
                 value_revision: slot.value_revision,
                 ttl_millis: slot.deadline.map(|deadline| self.remaining_millis(deadline)),
             }),
-            value: slot.filter(|_| op.returns_value).map(|slot| slot.value.clone().into()),
+            value: slot.filter(|_| op.returns_value).map(|slot| slot.value().to_vec().into()),
         }
     }
 
@@ -114,7 +115,8 @@ impl Kv {
         parse: fn(&str) -> Option<N>,
         step: impl FnOnce(N) -> Option<i128>,
     ) -> OpStatus {
-        let (value, flags) = self.slot(key).map_or((&b"0"[..], 0), |it| (&it.value, it.flags));
+        let slot = self.slot(key);
+        let (value, flags) = slot.as_ref().map_or((&b"0"[..], 0), |it| (it.value(), it.flags));
         let Some(number) = str::from_utf8(value).ok().and_then(parse) else {
             return OpStatus::NotANumber;
         };

@@ -54,7 +54,7 @@ impl ShardKv {
             _ => {}
         }
         if bug!(self, WriteRevivesDeletedShard) && !self.owned.rows().contains_key(&shard) {
-            self.own(shard, Shard::empty());
+            self.own(shard, Shard::new(shard, self.current.num));
         }
         let (at, max_sessions) = ((self.config.group, index), self.config.sessions);
         match self.refusal(shard) {

@@ -188,6 +188,8 @@ fn other_event(event: &Event) -> Option<String> {
         | Event::ShardConfigRefused { .. }
         | Event::Shard { .. }
         | Event::ShardMissing { .. }
+        | Event::RepairStarted { .. }
+        | Event::Repaired { .. }
         | Event::SessionEvicted { .. }
         | Event::SessionExpired { .. } => return None,
         Event::Halted { why } => format!("halts: {why}"),

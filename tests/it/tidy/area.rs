@@ -270,7 +270,7 @@ const AREAS: &[Area] = &[
     Area { places: &["src/lib.rs"], may_name: &["shardlab"], ..INSIDE },
     Area { places: &["src/suites.rs"], may_name: &["shardlab", "sim", "sim::scenario"], ..INSIDE },
     Area {
-        places: &["src/*/lab.rs", "src/bug_macros.rs"],
+        places: &["src/*/lab.rs", "src/*/lab/", "src/bug_macros.rs"],
         may_name: &["labgob", "labrpc", "labrpc::sim", "shardlab", "sim", "futures"],
         ..INSIDE
     },
@@ -296,6 +296,13 @@ const AREAS: &[Area] = &[
             "src/*/reconciler.rs",
             "src/*/migration.rs",
             "src/*/ticker.rs",
+            "src/*/recovery.rs",
+            "src/*/snapshot_store.rs",
+            "src/*/download.rs",
+            "src/*/storage/",
+            "src/engine/disk.rs",
+            "src/engine/pages.rs",
+            "src/engine/tests.rs",
         ],
         may_name: &["labgob", "labrpc", "shardlab", "futures"],
         ..INSIDE

@@ -4,7 +4,7 @@
 use super::{Parts, Service};
 use labrpc::{Env, NodeId};
 use shardlab::raft::Node;
-use shardlab::rsm::{Malformed, Observer, RetryPolicy};
+use shardlab::rsm::{Observer, RetryPolicy};
 use shardlab::shardmaster::{self, Bug, MasterClerk, MasterConfig, MasterSettings};
 
 /// The controller of a store with `SHARDS` shards.
@@ -27,10 +27,6 @@ impl<const SHARDS: u32> Service for Master<SHARDS> {
 
     fn clerk(env: Env, servers: Vec<NodeId>, patience: RetryPolicy) -> MasterClerk {
         MasterClerk::new(env, servers, patience)
-    }
-
-    fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed> {
-        shardmaster::digest_of_snapshot(content)
     }
 }
 

@@ -8,7 +8,7 @@ use labrpc::sim::{
 };
 use labrpc::{Env, Index, NodeId};
 use shardlab::raft::{self, Node};
-use shardlab::rsm::{self, Malformed, Observation, Observer, RetryPolicy};
+use shardlab::rsm::{self, Observation, Observer, RetryPolicy};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -30,9 +30,6 @@ pub trait Service: 'static {
 
     /// Creates a client of these servers.
     fn clerk(env: Env, servers: Vec<NodeId>, patience: RetryPolicy) -> Self::Clerk;
-
-    /// The digest of the state in a snapshot.
-    fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed>;
 }
 
 /// Settings that all services share.
@@ -175,10 +172,8 @@ impl<S: Service> Cluster<S> {
                             Observation::Refused { index, .. } => {
                                 assert_eq!(index, seen.index)
                             }
-                            Observation::Snapshot { index, content } => {
-                                assert_eq!(index, seen.index);
-                                let digest = S::digest_of_snapshot(content);
-                                assert_eq!(digest, Ok(seen.digest));
+                            Observation::Snapshot { index, digest } => {
+                                assert_eq!((index, digest), (seen.index, seen.digest));
                                 seen.snapshots += 1;
                             }
                         }

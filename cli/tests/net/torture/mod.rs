@@ -3,6 +3,7 @@
 //! * `plan`: the faults and configuration changes, generated from a seed;
 //! * `nemesis`: executes the plan;
 //! * `links`: cuts links between nodes, if the machine supports it;
+//! * `small_disk`: a file system that fills up, if the machine supports it;
 //! * `load`: the clients and their operations;
 //! * `shared_keys`: the operations on the keys that clients of all interfaces share;
 //! * `text_client`: clients for the protocols of Redis and memcached;
@@ -18,5 +19,6 @@ mod nemesis;
 mod plan;
 mod run;
 mod shared_keys;
+mod small_disk;
 mod tests;
 mod text_client;

@@ -4,6 +4,7 @@
 use super::links::Links;
 use super::load::client_options;
 use super::plan::{Action, GROUPS, NodeFault, ScheduledFault, roles};
+use super::small_disk::SmallDisk;
 use crate::recorder::Recorder;
 use crate::sandbox::TIMEOUT;
 use rustix::process::{Pid, Signal, kill_process};
@@ -97,6 +98,12 @@ impl Nodes {
                 action(links, &other.name, &node.name);
             }
         }
+    }
+
+    /// The nodes that have exited by themselves.
+    fn exited(&mut self) -> Vec<(String, ExitStatus)> {
+        let children = self.children.iter_mut();
+        children.filter_map(|(name, it)| Some((name.clone(), it.try_wait().unwrap()?))).collect()
     }
 
     /// Asserts that no node has exited, except those that were killed or asked to stop.
@@ -267,6 +274,25 @@ impl Nemesis {
         drop(members);
         let changed = tokio::time::timeout(TIMEOUT, changing_members).await;
         changed.expect("all servers become members in time").expect("the task does not panic");
+    }
+
+    /// Keeps the disk full until several nodes have stopped. Then frees it, and restarts them.
+    pub async fn fill_disk(&mut self, disk: &SmallDisk) {
+        let deadline = Instant::now() + TIMEOUT;
+        while self.nodes.exited().len() < 3 {
+            assert!(Instant::now() < deadline, "the nodes do not notice that their disk is full");
+            tokio::task::block_in_place(|| disk.fill());
+            sleep(Duration::from_millis(50)).await;
+        }
+        disk.free();
+        // A node that has seen the error needs a moment to exit.
+        sleep(Duration::from_secs(1)).await;
+        for (name, status) in self.nodes.exited() {
+            self.log("full disk", &format!("{name} has stopped"));
+            assert_eq!(status.code(), Some(1), "{name} must stop with an error, and not crash");
+            let node = self.nodes.config.find(&name).expect("it is configured").clone();
+            self.nodes.start_node(&node);
+        }
     }
 
     /// Returns the nodes of a group in the order in which faults affect them.

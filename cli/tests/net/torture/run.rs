@@ -8,11 +8,12 @@ use super::load::{
 use super::nemesis::{Nemesis, Nodes};
 use super::plan::{GROUPS, SERVERS, SHARDS, SPARES, generate, roles};
 use super::shared_keys::{self, ClientInterface, LEASE_TTL, is_lease};
+use super::small_disk::SmallDisk;
 use super::{append_check, expiry_check};
 use crate::recorder::{Recorder, RecordingClient, find_violation};
 use crate::sandbox::{Sandbox, TIMEOUT};
 use server::client::{Client, ClientError};
-use server::{ClusterConfig, NodeRole, ServiceStatus, Status, processes};
+use server::{ClusterConfig, Engine, NodeRole, ServiceStatus, Status, StorageConfig, processes};
 use shardlab::shardmaster::GroupId;
 use sim::history::{Call, History, Outcome};
 use std::fs;
@@ -40,6 +41,10 @@ pub struct Torture {
     pub bug: Option<String>,
     /// Also cut links between nodes.
     pub links: bool,
+    /// The nodes use the disk engine, with a tiny cache.
+    pub on_disk: bool,
+    /// The file system of all nodes, which fills up after the other faults.
+    pub small_disk: Option<SmallDisk>,
 }
 
 /// The history of a test. If the test fails, dropping this value writes the history to a file.
@@ -107,7 +112,7 @@ async fn faults_and_load(root: &Path, torture: &Torture, recorder: &Recorder) {
     let names = names();
     let links =
         torture.links.then(|| Links::create(&names).expect("the machine supports namespaces"));
-    let config = write_config(root, &names, links.as_ref());
+    let config = write_config(root, &names, links.as_ref(), torture.on_disk);
     let nodes = Nodes::start(config, torture.bug.clone(), links);
     let all = nodes.config.nodes.values();
     let endpoints = Endpoints {
@@ -136,6 +141,12 @@ async fn faults_and_load(root: &Path, torture: &Torture, recorder: &Recorder) {
     wait_for_progress(&progress, "before the faults").await;
     nemesis.execute(generate(torture.seed, torture.length, torture.links)).await;
     wait_for_progress(&progress, "after the faults").await;
+    if let Some(disk) = &torture.small_disk {
+        for _ in 0..2 {
+            nemesis.fill_disk(disk).await;
+            wait_for_progress(&progress, "after the disk was full").await;
+        }
+    }
     progress.iter().for_each(|client| client.stop());
     for client in clients {
         client.await.expect("clients do not panic");
@@ -157,15 +168,20 @@ fn names() -> Vec<String> {
 }
 
 /// Writes a cluster configuration. Returns the path of the file.
-fn write_config(root: &Path, names: &[String], links: Option<&Links>) -> PathBuf {
+fn write_config(root: &Path, names: &[String], links: Option<&Links>, on_disk: bool) -> PathBuf {
     let dir = root.join("data");
-    fs::create_dir(&dir).unwrap();
+    fs::create_dir_all(&dir).unwrap();
     let token_file = dir.join("http-token");
     fs::write(&token_file, TOKEN).unwrap();
     let mut config = ClusterConfig { shards: SHARDS, ..ClusterConfig::new(77) };
     config.secret_file = Some(token_file.clone());
     config.http.token_file = Some(token_file);
     config.memcached.unauthenticated = true;
+    if on_disk {
+        // So small that checkpoints are frequent, and a server that was down needs a snapshot.
+        let (cache, buffer) = ("32 KiB".parse().ok(), "256 KiB".parse().ok());
+        config.storage = StorageConfig { engine: Some(Engine::Disk), memory: None, cache, buffer };
+    }
     let ports = processes::free_ports(4 * names.len()).unwrap();
     for (nth, (name, ports)) in names.iter().zip(ports.chunks(4)).enumerate() {
         let [address, http, redis, memcached] = match links {

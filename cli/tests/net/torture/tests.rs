@@ -9,6 +9,7 @@
 use super::links::{check_support, in_new_network};
 use super::plan::ROUND;
 use super::run::{Torture, run};
+use super::small_disk::SmallDisk;
 use crate::sandbox::{Sandbox, lock_machine};
 use std::time::{Duration, SystemTime};
 
@@ -25,21 +26,29 @@ fn random_seed() -> u64 {
 
 /// Runs a test with the parameters from environment variables, and asserts that there is no
 /// violation.
-fn run_from_environment(links: bool) {
+fn run_from_environment(links: bool, on_disk: bool) {
     let sandbox = Sandbox::exclusive("torture");
+    let small_disk = on_disk.then(|| SmallDisk::mount(&sandbox.root)).and_then(|mounted| {
+        let skip =
+            |reason: &String| println!("SKIPPED: the full disk needs a loop mount: {reason}");
+        mounted.inspect_err(skip).ok()
+    });
     let torture = Torture {
         seed: read_variable("SHARDLAB_TORTURE_SEED").unwrap_or_else(random_seed),
         length: ROUND * read_variable("SHARDLAB_TORTURE_ROUNDS").unwrap_or(1),
         bug: read_variable("SHARDLAB_TORTURE_BUG"),
         links,
+        on_disk,
+        small_disk,
     };
     let (_evidence, errors) = run(&sandbox, &torture);
     assert!(errors.is_empty(), "seed {}: {}", torture.seed, errors.join("\n"));
 }
 
+/// The nodes use the disk engine, and in the end their file system fills up.
 #[test]
 fn a_cluster_is_linearizable_under_process_faults() {
-    run_from_environment(false);
+    run_from_environment(false, true);
 }
 
 /// This variable is set in the process that has its own network.
@@ -50,7 +59,7 @@ const WITH_LINKS: &str = "torture::tests::a_cluster_is_linearizable_under_networ
 #[test]
 fn a_cluster_is_linearizable_under_network_faults() {
     if std::env::var_os(IN_OWN_NETWORK).is_some() {
-        return run_from_environment(true);
+        return run_from_environment(true, false);
     }
     let _lock = lock_machine();
     if let Err(reason) = check_support() {
@@ -73,8 +82,8 @@ fn lost_writes_of_a_planted_bug_are_detected() {
     for attempt in 0..3 {
         let sandbox = Sandbox::exclusive(&format!("torture-bug-{attempt}"));
         let bug = Some("serve-before-data".into());
-        let torture =
-            Torture { seed: random_seed(), length: Duration::from_secs(5), bug, links: false };
+        let (seed, length) = (random_seed(), Duration::from_secs(5));
+        let torture = Torture { seed, length, bug, links: false, on_disk: false, small_disk: None };
         let (_evidence, mut errors) = run(&sandbox, &torture);
         // For the linearizability checker, a lost key with a time to live has merely expired.
         errors.retain(|error| !error.starts_with("a key expired early"));

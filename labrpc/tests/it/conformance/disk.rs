@@ -30,6 +30,28 @@ pub async fn files_can_be_written_read_and_truncated<W: TestWorld>(world: W) {
     assert_eq!(disk.len("empty").await, Ok(0));
 }
 
+pub async fn blocking_operations_reach_the_same_files<W: TestWorld>(world: W) {
+    let env = world.env(S1);
+    let disk = env.blocking_disk();
+    let job = move || {
+        assert_eq!(disk.open("f").err(), Some(DiskError::NotFound("f".into())));
+        disk.create("f")?.write_at(0, b"replaced")?;
+        let (file, mut part) = (disk.create("f")?, [9; 4]);
+        file.write_at(2, b"he")?;
+        file.sync()?;
+        file.write_at(5, b"!")?;
+        assert_eq!((file.read_at(2, &mut part)?, &part), (true, b"he\0!"));
+        assert_eq!((file.read_at(3, &mut part)?, file.size()?), (false, 6));
+        disk.create("g")?;
+        disk.rename("f", "h")?;
+        disk.remove("g")?;
+        disk.sync_dir()?;
+        disk.list()
+    };
+    assert_eq!(env.run_blocking(job).await, Ok(vec!["h".to_string()]));
+    assert_eq!(env.disk().read("h").await.unwrap(), b"\0\0he\0!");
+}
+
 pub async fn append_and_sync_appends_to_the_end_of_the_file<W: TestWorld>(world: W) {
     let disk = world.env(S1).disk();
     disk.append_and_sync("f", &b"one"[..]).await.unwrap();

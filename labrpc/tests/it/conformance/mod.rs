@@ -66,6 +66,7 @@ conformance! {
             a_halted_node_stops_and_can_be_restarted;
         disk:
             files_can_be_written_read_and_truncated,
+            blocking_operations_reach_the_same_files,
             append_and_sync_appends_to_the_end_of_the_file,
             files_can_be_renamed_listed_and_removed,
             operations_on_a_missing_file_fail_without_side_effects,

@@ -76,14 +76,14 @@ pub async fn a_rewritten_log_replaces_the_old_one<W: TestWorld>(world: W) {
 
 pub async fn a_snapshot_survives_a_restart<W: TestWorld>(world: W) {
     let content: Vec<u8> = (0..3_000_000u32).map(|n| (n >> 7) as u8).collect();
-    let (mut persister, _) = open(&world).await.unwrap();
-    persister.write_snapshot(SnapshotId(7, 2), b"older").await.unwrap();
-    persister.write_snapshot(SnapshotId(9, 2), &content).await.unwrap();
-    persister.remove_other_snapshots(Some(SnapshotId(9, 2))).await.unwrap();
+    let (persister, _) = open(&world).await.unwrap();
+    persister.snapshots().write(SnapshotId(7, 2), b"older").await.unwrap();
+    persister.snapshots().write(SnapshotId(9, 2), &content).await.unwrap();
+    persister.snapshots().remove_others(Some(SnapshotId(9, 2))).await.unwrap();
     world.restart(S1).await;
     let (persister, _) = open(&world).await.unwrap();
-    assert!(persister.read_snapshot(SnapshotId(9, 2)).await.unwrap() == content);
-    let gone = persister.read_snapshot(SnapshotId(7, 2)).await;
+    assert!(persister.snapshots().read(SnapshotId(9, 2)).await.unwrap() == content);
+    let gone = persister.snapshots().read(SnapshotId(7, 2)).await;
     assert!(matches!(gone, Err(RecoveryError::Missing { .. })), "{gone:?}");
 }
 

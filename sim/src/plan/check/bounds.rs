@@ -294,6 +294,7 @@ impl Bounds<'_> {
         or_none("knobs.inputs_per_ready", knobs.inputs_per_ready)?;
         or_none("knobs.snapshot_every", knobs.snapshot_every)?;
         or_none("knobs.max_pending", knobs.max_pending)?;
+        or_none("knobs.transfer_rate", knobs.transfer_rate)?;
         within("knobs.max_inflight", knobs.max_inflight, 1, MAX_QUEUE)?;
         within("knobs.max_unapplied", knobs.max_unapplied, 1, MAX_QUEUE)?;
         within("knobs.chunk", knobs.chunk, 1, MAX_CHUNK)?;

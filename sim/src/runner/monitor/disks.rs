@@ -77,6 +77,11 @@ impl Disks {
         is_readable.then_some(left)
     }
 
+    /// The durable bytes of a server.
+    pub fn used_bytes(&self, node: NodeId, view: &View<'_>) -> u64 {
+        self.trackers[node.slot() - 1].used_bytes(&view.disk(node, DiskVersion::Durable))
+    }
+
     pub fn crashed(&mut self, node: NodeId, unsynced: bool) {
         if unsynced {
             self.unsynced_at_crash.insert(node);

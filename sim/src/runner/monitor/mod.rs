@@ -37,9 +37,7 @@ use controller::ControllerHistory;
 use disks::{Disks, Expected};
 use disturbances::Disturbances;
 use history::HistoryRecorder;
-use labrpc::sim::{
-    DiskAct, DiskVersion, EventTime, Observed, Observer, Packet, SendOutcome, SimCommand, View,
-};
+use labrpc::sim::{DiskAct, EventTime, Observed, Observer, Packet, SendOutcome, SimCommand, View};
 use labrpc::{EntryPayload, Event, Index, Members, NodeId, Role, Term};
 use shards::ShardTracker;
 use std::sync::Arc;
@@ -313,12 +311,7 @@ impl Monitor {
             self.learn_of(stamp, node, &Fact::Durable { node, change });
         }
         if let (Some((index, bytes)), Some(group)) = (snapshot, self.oracles.group_of(node)) {
-            let disk = view.disk(node, DiskVersion::Durable);
-            let all = disk
-                .files()
-                .filter_map(|file| disk.read(file))
-                .map(|content| content.len() as u64)
-                .sum();
+            let all = self.disks.used_bytes(node, view);
             let violation =
                 self.oracles.snapshot_persisted(stamp, (group, node), index, [bytes, all]);
             self.violate_if(violation);
@@ -334,6 +327,29 @@ impl Monitor {
         if let Some(left) = self.disks.data_lost(node, view) {
             self.learn_of(stamp, node, &Fact::DataLost { node, left: &left });
         }
+    }
+
+    /// A starting server has replaced its state. Its start begins again, with the new files.
+    fn repaired(&mut self, stamp: EventTime, node: NodeId, view: &View<'_>) {
+        let known = self.oracles.ghost_state_of_server(node);
+        let is_damaged = self.disks.faults.corrupted().contains(node);
+        let (is_damaged, before) =
+            (is_damaged || known.server(node).lost_data, known.summary(node));
+        let (last, term) = before.last;
+        let is_committed = known.committed(last).is_some_and(|entry| entry.term == Some(term));
+        self.data_lost(stamp, node, view);
+        let after = self.oracles.ghost_state_of_server(node).summary(node);
+        let keeps_vote =
+            after.term > before.term || (after.term, after.vote) == (before.term, before.vote);
+        if !is_damaged {
+            let detail = format!("{node} repairs its state, but nothing has damaged its disk");
+            self.violate(recovery_violation(detail, stamp));
+        } else if !keeps_vote || (is_committed && after.last.0 < last) {
+            let detail =
+                format!("the disk of {node} held {before}; after a repair it holds {after}");
+            self.violate(recovery_violation(detail, stamp));
+        }
+        self.booting(stamp, node, view);
     }
 
     /// A server was paused until now, or its clock jumps or changes its rate.
@@ -457,6 +473,9 @@ impl Monitor {
         }
         let is_server = |node: NodeId| self.oracles.group_of(node).is_some();
         match *seen {
+            Observed::Emitted { node, event: Event::Repaired { .. } } => {
+                self.repaired(stamp, node, view);
+            }
             Observed::Emitted { node, event } => self.emitted(stamp, node, event),
             Observed::NodeIdle { node } => self.learn_of(stamp, node, &Fact::Idle { node }),
             Observed::Disk { node, act: DiskAct::Truncate, .. } => self.disks.truncated(node),

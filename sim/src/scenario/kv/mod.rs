@@ -4,6 +4,7 @@
 mod availability;
 mod course;
 mod efficiency;
+mod engines;
 mod extended;
 mod follower_reads;
 pub(super) mod limits;
@@ -32,6 +33,7 @@ pub fn suite(system: Arc<dyn SystemUnderTest>) -> Suite {
         targeted::SCENARIOS,
         follower_reads::SCENARIOS,
         transactions::SCENARIOS,
+        engines::SCENARIOS,
         limits::SCENARIOS,
         super::digests::OF_KV,
         efficiency::SCENARIOS,

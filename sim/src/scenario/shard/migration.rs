@@ -2,8 +2,9 @@
 //! arrive after the shard has moved on or returned.
 
 use super::store::{FIRST_GROUP, G2, G3, KEYS, Storm, sharded_cluster};
+use super::two_groups;
 use super::{QUERY_LATEST, join, move_shard};
-use crate::plan::{Action, KvOp, Plan, RuleAction, Selector};
+use crate::plan::{Action, Engines, KvOp, Plan, RuleAction, Selector};
 use crate::scenario::builder::{ELECTION_TIMEOUT, PlanBuilder};
 use crate::scenario::dsl::idle_client;
 use crate::scenario::{Requirement, Scenario};
@@ -40,6 +41,12 @@ pub const SCENARIOS: &[Scenario] = &[
         "Shards are assigned to their current owners; nothing may move or get lost.",
         to_its_owner,
     ),
+    Scenario::targeted(
+        "shard-moves-between-engines",
+        "Shards move between servers with different engines; a group must keep no key of a deleted shard.",
+        between_engines,
+    )
+    .requires(&[Requirement::Engines]),
 ];
 
 /// Adds a rule for messages between groups. `chance` is in parts per million. `skip_take`: the
@@ -182,5 +189,19 @@ fn to_its_owner(builder: &mut PlanBuilder) -> Plan {
         plan.invoke(client, KvOp::Get { key: format!("k{key}") });
     }
     plan.await_completed(client, KEYS as u32);
+    plan
+}
+
+fn between_engines(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = two_groups::two_groups(builder, 3);
+    (plan.knobs.engines, plan.knobs.snapshot_bytes) = (Engines::Alternating, Some(300));
+    for (round, owner) in [two_groups::G3, two_groups::G2, two_groups::G3].into_iter().enumerate() {
+        // Shards 1 and 2 stay, and cause checkpoints in both groups.
+        for shard in [0, 1, 2].repeat(8) {
+            plan.invoke(two_groups::WRITER, two_groups::put_in(shard, &format!("{round:100}")));
+        }
+        plan.await_done(two_groups::WRITER).assign(0, owner).sleep_millis(1_000);
+    }
+    plan.invoke(two_groups::READER, two_groups::get_in(0)).await_done(two_groups::READER);
     plan
 }

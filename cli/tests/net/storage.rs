@@ -1,0 +1,109 @@
+//! The disk engine on real nodes: restarts, conversion, scrubbing, repair, backups.
+
+use crate::sandbox::{Sandbox, args, wait_until};
+use serde_json::Value;
+use std::fs;
+use std::path::PathBuf;
+
+fn run(sandbox: &Sandbox, command: &str) -> String {
+    sandbox.run_ok(&args(command))
+}
+
+/// Writes 300 keys of 1,000 bytes each.
+fn load(sandbox: &Sandbox) {
+    let load = "--keys 300 --value-size 1000 --clients 8 --warm-up 0s --for 200ms";
+    run(sandbox, &format!("bench --dir data {load}"));
+}
+
+fn engine_file(sandbox: &Sandbox, node: &str) -> Option<PathBuf> {
+    let files = fs::read_dir(sandbox.root.join(format!("data/{node}/disk"))).unwrap();
+    let mut paths = files.map(|file| file.unwrap().path());
+    paths.find(|path| path.file_name().unwrap().to_str().unwrap().starts_with("state-"))
+}
+
+/// Waits until the files of a node contain exactly these keys and values.
+fn wait_until_stored(sandbox: &Sandbox, node: &str, scanned: &str) {
+    wait_until("the node has all keys", || {
+        let found = sandbox.run(&args(&format!("inspect data/{node} --keys")));
+        (found.status.success() && found.stdout == scanned.as_bytes()).then_some(())
+    });
+}
+
+#[test]
+fn a_node_converts_its_files_and_repairs_a_damaged_engine_from_its_group() {
+    let mut sandbox = Sandbox::new("engine");
+    let up = sandbox.start_cluster(&args("cluster up --groups 1 --dir data"), "up");
+    load(&sandbox);
+    let scanned = run(&sandbox, "kv scan --dir data");
+    assert_eq!(scanned.lines().count(), 300);
+    // A backup causes a checkpoint.
+    run(&sandbox, "cluster backup backup --dir data");
+    assert!(run(&sandbox, "node scrub g1-1 --dir data").contains("snap-"));
+    sandbox.stop(up, "-INT");
+
+    sandbox.start_cluster(&args("cluster up --memory 64MiB --dir data"), "on-disk");
+    assert_eq!(run(&sandbox, "kv scan --dir data"), scanned);
+    assert!(run(&sandbox, "node scrub g1-1 --dir data").contains("state-"));
+    let status: Value =
+        serde_json::from_str(&run(&sandbox, "cluster status g1-1 --json --dir data")).unwrap();
+    assert!(status.to_string().contains("\"misses\":"), "{status}");
+
+    // Damages every page of rows, but neither the header nor the checksums.
+    let file = engine_file(&sandbox, "g1-1").unwrap();
+    let mut content = fs::read(&file).unwrap();
+    content.iter_mut().skip(3 << 12).step_by(1 << 12).for_each(|byte| *byte ^= 1);
+    fs::write(&file, content).unwrap();
+    let (code, error) = sandbox.run_err(&args("node scrub g1-1 --dir data"));
+    assert!(code == 1 && error.contains("wrong checksum; restart the node"), "{error}");
+    run(&sandbox, "cluster restart g1-1 --dir data");
+    assert!(sandbox.read("data/g1-1/log").contains("has repaired its state"));
+    assert!(run(&sandbox, "node scrub g1-1 --dir data").starts_with("g1-1 is intact"));
+    wait_until_stored(&sandbox, "g1-1", &scanned);
+}
+
+#[test]
+fn a_backup_restores_to_a_new_cluster_and_a_damaged_one_to_nothing() {
+    let mut sandbox = Sandbox::new("backup");
+    let up = "cluster up --engine disk --replicas 1 --shards 4 --dir data";
+    let up = sandbox.start_cluster(&args(up), "up");
+    load(&sandbox);
+    run(&sandbox, "kv put lease held --ttl 1h --dir data");
+    let scanned = run(&sandbox, "kv scan --dir data");
+    // Shards move while they are saved.
+    let leaving = sandbox.spawn(&args("cluster leave 1 --dir data"), "leave");
+    assert!(run(&sandbox, "cluster backup backup --dir data").starts_with("saved 301 keys"));
+    sandbox.wait(leaving);
+    run(&sandbox, "kv put later 1 --dir data");
+    sandbox.stop(up, "-INT");
+
+    let backup = fs::read(sandbox.root.join("backup")).unwrap();
+    let mut flipped = backup.clone();
+    flipped[backup.len() / 2] ^= 1;
+    for damaged in [&flipped, &backup[..backup.len() - 1], &[&backup[..], b"x"].concat(), b""] {
+        fs::write(sandbox.root.join("damaged"), damaged).unwrap();
+        let (code, error) = sandbox.run_err(&args("cluster restore damaged --dir new"));
+        assert!(code == 1 && error.contains("is damaged or is not a backup"), "{error}");
+        assert!(!sandbox.root.join("new").exists());
+    }
+    let (code, error) = sandbox.run_err(&args("cluster restore backup --dir data"));
+    assert!(code == 2 && error.contains("already contains a cluster"), "{error}");
+
+    let restored = run(&sandbox, "cluster restore backup --dir new --replicas 1 --shards 3");
+    assert!(restored.starts_with("restored 301 keys"), "{restored}");
+    sandbox.start_cluster(&args("cluster up --dir new"), "new-up");
+    assert_eq!(run(&sandbox, "kv scan --dir new"), scanned);
+    let id =
+        |dir: &str| sandbox.read(&format!("{dir}/cluster.toml")).lines().next().map(String::from);
+    assert_ne!(id("data"), id("new"));
+}
+
+#[test]
+fn memory_cannot_be_limited_with_the_memory_engine() {
+    let sandbox = Sandbox::new("memory-limit");
+    for (options, expected) in
+        [("--engine memory --memory 1GB", "use the engine `disk`"), ("--memory 1MB", "at least")]
+    {
+        let (code, error) = sandbox.run_err(&args(&format!("cluster up --dir data {options}")));
+        assert!(code == 2 && error.contains(expected), "{error}");
+    }
+}

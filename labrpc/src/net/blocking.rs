@@ -1,0 +1,126 @@
+//! The real backend of [`crate::BlockingDisk`]: system calls on the calling thread.
+
+use super::disk_directory::{check_name, list_files};
+use super::env::NetEnv;
+use crate::blocking::{BlockingBackend, BlockingFile};
+use crate::disk_op::{DiskError, DiskOp};
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+impl NetEnv {
+    pub async fn run_blocking<T: Send + 'static>(
+        &self,
+        job: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        if !self.is_running() {
+            return std::future::pending().await;
+        }
+        match self.shutdown.tasks.spawn_blocking_on(job, &self.runtime).await {
+            Ok(outcome) if self.is_running() => outcome,
+            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+            _ => std::future::pending().await,
+        }
+    }
+}
+
+/// The data directory of a boot.
+#[derive(Clone)]
+pub(crate) struct NetBlockingDisk(pub Arc<NetEnv>);
+
+impl NetBlockingDisk {
+    /// Runs system calls that concern `file`. They receive the path of the directory.
+    fn run<T>(
+        &self,
+        file: &str,
+        calls: impl FnOnce(&Path) -> io::Result<T>,
+    ) -> Result<T, DiskError> {
+        let directory = self.0.disk.path.as_deref().ok_or(DiskError::NoDirectory)?;
+        if !self.0.is_running() {
+            return Err(DiskError::Failed(file.into()));
+        }
+        calls(directory).map_err(|why| {
+            if why.kind() == ErrorKind::NotFound {
+                return DiskError::NotFound(file.into());
+            }
+            tracing::error!(target: "shardlab::disk", "{file} in {}: {why}", directory.display());
+            match why.kind() {
+                ErrorKind::StorageFull | ErrorKind::QuotaExceeded => DiskError::Full(file.into()),
+                _ => DiskError::Failed(file.into()),
+            }
+        })
+    }
+}
+
+impl BlockingBackend for NetBlockingDisk {
+    fn open(&self, name: &str, create: bool) -> Result<Box<dyn BlockingFile>, DiskError> {
+        check_name(name)?;
+        let mut options = OpenOptions::new();
+        options.read(true).write(true).create(create).truncate(false);
+        let file = self.run(name, |directory| options.open(directory.join(name)))?;
+        Ok(Box::new(NetFile { disk: self.clone(), name: name.into(), file }))
+    }
+
+    fn list(&self) -> Result<Vec<String>, DiskError> {
+        self.run("the directory", list_files)
+    }
+
+    fn execute(&self, op: DiskOp<'_>) -> Result<(), DiskError> {
+        let counts = &self.0.disk.counts;
+        match op {
+            DiskOp::Rename { from, to } => {
+                check_name(&from).and(check_name(&to))?;
+                counts.others.fetch_add(1, Ordering::Relaxed);
+                self.run(&from, |path| fs::rename(path.join(&*from), path.join(&*to)))
+            }
+            DiskOp::Remove { file } => {
+                check_name(&file)?;
+                counts.others.fetch_add(1, Ordering::Relaxed);
+                self.run(&file, |path| fs::remove_file(path.join(&*file)))
+            }
+            DiskOp::SyncDir => {
+                counts.dir_syncs.fetch_add(1, Ordering::Relaxed);
+                self.run("the directory", |path| File::open(path)?.sync_all())
+            }
+            _ => unreachable!("`BlockingDisk` changes the content of files through `open`"),
+        }
+    }
+}
+
+struct NetFile {
+    disk: NetBlockingDisk,
+    name: String,
+    file: File,
+}
+
+impl BlockingFile for NetFile {
+    fn size(&self) -> Result<u64, DiskError> {
+        self.disk.run(&self.name, |_| Ok(self.file.metadata()?.len()))
+    }
+
+    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> Result<bool, DiskError> {
+        self.disk.0.disk.counts.reads.fetch_add(1, Ordering::Relaxed);
+        self.disk.run(&self.name, |_| match self.file.read_exact_at(buffer, offset) {
+            Err(why) if why.kind() == ErrorKind::UnexpectedEof => Ok(false),
+            read => read.map(|()| true),
+        })
+    }
+
+    fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        let start = Instant::now();
+        self.disk.run(&self.name, |_| self.file.write_all_at(bytes, offset))?;
+        self.disk.0.disk.counts.record_write(&self.name, bytes.len(), start.elapsed());
+        Ok(())
+    }
+
+    fn sync(&self) -> Result<(), DiskError> {
+        let start = Instant::now();
+        self.disk.run(&self.name, |_| self.file.sync_data())?;
+        self.disk.0.disk.counts.record_sync(&self.name, start.elapsed());
+        Ok(())
+    }
+}

@@ -1,0 +1,125 @@
+//! The snapshot files of a node. They are independent of its log, so the node can write a snapshot
+//! while it appends to the log.
+
+use super::{RecoveryError, Seal, read_snapshot, seal};
+use crate::blocking::BlockingDisk;
+use crate::disk::Disk;
+use crate::disk_op::DiskError;
+use crate::wal::{self, Tail};
+use std::collections::BTreeMap;
+
+/// Snapshots are framed in chunks of this many bytes.
+const CHUNK: usize = 1 << 20;
+
+/// Names a snapshot. For Raft: the index and the term of the last entry that the snapshot covers.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
+pub struct SnapshotId(pub u64, pub u64);
+
+impl SnapshotId {
+    pub(super) fn file(self) -> String {
+        format!("snap-{:08x}-{:08x}", self.0, self.1)
+    }
+
+    /// The snapshot in the file with this name; `None` for other files.
+    pub fn parse(name: &str) -> Option<SnapshotId> {
+        let (first, second) = name.strip_prefix("snap-")?.split_once('-')?;
+        Some(SnapshotId(
+            u64::from_str_radix(first, 16).ok()?,
+            u64::from_str_radix(second, 16).ok()?,
+        ))
+    }
+
+    pub(super) fn salt(self) -> u32 {
+        let mut words = [0; 16];
+        words[..8].copy_from_slice(&self.0.to_le_bytes());
+        words[8..].copy_from_slice(&self.1.to_le_bytes());
+        xxhash_rust::xxh3::xxh3_64(&words) as u32 ^ 0x534e_4150
+    }
+}
+
+/// The snapshot files of a node, from [`super::Persister::snapshots`].
+#[derive(Clone)]
+pub struct Snapshots {
+    pub(super) disk: Disk,
+    pub(super) identity: String,
+}
+
+impl Snapshots {
+    /// Durably writes a snapshot. Call this before appending the record that refers to the
+    /// snapshot.
+    ///
+    /// # Errors
+    /// [`DiskError`].
+    pub async fn write(&self, id: SnapshotId, content: &[u8]) -> Result<(), DiskError> {
+        let (bytes, _) = Seal::file(id.salt(), &self.identity, content.chunks(CHUNK));
+        seal(&self.disk, &id.file(), bytes).await
+    }
+
+    /// Like [`Snapshots::write`], for a snapshot of `size` bytes that is never in memory as a
+    /// whole. `read` returns the bytes at an offset, exactly as many as requested.
+    ///
+    /// Syncs after each chunk. One large sync at the end would occupy the device, and the syncs of
+    /// the log would wait for it.
+    ///
+    /// # Errors
+    /// [`DiskError`].
+    pub fn write_blocking<B: AsRef<[u8]>>(
+        &self,
+        disk: &BlockingDisk,
+        (id, size): (SnapshotId, u64),
+        mut read: impl FnMut(u64, u64) -> B,
+    ) -> Result<(), DiskError> {
+        let chunks = (0..size).step_by(CHUNK).map(|at| (at, (size - at).min(CHUNK as u64)));
+        let framed = chunks.clone().map(|(_, length)| wal::framed(length as usize)).sum();
+        let (name, mut tail, mut frames) = (id.file(), Tail::new(id.salt()), Vec::new());
+        tail.write_next(&mut frames, &Seal::record(&self.identity, framed));
+        let draft = format!("{name}.tmp");
+        let file = disk.create(&draft)?;
+        let flush = |frames: &mut Vec<u8>, end: u64| {
+            file.write_at(end - frames.len() as u64, frames)?;
+            frames.clear();
+            file.sync()
+        };
+        for (offset, length) in chunks {
+            let chunk = read(offset, length);
+            assert_eq!(chunk.as_ref().len() as u64, length, "the seal contains the size");
+            tail.write_next(&mut frames, chunk.as_ref());
+            flush(&mut frames, tail.end)?;
+        }
+        if size == 0 {
+            flush(&mut frames, tail.end)?;
+        }
+        disk.rename(&draft, &name)?;
+        disk.sync_dir()
+    }
+
+    /// Reads a snapshot.
+    ///
+    /// # Errors
+    /// [`RecoveryError`].
+    pub async fn read(&self, id: SnapshotId) -> Result<Vec<u8>, RecoveryError> {
+        let name = id.file();
+        let image = match self.disk.read(&name).await {
+            Ok(content) => BTreeMap::from([(name, content)]),
+            Err(DiskError::NotFound(_)) => BTreeMap::new(),
+            Err(error) => return Err(error.into()),
+        };
+        read_snapshot(&image, id, &self.identity)
+    }
+
+    /// Removes all snapshots except `id`, or all if `id` is `None`. Call this only when no durable
+    /// record refers to any of the snapshots to remove.
+    ///
+    /// # Errors
+    /// [`DiskError`].
+    pub async fn remove_others(&self, id: Option<SnapshotId>) -> Result<(), DiskError> {
+        for name in self.disk.list().await? {
+            if let Some(found) = SnapshotId::parse(&name)
+                && Some(found) != id
+            {
+                self.disk.remove(&name).await?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,82 @@
+//! The simulated backend of [`crate::BlockingDisk`].
+//!
+//! A simulation has one thread, so a blocking operation cannot take virtual time. Instead, a
+//! blocking job waits once for the disk, and then runs at a single instant.
+
+use super::disk::{DiskVersion, SimDisk};
+use super::env::SimEnv;
+use crate::blocking::{BlockingBackend, BlockingFile};
+use crate::disk_op::{DiskError, DiskOp};
+use bytes::Bytes;
+use std::sync::Arc;
+
+impl SimEnv {
+    pub async fn run_blocking<T>(self: &Arc<Self>, job: impl FnOnce() -> T) -> T {
+        let delay = self.shared.lock().disk_delay(self.boot_id);
+        self.sleep_until(self.now() + delay).await;
+        let outcome = job();
+        let is_running = self.shared.lock().is_running(self.boot_id);
+        if is_running { outcome } else { std::future::pending().await }
+    }
+}
+
+/// The disk of a boot.
+#[derive(Clone)]
+pub(crate) struct SimBlockingDisk(pub Arc<SimEnv>);
+
+impl SimBlockingDisk {
+    fn read<T>(
+        &self,
+        file: &str,
+        read: impl FnOnce(&SimDisk) -> Result<T, DiskError>,
+    ) -> Result<T, DiskError> {
+        let (world, boot_id) = (self.0.shared.lock_without_time(), self.0.boot_id);
+        if !world.is_running(boot_id) {
+            return Err(DiskError::Failed(file.into()));
+        }
+        read(&world.nodes[boot_id.node.slot()].disk)
+    }
+}
+
+impl BlockingBackend for SimBlockingDisk {
+    fn open(&self, name: &str, create: bool) -> Result<Box<dyn BlockingFile>, DiskError> {
+        let file = SimFile { disk: self.clone(), name: name.into() };
+        if create { file.write_at(0, &[]) } else { file.size().map(drop) }?;
+        Ok(Box::new(file))
+    }
+
+    fn list(&self) -> Result<Vec<String>, DiskError> {
+        let current = DiskVersion::Current;
+        self.read("the directory", |disk| {
+            Ok(disk.view(current).files().map(String::from).collect())
+        })
+    }
+
+    fn execute(&self, op: DiskOp<'_>) -> Result<(), DiskError> {
+        self.0.shared.lock().disk_execute(self.0.boot_id, &op)
+    }
+}
+
+struct SimFile {
+    disk: SimBlockingDisk,
+    name: String,
+}
+
+impl BlockingFile for SimFile {
+    fn size(&self) -> Result<u64, DiskError> {
+        self.disk.read(&self.name, |disk| disk.size(&self.name))
+    }
+
+    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> Result<bool, DiskError> {
+        self.disk.read(&self.name, |disk| disk.read_at(&self.name, offset, buffer))
+    }
+
+    fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        let (file, bytes) = (self.name.as_str().into(), Bytes::copy_from_slice(bytes));
+        self.disk.execute(DiskOp::WriteAt { file, offset, bytes })
+    }
+
+    fn sync(&self) -> Result<(), DiskError> {
+        self.disk.execute(DiskOp::Sync { file: self.name.as_str().into() })
+    }
+}

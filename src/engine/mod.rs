@@ -1,0 +1,90 @@
+//! State engines: where a service keeps the part of its state that can grow without limit.
+//!
+//! The state of a service has two parts. Its [`Table`]s hold ordered rows, such as the keys of a
+//! store. Its *head* is everything else, such as sessions and configurations; it is bounded, and
+//! always in memory.
+//!
+//! A state machine changes rows only in the write buffers of its tables. From time to time, the
+//! server moves these changes into a [`Batch`], together with the head and the index of the last
+//! applied entry. An [`Engine`] commits the batch atomically, while the state machine continues.
+//! The result is a [`Checkpoint`]: the whole state at one log entry. It is Raft's snapshot.
+//!
+//! ```text
+//! a read tries:   write buffer  ->  batch that is being committed  ->  checkpoint
+//! ```
+//!
+//! Read the files in this order:
+//!
+//! * `types`: [`Batch`] and [`Checkpoint`];
+//! * `table`: [`Table`], what a state machine uses;
+//! * `view`: [`ReadView`], the rows at one moment;
+//! * `memory`: [`MemoryEngine`], the default, and the model for the other engine;
+//! * `disk`: [`DiskEngine`], a B-tree in a file, for a state that is larger than memory;
+//! * `pages`: the checksums under that B-tree;
+//! * [`stream`]: a checkpoint as a sequence of bytes, for followers and backups.
+
+mod disk;
+pub(crate) mod memory;
+mod pages;
+pub mod stream;
+pub(crate) mod table;
+#[cfg(test)]
+mod tests;
+pub(crate) mod types;
+pub(crate) mod view;
+
+pub use disk::{DiskEngine, DiskOptions, ReadOnly};
+pub use pages::HEADERS_END;
+pub use table::{AnyTable, Changes, RowValue, Table};
+pub use types::{Batch, CacheStats, Checkpoint, EngineError, Label, Malformed, TableId};
+pub use view::ReadView;
+
+use labrpc::lock;
+use memory::MemoryState;
+use std::sync::Mutex;
+
+/// Stores checkpoints. Both methods may block.
+pub trait Engine: Send + Sync {
+    /// The state after the latest commit. Later commits do not change it.
+    ///
+    /// # Errors
+    /// [`EngineError`].
+    fn checkpoint(&self) -> Result<Checkpoint, EngineError>;
+
+    /// Applies a batch completely or not at all, and returns the new state. If the engine has a
+    /// file, the batch is durable on return.
+    ///
+    /// # Errors
+    /// [`EngineError`]. The engine must not be used again.
+    fn commit(&self, batch: &Batch) -> Result<Checkpoint, EngineError>;
+
+    /// What the cache has counted. All zeros if the engine has no cache.
+    fn cache_stats(&self) -> CacheStats {
+        CacheStats::default()
+    }
+}
+
+/// An engine without a file. A server makes its checkpoints durable as snapshot files.
+#[derive(Default)]
+pub struct MemoryEngine(Mutex<MemoryState>);
+
+impl MemoryEngine {
+    /// An engine with the checkpoint in this [`stream`].
+    ///
+    /// # Errors
+    /// [`EngineError::Malformed`].
+    pub fn load(label: Label, stream: &[u8]) -> Result<MemoryEngine, EngineError> {
+        Ok(MemoryEngine(Mutex::new(MemoryState::load(label, stream)?)))
+    }
+}
+
+impl Engine for MemoryEngine {
+    fn checkpoint(&self) -> Result<Checkpoint, EngineError> {
+        Ok(lock(&self.0).latest.clone())
+    }
+
+    fn commit(&self, batch: &Batch) -> Result<Checkpoint, EngineError> {
+        lock(&self.0).apply(batch);
+        self.checkpoint()
+    }
+}

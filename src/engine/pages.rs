@@ -1,0 +1,285 @@
+//! The storage under `redb`: it verifies every page that is read from the file.
+//!
+//! `redb` has checksums, but uses them only to recover from a crash. It would return a damaged
+//! value, and it can panic on a damaged branch. So the file has this layout, in blocks of 4 KiB:
+//!
+//! ```text
+//! header | header | checksums | 1,024 pages | checksums | 1,024 pages | ...
+//! ```
+//!
+//! A page and its checksum are separate writes. A crash between them is harmless: `redb` never
+//! overwrites a page of a committed state. It overwrites only its header. That is why the header
+//! has two copies, which are written one after the other, and only when the pages are durable.
+
+use super::EngineError;
+use super::view::Health;
+use labgob::frame;
+use labrpc::{BlockingFile, DiskError, lock};
+use std::fmt;
+use std::io;
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+const BLOCK: u64 = 4 << 10;
+/// The size of a checksum in bytes.
+const CHECKSUM: u64 = 4;
+/// The number of pages for which one block has the checksums.
+const GROUP: u64 = BLOCK / CHECKSUM;
+/// The offsets of the two copies of the header.
+const HEADERS: [u64; 2] = [0, BLOCK];
+/// The size of a copy of the header, in bytes. It has a checksum, and ends with zeros.
+const HEADER_SIZE: usize = 512;
+/// A commit changes these first bytes of the file, and nothing else does.
+pub const HEADERS_END: usize = HEADERS[1] as usize + HEADER_SIZE;
+/// The room for the header of `redb`, which needs 320 bytes.
+const REDB_HEADER: usize = 384;
+/// The version of this layout.
+const FORMAT: u8 = 1;
+/// A commit syncs after this many bytes. One large sync at its end would occupy the device, and the
+/// syncs of the log would wait for it.
+const SYNC_AFTER: u64 = 1 << 20;
+
+/// The offsets of the checksum and of the content of a page.
+fn locate(page: u64) -> (u64, u64) {
+    let group = (HEADERS.len() as u64 + page / GROUP * (GROUP + 1)) * BLOCK;
+    (group + page % GROUP * CHECKSUM, group + (1 + page % GROUP) * BLOCK)
+}
+
+/// Includes the number of the page, to detect a write that went to the wrong place.
+fn checksum(page: u64, content: &[u8]) -> [u8; CHECKSUM as usize] {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(&page.to_le_bytes());
+    hasher.update(content);
+    hasher.finalize().to_le_bytes()
+}
+
+#[derive(Clone, PartialEq, Eq)]
+struct Header {
+    /// The length of the file as `redb` sees it.
+    len: u64,
+    redb: [u8; REDB_HEADER],
+}
+
+impl Header {
+    fn encode(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        frame::append(&mut bytes, &[&[FORMAT][..], &self.len.to_le_bytes(), &self.redb].concat());
+        bytes.resize(HEADER_SIZE, 0);
+        bytes
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Header> {
+        let payload = frame::parse(bytes, HEADER_SIZE).ok()?.payload.strip_prefix(&[FORMAT])?;
+        let (len, redb) = payload.split_first_chunk()?;
+        Some(Header { len: u64::from_le_bytes(*len), redb: redb.try_into().ok()? })
+    }
+}
+
+/// The pages of one file. Clones refer to the same file.
+#[derive(Clone)]
+pub(super) struct Pages(Arc<Inner>);
+
+struct Inner {
+    file: Box<dyn BlockingFile>,
+    name: String,
+    /// The header as `redb` sees it.
+    header: Mutex<Header>,
+    /// The header in the file.
+    durable_header: Mutex<Header>,
+    /// Bytes written since the last sync.
+    unsynced: AtomicU64,
+    is_closed: AtomicBool,
+    health: Arc<Health>,
+}
+
+impl Pages {
+    pub fn create(file: Box<dyn BlockingFile>, name: &str, health: Arc<Health>) -> Pages {
+        Pages::with(Header { len: 0, redb: [0; REDB_HEADER] }, file, name, health)
+    }
+
+    /// Opens a file, and restores a torn or damaged copy of its header. Otherwise the next commit
+    /// could tear the only valid copy.
+    pub fn open(
+        file: Box<dyn BlockingFile>,
+        name: &str,
+        health: Arc<Health>,
+    ) -> Result<Pages, EngineError> {
+        let mut copies = [None, None];
+        for (copy, offset) in copies.iter_mut().zip(HEADERS) {
+            let mut bytes = [0; HEADER_SIZE];
+            *copy = file.read_at(offset, &mut bytes)?.then(|| Header::decode(&bytes)).flatten();
+        }
+        // The first copy is never older than the second.
+        let Some(header) = copies.iter().flatten().next().cloned() else {
+            let detail = "both copies of its header are invalid".into();
+            return Err(EngineError::Damaged { file: name.into(), detail });
+        };
+        // An earlier process may have left writes pending.
+        file.sync()?;
+        for (copy, offset) in copies.iter().zip(HEADERS) {
+            if copy.as_ref() != Some(&header) {
+                file.write_at(offset, &header.encode())?;
+                file.sync()?;
+            }
+        }
+        Ok(Pages::with(header, file, name, health))
+    }
+
+    fn with(header: Header, file: Box<dyn BlockingFile>, name: &str, health: Arc<Health>) -> Pages {
+        Pages(Arc::new(Inner {
+            file,
+            name: name.into(),
+            durable_header: Mutex::new(header.clone()),
+            header: Mutex::new(header),
+            unsynced: AtomicU64::new(0),
+            is_closed: AtomicBool::new(false),
+            health,
+        }))
+    }
+
+    pub fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    /// From now on, every operation fails and leaves the file alone.
+    pub fn close(&self) {
+        self.0.is_closed.store(true, Ordering::Relaxed);
+    }
+
+    /// Records damage to the file. Returns the first failure of the engine, which may be another.
+    pub fn damaged(&self, detail: impl fmt::Display) -> EngineError {
+        let (file, detail) = (self.0.name.clone(), detail.to_string());
+        self.0.health.fail(EngineError::Damaged { file, detail })
+    }
+
+    /// Runs an operation for `redb`, and records its failure: `redb` does not return the cause of a
+    /// failure reliably.
+    fn run(&self, operation: impl FnOnce(&Inner) -> Result<(), EngineError>) -> io::Result<()> {
+        if self.0.is_closed.load(Ordering::Relaxed) {
+            return Err(io::ErrorKind::NotConnected.into());
+        }
+        operation(&self.0).map_err(|error| io::Error::other(self.0.health.fail(error)))
+    }
+
+    /// Splits a part of the file, as `redb` sees it, into runs of pages that are adjacent in the
+    /// real file. Returns the first page of each run, and the position of the run in that part.
+    fn runs(&self, offset: u64, len: usize) -> Result<Vec<(u64, Range<usize>)>, EngineError> {
+        if offset < BLOCK || !(offset | len as u64).is_multiple_of(BLOCK) {
+            return Err(self.damaged(format!("it refers to a page of {len} bytes at {offset}")));
+        }
+        let (mut runs, mut start) = (Vec::new(), 0);
+        while start < len {
+            let page = (offset + start as u64) / BLOCK;
+            let end = len.min(start + ((GROUP - page % GROUP) * BLOCK) as usize);
+            runs.push((page, start..end));
+            start = end;
+        }
+        Ok(runs)
+    }
+
+    fn read_run(&self, first: u64, content: &mut [u8]) -> Result<(), EngineError> {
+        let ((checksums_at, content_at), file) = (locate(first), &self.0.file);
+        let mut checksums = vec![0; content.len() / GROUP as usize];
+        for (offset, buffer) in [(checksums_at, &mut checksums[..]), (content_at, &mut *content)] {
+            let problem = match file.read_at(offset, buffer) {
+                Ok(true) => continue,
+                Ok(false) => "it ends before",
+                // A bad sector stays bad, so a restart alone would not help.
+                Err(DiskError::Failed(_)) => "the device cannot read",
+                Err(other) => return Err(other.into()),
+            };
+            return Err(self.damaged(format!("{problem} the page at offset {content_at}")));
+        }
+        let blocks = content.chunks(BLOCK as usize).zip(checksums.chunks(CHECKSUM as usize));
+        for (page, (content, expected)) in (first..).zip(blocks) {
+            if checksum(page, content) != expected {
+                let (_, at) = locate(page);
+                return Err(self.damaged(format!("the page at offset {at} has a wrong checksum")));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Inner {
+    fn write_run(&self, first: u64, content: &[u8]) -> Result<(), EngineError> {
+        let (checksums_at, content_at) = locate(first);
+        let pages = (first..).zip(content.chunks(BLOCK as usize));
+        let checksums: Vec<u8> = pages.flat_map(|(page, block)| checksum(page, block)).collect();
+        self.file.write_at(content_at, content)?;
+        self.file.write_at(checksums_at, &checksums)?;
+        let size = content.len() as u64;
+        if self.unsynced.fetch_add(size, Ordering::Relaxed) + size >= SYNC_AFTER {
+            self.sync_pages()?;
+        }
+        Ok(())
+    }
+
+    fn sync_pages(&self) -> Result<(), EngineError> {
+        if self.unsynced.swap(0, Ordering::Relaxed) > 0 {
+            self.file.sync()?;
+        }
+        Ok(())
+    }
+
+    fn sync(&self) -> Result<(), EngineError> {
+        self.sync_pages()?;
+        let (header, mut durable) = (lock(&self.header).clone(), lock(&self.durable_header));
+        if header == *durable {
+            return Ok(());
+        }
+        for offset in HEADERS {
+            self.file.write_at(offset, &header.encode())?;
+            self.file.sync()?;
+        }
+        *durable = header;
+        Ok(())
+    }
+}
+
+impl redb::StorageBackend for Pages {
+    fn len(&self) -> io::Result<u64> {
+        Ok(lock(&self.0.header).len)
+    }
+
+    /// The real file grows by writes, and never shrinks. `redb` reads only pages that it wrote.
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        lock(&self.0.header).len = len;
+        Ok(())
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        self.run(|inner| {
+            let part = offset as usize..offset as usize + out.len();
+            if part.end <= REDB_HEADER {
+                out.copy_from_slice(&lock(&inner.header).redb[part]);
+                return Ok(());
+            }
+            let runs = self.runs(offset, out.len())?;
+            runs.into_iter().try_for_each(|(first, part)| self.read_run(first, &mut out[part]))
+        })
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.run(|inner| {
+            let part = offset as usize..offset as usize + data.len();
+            if part.end <= REDB_HEADER {
+                lock(&inner.header).redb[part].copy_from_slice(data);
+                return Ok(());
+            }
+            let runs = self.runs(offset, data.len())?;
+            runs.into_iter().try_for_each(|(first, part)| inner.write_run(first, &data[part]))
+        })
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.run(Inner::sync)
+    }
+}
+
+impl fmt::Debug for Pages {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Pages").field(&self.0.name).finish()
+    }
+}

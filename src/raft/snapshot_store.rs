@@ -1,0 +1,127 @@
+//! Where the driver keeps the content of snapshots. The core knows only their last entries.
+//!
+//! [`WholeSnapshots`] is what the paper and the course assume: a snapshot is a byte string in
+//! memory. A service whose state is too large for that brings its own [`SnapshotStore`].
+
+use super::bugs::bug;
+use super::config::Config;
+use super::ready::{ReceivedChunk, SnapshotSource, SnapshotWrite};
+use super::storage;
+use super::types::{EntryId, Index};
+use bytes::Bytes;
+use futures::future::{self, BoxFuture};
+use labrpc::DiskError;
+use labrpc::persister::Snapshots;
+use std::collections::BTreeMap;
+
+/// Keeps the content of a server's snapshots, each under the id of its last entry. No method may
+/// block.
+pub trait SnapshotStore: Send {
+    /// The service has called [`super::Node::snapshot`] with this content.
+    fn offer(&mut self, index: Index, content: Bytes);
+
+    /// Takes a chunk from the leader. If the store returns a future, the driver lets the next chunk
+    /// wait for it.
+    fn receive(&mut self, chunk: ReceivedChunk) -> Option<BoxFuture<'static, ()>>;
+
+    /// The core has accepted a snapshot that was offered or received. Apart from newer snapshots,
+    /// it needs only those in `needed` from now on.
+    fn persist(&mut self, write: &SnapshotWrite, needed: &[EntryId]) -> PersistSteps;
+
+    /// At most `length` bytes of a snapshot from `offset`, and whether the snapshot ends with them.
+    fn read(
+        &mut self,
+        last: EntryId,
+        offset: u64,
+        length: u64,
+    ) -> BoxFuture<'static, (Bytes, bool)>;
+
+    /// The service must restore this snapshot. Returns the content of its
+    /// [`super::Delivery::Snapshot`].
+    fn deliver(&mut self, last: EntryId) -> Bytes;
+}
+
+/// What must happen around the record with which a snapshot replaces a part of the log (§7).
+pub struct PersistSteps {
+    /// Before the record is written: makes the snapshot durable.
+    pub before: BoxFuture<'static, Result<(), DiskError>>,
+    /// After the record is durable: removes older snapshots.
+    pub after: BoxFuture<'static, Result<(), DiskError>>,
+}
+
+/// Keeps each snapshot in memory, and the latest also in a file.
+pub(super) struct WholeSnapshots {
+    /// Only a planted bug reads these settings.
+    config: Config,
+    files: Snapshots,
+    /// All snapshots that the core may still need.
+    contents: BTreeMap<EntryId, Bytes>,
+    /// Snapshots of the service that are not written yet.
+    offered: BTreeMap<Index, Bytes>,
+    /// The chunks of the snapshot that is being received.
+    staged: Vec<u8>,
+    /// Snapshots that are received completely, but not written yet.
+    received: BTreeMap<EntryId, Bytes>,
+}
+
+impl WholeSnapshots {
+    /// `contents` has the snapshot on the disk, if there is one.
+    pub fn new(config: Config, files: Snapshots, contents: BTreeMap<EntryId, Bytes>) -> Self {
+        let (offered, staged, received) = Default::default();
+        WholeSnapshots { config, files, contents, offered, staged, received }
+    }
+}
+
+impl SnapshotStore for WholeSnapshots {
+    fn offer(&mut self, index: Index, content: Bytes) {
+        self.offered.insert(index, content);
+    }
+
+    fn receive(&mut self, chunk: ReceivedChunk) -> Option<BoxFuture<'static, ()>> {
+        self.staged.truncate(if bug!(self, RestartKeepsChunks) {
+            usize::MAX
+        } else {
+            chunk.offset as usize
+        });
+        self.staged.extend_from_slice(&chunk.data);
+        if chunk.done {
+            self.received.insert(chunk.snapshot, std::mem::take(&mut self.staged).into());
+        }
+        None
+    }
+
+    fn persist(&mut self, write: &SnapshotWrite, needed: &[EntryId]) -> PersistSteps {
+        let content = match write.source {
+            SnapshotSource::Service(index) => self.offered.remove(&index),
+            SnapshotSource::Leader(last) => self.received.remove(&last),
+        };
+        let content = content.expect("the driver has passed this snapshot to the core");
+        // The core has ignored or replaced all other snapshots.
+        self.offered.clear();
+        self.received.clear();
+        self.contents.insert(write.meta.last, content.clone());
+        self.contents.retain(|id, _| needed.contains(id));
+        let id = storage::snapshot_id(write.meta.last);
+        let (writer, remover) = (self.files.clone(), self.files.clone());
+        PersistSteps {
+            before: Box::pin(async move { writer.write(id, &content).await }),
+            after: Box::pin(async move { remover.remove_others(Some(id)).await }),
+        }
+    }
+
+    fn read(
+        &mut self,
+        last: EntryId,
+        offset: u64,
+        length: u64,
+    ) -> BoxFuture<'static, (Bytes, bool)> {
+        let content = self.contents.get(&last).expect("the core needs this snapshot");
+        let size = content.len() as u64;
+        let (from, until) = (offset.min(size), offset.saturating_add(length).min(size));
+        Box::pin(future::ready((content.slice(from as usize..until as usize), until == size)))
+    }
+
+    fn deliver(&mut self, last: EntryId) -> Bytes {
+        self.contents.get(&last).expect("the core needs this snapshot").clone()
+    }
+}

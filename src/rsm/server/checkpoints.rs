@@ -1,0 +1,180 @@
+//! When a server takes a checkpoint, and how it restores and exports one.
+//!
+//! The driver only moves the changes into a batch, and continues to apply entries. The
+//! [`Storage`] commits the batch in the background. Then the driver lets Raft compact its log.
+
+use super::Driver;
+use crate::engine::EngineError;
+use crate::raft::{EntryId, Index, Payload, SnapshotMeta};
+use crate::rsm::bugs::bug;
+use crate::rsm::config::EngineKind;
+use crate::rsm::machine::StateMachine;
+use crate::rsm::message::{ExportedChunk, Response};
+use crate::rsm::observation::Observation;
+use crate::rsm::replica::Replica;
+use crate::rsm::storage::{Storage, Stored};
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use labrpc::Time;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+/// Approximate size of a log entry without its command, in bytes.
+const ENTRY_OVERHEAD: u64 = 24;
+/// The maximum number of checkpoints that are being exported.
+const MAX_EXPORTS: usize = 4;
+/// How long an exported checkpoint stays after the last request for it.
+const EXPORT_LEASE: Duration = Duration::from_secs(30);
+
+pub(super) struct Checkpoints {
+    pub storage: Storage,
+    /// The latest committed or restored checkpoint.
+    latest: Arc<Stored>,
+    committing: Option<BoxFuture<'static, Arc<Stored>>>,
+    /// The last applied entry.
+    applied: EntryId,
+    /// The approximate size of the log since the last checkpoint began, in bytes.
+    log_bytes: u64,
+    /// The approximate memory of the changes since then, in bytes.
+    buffered_bytes: u64,
+    /// A snapshot must name the members of the group. A new server does not know them at first.
+    knows_members: bool,
+    /// An export waits for the next checkpoint.
+    is_requested: bool,
+    /// The checkpoints that are being exported, with the time of the last request.
+    exports: BTreeMap<Index, (SnapshotMeta, Arc<Stored>, Time)>,
+    /// The size of an exported chunk, in bytes.
+    chunk: u64,
+}
+
+impl Checkpoints {
+    pub fn new(storage: Storage, latest: &Arc<Stored>, knows_members: bool, chunk: u64) -> Self {
+        Checkpoints {
+            storage,
+            latest: latest.clone(),
+            committing: None,
+            applied: EntryId::ZERO,
+            log_bytes: 0,
+            buffered_bytes: 0,
+            knows_members,
+            is_requested: false,
+            exports: BTreeMap::new(),
+            chunk,
+        }
+    }
+
+    /// Counts an applied entry, which has read this many bytes of rows.
+    pub fn count(&mut self, id: EntryId, payload: &Payload, bytes_read: u64) {
+        let size = payload.size() as u64 + ENTRY_OVERHEAD;
+        self.applied = id;
+        self.log_bytes += size;
+        // A changed row consists of bytes of the old row, and of bytes of commands.
+        self.buffered_bytes += size + bytes_read;
+        self.knows_members |= matches!(payload, Payload::Membership(_));
+    }
+
+    fn expire_exports(&mut self, now: Time) {
+        self.exports.retain(|_, (_, _, used)| now.since(*used) < EXPORT_LEASE);
+    }
+}
+
+impl<M: StateMachine> Driver<M> {
+    fn is_buffer_full(&self) -> bool {
+        let engine = &self.config.engine;
+        engine.kind == EngineKind::Disk && self.checkpoints.buffered_bytes > engine.buffer_bytes
+    }
+
+    /// False while the write buffers are full and the engine is still busy with the last batch.
+    pub(super) fn has_room_for_changes(&self) -> bool {
+        self.checkpoints.committing.is_none() || !self.is_buffer_full()
+    }
+
+    pub(super) fn checkpoint_if_due(&mut self) {
+        let Checkpoints { latest, committing, log_bytes, is_requested, .. } = &self.checkpoints;
+        let is_long = |after: u64| *log_bytes > after.max(latest.fixed_cost);
+        let is_due = self.config.snapshot_after.is_some_and(is_long) || self.is_buffer_full();
+        if !(is_due || *is_requested) || committing.is_some() || !self.checkpoints.knows_members {
+            return;
+        }
+        let EntryId { term, index } = self.checkpoints.applied;
+        self.observe(|replica| Observation::Snapshot { index, digest: replica.digest() });
+        let (batch, checkpoints) = (self.replica.take_batch(term), &mut self.checkpoints);
+        checkpoints.committing = Some(checkpoints.storage.commit(&checkpoints.latest, batch));
+        (checkpoints.log_bytes, checkpoints.buffered_bytes) = (0, 0);
+        checkpoints.is_requested = false;
+        if bug!(self, CompactionBeforeCommit) {
+            self.node.snapshot(index, Bytes::new());
+        }
+    }
+
+    /// Compacts the log when the engine has committed a batch.
+    pub(super) fn poll_checkpoint(&mut self, context: &mut Context<'_>) -> bool {
+        let Some(committing) = &mut self.checkpoints.committing else { return false };
+        let Poll::Ready(stored) = committing.as_mut().poll(context) else { return false };
+        self.replica.attach(&stored.checkpoint.view);
+        // Raft gets the content from the storage.
+        self.node.snapshot(stored.last().index, Bytes::new());
+        (self.checkpoints.committing, self.checkpoints.latest) = (None, stored);
+        if !self.checkpoints.exports.is_empty() {
+            self.checkpoints.expire_exports(self.env.now());
+        }
+        self.checkpoint_if_due();
+        true
+    }
+
+    /// Replaces the state with the snapshot that Raft has delivered.
+    pub(super) fn restore(&mut self, last: EntryId) -> Result<(), EngineError> {
+        let stored = self.checkpoints.storage.take_delivered();
+        let previous = self.replica.view().clone();
+        self.replica =
+            Replica::open(self.config, self.replica.settings().clone(), &stored.checkpoint)?;
+        if bug!(self, CacheKeptOverInstall) && self.checkpoints.applied != EntryId::ZERO {
+            self.replica.attach(&previous);
+        }
+        self.observe(|replica| Observation::Restored {
+            index: last.index,
+            digest: replica.digest(),
+        });
+        let Checkpoints { storage, chunk, .. } = &self.checkpoints;
+        storage.remove_engines_before(&stored);
+        let fresh = Checkpoints::new(storage.clone(), &stored, true, *chunk);
+        self.checkpoints = Checkpoints { applied: last, ..fresh };
+        Ok(())
+    }
+
+    /// Answers a request for a chunk of a checkpoint.
+    pub(super) fn export(&mut self, request: labrpc::Request, index: Index, offset: u64) {
+        let (checkpoints, now) = (&mut self.checkpoints, self.env.now());
+        checkpoints.expire_exports(now);
+        let mut chosen = index;
+        if offset == 0 {
+            let recorded = checkpoints.storage.recorded();
+            let Some((meta, stored)) = recorded.filter(|(meta, _)| meta.last.index >= index) else {
+                let is_in_reach = checkpoints.latest.last().index < index;
+                checkpoints.is_requested |= is_in_reach && index <= checkpoints.applied.index;
+                checkpoints.is_requested &= checkpoints.committing.is_none();
+                self.checkpoint_if_due();
+                return self.respond(&request, Response::Busy);
+            };
+            chosen = meta.last.index;
+            if checkpoints.exports.len() < MAX_EXPORTS {
+                checkpoints.exports.insert(chosen, (meta, stored, now));
+            }
+        }
+        let Some((snapshot, stored, used)) = checkpoints.exports.get_mut(&chosen) else {
+            let response = if offset == 0 { Response::Busy } else { Response::Expired };
+            return self.respond(&request, response);
+        };
+        *used = now;
+        let read = checkpoints.storage.read_chunk(stored, offset, checkpoints.chunk);
+        let (env, snapshot) = (self.env.clone(), snapshot.clone());
+        self.env.spawn(async move {
+            let (data, done) = read.await;
+            let chunk = Box::new(ExportedChunk { snapshot, offset, data, done });
+            let body = labgob::encode(&Response::<(), ()>::Exported(chunk));
+            env.reply(&request, body.expect("the settings limit a chunk"));
+        });
+    }
+}

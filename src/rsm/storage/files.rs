@@ -1,0 +1,306 @@
+//! The files of a server's checkpoints. Everything here blocks, and runs one job at a time.
+//!
+//! ```text
+//! snap-0000002a-00000007   a checkpoint of the memory engine, as a stream
+//! state-0000002a           the disk engine, named after the checkpoint with which it began
+//! state-0000002a.damaged   says that this engine must be repaired; contains the reason
+//! state.incoming           a disk engine that is receiving a snapshot
+//! ```
+
+use crate::engine::stream::{self, Encoder, Loader};
+use crate::engine::{
+    Batch, Checkpoint, DiskEngine, DiskOptions, Engine, EngineError, Label, Malformed, MemoryEngine,
+};
+use crate::raft::{EntryId, Incoming, Index, ReceivedChunk, storage};
+use crate::rsm::bugs::bug;
+use crate::rsm::config::{EngineKind, ServiceConfig};
+use bytes::Bytes;
+use labrpc::persister::{SnapshotId, Snapshots};
+use labrpc::{BlockingDisk, DiskError, lock};
+use std::sync::{Arc, Mutex};
+
+const INCOMING: &str = "state.incoming";
+const DAMAGED: &str = ".damaged";
+
+fn engine_name(first: Index) -> String {
+    format!("state-{:08x}", first.0)
+}
+
+/// The index of the first checkpoint in the engine with this name; `None` for other files.
+fn parse_engine_name(name: &str) -> Option<Index> {
+    u64::from_str_radix(name.strip_prefix("state-")?, 16).ok().map(Index)
+}
+
+/// The file of the disk engine that belongs to a log which begins after `base`. An engine that
+/// began later has received a snapshot, but the log has not recorded that.
+pub fn engine_file(names: &[String], base: Index) -> Option<&String> {
+    let engines = names.iter().filter_map(|name| Some((parse_engine_name(name)?, name)));
+    engines.filter(|(first, _)| *first <= base).max().map(|(_, name)| name)
+}
+
+/// A durable checkpoint, with its engine. The engine keeps the rows while this value exists.
+pub(in crate::rsm) struct Stored {
+    pub checkpoint: Checkpoint,
+    pub engine: Arc<dyn Engine>,
+    /// The file of the engine; `None` for the memory engine.
+    pub file: Option<String>,
+    /// The bytes that the next checkpoint writes even if nothing has changed.
+    pub fixed_cost: u64,
+    encoder: Mutex<Encoder>,
+}
+
+impl Stored {
+    pub fn new(checkpoint: Checkpoint, engine: Arc<dyn Engine>, file: Option<String>) -> Stored {
+        let fixed_cost =
+            if file.is_some() { checkpoint.head.len() as u64 } else { stream::size(&checkpoint) };
+        let encoder = Mutex::new(Encoder::new(checkpoint.head.clone()));
+        Stored { checkpoint, engine, file, fixed_cost, encoder }
+    }
+
+    /// The latest checkpoint of an engine.
+    pub fn latest(
+        engine: impl Engine + 'static,
+        file: Option<String>,
+    ) -> Result<Self, EngineError> {
+        Ok(Stored::new(engine.checkpoint()?, Arc::new(engine), file))
+    }
+
+    /// The last entry that the checkpoint covers.
+    pub fn last(&self) -> EntryId {
+        EntryId::new(self.checkpoint.label.term, self.checkpoint.label.index)
+    }
+
+    /// A part of the stream of the checkpoint, and whether the stream ends with it.
+    pub fn read(&self, offset: u64, length: u64) -> Result<(Bytes, bool), EngineError> {
+        let view = &self.checkpoint.view;
+        let chunk = lock(&self.encoder).read((offset, length), |table, key| view.rows(table, key));
+        view.check().map(|()| chunk)
+    }
+}
+
+/// A snapshot that is being received.
+struct Receiving {
+    last: EntryId,
+    engine: Arc<dyn Engine>,
+    loader: Loader,
+    /// The engine has the stream up to this offset.
+    committed: u64,
+}
+
+pub(super) struct Files {
+    pub disk: BlockingDisk,
+    snapshots: Snapshots,
+    pub owner: String,
+    pub config: ServiceConfig,
+    receiving: Option<Receiving>,
+}
+
+impl Files {
+    pub fn new(
+        disk: BlockingDisk,
+        snapshots: Snapshots,
+        owner: &str,
+        config: ServiceConfig,
+    ) -> Self {
+        Files { disk, snapshots, owner: owner.into(), config, receiving: None }
+    }
+
+    pub fn options<'a>(&'a self, name: &'a str) -> DiskOptions<'a> {
+        DiskOptions { name, owner: &self.owner, cache_bytes: self.config.engine.cache_bytes }
+    }
+
+    /// Opens the file of a disk engine, unless an earlier boot has found damage in it.
+    pub fn open(&self, name: &str) -> Result<Stored, EngineError> {
+        match self.disk.read(&format!("{name}{DAMAGED}")) {
+            Err(DiskError::NotFound(_)) => {}
+            detail => {
+                let detail = String::from_utf8_lossy(&detail?).into();
+                return Err(EngineError::Damaged { file: name.into(), detail });
+            }
+        }
+        let engine = DiskEngine::open(self.disk.open(name)?, self.options(name))?;
+        Stored::latest(engine, Some(name.into()))
+    }
+
+    /// If this error is damage to a file, leaves a note for the next boot: a start reads few pages,
+    /// and would not notice. The file itself stays, because it may be the last copy of the state.
+    pub fn mark_damage(&self, error: &EngineError) -> Result<(), DiskError> {
+        let EngineError::Damaged { file, detail } = error else { return Ok(()) };
+        let note = self.disk.create(&format!("{file}{DAMAGED}"))?;
+        note.write_at(0, detail.as_bytes())?;
+        note.sync()?;
+        self.disk.sync_dir()
+    }
+
+    /// Commits a batch to the engine of `previous`, and makes the result durable.
+    pub fn commit(&self, previous: &Stored, batch: &Batch) -> Result<Stored, EngineError> {
+        let Stored { engine, file, checkpoint, .. } = previous;
+        if bug!(self, AppliedIndexOutsideBatch) {
+            engine.commit(&Batch { label: checkpoint.label, ..batch.clone() })?;
+        } else if bug!(self, SessionsOutsideBatch) {
+            engine.commit(&Batch { head: Some(checkpoint.head.clone()), ..batch.clone() })?;
+        }
+        let stored = Stored::new(engine.commit(batch)?, engine.clone(), file.clone());
+        if file.is_none() {
+            self.write_snapshot(&stored)?;
+        }
+        Ok(stored)
+    }
+
+    fn write_snapshot(&self, stored: &Stored) -> Result<(), DiskError> {
+        let snapshot = (storage::snapshot_id(stored.last()), stored.fixed_cost);
+        let Checkpoint { head, view, .. } = &stored.checkpoint;
+        let mut encoder = Encoder::new(head.clone());
+        self.snapshots.write_blocking(&self.disk, snapshot, |offset, length| {
+            encoder.read((offset, length), |table, key| view.rows(table, key)).0
+        })
+    }
+
+    // --- snapshots of other servers
+
+    /// Continues the snapshot that an earlier boot was receiving, if it is newer than `base`.
+    pub fn resume(&mut self, base: Index) -> Result<Option<Incoming>, DiskError> {
+        if !self.disk.list()?.iter().any(|name| name == INCOMING) {
+            return Ok(None);
+        }
+        let is_useful = |draft: &Stored| {
+            self.config.engine.kind == EngineKind::Disk && draft.last().index > base
+        };
+        // A crash can leave a file without a commit. Whatever is wrong, the leader can start again.
+        let draft = self.open(INCOMING).ok().filter(is_useful);
+        let received = draft.as_ref().and_then(|draft| draft.checkpoint.label.received);
+        let Some((draft, received)) = draft.zip(received) else {
+            return self.remove(|name| name.starts_with(INCOMING)).map(|()| None);
+        };
+        let (last, loader) = (draft.last(), Loader::resume(received));
+        self.receiving =
+            Some(Receiving { last, engine: draft.engine, loader, committed: received });
+        Ok(Some(Incoming { last, received }))
+    }
+
+    /// Adds a chunk to a new engine. After the last chunk, returns its durable checkpoint.
+    pub fn receive(&mut self, chunk: &ReceivedChunk) -> Result<Option<Stored>, EngineError> {
+        if chunk.offset == 0 {
+            let previous = self.receiving.take().filter(|_| bug!(self, PartialSnapshotKept));
+            let engine = previous.map_or_else(|| self.new_engine(), |it| Ok(it.engine))?;
+            let loader = Loader::default();
+            self.receiving = Some(Receiving { last: chunk.snapshot, engine, loader, committed: 0 });
+        }
+        let receiving = self.receiving.as_mut().ok_or(Malformed)?;
+        receiving.loader.push(&chunk.data)?;
+        let (EntryId { term, index }, loaded) = (receiving.last, receiving.loader.loaded());
+        if chunk.done {
+            receiving.loader.check_end()?;
+        } else if loaded - receiving.committed < self.config.engine.buffer_bytes / 2 {
+            return Ok(None);
+        }
+        let label = Label { index, term, received: (!chunk.done).then_some(loaded) };
+        let checkpoint = receiving.engine.commit(&receiving.loader.take_batch(label))?;
+        receiving.committed = loaded;
+        let complete = self.receiving.take_if(|_| chunk.done);
+        complete.map(|Receiving { engine, .. }| self.finish(checkpoint, engine)).transpose()
+    }
+
+    /// Gives up the snapshot that is being received, if it has filled the disk. Otherwise the node
+    /// might have no room to start again.
+    pub fn make_room(&mut self, error: &EngineError) {
+        if matches!(error, EngineError::Disk(DiskError::Full(_))) {
+            self.receiving = None;
+            // The node stops in any case.
+            _ = self.remove(|name| name == INCOMING);
+        }
+    }
+
+    fn new_engine(&self) -> Result<Arc<dyn Engine>, EngineError> {
+        Ok(match self.config.engine.kind {
+            EngineKind::Memory => Arc::new(MemoryEngine::default()),
+            EngineKind::Disk => {
+                let file = self.disk.create(INCOMING)?;
+                // Otherwise a power failure could take the name, and with it all that is received.
+                self.disk.sync_dir()?;
+                Arc::new(DiskEngine::create(file, self.options(INCOMING))?)
+            }
+        })
+    }
+
+    /// Gives a completely received snapshot its final name.
+    fn finish(
+        &self,
+        checkpoint: Checkpoint,
+        engine: Arc<dyn Engine>,
+    ) -> Result<Stored, EngineError> {
+        if self.config.engine.kind == EngineKind::Memory {
+            let stored = Stored::new(checkpoint, engine, None);
+            self.write_snapshot(&stored)?;
+            return Ok(stored);
+        }
+        let name = engine_name(checkpoint.label.index);
+        let is_first = checkpoint.label.index == Index(0);
+        drop((checkpoint, engine));
+        self.disk.rename(INCOMING, &name)?;
+        if is_first || !bug!(self, SwitchBeforeSync) {
+            self.disk.sync_dir()?;
+        }
+        // The file may have replaced a damaged one.
+        self.remove(|other| other.strip_suffix(DAMAGED) == Some(&name))?;
+        self.open(&name)
+    }
+
+    /// Copies a checkpoint into the configured engine, if it is in the other one.
+    pub fn convert(&mut self, stored: Stored) -> Result<Stored, EngineError> {
+        if stored.file.is_some() == (self.config.engine.kind == EngineKind::Disk) {
+            return Ok(stored);
+        }
+        let mut offset = 0;
+        loop {
+            let (data, done) = stored.read(offset, 1 << 20)?;
+            let chunk = ReceivedChunk { snapshot: stored.last(), offset, done, data };
+            offset += chunk.data.len() as u64;
+            if let Some(copy) = self.receive(&chunk)? {
+                return Ok(copy);
+            }
+        }
+    }
+
+    // --- files that are no longer needed
+
+    fn remove(&self, is_obsolete: impl Fn(&str) -> bool) -> Result<(), DiskError> {
+        let names = self.disk.list()?;
+        names.iter().filter(|name| is_obsolete(name)).try_for_each(|name| self.disk.remove(name))
+    }
+
+    /// The log has recorded a checkpoint: removes older snapshots, whole or partial.
+    pub fn remove_snapshots_before(&mut self, last: EntryId) -> Result<(), DiskError> {
+        let is_overtaken = self.receiving.take_if(|it| it.last.index <= last.index).is_some();
+        self.remove(|name| {
+            SnapshotId::parse(name).is_some_and(|SnapshotId(index, _)| index < last.index.0)
+                || is_overtaken && name == INCOMING
+        })?;
+        // Raft may just have removed an old log. With the disk engine, nothing else would make that
+        // durable.
+        if self.config.engine.kind == EngineKind::Disk { self.disk.sync_dir() } else { Ok(()) }
+    }
+
+    /// The service has switched to the engine in this file: removes older engines.
+    pub fn remove_engines_before(&self, file: &str) -> Result<(), DiskError> {
+        let first = parse_engine_name(file);
+        self.remove(|name| parse_engine_name(name).is_some_and(|other| Some(other) < first))
+    }
+
+    /// Durably removes all checkpoints except this one.
+    pub fn remove_others(&self, kept: &Stored) -> Result<(), DiskError> {
+        let snapshot = storage::snapshot_id(kept.last());
+        let is_kept = |name: &str| match &kept.file {
+            Some(file) => name == file,
+            None => SnapshotId::parse(name) == Some(snapshot) && kept.last() != EntryId::ZERO,
+        };
+        let is_obsolete = |name: &str| {
+            (name.starts_with("state-") || SnapshotId::parse(name).is_some()) && !is_kept(name)
+        };
+        if self.disk.list()?.iter().any(|name| is_obsolete(name)) {
+            self.remove(is_obsolete)?;
+            self.disk.sync_dir()?;
+        }
+        Ok(())
+    }
+}

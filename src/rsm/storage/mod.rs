@@ -1,0 +1,274 @@
+//! The checkpoints of a server. They are Raft's snapshots: with the disk engine, a compaction of
+//! the log writes nothing but a record, and a follower receives a snapshot straight from a view.
+//!
+//! One background task runs all jobs that write, in order. Neither Raft nor the service waits for
+//! it while it writes. If a job fails, the node halts.
+//!
+//! * this file: [`Storage`], what the service and Raft call;
+//! * `files`: the jobs;
+//! * `boot`: how a server finds or repairs its state when it starts;
+//! * `scrub`: how a running server verifies its files.
+
+mod boot;
+mod files;
+mod scrub;
+
+pub(super) use files::Stored;
+pub use files::engine_file;
+pub use scrub::ScrubReport;
+
+use super::bugs::bug;
+use super::config::ServiceConfig;
+use crate::engine::{Batch, CacheStats, EngineError};
+use crate::raft::{
+    self, BootError, EntryId, Index, Node, PersistSteps, ReceivedChunk, Recovery, SnapshotMeta,
+    SnapshotSource, SnapshotStore, SnapshotWrite,
+};
+use boot::Boot;
+use bytes::Bytes;
+use files::Files;
+use futures::channel::{mpsc, oneshot};
+use futures::future::{self, BoxFuture};
+use futures::{FutureExt, StreamExt};
+use labrpc::{Env, Time, lock};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+type Job = Box<dyn FnOnce(&mut Files) -> Result<(), EngineError> + Send>;
+
+/// The checkpoints of a running server. Clones are handles to the same storage.
+#[derive(Clone)]
+pub struct Storage {
+    env: Env,
+    config: ServiceConfig,
+    jobs: mpsc::UnboundedSender<Job>,
+    shared: Arc<Mutex<KeptCheckpoints>>,
+}
+
+#[derive(Default)]
+struct KeptCheckpoints {
+    /// The checkpoints that Raft needs, and newer ones.
+    stored: BTreeMap<EntryId, Arc<Stored>>,
+    /// The checkpoint at which the durable log begins.
+    recorded: Option<(SnapshotMeta, Arc<Stored>)>,
+    /// The checkpoints that Raft has delivered, until the service restores them.
+    delivered: VecDeque<Arc<Stored>>,
+    /// The rate limit allows the next chunk at this time.
+    next_chunk_at: Time,
+}
+
+impl Storage {
+    /// Starts Raft with the files on the disk. Also returns the checkpoint at which the log begins.
+    pub(super) async fn boot(
+        env: &Env,
+        (raft, options): (raft::Config, raft::DriverOptions),
+        config: ServiceConfig,
+    ) -> Result<(Node, Storage, Arc<Stored>), BootError> {
+        let owner = options.identity.clone();
+        let mut recovery = Recovery::read(env, raft, options).await?;
+        let files = Files::new(env.blocking_disk(), recovery.snapshots(), &owner, config);
+        let files = Arc::new(Mutex::new(files));
+        let (stored, incoming) = Boot { env, files: &files, recovery: &mut recovery }.run().await?;
+        let stored = Arc::new(stored);
+        let shared = KeptCheckpoints {
+            stored: BTreeMap::from([(stored.last(), stored.clone())]),
+            recorded: recovery.saved().snapshot.clone().map(|meta| (meta, stored.clone())),
+            ..KeptCheckpoints::default()
+        };
+        let (jobs, queue) = mpsc::unbounded();
+        let storage = Storage { env: env.clone(), config, jobs, shared: Mutex::new(shared).into() };
+        env.spawn(work(env.clone(), files, queue));
+        let node = Node::start_with(env.clone(), recovery, Box::new(storage.clone()), incoming);
+        Ok((node, storage, stored))
+    }
+
+    /// What the cache of the engine has counted.
+    pub fn cache_stats(&self) -> CacheStats {
+        self.newest().engine.cache_stats()
+    }
+
+    fn newest(&self) -> Arc<Stored> {
+        lock(&self.shared).stored.values().next_back().expect("the latest one stays").clone()
+    }
+
+    /// Queues a job. It runs even if the future is dropped. If it fails, the future never ends.
+    fn run<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&mut Files) -> Result<T, EngineError> + Send + 'static,
+    ) -> BoxFuture<'static, T> {
+        let (sender, outcome) = oneshot::channel();
+        let job: Job = Box::new(move |files| job(files).map(|outcome| drop(sender.send(outcome))));
+        // The queue closes only when the boot is over.
+        _ = self.jobs.unbounded_send(job);
+        Box::pin(async {
+            match outcome.await {
+                Ok(outcome) => outcome,
+                Err(oneshot::Canceled) => future::pending().await,
+            }
+        })
+    }
+
+    /// Queues a job without waiting for its result.
+    fn spawn(&self, job: impl FnOnce(&mut Files) -> Result<(), EngineError> + Send + 'static) {
+        drop(self.run(job));
+    }
+
+    /// Halts the node because of this error.
+    pub(super) fn fail(&self, error: EngineError) {
+        self.spawn(|_| Err(error));
+    }
+
+    /// Commits a batch to the engine of `previous`. Completes when the result is durable.
+    pub(super) fn commit(
+        &self,
+        previous: &Arc<Stored>,
+        batch: Arc<Batch>,
+    ) -> BoxFuture<'static, Arc<Stored>> {
+        let (previous, shared) = (previous.clone(), self.shared.clone());
+        self.run(move |files| Ok(keep(&shared, files.commit(&previous, &batch)?)))
+    }
+
+    /// The checkpoint of the oldest [`raft::Delivery::Snapshot`] that the service has not restored.
+    pub(super) fn take_delivered(&self) -> Arc<Stored> {
+        lock(&self.shared).delivered.pop_front().expect("Raft has delivered a snapshot")
+    }
+
+    /// The service has restored this checkpoint, and no longer reads the engine of an older one.
+    pub(super) fn remove_engines_before(&self, stored: &Stored) {
+        if let Some(file) = stored.file.clone() {
+            self.spawn(move |files| Ok(files.remove_engines_before(&file)?));
+        }
+    }
+
+    /// The checkpoint at which the durable log begins.
+    pub(super) fn recorded(&self) -> Option<(SnapshotMeta, Arc<Stored>)> {
+        lock(&self.shared).recorded.clone()
+    }
+
+    /// Reads a chunk of a checkpoint, within the rate limit.
+    pub(super) fn read_chunk(
+        &self,
+        stored: &Arc<Stored>,
+        offset: u64,
+        length: u64,
+    ) -> BoxFuture<'static, (Bytes, bool)> {
+        let turn = self.config.engine.transfer_rate.map(|rate| {
+            let next = &mut lock(&self.shared).next_chunk_at;
+            let turn = self.env.now().max(*next);
+            *next = turn + transfer_time(length, rate);
+            turn
+        });
+        let (storage, stored) = (self.clone(), stored.clone());
+        Box::pin(async move {
+            if let Some(turn) = turn.filter(|turn| *turn > storage.env.now()) {
+                storage.env.sleep_until(turn).await;
+            }
+            let chunk = match stored.file {
+                Some(_) => storage.env.run_blocking(move || stored.read(offset, length)).await,
+                None => stored.read(offset, length),
+            };
+            match chunk {
+                Ok(chunk) => chunk,
+                Err(error) => storage.run(|_| Err(error)).await,
+            }
+        })
+    }
+}
+
+/// The time for this many bytes, at a rate in bytes per second.
+fn transfer_time(bytes: u64, rate: u64) -> Duration {
+    Duration::from_nanos(bytes.saturating_mul(1_000_000_000) / rate.max(1))
+}
+
+/// Keeps a new checkpoint for Raft.
+fn keep(shared: &Mutex<KeptCheckpoints>, stored: Stored) -> Arc<Stored> {
+    let stored = Arc::new(stored);
+    lock(shared).stored.insert(stored.last(), stored.clone());
+    stored
+}
+
+impl SnapshotStore for Storage {
+    /// The storage has kept the checkpoint when it committed it.
+    fn offer(&mut self, _: Index, _: Bytes) {}
+
+    fn receive(&mut self, chunk: ReceivedChunk) -> Option<BoxFuture<'static, ()>> {
+        let shared = self.shared.clone();
+        Some(self.run(move |files| {
+            let complete = files.receive(&chunk).inspect_err(|error| files.make_room(error))?;
+            complete.into_iter().for_each(|stored| drop(keep(&shared, stored)));
+            Ok(())
+        }))
+    }
+
+    fn persist(&mut self, write: &SnapshotWrite, needed: &[EntryId]) -> PersistSteps {
+        let (storage, meta) = (self.clone(), write.meta.clone());
+        let is_needed = |last: &EntryId| needed.contains(last) || last.index > meta.last.index;
+        lock(&self.shared).stored.retain(|last, _| is_needed(last));
+        let before = match write.source {
+            SnapshotSource::Service(_) => future::ok(()).boxed(),
+            // Jobs run in order, and the one with the last chunk makes the snapshot durable.
+            SnapshotSource::Leader(_) => self.run(|_| Ok(())).map(Ok).boxed(),
+        };
+        let is_installed = matches!(write.source, SnapshotSource::Leader(_));
+        let after = async move {
+            let (last, mut shared) = (meta.last, lock(&storage.shared));
+            shared.recorded = shared.stored.get(&last).map(|stored| (meta, stored.clone()));
+            // A follower sends no snapshots. Its old engine has a file and a cache to give up.
+            shared.stored.retain(|other, _| !is_installed || other.index >= last.index);
+            storage.spawn(move |files| Ok(files.remove_snapshots_before(last)?));
+            Ok(())
+        };
+        PersistSteps { before, after: after.boxed() }
+    }
+
+    fn read(
+        &mut self,
+        last: EntryId,
+        offset: u64,
+        length: u64,
+    ) -> BoxFuture<'static, (Bytes, bool)> {
+        let stored = if bug!(self, ViewNotPinned) {
+            self.newest()
+        } else {
+            lock(&self.shared).stored.get(&last).expect("the core needs this snapshot").clone()
+        };
+        self.read_chunk(&stored, offset, length)
+    }
+
+    fn deliver(&mut self, last: EntryId) -> Bytes {
+        let shared = &mut *lock(&self.shared);
+        let stored = shared.stored.get(&last).expect("the core needs this snapshot");
+        shared.delivered.push_back(stored.clone());
+        Bytes::new()
+    }
+}
+
+/// Runs a job beside the other tasks. Notes damage that the job has met, for the next boot.
+async fn run_job<T: Send + 'static>(
+    env: &Env,
+    files: &Arc<Mutex<Files>>,
+    job: impl FnOnce(&mut Files) -> Result<T, EngineError> + Send + 'static,
+) -> Result<T, EngineError> {
+    let files = files.clone();
+    let job = move || {
+        let files = &mut *lock(&files);
+        // Without the note, a later boot meets the damage again.
+        job(files).inspect_err(|error| _ = files.mark_damage(error))
+    };
+    env.run_blocking(job).await
+}
+
+async fn work(env: Env, files: Arc<Mutex<Files>>, mut queue: mpsc::UnboundedReceiver<Job>) {
+    while let Some(job) = queue.next().await {
+        let Err(error) = run_job(&env, &files, job).await else { continue };
+        let advice = match error {
+            EngineError::Disk(_) => "restart it when the disk works again",
+            EngineError::Damaged { .. } => "restart it, and it gets a new copy from its group",
+            EngineError::WrongOwner { .. } | EngineError::Malformed(_) => {
+                "it cannot restore the snapshot, so check that all servers run the same version"
+            }
+        };
+        env.halt(&format!("{error}: the server stops; {advice}")).await;
+    }
+}
