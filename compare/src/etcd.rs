@@ -1,4 +1,5 @@
-//! An etcd cluster: three local members with default settings. Clients connect to the leader.
+//! An etcd cluster: three local members with default settings, except for the quota. Clients
+//! connect to the leader.
 
 use crate::http::{Api, Connection, Reply};
 use crate::load::Store;
@@ -55,6 +56,8 @@ impl Etcd {
                 &url(*peer),
                 "--initial-cluster",
                 &all.join(","),
+                // With the default of 2 GiB, the history of a large data set stops all writes.
+                "--quota-backend-bytes=8589934592",
             ];
             members.start(name, program, args)?;
         }

@@ -16,6 +16,8 @@ pub enum Kind {
     Write,
     /// Read the value of a key.
     Read,
+    /// Either, with the same probability. Key numbers follow Zipf's law with the exponent 1.
+    Mixed,
 }
 
 /// The cluster under load.
@@ -33,7 +35,7 @@ pub enum Store {
 pub struct Load {
     /// The number of clients. Each executes one operation at a time.
     pub clients: u64,
-    /// The number of keys. All keys are equally likely.
+    /// The number of keys.
     pub keys: u64,
     /// Size of a value in bytes.
     pub value_size: usize,
@@ -89,6 +91,7 @@ impl LoadClient {
         match kind {
             Kind::Write => self.put(key(number), value).await,
             Kind::Read if self.length(key(number)).await? == Some(value.len()) => Ok(()),
+            Kind::Mixed => unreachable!("`choose` decides"),
             Kind::Read => Err(format!("key {number} does not have the written value").into()),
         }
     }
@@ -173,7 +176,8 @@ impl Store {
                     if begun >= to {
                         return found;
                     }
-                    let outcome = one.perform(kind, draw.below(load.keys), &value).await;
+                    let (kind, number) = choose(kind, load.keys, &mut draw);
+                    let outcome = one.perform(kind, number, &value).await;
                     let over = Instant::now();
                     found.done += u64::from(outcome.is_ok());
                     match outcome {
@@ -197,6 +201,16 @@ impl Store {
         }
         Ok((all, before, after))
     }
+}
+
+/// Draws a read or a write, and the number of its key.
+fn choose(kind: Kind, keys: u64, draw: &mut Rng) -> (Kind, u64) {
+    if kind != Kind::Mixed {
+        return (kind, draw.below(keys));
+    }
+    // Each power of two is equally likely, so the probability of a rank is about 1 / rank.
+    let rank = (keys as f64).powf(draw.below(1 << 32) as f64 / (1u64 << 32) as f64) as u64;
+    (*draw.pick(&[Kind::Read, Kind::Write]), rank.clamp(1, keys) - 1)
 }
 
 /// Returns the random stream for the keys of a client, which is the same for both clusters.

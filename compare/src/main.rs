@@ -72,6 +72,13 @@ struct Args {
     /// dashboard.
     #[arg(long)]
     http: bool,
+    /// Run shardlab with the disk engine and this much memory for each server, such as 512MiB.
+    #[arg(long, value_name = "SIZE")]
+    memory: Option<String>,
+    /// Measure one load, half reads and half writes of keys that follow Zipf's law. By default,
+    /// writes and reads are measured separately, and all keys are equally likely.
+    #[arg(long)]
+    mixed: bool,
 }
 
 /// The two clusters that are compared.
@@ -108,6 +115,17 @@ impl Interface {
 struct Results {
     writes: Side,
     reads: Side,
+    mixed: Side,
+}
+
+impl Results {
+    fn of(&mut self, kind: Kind) -> &mut Side {
+        match kind {
+            Kind::Write => &mut self.writes,
+            Kind::Read => &mut self.reads,
+            Kind::Mixed => &mut self.mixed,
+        }
+    }
 }
 
 impl Args {
@@ -158,8 +176,8 @@ async fn compare(args: &Args) -> Reply<()> {
     };
     let etcd =
         Etcd::start(&args.etcd, &etcd_dir, args.etcd_connections as usize, START_TIMEOUT).await?;
-    let ours =
-        Shardlab::start(&args.shardlab, &our_dir, args.clients as usize, START_TIMEOUT).await?;
+    let (program, clients) = ((&*args.shardlab, args.memory.as_deref()), args.clients as usize);
+    let ours = Shardlab::start(program, &our_dir, clients, START_TIMEOUT).await?;
     let mut both = Clusters { etcd, ours };
     let failed = |cluster: &str, why| format!("cannot write the initial keys to {cluster}: {why}");
     both.etcd.store.fill(load).await.map_err(|why| failed("etcd", why))?;
@@ -177,11 +195,11 @@ async fn compare(args: &Args) -> Reply<()> {
         if round % 2 == 1 {
             order.reverse();
         }
-        for (interface, results) in &mut order {
-            both.measure(**interface, Kind::Write, load, round, &mut results.writes).await?;
-        }
-        for (interface, results) in &mut order {
-            both.measure(**interface, Kind::Read, load, round, &mut results.reads).await?;
+        let kinds = if args.mixed { &[Kind::Mixed][..] } else { &[Kind::Write, Kind::Read] };
+        for kind in kinds {
+            for (interface, results) in &mut order {
+                both.measure(**interface, *kind, load, round, results.of(*kind)).await?;
+            }
         }
         eprintln!("round {} of {}", round + 1, args.rounds);
     }
@@ -211,6 +229,7 @@ impl Clusters {
         };
         let seed = round * 2 + u64::from(kind == Kind::Read);
         let disk_before = self.disk(interface).await?;
+        let written_before = members.written();
         let measuring = store.measure(kind, load, seed, || (members.cpu(), own_cpu()));
         let (found, before, after) = match interface {
             Interface::HttpWithDashboard => {
@@ -222,6 +241,7 @@ impl Clusters {
         side.rates.push(found.latency.len() as f64 / load.span.as_secs_f64());
         side.cpu.0 += after.0 - before.0;
         side.cpu.1 += after.1 - before.1;
+        side.written += members.written() - written_before;
         side.syncs += disk.syncs - disk_before.syncs;
         side.disk_operations += disk.operations - disk_before.operations;
         side.found.add(&found);
@@ -272,6 +292,10 @@ fn print(
     for [base, ours] in args.comparisons() {
         println!("\n{:<38}{:>12}{:>12}{:>10}", "", base.name(), ours.name(), "ratio");
         let (base, ours) = (&results[base], &results[ours]);
+        if args.mixed {
+            print!("{}", table::rows("operations", &base.mixed, &ours.mixed));
+            continue;
+        }
         print!("{}", table::rows("writes", &base.writes, &ours.writes));
         print!("{}", table::rows("reads", &base.reads, &ours.reads));
         let ratio = |results: &Results| results.reads.rate() / results.writes.rate();
@@ -285,7 +309,8 @@ fn print(
 /// Fails if any operation failed, because fast failures would look like good performance.
 fn failures(results: &BTreeMap<Interface, Results>) -> Reply<()> {
     for (interface, results) in results {
-        for (count, error) in [&results.writes.found.failed, &results.reads.found.failed] {
+        for side in [&results.writes, &results.reads, &results.mixed] {
+            let (count, error) = &side.found.failed;
             if *count > 0 {
                 let name = interface.name();
                 return Err(

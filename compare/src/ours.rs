@@ -38,14 +38,16 @@ pub struct Disk {
 }
 
 impl Shardlab {
-    /// Starts a cluster in `dir`, and waits until the group serves requests.
+    /// Starts a cluster in `dir`, and waits until the group serves requests. With `memory`, the
+    /// group uses the disk engine.
     pub async fn start(
-        program: &Path,
+        (program, memory): (&Path, Option<&str>),
         dir: &Path,
         clients: usize,
         timeout: Duration,
     ) -> Result<Shardlab, String> {
         let mut config = ClusterConfig::new(1);
+        config.storage.memory = memory.map(str::parse).transpose()?;
         let ports = free_ports(NODES.len() + 1).map_err(|why| why.to_string())?;
         for (name, port) in NODES.iter().zip(&ports) {
             config.add_named(name, &format!("127.0.0.1:{port}"), dir.join(name), false)?;

@@ -54,6 +54,17 @@ impl Processes {
         Ok(())
     }
 
+    /// The bytes that all processes have sent to the disk, as the kernel counts them: in pages.
+    pub fn written(&self) -> u64 {
+        let written = |child: &Child| {
+            let counters = fs::read_to_string(format!("/proc/{}/io", child.id())).ok()?;
+            counters
+                .lines()
+                .find_map(|line| line.strip_prefix("write_bytes: ")?.parse::<u64>().ok())
+        };
+        self.children.iter().filter_map(|(_, child)| written(child)).sum()
+    }
+
     /// The total CPU time of all processes.
     pub fn cpu(&self) -> Duration {
         self.children.iter().map(|(_, child)| cpu_of(&child.id().to_string())).sum()

@@ -14,6 +14,8 @@ pub struct Side {
     pub rates: Vec<f64>,
     /// CPU time of the members and of the clients.
     pub cpu: (Duration, Duration),
+    /// Bytes that all members have written to the disk.
+    pub written: u64,
     /// Log syncs of all members.
     pub syncs: u64,
     /// Disk operations of all members. Only shardlab reports them.
@@ -70,6 +72,8 @@ pub fn rows(name: &str, base: &Side, ours: &Side) -> String {
     // Syncs are counted before and after each measurement, so the warm-up is included.
     let syncs = |side: &Side| side.syncs as f64 * 1e3 / side.found.done as f64;
     row("  log syncs per 1000 operations", 1, syncs(base), syncs(ours));
+    let written = |side: &Side| side.written as f64 / side.found.done as f64;
+    row("  bytes written to disk per operation", 0, written(base), written(ours));
     let ratios = ratios(base, ours);
     let least = ratios.iter().copied().fold(f64::INFINITY, f64::min);
     let most = ratios.iter().copied().fold(0.0, f64::max);
