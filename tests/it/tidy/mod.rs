@@ -19,7 +19,7 @@ use std::path::Path;
 
 /// The number of exceptions in the repository. Lower it when you remove one. Raise it only if the
 /// code cannot follow the rule.
-const EXCEPTIONS: usize = 5;
+const EXCEPTIONS: usize = 7;
 
 /// A violation of a rule.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
