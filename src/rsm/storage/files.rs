@@ -181,8 +181,15 @@ impl Files {
     /// Adds a chunk to a new engine. After the last chunk, returns its durable checkpoint.
     pub fn receive(&mut self, chunk: &ReceivedChunk) -> Result<Option<Stored>, EngineError> {
         if chunk.offset == 0 {
-            let previous = self.receiving.take().filter(|_| bug!(self, PartialSnapshotKept));
-            let engine = previous.map_or_else(|| self.new_engine(), |it| Ok(it.engine))?;
+            let previous = self.receiving.take();
+            let engine = match previous {
+                Some(previous) if bug!(self, PartialSnapshotKept) => previous.engine,
+                _ => {
+                    // The old engine must close its file first.
+                    drop(previous);
+                    self.new_engine()?
+                }
+            };
             let loader = Loader::default();
             self.receiving = Some(Receiving { last: chunk.snapshot, engine, loader, committed: 0 });
         }
