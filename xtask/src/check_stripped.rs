@@ -23,10 +23,13 @@ unused_variables = "deny"
 
 [dependencies]
 bytes = { version = "1", features = ["serde"] }
+crc32fast = "1"
 futures = { version = "0.3", default-features = false, features = ["std", "async-await"] }
 kvapi = { path = "../../kvapi" }
 labgob = { path = "../../labgob" }
 labrpc = { path = "../../labrpc", default-features = false, features = ["sim"] }
+redb = { version = "4.6", features = ["cache_metrics"] }
+rpds = { version = "1", default-features = false, features = ["std"] }
 serde = { version = "1", features = ["derive"] }
 thiserror = "2"
 xxhash-rust = { version = "0.8", features = ["xxh3"] }

@@ -26,8 +26,8 @@ use std::path::Path;
 use std::process::Command;
 use walkdir::WalkDir;
 
-/// The labs, each a directory of `src`.
-const LABS: [&str; 5] = ["raft", "rsm", "kvraft", "shardmaster", "shardkv"];
+/// The labs and the state engines that they use, each a directory of `src`.
+const LABS: [&str; 6] = ["raft", "engine", "rsm", "kvraft", "shardmaster", "shardkv"];
 
 /// Writes the source of all labs without their planted bugs to `out/src`, formatted.
 pub fn labs(root: &Path, out: &Path) -> Result<()> {
@@ -54,7 +54,9 @@ pub fn labs(root: &Path, out: &Path) -> Result<()> {
 pub fn is_wanted(path: &Path) -> bool {
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let lists_bugs = name == "bugs.rs" || path.parent().is_some_and(|dir| dir.ends_with("bugs"));
-    !lists_bugs && !matches!(name, "lab.rs" | "disk_decoder.rs") && !name.ends_with("_tests.rs")
+    !lists_bugs
+        && !matches!(name, "lab.rs" | "disk_decoder.rs" | "tests.rs")
+        && !name.ends_with("_tests.rs")
 }
 
 /// Removes the planted bugs from one file.
