@@ -199,12 +199,16 @@ impl ShardKv {
                 owned.kv.apply(Index(0), &kv::KvCommand::Batch(batch))
             });
         }
-        let Some(mut owned) = self.owned.remove(&shard) else { return };
+        let Some(owned) = self.owned.remove(&shard) else { return };
         self.track_expiry(shard);
         let hash = owned.digest();
-        if bug!(self, DedupNotMigrated) {
+        let owned = if bug!(self, DedupNotMigrated) {
+            let mut owned = owned;
             (owned.sessions, owned.receipts) = (Shard::empty().sessions, Shard::empty().receipts);
-        }
+            owned
+        } else {
+            owned
+        };
         self.frozen.insert((shard, self.current.num), Frozen::new(to, owned));
         self.emit(shard, ShardChange::Frozen { to: to.map(|group| group.0), hash });
     }

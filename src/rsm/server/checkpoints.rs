@@ -127,12 +127,16 @@ impl<M: StateMachine> Driver<M> {
     /// Replaces the state with the snapshot that Raft has delivered.
     pub(super) fn restore(&mut self, last: EntryId) -> Result<(), EngineError> {
         let stored = self.checkpoints.storage.take_delivered();
-        let previous = self.replica.view().clone();
+        let open =
+            || Replica::open(self.config, self.replica.settings().clone(), &stored.checkpoint);
         self.replica =
-            Replica::open(self.config, self.replica.settings().clone(), &stored.checkpoint)?;
-        if bug!(self, CacheKeptOverInstall) && self.checkpoints.applied != EntryId::ZERO {
-            self.replica.attach(&previous);
-        }
+            if bug!(self, CacheKeptOverInstall) && self.checkpoints.applied != EntryId::ZERO {
+                let mut replica = open()?;
+                replica.attach(self.replica.view());
+                replica
+            } else {
+                open()?
+            };
         self.observe(|replica| Observation::Restored {
             index: last.index,
             digest: replica.digest(),

@@ -134,11 +134,12 @@ impl Files {
 
     /// Commits a batch to the engine of `previous`, and makes the result durable.
     pub fn commit(&self, previous: &Stored, batch: &Batch) -> Result<Stored, EngineError> {
-        let Stored { engine, file, checkpoint, .. } = previous;
+        let Stored { engine, file, .. } = previous;
         if bug!(self, AppliedIndexOutsideBatch) {
-            engine.commit(&Batch { label: checkpoint.label, ..batch.clone() })?;
+            engine.commit(&Batch { label: previous.checkpoint.label, ..batch.clone() })?;
         } else if bug!(self, SessionsOutsideBatch) {
-            engine.commit(&Batch { head: Some(checkpoint.head.clone()), ..batch.clone() })?;
+            let head = Some(previous.checkpoint.head.clone());
+            engine.commit(&Batch { head, ..batch.clone() })?;
         }
         let stored = Stored::new(engine.commit(batch)?, engine.clone(), file.clone());
         if file.is_none() {
@@ -241,11 +242,11 @@ impl Files {
             self.write_snapshot(&stored)?;
             return Ok(stored);
         }
-        let name = engine_name(checkpoint.label.index);
-        let is_first = checkpoint.label.index == Index(0);
+        let first = checkpoint.label.index;
+        let name = engine_name(first);
         drop((checkpoint, engine));
         self.disk.rename(INCOMING, &name)?;
-        if is_first || !bug!(self, SwitchBeforeSync) {
+        if !(bug!(self, SwitchBeforeSync) && first != Index(0)) {
             self.disk.sync_dir()?;
         }
         // The file may have replaced a damaged one.
