@@ -45,7 +45,7 @@ bench() {
     | "\($all | map(.per_second) | add | round) operations/s, "
     + "p99 \($all | map(.latency_us.p99) | max / 1000) ms, "
     + "p99.9 \($all | map(.latency_us["p99.9"]) | max / 1000) ms, "
-    + "\($all | map(.operations - .completed) | add) failed"' "$dir/bench.json"
+    + "\($all | map(.timed_out + .refused + .unknown) | add) failed"' "$dir/bench.json"
 }
 
 # Waits until a node has applied all that the leader has applied now.
@@ -53,6 +53,8 @@ wait_until_current() {
   local goal
   goal=$(status g1-leader status.log.applied)
   until [ "$(status "$1" status.log.applied 2> /dev/null || true)" -ge "$goal" ] 2> /dev/null; do
+    [ -n "$(cat "$cgroups/shardlab-$$-$1/cgroup.procs")" ] ||
+      fail "$1 has exited: if \`dmesg\` shows that it ran out of memory, raise MEMORY"
     sleep 0.05
   done
 }
