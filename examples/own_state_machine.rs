@@ -68,7 +68,7 @@ impl rsm::ServerConfig for AccountConfig {
     fn into_parts(self, _: &Env) -> ServerParts<Account> {
         ServerParts {
             raft: raft::Config::new(self.me, SERVERS),
-            options: raft::DriverOptions { inputs_per_ready: None, identity: self.me.to_string() },
+            options: raft::DriverOptions::new(self.me.to_string()),
             service: ServiceConfig { bug: self.bug, ..ServiceConfig::default() },
             settings: (),
             reconciler: None,

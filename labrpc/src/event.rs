@@ -376,8 +376,12 @@ pub enum Event {
         /// What is damaged or missing.
         why: String,
     },
-    /// A starting server has replaced the damaged state of its service. It has kept its vote and
-    /// its log.
+    /// A starting server cannot read its log. It takes no part in Raft until it has a new one.
+    LogLost {
+        /// What is damaged or missing.
+        why: String,
+    },
+    /// A starting server has replaced the damaged state of its service, or its lost log.
     Repaired {
         /// The last entry that the new state covers.
         index: Index,
@@ -421,6 +425,7 @@ impl Event {
             Event::ShardMissing { .. } => "shard-missing",
             Event::Halted { .. } => "halted",
             Event::RepairStarted { .. } => "repair-started",
+            Event::LogLost { .. } => "log-lost",
             Event::Repaired { .. } => "repaired",
             Event::EntriesLost { .. } => "entries-lost",
             Event::TransferFailed { .. } => "transfer-failed",

@@ -64,6 +64,7 @@ impl Event {
             }
             Event::Halted { why } => format!("STOPS: {why}"),
             Event::RepairStarted { why } => format!("REPAIRS its state: {why}"),
+            Event::LogLost { why } => format!("has LOST its log, and asks its group: {why}"),
             Event::Repaired { index } => format!("has repaired its state, up to {index}"),
             Event::EntriesLost { server, last, .. } => {
                 format!("{server} has LOST acknowledged entries after {last}")

@@ -123,7 +123,7 @@ fn directory(root: &Path, id: NodeId) -> PathBuf {
 }
 
 fn options() -> raft::DriverOptions {
-    raft::DriverOptions { inputs_per_ready: None, identity: "recovery".into() }
+    raft::DriverOptions::new("recovery")
 }
 
 async fn boot_master(env: &Env) {

@@ -268,7 +268,8 @@ async fn boot_service(
     }
     let mut raft = raft::Config::new(node.id, initial_members.iter().copied());
     let identity = NodeIdentity::from_config(cluster, node).disk_owner();
-    let options = DriverOptions { inputs_per_ready: None, identity };
+    let peers = cluster.with_role(node.role).map(|node| node.id).collect();
+    let options = DriverOptions { peers, ..DriverOptions::new(identity) };
     let mut service = rsm::ServiceConfig::default();
     match node.role {
         NodeRole::Controller => {

@@ -108,7 +108,7 @@ impl StorageConfig {
         service.snapshot_after = Some(buffer_bytes.min(32 << 20));
         (raft.retained_bytes, raft.chunk) = (2 * buffer_bytes, CHUNK);
         raft.transfer_log_bytes = Some(memory / 8);
-        (raft.snapshot_patience, raft.max_backlog) = (SNAPSHOT_PATIENCE, raft.max_uncommitted);
+        (raft.snapshot_patience, raft.max_backlog_bytes) = (SNAPSHOT_PATIENCE, memory / 16);
     }
 
     /// The limits of the queues of a group's server.

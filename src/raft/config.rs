@@ -68,9 +68,12 @@ pub struct Config {
     /// The number of heartbeats for which a leader continues a snapshot of which the follower has a
     /// part, if the follower acknowledges no chunk. A large snapshot deserves more patience.
     pub snapshot_patience: u32,
-    /// A follower accepts no entries while its service lags behind the commit index by more than
-    /// this many. Otherwise a slow follower would keep ever more entries in memory.
-    pub max_backlog: u64,
+    /// Whether the snapshots of all servers at the same entry have the same bytes. Then a follower
+    /// keeps what it has received of a snapshot when a new or restarted leader begins to send it.
+    pub snapshots_are_equal: bool,
+    /// Limits the entries that the service has not applied yet, in bytes. Above it, a leader rejects
+    /// proposals as busy. A follower counts only committed entries, and then accepts no others.
+    pub max_backlog_bytes: u64,
     /// Enables leases (thesis 6.4.1), and states the clock drift that they must tolerate.
     ///
     /// When a majority has answered a heartbeat, the leader has a lease: for a while, it answers
@@ -139,7 +142,8 @@ impl Config {
             retained_bytes: 0,
             transfer_log_bytes: None,
             snapshot_patience: MAX_UNANSWERED,
-            max_backlog: u64::MAX,
+            snapshots_are_equal: false,
+            max_backlog_bytes: u64::MAX,
             lease: None,
             bug: None,
         }

@@ -43,6 +43,7 @@ pub(crate) fn options(setup: &PeerSetup) -> DriverOptions {
     DriverOptions {
         inputs_per_ready: setup.knobs.inputs_per_ready.map(|most| most as usize),
         identity: identity(setup.me),
+        peers: setup.servers.clone(),
     }
 }
 

@@ -12,6 +12,8 @@ pub struct Log {
     /// consistency check of AppendEntries (§7).
     start: EntryId,
     entries: VecDeque<Entry>,
+    /// A running total of the memory of entries, in bytes: before the first one, and after each.
+    totals: VecDeque<u64>,
     /// The disk holds this log up to this index. Lower than `start` until an installed snapshot is
     /// durable.
     durable: Index,
@@ -30,19 +32,25 @@ pub struct LogWrite {
     pub entries: Vec<Entry>,
 }
 
+/// The approximate memory of an entry, in bytes.
+fn memory_of(entry: &Entry) -> u64 {
+    (size_of::<Entry>() + entry.payload.size()) as u64
+}
+
 impl Log {
     /// The log that a server found on its disk, after a snapshot that ends with `start`.
     ///
     /// # Panics
     /// If the entries do not follow `start` without a gap.
     pub fn restore(start: EntryId, entries: Vec<Entry>) -> Log {
-        let mut last = start.index;
+        let (mut last, mut totals) = (start.index, VecDeque::from([0]));
         for entry in &entries {
             last = last.next();
             assert_eq!(entry.id.index, last, "the log on the disk has a gap");
+            totals.push_back(totals[totals.len() - 1] + memory_of(entry));
         }
         let (durable, next_to_write, last_written) = (last, last.next(), last);
-        Log { start, entries: entries.into(), durable, next_to_write, last_written }
+        Log { start, entries: entries.into(), totals, durable, next_to_write, last_written }
     }
 
     /// The last compacted entry; [`EntryId::ZERO`] if there is none.
@@ -105,13 +113,17 @@ impl Log {
         slice
     }
 
+    /// The memory of the entries after this index, in bytes. Compacted entries take none.
+    pub fn bytes_after(&self, index: Index) -> u64 {
+        let count = self.entries.len();
+        let skipped = self.slot(index.next()).map_or(0, |slot| slot.min(count));
+        self.totals[count] - self.totals[skipped]
+    }
+
     /// The index before the last entries that take at most this many bytes of memory together.
-    pub fn before_last_bytes(&self, mut bytes: u64) -> Index {
-        let fits = |entry: &&Entry| {
-            let size = (size_of::<Entry>() + entry.payload.size()) as u64;
-            bytes.checked_sub(size).map(|rest| bytes = rest).is_some()
-        };
-        Index(self.last().index.0 - self.entries.iter().rev().take_while(fits).count() as u64)
+    pub fn before_last_bytes(&self, bytes: u64) -> Index {
+        let end = self.totals[self.entries.len()];
+        Index(self.start.index.0 + self.totals.partition_point(|total| end - total > bytes) as u64)
     }
 
     /// The index of the first entry that has the same term as the entry at `index`.
@@ -147,6 +159,7 @@ impl Log {
         let (id, last) = (entry.id, self.last());
         assert_eq!(id.index, last.index.next(), "entry {id} leaves a gap after {last}");
         assert!(id.term >= last.term, "entry {id} is of an older term than {last}");
+        self.totals.push_back(self.totals[self.entries.len()] + memory_of(&entry));
         self.entries.push_back(entry);
     }
 
@@ -157,6 +170,7 @@ impl Log {
     pub fn truncate(&mut self, from: Index) {
         let keep = self.slot(from).expect("entries that a snapshot covers are never truncated");
         self.entries.truncate(keep);
+        self.totals.truncate(keep + 1);
         self.durable = self.durable.min(from.prev());
         self.next_to_write = self.next_to_write.min(from);
     }
@@ -172,6 +186,7 @@ impl Log {
         let removed = self.slot(to.index).expect("`to` is after the start") + 1;
         assert!(removed <= self.entries.len(), "the log ends before {to}");
         self.entries.drain(..removed);
+        self.totals.drain(..removed);
         self.start = to;
         self.next_to_write = self.next_to_write.max(to.index.next());
     }
@@ -180,6 +195,7 @@ impl Log {
     /// snapshot. The old log is known to match the snapshot up to `agreed`.
     pub fn reset(&mut self, to: EntryId, agreed: Index) {
         self.entries.clear();
+        self.totals.truncate(1);
         self.start = to;
         self.durable = self.durable.min(agreed);
         self.next_to_write = to.index.next();

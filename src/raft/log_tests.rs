@@ -144,3 +144,23 @@ fn a_slice_respects_its_limits_but_its_first_entry_may_be_larger() {
 fn an_append_with_a_gap_panics() {
     log(&[1]).append(entry(3, 1));
 }
+
+#[test]
+fn the_memory_of_entries_stays_correct_through_all_changes() {
+    let entry = |index: u64| {
+        let payload = Payload::Command(vec![0; 1_000 * index as usize].into());
+        Entry { id: EntryId::new(Term(1), Index(index)), payload }
+    };
+    let kilobytes = |log: &Log| [0, 2, 3, 9].map(|index| log.bytes_after(Index(index)) / 1_000);
+    let mut log = Log::restore(EntryId::ZERO, vec![entry(1), entry(2), entry(3)]);
+    log.append(entry(4));
+    assert_eq!(kilobytes(&log), [10, 7, 4, 0]);
+    let before = [0, 4_500, 7_500, u64::MAX].map(|bytes| log.before_last_bytes(bytes).0);
+    assert_eq!(before, [4, 3, 2, 0]);
+    log.compact(entry(1).id);
+    log.truncate(Index(4));
+    assert_eq!(kilobytes(&log), [5, 3, 0, 0]);
+    log.reset(entry(5).id, Index(1));
+    log.append(entry(6));
+    assert_eq!(kilobytes(&log), [6, 6, 6, 0]);
+}

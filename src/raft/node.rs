@@ -36,6 +36,16 @@ pub struct DriverOptions {
     pub inputs_per_ready: Option<usize>,
     /// The owner of the files. A node refuses files with another owner.
     pub identity: String,
+    /// Servers that may belong to the cluster, besides its initial members. A service asks them for
+    /// help if this server has lost its log, and with it the current membership.
+    pub peers: Vec<NodeId>,
+}
+
+impl DriverOptions {
+    /// The usual options for the owner `identity`.
+    pub fn new(identity: impl Into<String>) -> DriverOptions {
+        DriverOptions { inputs_per_ready: None, identity: identity.into(), peers: Vec::new() }
+    }
 }
 
 /// Why a node did not start, and what to do about it.

@@ -32,6 +32,21 @@ impl Recovery {
         Ok(Recovery { config, options, persister, saved: Saved::recover(records.iter())? })
     }
 
+    /// Replaces a lost log with one that begins after a durable snapshot. This is safe only if the
+    /// snapshot covers an entry that was proposed after the log was lost.
+    ///
+    /// # Errors
+    /// [`DiskError`].
+    pub async fn replace_log(
+        env: &Env,
+        options: &DriverOptions,
+        snapshot: SnapshotMeta,
+    ) -> Result<(), DiskError> {
+        let hard_state = HardState { term: snapshot.last.term, vote: None };
+        let saved = Saved { hard_state, snapshot: Some(snapshot), entries: Vec::new() };
+        Persister::replace(env.disk(), &options.identity, &storage::records_of(&saved)).await
+    }
+
     /// The persistent state.
     pub fn saved(&self) -> &Saved {
         &self.saved

@@ -31,12 +31,23 @@ impl Raft {
         }
         let last = self.last_log().index;
         let uncommitted = last.0 - self.volatile.commit_index.0;
-        if self.leader.transfer.is_some() || uncommitted >= self.config.max_uncommitted {
+        // Without a no-op, only a new entry can commit those of earlier terms (§5.4.2).
+        let is_full = uncommitted >= self.config.max_uncommitted
+            || (self.has_backlog_up_to(last) && self.last_log().term == self.term());
+        if self.leader.transfer.is_some() || is_full {
             return Err(ProposeError::Busy);
         }
         let id = EntryId::new(self.term(), last.next());
         self.append(Entry { id, payload });
         Ok(id)
+    }
+
+    /// Whether the entries up to `index` that the service has not applied take too much memory.
+    fn has_backlog_up_to(&self, index: Index) -> bool {
+        let log = &self.persistent.log;
+        let bytes =
+            log.bytes_after(self.volatile.last_applied).saturating_sub(log.bytes_after(index));
+        bytes > self.config.max_backlog_bytes
     }
 
     /// Handles the timers of a leader.
@@ -338,8 +349,7 @@ impl Raft {
             return self.reply_to_append(from, request.round, conflict);
         }
         // As if the request were lost: the leader sends the entries again after a heartbeat.
-        let backlog = self.volatile.commit_index.0.saturating_sub(self.volatile.last_applied.0);
-        if backlog > self.config.max_backlog && !request.entries.is_empty() {
+        if self.has_backlog_up_to(self.volatile.commit_index) && !request.entries.is_empty() {
             return;
         }
         // Rules 3 and 4 (§5.3): delete conflicting entries, append new ones.

@@ -208,7 +208,8 @@ impl Raft {
         let is_of = |incoming: &&Incoming| incoming.last == last || bug!(self, ChunksMixed);
         let incoming = self.volatile.incoming.as_ref().filter(is_of);
         let received = incoming.map_or(0, |incoming| incoming.received);
-        if offset != received && offset != 0 {
+        let starts_again = offset == 0 && !self.config.snapshots_are_equal;
+        if offset != received && !starts_again {
             return self.reply_to_install(from, reply(term, received, false));
         }
         let received = offset + request.data.len() as u64;

@@ -418,6 +418,14 @@ bugs! { ($) rsm OF_REQUESTS
         rule: "Figure 13, rule 2: the first chunk creates a new file",
         directed: ("kv-snapshot-replaced-in-transit", "snapshot-matches-log"),
     }
+    /// A server that has lost its log starts from any checkpoint of its group. It has then forgotten
+    /// entries that it acknowledged, and helps to elect a leader without them.
+    RepairWithoutBarrier = "repair-without-barrier" {
+        layer: Service,
+        difficulty: (Hard, because "the other server with the entries must be cut off during the repair"),
+        rule: "thesis 3.8: a server that has lost its log cannot safely rejoin as it is",
+        directed: ("kv-damaged-log", "leader-completeness"),
+    }
     /// A follower renames the file of a received snapshot, and compacts its log before the new name
     /// is durable.
     SwitchBeforeSync = "switch-before-sync" {

@@ -33,6 +33,23 @@ impl Download {
         Download { env, servers, covers, patience, server: 0, next: None }
     }
 
+    /// Lets the group commit a new entry, which the checkpoint then covers too. Call this first.
+    ///
+    /// # Errors
+    /// [`Unavailable`].
+    pub async fn cover_new_entry(&mut self) -> Result<(), Unavailable> {
+        let start = self.env.now();
+        while !self.servers.is_empty() && self.env.now().since(start) < self.patience {
+            if let Some(Response::Committed(index)) = self.ask(&Request::Barrier).await {
+                self.covers = index;
+                return Ok(());
+            }
+            self.server = (self.server + 1) % self.servers.len();
+            self.env.sleep(PAUSE).await;
+        }
+        Err(Unavailable)
+    }
+
     /// The next chunk. If the server fails, the download starts again with another one: **a chunk
     /// at offset 0 replaces all earlier chunks.** Do not call this after the last chunk.
     ///
@@ -42,11 +59,7 @@ impl Download {
         let start = self.env.now();
         while !self.servers.is_empty() && self.env.now().since(start) < self.patience {
             let (index, offset) = self.next.unwrap_or((self.covers, 0));
-            let request = labgob::encode(&Request::<(), ()>::Export { index, offset });
-            let (server, deadline) = (self.servers[self.server], self.env.now() + ATTEMPT_TIMEOUT);
-            let reply =
-                self.env.call(server, EXPORT, request.expect("it is small"), deadline).await;
-            match reply.ok().and_then(|reply| labgob::decode::<Response<(), ()>>(&reply).ok()) {
+            match self.ask(&Request::Export { index, offset }).await {
                 Some(Response::Exported(chunk)) => {
                     let end = chunk.offset + chunk.data.len() as u64;
                     self.next = Some((chunk.snapshot.last.index, end));
@@ -59,5 +72,11 @@ impl Download {
             self.env.sleep(PAUSE).await;
         }
         Err(Unavailable)
+    }
+
+    async fn ask(&self, request: &Request<(), ()>) -> Option<Response<(), ()>> {
+        let request = labgob::encode(request).expect("it is small");
+        let (server, deadline) = (self.servers[self.server], self.env.now() + ATTEMPT_TIMEOUT);
+        labgob::decode(&self.env.call(server, EXPORT, request, deadline).await.ok()?).ok()
     }
 }

@@ -141,8 +141,8 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
 /// The range of clock rates in the scenarios with leases, in parts per million.
 const DRIFT: Drift = Drift { slowest: 800_000, fastest: 1_200_000 };
 
-/// [`raft::Config::max_backlog`] with the disk engine: so small that runs reach it.
-const MAX_BACKLOG: u64 = 20;
+/// [`raft::Config::max_backlog_bytes`] with the disk engine: so small that runs reach it.
+const MAX_BACKLOG_BYTES: u64 = 2_000;
 
 /// The settings of a server. Bugs of the service are not planted yet.
 pub fn config(env: &Env, setup: &PeerSetup) -> (raft::Config, DriverOptions, ServiceConfig) {
@@ -164,7 +164,7 @@ pub fn config(env: &Env, setup: &PeerSetup) -> (raft::Config, DriverOptions, Ser
     raft.retained_bytes = knobs.retained_log_bytes.into();
     raft.transfer_log_bytes = (raft.retained_bytes > 0).then_some(2 * raft.retained_bytes);
     if is_on_disk {
-        raft.max_backlog = MAX_BACKLOG;
+        raft.max_backlog_bytes = MAX_BACKLOG_BYTES;
     }
     let service = ServiceConfig {
         engine,

@@ -8,7 +8,7 @@ use labrpc::{Index, Kind, NodeId};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// The message kind of [`Request::Export`], for every service.
+/// The message kind of [`Request::Export`] and [`Request::Barrier`], for every service.
 pub const EXPORT: Kind = Kind::new("export");
 
 /// A client's request.
@@ -37,6 +37,8 @@ pub enum Request<C, Q> {
     /// Read a chunk of a checkpoint, for a backup or for a damaged server. At offset 0, the server
     /// chooses a checkpoint that covers `index`. Later chunks name the index of that checkpoint.
     Export { index: Index, offset: u64 },
+    /// Commit a new entry without a command, for a server that has lost its log.
+    Barrier,
 }
 
 /// What the answer of any server to a query promises.
@@ -101,6 +103,8 @@ pub enum Response<R, A> {
     /// The answer to [`Request::Export`]. Other answers are `Busy` while the server has no such
     /// checkpoint yet, and `Expired` when it no longer has it.
     Exported(Box<ExportedChunk>),
+    /// The answer to [`Request::Barrier`]: the index of its entry.
+    Committed(Index),
 }
 
 /// A part of the [stream](crate::engine::stream) of a checkpoint.
@@ -169,7 +173,7 @@ impl Kinds {
             Request::Register { .. } => self.register,
             Request::Operate { .. } | Request::ApplyIdempotent(_) => self.operate,
             Request::Query(_) | Request::LocalRead(_) | Request::ReplicaQuery { .. } => self.query,
-            Request::Export { .. } => EXPORT,
+            Request::Export { .. } | Request::Barrier => EXPORT,
         }
     }
 }

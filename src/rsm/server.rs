@@ -125,6 +125,8 @@ enum Waiter<M: StateMachine> {
     Readers(Readers<M>),
     /// The reconciler. It gets no reply, because it reads the state.
     Reconciler,
+    /// A [`Request::Barrier`].
+    Barrier(labrpc::Request),
 }
 
 /// A command that Raft has not yet accepted or rejected.
@@ -249,6 +251,9 @@ impl<M: StateMachine> Driver<M> {
                     self.accept_replica_query(request, query, consistency);
                 }
                 Ok(Request::Export { index, offset }) => self.export(request, index, offset),
+                Ok(Request::Barrier) => {
+                    self.propose(LogCommand::ReadBarrier, Waiter::Barrier(request));
+                }
                 Err(_) => self.respond(&request, Response::Malformed),
             }
         }
@@ -437,6 +442,7 @@ impl<M: StateMachine> Driver<M> {
                     self.answer_queries(readers);
                 }
                 Waiter::Reconciler => self.reconciler_in_log -= 1,
+                Waiter::Barrier(request) => self.respond(&request, Response::Committed(index)),
             }
         }
     }
@@ -468,8 +474,10 @@ impl<M: StateMachine> Driver<M> {
         match waiter {
             Waiter::Client(key) => self.reply(key, &Response::Unknown(leader)),
             Waiter::Reconciler => self.reconciler_in_log -= 1,
-            // A read has no effect, so the client can safely retry it.
-            Waiter::Readers(_) => self.reject(waiter, ProposeError::NotLeader(leader)),
+            // These have no effect, so the client can safely retry them.
+            Waiter::Readers(_) | Waiter::Barrier(_) => {
+                self.reject(waiter, ProposeError::NotLeader(leader));
+            }
         }
     }
 
@@ -477,6 +485,7 @@ impl<M: StateMachine> Driver<M> {
     fn reject(&mut self, waiter: Waiter<M>, error: ProposeError) {
         match waiter {
             Waiter::Client(key) => self.reply(key, &rejection(error)),
+            Waiter::Barrier(request) => self.respond(&request, rejection(error)),
             Waiter::Reconciler => {
                 self.reconciler_in_log -= 1;
                 self.reconciler_backoff = Some(self.env.sleep(ERROR_BACKOFF));

@@ -89,7 +89,7 @@ mod tests {
         for (bug, in_rsm) in cases {
             let mut config = GroupConfig {
                 raft: raft::Config::new(NodeId(1), [NodeId(1)]),
-                options: DriverOptions { inputs_per_ready: None, identity: String::new() },
+                options: DriverOptions::new(""),
                 service: rsm::ServiceConfig::default(),
                 settings: GroupSettings::default(),
                 masters: vec![NodeId(2)].into(),

@@ -63,7 +63,7 @@ struct RunningNode {
 impl RunningNode {
     async fn boot(lab: &SimHandle, config: Config, inputs_per_ready: Option<usize>) -> RunningNode {
         let (env, peer) = (environment(lab, S1).await, environment(lab, S2).await);
-        let options = DriverOptions { inputs_per_ready, identity: "raft S1".into() };
+        let options = DriverOptions { inputs_per_ready, ..DriverOptions::new("raft S1") };
         let node = Node::boot(env.clone(), config, options).await.expect(HEALTHY);
         RunningNode { node, env, peer }
     }

@@ -4,7 +4,6 @@
 use crate::sandbox::{Sandbox, args, text, wait_until};
 use server::{ClusterConfig, processes};
 use std::fs;
-use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 /// A server that comes back without its vote and its log can lose acknowledged writes.
@@ -26,15 +25,13 @@ fn a_node_with_damaged_or_lost_files_does_not_start_and_can_be_replaced() {
     fs::write(disk.join("BOOTS"), "").unwrap();
     assert_refused(&sandbox, "g1-3 did not start: cannot use the directory `disk`: `BOOTS` ");
     fs::write(disk.join("BOOTS"), boots).unwrap();
-    let files = fs::read_dir(&disk).unwrap().map(|file| file.unwrap().path());
-    let is_log = |path: &PathBuf| path.to_str().unwrap().contains("disk/log-");
-    let log = files.filter(is_log).max().expect("a server has a log");
-    let intact = fs::read(&log).unwrap();
+    let identity = disk.join("identity");
+    let intact = fs::read(&identity).unwrap();
     let mut damaged = intact.clone();
     damaged[0] ^= 1;
-    fs::write(&log, damaged).unwrap();
+    fs::write(&identity, damaged).unwrap();
     assert_refused(&sandbox, " is damaged at offset ");
-    fs::write(&log, intact).unwrap();
+    fs::write(&identity, intact).unwrap();
     assert_eq!(sandbox.run_ok(&cluster("cluster restart g1-3")), "g1-3 is running\n");
     sandbox.run_ok(&cluster("cluster stop g1-3"));
     fs::remove_dir_all(&disk).unwrap();

@@ -96,7 +96,7 @@ fn log_of(node: &NodeConfig) -> PathBuf {
 }
 
 #[test]
-fn a_node_refuses_a_damaged_log_without_changing_it_but_accepts_a_torn_tail() {
+fn a_lone_node_refuses_a_damaged_log_without_changing_it_but_accepts_a_torn_tail() {
     let (mut sandbox, config) = cluster("damage", "1");
     (0..3).for_each(|nth| assert!(put(&sandbox, nth, "60s")));
     stop_node(&sandbox);
@@ -116,7 +116,7 @@ fn a_node_refuses_a_damaged_log_without_changing_it_but_accepts_a_torn_tail() {
         code == 1 && error.contains(&format!("`{name}` is damaged at offset ")),
         "{code} {error}"
     );
-    assert!(error.contains("add a new node with a new name"), "{error}");
+    assert!(error.contains("A repair needs a majority of the group"), "{error}");
     assert_eq!(
         fs::read(&file).unwrap(),
         damaged,

@@ -2,7 +2,8 @@
 
 use crate::sandbox::{Sandbox, args, wait_until};
 use serde_json::Value;
-use std::fs;
+use std::fs::{self, OpenOptions};
+use std::io::Write;
 use std::path::PathBuf;
 
 fn run(sandbox: &Sandbox, command: &str) -> String {
@@ -15,10 +16,13 @@ fn load(sandbox: &Sandbox) {
     run(sandbox, &format!("bench --dir data {load}"));
 }
 
-fn engine_file(sandbox: &Sandbox, node: &str) -> Option<PathBuf> {
+fn find_file(sandbox: &Sandbox, node: &str, prefix: &str) -> PathBuf {
     let files = fs::read_dir(sandbox.root.join(format!("data/{node}/disk"))).unwrap();
-    let mut paths = files.map(|file| file.unwrap().path());
-    paths.find(|path| path.file_name().unwrap().to_str().unwrap().starts_with("state-"))
+    let paths = files.map(|file| file.unwrap().path());
+    paths
+        .filter(|path| path.file_name().unwrap().to_str().unwrap().starts_with(prefix))
+        .max()
+        .unwrap()
 }
 
 /// Waits until the files of a node contain exactly these keys and values.
@@ -30,7 +34,7 @@ fn wait_until_stored(sandbox: &Sandbox, node: &str, scanned: &str) {
 }
 
 #[test]
-fn a_node_converts_its_files_and_repairs_a_damaged_engine_from_its_group() {
+fn a_node_converts_its_files_and_repairs_its_engine_and_its_log_from_its_group() {
     let mut sandbox = Sandbox::new("engine");
     let up = sandbox.start_cluster(&args("cluster up --groups 1 --dir data"), "up");
     load(&sandbox);
@@ -49,7 +53,7 @@ fn a_node_converts_its_files_and_repairs_a_damaged_engine_from_its_group() {
     assert!(status.to_string().contains("\"misses\":"), "{status}");
 
     // Damages every page of rows, but neither the header nor the checksums.
-    let file = engine_file(&sandbox, "g1-1").unwrap();
+    let file = find_file(&sandbox, "g1-1", "state-");
     let mut content = fs::read(&file).unwrap();
     content.iter_mut().skip(3 << 12).step_by(1 << 12).for_each(|byte| *byte ^= 1);
     fs::write(&file, content).unwrap();
@@ -59,6 +63,17 @@ fn a_node_converts_its_files_and_repairs_a_damaged_engine_from_its_group() {
     assert!(sandbox.read("data/g1-1/log").contains("has repaired its state"));
     assert!(run(&sandbox, "node scrub g1-1 --dir data").starts_with("g1-1 is intact"));
     wait_until_stored(&sandbox, "g1-1", &scanned);
+
+    let file = find_file(&sandbox, "g1-2", "log-");
+    OpenOptions::new().write(true).open(file).unwrap().write_all(b"damage").unwrap();
+    let (code, error) = sandbox.run_err(&args("node scrub g1-2 --dir data"));
+    assert!(code == 1 && error.contains("`log-") && error.contains("restart the node"), "{error}");
+    run(&sandbox, "cluster restart g1-2 --dir data");
+    assert!(sandbox.read("data/g1-2/log").contains("has LOST its log"));
+    wait_until_stored(&sandbox, "g1-2", &scanned);
+    // The two repaired servers are a majority.
+    run(&sandbox, "cluster stop g1-3 --dir data");
+    run(&sandbox, "kv put after repair --dir data");
 }
 
 #[test]

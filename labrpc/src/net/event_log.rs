@@ -27,6 +27,7 @@ impl EventLog {
             | Event::ShardMissing { .. }
             | Event::EntriesLost { .. }
             | Event::RepairStarted { .. }
+            | Event::LogLost { .. }
             | Event::Repaired { .. }
             | Event::Shard { change: ShardChange::Unreadable { .. }, .. } => say!(warn),
             Event::Role { .. } => say!(info),

@@ -86,6 +86,22 @@ pub enum RecoveryError {
     Disk(#[from] DiskError),
 }
 
+impl RecoveryError {
+    /// If the files belong to this node, but their log is damaged or missing: what is wrong with
+    /// it. Then the node may [replace](Persister::replace) the log.
+    pub fn lost_log(&self) -> Option<String> {
+        match self {
+            RecoveryError::Damaged { file, damage } if file.starts_with("log-") => {
+                Some(format!("`{file}` is {damage}"))
+            }
+            RecoveryError::Missing { missing, .. } if missing == "log" => {
+                Some("the log is missing".into())
+            }
+            _ => None,
+        }
+    }
+}
+
 /// A readable directory: a node's disk, or a copy of its files.
 pub trait Directory {
     /// The names of the files.
@@ -365,6 +381,22 @@ impl Persister {
         Ok((persister, log.records))
     }
 
+    /// Durably replaces a [lost log](RecoveryError::lost_log) with these records. They must keep
+    /// every promise that the lost log may have contained. Call [`Persister::open`] afterwards.
+    ///
+    /// # Errors
+    /// [`DiskError`].
+    pub async fn replace(disk: Disk, identity: &str, records: &Records) -> Result<(), DiskError> {
+        let names = disk.list().await?;
+        // An earlier attempt may have left a draft.
+        for draft in names.iter().filter(|name| name.ends_with(".tmp")) {
+            disk.remove(draft).await?;
+        }
+        let generation = newest(&names).map_or(1, |lost| lost + 1);
+        let (bytes, _) = Seal::file(generation as u32, identity, records.iter());
+        seal(&disk, &log_name(generation), bytes).await
+    }
+
     /// Writes the identity file if it is missing: on a first start, or after a crash during one.
     async fn write_identity(&self, image: &BTreeMap<String, Vec<u8>>) -> Result<(), DiskError> {
         if image.contains_key(IDENTITY) || bug!(self, NoIdentity) {
@@ -493,7 +525,7 @@ impl Persister {
 
     /// The snapshot files beside this log.
     pub fn snapshots(&self) -> Snapshots {
-        Snapshots { disk: self.disk.clone(), identity: self.identity.clone() }
+        Snapshots::new(self.disk.clone(), &self.identity)
     }
 }
 

@@ -37,14 +37,19 @@ impl SnapshotId {
     }
 }
 
-/// The snapshot files of a node, from [`super::Persister::snapshots`].
+/// The snapshot files of a node.
 #[derive(Clone)]
 pub struct Snapshots {
-    pub(super) disk: Disk,
-    pub(super) identity: String,
+    disk: Disk,
+    identity: String,
 }
 
 impl Snapshots {
+    /// The snapshot files on this disk, which must belong to `identity`.
+    pub fn new(disk: Disk, identity: &str) -> Snapshots {
+        Snapshots { disk, identity: identity.into() }
+    }
+
     /// Durably writes a snapshot. Call this before appending the record that refers to the
     /// snapshot.
     ///

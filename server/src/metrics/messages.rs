@@ -100,7 +100,7 @@ fn outcome<R: DeserializeOwned, A: DeserializeOwned>(
     of_answer: impl Fn(A) -> &'static str,
 ) -> Option<&'static str> {
     Some(match labgob::decode_prefix::<Response<R, A>>(reply).ok()? {
-        Response::Registered(_) | Response::Exported(_) => "ok",
+        Response::Registered(_) | Response::Exported(_) | Response::Committed(_) => "ok",
         Response::Done { reply, .. } | Response::RefusedByState(reply) => of_reply(reply),
         Response::Read { answer, .. } | Response::StaleRead { answer, .. } => of_answer(answer),
         Response::NotLeader(_) => "redirected",

@@ -70,8 +70,9 @@ impl Checkpoints {
         let size = payload.size() as u64 + ENTRY_OVERHEAD;
         self.applied = id;
         self.log_bytes += size;
-        // A changed row consists of bytes of the old row, and of bytes of commands.
-        self.buffered_bytes += size + bytes_read;
+        // A changed row has the size of its command after a put, and of the old row after a small
+        // append. At worst, this is too low by half.
+        self.buffered_bytes += size.max(bytes_read);
         self.knows_members |= matches!(payload, Payload::Membership(_));
     }
 

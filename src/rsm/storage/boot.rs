@@ -1,28 +1,17 @@
-//! How a server finds its state when it starts, and how it replaces a damaged one.
+//! How a server finds its log and its state when it starts.
 //!
 //! A checkpoint becomes durable before the log records it. So after a crash, the disk engine can be
 //! ahead of the start of the log, but never behind it. The server then records that checkpoint
 //! first, and applies only the entries after it.
-//!
-//! # Repair
-//!
-//! What a server has promised is in its log: its term, its vote and its entries. Its state is only
-//! a result of committed entries, so any server of the group can replace it, with a checkpoint that
-//! reaches the start of the log. Until then the server takes no part in Raft, as if it were down.
-//! (Alagappan et al., *Protocol-Aware Recovery for Consensus-Based Storage*, 2018.)
 
 use super::files::{Files, Stored, engine_file};
+use super::repair::Repair;
 use crate::engine::{EngineError, Label, MemoryEngine};
-use crate::raft::{BootError, EntryId, Incoming, ReceivedChunk, Recovery, SnapshotMeta, storage};
+use crate::raft::{self, BootError, EntryId, Incoming, Recovery, SnapshotMeta, storage};
 use crate::rsm::bugs::bug;
-use crate::rsm::download::Download;
 use labrpc::persister::RecoveryError;
 use labrpc::{Env, Event, lock};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
-
-/// A repair fails if the group sends nothing for this long.
-const REPAIR_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Why a state was not found.
 enum Problem {
@@ -63,25 +52,53 @@ impl From<EngineError> for BootError {
     }
 }
 
-pub(super) struct Boot<'a> {
-    pub env: &'a Env,
-    pub files: &'a Arc<Mutex<Files>>,
-    pub recovery: &'a mut Recovery,
+/// What a server starts with.
+pub(super) struct Booted {
+    pub recovery: Recovery,
+    /// The checkpoint at which the log begins, in the configured engine.
+    pub stored: Stored,
+    /// The snapshot that the server was receiving.
+    pub incoming: Option<Incoming>,
+}
+
+/// Reads the files of a server, and repairs them if necessary.
+pub(super) async fn boot(
+    env: &Env,
+    files: &Arc<Mutex<Files>>,
+    (config, options): (raft::Config, raft::DriverOptions),
+) -> Result<Booted, BootError> {
+    let peers = config.membership.members().chain(options.peers.iter().copied()).collect();
+    let repair = Repair { env, files, peers };
+    let read = || Recovery::read(env, config.clone(), options.clone());
+    let mut recovery = read().await;
+    let lost_log = match &recovery {
+        Err(BootError::Refused(error)) => error.lost_log(),
+        _ => None,
+    };
+    if let Some(why) = &lost_log {
+        repair.replace_log(why, &options).await?;
+        recovery = read().await;
+    }
+    Boot { env, files, recovery: recovery? }.run(&repair, lost_log.is_some()).await
+}
+
+struct Boot<'a> {
+    env: &'a Env,
+    files: &'a Arc<Mutex<Files>>,
+    recovery: Recovery,
 }
 
 impl Boot<'_> {
-    /// Returns the checkpoint at which the log now begins, in the configured engine, and the
-    /// snapshot that the server was receiving.
-    pub async fn run(self) -> Result<(Stored, Option<Incoming>), BootError> {
+    async fn run(mut self, repair: &Repair<'_>, has_new_log: bool) -> Result<Booted, BootError> {
         let found = match self.find().await {
             Ok(found) => Ok(found),
             Err(Problem::Damaged(why)) => Err(why),
             Err(Problem::Other(error)) => return Err(error),
         };
-        let is_repair = found.is_err();
+        let is_repair = found.is_err() || has_new_log;
         let (stored, meta) = match found {
             Ok(found) => found,
-            Err(why) => self.repair(why).await?,
+            Err(why) => repair.replace_state(&why, &self.recovery).await?,
         };
         let stored = if bug!(lock(self.files), ReplayTwice) {
             let mut checkpoint = stored.checkpoint;
@@ -102,7 +119,7 @@ impl Boot<'_> {
         if is_repair {
             self.env.emit(&Event::Repaired { index: stored.last().index });
         }
-        Ok((stored, incoming))
+        Ok(Booted { recovery: self.recovery, stored, incoming })
     }
 
     async fn with_files<T: Send + 'static>(
@@ -137,34 +154,5 @@ impl Boot<'_> {
             Problem::Other(RecoveryError::Missing { missing, present }.into())
         })?;
         Ok((stored, SnapshotMeta { last, membership }))
-    }
-
-    /// Gets a checkpoint from another server of the group.
-    async fn repair(&self, why: String) -> Result<(Stored, SnapshotMeta), BootError> {
-        self.env.emit(&Event::RepairStarted { why: why.clone() });
-        let (base, last) = (self.recovery.saved().base(), self.recovery.saved().last());
-        if base == EntryId::ZERO {
-            // The log still has every entry.
-            return Ok((Stored::latest(MemoryEngine::default(), None)?, SnapshotMeta::default()));
-        }
-        let memberships = [last, base].map(|id| self.recovery.membership_at(id));
-        let members = memberships.into_iter().flatten().flat_map(|it| it.members());
-        let mut servers: Vec<_> = members.filter(|server| *server != self.env.id()).collect();
-        servers.sort_unstable();
-        servers.dedup();
-        let mut download = Download::new(self.env.clone(), servers, base.index, REPAIR_PATIENCE);
-        loop {
-            let chunk = download.next_chunk().await.map_err(|error| {
-                BootError::Service(format!(
-                    "{why}, and {error}. Start another server of the group and then this one, or \
-                     restore a backup"
-                ))
-            })?;
-            let (meta, offset, done, data) = (chunk.snapshot, chunk.offset, chunk.done, chunk.data);
-            let chunk = ReceivedChunk { snapshot: meta.last, offset, done, data };
-            if let Some(stored) = self.with_files(move |files| files.receive(&chunk)).await? {
-                return Ok((stored, meta));
-            }
-        }
     }
 }

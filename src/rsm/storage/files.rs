@@ -13,7 +13,7 @@ use crate::engine::{
 };
 use crate::raft::{EntryId, Incoming, Index, ReceivedChunk, storage};
 use crate::rsm::bugs::bug;
-use crate::rsm::config::{EngineKind, ServiceConfig};
+use crate::rsm::config::{EngineConfig, EngineKind, ServiceConfig};
 use bytes::Bytes;
 use labrpc::persister::{SnapshotId, Snapshots};
 use labrpc::{BlockingDisk, DiskError, lock};
@@ -106,7 +106,11 @@ impl Files {
     }
 
     pub fn options<'a>(&'a self, name: &'a str) -> DiskOptions<'a> {
-        DiskOptions { name, owner: &self.owner, cache_bytes: self.config.engine.cache_bytes }
+        let EngineConfig { cache_bytes, buffer_bytes, .. } = self.config.engine;
+        // A snapshot arrives in order, and the old engine still has its cache.
+        let cache_bytes =
+            if name == INCOMING { cache_bytes.min(buffer_bytes) } else { cache_bytes };
+        DiskOptions { name, owner: &self.owner, cache_bytes }
     }
 
     /// Opens the file of a disk engine, unless an earlier boot has found damage in it.

@@ -6,11 +6,13 @@
 //!
 //! * this file: [`Storage`], what the service and Raft call;
 //! * `files`: the jobs;
-//! * `boot`: how a server finds or repairs its state when it starts;
+//! * `boot`: how a server finds its log and its state when it starts;
+//! * `repair`: how it replaces them if they are damaged;
 //! * `scrub`: how a running server verifies its files.
 
 mod boot;
 mod files;
+mod repair;
 mod scrub;
 
 pub(super) use files::Stored;
@@ -21,15 +23,16 @@ use super::bugs::bug;
 use super::config::ServiceConfig;
 use crate::engine::{Batch, CacheStats, EngineError};
 use crate::raft::{
-    self, BootError, EntryId, Index, Node, PersistSteps, ReceivedChunk, Recovery, SnapshotMeta,
+    self, BootError, EntryId, Index, Node, PersistSteps, ReceivedChunk, SnapshotMeta,
     SnapshotSource, SnapshotStore, SnapshotWrite,
 };
-use boot::Boot;
+use boot::Booted;
 use bytes::Bytes;
 use files::Files;
 use futures::channel::{mpsc, oneshot};
 use futures::future::{self, BoxFuture};
 use futures::{FutureExt, StreamExt};
+use labrpc::persister::Snapshots;
 use labrpc::{Env, Time, lock};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -65,11 +68,14 @@ impl Storage {
         (raft, options): (raft::Config, raft::DriverOptions),
         config: ServiceConfig,
     ) -> Result<(Node, Storage, Arc<Stored>), BootError> {
-        let owner = options.identity.clone();
-        let mut recovery = Recovery::read(env, raft, options).await?;
-        let files = Files::new(env.blocking_disk(), recovery.snapshots(), &owner, config);
+        let owner = &options.identity;
+        let files =
+            Files::new(env.blocking_disk(), Snapshots::new(env.disk(), owner), owner, config);
         let files = Arc::new(Mutex::new(files));
-        let (stored, incoming) = Boot { env, files: &files, recovery: &mut recovery }.run().await?;
+        // Equal states have equal streams.
+        let raft = raft::Config { snapshots_are_equal: true, ..raft };
+        let Booted { recovery, stored, incoming } =
+            boot::boot(env, &files, (raft, options)).await?;
         let stored = Arc::new(stored);
         let shared = KeptCheckpoints {
             stored: BTreeMap::from([(stored.last(), stored.clone())]),

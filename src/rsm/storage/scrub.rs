@@ -36,7 +36,7 @@ impl Storage {
     /// Verifies every record of the log and of the snapshots, and every page with rows, at about
     /// `rate` bytes per second. Calls `progress` from time to time.
     ///
-    /// The server continues even if a file is damaged. It repairs its state when it next starts.
+    /// The server continues even if a file is damaged. It repairs its files when it next starts.
     pub async fn scrub(&self, rate: u64, mut progress: impl FnMut(&ScrubReport)) -> ScrubReport {
         let mut report = ScrubReport::default();
         let listed = self.run(|files| Ok((files.disk.list()?, files.owner.clone())));
@@ -123,8 +123,9 @@ fn verify_file(disk: &BlockingDisk, name: &str, owner: &str) -> Result<Option<u6
         Err(DiskError::NotFound(_)) => return Ok(None),
         content => content.map_err(|error| error.to_string())?,
     };
+    let is_repairable = name.starts_with("log-") || SnapshotId::parse(name).is_some();
     persister::verify_file(name, &content, owner).map_err(|error| match error {
-        RecoveryError::Damaged { file, damage } if SnapshotId::parse(name).is_some() => {
+        RecoveryError::Damaged { file, damage } if is_repairable => {
             format!("`{file}` is {damage}; restart the node to repair it from its group")
         }
         error => error.to_string(),

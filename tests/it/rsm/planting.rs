@@ -8,7 +8,7 @@ use shardlab::{raft, rsm};
 fn correct() -> KvConfig {
     KvConfig {
         raft: raft::Config::new(NodeId(1), [NodeId(1)]),
-        options: raft::DriverOptions { inputs_per_ready: None, identity: String::new() },
+        options: raft::DriverOptions::new(""),
         service: rsm::ServiceConfig::default(),
     }
 }

@@ -56,7 +56,7 @@ impl<const OWN_SESSIONS: bool> ServerConfig for SumConfig<OWN_SESSIONS> {
         let raft = raft::Config::new(SERVER, [SERVER, PEER]);
         ServerParts {
             raft: raft::Config { pre_vote: false, check_quorum: false, ..raft },
-            options: raft::DriverOptions { inputs_per_ready: None, identity: "sum".into() },
+            options: raft::DriverOptions::new("sum"),
             service: self.0,
             settings: (),
             reconciler: Some(Box::new(self.1)),

@@ -189,6 +189,7 @@ fn other_event(event: &Event) -> Option<String> {
         | Event::Shard { .. }
         | Event::ShardMissing { .. }
         | Event::RepairStarted { .. }
+        | Event::LogLost { .. }
         | Event::Repaired { .. }
         | Event::SessionEvicted { .. }
         | Event::SessionExpired { .. } => return None,

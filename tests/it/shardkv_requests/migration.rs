@@ -24,7 +24,7 @@ fn group_config() -> GroupConfig {
         RetryPolicy { deadline: ms(1_000), attempt_timeout: ms(200), backoff: ms(10), bug: None };
     GroupConfig {
         raft: raft::Config::new(NodeId(21), [NodeId(21)]),
-        options: DriverOptions { inputs_per_ready: None, identity: String::new() },
+        options: DriverOptions::new(""),
         service: ServiceConfig::default(),
         settings: GroupSettings {
             group: GroupId(2),

@@ -144,8 +144,7 @@ impl<S: Service> Cluster<S> {
     /// Boots every server.
     pub fn start(&self) {
         for node in self.ids() {
-            let options =
-                raft::DriverOptions { inputs_per_ready: None, identity: format!("{node}") };
+            let options = raft::DriverOptions::new(format!("{node}"));
             let raft = raft::Config { lease: self.lease, ..raft::Config::new(node, self.ids()) };
             let parts = Parts { raft, options, service: self.service, bug: self.bug };
             let (nodes, seen) = (self.nodes.clone(), self.seen.clone());

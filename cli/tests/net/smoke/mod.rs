@@ -94,7 +94,7 @@ pub fn with_hosts(test: &str, test_body: impl AsyncFnOnce(&mut TestHosts)) {
 }
 
 pub fn options(id: NodeId) -> DriverOptions {
-    DriverOptions { inputs_per_ready: None, identity: id.to_string() }
+    DriverOptions::new(id.to_string())
 }
 
 /// [`wait_until_async`] for a synchronous check.

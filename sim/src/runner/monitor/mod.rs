@@ -329,6 +329,15 @@ impl Monitor {
         }
     }
 
+    /// A starting server has given up its log. It has nothing until its repair is durable.
+    fn log_lost(&mut self, stamp: EventTime, node: NodeId) {
+        if !self.disks.faults.corrupted().contains(node) {
+            let detail = format!("{node} gives up its log, but nothing has damaged its disk");
+            self.violate(recovery_violation(detail, stamp));
+        }
+        self.learn_of(stamp, node, &Fact::DataLost { node, left: &[] });
+    }
+
     /// A starting server has replaced its state. Its start begins again, with the new files.
     fn repaired(&mut self, stamp: EventTime, node: NodeId, view: &View<'_>) {
         let known = self.oracles.ghost_state_of_server(node);
@@ -476,6 +485,7 @@ impl Monitor {
             Observed::Emitted { node, event: Event::Repaired { .. } } => {
                 self.repaired(stamp, node, view);
             }
+            Observed::Emitted { node, event: Event::LogLost { .. } } => self.log_lost(stamp, node),
             Observed::Emitted { node, event } => self.emitted(stamp, node, event),
             Observed::NodeIdle { node } => self.learn_of(stamp, node, &Fact::Idle { node }),
             Observed::Disk { node, act: DiskAct::Truncate, .. } => self.disks.truncated(node),

@@ -51,9 +51,27 @@ pub const SCENARIOS: &[Scenario] = &[
     )
     .requires(ENGINES),
     Scenario::extended(
+        "kv-snapshot-resumed-by-the-leader",
+        "A leader loses power while it sends a snapshot; the transfer must continue where it was.",
+        resumed_by_leader,
+    )
+    .requires(ENGINES),
+    Scenario::extended(
         "kv-damaged-state",
         "The state on one disk is damaged; its server must serve none of it, and get a new copy.",
         damaged_state,
+    )
+    .requires(ENGINES),
+    Scenario::extended(
+        "kv-damaged-log",
+        "One of the two logs with a committed entry is damaged; its server must wait for the other copy.",
+        damaged_log,
+    )
+    .requires(ENGINES),
+    Scenario::extended(
+        "kv-damaged-logs-under-load",
+        "Logs are damaged in turn, amid elections and power failures; each server must rejoin by itself.",
+        damaged_logs,
     )
     .requires(ENGINES),
 ];
@@ -68,6 +86,13 @@ fn cluster_on_disk(builder: &mut PlanBuilder) -> Plan {
     plan.knobs.engines = Engines::Disk;
     plan.knobs.snapshot_bytes = Some(500);
     (plan.knobs.cache_bytes, plan.knobs.buffer_bytes, plan.knobs.chunk) = (16 << 10, 2_000, 256);
+    plan
+}
+
+/// Like [`cluster_on_disk`], but the servers replace a leader by themselves.
+fn cluster_with_elections(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = cluster_on_disk(builder);
+    plan.knobs.election = DurationRange::millis(500, 1_000);
     plan
 }
 
@@ -175,6 +200,19 @@ fn resumed_transfer(builder: &mut PlanBuilder) -> Plan {
     plan
 }
 
+fn resumed_by_leader(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = cluster_with_elections(builder);
+    plan.knobs.transfer_rate = Some(2_000);
+    plan.sleep_millis(500).disconnect(s(3));
+    fill(&mut plan, VALUE);
+    // The transfer takes more than four seconds. Without S2, only S1 can win the next election.
+    plan.sleep_millis(500).start_count().connect(s(3)).sleep_millis(3_800);
+    plan.crash(s(2)).power_off(s(1)).boot(s(1)).wait_leader(s(1));
+    plan.expect_soon(Condition::CaughtUp(s(3)), 3_000);
+    plan.expect_bytes(MessageClass::Install, 2 * u64::from(KEYS) * VALUE as u64);
+    plan
+}
+
 fn damaged_state(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster_on_disk(builder);
     plan.knobs.engines = *builder.rng.pick(&[Engines::Disk, Engines::Disk, Engines::Memory]);
@@ -204,5 +242,49 @@ fn damaged_state(builder: &mut PlanBuilder) -> Plan {
     plan.sleep_millis(1_000).act(Action::Transfer { to: s(3) }).wait_leader(s(3));
     (0..KEYS).for_each(|nth| _ = plan.invoke(2, get(&key(nth))));
     plan.await_done(2).expect_failures(0);
+    plan
+}
+
+/// Damages the beginning of a log, which is sealed. So the damage never looks like a torn write.
+fn damage_log(builder: &mut PlanBuilder, plan: &mut Plan, server: u32) {
+    let offset = builder.rng.below(40);
+    // An acknowledgement that is still in flight would commit an entry that has only one copy left.
+    plan.power_off(s(server)).sleep_millis(50);
+    plan.act(Action::Corrupt { who: s(server), file: "log-".into(), offset });
+}
+
+fn damaged_log(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = cluster_with_elections(builder);
+    plan.knobs.engines = *builder.rng.pick(&[Engines::Disk, Engines::Memory]);
+    fill(&mut plan, 20);
+    plan.sleep_millis(500).disconnect(s(2)).invoke(1, put("k", "only on S1 and S3"));
+    plan.await_done(1).disconnect(s(1));
+    damage_log(builder, &mut plan, 3);
+    // S2 and S3 are a majority, but neither has the last write.
+    plan.connect(s(2)).restart(s(3)).sleep_millis(5_000).connect(s(1));
+    plan.expect_soon(Condition::CaughtUp(s(3)), 10_000);
+    // S3 must be a full member again.
+    plan.crash(s(1)).invoke(1, get("k")).await_done(1).expect_failures(0);
+    plan
+}
+
+fn damaged_logs(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = cluster_with_elections(builder);
+    plan.knobs.engines = *builder.rng.pick(&[Engines::Disk, Engines::Memory, Engines::Alternating]);
+    plan.knobs.snapshot_bytes = *builder.rng.pick(&[None, Some(2_000)]);
+    add_load(builder, &mut plan, 100);
+    for _ in 0..4 {
+        let damaged = builder.rng.in_range(1..=3) as u32;
+        let other = (damaged + builder.rng.below(2) as u32) % 3 + 1;
+        // The damaged server may have voted, or may hold one of the two copies of an entry.
+        plan.disconnect(s(other)).sleep_millis(builder.rng.below(800));
+        damage_log(builder, &mut plan, damaged);
+        plan.restart(s(damaged)).sleep_millis(builder.rng.below(500)).connect(s(other));
+        // The power fails before, during or after the repair.
+        let victim = *builder.rng.pick(&[damaged, damaged, other]);
+        plan.sleep_millis(builder.rng.below(1_000)).power_off(s(victim)).restart(s(victim));
+        plan.sleep_millis(100).expect_soon(Condition::CaughtUp(Selector::All), 15_000);
+    }
+    plan.await_clients();
     plan
 }
