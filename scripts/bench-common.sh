@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What bench-matrix.sh and bench-storage.sh share: the program, a directory, and one cluster in it.
+# What the benchmark scripts share: the program, a directory, and one cluster in it.
 
 fail() { echo "$(basename "$0" .sh): $*" >&2; exit 1; }
 

@@ -22,22 +22,13 @@ set -euo pipefail
 shopt -s inherit_errexit
 export LC_ALL=C
 
-fail() { echo "compare-redis: $*" >&2; exit 2; }
-
 [ $# -eq 0 ] || { sed -n '2,/^set /s/^# \?//p' "$0"; exit 2; }
+source "$(dirname "$0")/bench-common.sh"
 for tool in redis-server redis-benchmark memcaslap jq; do
   command -v "$tool" > /dev/null || fail "\`$tool\` is missing: see --help for the packages"
 done
 : "${SHARDS:=16}" "${ROUNDS:=5}" "${REQUESTS:=200000}" "${DURATION:=10}" "${CLIENTS:=64}"
 : "${KEYS:=10000}" "${REDIS_PORT:=6378}"
-root=$(dirname "$0")/..
-target=${CARGO_TARGET_DIR:-$root/target}
-if [ -z "${SHARDLAB:-}" ]; then
-  (cd "$root" && cargo build --profile dist --features net --package shardlab-cli --bin shardlab)
-  SHARDLAB=$target/dist/shardlab
-fi
-mkdir -p "${DATA:=$target}"
-dir=$(mktemp -d "$(realpath "$DATA")/compare-redis.XXXXXX")
 servers=()
 trap 'kill "${servers[@]}" 2> /dev/null || true; wait; rm -rf "$dir"' EXIT
 

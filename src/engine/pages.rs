@@ -15,6 +15,7 @@ use super::EngineError;
 use super::view::Health;
 use labgob::frame;
 use labrpc::{BlockingFile, DiskError, lock};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::ops::Range;
@@ -38,7 +39,7 @@ const REDB_HEADER: usize = 384;
 const FORMAT: u8 = 1;
 /// A commit syncs after this many bytes. One large sync at its end would occupy the device, and the
 /// syncs of the log would wait for it.
-const SYNC_AFTER: u64 = 1 << 20;
+const SYNC_AFTER: u64 = 512 << 10;
 
 /// The offsets of the checksum and of the content of a page.
 fn locate(page: u64) -> (u64, u64) {
@@ -46,8 +47,10 @@ fn locate(page: u64) -> (u64, u64) {
     (group + page % GROUP * CHECKSUM, group + (1 + page % GROUP) * BLOCK)
 }
 
+type Checksum = [u8; CHECKSUM as usize];
+
 /// Includes the number of the page, to detect a write that went to the wrong place.
-fn checksum(page: u64, content: &[u8]) -> [u8; CHECKSUM as usize] {
+fn checksum(page: u64, content: &[u8]) -> Checksum {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&page.to_le_bytes());
     hasher.update(content);
@@ -87,6 +90,9 @@ struct Inner {
     header: Mutex<Header>,
     /// The header in the file.
     durable_header: Mutex<Header>,
+    /// The checksums of the pages that were written since the last commit. They wait for its end,
+    /// because otherwise each sync would write the same blocks of checksums again.
+    new_checksums: Mutex<BTreeMap<u64, Checksum>>,
     /// Bytes written since the last sync.
     unsynced: AtomicU64,
     is_closed: AtomicBool,
@@ -132,6 +138,7 @@ impl Pages {
             name: name.into(),
             durable_header: Mutex::new(header.clone()),
             header: Mutex::new(header),
+            new_checksums: Mutex::default(),
             unsynced: AtomicU64::new(0),
             is_closed: AtomicBool::new(false),
             health,
@@ -193,7 +200,9 @@ impl Pages {
         }
         let blocks = content.chunks(BLOCK as usize).zip(checksums.chunks(CHECKSUM as usize));
         for (page, (content, expected)) in (first..).zip(blocks) {
-            if checksum(page, content) != expected {
+            let found = checksum(page, content);
+            let new = lock(&self.0.new_checksums).get(&page).copied();
+            if found != new.as_ref().map_or(expected, |new| &new[..]) {
                 let (_, at) = locate(page);
                 return Err(self.damaged(format!("the page at offset {at} has a wrong checksum")));
             }
@@ -204,16 +213,34 @@ impl Pages {
 
 impl Inner {
     fn write_run(&self, first: u64, content: &[u8]) -> Result<(), EngineError> {
-        let (checksums_at, content_at) = locate(first);
-        let pages = (first..).zip(content.chunks(BLOCK as usize));
-        let checksums: Vec<u8> = pages.flat_map(|(page, block)| checksum(page, block)).collect();
-        self.file.write_at(content_at, content)?;
-        self.file.write_at(checksums_at, &checksums)?;
-        let size = content.len() as u64;
-        if self.unsynced.fetch_add(size, Ordering::Relaxed) + size >= SYNC_AFTER {
+        for (page, block) in (first..).zip(content.chunks(BLOCK as usize)) {
+            lock(&self.new_checksums).insert(page, checksum(page, block));
+        }
+        self.write_at(locate(first).1, content, content.len() as u64)
+    }
+
+    fn write_checksums(&self) -> Result<(), EngineError> {
+        // Readers must not wait for these writes, and only one commit runs at a time.
+        let new = Vec::from_iter(lock(&self.new_checksums).clone());
+        for group in new.chunk_by(|(a, _), (b, _)| a / GROUP == b / GROUP) {
+            // The device writes the block once, however many parts of it change.
+            let mut cost = BLOCK;
+            for run in group.chunk_by(|(a, _), (b, _)| a + 1 == *b) {
+                let bytes: Vec<u8> = run.iter().flat_map(|(_, checksum)| *checksum).collect();
+                self.write_at(locate(run[0].0).0, &bytes, std::mem::take(&mut cost))?;
+            }
+        }
+        lock(&self.new_checksums).clear();
+        Ok(())
+    }
+
+    /// A write that adds `cost` bytes to the next sync.
+    fn write_at(&self, offset: u64, bytes: &[u8], cost: u64) -> Result<(), EngineError> {
+        if self.unsynced.load(Ordering::Relaxed) >= SYNC_AFTER {
             self.sync_pages()?;
         }
-        Ok(())
+        self.unsynced.fetch_add(cost.max(1), Ordering::Relaxed);
+        Ok(self.file.write_at(offset, bytes)?)
     }
 
     fn sync_pages(&self) -> Result<(), EngineError> {
@@ -224,6 +251,7 @@ impl Inner {
     }
 
     fn sync(&self) -> Result<(), EngineError> {
+        self.write_checksums()?;
         self.sync_pages()?;
         let (header, mut durable) = (lock(&self.header).clone(), lock(&self.durable_header));
         if header == *durable {
