@@ -102,8 +102,8 @@ impl StorageConfig {
         let transfer_rate = Some(TRANSFER_RATE);
         service.engine.transfer_rate = transfer_rate;
         let Some(memory) = self.budget() else { return };
-        // The pages that a commit changes should fit into half of the cache. Otherwise `redb` writes
-        // some of them twice.
+        // The pages that a commit changes should fit into half of the cache. Otherwise `redb`
+        // writes some of them twice.
         let spare = memory.saturating_sub(FIXED_MEMORY);
         let cache_bytes = self.cache.map_or(spare / 4, |cache| cache.as_u64());
         let buffer_bytes = self.buffer.map_or(memory / 32, |buffer| buffer.as_u64());

@@ -317,6 +317,7 @@ impl Kv {
 
 impl StateMachine for Kv {
     const TAG: u8 = b'k';
+    const HAS_EQUAL_SNAPSHOTS: bool = true;
 
     type Settings = ServiceConfig;
     type Command = KvCommand;

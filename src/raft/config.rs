@@ -71,8 +71,9 @@ pub struct Config {
     /// Whether the snapshots of all servers at the same entry have the same bytes. Then a follower
     /// keeps what it has received of a snapshot when a new or restarted leader begins to send it.
     pub snapshots_are_equal: bool,
-    /// Limits the entries that the service has not applied yet, in bytes. Above it, a leader rejects
-    /// proposals as busy. A follower counts only committed entries, and then accepts no others.
+    /// Limits the entries that the service has not applied yet, in bytes. Above it, a leader
+    /// rejects proposals as busy, and a follower accepts no entries. A follower counts only
+    /// committed ones.
     pub max_backlog_bytes: u64,
     /// Enables leases (thesis 6.4.1), and states the clock drift that they must tolerate.
     ///

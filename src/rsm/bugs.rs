@@ -418,8 +418,8 @@ bugs! { ($) rsm OF_REQUESTS
         rule: "Figure 13, rule 2: the first chunk creates a new file",
         directed: ("kv-snapshot-replaced-in-transit", "snapshot-matches-log"),
     }
-    /// A server that has lost its log starts from any checkpoint of its group. It has then forgotten
-    /// entries that it acknowledged, and helps to elect a leader without them.
+    /// A server that has lost its log starts from any checkpoint of its group. It has then
+    /// forgotten entries that it acknowledged, and helps to elect a leader without them.
     RepairWithoutBarrier = "repair-without-barrier" {
         layer: Service,
         difficulty: (Hard, because "the other server with the entries must be cut off during the repair"),

@@ -40,6 +40,10 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
     /// with it. The replica then neither stores nor registers sessions.
     const MANAGES_SESSIONS: bool = false;
 
+    /// True if [`StateMachine::snapshot`] returns equal bytes for equal states, on any server. A
+    /// follower can then continue the transfer of a snapshot with a new or restarted leader.
+    const HAS_EQUAL_SNAPSHOTS: bool = false;
+
     /// The state before the first log entry.
     fn new(settings: &Self::Settings) -> Self;
 

@@ -76,6 +76,7 @@ impl Server {
     ) -> Result<Server, raft::BootError> {
         let ServerParts { raft, options, service: config, settings, reconciler } =
             config.into_parts(&env);
+        let raft = raft::Config { snapshots_are_equal: C::Machine::HAS_EQUAL_SNAPSHOTS, ..raft };
         let has_lease = raft.lease.is_some();
         let (knows_members, chunk) = (!raft.membership.voters.is_empty(), raft.chunk);
         let (node, storage, initial) = Storage::boot(&env, (raft, options), config).await?;

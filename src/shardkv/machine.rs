@@ -339,6 +339,7 @@ impl ShardKv {
 
 impl StateMachine for ShardKv {
     const TAG: u8 = b's';
+    const HAS_EQUAL_SNAPSHOTS: bool = true;
 
     type Settings = GroupSettings;
     type Command = GroupCommand;

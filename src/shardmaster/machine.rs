@@ -95,6 +95,7 @@ impl ShardMaster {
 
 impl StateMachine for ShardMaster {
     const TAG: u8 = b'm';
+    const HAS_EQUAL_SNAPSHOTS: bool = true;
 
     type Settings = MasterSettings;
     type Command = MasterCommand;

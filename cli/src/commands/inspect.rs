@@ -50,10 +50,8 @@ pub fn inspect(InspectArgs { dir, keys, at, json }: &InspectArgs) -> CliResult {
         return Ok(());
     }
     let problems: Vec<&str> = found.problems.iter().map(|problem| &*problem.message).collect();
-    let is_repairable =
-        |file: &str| ["log", "snap", "state-"].iter().any(|it| file.starts_with(it));
-    let advice = match found.problems.iter().all(|problem| is_repairable(&problem.file)) {
-        true => "a node repairs this from its group: run `node scrub`, and restart the node",
+    let advice = match found.problems.iter().all(|problem| problem.is_repairable) {
+        true => "the node repairs this from its group, when it starts or after `node scrub`",
         false => "replace the node (see `cluster replace`)",
     };
     Err(CliError::failed(format!("{}; {advice}", problems.join("; "))))

@@ -33,7 +33,7 @@ enum NodeCommand {
     /// Let a running node read all its files and verify their checksums.
     ///
     /// The node continues to serve. If its state or its log is damaged, restart it: it then gets a
-    /// new copy from its group.
+    /// new copy from its group. If the group has no majority without the node, first take a backup.
     Scrub(Box<ScrubArgs>),
 }
 

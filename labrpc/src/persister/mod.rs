@@ -87,15 +87,15 @@ pub enum RecoveryError {
 }
 
 impl RecoveryError {
-    /// If the files belong to this node, but their log is damaged or missing: what is wrong with
-    /// it. Then the node may [replace](Persister::replace) the log.
+    /// If the files belong to this node, but their log is damaged or incomplete: what is wrong
+    /// with it. Then the node may [replace](Persister::replace) the log.
     pub fn lost_log(&self) -> Option<String> {
         match self {
             RecoveryError::Damaged { file, damage } if file.starts_with("log-") => {
                 Some(format!("`{file}` is {damage}"))
             }
-            RecoveryError::Missing { missing, .. } if missing == "log" => {
-                Some("the log is missing".into())
+            RecoveryError::Missing { missing, .. } if missing.ends_with("log") => {
+                Some(format!("the {missing} is missing"))
             }
             _ => None,
         }

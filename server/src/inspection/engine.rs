@@ -42,5 +42,6 @@ pub(super) fn problem(name: &str, error: &EngineError) -> DiskProblem {
         EngineError::Malformed(_) => format!("`{name}` is {error}"),
         _ => error.to_string(),
     };
-    DiskProblem { file: name.into(), offset: None, message }
+    let is_repairable = !matches!(error, EngineError::WrongOwner { .. });
+    DiskProblem { file: name.into(), offset: None, message, is_repairable }
 }

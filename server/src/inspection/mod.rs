@@ -75,6 +75,8 @@ pub struct DiskProblem {
     pub offset: Option<u64>,
     /// The whole problem in one line.
     pub message: String,
+    /// Whether the node can replace the file with a copy from its group.
+    pub is_repairable: bool,
 }
 
 /// The state of a service.
@@ -227,7 +229,7 @@ fn saved(content: &BTreeMap<String, Vec<u8>>, owner: &str) -> Result<Saved, Disk
     Saved::recover(records.iter()).map_err(|error| {
         let file = persister::current_log(content).map_or_else(String::new, |(name, _)| name);
         let message = format!("`{file}`: {error}");
-        DiskProblem { file, offset: None, message }
+        DiskProblem { file, offset: None, message, is_repairable: false }
     })
 }
 
@@ -341,6 +343,10 @@ fn keys_of(group: &ShardKv) -> Vec<InspectedKey> {
 
 impl From<RecoveryError> for DiskProblem {
     fn from(error: RecoveryError) -> DiskProblem {
+        let is_repairable = match &error {
+            RecoveryError::Damaged { file, .. } => file != "identity",
+            error => matches!(error, RecoveryError::Missing { .. }),
+        };
         let (file, offset, message) = match error {
             RecoveryError::Damaged { file, damage } => {
                 let message = format!("`{file}` is {damage}");
@@ -356,6 +362,6 @@ impl From<RecoveryError> for DiskProblem {
             }
             RecoveryError::Disk(error) => (String::new(), None, error.to_string()),
         };
-        DiskProblem { file, offset, message }
+        DiskProblem { file, offset, message, is_repairable }
     }
 }

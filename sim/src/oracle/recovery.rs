@@ -9,7 +9,7 @@ pub(super) static INFO: CheckInfo = CheckInfo {
     id: "recovery",
     property: "After a crash, a server restarts with exactly the state on its disk, and that state \
                includes everything that was durable. If durable data is damaged, the server \
-               refuses to start, unless the damage looks like a torn write",
+               repairs it or refuses to start, unless the damage looks like a torn write",
     source: "Figure 2, persistent state; thesis 3.8",
     lesson: "A crash can occur between any two writes. Every state that it leaves must be \
              readable, and must not look like an empty disk: a server that forgets its vote can \

@@ -69,17 +69,15 @@ pub(super) async fn boot(
 ) -> Result<Booted, BootError> {
     let peers = config.membership.members().chain(options.peers.iter().copied()).collect();
     let repair = Repair { env, files, peers };
-    let read = || Recovery::read(env, config.clone(), options.clone());
-    let mut recovery = read().await;
-    let lost_log = match &recovery {
-        Err(BootError::Refused(error)) => error.lost_log(),
-        _ => None,
+    let attempt = |has_new_log| {
+        let (read, repair) = (Recovery::read(env, config.clone(), options.clone()), &repair);
+        async move { Boot { env, files, recovery: read.await? }.run(repair, has_new_log).await }
     };
-    if let Some(why) = &lost_log {
-        repair.replace_log(why, &options).await?;
-        recovery = read().await;
-    }
-    Boot { env, files, recovery: recovery? }.run(&repair, lost_log.is_some()).await
+    let booted = attempt(false).await;
+    let Err(BootError::Refused(error)) = &booted else { return booted };
+    let Some(why) = error.lost_log() else { return booted };
+    repair.replace_log(&why, &options).await?;
+    attempt(true).await
 }
 
 struct Boot<'a> {

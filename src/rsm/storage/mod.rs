@@ -72,8 +72,6 @@ impl Storage {
         let files =
             Files::new(env.blocking_disk(), Snapshots::new(env.disk(), owner), owner, config);
         let files = Arc::new(Mutex::new(files));
-        // Equal states have equal streams.
-        let raft = raft::Config { snapshots_are_equal: true, ..raft };
         let Booted { recovery, stored, incoming } =
             boot::boot(env, &files, (raft, options)).await?;
         let stored = Arc::new(stored);

@@ -72,8 +72,8 @@ impl Repair<'_> {
         {
             return Err(BootError::Service(format!(
                 "{why}. The disk lost data that it had confirmed. A repair needs a majority of the \
-                 group without this node, and none has answered. Start the other servers and then \
-                 this one, or restore a backup"
+                 group without this node, and none has answered. If there are such servers, start \
+                 them and then this one. Otherwise restore a backup"
             )));
         }
         let (_, snapshot) = self.receive(why, download).await?;

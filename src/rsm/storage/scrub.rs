@@ -13,6 +13,9 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The running node may be the only one that can still provide the data.
+const REPAIR_ADVICE: &str = "restart the node to repair it from its group; but if the group has no \
+                             majority without this node, first take a backup";
 /// The bytes of rows that are verified between two pauses.
 const STEP: u64 = 1 << 20;
 /// After this time, a scrub continues in a newer checkpoint. The file grows while it keeps one.
@@ -58,7 +61,7 @@ impl Storage {
         report.files.push(file);
         if let Err(error) = self.scrub_engine(rate, &mut report, &mut progress).await {
             let advice = match error {
-                EngineError::Damaged { .. } => "restart the node to repair it from its group",
+                EngineError::Damaged { .. } => REPAIR_ADVICE,
                 _ => "scrub again",
             };
             report.problems.push(format!("{error}; {advice}"));
@@ -126,7 +129,7 @@ fn verify_file(disk: &BlockingDisk, name: &str, owner: &str) -> Result<Option<u6
     let is_repairable = name.starts_with("log-") || SnapshotId::parse(name).is_some();
     persister::verify_file(name, &content, owner).map_err(|error| match error {
         RecoveryError::Damaged { file, damage } if is_repairable => {
-            format!("`{file}` is {damage}; restart the node to repair it from its group")
+            format!("`{file}` is {damage}; {REPAIR_ADVICE}")
         }
         error => error.to_string(),
     })
