@@ -29,18 +29,27 @@ trap 'stop_cluster; rm -rf "$dir"; rmdir "$cgroups"/shardlab-$$-* 2> /dev/null' 
 
 status() { "$SHARDLAB" cluster status "$1" --json | jq -er ".nodes[0].$2"; }
 
+peak_memory() { awk '/VmHWM/ { print int($2 / 1024) }' "/proc/$(status "$1" status.pid)/status"; }
+
 confine() {
   mkdir -p "$cgroups/shardlab-$$-$1"
   echo $((MEMORY << 20)) > "$cgroups/shardlab-$$-$1/$limit"
   status "$1" status.pid > "$cgroups/shardlab-$$-$1/cgroup.procs"
 }
 
-# Runs `shardlab bench` on a state of this many MB, and prints its results in one line.
-bench() {
+# Runs `shardlab bench` on a state of this many MB.
+run_bench() {
   local size=$1
   shift
   "$SHARDLAB" bench --keys $((size * 1000)) --value-size 1000 --json "$dir/bench.json" "$@" \
     > /dev/null 2> "$dir/bench.log" || fail "$(tail -n 1 "$dir/bench.log")"
+}
+
+load() { run_bench "$1" --warm-up 0s --for 100ms; }
+
+# Like `run_bench`, and prints the results in one line.
+bench() {
+  run_bench "$@"
   jq -r '[.reads, .writes] | map(select(.completed > 0)) as $all
     | "\($all | map(.per_second) | add | round) operations/s, "
     + "p99 \($all | map(.latency_us.p99) | max / 1000) ms, "
@@ -74,11 +83,11 @@ for size in "$SMALL" "$LARGE"; do
   start_cluster --groups 1 --shards "$SHARDS" --memory "${MEMORY}MiB"
   for node in g1-1 g1-2 g1-3; do confine $node; done
   start=$EPOCHREALTIME
-  bench "$size" --warm-up 0s --for 100ms > /dev/null
+  load "$size"
   echo "$size MB: loaded in $(seconds_since "$start") s"
   echo "  zipfian, half reads: $(bench "$size" --no-load --zipf --warm-up 5s --for "${DURATION}s")"
   echo "  file of g1-1: $(du -cm "$SHARDLAB_DIR"/g1-1/disk/state-* | tail -n 1 | cut -f 1) MiB"
-  echo "  peak memory of g1-1: $(awk '/VmHWM/ { print int($2 / 1024) }' "/proc/$(status g1-1 status.pid)/status") MiB"
+  echo "  peak memory of g1-1: $(peak_memory g1-1) MiB"
 done
 
 follower=g1-1
@@ -89,7 +98,7 @@ echo "restart after a stop: $(time_restart stop $follower) s"
 
 # The follower misses more than the leader keeps of its log.
 "$SHARDLAB" cluster stop $follower > /dev/null
-bench $((MEMORY / 2)) --warm-up 0s --for 100ms > /dev/null
+load $((MEMORY / 2))
 writes=("$LARGE" --no-load --zipf --reads 0 --rate 1000 --for 10s)
 echo "1,000 writes/s without a snapshot: $(bench "${writes[@]}")"
 start=$EPOCHREALTIME
@@ -98,3 +107,4 @@ confine $follower
 echo "1,000 writes/s during a snapshot:  $(bench "${writes[@]}")"
 wait_until_current $follower
 echo "the follower has received $LARGE MB in $(seconds_since "$start") s"
+echo "its peak memory: $(peak_memory $follower) MiB"

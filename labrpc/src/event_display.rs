@@ -52,10 +52,8 @@ impl Event {
                 format!("group {group} REFUSES configuration {config}: {why}")
             }
             Event::Shard { group, shard, config, change } => {
-                format!(
-                    "group {group}, configuration {config}: shard {shard} {}",
-                    change_words(change)
-                )
+                let change = change_words(change);
+                format!("group {group}, configuration {config}: shard {shard} {change}")
             }
             Event::ShardMissing { group, shard, from, frozen } => {
                 format!(

@@ -416,16 +416,9 @@ impl Driver {
             let needed: Vec<EntryId> = self.raft.needed_snapshots().collect();
             self.snapshots.persist(snapshot, &needed)
         });
-        let mut records = storage::records(&write);
-        let mut rewrites = false;
-        if snapshot.is_some() {
-            let state = storage::records_of(&self.raft.persistent_state());
-            rewrites =
-                persister.log_size() > REWRITE_ABOVE.max(REWRITE_FACTOR * state.size() as u64);
-            if rewrites {
-                records = state;
-            }
-        }
+        let state = snapshot.as_ref().and_then(|_| self.shorter_log(persister.log_size()));
+        let rewrites = state.is_some();
+        let records = state.unwrap_or_else(|| storage::records(&write));
         let job: BoxFuture<'static, Written> = if bug!(self, SnapLogNotAtomic) {
             Box::pin(async move {
                 let (persister, result) = store(persister, None, records, rewrites).await;
@@ -438,6 +431,17 @@ impl Driver {
             Box::pin(store(persister, snapshot, records, rewrites))
         };
         self.disk = DiskState::Busy(write.seq, job);
+    }
+
+    /// The records of the whole persistent state, if they should replace a log file of this size.
+    fn shorter_log(&self, log_size: u64) -> Option<Records> {
+        let is_worthwhile =
+            |size: usize| log_size > REWRITE_ABOVE.max(REWRITE_FACTOR * size as u64);
+        let state = self.raft.persistent_state();
+        // The commands alone often decide it. That saves a copy of them, which can be large.
+        let commands = state.entries.iter().map(|entry| entry.payload.size()).sum();
+        let records = is_worthwhile(commands).then(|| storage::records_of(&state))?;
+        is_worthwhile(records.size()).then_some(records)
     }
 }
 

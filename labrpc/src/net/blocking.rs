@@ -62,6 +62,9 @@ impl BlockingBackend for NetBlockingDisk {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(create).truncate(false);
         let file = self.run(name, |directory| options.open(directory.join(name)))?;
+        // Pages that the kernel reads ahead would only displace useful ones from its cache.
+        #[cfg(target_os = "linux")]
+        let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::Random);
         Ok(Box::new(NetFile { disk: self.clone(), name: name.into(), file }))
     }
 
