@@ -25,7 +25,9 @@ command -v jq > /dev/null || fail "\`jq\` is missing: install it"
 cgroups=/sys/fs/cgroup limit=memory.max
 [ ! -d $cgroups/memory ] || cgroups=$cgroups/memory limit=memory.limit_in_bytes
 [ -w $cgroups ] || fail "cannot create control groups in $cgroups: run this script as root"
-trap 'stop_cluster; rm -rf "$dir"; rmdir "$cgroups"/shardlab-$$-* 2> /dev/null' EXIT
+pid=
+trap '[ -z "$pid" ] || kill -CONT "$pid" 2> /dev/null || true; stop_cluster
+  rm -rf "$dir"; rmdir "$cgroups"/shardlab-$$-* 2> /dev/null' EXIT
 
 status() { "$SHARDLAB" cluster status "$1" --json | jq -er ".nodes[0].$2"; }
 
@@ -87,23 +89,27 @@ for size in "$SMALL" "$LARGE"; do
   echo "$size MB: loaded in $(seconds_since "$start") s"
   echo "  zipfian, half reads: $(bench "$size" --no-load --zipf --warm-up 5s --for "${DURATION}s")"
   echo "  file of g1-1: $(du -cm "$SHARDLAB_DIR"/g1-1/disk/state-* | tail -n 1 | cut -f 1) MiB"
-  echo "  peak memory of g1-1: $(peak_memory g1-1) MiB"
+  for node in g1-1 g1-2 g1-3; do
+    wait_until_current $node
+    echo "  peak memory of $node: $(peak_memory $node) MiB"
+  done
 done
 
 follower=g1-1
 [ "$(status g1-leader name)" != $follower ] || follower=g1-2
-wait_until_current $follower
 echo "restart after kill -9: $(time_restart kill $follower) s"
 echo "restart after a stop: $(time_restart stop $follower) s"
 
-# The follower misses more than the leader keeps of its log.
-"$SHARDLAB" cluster stop $follower > /dev/null
+# The follower misses more than the leader keeps of its log. It is only paused, with a full cache:
+# that is the worst case for its memory.
+run_bench "$LARGE" --no-load --zipf --warm-up 0s --for 10s
+pid=$(status $follower status.pid)
+kill -STOP "$pid"
 load $((MEMORY / 2))
 writes=("$LARGE" --no-load --zipf --reads 0 --rate 1000 --for 10s)
 echo "1,000 writes/s without a snapshot: $(bench "${writes[@]}")"
 start=$EPOCHREALTIME
-"$SHARDLAB" cluster restart $follower > /dev/null
-confine $follower
+kill -CONT "$pid"
 echo "1,000 writes/s during a snapshot:  $(bench "${writes[@]}")"
 wait_until_current $follower
 echo "the follower has received $LARGE MB in $(seconds_since "$start") s"

@@ -12,7 +12,7 @@ const DEFAULT_MEMORY: ByteSize = ByteSize::mib(512);
 /// Below this, the parts that do not depend on the setting take most of the memory.
 const MIN_MEMORY: ByteSize = ByteSize::mib(64);
 /// About what a node uses for parts that do not depend on the setting.
-const FIXED_MEMORY: u64 = 48 << 20;
+const FIXED_MEMORY: u64 = 64 << 20;
 /// The bytes per second at which a node sends snapshots and backups.
 const TRANSFER_RATE: u64 = 200_000_000;
 /// The size of a chunk of a snapshot, with the disk engine.
@@ -53,7 +53,8 @@ pub struct StorageConfig {
     /// The memory of a node with [`Engine::Disk`]. The default is 512 MiB.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory: Option<ByteSize>,
-    /// The part of that memory for the page cache. The default is a quarter of what exceeds 48 MiB.
+    /// The part of that memory for the page cache. The default is a quarter of what exceeds 64 MiB,
+    /// and at least a sixteenth.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cache: Option<ByteSize>,
     /// The size of a write buffer. Twice as much of the log stays for slow followers. The default
@@ -104,7 +105,7 @@ impl StorageConfig {
         let Some(memory) = self.budget() else { return };
         // The pages that a commit changes should fit into half of the cache. Otherwise `redb`
         // writes some of them twice.
-        let spare = memory.saturating_sub(FIXED_MEMORY);
+        let spare = memory.saturating_sub(FIXED_MEMORY).max(memory / 4);
         let cache_bytes = self.cache.map_or(spare / 4, |cache| cache.as_u64());
         let buffer_bytes = self.buffer.map_or(memory / 32, |buffer| buffer.as_u64());
         let kind = EngineKind::Disk;

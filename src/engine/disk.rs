@@ -8,14 +8,14 @@ use super::pages::Pages;
 use super::view::{Health, RowSource, Rows};
 use super::{Batch, CacheStats, Checkpoint, Engine, EngineError, Label, ReadView, TableId};
 use bytes::Bytes;
-use labrpc::{BlockingFile, DiskError};
+use labrpc::{BlockingFile, DiskError, lock};
 use redb::{
     ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition, TableHandle,
     WriteTransaction,
 };
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 /// One row: the owner of the file, and its [`Label`].
 const LABEL: TableDefinition<'_, (), &[u8]> = TableDefinition::new("label");
@@ -57,6 +57,8 @@ struct Database {
     pages: Pages,
     owner: String,
     health: Arc<Health>,
+    /// The head of the latest commit, once it is known. It can be larger than the cache.
+    head: Mutex<Option<Bytes>>,
 }
 
 impl Drop for Database {
@@ -100,7 +102,8 @@ impl DiskEngine {
         let mut builder = redb::Builder::new();
         builder.set_cache_size(usize::try_from(options.cache_bytes).unwrap_or(usize::MAX));
         let redb = builder.create_with_backend(pages.clone()).map_err(|why| pages.damaged(why))?;
-        Ok(DiskEngine(Arc::new(Database { redb, pages, owner: options.owner.into(), health })))
+        let (owner, head) = (options.owner.into(), Mutex::default());
+        Ok(DiskEngine(Arc::new(Database { redb, pages, owner, health, head })))
     }
 
     fn write(&self, batch: &Batch) -> Result<(), redb::Error> {
@@ -129,7 +132,7 @@ impl DiskEngine {
 
     /// The latest checkpoint. `head` saves reading the head, if the caller knows it.
     fn read(&self, head: Option<&Bytes>) -> Result<Checkpoint, EngineError> {
-        let Database { redb, pages, owner, health } = &*self.0;
+        let Database { redb, pages, owner, health, .. } = &*self.0;
         let read = || -> Result<_, redb::Error> {
             let txn = redb.begin_read()?;
             let label = txn.open_table(LABEL)?.get(())?.map(|label| label.value().to_vec());
@@ -155,7 +158,10 @@ impl Engine for DiskEngine {
 
     fn commit(&self, batch: &Batch) -> Result<Checkpoint, EngineError> {
         self.write(batch).map_err(|why| self.0.pages.damaged(why))?;
-        self.read(batch.head.as_ref())
+        let head = &mut *lock(&self.0.head);
+        let checkpoint = self.read(batch.head.as_ref().or(head.as_ref()))?;
+        *head = Some(checkpoint.head.clone());
+        Ok(checkpoint)
     }
 
     fn cache_stats(&self) -> CacheStats {

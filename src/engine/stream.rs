@@ -155,6 +155,10 @@ impl Decoder {
         }
         let used = self.pending.len() - rest.len();
         self.pending.drain(..used);
+        if used > 0 {
+            // The head can be far larger than all later items.
+            self.pending.shrink_to(2 * chunk.len());
+        }
         Ok(())
     }
 
