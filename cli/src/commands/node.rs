@@ -129,8 +129,8 @@ fn run(start: &Start) -> CliResult {
     result
 }
 
-/// With huge pages, and with freed memory that it keeps for a second, the allocator would take half
-/// as much again as the node uses. It reads its settings only when a program starts, so this
+/// With huge pages, and with freed memory that it keeps for a second, the allocator would take
+/// about 50 % more than the node uses. It reads its settings only when a program starts, so this
 /// function executes the program again, in the same process.
 fn make_allocator_frugal() {
     const PURGE_DELAY_MILLIS: &str = "MIMALLOC_PURGE_DELAY";
