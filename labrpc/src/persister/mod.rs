@@ -23,10 +23,12 @@
 //! The persister handles bytes and numbers. The meaning of the records is up to its caller.
 
 mod course;
+mod error;
 mod snapshots;
 mod verify;
 
 pub use course::{LastSave, Saver};
+pub use error::{MissingPart, RecoveryError};
 pub use snapshots::{SnapshotId, Snapshots};
 pub use verify::verify_file;
 
@@ -41,66 +43,6 @@ const FORMAT: u32 = 2;
 /// The file that names the owner of the directory.
 const IDENTITY: &str = "identity";
 const IDENTITY_SALT: u32 = 0x4944_4e54;
-
-/// Why a node must not start from the files on its disk.
-#[derive(Debug, PartialEq, Eq, Clone, thiserror::Error)]
-pub enum RecoveryError {
-    /// Bytes that were durable are damaged.
-    #[error(
-        "`{file}` is {damage}. The disk lost data that it had confirmed. Starting without this \
-         data, or from an older copy of the files, could break promises to other nodes. Remove this \
-         node from the cluster, and add a new node with a new name"
-    )]
-    Damaged {
-        /// The damaged file.
-        file: String,
-        /// Where the damage is, and its kind.
-        damage: Corruption,
-    },
-    /// A required file is missing.
-    #[error(
-        "the {missing} is missing, but {present} exists. Starting without the {missing}, or from \
-         an older copy of the files, could break promises to other nodes. Remove this node from the \
-         cluster, and add a new node with a new name"
-    )]
-    Missing {
-        /// The missing file.
-        missing: String,
-        /// The evidence that the file existed.
-        present: String,
-    },
-    /// The files belong to another node, or have another format.
-    #[error(
-        "`{file}` was written by {found}, not by {expected}: check the directory and the release"
-    )]
-    WrongOwner {
-        /// The file.
-        file: String,
-        /// The owner or format found in the file.
-        found: String,
-        /// The expected owner or format.
-        expected: String,
-    },
-    /// A disk operation failed.
-    #[error(transparent)]
-    Disk(#[from] DiskError),
-}
-
-impl RecoveryError {
-    /// If the files belong to this node, but their log is damaged or incomplete: what is wrong
-    /// with it. Then the node may [replace](Persister::replace) the log.
-    pub fn lost_log(&self) -> Option<String> {
-        match self {
-            RecoveryError::Damaged { file, damage } if file.starts_with("log-") => {
-                Some(format!("`{file}` is {damage}"))
-            }
-            RecoveryError::Missing { missing, .. } if missing.ends_with("log") => {
-                Some(format!("the {missing} is missing"))
-            }
-            _ => None,
-        }
-    }
-}
 
 /// A readable directory: a node's disk, or a copy of its files.
 pub trait Directory {
@@ -163,12 +105,21 @@ pub fn current_log(directory: &dyn Directory) -> Option<(String, u32)> {
     Some((log_name(generation), generation as u32))
 }
 
+/// The generation of the log with this name; `None` for other files.
+fn log_generation(name: &str) -> Option<u64> {
+    u64::from_str_radix(name.strip_prefix("log-")?, 16).ok()
+}
+
 fn newest(names: &[String]) -> Option<u64> {
-    names
-        .iter()
-        .filter_map(|name| name.strip_prefix("log-"))
-        .filter_map(|number| u64::from_str_radix(number, 16).ok())
-        .max()
+    names.iter().filter_map(|name| log_generation(name)).max()
+}
+
+/// Removes the unfinished files that a crash has left.
+async fn remove_drafts(disk: &Disk, names: &[String]) -> Result<(), DiskError> {
+    for draft in names.iter().filter(|name| name.ends_with(".tmp")) {
+        disk.remove(draft).await?;
+    }
+    Ok(())
 }
 
 /// Reads the log records that a node would recover from this directory. `None` if the node would be
@@ -200,7 +151,7 @@ fn read_log(
             }
             None => return Ok(None),
         };
-        return Err(RecoveryError::Missing { missing: "log".into(), present });
+        return Err(RecoveryError::Missing { missing: MissingPart::Log, present });
     };
     let file = log_name(generation);
     let bytes = directory.content(&file).unwrap_or_default();
@@ -221,7 +172,7 @@ pub fn read_snapshot(
     let file = id.file();
     let Some(bytes) = directory.content(&file) else {
         return Err(RecoveryError::Missing {
-            missing: format!("snapshot `{file}`"),
+            missing: MissingPart::Snapshot(id),
             present: "a log that names it".into(),
         });
     };
@@ -356,9 +307,7 @@ impl Persister {
             read => read?,
         };
         // Only after the owner of the files is verified.
-        for name in image.names().iter().filter(|name| name.ends_with(".tmp")) {
-            persister.disk.remove(name).await?;
-        }
+        remove_drafts(&persister.disk, &image.names()).await?;
         let Some(log) = read else {
             persister.rewrite(std::iter::empty()).await?;
             persister.write_identity(&image).await?;
@@ -381,17 +330,14 @@ impl Persister {
         Ok((persister, log.records))
     }
 
-    /// Durably replaces a [lost log](RecoveryError::lost_log) with these records. They must keep
+    /// Durably replaces a [lost log](RecoveryError::is_lost_log) with these records. They must keep
     /// every promise that the lost log may have contained. Call [`Persister::open`] afterwards.
     ///
     /// # Errors
     /// [`DiskError`].
     pub async fn replace(disk: Disk, identity: &str, records: &Records) -> Result<(), DiskError> {
         let names = disk.list().await?;
-        // An earlier attempt may have left a draft.
-        for draft in names.iter().filter(|name| name.ends_with(".tmp")) {
-            disk.remove(draft).await?;
-        }
+        remove_drafts(&disk, &names).await?;
         let generation = newest(&names).map_or(1, |lost| lost + 1);
         let (bytes, _) = Seal::file(generation as u32, identity, records.iter());
         seal(&disk, &log_name(generation), bytes).await

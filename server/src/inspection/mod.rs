@@ -343,24 +343,12 @@ fn keys_of(group: &ShardKv) -> Vec<InspectedKey> {
 
 impl From<RecoveryError> for DiskProblem {
     fn from(error: RecoveryError) -> DiskProblem {
-        let is_repairable = match &error {
-            RecoveryError::Damaged { file, .. } => file != "identity",
-            error => matches!(error, RecoveryError::Missing { .. }),
-        };
-        let (file, offset, message) = match error {
-            RecoveryError::Damaged { file, damage } => {
-                let message = format!("`{file}` is {damage}");
-                (file, Some(damage.offset), message)
-            }
-            RecoveryError::Missing { missing, present } => {
-                let message = format!("the {missing} is missing, but {present} exists");
-                (missing, None, message)
-            }
-            RecoveryError::WrongOwner { file, found, expected } => {
-                let message = format!("`{file}` was written by {found}, not by {expected}");
-                (file, None, message)
-            }
-            RecoveryError::Disk(error) => (String::new(), None, error.to_string()),
+        let (message, is_repairable) = (error.problem(), error.is_repairable());
+        let (file, offset) = match error {
+            RecoveryError::Damaged { file, damage } => (file, Some(damage.offset)),
+            RecoveryError::Missing { missing, .. } => (missing.to_string(), None),
+            RecoveryError::WrongOwner { file, .. } => (file, None),
+            RecoveryError::Disk(_) => (String::new(), None),
         };
         DiskProblem { file, offset, message, is_repairable }
     }

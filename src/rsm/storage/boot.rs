@@ -9,7 +9,7 @@ use super::repair::Repair;
 use crate::engine::{EngineError, Label, MemoryEngine};
 use crate::raft::{self, BootError, EntryId, Incoming, Recovery, SnapshotMeta, storage};
 use crate::rsm::bugs::bug;
-use labrpc::persister::RecoveryError;
+use labrpc::persister::{MissingPart, RecoveryError};
 use labrpc::{Env, Event, lock};
 use std::sync::{Arc, Mutex};
 
@@ -31,14 +31,10 @@ impl From<EngineError> for Problem {
 
 impl From<RecoveryError> for Problem {
     fn from(error: RecoveryError) -> Problem {
-        match error {
-            RecoveryError::Damaged { file, damage } => {
-                Problem::Damaged(format!("`{file}` is {damage}"))
-            }
-            RecoveryError::Missing { missing, .. } => {
-                Problem::Damaged(format!("the {missing} is missing, and no engine reaches it"))
-            }
-            error => Problem::Other(error.into()),
+        if error.is_repairable() {
+            Problem::Damaged(error.problem())
+        } else {
+            Problem::Other(error.into())
         }
     }
 }
@@ -73,11 +69,13 @@ pub(super) async fn boot(
         let (read, repair) = (Recovery::read(env, config.clone(), options.clone()), &repair);
         async move { Boot { env, files, recovery: read.await? }.run(repair, has_new_log).await }
     };
-    let booted = attempt(false).await;
-    let Err(BootError::Refused(error)) = &booted else { return booted };
-    let Some(why) = error.lost_log() else { return booted };
-    repair.replace_log(&why, &options).await?;
-    attempt(true).await
+    match attempt(false).await {
+        Err(BootError::Refused(error)) if error.is_lost_log() => {
+            repair.replace_log(&error.problem(), &options).await?;
+            attempt(true).await
+        }
+        booted => booted,
+    }
 }
 
 struct Boot<'a> {
@@ -147,7 +145,7 @@ impl Boot<'_> {
         let last = stored.last();
         // A server applies only durable entries. So the log has lost some, and perhaps a vote.
         let membership = self.recovery.membership_at(last).cloned().ok_or_else(|| {
-            let missing = format!("entry {last} of the log");
+            let missing = MissingPart::Entry(last.index);
             let present = "a state that includes it".into();
             Problem::Other(RecoveryError::Missing { missing, present }.into())
         })?;

@@ -7,7 +7,7 @@ use super::files::{Files, Stored};
 use super::{Storage, transfer_time};
 use crate::engine::{DiskEngine, DiskOptions, EngineError, ReadOnly, TableId};
 use bytes::Bytes;
-use labrpc::persister::{self, RecoveryError, SnapshotId};
+use labrpc::persister;
 use labrpc::{BlockingDisk, DiskError};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -126,11 +126,8 @@ fn verify_file(disk: &BlockingDisk, name: &str, owner: &str) -> Result<Option<u6
         Err(DiskError::NotFound(_)) => return Ok(None),
         content => content.map_err(|error| error.to_string())?,
     };
-    let is_repairable = name.starts_with("log-") || SnapshotId::parse(name).is_some();
-    persister::verify_file(name, &content, owner).map_err(|error| match error {
-        RecoveryError::Damaged { file, damage } if is_repairable => {
-            format!("`{file}` is {damage}; {REPAIR_ADVICE}")
-        }
-        error => error.to_string(),
+    persister::verify_file(name, &content, owner).map_err(|error| match error.is_repairable() {
+        true => format!("{}; {REPAIR_ADVICE}", error.problem()),
+        false => error.to_string(),
     })
 }
