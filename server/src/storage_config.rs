@@ -54,7 +54,7 @@ pub struct StorageConfig {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory: Option<ByteSize>,
     /// The part of that memory for the page cache. The default is a quarter of what exceeds 64 MiB,
-    /// and at least a sixteenth.
+    /// and at least a sixteenth of the memory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cache: Option<ByteSize>,
     /// The size of a write buffer. Twice as much of the log stays for slow followers. The default

@@ -37,8 +37,8 @@ pub const HEADERS_END: usize = HEADERS[1] as usize + HEADER_SIZE;
 const REDB_HEADER: usize = 384;
 /// The version of this layout.
 const FORMAT: u8 = 1;
-/// A commit syncs after this many bytes. One large sync at its end would occupy the device, and the
-/// syncs of the log would wait for it.
+/// A commit to an existing file syncs after this many bytes. One large sync at its end would occupy
+/// the device, and the syncs of the log would wait for it.
 const SYNC_AFTER: u64 = 512 << 10;
 
 /// The offsets of the checksum and of the content of a page.
@@ -95,13 +95,17 @@ struct Inner {
     new_checksums: Mutex<BTreeMap<u64, Checksum>>,
     /// Bytes written since the last sync.
     unsynced: AtomicU64,
+    /// A write syncs first if `unsynced` has reached this.
+    sync_after: u64,
     is_closed: AtomicBool,
     health: Arc<Health>,
 }
 
 impl Pages {
+    /// A new file receives a snapshot. Its commits fill adjacent pages, but `redb` writes them in
+    /// another order. A single sync lets the operating system merge these writes.
     pub fn create(file: Box<dyn BlockingFile>, name: &str, health: Arc<Health>) -> Pages {
-        Pages::with(Header { len: 0, redb: [0; REDB_HEADER] }, file, name, health)
+        Pages::with(Header { len: 0, redb: [0; REDB_HEADER] }, u64::MAX, file, name, health)
     }
 
     /// Opens a file, and restores a torn or damaged copy of its header. Otherwise the next commit
@@ -129,10 +133,16 @@ impl Pages {
                 file.sync()?;
             }
         }
-        Ok(Pages::with(header, file, name, health))
+        Ok(Pages::with(header, SYNC_AFTER, file, name, health))
     }
 
-    fn with(header: Header, file: Box<dyn BlockingFile>, name: &str, health: Arc<Health>) -> Pages {
+    fn with(
+        header: Header,
+        sync_after: u64,
+        file: Box<dyn BlockingFile>,
+        name: &str,
+        health: Arc<Health>,
+    ) -> Pages {
         Pages(Arc::new(Inner {
             file,
             name: name.into(),
@@ -140,6 +150,7 @@ impl Pages {
             header: Mutex::new(header),
             new_checksums: Mutex::default(),
             unsynced: AtomicU64::new(0),
+            sync_after,
             is_closed: AtomicBool::new(false),
             health,
         }))
@@ -236,7 +247,7 @@ impl Inner {
 
     /// A write that adds `cost` bytes to the next sync.
     fn write_at(&self, offset: u64, bytes: &[u8], cost: u64) -> Result<(), EngineError> {
-        if self.unsynced.load(Ordering::Relaxed) >= SYNC_AFTER {
+        if self.unsynced.load(Ordering::Relaxed) >= self.sync_after {
             self.sync_pages()?;
         }
         self.unsynced.fetch_add(cost.max(1), Ordering::Relaxed);

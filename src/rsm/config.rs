@@ -34,11 +34,20 @@ pub struct EngineConfig {
     pub cache_bytes: u64,
     /// With [`EngineKind::Disk`], a checkpoint begins when the changes since the last one take this
     /// much memory. If the last one is still being committed, the server stops applying entries
-    /// until it is done. A server that receives a snapshot commits it in parts of this size.
+    /// until it is done.
     pub buffer_bytes: u64,
     /// The bytes per second at which a server sends snapshots, to all receivers together. `None`:
     /// no limit.
     pub transfer_rate: Option<u64>,
+}
+
+impl EngineConfig {
+    /// A server that receives a snapshot commits it in parts of this size. The new engine has a
+    /// cache of `buffer_bytes`, and the pages of a commit must fit into half of that. Otherwise
+    /// `redb` writes them twice.
+    pub fn snapshot_batch_bytes(&self) -> u64 {
+        self.buffer_bytes / 4
+    }
 }
 
 impl Default for EngineConfig {

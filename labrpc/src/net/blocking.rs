@@ -2,14 +2,17 @@
 
 use super::disk_directory::{check_name, list_files};
 use super::env::NetEnv;
+use super::read_ahead::ReadAhead;
 use crate::blocking::{BlockingBackend, BlockingFile};
 use crate::disk_op::{DiskError, DiskOp};
+use crate::lock;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 impl NetEnv {
@@ -62,10 +65,15 @@ impl BlockingBackend for NetBlockingDisk {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(create).truncate(false);
         let file = self.run(name, |directory| options.open(directory.join(name)))?;
-        // Pages that the kernel reads ahead would only displace useful ones from its cache.
+        // `ReadAhead` replaces the kernel's own read-ahead.
         #[cfg(target_os = "linux")]
         let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::Random);
-        Ok(Box::new(NetFile { disk: self.clone(), name: name.into(), file }))
+        Ok(Box::new(NetFile {
+            disk: self.clone(),
+            name: name.into(),
+            file,
+            ahead: Mutex::default(),
+        }))
     }
 
     fn list(&self) -> Result<Vec<String>, DiskError> {
@@ -98,6 +106,21 @@ struct NetFile {
     disk: NetBlockingDisk,
     name: String,
     file: File,
+    ahead: Mutex<ReadAhead>,
+}
+
+impl NetFile {
+    /// Asks the kernel to read these bytes into its cache, in the background.
+    #[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
+    fn prefetch(&self, bytes: Range<u64>) {
+        #[cfg(target_os = "linux")]
+        let _ = rustix::fs::fadvise(
+            &self.file,
+            bytes.start,
+            std::num::NonZero::new(bytes.end - bytes.start),
+            rustix::fs::Advice::WillNeed,
+        );
+    }
 }
 
 impl BlockingFile for NetFile {
@@ -107,6 +130,8 @@ impl BlockingFile for NetFile {
 
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> Result<bool, DiskError> {
         self.disk.0.disk.counts.reads.fetch_add(1, Ordering::Relaxed);
+        let next = lock(&self.ahead).after_read(offset, buffer.len());
+        next.into_iter().for_each(|bytes| self.prefetch(bytes));
         self.disk.run(&self.name, |_| match self.file.read_exact_at(buffer, offset) {
             Err(why) if why.kind() == ErrorKind::UnexpectedEof => Ok(false),
             read => read.map(|()| true),

@@ -77,6 +77,7 @@ mod message_counts;
 mod peer;
 mod queue;
 mod rate_limiter;
+mod read_ahead;
 mod router;
 pub mod tls;
 

@@ -203,7 +203,7 @@ impl Files {
         let (EntryId { term, index }, loaded) = (receiving.last, receiving.loader.loaded());
         if chunk.done {
             receiving.loader.check_end()?;
-        } else if loaded - receiving.committed < self.config.engine.buffer_bytes / 2 {
+        } else if loaded - receiving.committed < self.config.engine.snapshot_batch_bytes() {
             return Ok(None);
         }
         let label = Label { index, term, received: (!chunk.done).then_some(loaded) };

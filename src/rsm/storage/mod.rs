@@ -59,6 +59,8 @@ struct KeptCheckpoints {
     delivered: VecDeque<Arc<Stored>>,
     /// The rate limit allows the next chunk at this time.
     next_chunk_at: Time,
+    /// The jobs of the latest chunks from a leader.
+    arriving: VecDeque<BoxFuture<'static, ()>>,
 }
 
 impl Storage {
@@ -196,13 +198,20 @@ impl SnapshotStore for Storage {
     /// The storage has kept the checkpoint when it committed it.
     fn offer(&mut self, _: Index, _: Bytes) {}
 
+    /// The chunks for the next commit may queue up, so that the leader reads while this server
+    /// writes.
     fn receive(&mut self, chunk: ReceivedChunk) -> Option<BoxFuture<'static, ()>> {
+        let window = self.config.engine.snapshot_batch_bytes() / chunk.data.len().max(1) as u64;
         let shared = self.shared.clone();
-        Some(self.run(move |files| {
+        let job = self.run(move |files| {
             let complete = files.receive(&chunk).inspect_err(|error| files.make_room(error))?;
             complete.into_iter().for_each(|stored| drop(keep(&shared, stored)));
             Ok(())
-        }))
+        });
+        let arriving = &mut lock(&self.shared).arriving;
+        arriving.push_back(job);
+        // Jobs run in order, so it is enough to wait for the last one outside the window.
+        arriving.drain(..arriving.len().saturating_sub(window as usize)).next_back()
     }
 
     fn persist(&mut self, write: &SnapshotWrite, needed: &[EntryId]) -> PersistSteps {
