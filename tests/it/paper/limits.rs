@@ -78,6 +78,22 @@ fn a_leader_accepts_at_most_max_uncommitted_commands() {
     assert_eq!(server.proposals(), [Ok(1), Err(ProposeError::Busy), Ok(2)]);
 }
 
+/// Committed entries count too: the log must keep them until the service has applied them.
+#[test]
+fn a_leader_accepts_no_command_while_its_backlog_exceeds_max_backlog_bytes() {
+    let mut server = one_of(1).with(|config| config.max_backlog_bytes = 15_000).start(None);
+    server.slow_service = true;
+    server.lead();
+    let propose = |server: &mut TestServer| server.propose_command(Bytes::from(vec![0; 10_000]));
+    for _ in 0..3 {
+        propose(&mut server);
+    }
+    assert_eq!(server.commit(), 2);
+    server.apply();
+    propose(&mut server);
+    assert_eq!(server.proposals(), [Ok(1), Ok(2), Err(ProposeError::Busy), Ok(3)]);
+}
+
 /// Otherwise the service would wake the driver after every entry.
 #[test]
 fn a_server_waits_for_its_service_only_if_the_service_is_full_or_a_read_needs_it() {
