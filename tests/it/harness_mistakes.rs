@@ -214,7 +214,8 @@ fn damage_before_an_unsynced_write_is_not_mistaken_for_a_torn_write() {
             on_timeout: OnTimeout::Violation,
         });
         let (who, file) = (victim.clone(), "log-".into());
-        plan.act(Action::Corrupt { who, file, offset: 1_500 }).restart(victim.clone());
+        plan.act(Action::Corrupt { who, file, offset: 1_500, safely: false })
+            .restart(victim.clone());
         plan.then(Step::ExpectRecoveryRefused(victim));
         plan.final_phase = FinalPhase { converge: false, ..FinalPhase::default() };
         passes(&plan);
@@ -230,7 +231,12 @@ fn a_corrupted_disk_that_is_replaced_is_tested_again() {
     let mut plan = Plan::new("custom", 1, 3);
     plan.agree(Selector::All).sleep(SimDuration::millis(50));
     plan.take_image(victims.clone(), "intact").crash(victims.clone());
-    plan.act(Action::Corrupt { who: victims.clone(), file: "log-".into(), offset: 20 });
+    plan.act(Action::Corrupt {
+        who: victims.clone(),
+        file: "log-".into(),
+        offset: 20,
+        safely: false,
+    });
     plan.roll_back(victims, "intact");
     assert_eq!(passes(&plan).unreached, [""; 0]);
 }

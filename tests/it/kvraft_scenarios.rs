@@ -4,6 +4,7 @@
 
 use labrpc::sim::SimDuration;
 use shardlab::suites::kvraft;
+use sim::oracle::Mark;
 use sim::plan::{Action, Knobs, KvOp, Step};
 use sim::runner::Record;
 use sim::scenario::Origin;
@@ -33,6 +34,20 @@ fn the_course_scenarios_pass() {
 #[test]
 fn the_extended_scenarios_pass() {
     all_pass(Origin::Extended);
+}
+
+/// These scenarios would also pass if their damage went unnoticed and did no harm.
+#[test]
+fn the_scenarios_with_damaged_logs_lead_to_a_repair() {
+    let suite = kvraft();
+    for name in ["kv-damaged-log", "kv-truncated-log"] {
+        for seed in 0..SEEDS {
+            let plan = suite.plan(suite.scenario(name).expect("the suite has it"), seed, None);
+            let report = sim::testing::execute_plan(&suite.system, &plan, Record::Nothing);
+            let counts = [Mark::LogLost, Mark::Repaired].map(|mark| report.marks[mark as usize]);
+            assert_eq!(counts, [1, 1], "{name}, seed {seed}");
+        }
+    }
 }
 
 #[test]

@@ -6,20 +6,24 @@ use sim::runner::Record;
 use sim::scenario::{Origin, Suite};
 use sim::testing::execute_plan;
 
-/// Executes the first plans of a suite's swarm that have sampled `choice`. At most `runs` of them
-/// must together reach all marks.
-fn assert_reached(suite: &Suite, choice: &str, runs: usize, marks: &[Mark]) {
+/// The plans of a suite's swarm that have sampled `choice`.
+fn plans_with(suite: &Suite, choice: &str, bug: Option<&str>) -> impl Iterator<Item = Plan> {
     let swarm = suite.scenarios.iter().find(|scenario| scenario.origin == Origin::Swarm);
     let swarm = swarm.expect("each suite has a swarm scenario");
-    let has_choice = |plan: &Plan| plan.sampled.iter().any(|sampled| sampled.contains(choice));
-    let plans = (0..1_000).map(|seed| suite.plan(swarm, seed, None)).filter(has_choice);
+    let has_choice = move |plan: &Plan| plan.sampled.iter().any(|sampled| sampled.contains(choice));
+    (0..1_000).map(move |seed| suite.plan(swarm, seed, bug)).filter(has_choice)
+}
+
+/// Executes the first plans that have sampled `choice`. At most `runs` of them must together reach
+/// all marks.
+fn assert_reached(suite: &Suite, choice: &str, runs: usize, marks: &[Mark]) {
     let mut missing = marks.to_vec();
-    for plan in plans.take(runs) {
+    for plan in plans_with(suite, choice, None).take(runs) {
         let report = execute_plan(&suite.system, &plan, Record::Nothing);
-        assert_eq!(report.violation(), None, "{}, seed {}", swarm.name, plan.seed);
+        assert_eq!(report.violation(), None, "{}, seed {}", suite.name, plan.seed);
         missing.retain(|mark| report.marks[*mark as usize] == 0);
     }
-    assert!(missing.is_empty(), "{}: no run with `{choice}` reaches {missing:?}", swarm.name);
+    assert!(missing.is_empty(), "{}: no run with `{choice}` reaches {missing:?}", suite.name);
 }
 
 #[test]
@@ -42,6 +46,29 @@ fn the_swarm_of_every_suite_loses_durable_data() {
     for suite in shardlab::suites::all() {
         assert_reached(&suite, "the end of their logs", 5, &[Mark::LostEntriesReported]);
         assert_reached(&suite, "an old or empty disk", 5, &[Mark::OutdatedServerRefused]);
+    }
+}
+
+#[test]
+fn the_swarms_of_the_stores_repair_damaged_logs() {
+    for suite in [shardlab::suites::kvraft(), shardlab::suites::shardkv()] {
+        assert_reached(&suite, "damage to the log", 3, &[Mark::LogLost, Mark::Repaired]);
+    }
+}
+
+#[cfg(feature = "zoo")]
+#[test]
+fn the_swarm_detects_the_bugs_that_need_a_damaged_log_or_a_larger_state() {
+    let suite = shardlab::suites::kvraft();
+    for (choice, bug, check) in [
+        ("damage to the log", "repair-without-barrier", "leader-completeness"),
+        ("larger values", "partial-snapshot-kept", "snapshot-matches-log"),
+    ] {
+        let is_detected = plans_with(&suite, choice, Some(bug)).any(|plan| {
+            let report = execute_plan(&suite.system, &plan, Record::Nothing);
+            report.violation().is_some_and(|violation| violation.check == check)
+        });
+        assert!(is_detected, "no run with `{choice}` detects {bug}");
     }
 }
 

@@ -108,6 +108,8 @@ marks! {
     LeaseUnderMaximalDrift = "a leader read under its lease while another server's clock ran at \
                               least 1.5 times as fast",
     LostEntriesReported = "a leader learned that a follower had lost acknowledged entries",
+    LogLost = "a server gave up its damaged log, and asked its group for a copy",
+    Repaired = "a server started with a copy from its group instead of its damaged files",
     KeyExpired = "a key expired",
     KeyExpiredAfterMove = "a key expired after its shard had moved",
     TickAfterRemoval = "a tick followed the removal of the last time to live",

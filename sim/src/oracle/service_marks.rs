@@ -69,6 +69,16 @@ impl ServiceMarks {
         self.hit(Mark::DamagedVoterRemoved);
     }
 
+    /// Records that a starting server has given up its log.
+    pub fn log_lost(&mut self) {
+        self.hit(Mark::LogLost);
+    }
+
+    /// Records that a starting server has replaced damaged files.
+    pub fn repaired(&mut self) {
+        self.hit(Mark::Repaired);
+    }
+
     /// Counts the marks that the reply to an operation reaches.
     pub fn completed(&mut self, client: u32, call: &Call, answer: &ClerkReply) {
         if matches!(answer.reply, Reply::Txn(TxnReply::Aborted)) {

@@ -135,8 +135,9 @@ pub enum Action {
         classes: Vec<MessageClass>,
     },
     /// Make all writes of a server that is down durable, and then flip a bit in one of its files.
-    /// If the server can detect the damage, it must refuse to start. Damage to the last write of a
-    /// log looks like a torn write. So the server starts, but has forgotten the damaged data.
+    /// If the server can detect the damage, it must repair the file or refuse to start. Damage to
+    /// the last write of a log looks like a torn write. So the server starts, but has forgotten the
+    /// damaged data.
     Corrupt {
         /// The servers whose files are damaged. Running servers are skipped.
         who: Selector,
@@ -144,6 +145,11 @@ pub enum Action {
         file: String,
         /// Offset of the damaged byte.
         offset: u64,
+        /// Skip a server unless its files are intact, its log is committed, and the others are a
+        /// majority of its group. Use this only for damage that the server can detect. A system
+        /// with engines must then repair a damaged log by the end of the run.
+        #[serde(default)]
+        safely: bool,
     },
     /// Replace the network model.
     Net(NetConditions),

@@ -175,7 +175,9 @@ impl PlanRunner {
                     })
                 })
             }
-            Action::Corrupt { who, file, offset } => self.corrupt(who, file, *offset),
+            Action::Corrupt { who, file, offset, safely } => {
+                self.corrupt(who, file, *offset, *safely)
+            }
             Action::TruncateLog { who, records, safely } => {
                 self.truncate_log(who, *records, *safely)
             }
@@ -320,13 +322,24 @@ impl PlanRunner {
         });
     }
 
-    fn corrupt(&mut self, who: &Selector, file: &str, offset: u64) {
+    fn corrupt(&mut self, who: &Selector, file: &str, offset: u64, safely: bool) {
         let nodes = self.resolve_and_log(who).minus(self.up());
         if nodes.is_empty() {
             return self
                 .report_unreached(format!("no disk corrupted: no server of `{who}` is down"));
         }
         for node in nodes.iter() {
+            if safely && !(self.undamaged_servers().contains(node) && self.can_be_spared(node)) {
+                self.report_unreached(format!(
+                    "disk of {node} not corrupted: its group may need it"
+                ));
+                continue;
+            }
+            let is_repairable =
+                safely && file.starts_with("log") && self.shared.system.capabilities().engines;
+            self.lab.with_observer(|monitor: &mut Monitor| {
+                monitor.disk_faults().set_repairable(node, is_repairable);
+            });
             self.lab.execute(SimCommand::Corrupt { node, file: file.into(), offset });
         }
     }

@@ -57,7 +57,7 @@ impl PlanRunner {
     /// others only need to be a majority. But a leader may still receive an acknowledgement that
     /// the server sent before the loss. If all entries on the lost disk are committed, no later
     /// commit depends on such an acknowledgement.
-    fn can_be_spared(&self, node: NodeId) -> bool {
+    pub fn can_be_spared(&self, node: NodeId) -> bool {
         let others = self.undamaged_servers().minus(node.into());
         self.with_ghost_state(node, |known| {
             let is_committed = known.server(node).durable.log.last() <= known.commit_index();

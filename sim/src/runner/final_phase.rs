@@ -4,10 +4,11 @@
 //!    must elect a leader and commit a command. A fully connected majority can always do so: all of
 //!    its servers may vote for the one with the most up-to-date log (§5.4.1).
 //! 2. **Converge.** All clients stop, and all faults end except changed clock rates. Servers stay
-//!    down only if their disk is corrupted, or if a peer refuses them because their disk is
-//!    outdated. A membership change that the plan requested must complete. Then the running members
-//!    of each group must reach the same state without the help of a new command. All replica groups
-//!    must adopt the latest configuration, and all shards must reach their owners.
+//!    down only if their disk is corrupted and they need not repair it, or if a peer refuses them
+//!    because their disk is outdated. A membership change that the plan requested must complete.
+//!    Then the running members of each group must reach the same state without the help of a new
+//!    command. All replica groups must adopt the latest configuration, and all shards must reach
+//!    their owners.
 //! 3. **Verify.** The same servers must commit and apply a new command. Then the keys with a short
 //!    time to live must expire.
 //!
@@ -111,16 +112,27 @@ impl PlanRunner {
         is_majority
     }
 
-    /// Returns all servers except those with corrupted or outdated disks, which stay down.
+    /// Returns all servers except those with corrupted or outdated disks.
     pub fn undamaged_servers(&self) -> NodeSet {
         let corrupted =
             self.lab.with_observer(|monitor: &mut Monitor| monitor.disk_faults().corrupted());
         self.all().minus(corrupted).minus(self.outdated_servers())
     }
 
-    /// The healthy members of each group. A set may be empty.
+    /// The servers that must still repair their logs. That needs a majority of undamaged servers.
+    fn unrepaired_servers(&self) -> NodeSet {
+        let undamaged = self.undamaged_servers();
+        let has_help = |node: &NodeId| {
+            self.with_ghost_state(*node, |known| known.configuration().has_majority(undamaged))
+        };
+        let unrepaired =
+            self.lab.with_observer(|monitor: &mut Monitor| monitor.disk_faults().unrepaired());
+        unrepaired.minus(self.outdated_servers()).iter().filter(has_help).collect()
+    }
+
+    /// The members of each group that must work in the end. A set may be empty.
     fn healthy_members(&self) -> Vec<NodeSet> {
-        let healthy = self.undamaged_servers();
+        let healthy = self.undamaged_servers().or(self.unrepaired_servers());
         self.by_group(self.all())
             .into_iter()
             .map(|group| self.members(group).and(healthy))
@@ -185,8 +197,12 @@ impl PlanRunner {
     fn heal_all(&mut self) {
         self.remove_rules();
         self.heal();
-        let healthy = self.undamaged_servers();
-        self.restore_servers(healthy);
+        // A repair that has waited for its group until now may be about to give up.
+        let unrepaired = self.unrepaired_servers();
+        for node in unrepaired.and(self.up()).iter() {
+            self.lab.execute(SimCommand::Crash { node, power: false });
+        }
+        self.restore_servers(self.undamaged_servers().or(unrepaired));
     }
 
     /// Rules are faults too. The messages that they hold back are lost.

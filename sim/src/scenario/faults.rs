@@ -107,10 +107,64 @@ pub(super) fn lose_disk(builder: &PlanBuilder, plan: &mut Plan) {
         then(rng.in_range(0..=300_000), change.clone());
         then(rng.in_range(0..=100_000), Action::Restart(who()));
     }
+    leave_out_of_core(plan, &victim);
+}
+
+/// A server that may never come back must not be among those that have to make progress.
+fn leave_out_of_core(plan: &mut Plan, victim: &Selector) {
     if plan.final_phase.core.is_some() {
-        let others = |group| Selector::Group(group).and(who().not()).any(plan.majority());
+        let others = |group| Selector::Group(group).and(victim.clone().not()).any(plan.majority());
         plan.final_phase.core = (1..=plan.groups).map(others).reduce(Selector::or);
     }
+}
+
+/// Whether a plan removes durable data. A second loss could take the copies that made the first one
+/// safe.
+fn loses_data(plan: &Plan) -> bool {
+    let loses =
+        |action: &Action| matches!(action, Action::TakeImage { .. } | Action::TruncateLog { .. });
+    plan.faults.iter().any(|fault| loses(&fault.action))
+}
+
+/// For 5 % of the seeds, the log of one server is damaged several times. The faults aim at entries
+/// that only a bare majority stores, and cut off the rest of that majority when the server returns.
+/// The runner skips the damage unless the group can spare the server. Nothing is added if the
+/// membership changes, or if the system has no engines and therefore cannot repair a log.
+pub(super) fn damage_logs(builder: &PlanBuilder, plan: &mut Plan) {
+    let mut rng = builder.separate_rng("damaged logs");
+    if !rng.chance(50_000)
+        || !builder.abilities.engines
+        || plan.voters.is_some()
+        || loses_data(plan)
+    {
+        return;
+    }
+    let group = rng.in_range(1..=u64::from(plan.groups)) as u32;
+    let victim = Selector::s(group * plan.servers);
+    plan.sampled.push(format!("faults: damage to the log of {victim}"));
+    let others = Selector::Group(group).and(victim.clone().not());
+    let minority = others.clone().and(Selector::Leader.not()).any(plan.servers - plan.majority());
+    let behind = || Selector::bound("behind");
+    let ahead = || others.clone().and(behind().not());
+    let mut at = 0;
+    let mut then = |after: u64, action: Action| {
+        at += after;
+        plan.faults.push(Fault { at: SimDuration::micros(at), action });
+    };
+    for _ in 0..3 {
+        let choose = Action::Bind { name: "behind".into(), who: minority.clone() };
+        then(rng.in_range(1_000_000..=2_500_000), choose);
+        then(0, Action::DisconnectFromServers(behind()));
+        then(rng.in_range(0..=1_000_000), Action::Crash { who: victim.clone(), power: true });
+        // The first bytes of a log are sealed, so the damage never looks like a torn write.
+        let (who, file, offset) = (victim.clone(), "log-".into(), rng.below(40));
+        then(rng.in_range(0..=100_000), Action::Corrupt { who, file, offset, safely: true });
+        then(0, Action::Connect(behind()));
+        then(0, Action::DisconnectFromServers(ahead()));
+        then(rng.in_range(0..=100_000), Action::Restart(victim.clone()));
+        then(rng.in_range(0..=3_000_000), Action::Connect(ahead()));
+    }
+    leave_out_of_core(plan, &victim);
 }
 
 /// For 10 % of the seeds, followers restart without the last entries that they have acknowledged.
@@ -118,10 +172,10 @@ pub(super) fn lose_disk(builder: &PlanBuilder, plan: &mut Plan) {
 /// membership changes, or if the system does not repair logs.
 pub(super) fn truncate_logs(builder: &PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("truncated logs");
-    // A second loss could take the copies that made the first one safe.
-    let loses_disk =
-        plan.faults.iter().any(|fault| matches!(fault.action, Action::TakeImage { .. }));
-    if !rng.chance(100_000) || !builder.abilities.log_repair || plan.voters.is_some() || loses_disk
+    if !rng.chance(100_000)
+        || !builder.abilities.log_repair
+        || plan.voters.is_some()
+        || loses_data(plan)
     {
         return;
     }

@@ -238,6 +238,7 @@ impl Suite {
         if scenario.origin == Origin::Swarm {
             faults::lose_disk(&builder, &mut plan);
             faults::truncate_logs(&builder, &mut plan);
+            faults::damage_logs(&builder, &mut plan);
         }
         plan.suite = self.name.into();
         plan.bug = bug.map(String::from);

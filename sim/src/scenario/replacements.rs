@@ -169,7 +169,7 @@ impl<'a> Replacements<'a> {
         let lost = self.bind(at, who);
         self.push(at, Action::Crash { who: lost.clone(), power: true });
         let (file, offset) = (IDENTITY.into(), self.rng.below(16));
-        self.push(at + 1_000, Action::Corrupt { who: lost.clone(), file, offset });
+        self.push(at + 1_000, Action::Corrupt { who: lost.clone(), file, offset, safely: false });
         self.push(at + 2_000, Action::Restart(lost.clone()));
         self.servers = self.among(lost.not());
         self.set_desired_voters(at + 3_000, Selector::None);

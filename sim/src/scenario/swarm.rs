@@ -9,6 +9,7 @@
 
 use super::builder::PlanBuilder;
 use super::dsl::idle_client;
+use super::kv::large_state::add_large_state;
 use super::kv::load::{Load, Mix};
 use super::kv::transaction_load::{add_long_clock_jumps, add_transactions};
 use super::nemesis::{self, AppliesTo, Nemesis};
@@ -221,6 +222,9 @@ fn choose_engines(builder: &PlanBuilder, plan: &mut Plan) {
     let Knobs { engines, cache_bytes, chunk, .. } = *knobs;
     let engines = if engines == Engines::Disk { "disk" } else { "memory and disk, in turns" };
     summarize(plan, format!("engines: {engines}; cache of {cache_bytes} bytes, chunks of {chunk}"));
+    if rng.chance(500_000) {
+        add_large_state(rng, plan, FAULT_DURATION);
+    }
 }
 
 fn summarize(plan: &mut Plan, what: String) {

@@ -28,7 +28,7 @@ fn loses_data(plan: &Plan) -> bool {
     each_action(&mut plan.clone(), &mut |act| {
         is_lost |= match act {
             // A server with a damaged identity file refuses to start, so it cannot break a promise.
-            Action::Corrupt { file, .. } => *file != "identity",
+            Action::Corrupt { file, safely, .. } => *file != "identity" && !*safely,
             Action::TruncateLog { safely, .. }
             | Action::RollBack { safely, .. }
             | Action::Wipe { safely, .. } => !*safely,
@@ -127,7 +127,12 @@ mod tests {
     fn the_guard_ends_when_no_fault_is_left_that_loses_data() {
         let corrupt = |file: &str| {
             let mut plan = Plan::new("x", 1, 3);
-            plan.act(Action::Corrupt { who: Selector::s(1), file: file.into(), offset: 0 });
+            plan.act(Action::Corrupt {
+                who: Selector::s(1),
+                file: file.into(),
+                offset: 0,
+                safely: false,
+            });
             plan
         };
         let (lost, refused) = (corrupt("log-"), corrupt("identity"));

@@ -7,6 +7,8 @@ use labrpc::sim::NodeSet;
 #[derive(Default)]
 pub struct DiskFaults {
     corrupted: NodeSet,
+    /// Servers that must recover from the damage to their disks, with the help of their group.
+    repairable: NodeSet,
     /// Disks that may return errors now.
     failing: NodeSet,
     /// Disks that may have returned errors since their server last started.
@@ -25,6 +27,18 @@ impl DiskFaults {
 
     pub fn corrupted(&self) -> NodeSet {
         self.corrupted
+    }
+
+    /// Records whether a server must repair the damage that the plan is about to cause.
+    pub fn set_repairable(&mut self, node: NodeId, is_repairable: bool) {
+        let node = NodeSet::from(node);
+        self.repairable =
+            if is_repairable { self.repairable.or(node) } else { self.repairable.minus(node) };
+    }
+
+    /// The servers that must repair their disks, and have not reported that yet.
+    pub fn unrepaired(&self) -> NodeSet {
+        self.corrupted.and(self.repairable)
     }
 
     /// Operations on these disks may fail from now on.

@@ -335,6 +335,7 @@ impl Monitor {
             let detail = format!("{node} gives up its log, but nothing has damaged its disk");
             self.violate(recovery_violation(detail, stamp));
         }
+        self.marks.log_lost();
         self.learn_of(stamp, node, &Fact::DataLost { node, left: &[] });
     }
 
@@ -358,6 +359,7 @@ impl Monitor {
                 format!("the disk of {node} held {before}; after a repair it holds {after}");
             self.violate(recovery_violation(detail, stamp));
         }
+        self.marks.repaired();
         self.booting(stamp, node, view);
     }
 

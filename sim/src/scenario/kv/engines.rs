@@ -69,6 +69,12 @@ pub const SCENARIOS: &[Scenario] = &[
     )
     .requires(ENGINES),
     Scenario::extended(
+        "kv-truncated-log",
+        "A log loses entries that the engine has applied; its server must notice, and get a new copy.",
+        truncated_log,
+    )
+    .requires(ENGINES),
+    Scenario::extended(
         "kv-damaged-logs-under-load",
         "Logs are damaged in turn, amid elections and power failures; each server must rejoin by itself.",
         damaged_logs,
@@ -233,7 +239,7 @@ fn damaged_state(builder: &mut PlanBuilder) -> Plan {
     };
     for block in blocks {
         let offset = block * 4_096 + builder.rng.below(100);
-        plan.act(Action::Corrupt { who: s(3), file: file.into(), offset });
+        plan.act(Action::Corrupt { who: s(3), file: file.into(), offset, safely: false });
     }
     // The server stops when it meets the damage, at the latest when it changes all keys.
     plan.restart(s(3)).sleep_millis(500);
@@ -250,7 +256,7 @@ fn damage_log(builder: &mut PlanBuilder, plan: &mut Plan, server: u32) {
     let offset = builder.rng.below(40);
     // An acknowledgement that is still in flight would commit an entry that has only one copy left.
     plan.power_off(s(server)).sleep_millis(50);
-    plan.act(Action::Corrupt { who: s(server), file: "log-".into(), offset });
+    plan.act(Action::Corrupt { who: s(server), file: "log-".into(), offset, safely: false });
 }
 
 fn damaged_log(builder: &mut PlanBuilder) -> Plan {
@@ -265,6 +271,28 @@ fn damaged_log(builder: &mut PlanBuilder) -> Plan {
     plan.expect_soon(Condition::CaughtUp(s(3)), 10_000);
     // S3 must be a full member again.
     plan.crash(s(1)).invoke(1, get("k")).await_done(1).expect_failures(0);
+    plan
+}
+
+fn truncated_log(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = cluster_with_elections(builder);
+    // S3 stops right after its first checkpoint, which covers nearly all of its log.
+    plan.act(Action::CrashAt {
+        who: s(3),
+        effect: Effect::Emit,
+        on: "compacted".into(),
+        nth: 1,
+        edge: CrashTiming::Before,
+        power: true,
+        back_after: None,
+    });
+    for nth in 0..KEYS {
+        plan.invoke(1, put(&key(nth), "value")).await_done(1).sleep_millis(50);
+    }
+    let records = builder.rng.in_range(2..=4) as u32;
+    plan.act(Action::TruncateLog { who: s(3), records, safely: false }).restart(s(3));
+    plan.expect_soon(Condition::CaughtUp(s(3)), 10_000);
+    plan.crash(s(1)).invoke(1, get(&key(0))).await_done(1).expect_failures(0);
     plan
 }
 

@@ -7,6 +7,7 @@ mod efficiency;
 mod engines;
 mod extended;
 mod follower_reads;
+pub(super) mod large_state;
 pub(super) mod limits;
 pub(super) mod load;
 mod targeted;

@@ -256,7 +256,7 @@ fn damaged_log(builder: &mut PlanBuilder) -> Plan {
     plan.act(Action::Crash { who: victim.clone(), power: true })
         .agree_among(2, victim.clone().not());
     let offset = builder.rng.in_range(0..=250);
-    plan.act(Action::Corrupt { who: victim.clone(), file: "log-".into(), offset })
+    plan.act(Action::Corrupt { who: victim.clone(), file: "log-".into(), offset, safely: false })
         .restart(victim.clone());
     plan.then(Step::ExpectRecoveryRefused(victim.clone())).agree_among(2, victim.not());
     plan.final_phase = FinalPhase { converge: false, serve: true, ..FinalPhase::default() };
@@ -269,7 +269,7 @@ fn damaged_last_write(builder: &mut PlanBuilder) -> Plan {
     // The last entry is much larger than the rest of the log, so it contains the damaged byte.
     plan.elect(1).agree_many(3, 16, Selector::All).agree_many(1, 2_000, Selector::All);
     plan.sleep(SETTLE).crash(s(2));
-    plan.act(Action::Corrupt { who: s(2), file: "log-".into(), offset: 1_500 });
+    plan.act(Action::Corrupt { who: s(2), file: "log-".into(), offset: 1_500, safely: false });
     plan.boot(s(2)).agree(Selector::All);
     plan
 }

@@ -177,7 +177,8 @@ fn flip_before_last_write(builder: &mut PlanBuilder) -> Plan {
     let mut plan = controlled_cluster(builder, 3);
     plan.elect(1).agree_many(5, 60, Selector::All).sleep(SETTLE).power_off(s(3));
     // The log has more than 500 bytes. Only damage to its last entry looks like a torn write.
-    plan.act(Action::Corrupt { who: s(3), file: "log-".into(), offset: 200 }).restart(s(3));
+    plan.act(Action::Corrupt { who: s(3), file: "log-".into(), offset: 200, safely: false })
+        .restart(s(3));
     plan.then(Step::ExpectRecoveryRefused(s(3))).agree_among(2, servers([1, 2]));
     plan.final_phase.converge = false;
     plan
