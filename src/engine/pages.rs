@@ -10,6 +10,9 @@
 //! A page and its checksum are separate writes. A crash between them is harmless: `redb` never
 //! overwrites a page of a committed state. It overwrites only its header. That is why the header
 //! has two copies, which are written one after the other, and only when the pages are durable.
+//!
+//! Any thread may write: when a reader needs room in the cache, `redb` lets it write out pages of
+//! the running commit.
 
 use super::EngineError;
 use super::view::Health;
@@ -19,7 +22,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 const BLOCK: u64 = 4 << 10;
@@ -88,17 +91,22 @@ struct Inner {
     name: String,
     /// The header as `redb` sees it.
     header: Mutex<Header>,
-    /// The header in the file.
-    durable_header: Mutex<Header>,
+    /// Locked during each write and each sync, so that a sync covers every earlier write.
+    writer: Mutex<WriteState>,
     /// The checksums of the pages that were written since the last commit. They wait for its end,
     /// because otherwise each sync would write the same blocks of checksums again.
     new_checksums: Mutex<BTreeMap<u64, Checksum>>,
-    /// Bytes written since the last sync.
-    unsynced: AtomicU64,
-    /// A write syncs first if `unsynced` has reached this.
+    /// A write syncs first if this many bytes are not synced.
     sync_after: u64,
     is_closed: AtomicBool,
     health: Arc<Health>,
+}
+
+struct WriteState {
+    /// The header in the file.
+    durable_header: Header,
+    /// Bytes written since the last sync.
+    unsynced: u64,
 }
 
 impl Pages {
@@ -146,10 +154,9 @@ impl Pages {
         Pages(Arc::new(Inner {
             file,
             name: name.into(),
-            durable_header: Mutex::new(header.clone()),
+            writer: Mutex::new(WriteState { durable_header: header.clone(), unsynced: 0 }),
             header: Mutex::new(header),
             new_checksums: Mutex::default(),
-            unsynced: AtomicU64::new(0),
             sync_after,
             is_closed: AtomicBool::new(false),
             health,
@@ -198,6 +205,10 @@ impl Pages {
 
     fn read_run(&self, first: u64, content: &mut [u8]) -> Result<(), EngineError> {
         let ((checksums_at, content_at), file) = (locate(first), &self.0.file);
+        // Before the file is read: a checksum that is not new now is already in the file.
+        let pages = first..first + content.len() as u64 / BLOCK;
+        let new: BTreeMap<u64, Checksum> =
+            lock(&self.0.new_checksums).range(pages).map(|(page, sum)| (*page, *sum)).collect();
         let mut checksums = vec![0; content.len() / GROUP as usize];
         for (offset, buffer) in [(checksums_at, &mut checksums[..]), (content_at, &mut *content)] {
             let problem = match file.read_at(offset, buffer) {
@@ -211,9 +222,7 @@ impl Pages {
         }
         let blocks = content.chunks(BLOCK as usize).zip(checksums.chunks(CHECKSUM as usize));
         for (page, (content, expected)) in (first..).zip(blocks) {
-            let found = checksum(page, content);
-            let new = lock(&self.0.new_checksums).get(&page).copied();
-            if found != new.as_ref().map_or(expected, |new| &new[..]) {
+            if checksum(page, content) != new.get(&page).map_or(expected, |new| &new[..]) {
                 let (_, at) = locate(page);
                 return Err(self.damaged(format!("the page at offset {at} has a wrong checksum")));
             }
@@ -224,21 +233,22 @@ impl Pages {
 
 impl Inner {
     fn write_run(&self, first: u64, content: &[u8]) -> Result<(), EngineError> {
+        let writer = &mut *lock(&self.writer);
         for (page, block) in (first..).zip(content.chunks(BLOCK as usize)) {
             lock(&self.new_checksums).insert(page, checksum(page, block));
         }
-        self.write_at(locate(first).1, content, content.len() as u64)
+        self.write_at(writer, locate(first).1, content, content.len() as u64)
     }
 
-    fn write_checksums(&self) -> Result<(), EngineError> {
-        // Readers must not wait for these writes, and only one commit runs at a time.
+    fn write_checksums(&self, writer: &mut WriteState) -> Result<(), EngineError> {
+        // Reads must not wait for these writes.
         let new = Vec::from_iter(lock(&self.new_checksums).clone());
         for group in new.chunk_by(|(a, _), (b, _)| a / GROUP == b / GROUP) {
             // The device writes the block once, however many parts of it change.
             let mut cost = BLOCK;
             for run in group.chunk_by(|(a, _), (b, _)| a + 1 == *b) {
                 let bytes: Vec<u8> = run.iter().flat_map(|(_, checksum)| *checksum).collect();
-                self.write_at(locate(run[0].0).0, &bytes, std::mem::take(&mut cost))?;
+                self.write_at(writer, locate(run[0].0).0, &bytes, std::mem::take(&mut cost))?;
             }
         }
         lock(&self.new_checksums).clear();
@@ -246,33 +256,40 @@ impl Inner {
     }
 
     /// A write that adds `cost` bytes to the next sync.
-    fn write_at(&self, offset: u64, bytes: &[u8], cost: u64) -> Result<(), EngineError> {
-        if self.unsynced.load(Ordering::Relaxed) >= self.sync_after {
-            self.sync_pages()?;
+    fn write_at(
+        &self,
+        writer: &mut WriteState,
+        offset: u64,
+        bytes: &[u8],
+        cost: u64,
+    ) -> Result<(), EngineError> {
+        if writer.unsynced >= self.sync_after {
+            self.sync_pages(writer)?;
         }
-        self.unsynced.fetch_add(cost.max(1), Ordering::Relaxed);
+        writer.unsynced += cost.max(1);
         Ok(self.file.write_at(offset, bytes)?)
     }
 
-    fn sync_pages(&self) -> Result<(), EngineError> {
-        if self.unsynced.swap(0, Ordering::Relaxed) > 0 {
+    fn sync_pages(&self, writer: &mut WriteState) -> Result<(), EngineError> {
+        if std::mem::take(&mut writer.unsynced) > 0 {
             self.file.sync()?;
         }
         Ok(())
     }
 
     fn sync(&self) -> Result<(), EngineError> {
-        self.write_checksums()?;
-        self.sync_pages()?;
-        let (header, mut durable) = (lock(&self.header).clone(), lock(&self.durable_header));
-        if header == *durable {
+        let writer = &mut *lock(&self.writer);
+        self.write_checksums(writer)?;
+        self.sync_pages(writer)?;
+        let header = lock(&self.header).clone();
+        if header == writer.durable_header {
             return Ok(());
         }
         for offset in HEADERS {
             self.file.write_at(offset, &header.encode())?;
             self.file.sync()?;
         }
-        *durable = header;
+        writer.durable_header = header;
         Ok(())
     }
 }

@@ -1,10 +1,12 @@
 //! Both engines against an ordered map, and the disk engine against damage. The laboratory tests
 //! crashes.
 
+use super::pages::Pages;
 use super::stream::{self, Encoder, Loader};
 use super::*;
 use bytes::Bytes;
 use labrpc::{BlockingFile, DiskError, Index, Rng, lock};
+use redb::StorageBackend;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::{Arc, Mutex};
@@ -219,4 +221,66 @@ fn no_truncation_causes_a_panic_or_a_wrong_value() {
     let expected = (last.label, last.head, rows(&last.view));
     let noticed = (0..content.len()).filter(|len| is_noticed(content[..*len].to_vec(), &expected));
     assert!(noticed.count() > 12 * 500);
+}
+
+type Hook = Arc<Mutex<Option<Box<dyn FnOnce() + Send>>>>;
+
+/// A file that runs a hook once, right after its next read or write.
+struct Hooked(File, Hook);
+
+impl Hooked {
+    fn pages() -> (Pages, Hook) {
+        let hook = Hook::default();
+        let file = Box::new(Hooked(File::default(), hook.clone()));
+        (Pages::create(file, "state", Arc::default()), hook)
+    }
+
+    fn run_hook(&self) {
+        let hook = lock(&self.1).take();
+        hook.into_iter().for_each(|hook| hook());
+    }
+}
+
+impl BlockingFile for Hooked {
+    fn size(&self) -> Result<u64, DiskError> {
+        self.0.size()
+    }
+
+    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> Result<bool, DiskError> {
+        self.0.read_at(offset, buffer).inspect(|_| self.run_hook())
+    }
+
+    fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        self.0.write_at(offset, bytes).inspect(|()| self.run_hook())
+    }
+
+    fn sync(&self) -> Result<(), DiskError> {
+        Ok(())
+    }
+}
+
+/// `redb` syncs when the file grows, and a reader may write out a page at that moment.
+#[test]
+fn a_page_that_another_thread_writes_during_a_sync_keeps_its_checksum() {
+    let (pages, hook) = Hooked::pages();
+    pages.write(4_096, &[1; 4_096]).unwrap();
+    let (other, (sender, written)) = (pages.clone(), std::sync::mpsc::channel());
+    *lock(&hook) = Some(Box::new(move || {
+        let writer = std::thread::spawn(move || other.write(8_192, &[2; 4_096]));
+        // Lets the write overtake the sync if it can. The outcome must be right in either order.
+        std::thread::sleep(std::time::Duration::from_millis(50));
+        sender.send(writer).unwrap();
+    }));
+    pages.sync_data().unwrap();
+    written.recv().unwrap().join().unwrap().unwrap();
+    pages.read(8_192, &mut [0; 4_096]).unwrap();
+}
+
+#[test]
+fn a_new_page_is_intact_if_a_sync_overtakes_its_read() {
+    let (pages, hook) = Hooked::pages();
+    pages.write(4_096, &[1; 4_096]).unwrap();
+    let other = pages.clone();
+    *lock(&hook) = Some(Box::new(move || other.sync_data().unwrap()));
+    pages.read(4_096, &mut [0; 4_096]).unwrap();
 }
