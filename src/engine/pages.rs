@@ -167,6 +167,12 @@ impl Pages {
         &self.0.name
     }
 
+    /// Whether a write or a sync would have to wait.
+    #[cfg(test)]
+    pub fn is_locked(&self) -> bool {
+        self.0.writer.try_lock().is_err()
+    }
+
     /// From now on, every operation fails and leaves the file alone.
     pub fn close(&self) {
         self.0.is_closed.store(true, Ordering::Relaxed);

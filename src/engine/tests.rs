@@ -259,21 +259,21 @@ impl BlockingFile for Hooked {
     }
 }
 
-/// `redb` syncs when the file grows, and a reader may write out a page at that moment.
+/// `redb` syncs when the file grows, and a reader may write out a page at that moment. If the write
+/// could overtake the sync, the sync would drop its checksum.
 #[test]
-fn a_page_that_another_thread_writes_during_a_sync_keeps_its_checksum() {
+fn writes_and_syncs_exclude_each_other() {
     let (pages, hook) = Hooked::pages();
+    let expect_lock = || {
+        let other = pages.clone();
+        *lock(&hook) = Some(Box::new(move || assert!(other.is_locked())));
+    };
+    expect_lock();
     pages.write(4_096, &[1; 4_096]).unwrap();
-    let (other, (sender, written)) = (pages.clone(), std::sync::mpsc::channel());
-    *lock(&hook) = Some(Box::new(move || {
-        let writer = std::thread::spawn(move || other.write(8_192, &[2; 4_096]));
-        // Lets the write overtake the sync if it can. The outcome must be right in either order.
-        std::thread::sleep(std::time::Duration::from_millis(50));
-        sender.send(writer).unwrap();
-    }));
+    assert!(lock(&hook).is_none() && !pages.is_locked());
+    expect_lock();
     pages.sync_data().unwrap();
-    written.recv().unwrap().join().unwrap().unwrap();
-    pages.read(8_192, &mut [0; 4_096]).unwrap();
+    assert!(lock(&hook).is_none());
 }
 
 #[test]
