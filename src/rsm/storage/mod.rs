@@ -60,7 +60,31 @@ struct KeptCheckpoints {
     /// The rate limit allows the next chunk at this time.
     next_chunk_at: Time,
     /// The jobs of the latest chunks from a leader.
-    arriving: VecDeque<BoxFuture<'static, ()>>,
+    arriving: Window<BoxFuture<'static, ()>>,
+}
+
+/// The latest jobs, each with the size of its data in bytes. Raft does not wait for them.
+struct Window<T>(VecDeque<(T, u64)>);
+
+impl<T> Default for Window<T> {
+    fn default() -> Window<T> {
+        Window(VecDeque::new())
+    }
+}
+
+impl<T> Window<T> {
+    /// Adds a job, and removes the oldest ones until the rest have at most `limit` bytes. Jobs run
+    /// in order, so it is enough to wait for the last removed one, which is returned.
+    fn push(&mut self, job: T, bytes: u64, limit: u64) -> Option<T> {
+        self.0.push_back((job, bytes.max(1)));
+        let mut total = 0;
+        let kept = self.0.iter().rev().take_while(|(_, bytes)| {
+            total += bytes;
+            total <= limit
+        });
+        let removed = self.0.len() - kept.count();
+        self.0.drain(..removed).next_back().map(|(job, _)| job)
+    }
 }
 
 impl Storage {
@@ -201,17 +225,13 @@ impl SnapshotStore for Storage {
     /// The chunks for the next commit may queue up, so that the leader reads while this server
     /// writes.
     fn receive(&mut self, chunk: ReceivedChunk) -> Option<BoxFuture<'static, ()>> {
-        let window = self.config.engine.snapshot_batch_bytes() / chunk.data.len().max(1) as u64;
-        let shared = self.shared.clone();
+        let (shared, bytes) = (self.shared.clone(), chunk.data.len() as u64);
         let job = self.run(move |files| {
             let complete = files.receive(&chunk).inspect_err(|error| files.make_room(error))?;
             complete.into_iter().for_each(|stored| drop(keep(&shared, stored)));
             Ok(())
         });
-        let arriving = &mut lock(&self.shared).arriving;
-        arriving.push_back(job);
-        // Jobs run in order, so it is enough to wait for the last one outside the window.
-        arriving.drain(..arriving.len().saturating_sub(window as usize)).next_back()
+        lock(&self.shared).arriving.push(job, bytes, self.config.engine.snapshot_batch_bytes())
     }
 
     fn persist(&mut self, write: &SnapshotWrite, needed: &[EntryId]) -> PersistSteps {
@@ -283,5 +303,18 @@ async fn work(env: Env, files: Arc<Mutex<Files>>, mut queue: mpsc::UnboundedRece
             }
         };
         env.halt(&format!("{error}: the server stops; {advice}")).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Window;
+
+    #[test]
+    fn a_receiver_waits_when_its_queued_chunks_exceed_the_limit() {
+        let mut window = Window::default();
+        let chunks = [('a', 40), ('b', 40), ('c', 40), ('d', 1), ('e', 90), ('f', 101)];
+        let awaited = chunks.map(|(job, bytes)| window.push(job, bytes, 100));
+        assert_eq!(awaited, [None, None, Some('a'), None, Some('c'), Some('f')]);
     }
 }
