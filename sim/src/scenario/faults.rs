@@ -2,6 +2,7 @@
 
 use super::builder::PlanBuilder;
 use crate::plan::{Action, Fault, Plan, Selector};
+use labrpc::Rng;
 use labrpc::sim::{
     CrashTiming, DiskConditions, DurationRange, Effect, LatencyTail, NetConditions, SimDuration,
 };
@@ -76,10 +77,7 @@ pub(super) fn lose_disk(builder: &PlanBuilder, plan: &mut Plan) {
     if !rng.chance(40_000) || !builder.abilities.outdated_peers || plan.voters.is_some() {
         return;
     }
-    // The victim is the last server of a group, because some clients contact only one of the first
-    // servers.
-    let group = rng.in_range(1..=u64::from(plan.groups)) as u32;
-    let victim = Selector::s(group * plan.servers);
+    let (_, victim) = choose_victim(&mut rng, plan);
     plan.sampled.push(format!("faults: an old or empty disk, or a second process of {victim}"));
     let who = || victim.clone();
     let change = match rng.below(3) {
@@ -92,11 +90,7 @@ pub(super) fn lose_disk(builder: &PlanBuilder, plan: &mut Plan) {
             lasts: SimDuration::millis(rng.in_range(100..=3_000)),
         },
     };
-    let mut at = 0;
-    let mut then = |after: u64, action: Action| {
-        at += after;
-        plan.faults.push(Fault { at: SimDuration::micros(at), action });
-    };
+    let mut then = in_sequence(&mut plan.faults);
     let image = Action::TakeImage { who: who(), name: "old".into() };
     then(rng.in_range(1_000_000..=5_000_000), image);
     // After this restart, the other servers know a later boot than that of the image.
@@ -107,20 +101,33 @@ pub(super) fn lose_disk(builder: &PlanBuilder, plan: &mut Plan) {
         then(rng.in_range(0..=300_000), change.clone());
         then(rng.in_range(0..=100_000), Action::Restart(who()));
     }
-    leave_out_of_core(plan, &victim);
 }
 
-/// A server that may never come back must not be among those that have to make progress.
-fn leave_out_of_core(plan: &mut Plan, victim: &Selector) {
+/// Chooses a server that may never come back, and returns it with its group. It is the last server
+/// of the group, because some clients contact only one of the first servers. It is not among the
+/// servers that have to make progress in the final phase.
+fn choose_victim(rng: &mut Rng, plan: &mut Plan) -> (u32, Selector) {
+    let group = rng.in_range(1..=u64::from(plan.groups)) as u32;
+    let victim = Selector::s(group * plan.servers);
     if plan.final_phase.core.is_some() {
         let others = |group| Selector::Group(group).and(victim.clone().not()).any(plan.majority());
         plan.final_phase.core = (1..=plan.groups).map(others).reduce(Selector::or);
+    }
+    (group, victim)
+}
+
+/// Returns a function that adds a fault a number of microseconds after the one that it added last.
+fn in_sequence(faults: &mut Vec<Fault>) -> impl FnMut(u64, Action) {
+    let mut at = 0;
+    move |after, action| {
+        at += after;
+        faults.push(Fault { at: SimDuration::micros(at), action });
     }
 }
 
 /// Whether a plan removes durable data. A second loss could take the copies that made the first one
 /// safe.
-fn loses_data(plan: &Plan) -> bool {
+fn already_removes_data(plan: &Plan) -> bool {
     let loses =
         |action: &Action| matches!(action, Action::TakeImage { .. } | Action::TruncateLog { .. });
     plan.faults.iter().any(|fault| loses(&fault.action))
@@ -135,22 +142,17 @@ pub(super) fn damage_logs(builder: &PlanBuilder, plan: &mut Plan) {
     if !rng.chance(50_000)
         || !builder.abilities.engines
         || plan.voters.is_some()
-        || loses_data(plan)
+        || already_removes_data(plan)
     {
         return;
     }
-    let group = rng.in_range(1..=u64::from(plan.groups)) as u32;
-    let victim = Selector::s(group * plan.servers);
+    let (group, victim) = choose_victim(&mut rng, plan);
     plan.sampled.push(format!("faults: damage to the log of {victim}"));
     let others = Selector::Group(group).and(victim.clone().not());
     let minority = others.clone().and(Selector::Leader.not()).any(plan.servers - plan.majority());
     let behind = || Selector::bound("behind");
     let ahead = || others.clone().and(behind().not());
-    let mut at = 0;
-    let mut then = |after: u64, action: Action| {
-        at += after;
-        plan.faults.push(Fault { at: SimDuration::micros(at), action });
-    };
+    let mut then = in_sequence(&mut plan.faults);
     for _ in 0..3 {
         let choose = Action::Bind { name: "behind".into(), who: minority.clone() };
         then(rng.in_range(1_000_000..=2_500_000), choose);
@@ -164,7 +166,6 @@ pub(super) fn damage_logs(builder: &PlanBuilder, plan: &mut Plan) {
         then(rng.in_range(0..=100_000), Action::Restart(victim.clone()));
         then(rng.in_range(0..=3_000_000), Action::Connect(ahead()));
     }
-    leave_out_of_core(plan, &victim);
 }
 
 /// For 10 % of the seeds, followers restart without the last entries that they have acknowledged.
@@ -175,17 +176,13 @@ pub(super) fn truncate_logs(builder: &PlanBuilder, plan: &mut Plan) {
     if !rng.chance(100_000)
         || !builder.abilities.log_repair
         || plan.voters.is_some()
-        || loses_data(plan)
+        || already_removes_data(plan)
     {
         return;
     }
     plan.sampled.push("faults: followers lose the end of their logs".into());
     let who = || Selector::bound("truncated");
-    let mut at = 0;
-    let mut then = |after: u64, action: Action| {
-        at += after;
-        plan.faults.push(Fault { at: SimDuration::micros(at), action });
-    };
+    let mut then = in_sequence(&mut plan.faults);
     for _ in 0..6 {
         let choose = Action::Bind { name: "truncated".into(), who: Selector::Followers.any(1) };
         then(rng.in_range(2_500_000..=3_100_000), choose);

@@ -23,6 +23,7 @@ pub fn add_large_state(mut rng: Rng, plan: &mut Plan, duration: SimDuration) {
     let ops = (0..OPS).map(op).collect();
     plan.clients.push(Client { talks_to: Selector::All, from: SimDuration::ZERO, ops });
     plan.sampled.push(format!("one more client writes and deletes {keys} larger values"));
+    // Replaces the swarm's choice: only with a small buffer does a transfer take several commits.
     plan.knobs.buffer_bytes = 3_000;
     plan.knobs.transfer_rate = Some(*rng.pick(&[8_000, 16_000]));
     interrupt_transfers(rng, plan, end);
