@@ -12,7 +12,7 @@
 //! has two copies, which are written one after the other, and only when the pages are durable.
 //!
 //! Any thread may write: when a reader needs room in the cache, `redb` lets it write out pages of
-//! the running commit.
+//! the running commit. Such a reader waits while the committer syncs.
 
 use super::EngineError;
 use super::view::Health;
@@ -107,6 +107,9 @@ struct WriteState {
     durable_header: Header,
     /// Bytes written since the last sync.
     unsynced: u64,
+    /// A failed sync may have discarded pages, and the next sync would still succeed. If it ran on
+    /// the thread of a reader, `redb` does not tell the committer. So all later syncs fail too.
+    failed_sync: Option<DiskError>,
 }
 
 impl Pages {
@@ -151,10 +154,11 @@ impl Pages {
         name: &str,
         health: Arc<Health>,
     ) -> Pages {
+        let writer = WriteState { durable_header: header.clone(), unsynced: 0, failed_sync: None };
         Pages(Arc::new(Inner {
             file,
             name: name.into(),
-            writer: Mutex::new(WriteState { durable_header: header.clone(), unsynced: 0 }),
+            writer: Mutex::new(writer),
             header: Mutex::new(header),
             new_checksums: Mutex::default(),
             sync_after,
@@ -247,7 +251,7 @@ impl Inner {
     }
 
     fn write_checksums(&self, writer: &mut WriteState) -> Result<(), EngineError> {
-        // Reads must not wait for these writes.
+        // A copy, so that `read_run` does not wait for these writes.
         let new = Vec::from_iter(lock(&self.new_checksums).clone());
         for group in new.chunk_by(|(a, _), (b, _)| a / GROUP == b / GROUP) {
             // The device writes the block once, however many parts of it change.
@@ -277,10 +281,10 @@ impl Inner {
     }
 
     fn sync_pages(&self, writer: &mut WriteState) -> Result<(), EngineError> {
-        if std::mem::take(&mut writer.unsynced) > 0 {
-            self.file.sync()?;
+        if std::mem::take(&mut writer.unsynced) > 0 && writer.failed_sync.is_none() {
+            writer.failed_sync = self.file.sync().err();
         }
-        Ok(())
+        writer.failed_sync.clone().map_or(Ok(()), |error| Err(error.into()))
     }
 
     fn sync(&self) -> Result<(), EngineError> {

@@ -223,9 +223,9 @@ fn no_truncation_causes_a_panic_or_a_wrong_value() {
     assert!(noticed.count() > 12 * 500);
 }
 
-type Hook = Arc<Mutex<Option<Box<dyn FnOnce() + Send>>>>;
+type Hook = Arc<Mutex<Option<Box<dyn FnMut(&str) -> Result<(), DiskError> + Send>>>>;
 
-/// A file that runs a hook once, right after its next read or write.
+/// A file that runs a hook right after each operation, except those of the hook itself.
 struct Hooked(File, Hook);
 
 impl Hooked {
@@ -235,9 +235,11 @@ impl Hooked {
         (Pages::create(file, "state", Arc::default()), hook)
     }
 
-    fn run_hook(&self) {
-        let hook = lock(&self.1).take();
-        hook.into_iter().for_each(|hook| hook());
+    fn run_hook(&self, operation: &str) -> Result<(), DiskError> {
+        let Some(mut hook) = lock(&self.1).take() else { return Ok(()) };
+        let result = hook(operation);
+        *lock(&self.1) = Some(hook);
+        result
     }
 }
 
@@ -247,15 +249,17 @@ impl BlockingFile for Hooked {
     }
 
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> Result<bool, DiskError> {
-        self.0.read_at(offset, buffer).inspect(|_| self.run_hook())
+        let is_complete = self.0.read_at(offset, buffer)?;
+        self.run_hook("read").map(|()| is_complete)
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        self.0.write_at(offset, bytes).inspect(|()| self.run_hook())
+        self.0.write_at(offset, bytes)?;
+        self.run_hook("write")
     }
 
     fn sync(&self) -> Result<(), DiskError> {
-        Ok(())
+        self.run_hook("sync")
     }
 }
 
@@ -264,16 +268,15 @@ impl BlockingFile for Hooked {
 #[test]
 fn writes_and_syncs_exclude_each_other() {
     let (pages, hook) = Hooked::pages();
-    let expect_lock = || {
-        let other = pages.clone();
-        *lock(&hook) = Some(Box::new(move || assert!(other.is_locked())));
-    };
-    expect_lock();
+    let (other, (sender, seen)) = (pages.clone(), std::sync::mpsc::channel());
+    *lock(&hook) = Some(Box::new(move |operation| {
+        sender.send(format!("{operation} {}", other.is_locked())).unwrap();
+        Ok(())
+    }));
     pages.write(4_096, &[1; 4_096]).unwrap();
-    assert!(lock(&hook).is_none() && !pages.is_locked());
-    expect_lock();
     pages.sync_data().unwrap();
-    assert!(lock(&hook).is_none());
+    assert_eq!(Vec::from_iter(seen.try_iter()), ["write true", "write true", "sync true"]);
+    assert!(!pages.is_locked());
 }
 
 #[test]
@@ -281,6 +284,23 @@ fn a_new_page_is_intact_if_a_sync_overtakes_its_read() {
     let (pages, hook) = Hooked::pages();
     pages.write(4_096, &[1; 4_096]).unwrap();
     let other = pages.clone();
-    *lock(&hook) = Some(Box::new(move || other.sync_data().unwrap()));
+    *lock(&hook) = Some(Box::new(move |_| {
+        other.sync_data().unwrap();
+        Ok(())
+    }));
     pages.read(4_096, &mut [0; 4_096]).unwrap();
+}
+
+#[test]
+fn no_header_is_written_after_a_failed_sync() {
+    let (pages, hook) = Hooked::pages();
+    pages.write(4_096, &[1; 4_096]).unwrap();
+    *lock(&hook) = Some(Box::new(|operation| match operation {
+        "sync" => Err(DiskError::Failed("state".into())),
+        _ => Ok(()),
+    }));
+    pages.sync_data().unwrap_err();
+    *lock(&hook) = Some(Box::new(|operation| panic!("a {operation} follows the failed sync")));
+    pages.write(0, &[1; 8]).unwrap();
+    pages.sync_data().unwrap_err();
 }
