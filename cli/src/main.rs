@@ -1,14 +1,14 @@
 //! The `shardlab` command: runs the labs in the simulator (feature `sim`) and as real clusters
 //! (feature `net`).
 
+mod allocator;
 #[cfg(feature = "net")]
 mod commands;
 
 use std::process::ExitCode;
 
-/// A simulation allocates many short-lived objects: see `docs/explanation/performance.md`.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: allocator::ChosenAllocator = allocator::ChosenAllocator;
 
 #[cfg(all(feature = "sim", feature = "net"))]
 fn main() -> ExitCode {

@@ -7,11 +7,8 @@ use super::tls_args::TlsArgs;
 use super::{CliError, CliResult, block_on, runtime_error, shutdown_signal};
 use clap::{Parser, Subcommand, ValueEnum};
 use server::{ClusterConfig, ConfigError, node};
-use std::env;
 use std::io::IsTerminal;
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::Command;
 use tracing_subscriber::Layer;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
@@ -110,10 +107,11 @@ fn run(start: &Start) -> CliResult {
         check_data_dir(file, config.cluster, this_node)?;
     }
     let name = &this_node.name;
-    if config.storage.budget().is_some() {
-        make_allocator_frugal();
-    }
+    let allocator = config.storage.budget().map_or(Ok(()), |_| crate::allocator::make_compact());
     start.init_log();
+    if let Err(error) = allocator {
+        tracing::warn!("cannot change the allocator, so the node may exceed `memory`: {error}");
+    }
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(runtime_error)?;
@@ -127,23 +125,6 @@ fn run(start: &Start) -> CliResult {
     // Do not wait for DNS lookups in other threads.
     runtime.shutdown_background();
     result
-}
-
-/// With huge pages, and with freed memory that it keeps for a second, the allocator would take
-/// about 50 % more than the node uses. It reads its settings only when a program starts, so this
-/// function executes the program again, in the same process.
-fn make_allocator_frugal() {
-    const PURGE_DELAY_MILLIS: &str = "MIMALLOC_PURGE_DELAY";
-    #[cfg(target_os = "linux")]
-    {
-        _ = rustix::thread::disable_transparent_huge_pages(true);
-    }
-    if env::var_os(PURGE_DELAY_MILLIS).is_none()
-        && let Ok(program) = env::current_exe()
-    {
-        // This returns only after a failure. Then the node runs with the default.
-        _ = Command::new(program).args(env::args_os().skip(1)).env(PURGE_DELAY_MILLIS, "10").exec();
-    }
 }
 
 impl Start {

@@ -122,3 +122,22 @@ fn memory_cannot_be_limited_with_the_memory_engine() {
         assert!(code == 2 && error.contains(expected), "{error}");
     }
 }
+
+/// With a heap for each thread, a busy node outgrows its budget. Only the system's allocator uses
+/// the mapping `[heap]`.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[test]
+fn a_node_with_a_budget_keeps_its_data_in_one_heap() {
+    let mut sandbox = Sandbox::new("one-heap");
+    sandbox.start_cluster(&args("cluster up --groups 1 --memory 64MiB --dir data"), "up");
+    load(&sandbox);
+    let status: Value =
+        serde_json::from_str(&run(&sandbox, "cluster status g1-leader --json --dir data")).unwrap();
+    let pid = &status["nodes"][0]["status"]["pid"];
+    let mappings = fs::read_to_string(format!("/proc/{pid}/smaps")).unwrap();
+    let mut heap = mappings.lines().skip_while(|line| !line.ends_with("[heap]"));
+    let resident = heap.find_map(|line| line.strip_prefix("Rss:")?.strip_suffix("kB"));
+    let kilobytes: u64 = resident.map_or(0, |size| size.trim().parse().unwrap());
+    // The log, the write buffer and the changes for watchers each have the 300 kB of values.
+    assert!(kilobytes > 900, "the heap has only {kilobytes} kB");
+}
