@@ -68,23 +68,26 @@ unsafe impl GlobalAlloc for ChosenAllocator {
     }
 }
 
-/// Changes to the compact allocator, unless the environment has chosen one. An allocator cannot
+/// Changes to the compact allocator, unless the environment has chosen another. An allocator cannot
 /// change while it has blocks, so this function executes the program again, in the same process.
 #[cfg(feature = "net")]
 pub fn make_compact() -> std::io::Result<()> {
     use std::os::unix::process::CommandExt;
     use std::{env, process};
 
+    /// Limits the number of heaps of the GNU C library.
+    const HEAPS: &str = "MALLOC_ARENA_MAX";
     #[cfg(target_os = "linux")]
     {
         // Where this is not allowed, the node only takes a little more memory.
         _ = rustix::thread::disable_transparent_huge_pages(true);
     }
     let choice = CHOICE.to_str().expect("the name is ASCII");
-    if env::var_os(choice).is_some() {
+    let is_compact = uses_system() && env::var_os(HEAPS).is_some();
+    if is_compact || (!uses_system() && env::var_os(choice).is_some()) {
         return Ok(());
     }
     let mut again = process::Command::new(env::current_exe()?);
-    again.args(env::args_os().skip(1)).env(choice, "system").env("MALLOC_ARENA_MAX", "1");
+    again.args(env::args_os().skip(1)).env(choice, "system").env(HEAPS, "1");
     Err(again.exec())
 }
