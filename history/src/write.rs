@@ -5,6 +5,7 @@ use super::txn_json;
 use super::{Annotation, At, Call, Expect, History, Operation, Outcome, ProcessId, Reply};
 use bytes::Bytes;
 use serde_json::{Map, Value as Json, json};
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::io;
 
@@ -23,10 +24,20 @@ impl History {
     /// The errors of `out`.
     pub fn write(&self, out: &mut impl io::Write) -> io::Result<()> {
         let mut lines: Vec<((At, u8), LineContent<'_>)> = Vec::new();
+        let mut open = BTreeMap::new();
         for operation in &self.operations {
+            // A process that continues must first give up its operation with an unknown outcome.
+            if let Some(unknown) = open.remove(&operation.process) {
+                lines.push((
+                    (operation.invoked, 0),
+                    LineContent::GiveUp(unknown, operation.invoked),
+                ));
+            }
             lines.push(((operation.invoked, 0), LineContent::Invoke(operation)));
             if let Some(at) = operation.returned() {
                 lines.push(((at, 1), LineContent::Return(operation)));
+            } else {
+                open.insert(&operation.process, operation);
             }
         }
         lines.extend(
@@ -43,6 +54,7 @@ impl History {
 enum LineContent<'a> {
     Invoke(&'a Operation),
     Return(&'a Operation),
+    GiveUp(&'a Operation, At),
     Annotation(&'a Annotation),
 }
 
@@ -71,6 +83,9 @@ impl LineContent<'_> {
                     Outcome::Fail { at } => line("fail", *at),
                     Outcome::Unknown => Map::new(),
                 }
+            }
+            LineContent::GiveUp(Operation { process, call, .. }, at) => {
+                line(process, "info", call, *at, arguments(call))
             }
             LineContent::Annotation(Annotation { at, what, detail }) => {
                 let entry = json!({"process": "nemesis", "type": "info", "f": what, "value": detail,

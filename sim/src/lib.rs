@@ -8,6 +8,7 @@
 //! * [`shard`]: the interface that a shard controller implements, and the checks of configurations
 //!   and shards;
 //! * [`history`], [`lin`]: what clients observed, and the check that it is linearizable;
+//! * [`levels`]: the checks of weaker consistency levels;
 //! * [`scenario`]: the scenarios;
 //! * [`campaign`]: many runs in parallel, with their progress and results;
 //! * [`zoo`]: measures how many runs it takes to find each planted bug;
@@ -23,6 +24,7 @@
 pub mod campaign;
 pub mod cli;
 pub mod history;
+pub mod levels;
 pub mod lin;
 pub mod oracle;
 pub mod plan;

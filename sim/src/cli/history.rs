@@ -1,7 +1,8 @@
-//! `check-history`: checks the histories of any system for linearizability.
+//! `check-history`: checks the histories of any system for linearizability, and for weaker levels.
 
 use super::{INCONCLUSIVE, OK, USAGE, Usage, VIOLATION, one_line, show};
 use crate::history::{History, ObjectModel, OpId, Outcome, Reply, Value, describe, quoted};
+use crate::levels::{LevelVerdict, LevelVerdicts, check_levels};
 use crate::lin::{Counterexample, Decision, Kv, Limits, Register, Spec, Verdict, html};
 use clap::ValueEnum;
 use serde_json::json;
@@ -27,6 +28,10 @@ pub struct CheckHistoryArgs {
     /// Limit the memory of the process, in MiB. A history is read even if it exceeds the limit.
     #[arg(long, default_value_t = 1024, value_name = "MIB")]
     memory: usize,
+    /// Also check sequential and causal consistency, and the session guarantees. The exit code
+    /// still depends on linearizability alone.
+    #[arg(long)]
+    levels: bool,
     /// Print a JSON object for each file.
     #[arg(long)]
     json: bool,
@@ -56,8 +61,8 @@ pub fn check_history(args: &CheckHistoryArgs) -> Result<u8, Usage> {
         };
         let limits = search_limits(args.memory.saturating_mul(1 << 20), file);
         let verdict = match args.model {
-            ModelKind::Register => check_and_print(&name, &history, &Register, limits, args.json),
-            ModelKind::Kv => check_and_print(&name, &history, &Kv, limits, args.json),
+            ModelKind::Register => check_and_print(&name, &history, &Register, limits, args),
+            ModelKind::Kv => check_and_print(&name, &history, &Kv, limits, args),
         };
         if args.html.is_some() && page.as_ref().is_none_or(|(_, passes)| *passes) {
             page = Some((html(&name, &history, &verdict), verdict.is_ok()));
@@ -83,28 +88,35 @@ fn check_and_print(
     history: &History,
     spec: &impl Spec,
     limits: Limits,
-    as_json: bool,
+    args: &CheckHistoryArgs,
 ) -> Verdict {
     let start = Instant::now();
     let decision = Decision::of(history, spec, limits);
     let (operations, millis) = (history.operations.len(), start.elapsed().as_secs_f64() * 1e3);
     let headline =
         |word| show(format_args!("{name}: {word}, {operations} operations, {millis:.3} ms\n"));
-    let is_announced = decision.is_violated() && !as_json;
+    let is_announced = decision.is_violated() && !args.json;
     if is_announced {
         headline(VIOLATED);
     }
     let verdict = decision.explain();
     let (word, details) = (word(&verdict), details(history, &verdict));
-    if as_json {
-        let result = json!({ "file": name, "verdict": word.to_lowercase(),
+    let levels = || args.levels.then(|| check_levels(history, &verdict, limits));
+    if args.json {
+        let mut result = json!({ "file": name, "verdict": word.to_lowercase(),
             "operations": operations, "milliseconds": millis, "details": details.trim() });
+        for (level, verdict) in levels().unwrap_or_default() {
+            let (word, details) =
+                (level_word(&verdict).to_lowercase(), level_details(history, &verdict));
+            result["levels"][level.name()] = json!({ "verdict": word, "details": details.trim() });
+        }
         show(format_args!("{result}\n"));
     } else {
         if !is_announced {
             headline(word);
         }
         show(details);
+        levels().into_iter().for_each(|levels| show(levels_text(history, word, &levels)));
     }
     verdict
 }
@@ -187,6 +199,38 @@ fn details(history: &History, verdict: &Verdict) -> String {
             )
         }
     }
+}
+
+fn level_word(verdict: &LevelVerdict) -> &'static str {
+    match verdict {
+        LevelVerdict::Holds => "ok",
+        LevelVerdict::Violated(..) => VIOLATED,
+        LevelVerdict::Unknown(_) => "UNKNOWN",
+    }
+}
+
+fn level_details(history: &History, verdict: &LevelVerdict) -> String {
+    match verdict {
+        LevelVerdict::Holds => String::new(),
+        LevelVerdict::Unknown(why) => format!("    {why}\n"),
+        LevelVerdict::Violated(why, ops) => {
+            let line = |op: &OpId| format!("      {}\n", describe(&history.operations[op.0]));
+            format!("    {why}:\n{}", ops.iter().map(line).collect::<String>())
+        }
+    }
+}
+
+/// A line for each level. Levels with the same reason share it, under the last of them.
+fn levels_text(history: &History, linearizable: &str, levels: &LevelVerdicts) -> String {
+    let mut text = format!("  {:20} {linearizable}\n", "linearizable");
+    let mut levels = levels.iter().peekable();
+    while let Some((level, verdict)) = levels.next() {
+        text += &format!("  {:20} {}\n", level.name(), level_word(verdict));
+        if levels.peek().is_none_or(|(_, next)| *next != verdict) {
+            text += &level_details(history, verdict);
+        }
+    }
+    text
 }
 
 const TUPLE_HINT: &str = "  The values look like tuples `[key value]`. If they are, invoke each \
