@@ -12,7 +12,8 @@
 //! | [`kvraft`] | stores keys and values in one group of servers |
 //! | [`shardmaster`] | assigns shards of the keys to groups |
 //! | [`shardkv`] | stores keys and values in several groups, and moves shards between them |
-//! | `suites` | prepares the four labs for the simulator, with their scenarios (feature `sim`) |
+//! | [`ring`] | stores keys and values without a leader, and stays available in a partition |
+//! | `suites` | prepares the five labs for the simulator, with their scenarios (feature `sim`) |
 //!
 //! In this example, the leader crashes, and the other two servers must elect a new leader:
 //!
@@ -36,6 +37,7 @@ mod bug_macros;
 pub mod engine;
 pub mod kvraft;
 pub mod raft;
+pub mod ring;
 pub mod rsm;
 pub mod shardkv;
 pub mod shardmaster;

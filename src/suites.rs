@@ -2,6 +2,7 @@
 
 use crate::kvraft::lab::ShardlabKv;
 use crate::raft::lab::ShardlabRaft;
+use crate::ring::lab::ShardlabRing;
 use crate::rsm::lab::SimAdapter;
 use crate::shardkv::lab::ShardlabShards;
 use crate::shardmaster::lab::ShardlabMaster;
@@ -28,7 +29,17 @@ pub fn shardkv() -> Suite {
     sim::scenario::shard::kv(Arc::new(SimAdapter(ShardlabShards)))
 }
 
-/// The suites of all four labs.
-pub fn all() -> [Suite; 4] {
+/// This repository's ring and its scenarios.
+pub fn ring() -> Suite {
+    sim::scenario::ring::suite(Arc::new(ShardlabRing))
+}
+
+/// The suites of the four labs that use Raft.
+pub fn on_raft() -> [Suite; 4] {
     [raft(), kvraft(), shardmaster(), shardkv()]
+}
+
+/// The suites of all five labs.
+pub fn all() -> [Suite; 5] {
+    [raft(), kvraft(), shardmaster(), shardkv(), ring()]
 }

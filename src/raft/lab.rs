@@ -120,10 +120,7 @@ impl SystemUnderTest for ShardlabRaft {
             MessageClass::InstallReply => &[kind::INSTALL_REPLY],
             MessageClass::ReadIndex => &[kind::READ_INDEX],
             MessageClass::ReadIndexReply => &[kind::READ_INDEX_REPLY],
-            MessageClass::ClientRequest
-            | MessageClass::ClientReply
-            | MessageClass::ServiceRequest
-            | MessageClass::ServiceReply => &[],
+            _ => &[],
         }
     }
 

@@ -119,6 +119,11 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
         reason: "`recovery` detects a damaged disk at the power failure, before the server refuses \
               to start from it",
     },
+    SecondaryCheck {
+        check: "no-phantom",
+        detects: None,
+        reason: "no planted bug invents a value or refuses a stored write; a unit test violates it",
+    },
 ];
 
 /// The check that detects a bug in its scenario when the `disabled` checks are off.

@@ -23,6 +23,8 @@ mod raft_node;
 mod raft_scripts;
 mod raft_wire;
 mod read_scale;
+mod ring_scale;
+mod ring_scenarios;
 mod rsm;
 mod script;
 mod shard_scale;

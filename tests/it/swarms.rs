@@ -36,14 +36,14 @@ fn the_swarm_of_every_suite_replaces_servers() {
         Mark::RemovedServerCampaigned,
         Mark::RemovedServerReturned,
     ];
-    for suite in shardlab::suites::all() {
+    for suite in shardlab::suites::on_raft() {
         assert_reached(&suite, "then replacements", 10, &marks);
     }
 }
 
 #[test]
 fn the_swarm_of_every_suite_loses_durable_data() {
-    for suite in shardlab::suites::all() {
+    for suite in shardlab::suites::on_raft() {
         assert_reached(&suite, "the end of their logs", 5, &[Mark::LostEntriesReported]);
         assert_reached(&suite, "an old or empty disk", 5, &[Mark::OutdatedServerRefused]);
     }

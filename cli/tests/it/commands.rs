@@ -480,3 +480,30 @@ fn the_memory_limit_of_a_check_bounds_the_whole_process() {
     assert_eq!(child.wait().unwrap().code(), Some(3), "the search reaches its limit");
     assert!(peak <= 64 << 10, "the process used {peak} KiB");
 }
+
+#[test]
+fn in_a_partition_a_store_is_either_available_or_linearizable() {
+    let ended = shardlab(&["compare", "--seeds", "2"]);
+    assert_eq!(ended.code, 0, "{}", ended.err);
+    let rows = ended.out.lines().map(|line| Vec::from_iter(line.split('|').map(str::trim)));
+    let result = |row: Vec<&str>| {
+        let available: f64 = row[3].trim_end_matches(" %").parse().expect("a percentage");
+        ((available / 100.0 * 3.0).round() as u32, row[7] == "2 of 2")
+    };
+    let results = Vec::from_iter(rows.filter(|row| row.get(1) == Some(&"partition")).map(result));
+    // In thirds of the clients. A strict quorum is usually linearizable, without promising it.
+    assert!(matches!(results[..], [(2, true), (2, _), (3, false), (3, false)]), "{}", ended.out);
+}
+
+#[test]
+fn the_history_of_a_ring_can_be_checked_for_weaker_levels() {
+    let file = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("levels.jsonl");
+    let file = file.to_str().expect("the path is text");
+    assert_eq!(shardlab(&["replay", "ring-lww-in-a-partition", "--history", file]).code, 0);
+    let ended = shardlab(&["check-history", "--levels", file]);
+    let lines =
+        ended.out.lines().filter(|line| line.ends_with(" ok") || line.ends_with(" VIOLATED"));
+    let verdicts = Vec::from_iter(lines.filter_map(|line| line.rsplit(' ').next()));
+    assert_eq!(verdicts, ["VIOLATED", "VIOLATED", "ok", "ok", "ok", "ok", "ok"], "{}", ended.out);
+    assert_eq!(ended.code, 1);
+}

@@ -5,6 +5,7 @@ use super::finding::Finding;
 use super::statistics::format_count;
 use super::{Divergence, Job};
 use crate::oracle::Violation;
+use crate::oracle::ring::RING_CHECKS;
 use crate::runner::TraceLine;
 use crate::runner::{RunReport, TraceLevel};
 use labrpc::NodeId;
@@ -50,7 +51,10 @@ pub fn failure_report(
         }
         let at = violation.at;
         let until = if violation.event == 0 { u64::MAX } else { violation.event };
-        let is_shown = |line: &&TraceLine| line.level < TraceLevel::All && line.nth <= until;
+        // A ring always gossips, so its last messages would hide the writes that matter.
+        let is_ring = RING_CHECKS.iter().any(|check| check.id == violation.check);
+        let hidden = if is_ring { TraceLevel::Message } else { TraceLevel::All };
+        let is_shown = |line: &&TraceLine| line.level < hidden && line.nth <= until;
         let lines: Vec<&TraceLine> = report.trace.iter().filter(is_shown).collect();
         let shown = &lines[lines.len().saturating_sub(LAST)..];
         let (seen, events) = (at as f64 / 1e9, format_count(shown.len(), "event"));

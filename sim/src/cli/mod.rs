@@ -8,6 +8,7 @@
 //! ```
 
 mod campaign_runs;
+mod compare;
 mod history;
 mod hunt;
 mod list;
@@ -70,6 +71,8 @@ enum LabCommand {
     Plan(replay::PlanArgs),
     /// Check whether recorded histories are linearizable, including those of other systems.
     CheckHistory(history::CheckHistoryArgs),
+    /// Compare the sharded store and the ring under the same faults.
+    Compare(compare::CompareArgs),
     /// Merge result files, find missing runs, and report whether a fix works.
     Report(report::ReportArgs),
     /// Measure how reliably the checks detect planted bugs.
@@ -106,6 +109,7 @@ pub fn main_with_help(suites: &[Suite], others: &str) -> ExitCode {
         LabCommand::Shrink(args) => shrink::shrink(suites, &args),
         LabCommand::Plan(args) => replay::print_plan(suites, &args),
         LabCommand::CheckHistory(args) => history::check_history(&args),
+        LabCommand::Compare(args) => compare::compare(suites, &args),
         LabCommand::Report(args) => report::report(suites, &args),
         LabCommand::Zoo(args) => zoo::zoo(suites, &args),
     };

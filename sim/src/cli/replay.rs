@@ -4,6 +4,7 @@ use super::{INCONCLUSIVE, OK, Usage, VIOLATION, program, show, suggest, width};
 use crate::campaign::{
     Finding, Job, failure_report, format_trace, replay_command, run_with_timeout,
 };
+use crate::history::Call;
 use crate::lin::{Kv, Limits, check, html};
 use crate::oracle::Violation;
 use crate::plan::Plan;
@@ -104,11 +105,11 @@ pub fn replay(suites: &[Suite], args: &ReplayArgs) -> Result<u8, Usage> {
     if let Some(level) = args.trace {
         show(format_args!("{}\n", format_trace(&report, level.trace_level(), width())));
     }
-    show(summary(&report));
+    show(summary(suite, &report));
     if let Some(violation) = report.violation() {
         print_failure(args, &again, &job, &report, violation);
     }
-    write_history(args, &report)?;
+    write_history(args, suite, &report)?;
     Ok(if report.violation().is_some() { VIOLATION } else { OK })
 }
 
@@ -125,9 +126,16 @@ fn print_failure(
     show(format_args!("\n{}\n", failure_report(again, job, &found, shown, width())));
 }
 
-fn write_history(args: &ReplayArgs, report: &RunReport) -> Result<(), Usage> {
-    if (args.history.is_some() || args.html.is_some()) && report.history.operations.is_empty() {
-        let why = "the run has no clients of a key/value service";
+fn write_history(args: &ReplayArgs, suite: &Suite, report: &RunReport) -> Result<(), Usage> {
+    let (operations, is_ring) = (&report.history.operations, suite.system.as_ring().is_some());
+    let has_delete = operations.iter().any(|op| matches!(op.call, Call::Delete { .. }));
+    if (args.history.is_some() || args.html.is_some())
+        && (operations.is_empty() || is_ring && has_delete)
+    {
+        let why = match is_ring {
+            true => "a ring has one only for keys under `lww/`, and without deletes",
+            false => "the run has no clients of a key/value service",
+        };
         return Err(Usage(format!("cannot write a history of `{}`: {why}", report.scenario)));
     }
     if let Some(path) = &args.history {
@@ -197,6 +205,11 @@ fn read_plan<'a>(suites: &'a [Suite], file: &str) -> Result<(&'a Suite, Plan), U
     })?;
     let ops = plan.service_ops();
     let missing = match (suite.system.as_kv(), suite.system.as_controller()) {
+        _ if suite.system.as_ring().is_some() => {
+            let is_for_raft = plan.clients.iter().any(|client| !client.is_kv());
+            (is_for_raft || ops.iter().any(|op| !op.is_for_ring())).then_some("service on Raft")
+        }
+        _ if ops.iter().any(|op| op.is_only_for_ring()) => Some("ring"),
         (None, _) if ops.iter().any(|op| !op.is_for_controller()) => Some("key/value service"),
         (_, None) if ops.iter().any(|op| op.is_for_controller()) => Some("shard controller"),
         _ => None,
@@ -215,7 +228,8 @@ fn read_plan<'a>(suites: &'a [Suite], file: &str) -> Result<(&'a Suite, Plan), U
     Ok((suite, plan))
 }
 
-fn summary(report: &RunReport) -> String {
+fn summary(suite: &Suite, report: &RunReport) -> String {
+    let committed = suite.system.as_ring().map_or("entries committed", |_| "writes acknowledged");
     let bug = report.bug.as_ref().map_or(String::new(), |bug| format!(", bug {bug}"));
     let skipped = if report.skipped { "; did not reach the situation under test" } else { "" };
     let verdict = if report.violation().is_some() { "VIOLATED" } else { "ok" };
@@ -223,7 +237,7 @@ fn summary(report: &RunReport) -> String {
         report.unreached.iter().map(|what| format!("  not reached: {what}\n")).collect();
     format!(
         "{} {}, seed {}{bug}: {verdict}{skipped}\n  {} events, {} messages, {:.3} simulated s, \
-         {} entries committed, digest {:016x}\n{unmet}",
+         {} {committed}, digest {:016x}\n{unmet}",
         report.suite,
         report.scenario,
         report.seed,

@@ -52,7 +52,8 @@ pub fn zoo(suites: &[Suite], args: &ZooArgs) -> Result<u8, Usage> {
     for (at, (suite, bug)) in chosen.into_iter().enumerate() {
         show(format_args!("{} of {all}: {} in {}\n", at + 1, bug.name, suite.name));
         let mut cells = Vec::new();
-        for column in Method::ALL {
+        // The course has no ring.
+        for column in Method::ALL.into_iter().filter(|column| !column.scenarios(suite).is_empty()) {
             cells
                 .push(measure(suite, &bug, column, &limits, &options, &mut cache).map_err(failed)?);
         }

@@ -118,6 +118,13 @@ marks! {
     WatchAcrossMove = "a watcher continued after its shard had moved, and received changes",
     WatchCompacted = "a watcher asked for changes that the store no longer kept",
     ProtocolReply = "a client received the reply to a command of Redis or memcached",
+    SiblingsRead = "a read of a ring returned several siblings",
+    AcknowledgedWriteMissed = "a read of a ring missed an acknowledged write",
+    ReadWentBack = "a read of a ring lacked a write that the same client had read before",
+    UpdateLostToLastWriter = "last-writer-wins discarded an acknowledged write",
+    HintHandedOff = "a server handed off a key of which it was not a home",
+    TombstoneCollected = "a server collected a tombstone",
+    RangesMoved = "a server of a ring joined, left, or changed its weight",
 }
 
 /// A server reaches [`Mark::ApplyBurst`] if it applies this many entries at the same instant.

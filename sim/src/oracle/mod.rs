@@ -42,6 +42,7 @@ mod replication_match;
 mod reply_matches_log;
 mod resources;
 mod retry_storm;
+pub mod ring;
 mod service_marks;
 mod snapshot_matches_log;
 mod stale_read;
@@ -450,6 +451,7 @@ pub fn all_checks() -> Vec<&'static CheckInfo> {
         .map(|invariant| invariant.info())
         .chain(CROSS_GROUP_CHECKS)
         .chain(RUNNER_CHECKS)
+        .chain(ring::RING_CHECKS)
         .collect()
 }
 
@@ -458,7 +460,7 @@ pub fn all_checks() -> Vec<&'static CheckInfo> {
 /// # Panics
 /// If there is none.
 pub fn runner_check(id: &str) -> &'static CheckInfo {
-    let mut checks = RUNNER_CHECKS.iter().chain(CROSS_GROUP_CHECKS);
+    let mut checks = RUNNER_CHECKS.iter().chain(CROSS_GROUP_CHECKS).chain(ring::RING_CHECKS);
     checks.find(|check| check.id == id).expect("the name is a literal in the runner")
 }
 

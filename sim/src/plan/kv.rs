@@ -8,6 +8,7 @@
 //! same number. So a plan can contain keys that are not valid UTF-8.
 
 use super::txn::{PlannedOp, PlannedTxn};
+use crate::system::ring::RingQuorums;
 use serde::{Deserialize, Serialize};
 
 /// One operation on a key/value service, or on the controller of a sharded one.
@@ -130,6 +131,18 @@ pub enum KvOp {
         #[serde(default)]
         from_now: bool,
     },
+    /// Ring: use these quorums for the later operations of this client.
+    UseQuorums(RingQuorums),
+    /// Ring: let a server join, leave, or change its weight. Do not wait until the keys have moved.
+    SetVirtualNodes {
+        /// Number of the server.
+        server: u32,
+        /// Its new number of virtual nodes. With 0, it leaves.
+        count: u32,
+        /// The range of the circle for the new virtual nodes, from 0 to 31. `None`: anywhere.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        range: Option<u32>,
+    },
 }
 
 impl KvOp {
@@ -141,6 +154,18 @@ impl KvOp {
     /// Reads the next changes of the keys with a prefix, in the store of this prefix.
     pub fn watch(prefix: &str) -> KvOp {
         KvOp::Watch { prefix: prefix.into(), store_of: None, from_now: false }
+    }
+
+    /// Whether only a ring has this operation.
+    pub fn is_only_for_ring(&self) -> bool {
+        matches!(self, KvOp::UseQuorums(_) | KvOp::SetVirtualNodes { .. })
+    }
+
+    /// Whether a ring has this operation. There, a put or a delete replaces the values that its
+    /// client has last read.
+    pub fn is_for_ring(&self) -> bool {
+        self.is_only_for_ring()
+            || matches!(self, KvOp::Get { .. } | KvOp::Put { .. } | KvOp::Delete { .. })
     }
 
     /// Whether this operation is for a shard controller.

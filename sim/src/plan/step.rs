@@ -28,6 +28,14 @@ pub enum Action {
         /// Receivers.
         to: Selector,
     },
+    /// Cut the links between a client and these servers, in both directions and for the rest of the
+    /// run.
+    CutClient {
+        /// Number of the client, from 1.
+        client: u32,
+        /// The servers.
+        from: Selector,
+    },
     /// Isolate each of these servers from every other server, selected or not: the course's
     /// `disconnect`.
     #[serde(rename = "disconnect")]

@@ -90,6 +90,7 @@ impl PlanRunner {
                 let (from, to) = (self.resolve_and_log(from), self.resolve_and_log(to));
                 self.lab.execute(SimCommand::Heal { from, to });
             }
+            Action::CutClient { client, from } => self.cut_client(*client, from),
             Action::DisconnectFromServers(who) => self.disconnect(who),
             Action::Connect(who) => self.connect(who),
             Action::Partition(parts) => self.partition(parts),
@@ -207,6 +208,12 @@ impl PlanRunner {
     fn restore_both_ways(&self, one: NodeSet, other: NodeSet) {
         self.lab.execute(SimCommand::Heal { from: one, to: other });
         self.lab.execute(SimCommand::Heal { from: other, to: one });
+    }
+
+    fn cut_client(&mut self, client: u32, from: &Selector) {
+        let (servers, mut node) = (self.resolve_and_log(from), NodeSet::NONE);
+        node.insert(NodeId(self.plan.server_count() + client));
+        self.cut_both_ways(node, servers);
     }
 
     fn disconnect(&mut self, who: &Selector) {

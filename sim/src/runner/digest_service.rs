@@ -90,7 +90,7 @@ fn observer(env: &Env, lab: &SimHandle) -> ServiceObserver {
     })
 }
 
-async fn refuse_to_start(env: Env, lab: &SimHandle, why: &str) {
+pub(super) async fn refuse_to_start(env: Env, lab: &SimHandle, why: &str) {
     let node = env.id();
     // The oracle follows only the first process of each server.
     if !lab.is_second_process(&env) {

@@ -33,6 +33,9 @@ impl PlanRunner {
         self.report_idle_crash_points();
         self.lab.execute(SimCommand::DisarmCrashes);
         self.end_second_process();
+        if let Some(ring) = self.shared.system.as_ring() {
+            return self.final_phase_of_ring(ring).await;
+        }
         if let Some(core) = &phase.core {
             let core = self.resolve_and_log(core).minus(self.outdated_servers());
             self.lab.note(None, &format!("PHASE recover: only {core} is healed"));
@@ -169,7 +172,7 @@ impl PlanRunner {
 
     /// Resets the network conditions, ends the disk faults, delays and pauses of these servers, and
     /// starts the servers that are down.
-    fn restore_servers(&self, nodes: NodeSet) {
+    pub fn restore_servers(&self, nodes: NodeSet) {
         self.lab.execute(SimCommand::Net(NetConditions::default()));
         self.lab.with_observer(|monitor: &mut Monitor| monitor.disk_faults().heal(nodes));
         for node in nodes.iter() {
@@ -206,7 +209,7 @@ impl PlanRunner {
     }
 
     /// Rules are faults too. The messages that they hold back are lost.
-    fn remove_rules(&mut self) {
+    pub fn remove_rules(&mut self) {
         self.report_unused_rules(None);
         self.lab.execute(SimCommand::RemoveAllRules);
     }

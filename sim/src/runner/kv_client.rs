@@ -11,6 +11,7 @@ mod transactions;
 use self::transactions::SeenKeys;
 use super::operation_display::describe_call;
 use super::reports::ClientReport;
+use super::ring::RingWorker;
 use super::shared::Shared;
 use crate::history::{Call, Expect, Reply};
 use crate::plan::{ClientProtocol, Knobs, KvOp, Op};
@@ -44,6 +45,9 @@ pub(super) struct KvClient {
 
 impl KvClient {
     pub async fn run(self) {
+        if let Some(ring) = self.shared.system.as_ring() {
+            return RingWorker::new(self, &*ring).run().await;
+        }
         let plan = self.shared.plan.clone();
         let client = &plan.clients[self.number as usize - 1];
         let setup = ClerkSetup {
@@ -77,7 +81,7 @@ impl KvClient {
     }
 
     /// Returns the time at which this client gives up on an operation that begins now.
-    fn deadline(&self) -> Time {
+    pub fn deadline(&self) -> Time {
         self.env.now() + self.shared.plan.knobs.operation_timeout.0
     }
 
@@ -326,7 +330,7 @@ struct LastSeen {
 
 /// The bytes of a text in a plan. Each character up to U+00FF stands for one byte, and each other
 /// character for its UTF-8 encoding.
-fn bytes(text: &str) -> Bytes {
+pub(super) fn bytes(text: &str) -> Bytes {
     let mut bytes = Vec::with_capacity(text.len());
     for character in text.chars() {
         match u8::try_from(character) {
@@ -353,6 +357,9 @@ impl LastSeen {
             KvOp::SetServers { group, servers } => {
                 let servers = servers.iter().copied().map(NodeId).collect();
                 return ResolvedOp::Controller(ControllerRequest::SetServers(*group, servers));
+            }
+            KvOp::UseQuorums(_) | KvOp::SetVirtualNodes { .. } => {
+                unreachable!("the plan fits the system under test")
             }
             KvOp::Watch { prefix, store_of, from_now } => {
                 let store_of = bytes(store_of.as_ref().unwrap_or(prefix));

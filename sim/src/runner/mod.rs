@@ -20,6 +20,7 @@ mod operation_display;
 mod plan_runner;
 mod report;
 mod reports;
+mod ring;
 mod script;
 mod shared;
 mod trace;
@@ -31,6 +32,7 @@ pub use trace::{TraceLevel, TraceLine};
 
 use crate::history::History;
 use crate::lin;
+use crate::oracle::ring::RingOracle;
 use crate::oracle::{Violation, runner_violation};
 use crate::plan::Plan;
 use crate::system::SystemUnderTest;
@@ -127,6 +129,11 @@ fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
     let stamp = EventTime { at: Time::from_nanos(nanos), nth: counters.events };
     let (mut notes, mut linearizability) = (Notes::default(), None);
     let violation = match outcome {
+        // The final phase of a ring has made all its checks.
+        Ok(from_runner) if monitor.ring.is_some() => {
+            notes = from_runner;
+            monitor.violation.take()
+        }
         Ok(from_runner) => {
             notes = from_runner;
             let violation = monitor.violation.take();
@@ -149,7 +156,7 @@ fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
             stamp,
         )),
     };
-    RunReport {
+    let report = RunReport {
         suite: plan.suite.clone(),
         scenario: plan.scenario.clone(),
         seed: plan.seed,
@@ -175,5 +182,15 @@ fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
         trace: monitor.take_trace(),
         history: monitor.take_history(),
         linearizability,
+    };
+    match monitor.ring.take() {
+        Some(ring) => with_ring_results(report, ring),
+        None => report,
     }
+}
+
+/// Replaces the parts of a report that come from the checks of Raft.
+fn with_ring_results(mut report: RunReport, ring: RingOracle) -> RunReport {
+    report.waived.extend(ring.waived.iter().map(ToString::to_string));
+    RunReport { commits: ring.acknowledged(), marks: ring.marks, not_checked: Vec::new(), ..report }
 }

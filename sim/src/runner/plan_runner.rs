@@ -106,8 +106,9 @@ impl PlanRunner {
     fn start_all(&mut self) {
         for node in self.plan.all_servers() {
             let (lab, shared) = (self.lab.clone(), self.shared.clone());
-            let booter: BootFn = Arc::new(move |env| {
-                Box::pin(super::digest_service::boot(env, lab.clone(), shared.clone()))
+            let booter: BootFn = Arc::new(move |env| match shared.system.as_ring() {
+                Some(ring) => Box::pin(super::ring::boot(ring, env, lab.clone(), shared.clone())),
+                None => Box::pin(super::digest_service::boot(env, lab.clone(), shared.clone())),
             });
             self.lab.add_node(node, self.plan.disk.clone(), booter);
         }

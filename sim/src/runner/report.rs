@@ -48,7 +48,7 @@ pub struct RunReport {
     pub bytes: u64,
     /// The length of the run in virtual time, in nanoseconds.
     pub virtual_nanos: u64,
-    /// The number of committed entries in all groups.
+    /// The number of committed entries in all groups. For a ring: of acknowledged writes.
     pub commits: u64,
     /// How many times the run reached each coverage mark, in the order of [`crate::oracle::MARKS`].
     pub marks: Vec<u32>,

@@ -3,6 +3,7 @@
 
 use super::administrator::TargetVoters;
 use super::monitor::Monitor;
+use super::ring::RingRun;
 use crate::plan::{KvOp, Plan};
 use crate::system::{RaftPeer, SystemUnderTest};
 use labrpc::sim::{DurationRange, NodeSet, SimCommand, SimHandle};
@@ -50,6 +51,7 @@ pub(super) struct Shared {
     latest_age: Mutex<Option<Duration>>,
     unreached: Mutex<Vec<String>>,
     pub target_voters: TargetVoters,
+    pub ring: RingRun,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -72,6 +74,7 @@ impl Shared {
             latest_age: Mutex::default(),
             unreached: Mutex::new(Vec::new()),
             target_voters: TargetVoters::default(),
+            ring: RingRun::default(),
             plan,
         }
     }

@@ -86,7 +86,13 @@ impl TraceRecorder {
         self.lines.into()
     }
 
-    fn write(&mut self, stamp: EventTime, node: Option<NodeId>, level: TraceLevel, text: String) {
+    pub fn write(
+        &mut self,
+        stamp: EventTime,
+        node: Option<NodeId>,
+        level: TraceLevel,
+        text: String,
+    ) {
         if self.lines.len() == MAX_LINES {
             self.lines.pop_front();
         }

@@ -2,9 +2,11 @@
 
 use super::Requirement;
 use crate::plan::{Client, Knobs, Op, Plan, Selector};
+use crate::system::ring::RingSystem;
 use crate::system::{Capabilities, SystemUnderTest};
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, NetConditions, SimDuration};
+use std::sync::Arc;
 
 /// The course's election timeout: the time within which a leader must be elected.
 pub(super) const ELECTION_TIMEOUT: SimDuration = SimDuration::secs(1);
@@ -25,6 +27,8 @@ pub struct PlanBuilder {
     pub knows_replies: bool,
     /// Whether the system names the message kinds of its requests.
     knows_requests: bool,
+    /// The system, if it is a ring. Its scenarios need to know the homes of a key.
+    pub ring: Option<Arc<dyn RingSystem>>,
 }
 
 impl PlanBuilder {
@@ -37,6 +41,7 @@ impl PlanBuilder {
             abilities: system.capabilities(),
             knows_replies: Requirement::ReplyKinds.is_met(system),
             knows_requests: Requirement::RequestKinds.is_met(system),
+            ring: system.as_ring(),
         }
     }
 

@@ -117,7 +117,7 @@ fn choose_victim(rng: &mut Rng, plan: &mut Plan) -> (u32, Selector) {
 }
 
 /// Returns a function that adds a fault a number of microseconds after the one that it added last.
-fn in_sequence(faults: &mut Vec<Fault>) -> impl FnMut(u64, Action) {
+pub(super) fn in_sequence(faults: &mut Vec<Fault>) -> impl FnMut(u64, Action) {
     let mut at = 0;
     move |after, action| {
         at += after;

@@ -2,6 +2,7 @@
 
 mod bounds;
 mod builder;
+pub mod comparison;
 mod digests;
 mod dsl;
 mod faults;
@@ -9,6 +10,7 @@ pub mod kv;
 mod nemesis;
 pub mod raft;
 mod replacements;
+pub mod ring;
 pub mod shard;
 pub mod swarm;
 mod waivers;

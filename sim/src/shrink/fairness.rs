@@ -7,7 +7,7 @@ use crate::plan::{Action, OnTimeout, Plan, Step};
 /// if its network partition never heals. A correct system passes all other checks, unless the plan
 /// breaks an assumption of the system. Leases, for example, need clocks that do not jump, and every
 /// system needs its durable data: see [`loses_data`].
-const LIVENESS_CHECKS: [&str; 11] = [
+const LIVENESS_CHECKS: [&str; 12] = [
     "agreement",
     "availability",
     "convergence",
@@ -15,6 +15,7 @@ const LIVENESS_CHECKS: [&str; 11] = [
     "message-count",
     "progress",
     "read-age",
+    "replica-convergence",
     "resources",
     "shard-storage",
     "budget-exceeded",

@@ -82,6 +82,7 @@ fn prune(op: &mut KvOp, size: &Plan) -> bool {
             servers.retain(|server| size.group_of(NodeId(*server)) == Some(*group));
             !servers.is_empty()
         }
+        KvOp::SetVirtualNodes { server, .. } => *server <= size.servers,
         _ => true,
     }
 }

@@ -137,7 +137,7 @@ fn keep_clients(plan: &mut Plan, kept: &[bool]) {
         *client = numbers.get((*client as usize).wrapping_sub(1)).copied().unwrap_or(0);
     };
     each_action(plan, &mut |act| {
-        if let Action::Invoke { client, .. } = act {
+        if let Action::Invoke { client, .. } | Action::CutClient { client, .. } = act {
             renumber(client);
         }
     });

@@ -61,6 +61,8 @@ pub enum Layer {
     Controller,
     /// A sharded key/value service.
     Shards,
+    /// A ring.
+    Ring,
 }
 
 impl Layer {
@@ -75,6 +77,7 @@ impl Layer {
             Layer::Service => "service",
             Layer::Controller => "shard controller",
             Layer::Shards => "shards",
+            Layer::Ring => "ring",
         }
     }
 }

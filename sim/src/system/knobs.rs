@@ -3,6 +3,7 @@
 //! Scenarios draw the knobs from the seed, because many bugs need two unusual settings at once:
 //! batches of one entry without a no-op, or a snapshot after every entry with a slow service.
 
+use super::ring::RingKnobs;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
 use serde::{Deserialize, Serialize};
@@ -103,6 +104,9 @@ pub struct Knobs {
     pub transfer_rate: Option<u32>,
     /// Bytes of its latest entries that a server of a service keeps in memory after a snapshot.
     pub retained_log_bytes: u32,
+    /// The settings of a ring. Of the other knobs, a ring uses only `operation_timeout`.
+    #[serde(skip_serializing_if = "RingKnobs::is_default")]
+    pub ring: RingKnobs,
 }
 
 impl Default for Knobs {
@@ -140,6 +144,7 @@ impl Default for Knobs {
             buffer_bytes: 1 << 20,
             transfer_rate: None,
             retained_log_bytes: 0,
+            ring: RingKnobs::default(),
         }
     }
 }

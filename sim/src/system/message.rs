@@ -31,6 +31,16 @@ pub enum MessageClass {
     ReadIndex,
     /// Replies to requests for the index of a read.
     ReadIndexReply,
+    /// Ring: the object of a write, from its coordinator to a replica.
+    Replicate,
+    /// Ring: the result of a read, from its coordinator to a replica that was behind.
+    ReadRepair,
+    /// Ring: a hint or a moving key, on its way to a home.
+    Handoff,
+    /// Ring: all messages of anti-entropy.
+    AntiEntropy,
+    /// Ring: all messages that collect tombstones.
+    Collection,
 }
 
 impl MessageClass {
@@ -42,6 +52,11 @@ impl MessageClass {
             | MessageClass::Install
             | MessageClass::ClientRequest
             | MessageClass::ServiceRequest
+            | MessageClass::Replicate
+            | MessageClass::ReadRepair
+            | MessageClass::Handoff
+            | MessageClass::AntiEntropy
+            | MessageClass::Collection
             | MessageClass::ReadIndex => [Direction::OneWay, Direction::Request],
             MessageClass::VoteReply
             | MessageClass::AppendReply

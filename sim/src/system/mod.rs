@@ -12,6 +12,7 @@ mod knobs;
 pub mod kv;
 mod message;
 mod raft_peer;
+pub mod ring;
 
 pub use bugs::{BugClassification, BugInfo, Difficulty, Layer};
 pub use disk::{DiskPart, DiskSummary, DiskTracker, DurableChange, Recovered, append_changes};
@@ -99,6 +100,11 @@ pub trait SystemUnderTest: Send + Sync + 'static {
 
     /// The key/value service, if the system has one.
     fn as_kv(&self) -> Option<&dyn KvSystem> {
+        None
+    }
+
+    /// The ring, if the system is one. The runner then uses none of the methods for Raft.
+    fn as_ring(&self) -> Option<Arc<dyn ring::RingSystem>> {
         None
     }
 

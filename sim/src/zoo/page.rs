@@ -130,7 +130,8 @@ pub fn table(rows: &[Row]) -> String {
 /// expected.
 fn verdict(rows: &[Row]) -> String {
     let mut text = String::from("\n## Summary\n");
-    for column in Method::ALL {
+    let is_measured = |column: &Method| rows.iter().any(|row| row.cell(*column).is_some());
+    for column in Method::ALL.into_iter().filter(is_measured) {
         let _ = writeln!(text, "\nWith {}:\n", column.name());
         text.push_str(
             "| difficulty | bugs | within 20 runs | within 500 | within 5,000 | not detected | \

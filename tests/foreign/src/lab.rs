@@ -62,12 +62,7 @@ impl SystemUnderTest for ForeignRaft {
             MessageClass::VoteRequest | MessageClass::VoteReply => &[VOTE],
             MessageClass::Append | MessageClass::AppendReply => &[APPEND],
             MessageClass::Install | MessageClass::InstallReply => &[INSTALL],
-            MessageClass::ClientRequest
-            | MessageClass::ClientReply
-            | MessageClass::ServiceRequest
-            | MessageClass::ServiceReply
-            | MessageClass::ReadIndex
-            | MessageClass::ReadIndexReply => &[],
+            _ => &[],
         }
     }
 

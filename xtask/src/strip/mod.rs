@@ -27,7 +27,7 @@ use std::process::Command;
 use walkdir::WalkDir;
 
 /// The labs and the state engines that they use, each a directory of `src`.
-const LABS: [&str; 6] = ["raft", "engine", "rsm", "kvraft", "shardmaster", "shardkv"];
+const LABS: [&str; 7] = ["raft", "engine", "rsm", "kvraft", "shardmaster", "shardkv", "ring"];
 
 /// Writes the source of all labs without their planted bugs to `out/src`, formatted.
 pub fn labs(root: &Path, out: &Path) -> Result<()> {

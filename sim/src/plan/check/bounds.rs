@@ -59,6 +59,7 @@ pub(super) fn all(plan: &Plan) -> Checked {
     limits(&plan.limits)?;
     let bounds = Bounds { plan, longest: plan.limits.time };
     bounds.knobs(&plan.knobs)?;
+    super::ring::knobs(plan)?;
     bounds.net("net", &plan.net)?;
     bounds.disk("disk", &plan.disk)?;
     for (at, (node, ppm)) in plan.clocks.iter().enumerate() {
@@ -115,7 +116,12 @@ fn limits(limits: &RunLimits) -> Checked {
     within("limits.bytes", bytes, 1, MAX_BYTES_SENT)
 }
 
-fn within<T: PartialOrd + std::fmt::Display>(place: &str, found: T, least: T, most: T) -> Checked {
+pub(super) fn within<T: PartialOrd + std::fmt::Display>(
+    place: &str,
+    found: T,
+    least: T,
+    most: T,
+) -> Checked {
     if found < least || found > most {
         return reject(place, format!("{found}; must be between {least} and {most}"));
     }
@@ -340,7 +346,7 @@ impl Bounds<'_> {
     }
 
     fn service_op(&self, place: &str, op: &KvOp) -> Checked {
-        let KvOp::Txn(txn) = op else { return Ok(()) };
+        let KvOp::Txn(txn) = op else { return super::ring::operation(self.plan, place, op) };
         let count = txn.ops.len();
         if count == 0 || count + txn.guards.len() > kvapi::MAX_BATCH_OPS {
             let most = kvapi::MAX_BATCH_OPS;

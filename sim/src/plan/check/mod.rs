@@ -2,6 +2,7 @@
 
 mod bounds;
 mod names;
+mod ring;
 mod selector_size;
 #[cfg(test)]
 mod tests;

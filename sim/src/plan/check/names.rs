@@ -173,6 +173,13 @@ impl<'a> Names<'a> {
         }
     }
 
+    fn cut_client(&self, place: &str, client: u32, from: &Selector) -> Result<(), PlanError> {
+        if !(1..=self.plan.clients.len()).contains(&(client as usize)) {
+            return reject(place, format!("client {client} does not exist"));
+        }
+        self.selector(place, from)
+    }
+
     fn rule(&self, place: &str, name: &str) -> Result<(), PlanError> {
         if self.rules.contains(name) {
             Ok(())
@@ -225,9 +232,8 @@ impl<'a> Names<'a> {
                 self.selector(place, from)?;
                 self.selector(place, to)
             }
-            Action::Partition(parts) => {
-                parts.iter().try_for_each(|part| self.selector(place, part))
-            }
+            Action::Partition(parts) => parts.iter().try_for_each(|it| self.selector(place, it)),
+            Action::CutClient { client, from } => self.cut_client(place, *client, from),
             Action::DisconnectFromServers(who)
             | Action::Connect(who)
             | Action::Restart(who)

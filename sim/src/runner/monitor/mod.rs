@@ -10,6 +10,7 @@ mod disk_faults;
 mod disks;
 mod disturbances;
 mod history;
+mod ring;
 mod second_process;
 mod shards;
 mod stores;
@@ -25,6 +26,7 @@ use super::reports::{ClientReport, ServiceReport};
 use super::trace::{TraceLine, TraceRecorder, describe_fault};
 use super::triggers::Triggers;
 use crate::history::History;
+use crate::oracle::ring::RingOracle;
 use crate::oracle::{
     Fact, GroupIndex, Oracles, ServiceMarks, Violation, hash_of_command, hash_of_payload,
     recovery_violation, runner_violation,
@@ -50,6 +52,8 @@ const RECENT: usize = 64;
 pub struct Monitor {
     system: Arc<dyn SystemUnderTest>,
     pub oracles: Oracles,
+    /// Judges the run instead of `oracles`, if the system is a ring.
+    pub ring: Option<RingOracle>,
     /// The first violation of an enabled check.
     pub violation: Option<Violation>,
     /// The first clerk that gave up too early. This does not end the run, because the cause may
@@ -81,6 +85,7 @@ impl Monitor {
         let servers = plan.server_count();
         Monitor {
             oracles: Oracles::new(plan, &system),
+            ring: system.as_ring().map(|_| RingOracle::new(plan.knobs.ring.n)),
             violation: None,
             early_failure: None,
             disabled_checks: plan.disabled_checks.clone(),
@@ -550,6 +555,7 @@ impl Observer for Monitor {
             self.triggers.observe(stamp, seen);
         }
         match *seen {
+            _ if self.ring.is_some() => self.observe_ring(stamp, seen),
             Observed::Sent { packet, sending } => self.sent(stamp, packet, sending),
             Observed::Delivered { packet } => self.delivered(stamp, packet, commands),
             _ => self.dispatch(stamp, seen, world),

@@ -1,0 +1,164 @@
+//! The client of the ring. It tries one node after another, but never sends a write twice.
+
+use super::config::Quorums;
+use super::driver::encode;
+use super::membership::{MoveTarget, RingView};
+use super::message::{RingError, RingReply, RingRequest, Versions, WriteRequest, kind};
+use super::status::RingStatus;
+use bytes::Bytes;
+use labrpc::{Env, NodeId, Rng, Time, lock};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// How long the clerk waits for a ticket, for the reply to a read, and for any other reply.
+const TICKET_TIMEOUT: Duration = Duration::from_millis(150);
+const READ_TIMEOUT: Duration = Duration::from_millis(500);
+const REPLY_TIMEOUT: Duration = Duration::from_millis(1_200);
+/// The pause before the next node, so that a node that refuses at once is not flooded.
+const PAUSE: Duration = Duration::from_millis(20);
+/// After a node has not replied, the clerk prefers the others for this long.
+const AVOIDANCE: Duration = Duration::from_secs(10);
+
+/// A client of the ring.
+pub struct RingClerk {
+    env: Env,
+    nodes: Vec<NodeId>,
+    view: Option<Arc<RingView>>,
+    /// Until when the clerk avoids each node that was silent.
+    avoided: Arc<Mutex<BTreeMap<NodeId, Time>>>,
+    rng: Rng,
+}
+
+impl RingClerk {
+    /// A client that may contact these nodes.
+    pub fn new(env: Env, nodes: Vec<NodeId>) -> RingClerk {
+        let rng = env.rng(&format!("ring clerk {}", env.next_id_in_boot()));
+        RingClerk { env, nodes, view: None, avoided: Arc::default(), rng }
+    }
+
+    /// A clerk for another task. Both share what they learn about silent nodes.
+    pub fn another(&self) -> RingClerk {
+        let (view, avoided) = (self.view.clone(), self.avoided.clone());
+        RingClerk { view, avoided, ..RingClerk::new(self.env.clone(), self.nodes.clone()) }
+    }
+
+    /// Lets the clerk try the homes of a key first, which saves a proxy (§6.4). An outdated view
+    /// costs only time.
+    pub fn with_view(self, view: Arc<RingView>) -> RingClerk {
+        RingClerk { view: Some(view), ..self }
+    }
+
+    /// Asks a node what it knows about the ring. `None` if it does not reply.
+    pub async fn status(&self, node: NodeId) -> Option<RingStatus> {
+        match self.call(node, &RingRequest::Status, REPLY_TIMEOUT, Time::NEVER).await? {
+            RingReply::Status(status) => Some(status),
+            _ => None,
+        }
+    }
+
+    /// Reads a key, with these quorums or else those of the ring.
+    ///
+    /// # Errors
+    /// [`RingError::Unavailable`] at the deadline, or [`RingError::InvalidQuorum`].
+    pub async fn get(
+        &mut self,
+        key: Bytes,
+        quorums: Option<Quorums>,
+        deadline: Time,
+    ) -> Result<Versions, RingError> {
+        let nodes = self.nodes_in_turn(&key);
+        let request = RingRequest::Get(key, quorums);
+        for node in nodes {
+            match self.call(node, &request, READ_TIMEOUT, deadline).await {
+                Some(RingReply::Versions(versions)) => return Ok(versions),
+                Some(RingReply::Failed(error)) if error != RingError::Unavailable => {
+                    return Err(error);
+                }
+                _ if self.pause(deadline).await => {}
+                _ => break,
+            }
+        }
+        Err(RingError::Unavailable)
+    }
+
+    /// Puts or deletes a key.
+    ///
+    /// # Errors
+    /// After [`RingError::Unknown`], the write may still take effect.
+    pub async fn write(&mut self, write: WriteRequest, deadline: Time) -> Result<(), RingError> {
+        let nodes = self.nodes_in_turn(&write.key);
+        self.call_once(nodes, |ticket| RingRequest::Write(ticket, write.clone()), deadline).await
+    }
+
+    /// Lets a node begin to join, to leave, or to change its weight.
+    ///
+    /// # Errors
+    /// After [`RingError::Unknown`], the move may have begun. It is safe to repeat the call.
+    pub async fn start_move(
+        &self,
+        node: NodeId,
+        target: MoveTarget,
+        deadline: Time,
+    ) -> Result<(), RingError> {
+        let request = |ticket| RingRequest::Move(ticket, target);
+        self.call_once(std::iter::repeat(node), request, deadline).await
+    }
+
+    /// All nodes again and again, in a random order that spreads the load.
+    fn nodes_in_turn(&mut self, key: &[u8]) -> impl Iterator<Item = NodeId> + use<> {
+        self.rng.shuffle(&mut self.nodes);
+        let (homes, avoided) =
+            (self.view.as_ref().map(|view| view.homes(key)), lock(&self.avoided));
+        self.nodes.sort_by_key(|node| {
+            let is_avoided = avoided.get(node).is_some_and(|until| self.env.now() < *until);
+            (is_avoided, homes.as_ref().is_some_and(|homes| !homes.contains(*node)))
+        });
+        self.nodes.clone().into_iter().cycle()
+    }
+
+    async fn call_once(
+        &self,
+        nodes: impl Iterator<Item = NodeId>,
+        request: impl Fn(u64) -> RingRequest,
+        deadline: Time,
+    ) -> Result<(), RingError> {
+        for node in nodes {
+            let ticket = self.call(node, &RingRequest::Ticket, TICKET_TIMEOUT, deadline).await;
+            if let Some(RingReply::Ticket(ticket)) = ticket {
+                match self.call(node, &request(ticket), REPLY_TIMEOUT, deadline).await {
+                    Some(RingReply::Done) => return Ok(()),
+                    Some(RingReply::Failed(RingError::Unavailable)) => {}
+                    Some(RingReply::Failed(error)) => return Err(error),
+                    _ => return Err(RingError::Unknown),
+                }
+            }
+            if !self.pause(deadline).await {
+                break;
+            }
+        }
+        Err(RingError::Unavailable)
+    }
+
+    async fn call(
+        &self,
+        node: NodeId,
+        request: &RingRequest,
+        timeout: Duration,
+        deadline: Time,
+    ) -> Option<RingReply> {
+        let deadline = deadline.min(self.env.now() + timeout);
+        let reply = self.env.call(node, kind::CLIENT, encode(request), deadline).await;
+        match reply {
+            Ok(_) => lock(&self.avoided).remove(&node),
+            Err(_) => lock(&self.avoided).insert(node, self.env.now() + AVOIDANCE),
+        };
+        labgob::decode(&reply.ok()?).ok()
+    }
+
+    /// Returns whether there is time for another attempt.
+    async fn pause(&self, deadline: Time) -> bool {
+        self.env.sleep_until(deadline.min(self.env.now() + PAUSE)).await;
+        self.env.now() < deadline
+    }
+}

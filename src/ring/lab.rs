@@ -1,0 +1,163 @@
+//! Connects the ring to the simulator.
+
+use super::bugs::Bug;
+use super::message::kind;
+use super::{
+    CausalContext, Member, MemberStatus, MoveTarget, Quorums, RingClerk, RingConfig, RingError,
+    RingEvent, RingNode, RingServer, RingView, WriteRequest,
+};
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use labrpc::{Env, Kind, NodeId, Time};
+use sim::system::ring::{
+    KeyState, LWW_PREFIX, MemberState, RingClient, RingKnobs, RingProbe, RingQuorums, RingSetup,
+    RingState, RingStep, RingSystem, WriteOutcome,
+};
+use sim::system::{BugInfo, MessageClass};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// This repository's ring, as a system under test.
+pub struct ShardlabRing;
+
+fn quorums(RingQuorums { r, w, sloppy }: RingQuorums) -> Quorums {
+    Quorums { r: r as usize, w: w as usize, sloppy }
+}
+
+fn config(me: NodeId, knobs: &RingKnobs, servers: u32) -> RingConfig {
+    let seed = |node| (node, Member::seed(knobs.zone_of(node), knobs.virtual_nodes));
+    RingConfig {
+        zone: knobs.zone_of(me),
+        n: knobs.n as usize,
+        quorums: quorums(knobs.quorums),
+        lww_prefixes: vec![LWW_PREFIX.into()],
+        round_bytes: knobs.round_bytes.into(),
+        // No check looks at the load, and runs are faster with fewer messages.
+        load_fanout: 1,
+        rewrite_after: knobs.rewrite_bytes.into(),
+        ..RingConfig::new(me, (1..=servers - knobs.spares).map(NodeId).map(seed).collect())
+    }
+}
+
+impl RingSystem for ShardlabRing {
+    fn name(&self) -> &'static str {
+        "ring"
+    }
+
+    fn boot(&self, env: Env, setup: RingSetup) -> BoxFuture<'static, Result<RingProbe, String>> {
+        let RingSetup { servers, knobs, bug, observer } = setup;
+        let bug = Bug::ALL.iter().copied().find(|known| Some(known.name()) == bug.as_deref());
+        let config = RingConfig { bug, ..config(env.id(), &knobs, servers) };
+        Box::pin(async move {
+            let observer = Box::new(move |event| observer(step(event)));
+            let server = RingServer::start(env, "the ring", config, observer).await?;
+            Ok(Arc::new(move || server.inspect(state)) as RingProbe)
+        })
+    }
+
+    fn client(&self, env: Env, servers: Vec<NodeId>) -> Box<dyn RingClient> {
+        Box::new(ClerkWithContexts {
+            clerk: RingClerk::new(env, servers),
+            contexts: BTreeMap::new(),
+        })
+    }
+
+    fn preference_list(&self, knobs: &RingKnobs, servers: u32, key: &[u8]) -> Vec<NodeId> {
+        let config = Arc::new(config(NodeId(1), knobs, servers));
+        RingView::new(&config, config.seeds.clone()).preference_list(key)
+    }
+
+    fn kinds(&self, class: MessageClass) -> &'static [Kind] {
+        match class {
+            MessageClass::ClientRequest | MessageClass::ClientReply => &[kind::CLIENT],
+            MessageClass::Replicate => &[kind::REPLICATE],
+            MessageClass::ReadRepair => &[kind::READ_REPAIR],
+            MessageClass::Handoff => &[kind::HANDOFF],
+            MessageClass::AntiEntropy => &[kind::ANTI_ENTROPY],
+            MessageClass::Collection => &[kind::COLLECT],
+            _ => &[],
+        }
+    }
+
+    fn bugs(&self) -> Vec<BugInfo> {
+        Bug::cards(Bug::ALL)
+    }
+}
+
+fn step(event: RingEvent) -> RingStep {
+    match event {
+        RingEvent::Minted { key, dot, value } => {
+            let dot = format!("{}.{:x}:{}", dot.actor.node, dot.actor.epoch, dot.counter);
+            RingStep::Minted { key, dot, value }
+        }
+        RingEvent::Changed { key, before, after } => RingStep::Changed { key, before, after },
+        RingEvent::HandedOff { key } => RingStep::HandedOff { key },
+        RingEvent::Collected { key } => RingStep::Collected { key },
+        RingEvent::Moved { virtual_nodes } => RingStep::Moved { virtual_nodes },
+    }
+}
+
+fn state(node: &RingNode) -> RingState {
+    let members = node.status().members.into_iter().filter(|(_, member)| !member.row.has_left);
+    let members = members.map(|(peer, MemberStatus { row, is_dead, merkle_root, .. })| {
+        let is_moving = row.virtual_nodes == 0 || row.virtual_nodes != row.target;
+        (peer, MemberState { is_moving, is_dead, merkle_root })
+    });
+    let keys = node.objects().map(|(key, object)| {
+        let homes = node.view().homes(key).all();
+        (key.clone(), KeyState { values: object.values(), digest: object.digest(key), homes })
+    });
+    RingState { members: members.collect(), keys: keys.collect() }
+}
+
+struct ClerkWithContexts {
+    clerk: RingClerk,
+    contexts: BTreeMap<Bytes, CausalContext>,
+}
+
+fn outcome(result: Result<(), RingError>) -> WriteOutcome {
+    match result {
+        Ok(()) => WriteOutcome::Acknowledged,
+        Err(RingError::Unknown) => WriteOutcome::Unknown,
+        Err(_) => WriteOutcome::Refused,
+    }
+}
+
+impl RingClient for ClerkWithContexts {
+    fn get(
+        &mut self,
+        key: Bytes,
+        chosen: RingQuorums,
+        deadline: Time,
+    ) -> BoxFuture<'_, Option<Vec<Bytes>>> {
+        Box::pin(async move {
+            let versions =
+                self.clerk.get(key.clone(), Some(quorums(chosen)), deadline).await.ok()?;
+            self.contexts.insert(key, versions.context);
+            Some(versions.values)
+        })
+    }
+
+    fn write(
+        &mut self,
+        key: Bytes,
+        value: Option<Bytes>,
+        chosen: RingQuorums,
+        deadline: Time,
+    ) -> BoxFuture<'_, WriteOutcome> {
+        let context = self.contexts.get(&key).cloned().unwrap_or_default();
+        let write = WriteRequest { key, value, context, quorums: Some(quorums(chosen)) };
+        Box::pin(async move { outcome(self.clerk.write(write, deadline).await) })
+    }
+
+    fn set_virtual_nodes(
+        &mut self,
+        server: NodeId,
+        count: u32,
+        range: Option<u32>,
+        deadline: Time,
+    ) -> BoxFuture<'_, WriteOutcome> {
+        let target = MoveTarget { virtual_nodes: count, range };
+        Box::pin(async move { outcome(self.clerk.start_move(server, target, deadline).await) })
+    }
+}

@@ -1,0 +1,161 @@
+//! Who belongs to the ring (§4.8), and which homes a key has while that changes.
+//!
+//! Each node writes only its own row of the [`MemberTable`], and nodes merge tables by taking the
+//! later row. Nodes exchange data only if their tables are equal.
+//!
+//! To join, to leave or to change its weight, a node announces a target and becomes a *mover*. A
+//! strict quorum then needs the old homes and the new ones, as in Raft's joint consensus. The move
+//! ends only after every member has seen it: see `hints`. So the tables of two members always share
+//! a placement, and their quorums intersect.
+
+use super::config::RingConfig;
+use super::placement::{Placement, position};
+use labrpc::NodeId;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// The most virtual nodes that one node can have.
+pub const MAX_VIRTUAL_NODES: u32 = 4_096;
+
+/// What a node has announced about itself. The greater of two rows is the later one.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct Member {
+    /// Counts the changes of this row.
+    pub version: u64,
+    /// The number of virtual nodes whose keys the node has.
+    pub virtual_nodes: u32,
+    /// The number of virtual nodes that it is moving to.
+    pub target: u32,
+    /// Its failure domain.
+    pub zone: u32,
+    /// Whether it has handed off its last key. Nothing waits for such a node.
+    pub has_left: bool,
+    /// The virtual nodes that lie in a chosen range, by their numbers. The others lie anywhere.
+    pub ranges: BTreeMap<u32, u32>,
+}
+
+impl Member {
+    /// A member with which a ring begins.
+    pub fn seed(zone: u32, virtual_nodes: u32) -> Member {
+        let (target, ranges) = (virtual_nodes, BTreeMap::new());
+        Member { version: 0, virtual_nodes, target, zone, has_left: false, ranges }
+    }
+}
+
+/// Where a move takes a node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct MoveTarget {
+    /// The new number of virtual nodes. With zero, the node leaves.
+    pub virtual_nodes: u32,
+    /// The range for the virtual nodes that the move adds. `None`: they lie anywhere.
+    pub range: Option<u32>,
+}
+
+/// The rows of all nodes that have ever been members.
+pub type MemberTable = BTreeMap<NodeId, Member>;
+
+/// The homes of one key: in the current placement, and then in that of each mover.
+pub(super) struct Homes(Vec<Vec<NodeId>>);
+
+impl Homes {
+    /// All homes, those of the current placement first.
+    pub fn all(&self) -> Vec<NodeId> {
+        let mut seen = BTreeSet::new();
+        self.0.iter().flatten().copied().filter(|node| seen.insert(*node)).collect()
+    }
+
+    /// The homes that the moves add.
+    pub fn added(&self) -> Vec<NodeId> {
+        self.all().into_iter().filter(|node| !self.0[0].contains(node)).collect()
+    }
+
+    pub fn contains(&self, node: NodeId) -> bool {
+        self.0.iter().any(|homes| homes.contains(&node))
+    }
+
+    /// Whether `nodes` include `count` homes of each placement.
+    pub fn has_quorum(&self, nodes: &BTreeSet<NodeId>, count: usize) -> bool {
+        let among = |homes: &Vec<NodeId>| nodes.iter().filter(|node| homes.contains(node)).count();
+        self.0.iter().all(|homes| among(homes) >= count)
+    }
+}
+
+/// A member table, and the placements that follow from it.
+pub struct RingView {
+    table: MemberTable,
+    digest: u64,
+    /// The current placement, and then that of each mover.
+    placements: Vec<Placement>,
+}
+
+impl RingView {
+    /// Computes the placements of a table.
+    pub fn new(config: &Arc<RingConfig>, table: MemberTable) -> RingView {
+        let digest = xxh3_64(&labgob::encode(&table).expect("a member table is small"));
+        let place = |mover| Placement::new(config.clone(), &table, mover);
+        let placements = [None].into_iter().chain(movers(&table).map(Some)).map(place).collect();
+        RingView { table, digest, placements }
+    }
+
+    /// The rows of all nodes.
+    pub fn table(&self) -> &MemberTable {
+        &self.table
+    }
+
+    /// Equal tables have equal digests.
+    pub fn digest(&self) -> u64 {
+        self.digest
+    }
+
+    /// The nodes that may have data.
+    pub fn members(&self) -> impl Iterator<Item = NodeId> {
+        self.table.iter().filter(|(_, member)| !member.has_left).map(|(node, _)| *node)
+    }
+
+    /// The homes of a key, followed by the fallbacks in the order in which they replace a home.
+    pub fn preference_list(&self, key: &[u8]) -> Vec<NodeId> {
+        let homes = self.homes(key);
+        let others = self.placements[0].successors(position(key));
+        homes.all().into_iter().chain(others.filter(|node| !homes.contains(*node))).collect()
+    }
+
+    /// The position and the node of each virtual node in the current placement, in order.
+    pub fn circle(&self) -> impl Iterator<Item = (u64, NodeId)> {
+        self.placements[0].circle()
+    }
+
+    pub(super) fn homes(&self, key: &[u8]) -> Homes {
+        let position = position(key);
+        Homes(self.placements.iter().map(|placement| placement.homes(position)).collect())
+    }
+
+    pub(super) fn is_member(&self, node: NodeId) -> bool {
+        self.table.get(&node).is_some_and(|member| !member.has_left)
+    }
+
+    /// The number of nodes that have keys.
+    pub(super) fn owner_count(&self) -> usize {
+        self.placements[0].node_count()
+    }
+
+    /// The mover whose turn it is. No placement prepares for two moves that end together.
+    pub(super) fn active_mover(&self) -> Option<NodeId> {
+        movers(&self.table).next()
+    }
+
+    /// The table with the later rows of both. `None` if `other` has nothing new.
+    pub(super) fn merged(&self, other: &MemberTable) -> Option<MemberTable> {
+        let mut table = self.table.clone();
+        let valid =
+            other.iter().filter(|(_, row)| row.virtual_nodes.max(row.target) <= MAX_VIRTUAL_NODES);
+        let later = valid.filter(|(node, row)| self.table.get(node) < Some(row));
+        table.extend(later.map(|(node, row)| (*node, row.clone())));
+        (table != self.table).then_some(table)
+    }
+}
+
+fn movers(table: &MemberTable) -> impl Iterator<Item = NodeId> {
+    table.iter().filter(|(_, member)| member.target != member.virtual_nodes).map(|(node, _)| *node)
+}

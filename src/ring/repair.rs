@@ -1,0 +1,126 @@
+//! Anti-entropy: two homes find the objects in which they differ, and exchange them (§4.7).
+//!
+//! In each round, a node sends a Merkle root to one peer. The two then take turns, and descend into
+//! the ranges that differ. For a small range they compare the keys. The exchange has no state: if a
+//! message is lost or the budget is spent, a later round finds the rest.
+
+use super::core::RingNode;
+use super::merkle::{KeyRange, RangeDigest};
+use super::message::{RingMessage, StoreReason};
+use super::version::CausalContext;
+use bytes::Bytes;
+use labrpc::NodeId;
+use std::collections::BTreeMap;
+
+/// A list of this many keys is no larger than the digests of the children.
+const FEW_KEYS: u64 = 16;
+/// About the size of a digest in a message, in bytes.
+const DIGEST_SIZE: u64 = 12;
+
+/// The bytes that anti-entropy may still send in this round. With a single budget, the digests
+/// could use it up in every round, before any object is sent.
+pub(super) struct RepairBudget {
+    digests: u64,
+    objects: u64,
+}
+
+impl RepairBudget {
+    pub fn new(bytes: u64) -> RepairBudget {
+        RepairBudget { digests: bytes / 4, objects: bytes - bytes / 4 }
+    }
+}
+
+impl RingNode {
+    pub(super) fn start_anti_entropy(&mut self) {
+        self.repair_budget = RepairBudget::new(self.config.round_bytes);
+        // A peer that has more than this node starts the exchange itself.
+        let peers = Vec::from_iter(self.trees.keys().copied().filter(|peer| !self.is_dead(*peer)));
+        if !peers.is_empty() {
+            let peer = *self.rng.pick(&peers);
+            let root = self.range_digest(peer, KeyRange::ROOT);
+            self.send(peer, RingMessage::Compare(vec![(KeyRange::ROOT, root)]));
+        }
+    }
+
+    pub(super) fn range_digest(&self, peer: NodeId, range: KeyRange) -> RangeDigest {
+        self.trees.get(&peer).map(|tree| tree.get(range)).unwrap_or_default()
+    }
+
+    /// The keys in a range of which both nodes are homes, with their digests.
+    fn shared_keys(&self, peer: NodeId, range: KeyRange) -> Vec<(Bytes, u64)> {
+        let shared = self.store.in_range(range).filter(|(key, _)| {
+            let homes = self.view.homes(key);
+            homes.contains(peer) && homes.contains(self.config.me)
+        });
+        shared.map(|(key, stored)| (key.clone(), stored.digest)).collect()
+    }
+
+    pub(super) fn on_compare(&mut self, peer: NodeId, ranges: Vec<(KeyRange, RangeDigest)>) {
+        for (range, theirs) in ranges {
+            let own = self.range_digest(peer, range);
+            if own == theirs || self.repair_budget.digests == 0 {
+                continue;
+            }
+            if range.is_leaf() || own.keys.max(theirs.keys) <= FEW_KEYS {
+                let keys = self.shared_keys(peer, range);
+                self.spend_on_digests(
+                    keys.iter().map(|(key, _)| key.len() as u64 + DIGEST_SIZE).sum(),
+                );
+                self.send(peer, RingMessage::Keys(range, keys));
+            } else {
+                let children = range.children().map(|it| (it, self.range_digest(peer, it)));
+                let children: Vec<_> = children.collect();
+                self.spend_on_digests(children.len() as u64 * DIGEST_SIZE);
+                self.send(peer, RingMessage::Compare(children));
+            }
+        }
+    }
+
+    pub(super) fn on_keys(&mut self, peer: NodeId, range: KeyRange, theirs: Vec<(Bytes, u64)>) {
+        let mut own = BTreeMap::from_iter(self.shared_keys(peer, range));
+        let mut wanted = Vec::new();
+        for (key, digest) in theirs {
+            if own.remove(&key) != Some(digest) {
+                let seen = self.store.object(&key).context;
+                wanted.push((key, seen));
+            }
+        }
+        self.fetch(peer, wanted);
+        own.keys().for_each(|key| self.send_repair(peer, key));
+    }
+
+    /// Digests do not show which side is ahead, but version vectors do. So an object travels in
+    /// both directions only after concurrent writes.
+    pub(super) fn on_fetch(&mut self, peer: NodeId, keys: Vec<(Bytes, CausalContext)>) {
+        let mut wanted = Vec::new();
+        for (key, theirs) in keys {
+            let own = self.store.object(&key).context;
+            if own == theirs || !theirs.includes(&own) {
+                self.send_repair(peer, &key);
+            }
+            // With an empty context, the peer sends its object and asks for nothing in return.
+            if !own.includes(&theirs) {
+                wanted.push((key, CausalContext::default()));
+            }
+        }
+        self.fetch(peer, wanted);
+    }
+
+    fn fetch(&mut self, peer: NodeId, keys: Vec<(Bytes, CausalContext)>) {
+        if !keys.is_empty() {
+            self.spend_on_digests(keys.iter().map(|(key, it)| key.len() as u64 + it.size()).sum());
+            self.send(peer, RingMessage::Fetch(keys));
+        }
+    }
+
+    fn send_repair(&mut self, peer: NodeId, key: &Bytes) {
+        if self.repair_budget.objects > 0 {
+            let size = self.send_object(peer, key, StoreReason::AntiEntropy);
+            self.repair_budget.objects = self.repair_budget.objects.saturating_sub(size);
+        }
+    }
+
+    fn spend_on_digests(&mut self, bytes: u64) {
+        self.repair_budget.digests = self.repair_budget.digests.saturating_sub(bytes);
+    }
+}

@@ -1,0 +1,164 @@
+//! Forgets deleted keys without letting their values return.
+//!
+//! A tombstone defeats the values that it has replaced. It can go when no such value is left on any
+//! member, or in any message. The first home of the key establishes that, without trusting a clock:
+//!
+//! 1. **Pin.** Every member stores the tombstone. Homes are not enough: any member may have a hint.
+//! 2. **Confirm.** Every member confirms that it has kept the tombstone since. So there was an
+//!    instant at which all members had it, and none had a replaced value.
+//! 3. **Reap.** Every member forgets the key.
+//!
+//! A message from before that instant may still be on its way. So each node has a *generation*,
+//! which changes when it starts or forgets a key. It accepts an object only from a sender that knew
+//! the current generation before it had the object.
+//!
+//! While a member is unreachable, tombstones stay. A disk that is restored from before a collection
+//! brings its deleted values back: start such a node with an empty disk instead.
+
+use super::bugs::bug;
+use super::core::{RingEvent, RingNode};
+use super::message::RingMessage;
+use super::store::TombstonePin;
+use super::version::Object;
+use bytes::Bytes;
+use labrpc::{NodeId, Time};
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A collection takes tombstones until they have this many bytes.
+const BATCH_BYTES: u64 = 256 << 10;
+
+/// A collection that this node has begun.
+pub(super) struct Collection {
+    id: u64,
+    tombstones: Vec<(Bytes, Object)>,
+    deadline: Time,
+    members: Vec<NodeId>,
+    /// The members that have pinned the tombstones, with the receipts of their pins.
+    receipts: BTreeMap<NodeId, u64>,
+    confirmed: BTreeSet<NodeId>,
+}
+
+impl RingNode {
+    pub(super) fn is_current_generation(&self, generation: Option<u64>) -> bool {
+        generation == Some(self.generations[&self.config.me]) || bug!(self, GenerationIgnored)
+    }
+
+    pub(super) fn advance_collection(&mut self) {
+        if self.collection.as_ref().is_none_or(|collection| self.now >= collection.deadline) {
+            if bug!(self, ReapedByTime) && self.collection.is_some() {
+                return self.reap();
+            }
+            self.collection = self.new_collection();
+        }
+        self.ask_members();
+    }
+
+    fn new_collection(&mut self) -> Option<Collection> {
+        let is_first_home =
+            |key: &&Bytes| self.view.homes(key).all().first() == Some(&self.config.me);
+        let keys = self.tombstones.iter().filter(is_first_home);
+        let (mut tombstones, mut bytes) = (Vec::new(), 0);
+        for key in keys {
+            let tombstone = self.store.object(key);
+            bytes += key.len() as u64 + tombstone.size();
+            tombstones.push((key.clone(), tombstone));
+            if bytes >= BATCH_BYTES {
+                break;
+            }
+        }
+        let members: Vec<NodeId> = match tombstones.first()? {
+            (key, _) if bug!(self, HintAfterCollection) => self.view.homes(key).all(),
+            _ if bug!(self, ReapedWithoutTheDead) => {
+                self.view.members().filter(|node| !self.is_dead(*node)).collect()
+            }
+            _ => self.view.members().collect(),
+        };
+        // The collection could not end, and would only leave hints on the other members.
+        if members.iter().any(|node| self.is_dead(*node)) && !bug!(self, ReapedByTime) {
+            return None;
+        }
+        let (id, deadline) = (self.new_id(), self.now + self.config.timeout);
+        let (receipts, confirmed) = Default::default();
+        Some(Collection { id, tombstones, deadline, members, receipts, confirmed })
+    }
+
+    /// Sends the request of the current step to the members that have not answered it.
+    fn ask_members(&mut self) {
+        let Some(Collection { id, tombstones, members, receipts, confirmed, .. }) =
+            &self.collection
+        else {
+            return;
+        };
+        let request = |node: &NodeId| match receipts.get(node) {
+            None => Some(RingMessage::Pin { id: *id, tombstones: tombstones.clone() }),
+            Some(&receipt) if receipts.len() == members.len() && !confirmed.contains(node) => {
+                let keys = tombstones.iter().map(|(key, _)| key.clone()).collect();
+                Some(RingMessage::Confirm { id: *id, receipt, keys })
+            }
+            Some(_) => None,
+        };
+        let requests = Vec::from_iter(members.iter().filter_map(|to| Some((*to, request(to)?))));
+        requests.into_iter().for_each(|(to, request)| self.send(to, request));
+    }
+
+    pub(super) fn on_pin(&mut self, from: NodeId, id: u64, tombstones: Vec<(Bytes, Object)>) {
+        // The request is repeated if the answer is slow. That must not void the first receipt.
+        let pin = tombstones.first().and_then(|(key, _)| self.store.get(key)?.pin);
+        if let Some(TombstonePin { receipt, .. }) = pin.filter(|pin| pin.collection == id) {
+            return self.send_when_durable(from, RingMessage::Pinned { id, receipt });
+        }
+        let (receipt, until) = (self.new_id(), self.now + self.config.timeout);
+        for (key, tombstone) in tombstones {
+            self.merge(&key, &tombstone);
+            if let Some(stored) = self.store.get_mut(&key) {
+                stored.pin = Some(TombstonePin { collection: id, receipt, until });
+            }
+        }
+        self.send_when_durable(from, RingMessage::Pinned { id, receipt });
+    }
+
+    pub(super) fn on_pinned(&mut self, from: NodeId, id: u64, receipt: u64) {
+        let Some(collection) = self.collection.as_mut().filter(|it| it.id == id) else { return };
+        // Only a receipt from before the last member's answer proves the common instant.
+        if let Entry::Vacant(entry) = collection.receipts.entry(from) {
+            entry.insert(receipt);
+            if collection.receipts.len() == collection.members.len() {
+                self.ask_members();
+            }
+        }
+    }
+
+    pub(super) fn on_confirm(&mut self, from: NodeId, id: u64, receipt: u64, keys: &[Bytes]) {
+        let pin = |key| self.store.get(key).and_then(|stored| stored.pin);
+        if keys.iter().all(|key| pin(key).is_some_and(|pin| pin.receipt == receipt)) {
+            // A running read may have a replaced value, and its later replies may lack the key.
+            keys.iter().for_each(|key| self.merge_into_reads(key));
+            self.send(from, RingMessage::Confirmed { id });
+        }
+    }
+
+    pub(super) fn on_confirmed(&mut self, from: NodeId, id: u64) {
+        let Some(collection) = self.collection.as_mut().filter(|it| it.id == id) else { return };
+        collection.confirmed.insert(from);
+        if collection.confirmed.len() == collection.members.len() {
+            self.reap();
+        }
+    }
+
+    fn reap(&mut self) {
+        let Some(Collection { tombstones, members, .. }) = self.collection.take() else { return };
+        let digests =
+            Vec::from_iter(tombstones.iter().map(|(key, it)| (key.clone(), it.digest(key))));
+        members.into_iter().for_each(|node| self.send(node, RingMessage::Reap(digests.clone())));
+    }
+
+    /// If this message is lost, the tombstone spreads again, and a later collection removes it.
+    pub(super) fn on_reap(&mut self, tombstones: Vec<(Bytes, u64)>) {
+        for (key, digest) in tombstones {
+            if self.store.digest(&key) == Some(digest) && self.forget(&key) {
+                self.emit(RingEvent::Collected { key });
+            }
+        }
+    }
+}
