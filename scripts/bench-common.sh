@@ -15,14 +15,19 @@ export SHARDLAB_DIR=$dir/cluster
 up=
 trap 'stop_cluster; rm -rf "$dir"' EXIT
 
-# Starts a new cluster with these options of `cluster up`.
-start_cluster() {
-  "$SHARDLAB" cluster up "$@" < /dev/null > "$dir/up.log" 2>&1 &
+# Runs `cluster up` or `ring up`, and waits until the nodes are up.
+start_store() {
+  "$SHARDLAB" "$@" < /dev/null > "$dir/up.log" 2>&1 &
   up=$!
   until grep -qs ' is up: ' "$dir/up.log"; do
     kill -0 "$up" 2> /dev/null || fail "the cluster did not start: $(tail -n 1 "$dir/up.log")"
     sleep 0.1
   done
+}
+
+# Starts a new cluster with these options of `cluster up`.
+start_cluster() {
+  start_store cluster up "$@"
   # Waits until the groups have their shards.
   "$SHARDLAB" kv scan --limit 1 > /dev/null
 }

@@ -9,6 +9,7 @@ use super::protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
 use super::storage_config::StorageConfig;
 use labrpc::NodeId;
 use labrpc::net::TlsFiles;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -105,6 +106,27 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
+/// Parses a file. The error is one line, which refers to the `page` about its format.
+pub(super) fn parse_toml<T: DeserializeOwned>(text: &str, page: &str) -> Result<T, String> {
+    toml::from_str(text).map_err(|error| {
+        let line = error.span().map(|span| text[..span.start].matches('\n').count() + 1);
+        let line = line.map_or(String::new(), |line| format!("line {line}: "));
+        let problem = error.message().trim().replace('\n', ", ");
+        format!("{line}{problem} (see {page})")
+    })
+}
+
+/// After a crash, the file has its old text or the new one.
+pub(super) fn write_atomically(path: &Path, text: &str) -> std::io::Result<()> {
+    let draft = path.with_extension("draft");
+    let mut out = std::fs::File::create(&draft)?;
+    out.write_all(text.as_bytes())?;
+    out.sync_all()?;
+    std::fs::rename(&draft, path)?;
+    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
+    std::fs::File::open(dir.unwrap_or(Path::new(".")))?.sync_all()
+}
+
 impl ClusterConfig {
     /// Reads a configuration file. Fails if the file is unreadable or the configuration invalid.
     pub fn load(path: &Path) -> Result<ClusterConfig, ConfigError> {
@@ -119,12 +141,7 @@ impl ClusterConfig {
     }
 
     pub(super) fn parse(text: &str, base: &Path) -> Result<ClusterConfig, String> {
-        let file: TomlConfig = toml::from_str(text).map_err(|error| {
-            let line = error.span().map(|span| text[..span.start].matches('\n').count() + 1);
-            let line = line.map_or(String::new(), |line| format!("line {line}: "));
-            let problem = error.message().trim().replace('\n', ", ");
-            format!("{line}{problem} (see docs/reference/cluster.md)")
-        })?;
+        let file: TomlConfig = parse_toml(text, "docs/reference/cluster.md")?;
         let TomlConfig {
             cluster,
             shards,
@@ -180,13 +197,7 @@ impl ClusterConfig {
     pub fn save(&self, path: &Path) -> std::io::Result<()> {
         let base = path.parent().unwrap_or(Path::new(""));
         let text = toml::to_string(&self.to_toml(base)).expect("the configuration is valid TOML");
-        let draft = path.with_extension("draft");
-        let mut out = std::fs::File::create(&draft)?;
-        out.write_all(text.as_bytes())?;
-        out.sync_all()?;
-        std::fs::rename(&draft, path)?;
-        std::fs::File::open(if base.as_os_str().is_empty() { Path::new(".") } else { base })?
-            .sync_all()
+        write_atomically(path, &text)
     }
 
     /// Omits roles and ids that the names imply. Paths inside `base` become relative to it.

@@ -233,7 +233,8 @@ pub(super) fn running_pid(path: &Path) -> io::Result<Option<i32>> {
     }
 }
 
-fn lock_pid(path: &Path) -> Result<File, DataDirError> {
+/// Marks the node of a data directory as running, until the file is closed.
+pub(super) fn lock_pid(path: &Path) -> Result<File, DataDirError> {
     let file_path = path.join(PID);
     let failed = |error| DataDirError::Io { path: file_path.clone(), error };
     let file =

@@ -13,6 +13,7 @@
 //! | [`client`] | the client of a cluster |
 //! | [`gateway`] | what a node offers to other programs: HTTP, Redis and memcached |
 //! | [`node`] | runs one node in this process |
+//! | [`ring`] | nodes and clients of a ring, the store without a leader |
 //! | [`processes`] | starts, stops and finds node processes on this machine |
 //! | [`metrics`] | the metrics of a node, for Prometheus |
 //! | [`mod@bench`] | the load test |
@@ -43,6 +44,7 @@ mod planted_bug;
 pub mod processes;
 mod protocol_config;
 mod registry;
+pub mod ring;
 mod scrub;
 mod status;
 mod storage_config;

@@ -15,36 +15,42 @@ use std::process::{Child, Command, Stdio};
 
 /// Returns the process id of a node, or `None` if the node is not running.
 pub fn running_pid(node: &NodeConfig) -> io::Result<Option<i32>> {
-    data_dir::running_pid(&node.dir)
+    running_pid_in(&node.dir)
+}
+
+/// Like [`running_pid`], for the node with this data directory.
+pub fn running_pid_in(dir: &Path) -> io::Result<Option<i32>> {
+    data_dir::running_pid(dir)
 }
 
 /// Starts a node in the background with `program`, the `shardlab` command. The node outlives this
 /// process, and Ctrl-C does not reach it. Its output goes to the file `log` in its data directory.
 pub fn start(program: &Path, config_file: &Path, node: &NodeConfig) -> io::Result<Child> {
-    create_dir_durably(&node.dir)?;
-    let log = OpenOptions::new().create(true).append(true).open(node.dir.join("log"))?;
-    Command::new(program)
-        .args(["node", "start", "--name", &node.name, "--config"])
-        .arg(config_file)
-        .stdin(Stdio::null())
-        .stdout(log.try_clone()?)
-        .stderr(log)
-        .process_group(0)
-        .spawn()
+    let mut command = Command::new(program);
+    command.args(["node", "start", "--name", &node.name, "--config"]).arg(config_file);
+    start_in(&node.dir, command)
+}
+
+/// Like [`start`], for any command that runs the node with this data directory.
+pub fn start_in(dir: &Path, mut command: Command) -> io::Result<Child> {
+    create_dir_durably(dir)?;
+    let log = OpenOptions::new().create(true).append(true).open(dir.join("log"))?;
+    command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).process_group(0).spawn()
 }
 
 /// Sends SIGTERM, which stops a node gracefully. Returns false if the node is not running.
 pub fn terminate(node: &NodeConfig) -> io::Result<bool> {
-    signal(node, Signal::TERM)
+    signal_in(&node.dir, Signal::TERM)
 }
 
 /// Sends SIGKILL. Returns false if the node is not running.
 pub fn kill(node: &NodeConfig) -> io::Result<bool> {
-    signal(node, Signal::KILL)
+    signal_in(&node.dir, Signal::KILL)
 }
 
-fn signal(node: &NodeConfig, signal: Signal) -> io::Result<bool> {
-    let Some(pid) = running_pid(node)?.and_then(Pid::from_raw) else { return Ok(false) };
+/// Sends a signal to the node with this data directory. Returns false if it is not running.
+pub fn signal_in(dir: &Path, signal: Signal) -> io::Result<bool> {
+    let Some(pid) = running_pid_in(dir)?.and_then(Pid::from_raw) else { return Ok(false) };
     match kill_process(pid, signal) {
         Ok(()) => Ok(true),
         // The process has just exited.

@@ -1,12 +1,13 @@
-//! `shardlab bench`: runs a load test against a cluster.
+//! `shardlab bench`: runs a load test against a cluster or a ring.
 
-use super::target::ClusterArgs;
+use super::target::{ClusterArgs, DIR, variable};
 use super::tls_args::TlsArgs;
 use super::{
     CliError, CliResult, duration, positive_duration, print, runtime_error, shutdown_signal,
 };
 use clap::{Parser, ValueEnum};
-use server::bench::{self, BenchError, BenchResult, Pace, Popularity, Settings};
+use server::bench::{self, BenchError, BenchResult, BenchStore, Pace, Popularity, Settings};
+use server::ring::{RING_FILE, RingConnection, RingFile};
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -43,7 +44,7 @@ pub struct BenchArgs {
     #[arg(long, value_name = "EXPONENT", num_args = 0..=1, default_missing_value = "0.99")]
     zipf: Option<f64>,
     /// Set the prefix of all keys. With --history, the cluster must not contain keys with this
-    /// prefix [default: `bench/`, or a new random prefix with --history]
+    /// prefix [default: `bench/`, or a new random prefix with --history; in a ring, under `lww/`]
     #[arg(long)]
     prefix: Option<String>,
     /// Set the size of values in bytes.
@@ -75,7 +76,7 @@ pub struct BenchArgs {
     /// SHARDLAB_ENDPOINT]
     #[arg(long, value_name = "HOST:PORT")]
     endpoint: Vec<String>,
-    /// Use the cluster in this directory on this machine [env: SHARDLAB_DIR]
+    /// Use the cluster or ring in this directory on this machine [env: SHARDLAB_DIR]
     #[arg(long, value_name = "DIR", conflicts_with = "endpoint")]
     dir: Option<PathBuf>,
     /// Limit the time of each operation, including retries.
@@ -107,7 +108,8 @@ pub fn bench(args: BenchArgs) -> CliResult {
 }
 
 async fn run(args: BenchArgs) -> CliResult {
-    let settings = args.settings();
+    let ring = args.ring()?;
+    let settings = args.settings(if ring.is_some() { "lww/" } else { "" });
     settings.check().map_err(CliError::usage)?;
     // Open the files before the test, to report errors early.
     let json = args.json.as_deref().map(create).transpose()?;
@@ -115,11 +117,16 @@ async fn run(args: BenchArgs) -> CliResult {
     let BenchArgs { dir, endpoint, secret_file, tls, timeout, .. } = args;
     let cluster = ClusterArgs { dir, endpoint, secret_file, tls, timeout };
     let stop = shutdown_signal()?;
-    let (client, _) = cluster.connect().await?;
+    let store = match &ring {
+        Some(file) => BenchStore::Ring(
+            RingConnection::new(file, None, timeout)?.with_placement().await?.into(),
+        ),
+        None => BenchStore::Cluster(cluster.connect().await?.0),
+    };
     let duration = humantime::format_duration(settings.duration);
     eprintln!("measuring for {duration}; Ctrl-C stops the test and prints the results so far");
     let BenchResult { report, history } =
-        bench::bench(client, settings, stop).await.map_err(bench_error)?;
+        bench::bench(store, settings, stop).await.map_err(bench_error)?;
     print(format!("{}\n{report}", report.settings))?;
     if let (Some(file), Some(path)) = (json, &args.json) {
         write(file, |file| writeln!(file, "{}", report.to_json()))
@@ -136,7 +143,15 @@ async fn run(args: BenchArgs) -> CliResult {
 }
 
 impl BenchArgs {
-    fn settings(&self) -> Settings {
+    /// The ring, if the directory of the test has one.
+    fn ring(&self) -> Result<Option<RingFile>, CliError> {
+        let dir = self.dir.clone().or_else(|| variable(DIR).map(PathBuf::from));
+        let dir = dir.filter(|dir| self.endpoint.is_empty() && dir.join(RING_FILE).exists());
+        dir.map(|dir| RingFile::load(&dir).map_err(CliError::usage)).transpose()
+    }
+
+    /// The default prefixes of keys begin with `bucket`.
+    fn settings(&self, bucket: &str) -> Settings {
         let pace = match (self.rate, self.arrivals) {
             (None, _) => Pace::Closed,
             (Some(rate), Intervals::Fixed) => Pace::Fixed(rate),
@@ -144,8 +159,8 @@ impl BenchArgs {
         };
         let prefix = match &self.prefix {
             Some(prefix) => prefix.clone(),
-            None if self.history.is_some() => format!("bench-{:08x}/", random_number()),
-            None => "bench/".into(),
+            None if self.history.is_some() => format!("{bucket}bench-{:08x}/", random_number()),
+            None => format!("{bucket}bench/"),
         };
         Settings {
             clients: self.clients,
@@ -198,6 +213,7 @@ fn write(
 fn bench_error(error: BenchError) -> CliError {
     match error {
         BenchError::Settings(error) => CliError::usage(error),
+        BenchError::Siblings(_) => CliError::usage(error),
         BenchError::NotEmpty(_) => CliError::failed(error),
         BenchError::StoppedEarly | BenchError::Setup(_) => CliError::unknown(error),
     }

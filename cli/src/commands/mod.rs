@@ -11,6 +11,7 @@ mod members;
 mod node;
 mod node_startup;
 mod ports;
+mod ring;
 mod shell;
 mod storage;
 mod target;
@@ -35,6 +36,7 @@ Commands for clusters of real processes (see `shardlab COMMAND --help`):
   node           Run one node of a cluster
   cluster        Start and manage a cluster: nodes, groups, shards and members
   kv             Read and write keys, with single commands or in a shell
+  ring           Run and use a ring: a store without a leader
   bench          Run a load test and report throughput and latency
   inspect        Show the content of a node's data directory
   completions    Print a script that completes these commands in a shell";
@@ -59,6 +61,7 @@ enum Command {
     Cluster(cluster::ClusterCommandArgs),
     /// Read and write keys of a cluster.
     Kv(kv::KvArgs),
+    Ring(Box<ring::RingArgs>),
     /// Run a load test and report throughput and latency.
     Bench(Box<bench::BenchArgs>),
     Inspect(inspect::InspectArgs),
@@ -157,6 +160,7 @@ pub fn main_alone() -> ExitCode {
         Command::Node(args) => node::node(*args),
         Command::Cluster(args) => cluster::cluster(args),
         Command::Kv(args) => kv::kv(args),
+        Command::Ring(args) => ring::ring(*args),
         Command::Bench(args) => bench::bench(*args),
         Command::Inspect(args) => inspect::inspect(&args),
         Command::Completions { shell } => completions(shell),

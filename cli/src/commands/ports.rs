@@ -108,7 +108,13 @@ impl LocalPorts {
             let protocols = node.protocols.iter().map(|(_, address)| address);
             protocols.chain([&node.address]).chain(&node.listen).chain(&node.http)
         });
-        let ports = addresses.filter_map(|address| address.rsplit_once(':')?.1.parse().ok());
+        LocalPorts::besides(addresses)
+    }
+
+    /// Hands out any addresses but these.
+    pub fn besides<'a>(addresses: impl IntoIterator<Item = &'a String>) -> LocalPorts {
+        let ports =
+            addresses.into_iter().filter_map(|address| address.rsplit_once(':')?.1.parse().ok());
         LocalPorts { taken: ports.collect() }
     }
 
@@ -116,7 +122,7 @@ impl LocalPorts {
         !self.taken.contains(&port) && TcpListener::bind(("127.0.0.1", port)).is_ok()
     }
 
-    fn exactly(&mut self, port: u16) -> Result<String, CliError> {
+    pub fn exactly(&mut self, port: u16) -> Result<String, CliError> {
         match self.taken.insert(port) {
             true => Ok(format!("127.0.0.1:{port}")),
             false => Err(CliError::usage(format!(

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 pub const CONFIG_FILE: &str = "cluster.toml";
 
 /// Variables of the environment that replace --dir, --endpoint and the content of --secret-file.
-const DIR: &str = "SHARDLAB_DIR";
+pub const DIR: &str = "SHARDLAB_DIR";
 const ENDPOINT: &str = "SHARDLAB_ENDPOINT";
 const SECRET: &str = "SHARDLAB_SECRET";
 

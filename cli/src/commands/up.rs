@@ -68,7 +68,7 @@ pub struct UpArgs {
 
 pub async fn up(args: UpArgs) -> CliResult {
     let shutdown = shutdown_signal()?;
-    let _lock = lock(&args.dir)?;
+    let _lock = lock(&args.dir, "cluster up")?;
     if args.dir.join(RESTORING).exists() {
         return Err(CliError::failed(format!(
             "`cluster restore` did not finish in `{}`: remove the directory, and restore again",
@@ -92,7 +92,7 @@ pub async fn up(args: UpArgs) -> CliResult {
 /// Creates a cluster, writes the keys of a backup to it, and stops it. Returns its id.
 pub async fn restore(args: &UpArgs, backup: &Path) -> Result<u64, CliError> {
     let shutdown = shutdown_signal()?;
-    let (_lock, dir) = (lock(&args.dir)?, args.dir.display());
+    let (_lock, dir) = (lock(&args.dir, "cluster up")?, args.dir.display());
     if args.dir.join(CONFIG_FILE).exists() {
         return Err(CliError::usage(format!(
             "`{dir}` already contains a cluster: use a new --dir"
@@ -170,16 +170,16 @@ async fn stop_all(
     }
 }
 
-/// Creates the directory, and prevents a second `cluster up` in it: both would start and stop the
+/// Creates the directory, and prevents a second such `command` in it: both would start and stop the
 /// same nodes.
-fn lock(dir: &Path) -> Result<File, CliError> {
+pub fn lock(dir: &Path, command: &str) -> Result<File, CliError> {
     create_dir_durably(dir)
         .map_err(|error| CliError::failed(format!("cannot create `{}`: {error}", dir.display())))?;
     let file = File::create(dir.join("up")).map_err(CliError::failed)?;
     match flock(&file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(file),
         Err(_) => {
-            Err(CliError::usage(format!("another `cluster up` is running in `{}`", dir.display())))
+            Err(CliError::usage(format!("another `{command}` is running in `{}`", dir.display())))
         }
     }
 }

@@ -165,7 +165,7 @@ fn help(command: &[String], text: &mut String) {
 fn the_page_of_the_command_line_is_current() {
     let mut text = String::from(
         "# Command line\n\nThis page shows the output of `--help` for each command. `node`, \
-         `cluster`, `kv`, `bench`, `inspect`\nand `completions` need the feature `net`.\n",
+         `cluster`, `kv`, `ring`, `bench`,\n`inspect` and `completions` need the feature `net`.\n",
     );
     help(&[], &mut text);
     page("command-line.md", &text);

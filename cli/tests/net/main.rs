@@ -16,6 +16,8 @@ mod operator_errors;
 mod protocols;
 mod recorder;
 mod resource_limits;
+mod ring;
+mod ring_torture;
 mod sandbox;
 mod scripting;
 mod smoke;

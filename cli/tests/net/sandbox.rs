@@ -232,6 +232,9 @@ impl Drop for Sandbox {
             .flatten()
             .flat_map(|dir| fs::read_dir(dir.path()));
         for data_dir in dirs.flatten().flatten() {
+            if data_dir.path().with_file_name(server::ring::RING_FILE).exists() {
+                _ = server::processes::signal_in(&data_dir.path(), rustix::process::Signal::KILL);
+            }
             if let Ok(config) =
                 server::ClusterConfig::load(&data_dir.path().with_file_name("cluster.toml"))
             {

@@ -30,6 +30,8 @@ pub struct HostConfig {
     pub secret: Option<Secret>,
     /// The certificates. If set, all connections use TLS, and both ends need a certificate.
     pub tls: Option<Tls>,
+    /// Whether to accept peers whose disks are empty or older than before. That is unsafe for Raft.
+    pub admits_outdated_peers: bool,
     /// Resource limits.
     pub limits: Limits,
     /// The seed of the node's randomness. If `None`, the operating system provides a seed.
@@ -61,6 +63,7 @@ impl HostConfig {
             dir: None,
             secret: None,
             tls: None,
+            admits_outdated_peers: false,
             limits,
             seed: None,
             counted_kinds: Vec::new(),

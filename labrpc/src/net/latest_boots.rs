@@ -36,6 +36,8 @@ struct BootTable {
     boots: PeerBoots,
     /// The nodes of the configuration.
     configured: BTreeSet<NodeId>,
+    /// Whether the table stays empty, so that it refuses no peer.
+    admits_all: bool,
     /// How often the boots have changed.
     version: u64,
     /// The version that is on the disk.
@@ -64,6 +66,11 @@ impl LatestBoots {
         lock(&self.0.table).configured.extend(nodes);
     }
 
+    /// Ends all checks.
+    pub(super) fn admit_all(&self) {
+        lock(&self.0.table).admits_all = true;
+    }
+
     /// The number of the latest known boot of a peer; 0 if there is none.
     pub(super) fn latest(&self, peer: NodeId) -> u32 {
         lock(&self.0.table).boots.latest(peer).boot
@@ -76,7 +83,7 @@ impl LatestBoots {
     /// [`Refusal`]. Then nothing changes.
     pub(super) fn admit(&self, peer: NodeId, claim: Claim) -> Result<(), Refusal> {
         let mut table = lock(&self.0.table);
-        if !is_node(peer) || !table.has_room(peer) {
+        if table.admits_all || !is_node(peer) || !table.has_room(peer) {
             return Ok(());
         }
         if table.boots.admit(peer, claim)? {

@@ -199,6 +199,9 @@ impl Host {
             None => (DiskThread::none(), BootHistory::starting_with(1, 0), LatestBoots::default()),
         };
         latest_boots.configure(peers.keys().copied());
+        if config.admits_outdated_peers {
+            latest_boots.admit_all();
+        }
         let env = Arc::new(NetEnv {
             id,
             boot: Boot(boots.latest().boot),

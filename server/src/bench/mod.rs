@@ -1,6 +1,8 @@
-//! A load test for a running cluster. It measures throughput and latency, and can record a history.
+//! A load test for a running cluster or ring. It measures throughput and latency, and can record a
+//! history.
 //!
 //! * `settings`: the settings, and the operations that they determine;
+//! * `store`: the operations on a cluster and on a ring;
 //! * `keys`: the distribution of operations over keys;
 //! * `schedule`: due times in an open loop; `arrivals` waits for them;
 //! * `tally`: the counters of the clients; `report`: the results;
@@ -18,22 +20,23 @@ mod keys;
 mod report;
 mod schedule;
 mod settings;
+mod store;
 mod tally;
 
 pub use keys::Popularity;
 pub use report::Report;
 pub use schedule::Pace;
 pub use settings::{InvalidSettings, MAX_HISTORY_KEYS, MIN_HISTORY_VALUE_SIZE, Settings};
+pub use store::BenchStore;
 pub use tally::{OperationStats, Tally};
 
-use super::client::{Client, ClientError};
 use arrivals::Arrivals;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::channel::oneshot;
 use futures::future::{Either, join_all, select};
 use futures::lock::Mutex as AsyncMutex;
-use history::{Call, History, Reply};
+use history::{Call, History};
 use history_recorder::{KnownOutcome, Recorder};
 use keys::Keys;
 use labrpc::{Env, Time};
@@ -62,7 +65,9 @@ pub enum BenchError {
     #[error("stopped before the measurement started")]
     StoppedEarly,
     #[error("cannot prepare the keys: {0}")]
-    Setup(#[from] ClientError),
+    Setup(String),
+    #[error("each write would add a sibling to a key with prefix `{0}`: use a prefix under `lww/`")]
+    Siblings(String),
 }
 
 /// Runs a load test until its time is up or `stop` completes. The report counts failed operations.
@@ -71,18 +76,18 @@ pub enum BenchError {
 /// [`BenchError`] if the settings are invalid, if the keys cannot be prepared, or if `stop`
 /// completes before the measurement starts.
 pub async fn bench(
-    client: Client,
+    store: BenchStore,
     settings: Settings,
     stop: impl Future<Output = ()>,
 ) -> Result<BenchResult, BenchError> {
     settings.check()?;
-    let client = client.with_max_idle_sessions(settings.clients as usize);
+    let store = store.fit(&settings)?;
     let mut stop = pin!(stop);
-    match select(pin!(prepare_keys(&client, &settings)), stop.as_mut()).await {
+    match select(pin!(prepare_keys(&store, &settings)), stop.as_mut()).await {
         Either::Left((prepared, _)) => prepared?,
         Either::Right(_) => return Err(BenchError::StoppedEarly),
     }
-    let env = client.env();
+    let env = store.env();
     let keys = Arc::new(Keys::new(settings.keys, settings.popularity));
     let start = env.now();
     let from = start + settings.warm_up;
@@ -95,7 +100,7 @@ pub async fn bench(
         tallies: (0..settings.clients).map(|_| Mutex::default()).collect(),
         recorder: Mutex::new(settings.history.then(Recorder::default)),
         arrivals: AsyncMutex::new(arrivals),
-        client,
+        store,
         env,
         settings,
         keys,
@@ -111,14 +116,22 @@ pub async fn bench(
 
 /// Writes every key once, if the settings ask for it. With a history, verifies instead that no key
 /// with the prefix exists.
-async fn prepare_keys(client: &Client, settings: &Settings) -> Result<(), BenchError> {
+async fn prepare_keys(store: &BenchStore, settings: &Settings) -> Result<(), BenchError> {
     if settings.history {
-        let (found, more) = client.scan(settings.prefix.clone(), 1).await?;
-        if !found.is_empty() || more {
+        if !store.is_empty(settings).await? {
             return Err(BenchError::NotEmpty(settings.prefix.clone()));
         }
     } else if settings.load {
-        let put = |number| client.put(settings.key(number), settings.value(0, number));
+        let put = |number| async move {
+            let attempt = || store.put(settings.key(number), settings.value(0, number));
+            // A ring does not repeat a write whose outcome is unknown, but here that is harmless.
+            match attempt().await {
+                Err(error) if error.may_have_executed && matches!(store, BenchStore::Ring(_)) => {
+                    attempt().await
+                }
+                result => result,
+            }
+        };
         let mut puts = futures::stream::iter((0..settings.keys).map(put))
             .buffer_unordered(settings.clients as usize);
         while let Some(done) = puts.next().await {
@@ -130,7 +143,7 @@ async fn prepare_keys(client: &Client, settings: &Settings) -> Result<(), BenchE
 
 /// The state that all clients share.
 struct LoadTest {
-    client: Client,
+    store: BenchStore,
     env: Env,
     settings: Settings,
     keys: Arc<Keys>,
@@ -228,23 +241,21 @@ impl LoadTest {
         key: Bytes,
         value: Bytes,
     ) -> (OperationOutcome, KnownOutcome) {
-        match kind {
-            OperationKind::Read => match self.client.read(key).await {
-                Ok((value, version)) => (
-                    OperationOutcome::Replied,
-                    KnownOutcome::Reply(Reply::Value { value, version }),
-                ),
-                Err(_) => (OperationOutcome::TimedOut, KnownOutcome::NotExecuted),
-            },
-            OperationKind::Write => match self.client.put(key, value).await {
-                Ok(version) => {
-                    (OperationOutcome::Replied, KnownOutcome::Reply(Reply::Written { version }))
-                }
-                Err(error) if error.may_have_executed() => {
-                    (OperationOutcome::Unknown, KnownOutcome::Unknown)
-                }
-                Err(_) => (OperationOutcome::Refused, KnownOutcome::NotExecuted),
-            },
+        let result = match kind {
+            OperationKind::Read => self.store.read(key).await,
+            OperationKind::Write => self.store.put(key, value).await,
+        };
+        match (result, kind) {
+            (Ok(reply), _) => (OperationOutcome::Replied, KnownOutcome::Reply(reply)),
+            (Err(_), OperationKind::Read) => {
+                (OperationOutcome::TimedOut, KnownOutcome::NotExecuted)
+            }
+            (Err(error), OperationKind::Write) if error.may_have_executed => {
+                (OperationOutcome::Unknown, KnownOutcome::Unknown)
+            }
+            (Err(_), OperationKind::Write) => {
+                (OperationOutcome::Refused, KnownOutcome::NotExecuted)
+            }
         }
     }
 

@@ -548,7 +548,7 @@ fn start_host(
 }
 
 /// Returns a random id, because two clients are then unlikely to have the same one.
-fn random_client_id() -> u32 {
+pub(crate) fn random_client_id() -> u32 {
     let mut bytes = [0; 4];
     getrandom::fill(&mut bytes).expect("the system provides entropy");
     u32::from_le_bytes(bytes) | FIRST_CLIENT

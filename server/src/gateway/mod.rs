@@ -15,7 +15,7 @@ pub use listeners::Listeners;
 use super::client::Client;
 use super::metrics::Metrics;
 use super::registry::NodeInfo;
-use http::{Access, WriteTurns};
+use http::{Access, Listener, RingContext, WriteTurns};
 use load::LoadRecorder;
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,11 +55,22 @@ impl Gateway {
         let (stopping, stopped) = watch::channel(());
         let (context, mut tasks) = (Arc::new(context), JoinSet::new());
         if let Some(listener) = http {
-            tasks.spawn(listener.serve(context.clone(), stopped.clone()));
+            let router = http::router(context.clone(), listener.limits, stopped.clone());
+            let node = (context.own.id, context.client.env());
+            tasks.spawn(listener.serve(router, node, stopped.clone()));
         }
         if let Some(ports) = tcp {
             tasks.spawn(ports.serve(context, stopped));
         }
+        Gateway { stopping, tasks }
+    }
+
+    /// Serves the HTTP clients of a ring on the current tokio runtime.
+    pub(crate) fn start_for_ring(listener: Listener, context: RingContext) -> Gateway {
+        let ((stopping, stopped), mut tasks) = (watch::channel(()), JoinSet::new());
+        let node = (context.env.id(), context.env.clone());
+        let router = http::ring_router(context, listener.limits);
+        tasks.spawn(listener.serve(router, node, stopped));
         Gateway { stopping, tasks }
     }
 

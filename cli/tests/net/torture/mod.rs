@@ -13,12 +13,12 @@
 
 mod append_check;
 mod expiry_check;
-mod links;
+pub mod links;
 mod load;
 mod nemesis;
 mod plan;
 mod run;
 mod shared_keys;
 mod small_disk;
-mod tests;
+pub mod tests;
 mod text_client;

@@ -13,12 +13,12 @@ use super::small_disk::SmallDisk;
 use crate::sandbox::{Sandbox, lock_machine};
 use std::time::{Duration, SystemTime};
 
-fn read_variable<T: std::str::FromStr>(name: &str) -> Option<T> {
+pub fn read_variable<T: std::str::FromStr>(name: &str) -> Option<T> {
     let value = std::env::var(name).ok()?;
     Some(value.parse().ok().unwrap_or_else(|| panic!("the value `{value}` of {name} is invalid")))
 }
 
-fn random_seed() -> u64 {
+pub fn random_seed() -> u64 {
     let now =
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("the clock is past 1970");
     now.as_nanos() as u64 % 1_000_000
@@ -52,7 +52,7 @@ fn a_cluster_is_linearizable_under_process_faults() {
 }
 
 /// This variable is set in the process that has its own network.
-const IN_OWN_NETWORK: &str = "SHARDLAB_TORTURE_INSIDE";
+pub const IN_OWN_NETWORK: &str = "SHARDLAB_TORTURE_INSIDE";
 const WITH_LINKS: &str = "torture::tests::a_cluster_is_linearizable_under_network_faults";
 
 /// Also cuts links between nodes, in one or both directions. Clients still reach all nodes.
@@ -61,17 +61,19 @@ fn a_cluster_is_linearizable_under_network_faults() {
     if std::env::var_os(IN_OWN_NETWORK).is_some() {
         return run_from_environment(true, false);
     }
-    let _lock = lock_machine();
-    if let Err(reason) = check_support() {
-        return println!("SKIPPED: this machine does not support network namespaces: {reason}");
+    if let Err(reason) = run_in_own_network(WITH_LINKS) {
+        println!("SKIPPED: this machine does not support network namespaces: {reason}");
     }
+}
+
+/// Runs a test again, in a process with its own network. Fails if the machine has no namespaces.
+pub fn run_in_own_network(test: &str) -> Result<(), String> {
+    let _lock = lock_machine();
+    check_support()?;
     let mut inside = in_new_network(&std::env::current_exe().unwrap());
-    let status = inside
-        .args(["--exact", WITH_LINKS, "--nocapture"])
-        .env(IN_OWN_NETWORK, "1")
-        .status()
-        .unwrap();
-    assert!(status.success(), "the test failed in its own network (see its output above)");
+    let status = inside.args(["--exact", test, "--nocapture"]).env(IN_OWN_NETWORK, "1").status();
+    assert!(status.unwrap().success(), "the test failed in its own network (see its output above)");
+    Ok(())
 }
 
 /// Servers with this bug serve a shard before they have its data. A move of a shard under load can

@@ -33,19 +33,34 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 /// The routes of the dashboard. Only `/v1/events` and `/v1/control` give access to data. The stream
 /// of events ends when the sender of `stopping` is dropped.
 pub fn routes(stopping: watch::Receiver<()>) -> Router<Arc<Context>> {
-    let style = || async { file("text/css", include_str!("style.css")) };
     let script = || async { file("text/javascript", include_str!("script.js")) };
     let live = || async { file("text/javascript", include_str!("live.js")) };
-    let icon = || async { file("image/svg+xml", include_str!("icon.svg")) };
-    Router::new()
+    shared_files()
         .route("/", get(page))
-        .route("/dashboard/style.css", get(style))
         .route("/dashboard/script.js", get(script))
         .route("/dashboard/live.js", get(live))
-        .route("/dashboard/icon.svg", get(icon))
         .route("/v1/events", get(events))
         .route("/v1/control", get(controls::check_token).post(controls::control))
         .layer(Extension(Arc::new(Feed::new(stopping))))
+}
+
+/// The routes of the page that draws a ring. The page gets its data from `/v1/ring`.
+pub(super) fn ring_routes<S: Clone + Send + Sync + 'static>() -> Router<S> {
+    let headers =
+        [(header::CONTENT_SECURITY_POLICY, POLICY), (header::REFERRER_POLICY, "no-referrer")];
+    let page = || async { (headers, file("text/html; charset=utf-8", include_str!("ring.html"))) };
+    let style = || async { file("text/css", include_str!("ring.css")) };
+    let script = || async { file("text/javascript", include_str!("ring.js")) };
+    shared_files()
+        .route("/", get(page))
+        .route("/dashboard/ring.css", get(style))
+        .route("/dashboard/ring.js", get(script))
+}
+
+fn shared_files<S: Clone + Send + Sync + 'static>() -> Router<S> {
+    let style = || async { file("text/css", include_str!("style.css")) };
+    let icon = || async { file("image/svg+xml", include_str!("icon.svg")) };
+    Router::new().route("/dashboard/style.css", get(style)).route("/dashboard/icon.svg", get(icon))
 }
 
 fn file(kind: &'static str, content: &'static str) -> Response {
@@ -94,13 +109,14 @@ mod tests {
     /// The policy forbids these, and a browser would only log an error.
     #[test]
     fn the_page_has_no_inline_script_or_style_and_the_script_writes_no_markup() {
-        let page = include_str!("page.html");
+        let page = [include_str!("page.html"), include_str!("ring.html")].concat();
         for forbidden in ["style=", "onclick=", "<style", "javascript:", "http://", "https://"] {
             assert!(!page.contains(forbidden), "{forbidden}");
         }
         let scripts = page.matches("<script").count();
         assert_eq!(scripts, page.matches("<script src=\"/dashboard/").count());
-        let scripts = [include_str!("script.js"), include_str!("live.js")].concat();
+        let scripts =
+            [include_str!("script.js"), include_str!("live.js"), include_str!("ring.js")].concat();
         for forbidden in ["innerHTML", "outerHTML", "AdjacentHTML", "document.write", "eval("] {
             assert!(!scripts.contains(forbidden), "{forbidden}");
         }

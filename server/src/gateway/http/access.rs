@@ -50,6 +50,14 @@ impl Access {
         Access::for_port(config.token_file.as_deref(), config.tls, listen, "HTTP", advice)
     }
 
+    /// The same rules for a node of a ring, which has no TLS.
+    pub(crate) fn for_ring(
+        token_file: Option<&Path>,
+        listen: SocketAddr,
+    ) -> Result<Access, ConfigError> {
+        Access::for_port(token_file, false, listen, "HTTP", "set `token_file`")
+    }
+
     /// The same rules for Redis, whose clients send the token as their password. Redis must
     /// not bypass a token that `http` demands, even on a loopback address.
     pub(crate) fn for_redis(

@@ -2,8 +2,6 @@
 //! with the reason.
 
 use super::limits::ClientLimits;
-use super::router;
-use crate::gateway::Context;
 use axum::Router;
 use futures::future::{Either, select};
 use hyper::server::conn::http1;
@@ -11,6 +9,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use labrpc::net::tls::linger;
 use labrpc::net::{RateLimiter, StartError, Tls, bind, configure_socket};
+use labrpc::{Env, NodeId};
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -34,7 +33,7 @@ pub struct Listener {
     socket: TcpListener,
     /// The certificates, if the node serves HTTPS.
     tls: Option<Tls>,
-    limits: ClientLimits,
+    pub(crate) limits: ClientLimits,
 }
 
 impl Listener {
@@ -55,12 +54,17 @@ impl Listener {
         self.socket.local_addr()
     }
 
-    /// Serves until the sender of `stopping` is dropped. Then waits for requests in progress.
-    pub(crate) async fn serve(self, context: Arc<Context>, mut stopping: watch::Receiver<()>) {
+    /// Serves until the sender of `stopping` is dropped. Then waits for requests in progress. The
+    /// id of the node and a clock are for the log.
+    pub(crate) async fn serve(
+        self,
+        router: Router,
+        (node, clock): (NodeId, Env),
+        mut stopping: watch::Receiver<()>,
+    ) {
         let Listener { socket, tls, limits } = self;
-        let router = router(context.clone(), limits, stopping.clone());
         let refusals = RateLimiter::default();
-        let server = Arc::new(HttpServer { context, router, tls, limits, refusals });
+        let server = Arc::new(HttpServer { node, clock, router, tls, limits, refusals });
         let seats = Arc::new(Semaphore::new(limits.connections));
         let mut connections = JoinSet::new();
         loop {
@@ -97,7 +101,8 @@ impl Listener {
 
 /// What all connections share.
 struct HttpServer {
-    context: Arc<Context>,
+    node: NodeId,
+    clock: Env,
     router: Router,
     tls: Option<Tls>,
     limits: ClientLimits,
@@ -107,9 +112,8 @@ struct HttpServer {
 
 impl HttpServer {
     fn log(&self, line: std::fmt::Arguments<'_>) {
-        if let Some(suppressed) = self.refusals.allow(self.context.client.env().now()) {
-            let node = self.context.own.id;
-            tracing::warn!(target: "shardlab::http", node = %node, "{line}{suppressed}");
+        if let Some(suppressed) = self.refusals.allow(self.clock.now()) {
+            tracing::warn!(target: "shardlab::http", node = %self.node, "{line}{suppressed}");
         }
     }
 

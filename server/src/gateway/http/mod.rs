@@ -6,9 +6,10 @@
 //! * `watch`: the changes of keys, as server-sent events;
 //! * `turns`: how many writes may be in progress;
 //! * `nodes`: the status of the cluster and of this node;
+//! * `ring`: all paths of a node of a ring;
 //! * `request` and `problem`: what a request contains, and errors.
 //!
-//! `openapi.json` describes all paths.
+//! `openapi.json` describes all paths of a cluster.
 
 mod access;
 mod limits;
@@ -18,6 +19,7 @@ mod operations;
 mod problem;
 mod request;
 mod rest_kv;
+mod ring;
 #[cfg(test)]
 mod tests;
 mod text_kv;
@@ -27,6 +29,8 @@ mod watch;
 pub use access::Access;
 pub use limits::ClientLimits;
 pub use listener::Listener;
+pub(crate) use ring::RingContext;
+pub(super) use ring::router as ring_router;
 pub use turns::WriteTurns;
 
 use super::{Context, dashboard};
@@ -62,7 +66,11 @@ fn paths() -> [(&'static str, MethodRouter<Arc<Context>>); 13] {
 
 /// Everything that a node serves, until the sender of `stopping` is dropped. A request first passes
 /// `access`, then `limits`.
-fn router(context: Arc<Context>, limits: ClientLimits, stopping: Receiver<()>) -> Router {
+pub(super) fn router(
+    context: Arc<Context>,
+    limits: ClientLimits,
+    stopping: Receiver<()>,
+) -> Router {
     let routes = paths()
         .into_iter()
         .fold(Router::new(), |routes, (path, methods)| routes.route(path, methods));
@@ -73,37 +81,48 @@ fn router(context: Arc<Context>, limits: ClientLimits, stopping: Receiver<()>) -
         .with_state(context)
 }
 
-/// Admits a request, executes it, and completes the reply. These steps share one layer, because
-/// each layer allocates memory for each request.
 async fn serve(
     State((context, limits)): State<(Arc<Context>, ClientLimits)>,
     request: Request,
     next: Next,
 ) -> Response {
-    let admitted = match context.access.check(&request) {
+    admit_and_run(&context.access, limits, request, next, "/openapi.json").await
+}
+
+/// Admits a request, executes it, and completes the reply. These steps share one layer, because
+/// each layer allocates memory for each request. `manual` says where the paths are described.
+async fn admit_and_run(
+    access: &Access,
+    limits: ClientLimits,
+    request: Request,
+    next: Next,
+    manual: &str,
+) -> Response {
+    let admitted = match access.check(&request) {
         Ok(()) => limits::read_body(request, limits.body).await,
         Err(problem) => Err(problem),
     };
-    finish(match admitted {
+    let response = match admitted {
         Ok(request) => next.run(request).await,
         Err(problem) => problem.into_response(),
-    })
+    };
+    finish(response, manual)
 }
 
 /// Completes a reply: unknown paths and methods get a reason, and a browser must neither guess the
 /// type of a value nor run it.
-fn finish(response: Response) -> Response {
+fn finish(response: Response, manual: &str) -> Response {
     let has_body = response.headers().contains_key(header::CONTENT_TYPE);
     let detail = match response.status() {
-        StatusCode::NOT_FOUND if !has_body => Some("there is no such path: see /openapi.json"),
+        StatusCode::NOT_FOUND if !has_body => Some("there is no such path"),
         StatusCode::METHOD_NOT_ALLOWED if !has_body => {
-            Some("this path does not support the method: see /openapi.json")
+            Some("this path does not support the method")
         }
         _ => None,
     };
     let status = response.status();
     let mut response = match detail {
-        Some(detail) => Problem::refused(status, detail).into_response(),
+        Some(detail) => Problem::refused(status, format!("{detail}: see {manual}")).into_response(),
         None => response,
     };
     let defaults = [

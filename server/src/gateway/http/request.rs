@@ -104,7 +104,7 @@ impl Parameters {
 }
 
 /// Returns the value of a header that may occur once.
-fn single(headers: &HeaderMap, name: HeaderName) -> Result<Option<&str>, Problem> {
+pub fn single(headers: &HeaderMap, name: HeaderName) -> Result<Option<&str>, Problem> {
     let mut values = headers.get_all(&name).iter();
     match (values.next(), values.next()) {
         (None, _) => Ok(None),

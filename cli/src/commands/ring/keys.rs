@@ -1,0 +1,115 @@
+//! `ring get`, `ring put` and `ring delete`.
+
+use super::{LocalRing, node_id};
+use crate::commands::value::ValueArgs;
+use crate::commands::{CliError, CliResult, print};
+use bytes::Bytes;
+use clap::Args;
+use labrpc::NodeId;
+use serde_json::json;
+use server::json_text;
+use shardlab::ring::{CausalContext, Quorums, Versions, WriteRequest};
+
+#[derive(Args)]
+struct RingKeyArgs {
+    /// Key.
+    key: String,
+    /// Wait for this many replies to a read [default: that of the ring]
+    #[arg(long, value_name = "R")]
+    r: Option<usize>,
+    /// Count only the homes of the key, even if the quorums of the ring are sloppy.
+    #[arg(long)]
+    strict: bool,
+    /// Let other nodes replace unreachable homes, even if the quorums of the ring are strict.
+    #[arg(long, conflicts_with = "strict")]
+    sloppy: bool,
+    /// Send the request to this node [default: any node that replies]
+    #[arg(long, value_name = "NODE", value_parser = node_id)]
+    via: Option<NodeId>,
+}
+
+#[derive(Args)]
+pub struct GetArgs {
+    #[command(flatten)]
+    key: RingKeyArgs,
+    /// Print the values and their causal context as JSON.
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Args)]
+pub struct WriteArgs {
+    #[command(flatten)]
+    key: RingKeyArgs,
+    /// Wait for this many durable copies [default: that of the ring]
+    #[arg(long, value_name = "W")]
+    w: Option<usize>,
+    /// Do not read first. Replace the values of the `ring get --json` that printed this context.
+    #[arg(long, conflicts_with = "r")]
+    context: Option<String>,
+}
+
+#[derive(Args)]
+pub struct PutArgs {
+    #[command(flatten)]
+    write: WriteArgs,
+    #[command(flatten)]
+    value: ValueArgs,
+    /// Do not read first, and replace nothing: the value becomes a sibling of the others.
+    #[arg(long, conflicts_with_all = ["context", "r"])]
+    blind: bool,
+}
+
+impl RingKeyArgs {
+    fn quorums(&self, ring: &LocalRing, w: Option<usize>) -> Option<Quorums> {
+        let default = ring.file.quorums();
+        let sloppy = self.sloppy || (default.sloppy && !self.strict);
+        Some(Quorums { r: self.r.unwrap_or(default.r), w: w.unwrap_or(default.w), sloppy })
+    }
+}
+
+pub async fn get(ring: &LocalRing, GetArgs { key: args, json }: GetArgs) -> CliResult {
+    let (connection, key) = (ring.connect(args.via)?.with_placement().await?, &args.key);
+    let (mut clerk, quorums) = (connection.clerk(), args.quorums(ring, None));
+    let Versions { values, context } =
+        clerk.get(key.clone().into(), quorums, connection.deadline()).await?;
+    if json {
+        let values = Vec::from_iter(values.iter().map(|value| json_text(value)));
+        let context = context.to_token(key.as_bytes());
+        print(format!("{}\n", json!({ "values": values, "context": context })))?;
+    } else {
+        values.iter().try_for_each(|value| print([value, &b"\n"[..]].concat()))?;
+    }
+    if values.is_empty() {
+        Err(CliError::failed(format!("there is no key `{key}`")))
+    } else {
+        Ok(())
+    }
+}
+
+pub async fn put(
+    ring: &LocalRing,
+    PutArgs { write: mut args, value, blind }: PutArgs,
+) -> CliResult {
+    if blind {
+        args.context = Some(CausalContext::default().to_token(args.key.key.as_bytes()));
+    }
+    write(ring, args, Some(value.read(None, true)?.value)).await
+}
+
+/// Puts a value, or deletes.
+pub async fn write(ring: &LocalRing, args: WriteArgs, value: Option<Bytes>) -> CliResult {
+    let (key, quorums) = (Bytes::from(args.key.key.clone()), args.key.quorums(ring, args.w));
+    let connection = ring.connect(args.key.via)?.with_placement().await?;
+    let mut clerk = connection.clerk();
+    let context = match &args.context {
+        Some(token) => CausalContext::from_token(token, &key).ok_or_else(|| {
+            CliError::usage(
+                "the context is damaged, or belongs to another key: use `ring get --json`",
+            )
+        })?,
+        None => clerk.get(key.clone(), quorums, connection.deadline()).await?.context,
+    };
+    clerk.write(WriteRequest { key, value, context, quorums }, connection.deadline()).await?;
+    print("ok\n")
+}

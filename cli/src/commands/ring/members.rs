@@ -1,0 +1,213 @@
+//! Changes the members of a ring and their weights. The nodes do the work: if a command is
+//! interrupted, a move that has begun continues.
+
+use super::nodes::{DEFAULT_VIRTUAL_NODES, save};
+use super::{LocalRing, node_id, virtual_nodes};
+use crate::commands::cluster::POLL_INTERVAL;
+use crate::commands::ports::LocalPorts;
+use crate::commands::{CliError, CliResult, print};
+use clap::Args;
+use labrpc::NodeId;
+use rustix::fs::{FlockOperation, flock};
+use rustix::process::Signal;
+use server::ring::{RingConnection, RingFile, RingNodeEntry, RingStatuses};
+use shardlab::ring::{MemberStatus, MoveTarget, RANGES, RingError, RingStatus};
+use std::time::Instant;
+
+#[derive(Args)]
+pub struct JoinArgs {
+    /// Let this node join, which the file of the ring already lists [default: a new node]
+    #[arg(value_parser = node_id)]
+    node: Option<NodeId>,
+    /// Put the new node into this zone [default: the zone with the fewest nodes]
+    #[arg(long, conflicts_with = "node")]
+    zone: Option<u32>,
+    /// Give the node this many virtual nodes. Its share of the keys is proportional to them.
+    #[arg(long, value_name = "COUNT", default_value_t = DEFAULT_VIRTUAL_NODES, value_parser = virtual_nodes())]
+    virtual_nodes: u32,
+}
+
+#[derive(Args)]
+pub struct SpreadArgs {
+    /// Relieve this range [default: the hottest]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(0..i64::from(RANGES)))]
+    range: Option<u32>,
+    /// Give the virtual nodes to this node [default: the one with the fewest requests]
+    #[arg(long, value_name = "NODE", value_parser = node_id)]
+    to: Option<NodeId>,
+    /// Add this many virtual nodes.
+    #[arg(long, value_name = "COUNT", default_value_t = 8, value_parser = virtual_nodes())]
+    virtual_nodes: u32,
+}
+
+pub async fn join(mut ring: LocalRing, args: &JoinArgs) -> CliResult {
+    ring.require_all_up().await?;
+    let id = args.node.map_or_else(|| ring.edit(|file| add_node(file, args.zone)), Ok)?;
+    if ring.connect(Some(id))?.status().await.is_err() {
+        ring.start(id).await?;
+    }
+    ring.move_to(id, MoveTarget { virtual_nodes: args.virtual_nodes, range: None }).await?;
+    print(format!("{id} has joined\n"))
+}
+
+fn add_node(file: &mut RingFile, zone: Option<u32>) -> Result<NodeId, CliError> {
+    let addresses = file.nodes.iter().flat_map(|node| node.http.iter().chain([&node.address]));
+    let mut ports = LocalPorts::besides(addresses);
+    let zones = || file.members().map(|node| node.zone);
+    let smallest = zones().min_by_key(|zone| zones().filter(|other| other == zone).count());
+    let id = NodeId(file.nodes.iter().map(|node| node.id.0).max().unwrap_or(0) + 1);
+    let has_http = file.nodes.iter().any(|node| node.http.is_some());
+    file.nodes.push(RingNodeEntry {
+        id,
+        zone: zone.or(smallest).unwrap_or(1),
+        address: ports.any()?,
+        http: has_http.then(|| ports.any()).transpose()?,
+        initial_virtual_nodes: None,
+        has_left: false,
+    });
+    Ok(id)
+}
+
+pub async fn leave(mut ring: LocalRing, id: NodeId) -> CliResult {
+    ring.require_member(id)?;
+    ring.require_all_up().await?;
+    ring.move_to(id, MoveTarget { virtual_nodes: 0, range: None }).await?;
+    ring.edit(|file| {
+        file.nodes.iter_mut().for_each(|node| node.has_left |= node.id == id);
+        Ok(())
+    })?;
+    ring.signal(id, Signal::TERM).await?;
+    print(format!("{id} has left\n"))
+}
+
+pub async fn spread(ring: &LocalRing, args: &SpreadArgs) -> CliResult {
+    let status = ring.require_all_up().await?;
+    let range = args.range.or(status.hot_ranges().first().map(|(range, _)| *range));
+    let range =
+        range.ok_or_else(|| CliError::failed("no range is hot: choose one with --range"))?;
+    let owners = status.members.iter().filter(|(_, member)| member.state() == "up");
+    let requests = |member: &MemberStatus| member.load.as_ref().map_or(0, |it| it.total().requests);
+    let chosen = owners.filter(|(id, _)| args.to.is_none_or(|to| to == **id));
+    let (&id, member) = chosen.min_by_key(|(_, member)| requests(member)).ok_or_else(|| {
+        CliError::usage(
+            "this node cannot take virtual nodes now: use one that `ring status` shows as up",
+        )
+    })?;
+    let virtual_nodes = member.row.target + args.virtual_nodes;
+    ring.move_to(id, MoveTarget { virtual_nodes, range: Some(range) }).await?;
+    print(format!("{id} has {} more virtual nodes in range {range}\n", args.virtual_nodes))
+}
+
+pub async fn replace(ring: &LocalRing, id: NodeId) -> CliResult {
+    ring.require_member(id)?;
+    let (dir, statuses) = (ring.file.data_dir(id), ring.connect(None)?.statuses().await);
+    let mut peers = Vec::from_iter(ring.file.members().map(|node| node.id).filter(|it| *it != id));
+    let silent = peers.iter().copied().find(|peer| !statuses.contains_key(peer));
+    if ring.file.n == 1 || !peers.iter().any(|peer| statuses.contains_key(peer)) {
+        return Err(CliError::failed(format!("no running node has copies of the keys of {id}")));
+    } else if let Some(peer) = silent.filter(|_| statuses.contains_key(&id)) {
+        return Err(CliError::failed(format!(
+            "{id} may have the only reachable copy of a key: first start or replace {peer}"
+        )));
+    } else if !ring.signal(id, Signal::TERM).await? && statuses.contains_key(&id) {
+        return Err(CliError::failed(format!("{id} runs on another machine: replace it there")));
+    }
+    let mut names = (1..).map(|nth| dir.with_extension(format!("old-{nth}")));
+    if let Some(old) = names.find(|name| !name.exists()).filter(|_| dir.exists()) {
+        std::fs::rename(&dir, &old).map_err(CliError::failed)?;
+        print(format!("the old files are in `{}`\n", old.display()))?;
+    }
+    ring.start(id).await?;
+    if let Some(peer) = silent {
+        return Err(CliError::unknown(format!(
+            "{id} has started empty, and lacks the writes that only {peer} has: start {peer}, or \
+             replace it too"
+        )));
+    }
+    ring.wait_until(&format!("{id} has its keys"), |statuses| {
+        let is_equal = |peer: &NodeId| {
+            let (own, theirs) = (statuses.get(&id)?, statuses.get(peer)?);
+            let root = |of: &RingStatus, with| of.members.get(with).map_or(0, |it| it.merkle_root);
+            Some(own.table() == theirs.table() && root(own, peer) == root(theirs, &id))
+        };
+        peers.retain(|peer| is_equal(peer) != Some(true));
+        peers.is_empty()
+    })
+    .await?;
+    print(format!("{id} has its keys again\n"))
+}
+
+impl LocalRing {
+    /// Changes the file. The lock keeps concurrent commands from undoing each other's changes.
+    fn edit<T>(
+        &mut self,
+        change: impl FnOnce(&mut RingFile) -> Result<T, CliError>,
+    ) -> Result<T, CliError> {
+        let lock = std::fs::File::open(&self.file.dir).map_err(CliError::failed)?;
+        flock(&lock, FlockOperation::LockExclusive).map_err(CliError::failed)?;
+        self.file = RingFile::load(&self.file.dir).map_err(CliError::usage)?;
+        let result = change(&mut self.file)?;
+        save(&self.file).map(|()| result)
+    }
+
+    /// A move ends only when all members have seen it. Returns the status of one of them.
+    async fn require_all_up(&self) -> Result<RingStatus, CliError> {
+        let connection = self.connect(None)?;
+        let statuses = connection.statuses().await;
+        let status = statuses.values().next().ok_or_else(|| connection.unreachable())?;
+        let mut members = status.members.iter().filter(|(_, member)| !member.row.has_left);
+        match members.find(|(id, _)| !statuses.contains_key(id)) {
+            Some((id, _)) => Err(CliError::failed(format!(
+                "{id} does not reply, but a move needs all members: use `ring start {id}`, or \
+                 `ring replace {id}`"
+            ))),
+            None => Ok(status.clone()),
+        }
+    }
+
+    /// Begins a move, and waits until all members know that it has ended.
+    async fn move_to(&self, id: NodeId, target: MoveTarget) -> CliResult {
+        let connection = self.connect(Some(id))?;
+        let (clerk, deadline) = (connection.clerk(), connection.deadline());
+        let mut begun = Err(RingError::Unknown);
+        while begun == Err(RingError::Unknown) && connection.env().now() < deadline {
+            begun = clerk.start_move(id, target, deadline).await;
+        }
+        begun?;
+        let count = target.virtual_nodes;
+        let has_ended = |status: &RingStatus| match status.members.get(&id).map(|it| &it.row) {
+            Some(row) => {
+                (row.virtual_nodes, row.target, row.has_left) == (count, count, count == 0)
+            }
+            None => count == 0,
+        };
+        self.wait_until(&format!("the move of {id} ends"), |statuses| {
+            let Some(own) = statuses.get(&id).filter(|own| has_ended(own)) else { return false };
+            let mut members = own.members.iter().filter(|(_, member)| !member.row.has_left);
+            members.all(|(member, _)| statuses.get(member).is_some_and(has_ended))
+        })
+        .await
+    }
+
+    async fn wait_until(
+        &self,
+        what: &str,
+        mut is_done: impl FnMut(&RingStatuses) -> bool,
+    ) -> CliResult {
+        let (mut file, mut connection) = (self.file.clone(), self.connect(None)?);
+        let deadline = Instant::now() + self.timeout;
+        while !is_done(&connection.statuses().await) {
+            if Instant::now() >= deadline {
+                return Err(CliError::unknown(format!(
+                    "timed out waiting until {what}; the nodes continue (see `ring status`)"
+                )));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+            // Another command may have added a member.
+            if let Some(changed) = RingFile::load(&file.dir).ok().filter(|it| *it != file) {
+                (connection, file) = (RingConnection::new(&changed, None, self.timeout)?, changed);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,152 @@
+//! `shardlab ring`: runs and uses a ring, the store without a leader.
+
+mod keys;
+mod members;
+mod nodes;
+
+use super::{CliError, CliResult, block_on, positive_duration, print};
+use clap::{Args, Parser, Subcommand};
+use labrpc::NodeId;
+use server::ring::{RingConnection, RingFile, report};
+use shardlab::ring::{MAX_VIRTUAL_NODES, RingError};
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Run and use a ring: a store without a leader, which stays available during partitions.
+#[derive(Parser)]
+pub struct RingArgs {
+    #[command(subcommand)]
+    command: RingCommand,
+    /// Use the ring in this directory.
+    #[arg(long, global = true, value_name = "DIR", env = "SHARDLAB_DIR", hide_env_values = true)]
+    dir: Option<PathBuf>,
+    /// Limit the time of each step [default: 5s for a key, else 10m]
+    #[arg(long, global = true, value_name = "DURATION", value_parser = positive_duration)]
+    timeout: Option<Duration>,
+}
+
+#[derive(Subcommand)]
+enum RingCommand {
+    /// Run a ring on this machine until Ctrl-C. An existing ring continues with its data.
+    Up(nodes::RingUpArgs),
+    /// Print the values of a key, one on each line. Concurrent writes leave several.
+    Get(keys::GetArgs),
+    /// Read a key, and replace its values by one.
+    Put(keys::PutArgs),
+    /// Read a key, and remove its values.
+    Delete(keys::WriteArgs),
+    /// Show the nodes with their state and load, and the hot ranges.
+    Status {
+        /// Show what this node knows [default: the first one that replies]
+        #[arg(long, value_name = "NODE", value_parser = node_id)]
+        via: Option<NodeId>,
+        /// Print JSON, which includes all ranges.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Start a new node on this machine, and wait until it has its keys.
+    Join(members::JoinArgs),
+    /// Let a node hand off its keys, and stop it.
+    Leave(OneNode),
+    /// Restart a node with an empty disk, and wait until it has its keys again.
+    ///
+    /// Use this after a disk is lost or damaged. The old files stay beside the new ones. The wait
+    /// ends when the node equals each other one for a moment, which a high write rate can prevent.
+    Replace(OneNode),
+    /// Add virtual nodes in a hot range to a node, which then takes a part of its keys.
+    Spread(members::SpreadArgs),
+    /// Start a node in the background.
+    Start(OneNode),
+    /// Kill a node (SIGKILL). It stays a member.
+    Kill(OneNode),
+    /// Run a node in this process until SIGTERM, SIGINT or SIGHUP.
+    Run(OneNode),
+}
+
+#[derive(Args)]
+struct OneNode {
+    /// Name of the node, such as S2.
+    #[arg(value_parser = node_id)]
+    node: NodeId,
+}
+
+fn node_id(name: &str) -> Result<NodeId, String> {
+    let number = name.strip_prefix(['S', 's']).unwrap_or(name).parse();
+    number.map(NodeId).map_err(|_| "use the name of a node, such as S2".into())
+}
+
+fn virtual_nodes() -> clap::builder::RangedI64ValueParser<u32> {
+    clap::value_parser!(u32).range(1..=i64::from(MAX_VIRTUAL_NODES))
+}
+
+/// The ring that a command uses.
+struct LocalRing {
+    file: RingFile,
+    timeout: Duration,
+}
+
+impl LocalRing {
+    /// Connects to all members, or to one.
+    fn connect(&self, only: Option<NodeId>) -> Result<RingConnection, CliError> {
+        only.into_iter().try_for_each(|node| self.require_member(node))?;
+        Ok(RingConnection::new(&self.file, only, self.timeout)?)
+    }
+
+    fn require_member(&self, id: NodeId) -> CliResult {
+        if self.file.members().any(|node| node.id == id) {
+            return Ok(());
+        }
+        let names = Vec::from_iter(self.file.members().map(|node| node.id.to_string()));
+        Err(CliError::usage(format!("the ring has no node {id}: use {}", names.join(", "))))
+    }
+
+    async fn status(&self, via: Option<NodeId>, as_json: bool) -> CliResult {
+        let connection = self.connect(via)?;
+        let statuses = connection.statuses().await;
+        let mut status = statuses.values().next().ok_or_else(|| connection.unreachable())?.clone();
+        // A node knows its own load before the others do.
+        for (id, member) in &mut status.members {
+            let own = statuses.get(id).and_then(|own| own.members.get(id)?.load.clone());
+            member.load = own.or(member.load.take());
+        }
+        if as_json {
+            let config = self.file.ring_config(status.node).into();
+            return print(format!("{}\n", report::to_json(&config, &status)));
+        }
+        print(report::table(&self.file, &status, |id| via.is_none() && !statuses.contains_key(&id)))
+    }
+}
+
+impl From<RingError> for CliError {
+    fn from(error: RingError) -> CliError {
+        match error {
+            RingError::Unknown => CliError::unknown(error),
+            RingError::Unavailable | RingError::InvalidMove => CliError::failed(error),
+            RingError::InvalidQuorum | RingError::TooLarge => CliError::usage(error),
+        }
+    }
+}
+
+pub fn ring(RingArgs { command, dir, timeout }: RingArgs) -> CliResult {
+    use RingCommand::*;
+    let dir =
+        dir.ok_or_else(|| CliError::usage("no ring given: use --dir, or set SHARDLAB_DIR"))?;
+    let is_for_key = matches!(command, Get(_) | Put(_) | Delete(_));
+    let timeout = timeout.unwrap_or(Duration::from_secs(if is_for_key { 5 } else { 600 }));
+    let load = || RingFile::load(&dir).map(|file| LocalRing { file, timeout });
+    let ring = load().map_err(CliError::usage);
+    match command {
+        Up(args) => block_on(nodes::up(&dir, &args, timeout)),
+        Get(args) => block_on(keys::get(&ring?, args)),
+        Put(args) => block_on(keys::put(&ring?, args)),
+        Delete(args) => block_on(keys::write(&ring?, args, None)),
+        Status { via, json } => block_on(ring?.status(via, json)),
+        Join(args) => block_on(members::join(ring?, &args)),
+        Leave(OneNode { node }) => block_on(members::leave(ring?, node)),
+        Replace(OneNode { node }) => block_on(members::replace(&ring?, node)),
+        Spread(args) => block_on(members::spread(&ring?, &args)),
+        Start(OneNode { node }) => block_on(nodes::start(&ring?, node)),
+        Kill(OneNode { node }) => block_on(nodes::kill(&ring?, node)),
+        Run(OneNode { node }) => nodes::run(&ring?, node),
+    }
+}

@@ -1,0 +1,248 @@
+//! Starts and stops the processes of a ring on this machine.
+
+use super::{LocalRing, virtual_nodes};
+use crate::commands::cluster::{POLL_INTERVAL, describe_stopped};
+use crate::commands::node_startup::last_error;
+use crate::commands::ports::LocalPorts;
+use crate::commands::up::lock;
+use crate::commands::{CliError, CliResult, print, runtime_error, shutdown_signal};
+use clap::Args;
+use futures::future::{Either, select};
+use labrpc::NodeId;
+use rustix::process::Signal;
+use server::node::NodeError;
+use server::processes;
+use server::ring::{RING_FILE, RingFile, RingNodeEntry};
+use std::io::IsTerminal;
+use std::path::Path;
+use std::pin::pin;
+use std::process::{Child, Command};
+use std::time::{Duration, Instant};
+
+pub const DEFAULT_VIRTUAL_NODES: u32 = 128;
+
+/// The settings of a new ring. An existing ring has them in its file.
+#[derive(Args)]
+pub struct RingUpArgs {
+    /// Create this many nodes [default: 5]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=64))]
+    nodes: Option<u32>,
+    /// Assign the nodes to this many zones in turn [default: 1]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=64))]
+    zones: Option<u32>,
+    /// Store each key on this many nodes [default: 3, or all nodes if there are fewer]
+    #[arg(long)]
+    n: Option<usize>,
+    /// Let a read wait for this many replies [default: a majority of N]
+    #[arg(long)]
+    r: Option<usize>,
+    /// Let a write wait for this many durable copies [default: a majority of N]
+    #[arg(long)]
+    w: Option<usize>,
+    /// Count only the homes of a key. By default, other nodes replace unreachable homes.
+    #[arg(long)]
+    strict: bool,
+    /// Give each node this many virtual nodes [default: 128]
+    #[arg(long, value_name = "COUNT", value_parser = virtual_nodes())]
+    virtual_nodes: Option<u32>,
+    /// Serve HTTP and the dashboard: node 1 on port PORT+1, node 2 on PORT+2, and so on. Without a
+    /// PORT, the ports begin at 8001.
+    #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "8000")]
+    http: Option<u16>,
+}
+
+impl RingUpArgs {
+    fn new_ring(&self, dir: &Path) -> Result<RingFile, CliError> {
+        let (count, mut ports) = (self.nodes.unwrap_or(5), LocalPorts::besides([]));
+        let mut nodes = Vec::new();
+        for id in 1..=count {
+            let port = self.http.map(|port| u16::try_from(u32::from(port) + id)).transpose();
+            let port = port.map_err(|_| CliError::usage("use a lower port for --http"))?;
+            nodes.push(RingNodeEntry {
+                id: NodeId(id),
+                zone: (id - 1) % self.zones.unwrap_or(1) + 1,
+                http: port.map(|port| ports.exactly(port)).transpose()?,
+                address: String::new(),
+                initial_virtual_nodes: Some(self.virtual_nodes.unwrap_or(DEFAULT_VIRTUAL_NODES)),
+                has_left: false,
+            });
+        }
+        for node in &mut nodes {
+            node.address = ports.any()?;
+        }
+        let n = self.n.unwrap_or(nodes.len().min(3));
+        let file = RingFile {
+            dir: dir.into(),
+            ring: getrandom::u32().map_err(CliError::failed)?.max(1).into(),
+            n,
+            r: self.r.unwrap_or(n / 2 + 1),
+            w: self.w.unwrap_or(n / 2 + 1),
+            sloppy: !self.strict,
+            lww_prefixes: vec!["lww/".into()],
+            secret_file: None,
+            token_file: None,
+            bug: None,
+            nodes,
+        };
+        file.check().map_err(CliError::usage)?;
+        Ok(file)
+    }
+
+    /// Whether the ring began with these options, so that the same command can start it again.
+    fn fits(&self, file: &RingFile) -> bool {
+        let seeds =
+            Vec::from_iter(file.nodes.iter().filter(|it| it.initial_virtual_nodes.is_some()));
+        let http = |port: u16| format!("127.0.0.1:{}", u32::from(port) + 1);
+        [(self.n, file.n), (self.r, file.r), (self.w, file.w)]
+            .iter()
+            .all(|(given, actual)| given.is_none_or(|given| given == *actual))
+            && !(self.strict && file.sloppy)
+            && self.nodes.is_none_or(|count| count as usize == seeds.len())
+            && self
+                .zones
+                .is_none_or(|zones| seeds.iter().all(|it| it.zone == (it.id.0 - 1) % zones + 1))
+            && self.virtual_nodes.is_none_or(|count| seeds[0].initial_virtual_nodes == Some(count))
+            && self.http.is_none_or(|port| seeds[0].http == Some(http(port)))
+    }
+}
+
+pub async fn up(dir: &Path, args: &RingUpArgs, timeout: Duration) -> CliResult {
+    let shutdown = shutdown_signal()?;
+    let new = (!dir.join(RING_FILE).exists()).then(|| args.new_ring(dir)).transpose()?;
+    let _lock = lock(dir, "ring up")?;
+    new.iter().try_for_each(save)?;
+    let ring = LocalRing { file: RingFile::load(dir).map_err(CliError::usage)?, timeout };
+    if !args.fits(&ring.file) {
+        return Err(CliError::usage(format!(
+            "the ring in `{}` has other settings: omit the options, or use another --dir",
+            dir.display()
+        )));
+    }
+    let mut children = Vec::new();
+    let result = match select(pin!(serve(&ring, &mut children)), pin!(shutdown)).await {
+        Either::Left((result, _)) => result,
+        Either::Right(_) => Ok(()),
+    };
+    // Other commands may have added nodes.
+    let ring = LocalRing { file: RingFile::load(dir).unwrap_or(ring.file), timeout };
+    let mut stopped = 0;
+    for node in ring.file.members() {
+        stopped += usize::from(ring.signal(node.id, Signal::TERM).await?);
+    }
+    // A process that is still starting has no lock by which it could be found.
+    children.iter_mut().flat_map(|(_, child)| child).for_each(|child| _ = child.kill());
+    result?;
+    print(describe_stopped(stopped))
+}
+
+/// Starts all members. A ring runs without some of them, and `ring replace` needs it to.
+async fn serve(ring: &LocalRing, children: &mut Vec<(NodeId, Option<Child>)>) -> CliResult {
+    for node in ring.file.members() {
+        children.push((node.id, ring.spawn(node.id)?));
+    }
+    let mut failures = Vec::new();
+    for (id, child) in &mut *children {
+        failures.extend(ring.wait_until_started(*id, child).await.err());
+    }
+    if failures.len() == children.len() {
+        return Err(failures.into_iter().next().unwrap_or(CliError::usage("all nodes have left")));
+    }
+    failures.iter().for_each(CliError::print);
+    print(format!("ring {} is up: use --dir {}\n", ring.file.ring, ring.file.dir.display()))?;
+    ring.status(None, false).await?;
+    loop {
+        // Reap killed nodes, which would otherwise remain as zombies.
+        children.iter_mut().flat_map(|(_, child)| child).for_each(|child| _ = child.try_wait());
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+pub fn save(file: &RingFile) -> CliResult {
+    let path = file.dir.join(RING_FILE);
+    file.save().map_err(|why| CliError::failed(format!("cannot write `{}`: {why}", path.display())))
+}
+
+pub async fn start(ring: &LocalRing, id: NodeId) -> CliResult {
+    let state = if ring.start(id).await? { "has started" } else { "is already running" };
+    print(format!("{id} {state}\n"))
+}
+
+pub async fn kill(ring: &LocalRing, id: NodeId) -> CliResult {
+    ring.require_member(id)?;
+    if !ring.signal(id, Signal::KILL).await? {
+        return Err(CliError::failed(format!("{id} is not running on this machine")));
+    }
+    print(format!("{id} was killed\n"))
+}
+
+pub fn run(ring: &LocalRing, id: NodeId) -> CliResult {
+    ring.require_member(id)?;
+    let log = tracing_subscriber::fmt().with_writer(std::io::stderr);
+    log.with_ansi(std::io::stderr().is_terminal()).init();
+    // One task does the work of the node. A second thread would only pass messages to it.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(runtime_error)?;
+    let result = runtime.block_on(async {
+        server::ring::run(&ring.file, id, shutdown_signal()?).await.map_err(|error| match error {
+            NodeError::Config(_) | NodeError::Listen { .. } => CliError::usage(error),
+            _ => CliError::failed(error),
+        })
+    });
+    // Do not wait for DNS lookups in other threads.
+    runtime.shutdown_background();
+    result
+}
+
+impl LocalRing {
+    fn is_running(&self, id: NodeId) -> Result<bool, CliError> {
+        let pid = processes::running_pid_in(&self.file.data_dir(id));
+        Ok(pid.map_err(CliError::failed)?.is_some())
+    }
+
+    /// Starts a node, and waits until it serves. Returns false if it was already running.
+    pub async fn start(&self, id: NodeId) -> Result<bool, CliError> {
+        self.require_member(id)?;
+        let mut child = self.spawn(id)?;
+        self.wait_until_started(id, &mut child).await.map(|()| child.is_some())
+    }
+
+    fn spawn(&self, id: NodeId) -> Result<Option<Child>, CliError> {
+        if self.is_running(id)? {
+            return Ok(None);
+        }
+        let mut command = Command::new(std::env::current_exe().map_err(CliError::failed)?);
+        command.args(["ring", "run", &id.to_string(), "--dir"]).arg(&self.file.dir);
+        let child = processes::start_in(&self.file.data_dir(id), command);
+        child.map(Some).map_err(|error| CliError::failed(format!("cannot start {id}: {error}")))
+    }
+
+    async fn wait_until_started(&self, id: NodeId, child: &mut Option<Child>) -> CliResult {
+        let deadline = Instant::now() + self.timeout;
+        let problem = |what| format!("{id} {what}{}", last_error(&self.file.data_dir(id)));
+        loop {
+            // A request on a connection that fails is lost, and its caller waits for the timeout.
+            let (connection, pause) = (self.connect(Some(id))?, 10 * POLL_INTERVAL);
+            tokio::time::sleep(POLL_INTERVAL).await;
+            if let Ok(Ok(_)) = tokio::time::timeout(pause, connection.status()).await {
+                return Ok(());
+            } else if child.as_mut().is_some_and(|child| !matches!(child.try_wait(), Ok(None))) {
+                return Err(CliError::failed(problem("did not start")));
+            } else if Instant::now() >= deadline {
+                return Err(CliError::unknown(problem("does not reply")));
+            }
+        }
+    }
+
+    /// Ends the process of a node, and waits for that. Returns false if it was not running.
+    pub async fn signal(&self, id: NodeId, signal: Signal) -> Result<bool, CliError> {
+        let deadline = Instant::now() + self.timeout;
+        let was_running = processes::signal_in(&self.file.data_dir(id), signal);
+        while was_running.is_ok() && self.is_running(id)? {
+            if Instant::now() >= deadline {
+                return Err(CliError::failed(format!("{id} does not stop: use `ring kill {id}`")));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        was_running.map_err(CliError::failed)
+    }
+}

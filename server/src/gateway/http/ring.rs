@@ -1,0 +1,139 @@
+//! HTTP on a node of a ring: keys with siblings, the status, metrics and the dashboard.
+//!
+//! The node serves each request itself, as its coordinator or proxy. So a client sees the ring from
+//! that node's side of a partition.
+
+use super::problem::{HandlerResult, Problem, json_line};
+use super::request::{Parameters, key, single};
+use super::{Access, ClientLimits, admit_and_run};
+use crate::gateway::dashboard;
+use crate::json_text;
+use crate::metrics::Metrics;
+use crate::ring::report;
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, HeaderName, Method, StatusCode, Uri};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use bytes::Bytes;
+use labrpc::{Env, Time};
+use serde_json::json;
+use shardlab::ring::{
+    CausalContext, Quorums, RingClerk, RingConfig, RingError, RingNode, RingServer, Versions,
+    WriteRequest,
+};
+use std::sync::Arc;
+use std::time::Duration;
+
+const PREFIX: &str = "/v1/ring/";
+const JSON: &str = "application/json";
+/// The time for a request, including retries.
+const TIMEOUT: Duration = Duration::from_secs(2);
+static CONTEXT: HeaderName = HeaderName::from_static("ring-context");
+
+/// What the handlers of a node of a ring share.
+pub(crate) struct RingContext {
+    pub env: Env,
+    pub server: RingServer,
+    pub config: Arc<RingConfig>,
+    pub access: Access,
+}
+
+type NodeState = State<Arc<RingContext>>;
+
+pub(in crate::gateway) fn router(context: RingContext, limits: ClientLimits) -> Router {
+    let context = Arc::new(context);
+    let serve = move |State(context): NodeState, request: Request, next: Next| async move {
+        admit_and_run(&context.access, limits, request, next, "docs/reference/ring.md").await
+    };
+    Router::new()
+        .route("/v1/ring", get(status))
+        .route("/v1/ring/{*key}", get(read).put(write).delete(write))
+        .route("/metrics", get(metrics))
+        .route("/healthz", get(|| async { "ok\n" }))
+        .merge(dashboard::ring_routes())
+        .layer(from_fn_with_state(context.clone(), serve))
+        .with_state(context)
+}
+
+impl RingContext {
+    fn clerk(&self) -> (RingClerk, Time) {
+        (RingClerk::new(self.env.clone(), vec![self.env.id()]), self.env.now() + TIMEOUT)
+    }
+
+    /// The quorums of the ring, changed by the query. `count` is the name of the relevant number.
+    fn quorums(&self, uri: &Uri, count: &str) -> Result<Quorums, Problem> {
+        let parameters = Parameters::of_query(uri, &[count, "quorum"])?;
+        let number = |name: &str, default: usize| match parameters.get(name) {
+            None => Ok(default),
+            Some(text) => String::from_utf8_lossy(text)
+                .parse()
+                .map_err(|_| Problem::invalid(format!("`{name}` must be a number from 1 to N"))),
+        };
+        let Quorums { r, w, sloppy } = self.config.quorums;
+        let sloppy = match parameters.get("quorum").map(|text| &text[..]) {
+            None => sloppy,
+            Some(b"sloppy") => true,
+            Some(b"strict") => false,
+            Some(_) => return Err(Problem::invalid("`quorum` must be `strict` or `sloppy`")),
+        };
+        Ok(Quorums { r: number("r", r)?, w: number("w", w)?, sloppy })
+    }
+}
+
+impl From<RingError> for Problem {
+    fn from(error: RingError) -> Problem {
+        let detail = error.to_string();
+        match error {
+            RingError::Unknown => Problem::unknown(detail),
+            RingError::Unavailable => Problem::unavailable(detail),
+            RingError::TooLarge => Problem::refused(StatusCode::PAYLOAD_TOO_LARGE, detail),
+            RingError::InvalidQuorum | RingError::InvalidMove => Problem::invalid(detail),
+        }
+    }
+}
+
+/// An absent key has a context too: it may have seen a delete.
+async fn read(State(node): NodeState, uri: Uri) -> HandlerResult {
+    let (key, quorums) = (key(&uri, PREFIX)?, node.quorums(&uri, "r")?);
+    let (mut clerk, deadline) = node.clerk();
+    let Versions { values, context } = clerk.get(key.clone(), Some(quorums), deadline).await?;
+    let status = if values.is_empty() { StatusCode::NOT_FOUND } else { StatusCode::OK };
+    let values = Vec::from_iter(values.iter().map(|value| json_text(value)));
+    let headers = [(CONTENT_TYPE, JSON.into()), (CONTEXT.clone(), context.to_token(&key))];
+    Ok((status, headers, json_line(&json!({ "values": values }))).into_response())
+}
+
+async fn write(
+    State(node): NodeState,
+    (method, uri, headers): (Method, Uri, HeaderMap),
+    body: Bytes,
+) -> HandlerResult {
+    let (key, quorums) = (key(&uri, PREFIX)?, node.quorums(&uri, "w")?);
+    let value = (method == Method::PUT).then_some(body);
+    let context = match single(&headers, CONTEXT.clone())? {
+        Some(token) => CausalContext::from_token(token, &key).ok_or_else(|| {
+            Problem::invalid("`Ring-Context` is damaged, or belongs to another key: read the key")
+        })?,
+        None if value.is_none() && !node.config.is_lww(&key) => {
+            let detail = "a delete removes only the values of a read: send its `Ring-Context`";
+            return Err(Problem::refused(StatusCode::PRECONDITION_REQUIRED, detail));
+        }
+        None => CausalContext::default(),
+    };
+    let (mut clerk, deadline) = node.clerk();
+    clerk.write(WriteRequest { key, value, context, quorums: Some(quorums) }, deadline).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+async fn status(State(node): NodeState) -> Response {
+    let status = report::to_json(&node.config, &node.server.inspect(RingNode::status));
+    ([(CONTENT_TYPE, JSON)], json_line(&status)).into_response()
+}
+
+async fn metrics(State(node): NodeState) -> Response {
+    let text = report::metrics(&node.server.inspect(RingNode::status));
+    ([(CONTENT_TYPE, Metrics::CONTENT_TYPE)], text).into_response()
+}

@@ -1,0 +1,152 @@
+//! The file `ring.toml`, which all nodes and clients of a ring share. `docs/reference/ring.md` has
+//! an example.
+
+use crate::cluster_config::{ConfigError, read_secret};
+use crate::cluster_file::{parse_toml, write_atomically};
+use labrpc::NodeId;
+use labrpc::net::{FIRST_CLIENT, HostConfig};
+use serde::{Deserialize, Serialize};
+use shardlab::ring::{Bug, MAX_VIRTUAL_NODES, Member, MemberTable, Quorums, RingConfig};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+/// The name of the file in the directory of a ring.
+pub const RING_FILE: &str = "ring.toml";
+
+/// The configuration of a ring. Its paths are relative to [`RingFile::dir`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RingFile {
+    /// The directory of this file, and of the data directories.
+    #[serde(skip)]
+    pub dir: PathBuf,
+    /// The id of the ring. Nodes of different rings reject each other.
+    pub ring: u64,
+    /// The number of homes of each key. It cannot change.
+    pub n: usize,
+    /// The quorums of a request that names none.
+    pub r: usize,
+    pub w: usize,
+    pub sloppy: bool,
+    /// Keys with these prefixes have no siblings: the last writer wins. They cannot change.
+    #[serde(default)]
+    pub lww_prefixes: Vec<String>,
+    /// The secret that nodes and clients must know.
+    pub secret_file: Option<PathBuf>,
+    /// The token that HTTP clients on other machines must send.
+    pub token_file: Option<PathBuf>,
+    /// A known bug to plant in all nodes.
+    pub bug: Option<Bug>,
+    #[serde(rename = "node")]
+    pub nodes: Vec<RingNodeEntry>,
+}
+
+/// One node of a ring.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RingNodeEntry {
+    pub id: NodeId,
+    /// The failure domain, such as a rack.
+    pub zone: u32,
+    /// The address for other nodes and for clients, as `host:port`.
+    pub address: String,
+    /// The address for HTTP.
+    pub http: Option<String>,
+    /// The virtual nodes with which the node began the ring. `None` if it joined later.
+    pub initial_virtual_nodes: Option<u32>,
+    /// Whether the node has left, and need not run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_left: bool,
+}
+
+impl RingFile {
+    /// Reads the file in a directory. Fails if it is unreadable or invalid.
+    pub fn load(dir: &Path) -> Result<RingFile, ConfigError> {
+        let path = dir.join(RING_FILE);
+        let invalid = |problem| ConfigError { location: path.display().to_string(), problem };
+        let text = std::fs::read_to_string(&path)
+            .map_err(|error| invalid(format!("{error}; create a ring with `ring up`")))?;
+        let file = parse_toml(&text, "docs/reference/ring.md").map_err(invalid)?;
+        let file = RingFile { dir: dir.into(), ..file };
+        file.check().map_err(invalid)?;
+        Ok(file)
+    }
+
+    /// Writes the file atomically and durably.
+    pub fn save(&self) -> std::io::Result<()> {
+        let text = toml::to_string(self).expect("the configuration is valid TOML");
+        write_atomically(&self.dir.join(RING_FILE), &text)
+    }
+
+    /// Returns what is wrong with the configuration, in one line.
+    pub fn check(&self) -> Result<(), String> {
+        let RingFile { n, r, w, .. } = *self;
+        let (seeds, mut ids) = (self.seeds(), BTreeSet::new());
+        let is_invalid = |id: NodeId| id.0 == 0 || id.0 >= FIRST_CLIENT;
+        let has_weight = |seed: &Member| (1..=MAX_VIRTUAL_NODES).contains(&seed.virtual_nodes);
+        if !(1..=seeds.len()).contains(&n) {
+            Err(format!("N is {n}: use 1 to {}, the number of initial nodes", seeds.len()))
+        } else if ![r, w].iter().all(|count| (1..=n).contains(count)) {
+            Err(format!("R is {r} and W is {w}: use 1 to N, which is {n}"))
+        } else if let Some(node) =
+            self.nodes.iter().find(|it| is_invalid(it.id) || !ids.insert(it.id))
+        {
+            Err(format!("the id {} is invalid or repeated: number the nodes from 1", node.id.0))
+        } else if !seeds.values().all(has_weight) {
+            Err(format!("a node needs 1 to {MAX_VIRTUAL_NODES} virtual nodes"))
+        } else if self.bug.is_some() && !cfg!(feature = "zoo") {
+            Err("this build has no planted bugs: remove `bug`".into())
+        } else {
+            Ok(())
+        }
+    }
+
+    /// The nodes that have not left.
+    pub fn members(&self) -> impl Iterator<Item = &RingNodeEntry> {
+        self.nodes.iter().filter(|node| !node.has_left)
+    }
+
+    pub fn find(&self, id: NodeId) -> Option<&RingNodeEntry> {
+        self.nodes.iter().find(|node| node.id == id)
+    }
+
+    pub fn data_dir(&self, id: NodeId) -> PathBuf {
+        self.dir.join(id.to_string())
+    }
+
+    pub fn quorums(&self) -> Quorums {
+        Quorums { r: self.r, w: self.w, sloppy: self.sloppy }
+    }
+
+    fn seeds(&self) -> MemberTable {
+        let seed = |node: &RingNodeEntry| {
+            Some((node.id, Member::seed(node.zone, node.initial_virtual_nodes?)))
+        };
+        self.nodes.iter().filter_map(seed).collect()
+    }
+
+    /// The settings of a node. A client uses them to find the homes of keys.
+    pub fn ring_config(&self, id: NodeId) -> RingConfig {
+        RingConfig {
+            zone: self.find(id).map_or(0, |node| node.zone),
+            contacts: self.members().map(|node| node.id).collect(),
+            n: self.n,
+            quorums: self.quorums(),
+            lww_prefixes: self.lww_prefixes.iter().map(|prefix| prefix.clone().into()).collect(),
+            bug: self.bug,
+            ..RingConfig::new(id, self.seeds())
+        }
+    }
+
+    /// The settings of a host that can reach all nodes. Fails if the secret is unusable.
+    pub(super) fn host_config(&self, id: NodeId) -> Result<HostConfig, ConfigError> {
+        let secret = self.secret_file.as_ref().map(|file| read_secret(&self.dir.join(file)));
+        Ok(HostConfig {
+            peers: self.nodes.iter().map(|node| (node.id, node.address.clone())).collect(),
+            secret: secret.transpose()?,
+            // A node may return with an empty disk, which anti-entropy refills.
+            admits_outdated_peers: true,
+            ..HostConfig::new(id, self.ring)
+        })
+    }
+}
