@@ -42,6 +42,12 @@ fn effects(operation: &Operation) -> Option<(Option<Content<'_>>, Option<Content
         _ => None,
     };
     match (&operation.call, reply) {
+        // No register gives this reply.
+        (Call::Cas { expect: Expect::Value(old), .. }, Some(Reply::CasFailed { value, .. }))
+            if old == value =>
+        {
+            None
+        }
         (_, Some(Reply::Value { value, .. } | Reply::CasFailed { value, .. })) => {
             Some((Some(value.as_ref()), None))
         }

@@ -58,7 +58,9 @@ pub fn check(accesses: &Accesses, limits: Limits) -> LevelVerdicts {
     let is_ambiguous =
         |at: usize| list[at].reads.is_some() && order.sources[at] == ReadSource::Undefined;
     let mut verdicts = all(match (0..list.len()).any(is_ambiguous) {
-        true => LevelVerdict::Unknown("several writes have the value of a read: use unique values"),
+        true => LevelVerdict::Unknown(
+            "the write of a read is unknown: values repeat, or a `cas` has timed out",
+        ),
         false => LevelVerdict::Holds,
     });
     let mut found = order.find_returning_values();
@@ -147,24 +149,25 @@ impl<'a> CausalOrder<'a> {
     fn find_returning_values(&self) -> LevelVerdicts {
         const WHY: &str = "The client reads a value again after it has seen another one replace it";
         let mut found = LevelVerdicts::new();
-        // For each session and key: the access at which it last saw each write, and the latest.
-        let (mut seen, mut latest) = (BTreeMap::new(), BTreeMap::new());
+        // When each session last saw each write. And for each session and key: its last read and
+        // its last write, each with the write that it has seen.
+        let (mut seen, mut last) = (BTreeMap::new(), BTreeMap::new());
         for (at, access) in self.list.iter().enumerate().filter(|(_, it)| it.is_certain) {
             let Some(KeyValue { key, .. }) = access.reads.or(access.writes) else { continue };
-            for write in self.source(at).into_iter().chain(access.writes.map(|_| at)) {
-                let earlier = seen.insert((access.session, write), at);
-                let last = latest.insert((access.session, key), (write, at));
-                let Some((first, (other, between))) =
-                    earlier.zip(last).filter(|(_, it)| it.0 != write)
-                else {
-                    continue;
-                };
-                let broken = if other == between { ReadYourWrites } else { MonotonicReads };
-                for level in [Causal, broken] {
-                    found.entry(level).or_insert_with(|| {
-                        self.violation(WHY, vec![write, first, other, between, at])
-                    });
+            let last: &mut BTreeMap<ConsistencyLevel, (usize, usize)> =
+                last.entry((access.session, key)).or_default();
+            if let Some(write) = self.source(at) {
+                let first = seen.insert((access.session, write), at).unwrap_or(at);
+                for (&broken, &(other, between)) in last.iter().filter(|(_, it)| it.1 > first) {
+                    let violation = || self.violation(WHY, vec![write, first, other, between, at]);
+                    found.entry(broken).or_insert_with(violation);
+                    found.entry(Causal).or_insert_with(violation);
                 }
+                last.insert(MonotonicReads, (write, at));
+            }
+            if access.writes.is_some() {
+                seen.insert((access.session, at), at);
+                last.insert(ReadYourWrites, (at, at));
             }
         }
         found

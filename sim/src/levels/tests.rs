@@ -44,6 +44,7 @@ fn each_anomaly_breaks_exactly_its_levels() {
         ("1wx1 2rx1 2rx0", &[Sequential, Causal, MonotonicReads]),
         ("1wx1 2wx2 3rx1 3rx2 3rx1", &[Sequential, Causal, MonotonicReads]),
         ("1wx1 2rx1 2wx2 2rx1", &[Sequential, Causal, ReadYourWrites]),
+        ("1wx1 2wx2 3rx1 3rx2 3wx3 3rx1", &[Sequential, Causal, ReadYourWrites, MonotonicReads]),
         ("1wx1 1wy1 2ry1 2rx0", &[Sequential, Causal, MonotonicWrites]),
         ("1wx1 2rx1 2wy1 3ry1 3rx0", &[Sequential, Causal, WritesFollowReads]),
         ("1wx1 2rx1 2wy1 3ry1 3wz1 4rz1 4rx0", &[Sequential, Causal]),

@@ -12,6 +12,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::process::Signal;
 use server::ring::{RingConnection, RingFile, RingNodeEntry, RingStatuses};
 use shardlab::ring::{MemberStatus, MoveTarget, RANGES, RingError, RingStatus};
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 #[derive(Args)]
@@ -101,7 +102,10 @@ pub async fn spread(ring: &LocalRing, args: &SpreadArgs) -> CliResult {
 pub async fn replace(ring: &LocalRing, id: NodeId) -> CliResult {
     ring.require_member(id)?;
     let (dir, statuses) = (ring.file.data_dir(id), ring.connect(None)?.statuses().await);
-    let mut peers = Vec::from_iter(ring.file.members().map(|node| node.id).filter(|it| *it != id));
+    // The file can be outdated, for example if a node has left on another machine.
+    let rows = statuses.values().filter(|status| status.node != id).flat_map(|it| &it.members);
+    let members = rows.filter(|(peer, member)| **peer != id && !member.row.has_left);
+    let mut peers = BTreeSet::from_iter(members.map(|(peer, _)| *peer));
     let silent = peers.iter().copied().find(|peer| !statuses.contains_key(peer));
     if ring.file.n == 1 || !peers.iter().any(|peer| statuses.contains_key(peer)) {
         return Err(CliError::failed(format!("no running node has copies of the keys of {id}")));

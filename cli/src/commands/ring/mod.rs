@@ -46,7 +46,7 @@ enum RingCommand {
     },
     /// Start a new node on this machine, and wait until it has its keys.
     Join(members::JoinArgs),
-    /// Let a node hand off its keys, and stop it.
+    /// Let a node hand off its keys. Stop it, if it runs on this machine.
     Leave(OneNode),
     /// Restart a node with an empty disk, and wait until it has its keys again.
     ///
