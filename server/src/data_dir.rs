@@ -15,6 +15,7 @@
 //! acknowledged (thesis 3.8).
 
 use super::cluster_config::{ClusterConfig, NodeConfig, NodeRole};
+use super::cluster_file::write_atomically;
 use labrpc::NodeId;
 use labrpc::net::create_dir_durably;
 use rustix::fs::{FlockOperation, flock};
@@ -27,6 +28,7 @@ use std::path::{Path, PathBuf};
 const FORMAT: u32 = 2;
 
 const IDENTITY: &str = "owner";
+/// What an interrupted [`write_atomically`] leaves behind.
 const IDENTITY_DRAFT: &str = "owner.draft";
 const PID: &str = "pid";
 pub(super) const DISK: &str = "disk";
@@ -294,12 +296,8 @@ pub(super) fn read_identity(path: &Path) -> Result<Option<NodeIdentity>, DataDir
 
 /// Writes the file atomically and durably.
 fn write_identity(path: &Path, identity: &NodeIdentity) -> io::Result<()> {
-    let draft = path.join(IDENTITY_DRAFT);
-    let mut file = File::create(&draft)?;
-    file.write_all(toml::to_string(identity).expect("an identity is valid TOML").as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&draft, path.join(IDENTITY))?;
-    File::open(path)?.sync_all()
+    let text = toml::to_string(identity).expect("an identity is valid TOML");
+    write_atomically(&path.join(IDENTITY), &text)
 }
 
 #[cfg(test)]
