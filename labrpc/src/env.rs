@@ -5,7 +5,7 @@
 
 use crate::blocking::BlockingDisk;
 use crate::disk_op::{DiskError, DiskOp};
-use crate::event::Event;
+use crate::event::{Event, SourceLine};
 use crate::id::{Boot, NodeId};
 use crate::message::{CallError, Kind, OneWayMessage, Request};
 #[cfg(feature = "net")]
@@ -174,6 +174,7 @@ impl Env {
     // --- network
 
     /// Sends a one-way message. The network may lose, delay, reorder or duplicate it.
+    #[track_caller]
     pub fn send(&self, to: NodeId, kind: Kind, body: impl Into<Bytes>) {
         match &self.backend {
             #[cfg(feature = "sim")]
@@ -243,6 +244,7 @@ impl Env {
     }
 
     /// Sends the reply to a request. The network may lose, delay or duplicate the reply.
+    #[track_caller]
     pub fn reply(&self, request: &Request, body: impl Into<Bytes>) {
         match &self.backend {
             #[cfg(feature = "sim")]
@@ -256,6 +258,7 @@ impl Env {
 
     /// Reports an event: to the observer of a simulation, or to the log and the counters of a real
     /// node.
+    #[track_caller]
     pub fn emit(&self, event: &Event) {
         match &self.backend {
             #[cfg(feature = "sim")]
@@ -266,10 +269,19 @@ impl Env {
     }
 
     /// Reports several events, in this order.
+    #[track_caller]
     pub fn emit_all(&self, events: &[Event]) {
+        self.emit_with_sources(events, &[]);
+    }
+
+    /// Reports the events that a pure core has collected, each with the line of code that caused
+    /// it. Recordings of simulated runs show these lines.
+    #[track_caller]
+    #[cfg_attr(not(feature = "sim"), allow(unused_variables))]
+    pub fn emit_with_sources(&self, events: &[Event], sources: &[SourceLine]) {
         match &self.backend {
             #[cfg(feature = "sim")]
-            Backend::Sim(env) => env.emit_all(events),
+            Backend::Sim(env) => env.emit_all(events, sources),
             #[cfg(feature = "net")]
             Backend::Net(env) => events.iter().for_each(|event| env.emit(event)),
         }

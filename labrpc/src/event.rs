@@ -12,6 +12,9 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
 
+/// The line of code that caused an event.
+pub type SourceLine = &'static std::panic::Location<'static>;
+
 /// A Raft term (§5.1): a logical clock that numbers elections. Term 0 precedes the first election.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(transparent)]

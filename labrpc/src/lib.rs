@@ -87,9 +87,11 @@ pub use blocking::{BlockingDisk, BlockingFile};
 pub use disk::Disk;
 pub use disk_op::DiskError;
 pub use env::{Env, Sleep};
-pub use event::{EntryPayload, Event, Index, Members, Role, ShardChange, Term, VoteRefusal};
+pub use event::{
+    EntryPayload, Event, Index, Members, Role, ShardChange, SourceLine, Term, VoteRefusal,
+};
 pub use id::{Boot, NodeId};
 pub use locks::lock;
 pub use message::{CallError, Direction, Kind, OneWayMessage, Request};
-pub use rng::Rng;
+pub use rng::{Reseed, Rng};
 pub use time::Time;

@@ -7,18 +7,53 @@ use crate::id::NodeId;
 use rand::{RngCore, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// A stream of random numbers.
 #[derive(Clone, Debug)]
-pub struct Rng(ChaCha8Rng);
+pub struct Rng {
+    stream: ChaCha8Rng,
+    /// `None` unless the run is a fork, and after the stream has changed its seed.
+    reseed: Option<Reseed>,
+}
+
+/// Tells the random streams of a simulated run that the run has forked.
+#[derive(Clone, Debug, Default)]
+pub struct Reseed(Arc<AtomicU64>);
+
+impl Reseed {
+    #[cfg(feature = "sim")]
+    pub(crate) fn set(&self, salt: u64) {
+        self.0.store(salt, Ordering::Relaxed);
+    }
+
+    /// The value that changes the seeds. `None` before the fork, and if it keeps the seeds.
+    pub fn salt(&self) -> Option<u64> {
+        Some(self.0.load(Ordering::Relaxed)).filter(|salt| *salt != 0)
+    }
+}
 
 impl Rng {
     /// The stream for `purpose` under `seed`.
     pub fn new(seed: u64, purpose: &str) -> Rng {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         rng.set_stream(xxhash_rust::xxh3::xxh3_64(purpose.as_bytes()));
-        Rng(rng)
+        Rng { stream: rng, reseed: None }
+    }
+
+    /// The same stream until the run forks, and a different one from then on.
+    pub fn following(self, reseed: Option<Reseed>) -> Rng {
+        Rng { reseed, ..self }
+    }
+
+    fn stream(&mut self) -> &mut ChaCha8Rng {
+        if let Some(salt) = self.reseed.as_ref().and_then(Reseed::salt) {
+            self.stream = ChaCha8Rng::seed_from_u64(self.stream.next_u64() ^ salt);
+            self.reseed = None;
+        }
+        &mut self.stream
     }
 
     /// The stream for `purpose` on boot `boot` of `node`, under `seed`.
@@ -37,7 +72,7 @@ impl Rng {
         // would cause a bias.
         let unfair = n.wrapping_neg() % n;
         loop {
-            let product = u128::from(self.0.next_u64()) * u128::from(n);
+            let product = u128::from(self.stream().next_u64()) * u128::from(n);
             if product as u64 >= unfair {
                 return (product >> 64) as u64;
             }
@@ -52,7 +87,7 @@ impl Rng {
         assert!(!range.is_empty(), "the range must not be empty");
         match (range.end() - range.start()).checked_add(1) {
             Some(width) => range.start() + self.below(width),
-            None => self.0.next_u64(),
+            None => self.stream().next_u64(),
         }
     }
 
@@ -87,16 +122,16 @@ impl Rng {
 
 impl RngCore for Rng {
     fn next_u32(&mut self) -> u32 {
-        self.0.next_u32()
+        self.stream().next_u32()
     }
     fn next_u64(&mut self) -> u64 {
-        self.0.next_u64()
+        self.stream().next_u64()
     }
     fn fill_bytes(&mut self, bytes: &mut [u8]) {
-        self.0.fill_bytes(bytes);
+        self.stream().fill_bytes(bytes);
     }
     fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), rand::Error> {
-        self.0.try_fill_bytes(bytes)
+        self.stream().try_fill_bytes(bytes)
     }
 }
 

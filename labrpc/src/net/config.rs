@@ -1,6 +1,8 @@
 //! The configuration of a host.
 
+use super::frame::Message;
 use super::tls::Tls;
+use crate::event::Event;
 use crate::id::NodeId;
 use crate::message::{Kind, Request};
 use std::collections::BTreeMap;
@@ -41,6 +43,21 @@ pub struct HostConfig {
     pub counted_kinds: Vec<Kind>,
     /// Observes the replies of the node.
     pub reply_observer: Option<Arc<dyn ReplyObserver>>,
+    /// Observes the events and messages of the node.
+    pub event_observer: Option<Arc<dyn EventObserver>>,
+}
+
+/// An observer of all that a node does, for recordings. The node waits for each call.
+///
+/// The sender, the receiver, the direction and [`Message::call`] identify a message, also across
+/// boots. The observer does not see messages from a node to itself.
+pub trait EventObserver: fmt::Debug + Send + Sync {
+    /// The node reports a protocol event.
+    fn on_event(&self, event: &Event);
+    /// The node is about to send a message.
+    fn on_send(&self, to: NodeId, message: &Message);
+    /// A message has arrived, and the node has not read it yet.
+    fn on_receive(&self, from: NodeId, message: &Message);
 }
 
 /// An observer of the replies that a node sends to other nodes and to clients, for metrics.
@@ -68,6 +85,7 @@ impl HostConfig {
             seed: None,
             counted_kinds: Vec::new(),
             reply_observer: None,
+            event_observer: None,
         }
     }
 }

@@ -53,7 +53,7 @@ pub(crate) async fn run<S: AsyncRead + AsyncWrite>(
             let delivered =
                 match poll_fn(|context| stall_detector.poll_next(&mut incoming, context)).await {
                     Some(message) => message.and_then(|message| {
-                        env.message_counts.received(message.kind, message.body.len());
+                        env.note_arrival(remote, &message);
                         env.router.deliver(remote, side, outbox, message)
                     }),
                     None => Err(io::Error::from(io::ErrorKind::ConnectionAborted).into()),

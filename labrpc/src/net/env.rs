@@ -4,7 +4,7 @@
 //! in the simulator. Tasks that still run must not send or write anything on behalf of the node.
 
 use super::clock::{Clock, NetSleep};
-use super::config::{Limits, ReplyObserver};
+use super::config::{EventObserver, Limits, ReplyObserver};
 use super::disk::DiskThread;
 use super::event_log::EventLog;
 use super::frame::Message;
@@ -58,6 +58,7 @@ pub(crate) struct NetEnv {
     pub turned_away: AtomicU64,
     pub message_counts: MessageCounts,
     pub reply_observer: Option<Arc<dyn ReplyObserver>>,
+    pub event_observer: Option<Arc<dyn EventObserver>>,
     pub log_limits: LogLimits,
     pub shutdown: Shutdown,
 }
@@ -204,10 +205,18 @@ impl NetEnv {
         if to == self.id {
             return self.router.deliver_one_way(to, kind, body);
         }
-        self.transmit(to, Message { direction: Direction::OneWay, call: 0, kind, body });
+        let call = self.router.calls.next_number();
+        self.transmit(to, Message { direction: Direction::OneWay, call, kind, body });
+    }
+
+    /// Counts a message that has arrived, and shows it to the observer.
+    pub fn note_arrival(&self, from: NodeId, message: &Message) {
+        self.message_counts.received(message.kind, message.body.len());
+        self.event_observer.iter().for_each(|observer| observer.on_receive(from, message));
     }
 
     fn transmit(&self, to: NodeId, message: Message) {
+        self.event_observer.iter().for_each(|observer| observer.on_send(to, &message));
         let peers = read(&self.peers);
         let Some(Peer { outbox, counts, .. }) = peers.get(&to) else {
             self.without_address.fetch_add(1, Ordering::Relaxed);
@@ -243,6 +252,7 @@ impl NetEnv {
                     observer.on_reply(request, &body, arrived.elapsed());
                 }
                 let message = Message { direction: Direction::Reply, call, kind, body };
+                self.event_observer.iter().for_each(|observer| observer.on_send(from, &message));
                 let size = message.body.len();
                 if self.fits(&message) && outbox.push(message, size) {
                     self.message_counts.sent(kind, size);
@@ -292,6 +302,7 @@ impl NetEnv {
     pub fn emit(&self, event: &Event) {
         if self.is_running() {
             self.event_log.record(self.id, event);
+            self.event_observer.iter().for_each(|observer| observer.on_event(event));
         }
     }
 

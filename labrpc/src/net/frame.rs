@@ -26,7 +26,8 @@ const AHEAD: usize = 64 << 10;
 pub struct Message {
     /// The direction of the message.
     pub direction: Direction,
-    /// The call that the message belongs to; 0 for a one-way message.
+    /// The call that the message belongs to. For a one-way message, a number that only recordings
+    /// use.
     pub call: u64,
     /// The kind of message.
     pub kind: Kind,

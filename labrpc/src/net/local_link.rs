@@ -24,7 +24,7 @@ async fn forward(queue: &Outbox, from: NodeId, to: &NetEnv, side: Side, replies:
         // As on a connection, the other senders get a turn, so that the receiver gets a batch.
         tokio::task::yield_now().await;
         while let Some(message) = queue.try_pop() {
-            to.message_counts.received(message.kind, message.body.len());
+            to.note_arrival(from, &message);
             let delivered = to.router.deliver(from, side, replies, message);
             delivered.expect("a host queues replies and other messages separately");
         }

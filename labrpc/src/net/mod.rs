@@ -84,7 +84,9 @@ pub mod tls;
 pub use crate::boots::BootHistory;
 pub(crate) use blocking::NetBlockingDisk;
 pub(crate) use clock::NetSleep;
-pub use config::{FIRST_CLIENT, HostConfig, Limits, QueueLimit, ReplyObserver, Secret};
+pub use config::{
+    EventObserver, FIRST_CLIENT, HostConfig, Limits, QueueLimit, ReplyObserver, Secret,
+};
 pub use connection::configure_socket;
 pub use counters::{
     Counters, DiskCounters, DiskLatencies, MessageCounters, PeerCounters, QueueLengths,
@@ -220,9 +222,11 @@ impl Host {
             turned_away: Default::default(),
             message_counts: MessageCounts::new(config.counted_kinds),
             reply_observer: config.reply_observer,
+            event_observer: config.event_observer,
             log_limits: Default::default(),
             shutdown: Default::default(),
         });
+        env.router.calls.number_from(env.boot);
         peers.into_iter().for_each(|(peer, address)| env.set_peer(peer, address));
         if let Some(listener) = listener {
             env.spawn_internal(listener::accept_all(env.clone(), listener));

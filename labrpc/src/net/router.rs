@@ -5,7 +5,7 @@ use super::config::{Limits, QueueLimit};
 use super::connection;
 use super::frame::{Message, WireError};
 use super::queue::Queue;
-use crate::id::NodeId;
+use crate::id::{Boot, NodeId};
 use crate::locks::{lock, read, write};
 use crate::message::{Direction, Kind, OneWayMessage, Request};
 use bytes::Bytes;
@@ -156,9 +156,19 @@ impl Calls {
         lock(&self.waiting)
     }
 
-    /// A new call number, unique within this boot.
+    /// Makes the numbers of this boot differ from those of other boots.
+    pub fn number_from(&self, boot: Boot) {
+        self.last.store(u64::from(boot.0) << 44, Ordering::Relaxed);
+    }
+
+    /// A new number for a call or a one-way message.
+    pub fn next_number(&self) -> u64 {
+        self.last.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    /// Starts to wait for a reply. Returns the number of the call.
     pub fn open(&self, to: NodeId) -> u64 {
-        let call = self.last.fetch_add(1, Ordering::Relaxed) + 1;
+        let call = self.next_number();
         self.lock().insert(call, WaitingCall { to, answer: None, caller: None });
         call
     }

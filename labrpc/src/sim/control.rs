@@ -12,7 +12,7 @@ impl World {
     /// Executes a command. Panics if the command changes a node that does not exist: that is a bug
     /// in the caller.
     pub fn execute(&mut self, command: SimCommand) {
-        if self.ended.is_some() {
+        if self.ended.is_some() || self.omits(&command) {
             return;
         }
         // If a command removes or damages durable data, its event follows the change, so that the
@@ -139,7 +139,7 @@ impl World {
 impl SimCommand {
     /// Whether the command needs no [`Observed::Executed`], because it causes other events when it
     /// takes effect, or ends the run.
-    fn has_own_events(&self) -> bool {
+    pub(super) fn has_own_events(&self) -> bool {
         matches!(
             self,
             SimCommand::Crash { .. }

@@ -63,7 +63,7 @@ impl World {
             },
             _ => None,
         };
-        let latency = latency(self.seed, boot_id, node, &op, nth);
+        let latency = latency(self.outcome_seed, boot_id, node, &op, nth);
         let done_at = (self.now + latency).max(node.disk_stalled_until);
         if done_at <= self.now {
             let outcome = self.perform(boot_id, &op, point, nth);
@@ -103,7 +103,7 @@ impl World {
         }
         let node = &mut self.nodes[boot_id.node.slot()];
         node.disk_ops += 1;
-        let latency = latency(self.seed, boot_id, node, &DiskOp::SyncDir, node.disk_ops);
+        let latency = latency(self.outcome_seed, boot_id, node, &DiskOp::SyncDir, node.disk_ops);
         Duration::from_nanos(latency.max(node.disk_stalled_until.saturating_sub(self.now)))
     }
 
@@ -159,8 +159,9 @@ impl World {
     /// or not, by chance. No sync completes, so its data stays pending.
     pub fn disk_abandon(&mut self, boot_id: BootId, flights: impl Iterator<Item = InFlight>) {
         for flight in flights.filter(|flight| flight.outcome.is_none()) {
-            let unseen = HashRng::new(self.seed ^ 0xd15c, [boot_id.node.0.into(), flight.nth, 1])
-                .chance(500_000);
+            let unseen =
+                HashRng::new(self.outcome_seed ^ 0xd15c, [boot_id.node.0.into(), flight.nth, 1])
+                    .chance(500_000);
             if unseen && !matches!(flight.op, DiskOp::Sync { .. } | DiskOp::SyncDir) {
                 let _ = self.perform(boot_id, &flight.op, None, flight.nth);
             }
@@ -174,7 +175,7 @@ impl World {
         point: Option<SyncPoint>,
         nth: u64,
     ) -> Result<(), DiskError> {
-        let mut rng = HashRng::new(self.seed ^ 0xd15c, [boot_id.node.0.into(), nth, 2]);
+        let mut rng = HashRng::new(self.outcome_seed ^ 0xd15c, [boot_id.node.0.into(), nth, 2]);
         let node = &mut self.nodes[boot_id.node.slot()];
         let conditions = &node.disk_conditions;
         let disk = &mut node.disk;
@@ -227,7 +228,7 @@ impl World {
 
     /// Simulates a power failure of a node's disk.
     pub fn fail_power(&mut self, boot_id: BootId) {
-        let seed = self.seed;
+        let seed = self.outcome_seed;
         let node = &mut self.nodes[boot_id.node.slot()];
         let Node { disk, disk_conditions, disk_ops, .. } = node;
         disk.fail_power(disk_conditions.keep, disk_conditions.tear, || {

@@ -9,7 +9,7 @@ use super::observe::{Effect, Observed};
 use super::panic_guard::end_run_on_panic;
 use super::world::{BootId, SharedWorld};
 use crate::disk_op::{DiskError, DiskOp};
-use crate::event::Event;
+use crate::event::{Event, SourceLine};
 use crate::id::NodeId;
 use crate::message::{CallError, Direction, Kind, OneWayMessage, Request};
 use crate::rng::Rng;
@@ -18,6 +18,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use madsim::runtime::NodeHandle;
 use std::future::{Future, poll_fn};
+use std::panic::Location;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -54,8 +55,9 @@ impl SimEnv {
     }
 
     pub fn rng(&self, purpose: &str) -> Rng {
-        let seed = self.shared.lock().seed;
-        Rng::of_node(seed, self.boot_id.node, self.boot_id.boot, purpose)
+        let world = self.shared.lock();
+        Rng::of_node(world.seed, self.boot_id.node, self.boot_id.boot, purpose)
+            .following(world.fork.reseed.clone())
     }
 
     /// Spawns a boxed task, so that the executor is compiled only once.
@@ -70,18 +72,22 @@ impl SimEnv {
         }
     }
 
+    #[track_caller]
     pub fn send(&self, to: NodeId, kind: Kind, body: Bytes) {
         let mut world = self.shared.lock();
         if world.before_effect(self.boot_id, Effect::Send, kind.name()) {
+            world.source = Some(Location::caller());
             world.transmit(self.boot_id.node, to, kind, Direction::OneWay, 0, body);
             world.after_effect(self.boot_id, Effect::Send, kind.name());
         }
     }
 
+    #[track_caller]
     pub fn reply(&self, request: &Request, body: Bytes) {
         let mut world = self.shared.lock();
         let Request { from, kind, call, .. } = *request;
         if world.before_effect(self.boot_id, Effect::Reply, kind.name()) {
+            world.source = Some(Location::caller());
             world.transmit(self.boot_id.node, from, kind, Direction::Reply, call, body);
             world.after_effect(self.boot_id, Effect::Reply, kind.name());
         }
@@ -156,17 +162,20 @@ impl SimEnv {
         SimSleep { env: self.clone(), until, slot: None }
     }
 
+    #[track_caller]
     pub fn emit(&self, event: &Event) {
-        self.emit_all(std::slice::from_ref(event));
+        self.emit_all(std::slice::from_ref(event), &[Location::caller()]);
     }
 
-    pub fn emit_all(&self, events: &[Event]) {
+    #[track_caller]
+    pub fn emit_all(&self, events: &[Event], sources: &[SourceLine]) {
         if events.is_empty() {
             return;
         }
         let mut world = self.shared.lock();
-        for event in events {
+        for (at, event) in events.iter().enumerate() {
             if world.before_effect(self.boot_id, Effect::Emit, event.name()) {
+                world.source = sources.get(at).copied().or(Some(Location::caller()));
                 world.record(&Observed::Emitted { node: self.boot_id.node, event });
                 world.after_effect(self.boot_id, Effect::Emit, event.name());
             }

@@ -33,6 +33,7 @@ mod disk;
 mod disk_ops;
 mod duration;
 mod env;
+mod fork;
 mod hash_rng;
 mod identity;
 mod limits;
@@ -43,6 +44,7 @@ mod observe;
 mod panic_guard;
 mod queue;
 mod rule;
+mod view;
 mod world;
 
 pub use any_report::AnyReport;
@@ -53,6 +55,7 @@ pub use digest::Digest;
 pub use disk::{DiskVersion, DiskView};
 pub use duration::{DurationRange, SimDuration};
 pub(crate) use env::{SimEnv, SimSleep};
+pub use fork::Fork;
 pub use identity::REFUSED_BY_PEER;
 pub use limits::{Counters, Ending, RunLimits};
 pub use node::BootFn;
@@ -61,10 +64,11 @@ pub use observe::{
     Observed, Observer, Packet, SendOutcome, SimCommand,
 };
 pub use rule::{MessageAction, NodeSet, Rule};
-pub use world::View;
+pub use view::View;
 
 use crate::env::Env;
 use crate::id::NodeId;
+use crate::rng::Reseed;
 use crate::time::Time;
 use futures::future::{BoxFuture, LocalBoxFuture};
 use madsim::runtime::{Handle, Runtime};
@@ -239,6 +243,12 @@ impl SimHandle {
         world.grow(node);
         world.nodes[node.slot()].boot_fn = Some(boot_fn);
         world.nodes[node.slot()].disk_conditions = disk;
+    }
+
+    /// Makes this run a fork of the run with the same setup. Call this before the first event. The
+    /// driver's own random streams can [follow](crate::Rng::following) the returned signal.
+    pub fn fork(&self, fork: Fork) -> Reseed {
+        self.env.shared.lock().set_fork(fork)
     }
 
     /// Executes a command.

@@ -246,7 +246,7 @@ impl World {
         self.counters.bytes_sent += packet.body.len() as u64;
         let handshake = (to.slot() < self.nodes.len()).then(|| self.shake_hands(from, to));
         let sending = match handshake {
-            Some(Handshake::Accepted) => self.net.send(self.seed, &packet, self.now),
+            Some(Handshake::Accepted) => self.outcome_of(&packet),
             Some(Handshake::Refused { .. }) => SendOutcome::Lost(DropReason::Refused),
             None => SendOutcome::Lost(DropReason::Down),
         };
@@ -262,6 +262,18 @@ impl World {
                 );
             }
             self.schedule(arrives.nanos(), Scheduled::Arrival(packet));
+        }
+    }
+
+    fn outcome_of(&mut self, packet: &Packet) -> SendOutcome {
+        let outcome = self.net.send(self.outcome_seed, packet, self.now);
+        match outcome {
+            _ if !self.take_reversal() => outcome,
+            SendOutcome::Lost(_) => self.rescued(),
+            _ => {
+                self.net.held.retain(|(_, held)| held.number != packet.number);
+                SendOutcome::Lost(DropReason::Random)
+            }
         }
     }
 

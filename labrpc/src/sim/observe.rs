@@ -9,7 +9,7 @@ use super::any_report::AnyReport;
 use super::conditions::{DiskConditions, NetConditions};
 use super::duration::SimDuration;
 use super::rule::{NodeSet, Rule};
-use super::world::View;
+use super::view::View;
 use crate::event::Event;
 use crate::id::NodeId;
 use crate::message::{Direction, Kind};

@@ -6,7 +6,8 @@
 //! commands before the operation that caused the event returns.
 
 use super::digest::Digest;
-use super::disk::{DiskVersion, DiskView, Image};
+use super::disk::Image;
+use super::fork::ForkState;
 use super::hash_rng::HashRng;
 use super::identity::{HostFiles, SecondProcess};
 use super::limits::{Counters, Ending, RunLimits};
@@ -17,7 +18,8 @@ use super::observe::{
     CrashPoint, CrashTiming, Effect, EventTime, Observed, Observer, Packet, SimCommand,
 };
 use super::queue::{EventQueue, Ticket};
-use super::rule::NodeSet;
+use super::view::View;
+use crate::event::SourceLine;
 use crate::id::NodeId;
 use crate::locks::lock;
 use crate::time::Time;
@@ -106,8 +108,13 @@ pub(crate) enum Deferred {
 
 /// The state of the simulated world.
 pub(crate) struct World {
-    /// Seeds the outcomes of messages and disk operations, the clocks and the nodes' randomness.
+    /// Seeds the clocks and the nodes' randomness.
     pub seed: u64,
+    /// Seeds the outcomes of messages and disk operations. A fork changes it.
+    pub outcome_seed: u64,
+    pub fork: ForkState,
+    /// The line of code that causes the next event. It is not part of the digest.
+    pub source: Option<SourceLine>,
     /// Virtual time in nanoseconds since the start, updated when the world is locked.
     pub now: u64,
     pub timer: Timer,
@@ -130,7 +137,7 @@ pub(crate) struct World {
     digest: Digest,
     hook: Option<Box<dyn Observer>>,
     commands: VecDeque<SimCommand>,
-    crash_points: Vec<(CrashPoint, u32)>,
+    pub crash_points: Vec<(CrashPoint, u32)>,
     limits: RunLimits,
     /// The current millisecond, and the number of events in it.
     current_ms: (u64, u64),
@@ -146,6 +153,9 @@ impl World {
     ) -> World {
         World {
             seed,
+            outcome_seed: seed,
+            fork: ForkState::default(),
+            source: None,
             now: 0,
             timer,
             nodes: Vec::new(),
@@ -229,6 +239,9 @@ impl World {
         }
         let Some(at) = struck else { return false };
         let (point, _) = self.crash_points.remove(at);
+        if self.take_reversal() {
+            return false;
+        }
         self.crash(boot_id.node, point.power);
         if let Some(pause) = point.back_after {
             self.schedule_command(pause.nanos(), SimCommand::Boot { node: boot_id.node });
@@ -253,6 +266,8 @@ impl World {
                 self.commands.extend(commands);
             }
         }
+        self.source = None;
+        self.fork_if_due();
         // After a restart a server applies its whole log at one instant. Events for individual log
         // entries are therefore no sign of an endless loop.
         let of_entries = matches!(
@@ -479,109 +494,5 @@ impl World {
 
     pub fn take_hook(&mut self) -> Box<dyn Observer> {
         self.hook.take().unwrap_or_else(|| Box::new(super::observe::NoObserver))
-    }
-}
-
-/// A read-only view of the world for the observer and the driver.
-pub struct View<'a>(pub(crate) &'a World);
-
-impl View<'_> {
-    /// The virtual time since the start of the run.
-    pub fn now(&self) -> Time {
-        Time::from_nanos(self.0.now)
-    }
-
-    /// The given version of a node's disk.
-    ///
-    /// # Panics
-    /// If the node does not exist.
-    pub fn disk(&self, node: NodeId, face: DiskVersion) -> DiskView<'_> {
-        self.0.nodes[node.slot()].disk.view(face)
-    }
-
-    /// Whether a power failure now could lose data of the node.
-    ///
-    /// # Panics
-    /// If the node does not exist.
-    pub fn has_unsynced_changes(&self, node: NodeId) -> bool {
-        self.0.nodes[node.slot()].disk.has_unsynced_changes()
-    }
-
-    /// Whether the node is up. A paused node is up.
-    pub fn is_up(&self, node: NodeId) -> bool {
-        self.0.nodes.get(node.slot()).is_some_and(|node| node.state != NodeState::Down)
-    }
-
-    /// The nodes that are up, including paused ones.
-    pub fn up(&self) -> NodeSet {
-        let up = |(slot, node): (usize, &Node)| {
-            (node.state != NodeState::Down).then_some(NodeId(slot as u32))
-        };
-        self.0.nodes.iter().enumerate().filter_map(up).collect()
-    }
-
-    /// The number of the node's latest boot; 0 if there was none.
-    pub fn boot(&self, node: NodeId) -> u32 {
-        self.0.nodes.get(node.slot()).map_or(0, |node| node.boot)
-    }
-
-    /// Whether the disk of a node is outdated, so that a peer has refused the node or would refuse
-    /// it: see [`crate::Env::refuse_outdated_peers`].
-    pub fn is_outdated(&self, node: NodeId) -> bool {
-        self.0.is_outdated(node)
-    }
-
-    /// Whether an image of a node's disk lacks the latest boot of the node from which a peer has
-    /// heard. `None` stands for an empty disk.
-    ///
-    /// # Panics
-    /// If the peer does not exist.
-    pub fn remembers_later_boot(&self, peer: NodeId, node: NodeId, image: Option<&str>) -> bool {
-        self.0.remembers_later_boot(peer, node, image)
-    }
-
-    /// Whether there is an image of a node's disk with this name.
-    pub fn has_image(&self, node: NodeId, name: &str) -> bool {
-        self.0.images.contains_key(&(node, name.to_string()))
-    }
-
-    /// Whether a second process runs or is about to start: see [`SimCommand::StartSecond`].
-    pub fn has_second_process(&self) -> bool {
-        self.0.second_process.is_some()
-    }
-
-    /// Whether the node is paused.
-    pub fn is_paused(&self, node: NodeId) -> bool {
-        self.0.nodes.get(node.slot()).is_some_and(|node| node.state == NodeState::Paused)
-    }
-
-    /// Whether the link from one node to the other is not cut.
-    pub fn is_linked(&self, from: NodeId, to: NodeId) -> bool {
-        !self.0.net.is_cut(from, to)
-    }
-
-    /// Whether any rule is active.
-    pub fn has_rules(&self) -> bool {
-        !self.0.net.rules.is_empty()
-    }
-
-    /// Names of the active rules that have not applied to any message yet.
-    pub fn unused_rules(&self) -> Vec<String> {
-        self.0.net.rules.unused().map(|rule| rule.name.clone()).collect()
-    }
-
-    /// The crash points that have not triggered yet.
-    pub fn crash_points(&self) -> impl Iterator<Item = &CrashPoint> {
-        self.0.crash_points.iter().map(|(point, _)| point)
-    }
-
-    /// The number of messages held by the rules with this name.
-    pub fn held_count(&self, rule: &str) -> usize {
-        self.0.net.held_count(rule)
-    }
-
-    /// The counters of the run so far.
-    pub fn counters(&self) -> Counters {
-        self.0.counters
     }
 }
