@@ -81,9 +81,9 @@ while { [ -z "$rounds" ] || [ $round -lt "$rounds" ]; } && { [ -z "$seconds" ] |
     *) running=yes; cat "$output"; exit $code ;; # a usage error would repeat in every round
   esac
   round=$((round + 1))
-  # The failure and its replay command.
+  # The failure, its replay command and its page.
   if [ $code -ne 0 ]; then
-    grep -E '^(VIOLATED|HUNG|DIED|DIVERGED) |^CUT SHORT|^  Replay:' "$output" | tee -a "$failures"
+    grep -E '^(VIOLATED|HUNG|DIED|DIVERGED) |^CUT SHORT|^  Replay:|^ +open ' "$output" | tee -a "$failures"
   fi
   echo "stress: round $round, seeds $first..$last, $((SECONDS - started)) s: $(tail -n 1 "$output")"
   if [ -n "$until_failure" ] && [ $code -ne 0 ]; then break; fi

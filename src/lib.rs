@@ -35,6 +35,8 @@
 
 mod bug_macros;
 pub mod engine;
+#[cfg(feature = "sim")]
+mod handlers;
 pub mod kvraft;
 pub mod raft;
 pub mod ring;

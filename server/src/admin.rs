@@ -29,6 +29,8 @@ pub(super) enum AdminRequest {
         id: u64,
         rate: u64,
     },
+    /// Requests the events of the last minute.
+    RecentEvents,
 }
 
 /// The reply to a request to change the voters of a group. The group changes one server at a time,
@@ -56,6 +58,8 @@ pub(super) enum AdminReply {
     Stopping,
     Load(LoadReport),
     Scrub(ScrubProgress),
+    /// The text of a file of events.
+    RecentEvents(String),
 }
 
 /// Sends a request to a node. Returns `None` if no valid reply arrives before the deadline.

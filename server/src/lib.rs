@@ -25,6 +25,7 @@
 //! | [`inspection`] | the content of a data directory, without changing it |
 //! | [`Registry`] | the known nodes and their addresses, which nodes exchange with each other |
 //! | `admin` | requests to a node about the node itself, such as status, stop and membership |
+//! | `event_recorder` | the events and messages of a node, for the page of a run |
 //! | [`Status`] | the reply to a status request |
 //! | [`PlantedBug`] | a known bug to plant in a node, to show that a test detects bugs |
 
@@ -36,6 +37,7 @@ pub mod client;
 mod cluster_config;
 mod cluster_file;
 mod data_dir;
+mod event_recorder;
 pub mod gateway;
 pub mod inspection;
 pub mod metrics;

@@ -8,6 +8,7 @@ use super::admin::{self, AdminReply, AdminRequest, MembershipChangeReply};
 use super::client::{Client, ClientError, ClientOptions};
 use super::cluster_config::{ClusterConfig, ConfigError, NodeConfig, NodeRole};
 use super::data_dir::{DataDir, DataDirError, NodeIdentity};
+use super::event_recorder::EventRecorder;
 use super::gateway::http::{Access, ClientLimits, WriteTurns};
 use super::gateway::load::LoadRecorder;
 use super::gateway::{Context, Gateway, Listeners};
@@ -72,7 +73,7 @@ pub enum NodeError {
 
 /// Runs a node on the current tokio runtime until `stop` completes or an admin request stops the
 /// node. Then stops the node gracefully. `bug` plants a known bug, to show that a test of the
-/// cluster detects it.
+/// cluster detects it. The node appends its events and messages to the file `events`.
 ///
 /// # Errors
 /// [`NodeError`] if the node did not start or could not continue.
@@ -80,23 +81,22 @@ pub async fn run(
     cluster: &ClusterConfig,
     name: &str,
     bug: Option<PlantedBug>,
+    events: Option<&Path>,
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
     let node = cluster.find(name).ok_or_else(|| ConfigError {
         location: "the cluster configuration".into(),
         problem: format!("there is no node `{name}`"),
     })?;
-    let options = ClientOptions {
-        secret: cluster.secret()?,
-        tls: cluster.tls(name)?,
-        ..ClientOptions::default()
-    };
+    let (secret, tls) = (cluster.secret()?, cluster.tls(name)?);
+    let options = ClientOptions { secret, tls, ..ClientOptions::default() };
     let listen = listen_address(node, &options)?;
     let data_dir = DataDir::lock(&node.dir, &NodeIdentity::from_config(cluster, node))?;
     // Before the host, which counts the starts of the node.
     let listeners = Listeners::bind(cluster, node, options.tls.as_ref())?;
     let own = own_info(cluster, node);
     let metrics = Arc::new(Metrics::new(&own));
+    let recorder = open_recorder(node, events)?;
     let host = Arc::new(Host::start(HostConfig {
         listen: Some(listen),
         peers: cluster.nodes.values().map(|peer| (peer.id, peer.address.clone())).collect(),
@@ -105,6 +105,7 @@ pub async fn run(
         tls: options.tls.clone(),
         counted_kinds: metrics::messages::kinds(),
         reply_observer: Some(metrics.clone()),
+        event_observer: Some(recorder.clone()),
         limits: limits(cluster, node),
         ..HostConfig::new(node.id, cluster.cluster)
     })?);
@@ -118,8 +119,8 @@ pub async fn run(
     let requested = wait_for_stop_request(&host, &stop_requested);
     let mut stop = pin!(async { _ = select(pin!(stop), pin!(requested)).await });
     let booted = async {
-        let members = data_dir.initial_members();
-        let boot = boot(cluster, node, (own, load), bug, &host, &stop_requested, members);
+        let (members, parts) = (data_dir.initial_members(), (own, load, recorder.clone()));
+        let boot = boot(cluster, node, parts, bug, &host, &stop_requested, members);
         match select(pin!(boot), pin!(host.wait_until_halted())).await {
             Either::Left((server, _)) => server,
             Either::Right((reason, _)) => Err(NodeError::Halted(reason)),
@@ -138,8 +139,19 @@ pub async fn run(
         Either::Right(_) => leave(&host, &server, gateway).await,
     };
     host.stop().await;
+    recorder.close();
     tracing::info!(target: "shardlab::node", node = %node.id, "{name} has stopped");
     outcome
+}
+
+fn open_recorder(
+    node: &NodeConfig,
+    file: Option<&Path>,
+) -> Result<Arc<EventRecorder>, ConfigError> {
+    EventRecorder::new(node, file).map(Arc::new).map_err(|error| ConfigError {
+        location: file.map(|file| file.display().to_string()).unwrap_or_default(),
+        problem: format!("cannot write the events: {error}; choose another file"),
+    })
 }
 
 fn limits(cluster: &ClusterConfig, node: &NodeConfig) -> Limits {
@@ -221,7 +233,7 @@ fn start_gateway(
 async fn boot(
     cluster: &ClusterConfig,
     node: &NodeConfig,
-    (own, load): (NodeInfo, LoadRecorder),
+    (own, load, recorder): (NodeInfo, LoadRecorder, Arc<EventRecorder>),
     bug: Option<PlantedBug>,
     host: &Arc<Host>,
     stop_requested: &Arc<AtomicBool>,
@@ -233,7 +245,8 @@ async fn boot(
     let requests = host.admin_requests(admin::KIND);
     let server = boot_service(cluster, node, bug, &env, &registry, initial_members).await?;
     let raft = server.node().clone();
-    let admin = Admin { host: host.clone(), own, server, registry: registry.clone(), load };
+    let admin =
+        Admin { host: host.clone(), own, server, registry: registry.clone(), load, recorder };
     env.spawn(admin.serve(requests, stop_requested.clone()));
     env.spawn(registry.clone().exchange_with_role(host.clone(), node.role));
     env.spawn(registry.synchronize(Arc::downgrade(host), env.clone(), true));
@@ -315,11 +328,12 @@ struct Admin {
     server: rsm::Server,
     registry: Registry,
     load: LoadRecorder,
+    recorder: Arc<EventRecorder>,
 }
 
 impl Admin {
     async fn serve(self, requests: AdminRequests, stop_requested: Arc<AtomicBool>) {
-        let Admin { host, own, server, registry, load } = self;
+        let Admin { host, own, server, registry, load, recorder } = self;
         let (env, scrubber) = (host.env(), Scrubber::default());
         loop {
             let request = requests.accept().await;
@@ -357,6 +371,13 @@ impl Admin {
                     let progress = scrubber.request(&env, server.storage(), id, rate);
                     reply(&env, &request, &AdminReply::Scrub(progress));
                 }
+                Ok(AdminRequest::RecentEvents) => {
+                    let (env, recorder) = (env.clone(), recorder.clone());
+                    host.env().spawn(async move {
+                        let events = env.run_blocking(move || recorder.last_minute()).await;
+                        reply(&env, &request, &AdminReply::RecentEvents(events));
+                    });
+                }
                 // The request may come from a newer version. Its sender gets no reply and times
                 // out.
                 Err(_) => {}
@@ -390,7 +411,7 @@ async fn reconcile_membership(
 }
 
 fn reply(env: &Env, request: &labrpc::Request, reply: &AdminReply) {
-    env.reply(request, labgob::encode(reply).expect("a registry is far below the size limit"));
+    env.reply(request, labgob::encode(reply).expect("a reply is far below the size limit"));
 }
 
 async fn status_of(env: &Env, own: NodeInfo, server: &rsm::Server, counters: Counters) -> Status {

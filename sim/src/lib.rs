@@ -13,6 +13,7 @@
 //! * [`campaign`]: many runs in parallel, with their progress and results;
 //! * [`zoo`]: measures how many runs it takes to find each planted bug;
 //! * [`shrink`]: reduces a failing plan to a smaller one that still fails;
+//! * [`explain`]: forks a failing run to find its point of no return;
 //! * [`cli`]: the command line, for any system under test;
 //! * [`testing`]: scenarios as tests for `cargo test`.
 //!
@@ -23,6 +24,7 @@
 
 pub mod campaign;
 pub mod cli;
+pub mod explain;
 pub mod history;
 pub mod levels;
 pub mod lin;
@@ -37,3 +39,4 @@ pub mod testing;
 pub mod zoo;
 
 pub use labrpc;
+pub use timeline;

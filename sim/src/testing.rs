@@ -3,9 +3,7 @@
 //!
 //! `SHARDLAB_SEEDS=1000` selects the seeds 0 to 999, and `SHARDLAB_SEEDS=17..18` only seed 17.
 
-use crate::campaign::{
-    Finding, Job, Seeds, Width, failure_report, replay_command, run_with_timeout,
-};
+use crate::campaign::{Finding, Job, RunCommands, Seeds, failure_report, run_with_timeout};
 use crate::plan::Plan;
 use crate::runner::{Record, RunReport};
 use crate::scenario::Suite;
@@ -144,11 +142,11 @@ fn failure_text(suite: &Suite, seed: u64, scenario: &str, bug: Option<&str>) -> 
             format!(
                 "\n{}",
                 failure_report(
-                    &replay_command(&program(), &job),
+                    &RunCommands::of_job(&program(), &job),
                     &job,
                     &found,
                     Some(&report),
-                    Width(160)
+                    timeline::text::Screen::PLAIN
                 )
             )
         }

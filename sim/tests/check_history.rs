@@ -103,16 +103,9 @@ fn the_html_page_shows_the_violation() {
     let page = std::fs::read_to_string(&path).expect("the page was written");
     std::fs::remove_file(&path).expect("the page is there");
     assert_eq!(code, 1);
-    for part in [
-        "stale-read.jsonl",
-        "class=\"breaks\"",
-        "class=\"conflict\"",
-        "cut S1 from S2, S3",
-        "client 1",
-    ] {
-        assert!(page.contains(part), "{part} is missing:\n{page}");
-    }
-    assert!(!page.contains("src=") && !page.contains("href="), "it needs no other file");
+    // A test of the `shardlab` command looks at the rest of this page in a browser.
+    assert!(page.contains("<title>linearizability violated: stale-read.jsonl</title>"), "{page}");
+    assert!(page.contains("default-src 'none'"), "it needs no other file");
 }
 
 fn a_malformed_history_is_refused_with_its_line() {
@@ -195,5 +188,5 @@ fn the_html_page_never_shows_a_passing_history_as_the_failure() {
     let files = ["malformed.jsonl", "ok.jsonl", "stale-read.jsonl", "ok.jsonl"];
     assert_eq!(check_history(&[&["--html", &path][..], &files].concat()).0, 1);
     let page = std::fs::read_to_string(&path).expect("the page exists");
-    assert!(page.contains("<h1>stale-read.jsonl</h1>"), "{page}");
+    assert!(page.contains("violated: stale-read.jsonl</title>"), "{page}");
 }

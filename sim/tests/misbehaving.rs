@@ -153,7 +153,11 @@ fn violates(bug: &str, check: &str, says: &str) {
 /// Runs the command line. Returns its exit code and its output.
 fn run_command(arguments: &[&str]) -> (Option<i32>, String) {
     let this = std::env::current_exe().expect("this program has a file");
-    let output = Command::new(this).args(arguments).output().expect("it starts");
+    let output = Command::new(this)
+        .current_dir(env!("CARGO_TARGET_TMPDIR"))
+        .args(arguments)
+        .output()
+        .expect("it starts");
     (output.status.code(), String::from_utf8_lossy(&output.stdout).into())
 }
 
@@ -236,6 +240,7 @@ fn no_more_failures_are_reported_than_asked_for() {
 fn an_interrupted_campaign_reports_its_results() {
     let this = std::env::current_exe().expect("this program has a file");
     let mut campaign = Command::new(this)
+        .current_dir(env!("CARGO_TARGET_TMPDIR"))
         .args(["run", "initial-election", "--bug", "panics", "--jobs", "1", "--quiet"])
         .args(["--seeds", "1000000", "--max-failures", "1000000"])
         .process_group(0)

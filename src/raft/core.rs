@@ -194,7 +194,7 @@ impl Raft {
         };
         raft.reset_election_timer();
         let (snapshot, last) = (raft.persistent.snapshot.last, raft.last_log());
-        raft.output.events.push(Event::Recovered {
+        raft.output.emit(Event::Recovered {
             term: hard_state.term,
             vote: hard_state.vote,
             snapshot: (snapshot.index, snapshot.term),
@@ -344,6 +344,7 @@ impl Raft {
 
     /// Becomes a follower. In a later term, this server has not voted yet (§5.1). In the same term
     /// it keeps its vote, because a server votes only once in a term (§5.2).
+    #[track_caller]
     pub(super) fn become_follower(&mut self, term: Term, leader: Option<NodeId>) {
         if term > self.term() || bug!(self, VoteClearedSameTerm) {
             self.set_hard_state(HardState { term, vote: None });
@@ -358,6 +359,7 @@ impl Raft {
     }
 
     /// Enters a new term, votes, or both.
+    #[track_caller]
     pub(super) fn set_hard_state(&mut self, hard_state: HardState) {
         if hard_state.term > self.term() {
             self.outbox.drop_waiting();
@@ -365,14 +367,15 @@ impl Raft {
         if hard_state != self.persistent.hard_state {
             self.persistent.hard_state = hard_state;
             let HardState { term, vote } = hard_state;
-            self.output.events.push(Event::Term { term, vote });
+            self.output.emit(Event::Term { term, vote });
         }
     }
 
+    #[track_caller]
     pub(super) fn set_role(&mut self, role: Role) {
         if role != self.volatile.role {
             self.volatile.role = role;
-            self.output.events.push(Event::Role { role, term: self.term() });
+            self.output.emit(Event::Role { role, term: self.term() });
         }
     }
 
@@ -387,6 +390,7 @@ impl Raft {
     }
 
     /// Appends an entry that this server has created or received from its leader.
+    #[track_caller]
     pub(super) fn append(&mut self, entry: Entry) {
         let EntryId { term, index } = entry.id;
         let content = match &entry.payload {
@@ -396,7 +400,7 @@ impl Raft {
                 EntryPayload::Membership(Box::new(membership.clone().into()))
             }
         };
-        self.output.events.push(Event::Appended { index, term, content });
+        self.output.emit(Event::Appended { index, term, content });
         self.volatile.memberships.record(&entry);
         let changes_membership = matches!(entry.payload, Payload::Membership(_));
         self.persistent.log.append(entry);
@@ -411,6 +415,7 @@ impl Raft {
     /// # Panics
     /// If the entry is committed. Then a safety property of Raft is already violated, and
     /// continuing would hide that.
+    #[track_caller]
     pub(super) fn truncate(&mut self, from: Index) {
         let is_uncommitted = from > self.volatile.commit_index || bug!(self);
         assert!(is_uncommitted, "entry {from} is committed and must not be truncated");
@@ -418,7 +423,7 @@ impl Raft {
         if !bug!(self, CutMembershipInForce) {
             self.volatile.memberships.truncate(from);
         }
-        self.output.events.push(Event::Truncated { from });
+        self.output.emit(Event::Truncated { from });
     }
 
     fn on_timeout(&mut self) {
@@ -437,7 +442,7 @@ impl Raft {
     fn on_message(&mut self, from: NodeId, message: Message) {
         if self.is_disruptive(&message) {
             let term = message.term().unwrap_or_default();
-            return self.output.events.push(Event::Ignored { from, term });
+            return self.output.emit(Event::Ignored { from, term });
         }
         // Figure 2, all servers, second rule (§5.1): a message with a later term makes this server
         // a follower in that term.
@@ -559,7 +564,7 @@ impl Raft {
 
     fn on_applied(&mut self, index: Index) {
         self.volatile.last_applied = self.volatile.last_applied.max(index);
-        self.output.events.push(Event::Applied { index });
+        self.output.emit(Event::Applied { index });
         self.update_current_at();
         self.answer_reads();
     }

@@ -325,7 +325,7 @@ impl Driver {
     // --- work
 
     fn carry_out(&mut self, mut ready: Box<Ready>) {
-        self.env.emit_all(&ready.events);
+        self.env.emit_with_sources(&ready.events, &ready.sources);
         for chunk in ready.chunks.drain(..) {
             self.receiving = self.snapshots.receive(chunk);
         }

@@ -178,7 +178,7 @@ impl Raft {
         let reply =
             Message::RequestVoteReply(RequestVoteReply { term, granted: refusal.is_none() });
         if let Some(why) = refusal {
-            self.output.events.push(Event::VoteRefused { to: from, term: request.term, why });
+            self.output.emit(Event::VoteRefused { to: from, term: request.term, why });
             return self.outbox.send_after(self.promise_term(), from, reply);
         }
         self.set_hard_state(HardState { term, vote: Some(from) });
@@ -202,7 +202,7 @@ impl Raft {
             None
         };
         if let Some(why) = refusal {
-            self.output.events.push(Event::VoteRefused { to: from, term: request.term, why });
+            self.output.emit(Event::VoteRefused { to: from, term: request.term, why });
             // The refusal contains the term of this server, so that a sender in an older term
             // catches up.
             let reply = PreVoteReply { term: self.term(), granted: false };

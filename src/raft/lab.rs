@@ -13,6 +13,7 @@ use super::message::{
 use super::node::{Delivery, DriverOptions, Node};
 use super::storage;
 use super::types::{Entry, EntryId, Index, Payload, Saved, Term};
+use crate::handlers::handler;
 use bytes::Bytes;
 use futures::Stream;
 use futures::future::BoxFuture;
@@ -108,6 +109,22 @@ impl SystemUnderTest for ShardlabRaft {
 
     fn decode(&self, kind: Kind, _: Direction, body: &[u8]) -> Option<MessageSummary> {
         explain(kind, body)
+    }
+
+    fn handlers(&self) -> Vec<(Kind, Option<String>)> {
+        vec![
+            (kind::PRE_VOTE, handler!("raft/election.rs", on_pre_vote)),
+            (kind::PRE_VOTE_REPLY, handler!("raft/election.rs", on_pre_vote_reply)),
+            (kind::VOTE, handler!("raft/election.rs", on_request_vote)),
+            (kind::VOTE_REPLY, handler!("raft/election.rs", on_request_vote_reply)),
+            (kind::APPEND, handler!("raft/replication.rs", on_append_entries)),
+            (kind::APPEND_REPLY, handler!("raft/replication.rs", on_append_entries_reply)),
+            (kind::INSTALL, handler!("raft/snapshot.rs", on_install_snapshot)),
+            (kind::INSTALL_REPLY, handler!("raft/snapshot.rs", on_install_snapshot_reply)),
+            (kind::TIMEOUT_NOW, handler!("raft/transfer.rs", on_timeout_now)),
+            (kind::READ_INDEX, handler!("raft/reads.rs", on_read_index)),
+            (kind::READ_INDEX_REPLY, handler!("raft/reads.rs", on_read_index_reply)),
+        ]
     }
 
     fn kinds(&self, part: MessageClass) -> &'static [Kind] {

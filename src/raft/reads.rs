@@ -165,7 +165,7 @@ impl Raft {
         } else if self.has_committed_in_term() || bug!(self, ReadIndexBeforeTermCommit) {
             if self.now < self.leader.reads.lease_end {
                 let left = self.leader.reads.lease_end.since(self.now);
-                self.output.events.push(Event::LeaseRead { index: commit_index, left });
+                self.output.emit(Event::LeaseRead { index: commit_index, left });
                 self.grant_read(reader, commit_index);
                 return self.answer_reads();
             }
@@ -202,7 +202,7 @@ impl Raft {
         unconfirmed.retain(|&(reader, round, index)| {
             let is_answered = self.is_answered(round);
             if is_answered {
-                self.output.events.push(Event::ReadIndex { index });
+                self.output.emit(Event::ReadIndex { index });
                 self.grant_read(reader, index);
             }
             !is_answered
@@ -321,7 +321,7 @@ impl Raft {
         let unanswered = &self.volatile.read_requests.unanswered;
         let Some(at) = unanswered.iter().position(answers) else { return };
         let ReadRequest { id, began, .. } = self.volatile.read_requests.unanswered.remove(at);
-        self.output.events.push(Event::FollowerRead { leader: from, index: reply.index });
+        self.output.emit(Event::FollowerRead { leader: from, index: reply.index });
         let index = if bug!(self, FollowerReadBeforeApply) {
             self.volatile.last_applied
         } else {

@@ -81,13 +81,15 @@ use super::membership::ChangeError;
 use super::message::{AppendEntriesReply, Message};
 use super::types::{Entry, EntryId, HardState, Index, SnapshotMeta, Term};
 use bytes::Bytes;
-use labrpc::{Event, NodeId};
+use labrpc::{Event, NodeId, SourceLine};
 
 /// The work that a driver must do now. See the [module](self) for the contract.
 #[derive(Debug, Default)]
 pub struct Ready {
     /// What happened, in order, for observers. Emit these events before any other work.
     pub events: Vec<Event>,
+    /// For each event, the line of code that caused it.
+    pub sources: Vec<SourceLine>,
     /// The next write. Report [`Input::Durable`](super::Input::Durable) when it is durable.
     pub write: Option<Write>,
     /// Messages to send at once. They do not wait for `write`.
@@ -104,11 +106,20 @@ pub struct Ready {
 }
 
 impl Ready {
+    /// Adds an event. Helpers with `#[track_caller]` attribute their events to the rule that calls
+    /// them.
+    #[track_caller]
+    pub(super) fn emit(&mut self, event: Event) {
+        self.events.push(event);
+        self.sources.push(std::panic::Location::caller());
+    }
+
     /// Empties all lists and keeps their memory for the next use.
     pub(super) fn clear(&mut self) {
-        let Ready { events, write, send, apply, reads, proposals, chunks } = self;
+        let Ready { events, sources, write, send, apply, reads, proposals, chunks } = self;
         *write = None;
         events.clear();
+        sources.clear();
         send.clear();
         apply.clear();
         reads.clear();

@@ -54,7 +54,7 @@ impl Raft {
     pub(super) fn on_leader_timeout(&mut self) {
         let now = self.now;
         if let Some(failed) = self.leader.transfer.take_if(|transfer| now >= transfer.deadline) {
-            self.output.events.push(Event::TransferFailed { to: failed.to });
+            self.output.emit(Event::TransferFailed { to: failed.to });
         }
         if self.now >= self.leader.check_quorum_deadline {
             self.check_quorum();
@@ -242,14 +242,14 @@ impl Raft {
         let acknowledged = self.leader.match_index(from);
         let Some(progress) = self.leader.progress.get_mut(&from) else { return };
         if progress.forget_lost_entries(last) {
-            self.output.events.push(Event::EntriesLost { server: from, last, acknowledged });
+            self.output.emit(Event::EntriesLost { server: from, last, acknowledged });
             self.report_progress(from);
         }
     }
 
     fn report_progress(&mut self, peer: NodeId) {
         let Progress { match_index, next_index, .. } = self.leader.progress[&peer];
-        self.output.events.push(Event::Progress { peer, match_index, next_index });
+        self.output.emit(Event::Progress { peer, match_index, next_index });
     }
 
     /// The first index at which the logs may differ. This skips a whole term at once (§5.3): from
@@ -314,10 +314,11 @@ impl Raft {
     }
 
     /// Raises the commit index to `index`, unless the commit index is already higher.
+    #[track_caller]
     fn commit(&mut self, index: Index) {
         if index > self.volatile.commit_index {
             self.volatile.commit_index = index;
-            self.output.events.push(Event::Committed { index });
+            self.output.emit(Event::Committed { index });
         }
     }
 
@@ -394,7 +395,7 @@ impl Raft {
         if self.volatile.lost < Some(acknowledged) {
             self.volatile.lost = Some(acknowledged);
             let (server, acknowledged) = (self.config.me, request.match_index);
-            self.output.events.push(Event::EntriesLost { server, last, acknowledged });
+            self.output.emit(Event::EntriesLost { server, last, acknowledged });
         }
         self.reply_to_append(leader, request.round, AppendOutcome::EntriesLost { last });
     }

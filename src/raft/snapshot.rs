@@ -51,7 +51,7 @@ impl Raft {
         } else {
             self.volatile.memberships.at(last.index).clone()
         };
-        self.output.events.push(Event::Compacted { index: last.index, term: last.term });
+        self.output.emit(Event::Compacted { index: last.index, term: last.term });
         self.set_snapshot(SnapshotMeta { last, membership }, SnapshotSource::Service(index));
     }
 
@@ -114,7 +114,7 @@ impl Raft {
             // This leader has installed a snapshot itself, which is not durable yet.
             return;
         }
-        self.output.events.push(Event::SnapshotSent { to: peer, index: snapshot.last.index });
+        self.output.emit(Event::SnapshotSent { to: peer, index: snapshot.last.index });
         let progress = self.leader.progress.get_mut(&peer).expect("the follower is known");
         progress.mode = Mode::Snapshot { snapshot, offset: 0, unanswered: 0 };
         progress.is_trailing = true;
@@ -201,7 +201,7 @@ impl Raft {
         if last.index <= self.volatile.commit_index && !bug!(self, StaleInstallRollsBack) {
             // This server already has everything that the snapshot covers: its committed entries
             // match the leader's log.
-            self.output.events.push(Event::InstallRefused { index: last.index });
+            self.output.emit(Event::InstallRefused { index: last.index });
             return self.reply_to_install(from, reply(term, 0, true));
         }
         // Rules 2 to 4: accept the chunks in order, starting at offset 0.
@@ -248,7 +248,7 @@ impl Raft {
             log.reset(last, self.volatile.commit_index.min(last.index));
         }
         let EntryId { term, index } = last;
-        self.output.events.push(Event::Installed { index, term, kept_suffix: keeps_suffix });
+        self.output.emit(Event::Installed { index, term, kept_suffix: keeps_suffix });
         self.volatile.commit_index = self.volatile.commit_index.max(index);
         self.volatile.pending_restore = Some(meta.clone());
         let meta = if bug!(self, InstallKeepsMembership) {

@@ -29,7 +29,7 @@ impl Raft {
         if !leads || to == self.config.me || !self.quorum().contains(to) {
             return;
         }
-        self.output.events.push(Event::Transfer { to });
+        self.output.emit(Event::Transfer { to });
         self.leader.reads.invalidate_lease();
         let deadline = if bug!(self, TransferNeverGivenUp) {
             Time::NEVER

@@ -43,7 +43,10 @@ pub enum RingEvent {
     /// The node coordinates a write.
     Minted { key: Bytes, dot: Dot, value: Option<Bytes> },
     /// The object of a key has changed. These are its values.
-    Changed { key: Bytes, before: Vec<Bytes>, after: Vec<Bytes> },
+    /// `is_hint`: the node is not a home of the key.
+    Changed { key: Bytes, before: Vec<Bytes>, after: Vec<Bytes>, is_hint: bool },
+    /// With new members, the node has become a home of a key that it stores, or is no longer one.
+    Rehomed { key: Bytes, values: Vec<Bytes>, is_hint: bool },
     /// The node has forgotten a key, because its homes have the object.
     HandedOff { key: Bytes },
     /// The node has forgotten a tombstone.
@@ -343,7 +346,6 @@ impl RingNode {
         }
         self.loads.count_change(key, old_digest.map(|_| before.size()), Some(object.size()));
         let (before, after) = (before.values(), object.values());
-        self.emit(RingEvent::Changed { key: key.clone(), before, after });
         if object.is_tombstone() {
             self.tombstones.insert(key.clone());
         } else {
@@ -351,7 +353,8 @@ impl RingNode {
         }
         self.outbox.ready.records.push(StoreRecord::Put(key.clone(), object.clone()));
         self.store.put(key, object);
-        self.index(key, old_digest);
+        let is_hint = !self.index(key, old_digest);
+        self.emit(RingEvent::Changed { key: key.clone(), before, after, is_hint });
     }
 
     /// Forgets a key, unless a write of this node still has to send its object. Returns whether the
@@ -373,20 +376,31 @@ impl RingNode {
     }
 
     /// Puts the object of a key into the Merkle trees if this node is a home, or else hands it off.
-    fn index(&mut self, key: &Bytes, old_digest: Option<u64>) {
+    /// Returns whether it is a home.
+    fn index(&mut self, key: &Bytes, old_digest: Option<u64>) -> bool {
         let (homes, digest) = (self.view.homes(key).all(), self.store.digest(key));
-        if homes.contains(&self.config.me) {
+        let is_home = homes.contains(&self.config.me);
+        if is_home {
             for peer in homes.into_iter().filter(|node| *node != self.config.me) {
                 self.trees.entry(peer).or_default().replace(position(key), old_digest, digest);
             }
         } else if digest.is_some() {
             self.handoffs.insert(key.clone(), homes.into_iter().collect());
         }
+        is_home
     }
 
     pub(super) fn set_members(&mut self, table: MemberTable) {
         self.outbox.ready.records.push(StoreRecord::Members(table.clone()));
-        self.view = RingView::new(&self.config, table);
+        let old = std::mem::replace(&mut self.view, RingView::new(&self.config, table));
+        for (key, stored) in self.store.iter() {
+            let [was_hint, is_hint] =
+                [&old, &self.view].map(|view| !view.homes(key).all().contains(&self.config.me));
+            if was_hint != is_hint {
+                let (key, values) = (key.clone(), stored.object.values());
+                self.outbox.ready.events.push(RingEvent::Rehomed { key, values, is_hint });
+            }
+        }
         self.adapt_to_view();
     }
 

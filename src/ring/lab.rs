@@ -1,14 +1,16 @@
 //! Connects the ring to the simulator.
 
 use super::bugs::Bug;
-use super::message::kind;
+use super::message::{Envelope, RingMessage, kind};
+use super::version::Object;
 use super::{
     CausalContext, Member, MemberStatus, MoveTarget, Quorums, RingClerk, RingConfig, RingError,
     RingEvent, RingNode, RingServer, RingView, WriteRequest,
 };
+use crate::handlers::handler;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use labrpc::{Env, Kind, NodeId, Time};
+use labrpc::{Direction, Env, Kind, NodeId, Time};
 use sim::system::ring::{
     KeyState, LWW_PREFIX, MemberState, RingClient, RingKnobs, RingProbe, RingQuorums, RingSetup,
     RingState, RingStep, RingSystem, WriteOutcome,
@@ -67,6 +69,38 @@ impl RingSystem for ShardlabRing {
         RingView::new(&config, config.seeds.clone()).preference_list(key)
     }
 
+    fn describe(&self, _: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        let body = (direction == Direction::OneWay).then_some(body)?;
+        let siblings = |object: Object| sim::oracle::ring::describe(&object.values());
+        match labgob::decode::<Envelope>(body).ok()?.message {
+            RingMessage::Store { key, object, .. } => {
+                Some(format!("{} = {}", key.escape_ascii(), siblings(object)))
+            }
+            RingMessage::ReadReply { object, .. } => Some(siblings(object)),
+            RingMessage::Read { key, .. } | RingMessage::HandedOff { key, .. } => {
+                Some(key.escape_ascii().to_string())
+            }
+            _ => None,
+        }
+    }
+
+    fn handlers(&self) -> Vec<(Kind, Option<String>)> {
+        vec![
+            (kind::CLIENT, handler!("ring/proxy.rs", on_request)),
+            (kind::FORWARD, handler!("ring/proxy.rs", on_forward)),
+            (kind::OUTCOME, handler!("ring/proxy.rs", on_outcome)),
+            (kind::READ_REPLY, handler!("ring/coordinator.rs", on_read_reply)),
+            (kind::REPLICATE_ACK, handler!("ring/coordinator.rs", on_answer)),
+            (kind::REPLICATE, handler!("ring/core.rs", on_store)),
+            (kind::READ_REPAIR, handler!("ring/core.rs", on_store)),
+            (kind::HANDOFF, handler!("ring/core.rs", on_store)),
+            (kind::HANDOFF_ACK, handler!("ring/hints.rs", on_handed_off)),
+            (kind::READ, handler!("ring/core.rs", on_message)),
+            (kind::ANTI_ENTROPY, handler!("ring/core.rs", on_message)),
+            (kind::COLLECT, handler!("ring/core.rs", on_message)),
+        ]
+    }
+
     fn kinds(&self, class: MessageClass) -> &'static [Kind] {
         match class {
             MessageClass::ClientRequest | MessageClass::ClientReply => &[kind::CLIENT],
@@ -90,7 +124,10 @@ fn step(event: RingEvent) -> RingStep {
             let dot = format!("{}.{:x}:{}", dot.actor.node, dot.actor.epoch, dot.counter);
             RingStep::Minted { key, dot, value }
         }
-        RingEvent::Changed { key, before, after } => RingStep::Changed { key, before, after },
+        RingEvent::Changed { key, before, after, is_hint } => {
+            RingStep::Changed { key, before, after, is_hint }
+        }
+        RingEvent::Rehomed { key, values, is_hint } => RingStep::Rehomed { key, values, is_hint },
         RingEvent::HandedOff { key } => RingStep::HandedOff { key },
         RingEvent::Collected { key } => RingStep::Collected { key },
         RingEvent::Moved { virtual_nodes } => RingStep::Moved { virtual_nodes },

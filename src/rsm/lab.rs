@@ -4,6 +4,7 @@
 //! laboratory compares two snapshots by the digests of their states.
 
 mod disk;
+mod message_text;
 
 use self::disk::{ServiceDisk, SnapshotReader};
 use super::message::EXPORT;
@@ -11,6 +12,7 @@ use super::{
     Consistency, EngineConfig, EngineKind, Failure, Kinds, Malformed, Observation, Observer, Reads,
     RetryPolicy, ServiceConfig, Staleness,
 };
+use crate::handlers::handler;
 use crate::raft::lab::{self as raft_lab, ShardlabRaft};
 use crate::raft::{self, BootError, Drift, DriverOptions, Node, Payload};
 use bytes::Bytes;
@@ -104,6 +106,16 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
         let others = [S::CLIENT_KINDS, S::GROUP_KINDS, &[EXPORT]];
         let is_raft = !others.iter().any(|kinds| kinds.contains(&kind));
         if is_raft { ShardlabRaft.decode(kind, direction, body) } else { None }
+    }
+
+    fn describe(&self, _: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        message_text::describe(direction, body)
+    }
+
+    fn handlers(&self) -> Vec<(Kind, Option<String>)> {
+        let place = handler!("rsm/server.rs", accept_requests);
+        let kinds = S::CLIENT_KINDS.iter().chain(S::GROUP_KINDS);
+        kinds.map(|kind| (*kind, place.clone())).chain(ShardlabRaft.handlers()).collect()
     }
 
     fn kinds(&self, part: MessageClass) -> &'static [Kind] {

@@ -525,6 +525,7 @@ impl<M: StateMachine> Driver<M> {
         }
     }
 
+    #[track_caller]
     fn respond(&self, request: &labrpc::Request, response: Response<M::Reply, M::Answer>) {
         // After a failed read, the response may be wrong. The server is about to stop.
         if self.replica.view().check().is_err() {

@@ -182,13 +182,12 @@ fn recording_does_not_change_a_run_of_several_groups() {
     assert_eq!(recorded.digest, run(&plan, Flaw::None).digest);
     assert_eq!(recorded.servers, GROUPS * SERVERS);
     for group in 1..=GROUPS {
-        let of_group =
-            |node: Option<NodeId>| node.is_some_and(|node| plan.group_of(node) == Some(group));
-        let leads = |line: &&sim::runner::TraceLine| {
-            of_group(line.node) && line.text.starts_with("LEADER of")
+        let leads = |event: &sim::timeline::TimelineEvent| {
+            plan.group_of(NodeId(event.lane as u32)) == Some(group)
+                && event.sets("role") == Some("leader")
         };
         assert!(
-            recorded.trace.iter().filter(leads).count() > 0,
+            recorded.timeline().events.iter().any(leads),
             "the trace has no leader of group {group}"
         );
     }
@@ -240,8 +239,9 @@ fn a_script_can_address_groups() {
     passes(&plan);
     let recorded = execute_plan(&Groups::of(ShardlabRaft, Flaw::None), &plan, Record::Everything);
     let restarted =
-        recorded.trace.iter().filter(|line| line.text == "BOOT no. 2").filter_map(|line| line.node);
-    let groups: Vec<u32> = restarted.filter_map(|node| plan.group_of(node)).collect();
+        recorded.timeline().events.into_iter().filter(|event| event.text == "BOOT no. 2");
+    let groups: Vec<u32> =
+        restarted.filter_map(|event| plan.group_of(NodeId(event.lane as u32))).collect();
     let count = |of: &[u32]| [1, 2, 3].map(|group| of.iter().filter(|it| **it == group).count());
     assert_eq!(
         (count(&groups[..6]), count(&groups[6..])),

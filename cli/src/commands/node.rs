@@ -73,6 +73,10 @@ struct Start {
     /// Set the log level, for all modules or for some: for example `info,shardlab::net=debug`.
     #[arg(long, value_name = "FILTER", default_value = "info")]
     log: Targets,
+    /// Append the node's events and messages to this file, for `shardlab view`. The file grows by
+    /// about 1 kB for each write.
+    #[arg(long, value_name = "FILE")]
+    events: Option<PathBuf>,
     /// Plant a known bug in this node, to see whether a test detects it (see `shardlab list bugs`).
     #[cfg(feature = "zoo")]
     #[arg(long)]
@@ -117,7 +121,8 @@ fn run(start: &Start) -> CliResult {
     let runtime = runtime.map_err(runtime_error)?;
     let result = runtime.block_on(async {
         let stop = shutdown_signal()?;
-        node::run(&config, name, start.planted_bug(), stop).await.map_err(|error| match error {
+        let (bug, events) = (start.planted_bug(), start.events.as_deref());
+        node::run(&config, name, bug, events, stop).await.map_err(|error| match error {
             node::NodeError::Config(_) | node::NodeError::Listen { .. } => CliError::usage(error),
             _ => CliError::failed(error),
         })

@@ -1,19 +1,25 @@
 //! The simulator's commands: exit codes, error messages, and what the documentation says about
 //! them.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-struct Ended {
-    code: i32,
-    out: String,
-    err: String,
+pub struct Ended {
+    pub code: i32,
+    pub out: String,
+    pub err: String,
 }
 
 fn shardlab(arguments: &[&str]) -> Ended {
+    shardlab_in(Path::new(env!("CARGO_TARGET_TMPDIR")), arguments)
+}
+
+pub fn shardlab_in(dir: &Path, arguments: &[&str]) -> Ended {
     let output = Command::new(env!("CARGO_BIN_EXE_shardlab"))
         .args(arguments)
+        .current_dir(dir)
         .env_remove("CARGO")
+        .env_remove("COLUMNS")
         .output()
         .expect("the program starts");
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("the output is text");
@@ -26,7 +32,7 @@ fn shardlab(arguments: &[&str]) -> Ended {
 
 /// Asserts that a command fails with a usage error: one line that contains all strings in `says`
 /// and no control character.
-fn refused(arguments: &[&str], says: &[&str]) {
+pub fn refused(arguments: &[&str], says: &[&str]) {
     let ended = shardlab(arguments);
     assert_eq!(ended.code, 2, "{arguments:?}: {}{}", ended.out, ended.err);
     assert_eq!(ended.err.lines().count(), 1, "{arguments:?}: {}", ended.err);
@@ -72,7 +78,7 @@ fn a_hunt_runs_the_swarm_and_stops_at_the_first_failure() {
 }
 
 /// Returns the path of a directory that does not exist, after removing an old one.
-fn unused_path(name: &str) -> PathBuf {
+pub fn unused_path(name: &str) -> PathBuf {
     let dir = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
     if dir.exists() {
         std::fs::remove_dir_all(&dir).expect("the test may remove its directory");

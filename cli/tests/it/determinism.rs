@@ -145,7 +145,12 @@ fn recording_a_trace_does_not_change_the_digest() {
         let plan = suite.plan(&scenario, 7, None);
         let (off, on) = (Record::Nothing, Record::Everything);
         let (off, on) = (run_plan(&suite.system, &plan, off), run_plan(&suite.system, &plan, on));
-        assert!(off.trace.is_empty() && on.trace.len() as u64 >= on.messages, "{}", scenario.name);
+        let run = on.timeline();
+        assert!(
+            off.recording.is_none() && run.skipped + run.events.len() as u64 == on.events,
+            "{}",
+            scenario.name
+        );
         assert_eq!((off.digest, off.events), (on.digest, on.events), "{}", scenario.name);
     }
 }

@@ -2,9 +2,15 @@
 //! of the library.
 
 mod commands;
+#[cfg(feature = "zoo")]
+mod debugging;
 mod determinism;
+#[cfg(feature = "zoo")]
+mod forks;
 #[cfg(feature = "zoo")]
 mod reference;
 mod report;
 #[cfg(feature = "zoo")]
 mod shrink;
+#[cfg(feature = "zoo")]
+mod timelines;

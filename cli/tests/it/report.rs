@@ -13,7 +13,7 @@ struct Ended {
 
 fn command(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_shardlab"));
-    command.args(arguments).env_remove("CARGO");
+    command.args(arguments).current_dir(env!("CARGO_TARGET_TMPDIR")).env_remove("CARGO");
     command
 }
 

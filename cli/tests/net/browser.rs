@@ -96,6 +96,15 @@ impl Browser {
         self.command("execute/sync", &json!({ "script": script, "args": arguments }))
     }
 
+    /// Presses and releases a key for each character.
+    #[cfg(feature = "zoo")]
+    pub fn press(&self, keys: &str) {
+        let stroke = |key| ["keyDown", "keyUp"].map(|kind| json!({ "type": kind, "value": key }));
+        let actions = Vec::from_iter(keys.chars().flat_map(stroke));
+        let keyboard = json!({ "type": "key", "id": "keyboard", "actions": actions });
+        self.command("actions", &json!({ "actions": [keyboard] }));
+    }
+
     /// Waits until an expression in JavaScript is true.
     pub fn wait_for(&self, expression: &str) {
         let script = format!("return Boolean({expression});");

@@ -148,5 +148,10 @@ fn an_admin_kills_a_node_restarts_it_and_moves_a_shard_in_a_browser() {
     }
     browser.resize(390, 844);
     browser.wait_for("document.documentElement.scrollWidth <= 390");
+
+    let link = browser.run("return document.querySelector('#timeline').href;", &[]);
+    browser.open(link.as_str().expect("the page links to the last minute"));
+    browser
+        .wait_for("window.viewer?.run.lanes.filter((lane) => lane.fields.has('role')).length > 1");
     assert_eq!(browser.errors(), Vec::<Value>::new());
 }

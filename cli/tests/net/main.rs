@@ -18,6 +18,7 @@ mod recorder;
 mod resource_limits;
 mod ring;
 mod ring_torture;
+mod run_page;
 mod sandbox;
 mod scripting;
 mod smoke;

@@ -92,6 +92,20 @@ impl Client {
         reports.collect()
     }
 
+    /// Returns the last minute of each node as the text of a file of events, or `None` for a node
+    /// that does not reply within `timeout`.
+    pub async fn recent_events(&self, timeout: Duration) -> Vec<(NodeInfo, Option<String>)> {
+        let env = &self.host.env();
+        let requests = self.nodes().into_iter().map(|node| async move {
+            match admin::call(env, node.id, &AdminRequest::RecentEvents, env.now() + timeout).await
+            {
+                Some(AdminReply::RecentEvents(events)) => (node, Some(events)),
+                _ => (node, None),
+            }
+        });
+        futures::future::join_all(requests).await
+    }
+
     /// Lets a running node verify all its files, at `rate` bytes per second. Waits for a scrub that
     /// is already running, and then starts a new one. Returns `None` if the node stops replying.
     pub async fn scrub(&self, node: NodeId, rate: u64) -> Option<ScrubReport> {

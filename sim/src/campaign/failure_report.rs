@@ -3,30 +3,25 @@
 
 use super::finding::Finding;
 use super::statistics::format_count;
-use super::{Divergence, Job};
+use super::{Divergence, Job, RunCommands};
 use crate::oracle::Violation;
 use crate::oracle::ring::RING_CHECKS;
-use crate::runner::TraceLine;
-use crate::runner::{RunReport, TraceLevel};
-use labrpc::NodeId;
+use crate::runner::RunReport;
 use std::fmt::Write as _;
 use std::time::Duration;
-
-/// The width of the output in columns.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Width(pub usize);
+use timeline::text::{Screen, TraceLevel, columns, sentences};
+use timeline::{Timeline, story};
 
 /// The maximum number of events in a report.
 const LAST: usize = 40;
 
-/// The report of a finding. `replay` is the command that repeats the run. The last events come from
-/// `report`, a recorded repetition of the run.
+/// The report of a finding. The events come from `report`, a recorded repetition of the run.
 pub fn failure_report(
-    replay: &str,
+    commands: &RunCommands,
     job: &Job,
     found: &Finding,
     report: Option<&RunReport>,
-    width: Width,
+    screen: Screen,
 ) -> String {
     let mut text = String::new();
     let _ = writeln!(text, "{}", heading(job, found));
@@ -42,27 +37,38 @@ pub fn failure_report(
         }
         Finding::Diverged(divergence) => text.push_str(&divergence_text(divergence)),
     }
-    if let Some(report) = report
-        && let Finding::Violation(violation) = found
-    {
+    if let Some(report) = report {
         if !report.sampled.is_empty() {
             let _ = writeln!(text, "  Sampled from the seed:");
             report.sampled.iter().for_each(|drawn| _ = writeln!(text, "      {drawn}"));
         }
-        let at = violation.at;
-        let until = if violation.event == 0 { u64::MAX } else { violation.event };
-        // A ring always gossips, so its last messages would hide the writes that matter.
-        let is_ring = RING_CHECKS.iter().any(|check| check.id == violation.check);
-        let hidden = if is_ring { TraceLevel::Message } else { TraceLevel::All };
-        let is_shown = |line: &&TraceLine| line.level < hidden && line.nth <= until;
-        let lines: Vec<&TraceLine> = report.trace.iter().filter(is_shown).collect();
-        let shown = &lines[lines.len().saturating_sub(LAST)..];
-        let (seen, events) = (at as f64 / 1e9, format_count(shown.len(), "event"));
-        let _ = writeln!(text, "  Last {events} (violation detected at {seen:.6} s):\n");
-        text.push_str(&columns(shown, report.servers, width));
+        text += &events_text(&report.timeline(), screen);
     }
+    let replay = commands.of("replay");
     let _ = writeln!(text, "\n  Replay:      {replay}\n  Full trace:  {replay} --trace");
+    if let Finding::Violation(_) = found {
+        let [view, explain] = ["view", "explain"].map(|command| commands.of(command));
+        let _ = writeln!(text, "  View:        {view}\n  Explain:     {explain}");
+    }
     text
+}
+
+/// The last events before the violation, and the few that explain it.
+fn events_text(timeline: &Timeline, screen: Screen) -> String {
+    let Some(violation) = &timeline.violation else { return String::new() };
+    // A ring always gossips, so its last messages would hide the writes that matter.
+    let is_ring = RING_CHECKS.iter().any(|check| check.id == violation.check);
+    let level = if is_ring { TraceLevel::Milestones } else { TraceLevel::Messages };
+    let shown =
+        Vec::from_iter((0..=violation.event).filter(|at| level.shows(&timeline.events[*at])));
+    let shown = &shown[shown.len().saturating_sub(LAST)..];
+    format!(
+        "  Last {} (violation detected at {:.6} s):\n\n{}\n  Key events:\n\n{}",
+        format_count(shown.len(), "event"),
+        timeline.events[violation.event].time as f64 / 1e9,
+        columns(timeline, shown, screen),
+        sentences(timeline, &story(timeline)),
+    )
 }
 
 /// The first line of a report: the finding and the run.
@@ -119,78 +125,4 @@ fn divergence_text(divergence: &Divergence) -> String {
     text.push_str("  Run B continues with\n");
     divergence.other.iter().for_each(|line| _ = writeln!(text, "    B {line}"));
     text
-}
-
-/// The command that repeats a run.
-pub fn replay_command(program: &str, job: &Job) -> String {
-    let mut command = format!("{program} replay {} --seed {}", job.scenario, job.seed);
-    if let Some(bug) = &job.bug {
-        let _ = write!(command, " --bug {bug}");
-    }
-    for mute in &job.disabled_checks {
-        let _ = write!(command, " --disable {mute}");
-    }
-    command
-}
-
-/// The trace of a run, up to a level of detail.
-pub fn format_trace(report: &RunReport, level: TraceLevel, width: Width) -> String {
-    let lines: Vec<&TraceLine> = report.trace.iter().filter(|line| line.level <= level).collect();
-    columns(&lines, report.servers, width)
-}
-
-/// Formats events with one column for each server and one for all clients. Events of the simulator
-/// span all columns.
-fn columns(lines: &[&TraceLine], servers: u32, width: Width) -> String {
-    let time = 11;
-    let has_clients = lines.iter().any(|line| line.node.is_some_and(|node| node.0 > servers));
-    let count = servers + u32::from(has_clients);
-    let column = ((width.0.saturating_sub(time + 2)) / count.max(1) as usize).clamp(22, 48);
-    let mut text = String::new();
-    let head = |n| if n > servers { "clients".into() } else { NodeId(n).to_string() };
-    let heads: String = (1..=count).map(|n| format!("{:<column$}", head(n))).collect();
-    let _ = writeln!(text, "{:>time$}  {}", "seconds", heads.trim_end());
-    let mut last = String::new();
-    for line in lines {
-        let seconds = format!("{:.6}", line.at as f64 / 1e9);
-        let at = if seconds == last { "" } else { seconds.as_str() };
-        match line.node.filter(|node| node.0 > 0) {
-            None => _ = writeln!(text, "{at:>time$}  == {}", line.text),
-            Some(node) => {
-                let place = node.0.min(count);
-                let indent = (place as usize - 1) * column;
-                // Only the text in the last column is never cut.
-                let room = if place == count {
-                    usize::MAX
-                } else {
-                    width.0.max(time + 2 + count as usize * column)
-                };
-                let shown: String = line.text.chars().take(room).collect();
-                let _ = writeln!(text, "{at:>time$}  {:indent$}{shown}", "");
-            }
-        }
-        last = seconds;
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// 1.6 and 2.4 microseconds are both printed as 2.
-    #[test]
-    fn a_time_is_printed_once() {
-        let line = |at| TraceLine {
-            nth: 1,
-            at,
-            node: Some(NodeId(1)),
-            level: TraceLevel::Message,
-            text: "sends".into(),
-        };
-        let lines = [line(1_600), line(2_400), line(2_600)];
-        let text = columns(&lines.each_ref(), 1, Width(100));
-        let times: Vec<&str> = text.lines().skip(1).map(|line| line[..11].trim()).collect();
-        assert_eq!(times, ["0.000002", "", "0.000003"]);
-    }
 }

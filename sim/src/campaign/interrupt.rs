@@ -43,6 +43,6 @@ pub(super) fn handles_interrupts() -> bool {
 }
 
 /// Whether Ctrl-C has arrived, so that the campaign must end.
-pub(super) fn is_interrupted() -> bool {
+pub fn is_interrupted() -> bool {
     ARRIVED.get().is_some_and(|arrived| arrived.load(Ordering::Relaxed))
 }

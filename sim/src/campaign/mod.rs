@@ -4,6 +4,7 @@
 //! without ever yielding cannot be stopped from inside its process, but the process can be killed,
 //! and the campaign knows the seed. A worker that dies loses one run.
 
+mod commands;
 mod determinism;
 mod failure_report;
 mod finding;
@@ -18,8 +19,10 @@ mod summary;
 mod timeout;
 mod worker;
 
-pub use failure_report::{Width, failure_report, format_trace, heading, replay_command};
+pub use commands::RunCommands;
+pub use failure_report::{failure_report, heading};
 pub use finding::{Divergence, Finding};
+pub(crate) use interrupt::is_interrupted;
 pub use interrupt::{INTERRUPTED, handle_interrupts};
 pub use merge::{BadLine, FileSummary, Merged, Run, Series, gaps};
 pub use pool::{Options, run};
@@ -29,6 +32,7 @@ pub use statistics::{
 };
 pub use summary::{CampaignSummary, CutShort, coverage_notes, marks_text};
 pub use timeout::run_with_timeout;
+pub(crate) use timeout::with_timeout;
 pub use worker::{WORKER, run_worker};
 
 use crate::scenario::{Scenario, Suite};
@@ -52,6 +56,17 @@ pub struct Job {
 }
 
 impl Job {
+    /// The job with the name and the options of a plan.
+    pub fn of(plan: &crate::plan::Plan) -> Job {
+        Job {
+            suite: plan.suite.clone(),
+            scenario: plan.scenario.clone(),
+            seed: plan.seed,
+            bug: plan.bug.clone(),
+            disabled_checks: plan.disabled_checks.clone(),
+        }
+    }
+
     /// The suite and the scenario of the job. `None` if `suites` lacks either.
     pub fn find<'a>(&self, suites: &'a [Suite]) -> Option<(&'a Suite, &'a Scenario)> {
         let suite = suites.iter().find(|suite| suite.name == self.suite)?;

@@ -18,11 +18,17 @@ pub fn run_with_timeout(
     record: Record,
     timeout: Duration,
 ) -> Option<RunReport> {
-    let (sender, report) = channel();
     let (system, plan) = (system.clone(), plan.clone());
-    let run = std::thread::spawn(move || {
-        let _ = sender.send(run_plan(&system, &plan, record));
-    });
+    with_timeout(timeout, move || run_plan(&system, &plan, record))
+}
+
+/// Like [`run_with_timeout`], for any function that executes a run. It gets a new thread.
+pub fn with_timeout(
+    timeout: Duration,
+    run: impl FnOnce() -> RunReport + Send + 'static,
+) -> Option<RunReport> {
+    let (sender, report) = channel();
+    let run = std::thread::spawn(move || _ = sender.send(run()));
     match report.recv_timeout(timeout) {
         Ok(report) => Some(report),
         Err(RecvTimeoutError::Timeout) => None,

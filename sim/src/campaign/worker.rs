@@ -5,10 +5,11 @@
 
 use super::Job;
 use super::interrupt::handle_interrupts;
-use crate::runner::{Record, TraceLine, run_plan};
+use crate::runner::{Record, run_plan};
 use crate::scenario::Suite;
 use serde::{Deserialize, Serialize};
 use std::io::{BufRead, Write};
+use timeline::Timeline;
 
 /// The hidden argument that starts a program as a worker. The next argument is the prefix of the
 /// worker's messages.
@@ -63,7 +64,7 @@ pub fn run_worker(suites: &[Suite]) -> bool {
         let record = if task.trace_file.is_some() { Record::Everything } else { Record::Nothing };
         let report = run_plan(system, &plan, record);
         if let Some(path) = task.trace_file {
-            let lines: String = report.trace.iter().map(trace_line).collect();
+            let lines = trace_lines(&report.timeline());
             if std::fs::write(path, lines).is_err() {
                 return false;
             }
@@ -90,8 +91,11 @@ fn send(prefix: &str, message: &WorkerMessage) -> std::io::Result<()> {
     out.flush()
 }
 
-/// An event as a line, to compare the traces of two runs.
-fn trace_line(line: &TraceLine) -> String {
-    let node = line.node.map_or("lab".into(), |node| node.to_string());
-    format!("{} {:>12} ns  {node:>4}  {}\n", line.nth, line.at, line.text)
+/// A line for each event, to compare two runs.
+fn trace_lines(timeline: &Timeline) -> String {
+    let line = |at| {
+        let (number, time) = (timeline.number(at), timeline.events[at].time);
+        format!("e{number} {time:>12} ns  {}\n", timeline.sentence(at))
+    };
+    (0..timeline.events.len()).map(line).collect()
 }

@@ -1,13 +1,16 @@
 //! `check-history`: checks the histories of any system for linearizability, and for weaker levels.
 
 use super::{INCONCLUSIVE, OK, USAGE, Usage, VIOLATION, one_line, show};
-use crate::history::{History, ObjectModel, OpId, Outcome, Reply, Value, describe, quoted};
+use crate::history::{
+    History, ObjectModel, OpId, Outcome, Reply, Value, describe, quoted, to_timeline,
+};
 use crate::levels::{LevelVerdict, LevelVerdicts, check_levels};
-use crate::lin::{Counterexample, Decision, Kv, Limits, Register, Spec, Verdict, html};
+use crate::lin::{Counterexample, Decision, Kv, Limits, Register, Spec, Verdict};
 use clap::ValueEnum;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
+use timeline::page::RunPage;
 
 #[derive(clap::Args)]
 pub struct CheckHistoryArgs {
@@ -262,4 +265,12 @@ fn reason(history: &History, window: &Counterexample) -> &'static str {
         }
         _ => "No order of the other operations explains this reply",
     }
+}
+
+fn html(name: &str, history: &History, verdict: &Verdict) -> String {
+    let mut timeline = to_timeline(name, history, verdict);
+    if let (Some(violation), Verdict::Violated(window)) = (&mut timeline.violation, verdict) {
+        violation.detail += &format!(". {}", reason(history, window));
+    }
+    RunPage::of(&timeline).to_html()
 }

@@ -9,6 +9,8 @@
 
 mod campaign_runs;
 mod compare;
+mod explain;
+mod failures;
 mod history;
 mod hunt;
 mod list;
@@ -16,14 +18,17 @@ mod replay;
 mod report;
 mod run;
 mod shrink;
+mod source;
 mod suggest;
+mod terminal;
+mod view;
 mod zoo;
 
 use crate::campaign;
 use crate::scenario::Suite;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::fmt;
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -45,7 +50,8 @@ Exit codes:
   2  usage error, or a file that cannot be read or written
   3  inconclusive, for example because a run hung or died, or because results are missing
   130  interrupted; after the first Ctrl-C, `run` and `hunt` still print their results
-`shrink` returns 0 if it wrote a plan that fails, and `zoo` if it detected every bug.";
+`shrink` returns 0 if it wrote a plan that fails, and `zoo` if it detected every bug.
+`view` and `explain` return 0 if they wrote their result, also for a run that fails.";
 
 /// Test distributed systems in a deterministic simulator, under faults, for thousands of seeds.
 #[derive(Parser)]
@@ -65,6 +71,10 @@ enum LabCommand {
     Hunt(hunt::HuntArgs),
     /// Repeat one run and report what happened.
     Replay(replay::ReplayArgs),
+    /// Write a run as one HTML page, with its messages, states, faults and causes.
+    View(view::ViewArgs),
+    /// Find the event after which a failure is inevitable, and the messages and faults it needs.
+    Explain(explain::ExplainArgs),
     /// Reduce a failing plan to a minimal counterexample.
     Shrink(shrink::ShrinkArgs),
     /// Print the plan for a scenario and a seed as JSON.
@@ -106,6 +116,8 @@ pub fn main_with_help(suites: &[Suite], others: &str) -> ExitCode {
         LabCommand::Run(args) => run::run(suites, &args),
         LabCommand::Hunt(args) => hunt::hunt(suites, &args),
         LabCommand::Replay(args) => replay::replay(suites, &args),
+        LabCommand::View(args) => view::view(suites, &args),
+        LabCommand::Explain(args) => explain::explain(suites, &args),
         LabCommand::Shrink(args) => shrink::shrink(suites, &args),
         LabCommand::Plan(args) => replay::print_plan(suites, &args),
         LabCommand::CheckHistory(args) => history::check_history(&args),
@@ -122,15 +134,9 @@ pub fn main_with_help(suites: &[Suite], others: &str) -> ExitCode {
 /// Escapes control characters, except line breaks and tabs. Text from a file or from the code under
 /// test could otherwise change the terminal.
 fn printable(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for letter in text.chars() {
-        if letter.is_control() && !matches!(letter, '\n' | '\t') {
-            escaped.extend(letter.escape_default());
-        } else {
-            escaped.push(letter);
-        }
-    }
-    escaped
+    let line =
+        |line: &str| Vec::from_iter(line.split('\t').map(timeline::text::printable)).join("\t");
+    Vec::from_iter(text.split('\n').map(line)).join("\n")
 }
 
 /// The text of an error on one line, without control characters.
@@ -138,10 +144,14 @@ fn one_line(text: &str) -> String {
     printable(text).replace('\n', "\\n")
 }
 
-/// Prints text without control characters. If that fails, exits the process: without a message if
-/// the reader has closed the pipe, as `head` does.
+/// Prints text without control characters.
 fn show(text: impl fmt::Display) {
-    let text = printable(&text.to_string());
+    print(&printable(&text.to_string()));
+}
+
+/// Prints text as it is. If that fails, exits the process: without a message if the reader has
+/// closed the pipe, as `head` does.
+fn print(text: &str) {
     let mut out = std::io::stdout().lock();
     if let Err(error) = write!(out, "{text}").and_then(|()| out.flush()) {
         if error.kind() != std::io::ErrorKind::BrokenPipe {
@@ -151,8 +161,8 @@ fn show(text: impl fmt::Display) {
     }
 }
 
-fn write(path: &Path, text: &str) -> Result<(), Usage> {
-    std::fs::write(path, text)
+fn write(path: &Path, content: impl AsRef<[u8]>) -> Result<(), Usage> {
+    std::fs::write(path, content)
         .map_err(|error| Usage(format!("cannot write `{}`: {error}", path.display())))
 }
 
@@ -177,10 +187,13 @@ fn member() -> Option<String> {
     if here == Path::new(&package) { None } else { std::env::var("CARGO_PKG_NAME").ok() }
 }
 
-fn width() -> campaign::Width {
-    let columns = std::env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
-    let terminal = std::io::stdout().is_terminal();
-    campaign::Width(columns.unwrap_or(if terminal { 160 } else { 200 }))
+/// The value of `--jobs`, or the number of cores.
+fn jobs(chosen: Option<usize>) -> Result<usize, Usage> {
+    match chosen {
+        Some(0) => Err(Usage("--jobs 0 runs nothing; use at least 1".into())),
+        Some(jobs) => Ok(jobs),
+        None => Ok(std::thread::available_parallelism().map_or(1, usize::from)),
+    }
 }
 
 #[cfg(test)]

@@ -1,10 +1,12 @@
 //! `run`: runs scenarios for many seeds. `hunt` shares its options and its campaign.
 
 use super::campaign_runs::CampaignRuns;
-use super::{INCONCLUSIVE, INTERRUPTED, OK, Usage, VIOLATION, program, show, suggest, width};
+use super::failures::FailureStore;
+use super::terminal::plain_screen;
+use super::{INCONCLUSIVE, INTERRUPTED, OK, Usage, VIOLATION, program, show, suggest};
 use crate::campaign::{
-    self, CampaignSummary, CutShort, Finding, Job, Options, Partition, Seeds, failure_report,
-    format_count, heading, replay_command, run_with_timeout,
+    self, CampaignSummary, CutShort, Finding, Job, Options, Partition, RunCommands, Seeds,
+    failure_report, format_count, heading, run_with_timeout,
 };
 use crate::runner::{Record, RunReport};
 use crate::scenario::{Origin, Scenario, Suite};
@@ -52,6 +54,12 @@ pub(super) struct CommonArgs {
     /// hung, died or diverged.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
+    /// Save up to 5 distinct failures in this directory, each with its plan, story and page.
+    #[arg(long, value_name = "DIR", default_value = "failures")]
+    save_to: PathBuf,
+    /// Save no failures.
+    #[arg(long, conflicts_with = "save_to")]
+    no_save: bool,
     /// Stop after N failures [default: 10; in `hunt` and with --bug: 1].
     #[arg(long, value_name = "N")]
     max_failures: Option<usize>,
@@ -129,6 +137,9 @@ pub(super) fn run_campaign(
         .and_then(|()| campaign::run(in_time, jobs.count(), &options, print_finding))
         .map_err(|error| Usage(format!("cannot run the campaign: {error}")))?;
     print_reports(suites, &results.failures, options.hang_after);
+    let root = (!common.no_save).then_some(&*common.save_to);
+    FailureStore { root, jobs: options.jobs, timeout: options.hang_after }
+        .report(suites, &results.failures);
     if common.marks {
         show(results.marks_text());
     }
@@ -142,7 +153,13 @@ fn print_reports(suites: &[Suite], failures: &[(Job, Finding)], timeout: Duratio
         let report = recorded(suites, job, found, timeout);
         show(format_args!(
             "{}\n",
-            failure_report(&replay_command(&program(), job), job, found, report.as_ref(), width())
+            failure_report(
+                &RunCommands::of_job(&program(), job),
+                job,
+                found,
+                report.as_ref(),
+                plain_screen()
+            )
         ));
     }
     if others.is_empty() {
@@ -153,19 +170,18 @@ fn print_reports(suites: &[Suite], failures: &[(Job, Finding)], timeout: Duratio
         format_count(others.len(), "more failure")
     ));
     for (job, found) in others {
-        show(format_args!("{}: {}\n", heading(job, found), replay_command(&program(), job)));
+        show(format_args!(
+            "{}: {}\n",
+            heading(job, found),
+            RunCommands::of_job(&program(), job).of("replay")
+        ));
     }
     show("\n");
 }
 
 fn options(args: &CommonArgs, default_failures: usize) -> Result<Options, Usage> {
-    if args.jobs == Some(0) {
-        return Err(Usage("--jobs 0 runs nothing; use at least 1".into()));
-    }
     Ok(Options {
-        jobs: args
-            .jobs
-            .unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from)),
+        jobs: super::jobs(args.jobs)?,
         max_failures: args.max_failures.unwrap_or(default_failures).max(1),
         hang_after: Duration::from_secs(args.hang_after.max(1)),
         check_determinism: args.check_determinism,
@@ -179,7 +195,7 @@ fn print_finding(job: &Job, found: &Finding) {
     show(format_args!(
         "FOUND  {}\n       Replay:  {}\n\n",
         heading(job, found),
-        replay_command(&program(), job)
+        RunCommands::of_job(&program(), job).of("replay")
     ));
 }
 

@@ -1,8 +1,9 @@
 //! `shrink`: reduces a failing plan to a minimal counterexample.
 
-use super::replay::{find, is_file};
-use super::{INCONCLUSIVE, OK, Usage, VIOLATION, program, show, suggest, width};
-use crate::campaign::{Finding, Job, failure_report, format_count, run_with_timeout};
+use super::source::{ChosenRun, SourceArgs, plan_file};
+use super::terminal::plain_screen;
+use super::{INCONCLUSIVE, OK, Usage, VIOLATION, program, show};
+use crate::campaign::{Finding, Job, RunCommands, failure_report, format_count, run_with_timeout};
 use crate::oracle::Violation;
 use crate::plan::Plan;
 use crate::runner::Record;
@@ -15,21 +16,14 @@ use std::time::{Duration, Instant};
 
 #[derive(clap::Args)]
 pub struct ShrinkArgs {
-    /// Shrink the failing run of this scenario, or of the plan in this JSON file.
+    /// Shrink the failing run of this scenario, plan or failure directory.
     what: String,
-    /// Set the seed of the scenario [default: 0]. The plan in a file has its own seed.
-    #[arg(long)]
-    seed: Option<u64>,
+    #[command(flatten)]
+    source: SourceArgs,
     /// Set the seed for the order of tasks that are ready at the same time [default: the seed in
     /// the plan].
     #[arg(long, value_name = "N")]
     schedule_seed: Option<u64>,
-    /// Plant a bug (see `list bugs`).
-    #[arg(long, value_name = "NAME")]
-    bug: Option<String>,
-    /// Disable a check, also in the smaller plan (see `list checks`).
-    #[arg(long = "disable", value_name = "CHECK")]
-    disabled_checks: Vec<String>,
     /// Write the smaller plan to this file [default: PLAN.min.json or SCENARIO-SEED.min.json].
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -44,9 +38,6 @@ pub struct ShrinkArgs {
     /// the machine.
     #[arg(long = "for", value_name = "TIME", value_parser = time)]
     duration: Option<Duration>,
-    /// Count a run as hung after this many seconds of real time.
-    #[arg(long, default_value_t = 60, value_name = "SECONDS")]
-    hang_after: u64,
     /// Show no progress.
     #[arg(long)]
     quiet: bool,
@@ -58,11 +49,8 @@ fn time(text: &str) -> Result<Duration, String> {
 }
 
 pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
-    let (suite, mut plan) = find(suites, &args.what, args.seed, args.bug.as_deref())?;
-    args.disabled_checks.iter().try_for_each(|name| suggest::require_check(name))?;
-    plan.disabled_checks.extend(args.disabled_checks.clone());
+    let ChosenRun { suite, mut plan, timeout, .. } = args.source.choose(suites, &args.what)?;
     plan.schedule = args.schedule_seed.unwrap_or(plan.schedule);
-    plan.check().map_err(|error| Usage(error.to_string()))?;
     let out = args.out.clone().unwrap_or_else(|| default_output(args, &plan));
     if out.exists() {
         return Err(Usage(format!(
@@ -76,8 +64,8 @@ pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
             out.display()
         )));
     }
-    let options = options(args)?;
-    let (timeout, started) = (options.hang_after, Instant::now());
+    let options = options(args, timeout)?;
+    let started = Instant::now();
     let mut runner = Runner::new(&suite.system, &plan, options).map_err(|error| match error {
         ShrinkError::Passes => {
             Usage(format!("`{}` passes, so there is nothing to shrink", plan_name(args, &plan)))
@@ -96,31 +84,29 @@ pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
     confirm(suite, &ShrunkFile { out: &out, before: &plan, violation: &violation, timeout, taken })
 }
 
-fn options(args: &ShrinkArgs) -> Result<Options, Usage> {
+fn options(args: &ShrinkArgs, hang_after: Duration) -> Result<Options, Usage> {
     if args.jobs == Some(0) || args.budget == 0 {
         return Err(Usage("--jobs 0 and --budget 0 run nothing; use at least 1".into()));
     }
     Ok(Options {
-        jobs: args
-            .jobs
-            .unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from)),
+        jobs: super::jobs(args.jobs)?,
         budget: args.budget,
         time: args.duration,
-        hang_after: Duration::from_secs(args.hang_after.max(1)),
+        hang_after,
         quiet: args.quiet,
     })
 }
 
 /// The default file for the smaller plan.
 fn default_output(args: &ShrinkArgs, plan: &Plan) -> PathBuf {
-    if is_file(&args.what) {
-        return Path::new(&args.what).with_extension("min.json");
+    if let Some(file) = plan_file(&args.what) {
+        return file.with_extension("min.json");
     }
     PathBuf::from(format!("{}-{}.min.json", plan.scenario, plan.seed))
 }
 
 fn plan_name(args: &ShrinkArgs, plan: &Plan) -> String {
-    if is_file(&args.what) {
+    if plan_file(&args.what).is_some() {
         args.what.clone()
     } else {
         format!("{}, seed {}", plan.scenario, plan.seed)
@@ -173,14 +159,7 @@ fn confirm(suite: &Suite, written: &ShrunkFile<'_>) -> Result<u8, Usage> {
     };
     let (before, after) = (Size::of(written.before), Size::of(&plan));
     show(format_args!("from  {before}\nto    {after}\nin    {}, to {name}\n\n", written.taken));
-    let job = Job {
-        suite: plan.suite.clone(),
-        scenario: plan.scenario.clone(),
-        seed: plan.seed,
-        bug: plan.bug.clone(),
-        disabled_checks: plan.disabled_checks.clone(),
-    };
-    let again = format!("{} replay {name}", program());
+    let (job, again) = (Job::of(&plan), RunCommands::new(&program(), &name.to_string()));
     show(format_args!(
         "{}\n",
         failure_report(
@@ -188,7 +167,7 @@ fn confirm(suite: &Suite, written: &ShrunkFile<'_>) -> Result<u8, Usage> {
             &job,
             &Finding::Violation(Box::new(found.clone())),
             Some(&second),
-            width()
+            plain_screen()
         )
     ));
     Ok(OK)

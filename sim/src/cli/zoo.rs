@@ -2,9 +2,12 @@
 
 use super::{INCONCLUSIVE, OK, Usage, show, suggest, write};
 use crate::campaign::Options;
+use crate::explain::{ExplainOptions, MIN_FORKS};
 use crate::scenario::Suite;
 use crate::system::BugInfo;
-use crate::zoo::{Cache, Method, Row, RunLimits, build_id, measure, page, table};
+use crate::zoo::{
+    Cache, JumpDistance, Method, Row, RunLimits, build_id, jump_distance, measure, page, table,
+};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -12,9 +15,12 @@ use std::time::Duration;
 pub struct ZooArgs {
     /// Measure these bugs [default: all]. The name of a suite selects all its bugs.
     bugs: Vec<String>,
-    /// Stop each measurement after 20 runs or one detection.
+    /// Stop each measurement after 20 runs or one detection, and measure no distances.
     #[arg(long)]
     quick: bool,
+    /// Measure only the distance between each bug and the point of no return that `explain` finds.
+    #[arg(long, conflicts_with_all = ["quick", "out"])]
+    only_distances: bool,
     /// Execute this many runs in parallel [default: the number of cores].
     #[arg(long)]
     jobs: Option<usize>,
@@ -31,13 +37,8 @@ pub struct ZooArgs {
 
 pub fn zoo(suites: &[Suite], args: &ZooArgs) -> Result<u8, Usage> {
     let chosen = choose(suites, &args.bugs)?;
-    if args.jobs == Some(0) {
-        return Err(Usage("--jobs 0 runs nothing; use at least 1".into()));
-    }
     let options = Options {
-        jobs: args
-            .jobs
-            .unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from)),
+        jobs: super::jobs(args.jobs)?,
         max_failures: 1,
         hang_after: Duration::from_secs(args.hang_after.max(1)),
         check_determinism: false,
@@ -53,18 +54,26 @@ pub fn zoo(suites: &[Suite], args: &ZooArgs) -> Result<u8, Usage> {
         show(format_args!("{} of {all}: {} in {}\n", at + 1, bug.name, suite.name));
         let mut cells = Vec::new();
         // The course has no ring.
-        for column in Method::ALL.into_iter().filter(|column| !column.scenarios(suite).is_empty()) {
+        let applies = |column: &Method| !args.only_distances && !column.scenarios(suite).is_empty();
+        for column in Method::ALL.into_iter().filter(applies) {
             cells
                 .push(measure(suite, &bug, column, &limits, &options, &mut cache).map_err(failed)?);
         }
-        rows.push(Row { suite: suite.name, bug, cells });
+        let effort = ExplainOptions {
+            forks: 2 * MIN_FORKS,
+            jobs: options.jobs,
+            hang_after: options.hang_after,
+        };
+        let distance =
+            if args.quick { JumpDistance::NotMeasured } else { jump_distance(suite, &bug, effort) };
+        rows.push(Row { suite: suite.name, bug, cells, distance });
     }
     show(table(&rows));
     if let Some(path) = &args.out {
-        write(path, &page(&rows, &limits, &command(args)))?;
+        write(path, page(&rows, &limits, &command(args)))?;
     }
     let is_seen = |row: &Row| row.cells.iter().any(|cell| !cell.detections.is_empty());
-    Ok(if rows.iter().all(is_seen) { OK } else { INCONCLUSIVE })
+    Ok(if args.only_distances || rows.iter().all(is_seen) { OK } else { INCONCLUSIVE })
 }
 
 /// The command that writes the page, as the page quotes it.

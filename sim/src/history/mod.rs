@@ -3,7 +3,9 @@
 //! The types are in the package `history`, because clients of real clusters use them without the
 //! simulator.
 
+mod page;
 mod text;
 
 pub use history::*;
+pub use page::to_timeline;
 pub use text::{describe, request_and_reply};

@@ -16,7 +16,6 @@
 
 mod counterexample;
 mod hints;
-mod html;
 mod interner;
 mod kv;
 mod memo;
@@ -36,7 +35,6 @@ mod tests;
 
 pub use counterexample::Counterexample;
 pub use hints::{Execution, check_with_hints};
-pub use html::html;
 pub use interner::ContentInterner;
 pub use kv::{KvModel, KvOp, WrittenValue};
 pub use partition::{KeyAccess, Partition, PartitionOp, Partitions};

@@ -14,7 +14,7 @@ static INFO: CheckInfo = CheckInfo {
              new one",
     lesson: "AppendEntries may arrive late or twice. An old message lacks the entries that the \
              leader has sent since, and that is no conflict. Compare the terms entry by entry, and \
-             truncate only at a conflict.",
+             truncate only at a conflict, and never for a message of an earlier term.",
     watches: &[FactKind::RecoveredEvent, FactKind::TruncatedEvent, FactKind::DurableTruncation],
     when: When::Before,
     needs: Needs::Nothing,

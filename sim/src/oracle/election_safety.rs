@@ -11,8 +11,8 @@ static INFO: CheckInfo = CheckInfo {
     property: "Election Safety: at most one leader can be elected in a given term",
     source: "Figure 3, §5.2, §5.4.3",
     lesson: "Two leaders in one term mean that a server voted twice, or that a candidate \
-             miscounted. Find the server that voted for both, and check what was on its disk when \
-             it voted.",
+             miscounted. If a server voted for both, check what was on its disk when it voted. \
+             Otherwise, compare the replies that each leader counted with the votes.",
     watches: &[
         FactKind::DurableHardState,
         FactKind::RoleEvent,

@@ -7,6 +7,7 @@
 
 mod stores;
 
+use super::MarkSet;
 use super::expiry::ExpiryBounds;
 use super::reference_store::StoreLimits;
 use super::reply_matches_log::{self, ReplyMatchesLog};
@@ -414,6 +415,12 @@ impl Oracles {
             sum.iter_mut().zip(oracle.marks.counts()).for_each(|(sum, count)| *sum += count);
         }
         sum
+    }
+
+    /// The marks that any group has reached since the last call.
+    pub(crate) fn take_new_marks(&mut self) -> MarkSet {
+        let new = self.groups.iter_mut().map(|oracle| std::mem::take(&mut oracle.marks.new));
+        new.fold(MarkSet::default(), MarkSet::or)
     }
 
     /// The names of checks that some group does not report enough for.

@@ -3,6 +3,7 @@
 //! A campaign that never reached a situation has not tested the code for it. Each mark names one
 //! such situation, and reports say how many times it was reached, and in how many runs.
 
+use super::MarkSet;
 use super::{Fact, GhostState};
 use crate::system::{DurableChange, MessageSummary};
 use labrpc::sim::REFUSED_BY_PEER;
@@ -145,6 +146,8 @@ const SOON_AFTER: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub struct MarkCounts {
     counts: [u32; MARKS.len()],
+    /// The marks that were reached since a recording last took them.
+    pub(crate) new: MarkSet,
     candidates: BTreeMap<Term, NodeId>,
     servers: Vec<ServerTrace>,
     /// The leader that last started a read under its lease, and the time of the read. `None` after
@@ -185,6 +188,7 @@ impl MarkCounts {
         let servers = vec![ServerTrace::default(); servers as usize + 1];
         MarkCounts {
             counts: [0; MARKS.len()],
+            new: MarkSet::default(),
             candidates: BTreeMap::new(),
             servers,
             lease_read: None,
@@ -202,6 +206,7 @@ impl MarkCounts {
 
     fn hit(&mut self, mark: Mark) {
         self.counts[mark as usize] += 1;
+        self.new.insert(mark);
     }
 
     /// Counts the marks that a fact reaches, before `known` includes the fact.

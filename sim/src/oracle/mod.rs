@@ -26,6 +26,7 @@ mod leader_completeness;
 mod learner_caught_up;
 mod log;
 mod log_well_formed;
+mod mark_set;
 mod marks;
 mod membership_change;
 mod membership_history;
@@ -63,6 +64,7 @@ pub use ghost_state::{Committed, Durable, GhostServer, GhostState, Memory, Servi
 pub use ghost_state::{INITIAL_STATE_DIGEST, extend_state_digest};
 pub use groups::{GroupIndex, GroupLoad, Oracles};
 pub use log::{EntryDigest, LogView, hash_of_command, hash_of_payload};
+pub(crate) use mark_set::MarkSet;
 pub use marks::{MARKS, Mark, MarkCounts};
 pub use membership_history::Configuration;
 pub use service_marks::ServiceMarks;

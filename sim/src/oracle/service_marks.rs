@@ -1,6 +1,7 @@
 //! Coverage marks of services: rare situations that involve operations, or shards that move between
 //! groups.
 
+use super::MarkSet;
 use super::marks::Mark;
 use super::{GroupIndex, MARKS};
 use crate::history::{Call, Reply};
@@ -22,6 +23,8 @@ struct Moving {
 #[derive(Debug)]
 pub struct ServiceMarks {
     counts: [u32; MARKS.len()],
+    /// The marks that were reached since a recording last took them.
+    pub(crate) new: MarkSet,
     /// Frozen copies that groups still keep, by shard, group and configuration.
     copies: BTreeSet<(u32, u64, u64)>,
     /// The frozen copies that a group has installed, with the number of this group.
@@ -37,9 +40,9 @@ pub struct ServiceMarks {
 
 impl Default for ServiceMarks {
     fn default() -> ServiceMarks {
-        let (copies, installed, moving, evicted, scanned) = Default::default();
+        let (new, copies, installed, moving, evicted, scanned) = Default::default();
         let counts = [0; MARKS.len()];
-        ServiceMarks { counts, copies, installed, moving, latest: 0, evicted, scanned }
+        ServiceMarks { counts, new, copies, installed, moving, latest: 0, evicted, scanned }
     }
 }
 
@@ -52,6 +55,7 @@ impl ServiceMarks {
     /// Counts a mark.
     pub fn hit(&mut self, mark: Mark) {
         self.counts[mark as usize] += 1;
+        self.new.insert(mark);
     }
 
     /// Records that the log contains an operation that was executed before.

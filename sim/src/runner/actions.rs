@@ -10,7 +10,7 @@ use crate::oracle::hash_of_command;
 use crate::plan::{Action, Client, Fault, RuleAction, Selector};
 use crate::system::MessageClass;
 use labrpc::sim::{BootFn, CrashPoint, DiskConditions, MessageAction, NodeSet, Rule, SimCommand};
-use labrpc::{Index, NodeId, Rng, Time};
+use labrpc::{Index, NodeId, Time};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,18 +27,33 @@ impl PlanRunner {
         }
         faults.sort_by_key(|fault| fault.at);
         let mut runner = self.fork();
-        runner.rng = Rng::new(self.plan.seed, "faults");
+        runner.rng = self.shared.rng("faults");
         // Keeps the commands different from those of the script.
         runner.commands = 1_000_000;
         let count = faults.len() as u32;
         self.shared.set_faults_left(count);
         self.lab.spawn(async move {
+            let mut previous = Duration::ZERO;
             for (fault, left) in faults.into_iter().zip((0..count).rev()) {
-                runner.lab.sleep_until(Time::ZERO + fault.at.0).await;
+                let gap = fault.at.0 - std::mem::replace(&mut previous, fault.at.0);
+                runner.wait_for_fault(Time::ZERO + fault.at.0, gap).await;
                 runner.execute(&fault.action).await;
                 runner.shared.set_faults_left(left);
             }
         });
+    }
+
+    /// Waits until a fault is due, `gap` after the previous one. In a redrawn plan, the gap is
+    /// random, with the same mean. A fault that was already awaited at the fork can only be later.
+    async fn wait_for_fault(&mut self, at: Time, gap: Duration) {
+        let mut longest = 2 * gap;
+        if !self.shared.is_redrawn() {
+            self.lab.sleep_until(at).await;
+            longest = gap;
+        }
+        if self.shared.is_redrawn() {
+            self.lab.sleep(self.rng.duration_between(Duration::ZERO, longest)).await;
+        }
     }
 
     pub fn start_clients(&mut self) {
@@ -54,7 +69,7 @@ impl PlanRunner {
                 lab: self.lab.clone(),
                 shared: self.shared.clone(),
                 number,
-                rng: Rng::new(self.plan.seed, &format!("client {number}")),
+                rng: self.shared.rng(&format!("client {number}")),
             };
             self.lab.spawn(raft_client.run(client.clone()));
         }

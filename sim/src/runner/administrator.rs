@@ -57,7 +57,7 @@ impl PlanRunner {
             return;
         }
         let mut runner = self.fork();
-        let mut rng = Rng::new(self.plan.seed, "administrator");
+        let mut rng = self.shared.rng("administrator");
         self.lab.spawn(async move {
             loop {
                 runner

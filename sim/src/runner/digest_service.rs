@@ -30,7 +30,7 @@ pub(super) fn command(client: u32, number: u64, size: u32) -> Bytes {
 pub(super) fn describe(command: &[u8]) -> String {
     let word = |at: usize| command.get(at..at + 8)?.try_into().ok().map(u64::from_le_bytes);
     match (word(0), word(8)) {
-        (Some(client), Some(number)) if client < 10_000 => format!(" {client}.{number}"),
+        (Some(client), Some(number)) if client < 10_000 => format!(" (command {client}.{number})"),
         _ => String::new(),
     }
 }

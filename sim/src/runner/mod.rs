@@ -18,17 +18,17 @@ mod log_truncation;
 mod monitor;
 mod operation_display;
 mod plan_runner;
+mod recording;
 mod report;
 mod reports;
 mod ring;
 mod script;
 mod shared;
-mod trace;
 mod triggers;
 mod wait;
 
+pub use recording::{Recording, StateSample};
 pub use report::{RunOutcome, RunReport, RunSummary};
-pub use trace::{TraceLevel, TraceLine};
 
 use crate::history::History;
 use crate::lin;
@@ -37,19 +37,32 @@ use crate::oracle::{Violation, runner_violation};
 use crate::plan::Plan;
 use crate::system::SystemUnderTest;
 use labrpc::Time;
-use labrpc::sim::{Ending, EventTime, Finished, Setup, run};
+use labrpc::sim::{Ending, EventTime, Finished, Fork, Setup, run};
 use monitor::Monitor;
 use plan_runner::{Notes, PlanRunner};
+use shared::Shared;
 use std::sync::Arc;
 
 /// What a run keeps besides its verdict.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Record {
-    /// No trace, and no faults in the history.
+    /// No events, and no faults in the history.
     Nothing,
-    /// The text of the events as a trace, and the faults in the history. Recording does not change
-    /// the run.
+    /// The events, and the faults in the history. Recording does not change the run.
     Everything,
+    /// Everything, and [the state of all servers](Recording::samples) at one in this many events.
+    /// Tests compare these states with those that a page derives from the events.
+    WithSamples(u64),
+}
+
+/// How a run leaves the run of its plan. The default changes nothing.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct RunFork {
+    /// The event, and the draws after it.
+    pub fork: Fork,
+    /// Whether new draws also change the rest of the plan. Its timed faults get new times, its
+    /// selectors and triggers choose again, and its script ends after the current step.
+    pub redraws_plan: bool,
 }
 
 /// Runs a plan on this thread. The thread must not have run anything else: see
@@ -58,7 +71,16 @@ pub enum Record {
 /// # Panics
 /// If the task that executes the script panics.
 pub fn run_here(system: &Arc<dyn SystemUnderTest>, plan: &Plan, record: Record) -> RunReport {
-    let plan = Arc::new(plan.clone());
+    run_fork_here(system, Arc::new(plan.clone()), record, None)
+}
+
+/// Like [`run_here`], for a fork of the plan's run.
+pub fn run_fork_here(
+    system: &Arc<dyn SystemUnderTest>,
+    plan: Arc<Plan>,
+    record: Record,
+    fork: Option<RunFork>,
+) -> RunReport {
     let setup = Setup {
         seed: plan.seed,
         schedule: plan.schedule,
@@ -67,8 +89,10 @@ pub fn run_here(system: &Arc<dyn SystemUnderTest>, plan: &Plan, record: Record) 
         observer: Box::new(Monitor::new(system.clone(), &plan, record)),
     };
     let (system, shared) = (system.clone(), plan.clone());
-    let finished =
-        run(setup, move |lab| async move { PlanRunner::new(lab, system, shared).run().await });
+    let finished = run(setup, move |lab| async move {
+        let redraw = fork.and_then(|it| Some(lab.fork(it.fork)).filter(|_| it.redraws_plan));
+        PlanRunner::new(lab, Arc::new(Shared::new(system, shared, redraw))).run().await
+    });
     report(&plan, finished)
 }
 
@@ -128,6 +152,7 @@ fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
     let nanos = u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX);
     let stamp = EventTime { at: Time::from_nanos(nanos), nth: counters.events };
     let (mut notes, mut linearizability) = (Notes::default(), None);
+    let is_complete = outcome.is_ok() && monitor.violation.is_none();
     let violation = match outcome {
         // The final phase of a ring has made all its checks.
         Ok(from_runner) if monitor.ring.is_some() => {
@@ -136,8 +161,7 @@ fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
         }
         Ok(from_runner) => {
             notes = from_runner;
-            let violation = monitor.violation.take();
-            violation
+            (monitor.violation.take())
                 .or_else(|| monitor.oracles.at_end(stamp, counters.messages_sent))
                 .or_else(|| {
                     linearizability = check_history(plan, &monitor);
@@ -165,6 +189,7 @@ fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
         sampled: plan.sampled.clone(),
         outcome: violation
             .map_or(RunOutcome::Ok, |violation| RunOutcome::Violated(Box::new(violation))),
+        is_complete,
         skipped: notes.skipped,
         unreached: notes.unreached,
         digest,
@@ -179,7 +204,7 @@ fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
         not_checked: monitor.oracles.not_checked(monitor.system_decodes_messages),
         servers: plan.server_count(),
         shards: std::mem::take(&mut monitor.shards.log),
-        trace: monitor.take_trace(),
+        recording: monitor.recording.take(),
         history: monitor.take_history(),
         linearizability,
     };

@@ -139,9 +139,9 @@ pub(super) fn describe_window(history: &History, window: &Counterexample) -> Str
             Outcome::Fail { at } => (Some(at), Err(CallError::Refused)),
             Outcome::Unknown => (None, Err(CallError::Unknown)),
         };
-        let returned = returned.map_or(String::new(), |at| format!("#{}: ", at.nth));
+        let returned = returned.map_or(String::new(), |at| format!("e{}: ", at.nth));
         format!(
-            "\n    #{}: client {} invokes: {}; {returned}{}",
+            "\n    e{}: client {} invokes: {}; {returned}{}",
             op.invoked.nth,
             op.process,
             describe_call(&op.call),
@@ -152,7 +152,7 @@ pub(super) fn describe_window(history: &History, window: &Counterexample) -> Str
     let more = window.conflict.len().saturating_sub(MAX_OPERATIONS);
     let rest = if more > 0 { format!("\n    and {more} more") } else { String::new() };
     format!(
-        "no order of the operations on {} explains the results between events #{} and #{}:\
+        "no order of the operations on {} explains the results between events e{} and e{}:\
          {lines}{rest}",
         Text(&window.key),
         window.from.nth,

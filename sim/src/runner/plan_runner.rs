@@ -5,7 +5,6 @@ use super::shared::Shared;
 use super::wait::monitor_change;
 use crate::oracle::{EntryDigest, GhostState, runner_violation};
 use crate::plan::{Plan, Selector};
-use crate::system::SystemUnderTest;
 use labrpc::sim::{BootFn, NodeSet, SimCommand, SimHandle, View};
 use labrpc::{Index, NodeId, Rng, Term, Time};
 use std::cmp::Reverse;
@@ -59,15 +58,13 @@ pub(super) enum Stop {
     Violated,
     /// The situation that the script tests did not occur.
     Skip,
+    /// The run has forked, and does not keep its plan.
+    Redrawn,
 }
 
 impl PlanRunner {
-    pub fn new(lab: SimHandle, system: Arc<dyn SystemUnderTest>, plan: Arc<Plan>) -> PlanRunner {
-        PlanRunner::with_shared(lab, Arc::new(Shared::new(system, plan)))
-    }
-
-    fn with_shared(lab: SimHandle, shared: Arc<Shared>) -> PlanRunner {
-        let plan = shared.plan.clone();
+    pub fn new(lab: SimHandle, shared: Arc<Shared>) -> PlanRunner {
+        let (plan, rng) = (shared.plan.clone(), shared.rng("script"));
         PlanRunner {
             lab,
             shared,
@@ -75,7 +72,7 @@ impl PlanRunner {
             tags: BTreeMap::new(),
             traffic_marks: BTreeMap::new(),
             isolated: NodeSet::NONE,
-            rng: Rng::new(plan.seed, "script"),
+            rng,
             commands: 0,
             plan,
         }
@@ -84,7 +81,7 @@ impl PlanRunner {
     /// A runner for a task alongside the script. It shares the state of the run, but no names or
     /// draws.
     pub fn fork(&self) -> PlanRunner {
-        PlanRunner::with_shared(self.lab.clone(), self.shared.clone())
+        PlanRunner::new(self.lab.clone(), self.shared.clone())
     }
 
     /// Executes the script and the final phase, with faults, triggers and clients alongside.
@@ -93,7 +90,7 @@ impl PlanRunner {
         let plan = self.plan.clone();
         let outcome = self.run_steps(&plan.script).await;
         let skipped = outcome == Err(Stop::Skip);
-        if outcome.is_ok() {
+        if matches!(outcome, Ok(()) | Err(Stop::Redrawn)) {
             self.wait_for_faults().await;
         }
         if outcome != Err(Stop::Violated) {

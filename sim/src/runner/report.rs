@@ -1,11 +1,12 @@
-//! The result of a run: the verdict, the counters, and on request the trace.
+//! The result of a run: the verdict, the counters, and on request its events.
 
-use super::trace::TraceLine;
+use super::recording::Recording;
 use crate::history::History;
-use crate::lin::Verdict;
+use crate::lin::{self, Verdict};
 use crate::oracle::Violation;
 use labrpc::{Event, Time};
 use serde::{Deserialize, Serialize};
+use timeline::{FailedCheck, Timeline};
 
 /// The verdict on a run.
 #[derive(Clone, PartialEq, Debug)]
@@ -33,6 +34,8 @@ pub struct RunReport {
     pub sampled: Vec<String>,
     /// The verdict.
     pub outcome: RunOutcome,
+    /// Whether the run reached its end, so that the checks of the whole run were made.
+    pub is_complete: bool,
     /// The script ended early, because the situation that it tests did not occur.
     pub skipped: bool,
     /// Planned situations that did not occur: a wait that timed out, a rule without matching
@@ -63,8 +66,8 @@ pub struct RunReport {
     /// The shard and configuration events of a sharded service. The time is that of the first
     /// report by a server of the group.
     pub shards: Vec<(Time, Event)>,
-    /// The events, if the run was recorded. A long trace loses its first lines.
-    pub trace: Vec<TraceLine>,
+    /// The events, if the run was recorded.
+    pub recording: Option<Recording>,
     /// The operations of the clients of a key/value service and, if the run was recorded, the
     /// faults.
     pub history: History,
@@ -79,6 +82,39 @@ impl RunReport {
             RunOutcome::Ok => None,
             RunOutcome::Violated(violation) => Some(violation),
         }
+    }
+
+    /// The events with the verdict. A run that was not recorded has no events, and a very long one
+    /// only its last two million.
+    pub fn timeline(&self) -> Timeline {
+        let mut timeline =
+            self.recording.as_ref().map_or(Timeline::new(""), Recording::to_timeline);
+        let bug = self.bug.as_ref().map_or(String::new(), |bug| format!(", bug {bug}"));
+        timeline.title = format!("{} {}, seed {}{bug}", self.suite, self.scenario, self.seed);
+        if !self.disabled_checks.is_empty() {
+            timeline.title += &format!(", without {}", self.disabled_checks.join(", "));
+        }
+        let Some(last) = timeline.events.len().checked_sub(1) else { return timeline };
+        timeline.violation = self.violation().cloned().map(|violation| {
+            let Violation { check, property, source, lesson, detail, event, .. } = violation;
+            let conflict = self.conflict().into_iter().filter_map(|it| timeline.position(it));
+            let (event, conflict) = (timeline.position(event).unwrap_or(last), conflict.collect());
+            FailedCheck { check, detail, property, source, lesson, event, conflict }
+        });
+        timeline
+    }
+
+    /// The invocations of operations that contradict each other. Another check often ends the run
+    /// before the history is checked, so this function may have to search.
+    fn conflict(&self) -> Vec<u64> {
+        let applies = self.recording.as_ref().is_some_and(Recording::promises_linearizability);
+        let search = || {
+            applies.then(|| lin::check(&self.history, &lin::Kv, lin::Limits { memory: 16 << 20 }))
+        };
+        let Some(Verdict::Violated(window)) = self.linearizability.clone().or_else(search) else {
+            return Vec::new();
+        };
+        window.conflict.iter().map(|op| self.history.operations[op.0].invoked.nth).collect()
     }
 
     /// The parts of the report that are written as JSON.

@@ -23,6 +23,9 @@ impl PlanRunner {
     ) -> Pin<Box<dyn Future<Output = Result<(), Stop>> + 'a>> {
         Box::pin(async move {
             for step in steps {
+                if self.shared.is_redrawn() {
+                    return Err(Stop::Redrawn);
+                }
                 self.step(step).await?;
             }
             Ok(())

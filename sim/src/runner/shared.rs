@@ -7,7 +7,7 @@ use super::ring::RingRun;
 use crate::plan::{KvOp, Plan};
 use crate::system::{RaftPeer, SystemUnderTest};
 use labrpc::sim::{DurationRange, NodeSet, SimCommand, SimHandle};
-use labrpc::{Env, NodeId, Term, Time};
+use labrpc::{Env, NodeId, Reseed, Rng, Term, Time};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
@@ -52,6 +52,8 @@ pub(super) struct Shared {
     unreached: Mutex<Vec<String>>,
     pub target_voters: TargetVoters,
     pub ring: RingRun,
+    /// Signals the fork, if the run has one that redraws the plan.
+    pub redraw: Option<Reseed>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -59,8 +61,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Shared {
-    pub fn new(system: Arc<dyn SystemUnderTest>, plan: Arc<Plan>) -> Shared {
+    pub fn new(
+        system: Arc<dyn SystemUnderTest>,
+        plan: Arc<Plan>,
+        redraw: Option<Reseed>,
+    ) -> Shared {
         Shared {
+            redraw,
             system,
             peers: Mutex::new(vec![None; plan.server_count() as usize + 1]),
             apply_delays: Mutex::new(BTreeMap::new()),
@@ -77,6 +84,16 @@ impl Shared {
             ring: RingRun::default(),
             plan,
         }
+    }
+
+    /// The random stream for choices that the plan leaves to the run.
+    pub fn rng(&self, purpose: &str) -> Rng {
+        Rng::new(self.plan.seed, purpose).following(self.redraw.clone())
+    }
+
+    /// Whether the run has passed a fork that redraws the plan.
+    pub fn is_redrawn(&self) -> bool {
+        self.redraw.as_ref().and_then(Reseed::salt).is_some()
     }
 
     // --- planned situations that did not occur

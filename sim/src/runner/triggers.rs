@@ -246,6 +246,11 @@ impl PlanRunner {
         if self.plan.triggers.is_empty() {
             return;
         }
+        self.lab.with_observer(|monitor: &mut Monitor| {
+            for trigger in &mut monitor.triggers.armed {
+                trigger.rng = trigger.rng.clone().following(self.shared.redraw.clone());
+            }
+        });
         let runner = self.fork();
         self.lab.spawn(async move {
             loop {
@@ -263,7 +268,7 @@ impl PlanRunner {
 
     fn responder(&self, Fired { trigger, nth, parties }: Fired) -> PlanRunner {
         let mut responder = self.fork();
-        responder.rng = Rng::new(self.plan.seed, &format!("answer {trigger} {nth}"));
+        responder.rng = self.shared.rng(&format!("answer {trigger} {nth}"));
         // Keeps the commands different from those of the script, the faults and other responses.
         responder.commands = (trigger as u64 + 2) * 1_000_000_000 + u64::from(nth) * 1_000_000;
         responder.bound.insert("it".into(), parties.it.into());

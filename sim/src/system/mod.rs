@@ -69,6 +69,19 @@ pub trait SystemUnderTest: Send + Sync + 'static {
         None
     }
 
+    /// Describes the content of a message that [`decode`](Self::decode) leaves out, for recordings.
+    /// `None`: they show its size.
+    fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        let _ = (kind, direction, body);
+        None
+    }
+
+    /// The code that handles each kind of one-way message or request, as `file:line`, if known.
+    /// Recordings show these places.
+    fn handlers(&self) -> Vec<(Kind, Option<String>)> {
+        Vec::new()
+    }
+
     /// The kinds of messages in a class, so that faults can select messages by their role in the
     /// protocol. Without kinds such faults have no effect, and suites omit the scenarios that need
     /// them.

@@ -6,7 +6,7 @@ use super::{Booted, BugInfo, MessageClass, PeerSetup, Recovered, SystemUnderTest
 use bytes::Bytes;
 use futures::future::{self, BoxFuture};
 use labrpc::persister::Directory;
-use labrpc::{Env, Kind, NodeId, Time};
+use labrpc::{Direction, Env, Kind, NodeId, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -35,6 +35,18 @@ pub trait RingSystem: Send + Sync + 'static {
     /// The homes of a key at the start of a run, followed by its fallbacks in order.
     fn preference_list(&self, knobs: &RingKnobs, servers: u32, key: &[u8]) -> Vec<NodeId>;
 
+    /// Describes the content of a message for recordings. `None`: they show its size.
+    fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        let _ = (kind, direction, body);
+        None
+    }
+
+    /// The code that handles each kind of one-way message or request, as `file:line`, if known.
+    /// Recordings show these places.
+    fn handlers(&self) -> Vec<(Kind, Option<String>)> {
+        Vec::new()
+    }
+
     /// The kinds of messages in a class.
     fn kinds(&self, class: MessageClass) -> &'static [Kind];
 
@@ -42,7 +54,8 @@ pub trait RingSystem: Send + Sync + 'static {
     fn bugs(&self) -> Vec<BugInfo>;
 }
 
-/// Returns the state of a running server. Only the final phase calls it.
+/// Returns the state of a running server. The final phase calls it, and a recording calls it
+/// between the steps of the server.
 pub type RingProbe = Arc<dyn Fn() -> RingState + Send + Sync>;
 
 /// The configuration of a server at boot.
@@ -170,8 +183,11 @@ pub enum RingStep {
     /// The server has given a write its identity. `dot` is any text that equals only that of the
     /// same dot. `value` is `None` for a delete.
     Minted { key: Bytes, dot: String, value: Option<Bytes> },
-    /// The values that the server has for a key have changed, by a write or a merge.
-    Changed { key: Bytes, before: Vec<Bytes>, after: Vec<Bytes> },
+    /// The values that the server has for a key have changed, by a write or a merge. `is_hint`: the
+    /// server is not a home of the key.
+    Changed { key: Bytes, before: Vec<Bytes>, after: Vec<Bytes>, is_hint: bool },
+    /// The server has become a home of a key that it stores, or is no longer one. For recordings.
+    Rehomed { key: Bytes, values: Vec<Bytes>, is_hint: bool },
     /// The server has forgotten a key, because the homes have it.
     HandedOff { key: Bytes },
     /// The server has forgotten a tombstone.
@@ -232,6 +248,14 @@ impl SystemUnderTest for RingUnderTest {
 
     fn kinds(&self, class: MessageClass) -> &'static [Kind] {
         self.0.kinds(class)
+    }
+
+    fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        self.0.describe(kind, direction, body)
+    }
+
+    fn handlers(&self) -> Vec<(Kind, Option<String>)> {
+        self.0.handlers()
     }
 
     fn as_ring(&self) -> Option<Arc<dyn RingSystem>> {

@@ -6,12 +6,14 @@
 
 mod cache;
 mod column;
+mod distance;
 mod measure;
 mod page;
 mod waits;
 
 pub use cache::{Cache, build_id};
 pub use column::{Method, RunLimits};
+pub use distance::{JumpDistance, jump_distance};
 pub use measure::{Baseline, Detection, Measurement, measure};
 pub use page::{Row, catalogue_row, page, table};
 pub use waits::{detection_gaps, median};

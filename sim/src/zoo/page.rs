@@ -1,6 +1,7 @@
 //! Formats the measurements as a table and as a page of the documentation.
 
 use super::column::{Method, RunLimits};
+use super::distance::JumpDistance;
 use super::measure::Measurement;
 use super::waits::{detection_gaps, median};
 use crate::campaign::failure_interval;
@@ -19,6 +20,8 @@ pub struct Row {
     pub bug: BugInfo,
     /// One measurement for each column.
     pub cells: Vec<Measurement>,
+    /// How close `explain` comes to the bug.
+    pub distance: JumpDistance,
 }
 
 impl Row {
@@ -114,16 +117,37 @@ pub fn table(rows: &[Row]) -> String {
             suite = row.suite;
             let _ = writeln!(
                 text,
-                "\n## {suite}\n\n| bug | difficulty | the course's scenarios | `hunt` |"
+                "\n## {suite}\n\n| bug | difficulty | the course's scenarios | `hunt` | distance |"
             );
-            text.push_str("|-----|------------|------------------------|--------|\n");
+            text.push_str("|-----|------------|------------------------|--------|---------:|\n");
         }
         let cell = |column| row.cell(column).map_or("not measured".into(), Measurement::text);
         let (course, hunt) = (cell(Method::Course), cell(Method::Hunt));
-        let _ =
-            writeln!(text, "| `{}` | {} | {course} | {hunt} |", row.bug.name, row.class().name());
+        let _ = writeln!(
+            text,
+            "| `{}` | {} | {course} | {hunt} | {} |",
+            row.bug.name,
+            row.class().name(),
+            row.distance
+        );
     }
-    text + &verdict(rows)
+    text + &verdict(rows) + &distances(rows)
+}
+
+/// Says for how many bugs the point of no return is close to the first effect.
+fn distances(rows: &[Row]) -> String {
+    let count =
+        |is: &dyn Fn(JumpDistance) -> bool| rows.iter().filter(|it| is(it.distance)).count();
+    let within = |most| count(&|it| matches!(it, JumpDistance::Steps(steps) if steps <= most));
+    match count(&|it| it != JumpDistance::NotMeasured) {
+        0 => String::new(),
+        all => format!(
+            "\nOf {all} measured distances, {} are at most 3 steps and {} at most 10. {} runs have no jump.\n",
+            within(3),
+            within(10),
+            count(&|it| it == JumpDistance::NoJump)
+        ),
+    }
 }
 
 /// Says how many bugs are detected within how many runs, and which ones need more runs than
@@ -248,6 +272,10 @@ A cell contains:
 A failed run counts as a detection if the same run passes without the bug. If a measurement stops
 because it has enough detections, its last run is always a detection. Such a measurement slightly
 overestimates the rate.
+
+The *distance* says how close `explain` comes to the bug. It is the number of causal steps between
+the first event that the bug changes and the [point of no return](../explanation/forks.md). It is
+measured in the targeted scenario of the bug, with seed 0 and 1,000 forks.
 {tables}
 ## The bugs
 
@@ -338,6 +366,7 @@ mod tests {
                 classification,
             },
             cells,
+            distance: JumpDistance::NotMeasured,
         }
     }
 

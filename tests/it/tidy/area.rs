@@ -126,6 +126,8 @@ const AREAS: &[Area] = &[
     },
     // Histories. This package imports only `kvapi`, because both clients and checkers use it.
     Area { places: &["history/"], may_name: &["history"], ..INSIDE },
+    // Timelines. Both the simulator and real nodes make them, so this package knows neither.
+    Area { places: &["timeline/"], may_name: &["labrpc"], ..INSIDE },
     // The simulator, which does not know the systems under test. Layers from top to bottom: command
     // line, campaigns, runs, oracle.
     Area {
@@ -152,7 +154,7 @@ const AREAS: &[Area] = &[
     },
     Area { places: &["sim/src/campaign/interrupt.rs"], may_name: &["tokio"], ..AROUND },
     Area {
-        places: &["sim/src/campaign/", "sim/src/zoo/", "sim/src/testing.rs"],
+        places: &["sim/src/campaign/", "sim/src/explain/", "sim/src/zoo/", "sim/src/testing.rs"],
         may_name: &[
             "labgob",
             "labrpc",

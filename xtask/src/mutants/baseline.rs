@@ -13,7 +13,7 @@ const RAFT_SEEDS: &str = "0..3";
 /// The seeds of the hunts in each suite. Each range is one hunt.
 const HUNT_SEEDS: [&str; 5] = ["3..8", "8..13", "13..18", "18..23", "23..28"];
 /// Options of the laboratory. Each detector uses one core, so that several can run in parallel.
-const OPTIONS: &str = "--jobs 1 --max-failures 1 --hang-after 20 --quiet";
+const OPTIONS: &str = "--jobs 1 --max-failures 1 --hang-after 20 --quiet --no-save";
 /// The time limit for a detector without a mutant, in seconds. Slower detectors are not used,
 /// because they would cost more time than they are worth.
 const LONGEST: u64 = 30;

@@ -216,6 +216,18 @@ function showTheme() {
   return theme;
 }
 
+/** A link cannot send the token. So with a token, the page of the last minute becomes a file. */
+async function saveTimeline(event) {
+  if (!token) return;
+  event.preventDefault();
+  const reply = await fetch(event.target.href, { headers: authorization() }).catch(() => null);
+  setText(event.target, reply?.ok ? "Last minute" : "Last minute (failed, try again)");
+  if (!reply?.ok) return;
+  const href = URL.createObjectURL(await reply.blob());
+  Object.assign(document.createElement("a"), { href, download: "last-minute.html" }).click();
+  URL.revokeObjectURL(href);
+}
+
 showTheme();
 document.addEventListener("DOMContentLoaded", () => {
   showTheme();
@@ -227,6 +239,7 @@ document.addEventListener("DOMContentLoaded", () => {
     if (isAdmin) token = null;
     return isAdmin ? checkToken() : askForToken();
   });
+  find("#timeline").addEventListener("click", saveTimeline);
   find("#lanes").addEventListener("keydown", moveFocus);
   find("#all-shards").addEventListener("toggle", () => current && showShardTable());
   const move = find("#move");

@@ -7,6 +7,7 @@
 mod collector;
 mod controls;
 mod feed;
+mod last_minute;
 mod overview;
 mod warnings;
 
@@ -30,7 +31,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
                       require-trusted-types-for 'script'; connect-src 'self'";
 
-/// The routes of the dashboard. Only `/v1/events` and `/v1/control` give access to data. The stream
+/// The routes of the dashboard. Only the paths under `/v1` give access to data. The stream
 /// of events ends when the sender of `stopping` is dropped.
 pub fn routes(stopping: watch::Receiver<()>) -> Router<Arc<Context>> {
     let script = || async { file("text/javascript", include_str!("script.js")) };
@@ -41,6 +42,8 @@ pub fn routes(stopping: watch::Receiver<()>) -> Router<Arc<Context>> {
         .route("/dashboard/live.js", get(live))
         .route("/v1/events", get(events))
         .route("/v1/control", get(controls::check_token).post(controls::control))
+        .route("/v1/timeline", get(last_minute::page))
+        .layer(Extension(last_minute::PageTurn::default()))
         .layer(Extension(Arc::new(Feed::new(stopping))))
 }
 

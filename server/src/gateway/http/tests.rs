@@ -162,7 +162,11 @@ fn beyond_loopback_only_a_few_paths_are_served_without_the_token() {
     std::fs::remove_file(file).unwrap();
     let served = serve_with(ClientLimits::default(), access);
     let open = ["/", "/dashboard/live.js", "/healthz", "/readyz", "/openapi.json"];
-    let all = paths().map(|(path, _)| path).into_iter().chain(["/v1/events", "/v1/control"]);
+    let all = paths().map(|(path, _)| path).into_iter().chain([
+        "/v1/events",
+        "/v1/timeline",
+        "/v1/control",
+    ]);
     for path in all.chain(watch::PATHS).chain(open) {
         // No path supports this method, so 405 shows that the request was admitted.
         let without_token = if open.contains(&path) { 405 } else { 401 };
@@ -322,7 +326,11 @@ fn the_description_lists_all_paths_with_their_methods() {
     });
     let served = serve(ClientLimits::default());
     // Programs can use these paths of the dashboard, too.
-    let paths = paths().map(|(path, _)| path).into_iter().chain(["/v1/events", "/v1/control"]);
+    let paths = paths().map(|(path, _)| path).into_iter().chain([
+        "/v1/events",
+        "/v1/timeline",
+        "/v1/control",
+    ]);
     // The reply to an unsupported method lists the supported ones.
     let supported = paths.chain(watch::PATHS).map(|path| {
         let path = path.replace("{*", "{");

@@ -44,7 +44,7 @@ pub fn compare(suites: &[Suite], args: &CompareArgs) -> Result<u8, Usage> {
         let report = run_plan(&suite.system, &plan, Record::Nothing);
         if let Some(violation) = report.violation().filter(|_| exit_code == OK) {
             let file = PathBuf::from("compare-failure.json");
-            write(&file, &plan.to_json())?;
+            write(&file, plan.to_json())?;
             eprintln!("error: a run violates `{}`: replay `{}`", violation.check, file.display());
             exit_code = VIOLATION;
         }
@@ -74,7 +74,7 @@ pub fn compare(suites: &[Suite], args: &CompareArgs) -> Result<u8, Usage> {
         show(format_args!("| {from} to {to} ms | {reads} | {stale:.1} % | {predicted:.1} % |\n"));
     }
     if let Some(path) = &args.plot {
-        write(path, &plot::svg(&availability, &curve.points()))?;
+        write(path, plot::svg(&availability, &curve.points()))?;
     }
     Ok(exit_code)
 }

@@ -5,9 +5,7 @@ mod missing_runs;
 
 use super::run::choose_scenarios;
 use super::{INCONCLUSIVE, OK, Usage, VIOLATION, one_line, program, show};
-use crate::campaign::{
-    self, FileSummary, Merged, Run, Seeds, Series, format_count, replay_command,
-};
+use crate::campaign::{self, FileSummary, Merged, Run, RunCommands, Seeds, Series, format_count};
 use crate::oracle::MARKS;
 use crate::scenario::Suite;
 use fix::Rate;
@@ -207,7 +205,11 @@ fn failures(merged: &Merged, most: usize) -> String {
             );
             digests.iter().for_each(|digest| _ = writeln!(text, "          {digest}"));
         }
-        let _ = writeln!(text, "       Replay:  {}\n", replay_command(&program(), &job));
+        let _ = writeln!(
+            text,
+            "       Replay:  {}\n",
+            RunCommands::of_job(&program(), &job).of("replay")
+        );
     }
     if let more @ 1.. = wrong().count().saturating_sub(most) {
         let _ = writeln!(text, "and {more} more; use --failures {} to show all", most + more);

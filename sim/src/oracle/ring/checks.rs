@@ -24,8 +24,8 @@ const fn check(
 pub const RING_CHECKS: &[CheckInfo] = &[
     check(
         "no-lost-write",
-        "In the end, each acknowledged value is a sibling, or a sibling or a delete has seen it. \
-         This holds while fewer than W disks are lost, and not for last-writer-wins",
+        "In the end, each acknowledged value is still stored, unless a later write or delete has \
+         seen it. This holds while fewer than W disks are lost, and not for last-writer-wins",
         "Dynamo §4.4, §4.6",
         "An acknowledgement promises W durable copies. Find the servers that had the value, and \
          ask why each gave it up: before its sync, or before the homes had confirmed a handoff.",

@@ -11,6 +11,7 @@ mod tests;
 pub use checks::RING_CHECKS;
 pub use convergence::{RingStates, find_divergence, find_misplaced_key};
 
+use super::MarkSet;
 use super::{MARKS, Mark};
 use crate::system::ring::{LWW_PREFIX, RingQuorums, RingStep, WriteOutcome};
 use bytes::Bytes;
@@ -71,6 +72,8 @@ pub struct RingOracle {
     pub waived: BTreeSet<&'static str>,
     /// How many times the run has reached each coverage mark.
     pub marks: Vec<u32>,
+    /// The marks that were reached since a recording last took them.
+    pub(crate) new_marks: MarkSet,
 }
 
 /// Values as traces show them.
@@ -196,7 +199,7 @@ impl RingOracle {
                 };
                 self.violations.push(("unique-dots", detail));
             }
-            RingStep::Changed { key, before, after } => {
+            RingStep::Changed { key, before, after, .. } => {
                 let siblings = self.check_siblings(&format_args!("{node} stores"), key, after);
                 let seen = self.with_past(&siblings);
                 let mut before = before.iter().filter_map(|value| self.by_value.get(value));
@@ -209,6 +212,7 @@ impl RingOracle {
                     self.violations.push(("no-false-domination", detail));
                 }
             }
+            RingStep::Rehomed { .. } => {}
             RingStep::HandedOff { .. } => self.hit(Mark::HintHandedOff),
             RingStep::Collected { .. } => self.hit(Mark::TombstoneCollected),
             RingStep::Moved { .. } => {
@@ -310,5 +314,6 @@ impl RingOracle {
 
     fn hit(&mut self, mark: Mark) {
         self.marks[mark as usize] += 1;
+        self.new_marks.insert(mark);
     }
 }

@@ -1,7 +1,7 @@
 //! The monitor sees every event of the simulated world.
 //!
 //! The monitor passes each event to the oracle, to the trackers in this directory and, on request,
-//! to the trace. The first violation of an enabled check ends the run.
+//! to the recording. The first violation of an enabled check ends the run.
 
 mod applied;
 mod clients;
@@ -10,6 +10,7 @@ mod disk_faults;
 mod disks;
 mod disturbances;
 mod history;
+mod recorder;
 mod ring;
 mod second_process;
 mod shards;
@@ -22,8 +23,8 @@ pub use traffic::{Traffic, TrafficCounter};
 pub use waiters::Interest;
 
 use super::Record;
+use super::recording::{Insight, Recording, describe_fault};
 use super::reports::{ClientReport, ServiceReport};
-use super::trace::{TraceLine, TraceRecorder, describe_fault};
 use super::triggers::Triggers;
 use crate::history::History;
 use crate::oracle::ring::RingOracle;
@@ -32,6 +33,7 @@ use crate::oracle::{
     recovery_violation, runner_violation,
 };
 use crate::plan::Plan;
+use crate::system::ring::RingProbe;
 use crate::system::{DiskPart, DurableChange, MessageClass, MessageSummary, SystemUnderTest};
 use applied::AppliedEntries;
 use bytes::Bytes;
@@ -42,6 +44,7 @@ use history::HistoryRecorder;
 use labrpc::sim::{DiskAct, EventTime, Observed, Observer, Packet, SendOutcome, SimCommand, View};
 use labrpc::{EntryPayload, Event, Index, Members, NodeId, Role, Term};
 use shards::ShardTracker;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::Waker;
 use waiters::Waiters;
@@ -77,11 +80,15 @@ pub struct Monitor {
     pub controller: ControllerHistory,
     marks: ServiceMarks,
     pub triggers: Triggers,
-    trace: Option<TraceRecorder>,
+    pub recording: Option<Recording>,
+    /// See [`Record::WithSamples`].
+    sample_one_in: Option<u64>,
+    /// The running servers of a ring, if the run takes samples.
+    ring_probes: BTreeMap<NodeId, RingProbe>,
 }
 
 impl Monitor {
-    pub fn new(system: Arc<dyn SystemUnderTest>, plan: &Plan, record: Record) -> Monitor {
+    pub fn new(system: Arc<dyn SystemUnderTest>, plan: &Arc<Plan>, record: Record) -> Monitor {
         let servers = plan.server_count();
         Monitor {
             oracles: Oracles::new(plan, &system),
@@ -102,7 +109,10 @@ impl Monitor {
             controller: ControllerHistory::default(),
             marks: ServiceMarks::default(),
             triggers: Triggers::new(plan, &*system),
-            trace: (record == Record::Everything).then(|| TraceRecorder::new(system.clone(), plan)),
+            recording: (record != Record::Nothing)
+                .then(|| Recording::new(system.clone(), plan.clone())),
+            sample_one_in: if let Record::WithSamples(n) = record { Some(n) } else { None },
+            ring_probes: BTreeMap::new(),
             system,
         }
     }
@@ -120,10 +130,6 @@ impl Monitor {
 
     pub fn take_history(&mut self) -> History {
         std::mem::take(&mut self.history.history)
-    }
-
-    pub fn take_trace(&mut self) -> Vec<TraceLine> {
-        self.trace.take().map(TraceRecorder::into_lines).unwrap_or_default()
     }
 
     /// The disk faults that the plan has caused.
@@ -225,9 +231,6 @@ impl Monitor {
         let violation =
             self.oracles.sent(stamp, packet, &Fact::Sent { packet, wire: wire.as_ref() });
         self.violate_if(violation);
-        if let Some(trace) = &mut self.trace {
-            trace.sent(stamp, packet, wire.as_ref(), sending);
-        }
     }
 
     fn delivered(&mut self, stamp: EventTime, packet: &Packet, commands: &mut Vec<SimCommand>) {
@@ -235,9 +238,6 @@ impl Monitor {
             (number, wire) if number == packet.number => wire,
             _ => self.decode(packet),
         };
-        if let Some(trace) = &mut self.trace {
-            trace.delivered(stamp, packet, wire.as_ref());
-        }
         let violation =
             self.oracles.delivered(stamp, packet, &Fact::Delivered { packet, wire: wire.as_ref() });
         self.violate_if(violation);
@@ -310,10 +310,10 @@ impl Monitor {
             if let DurableChange::Snapshot { index, content, .. } = change {
                 snapshot = Some((*index, content.len() as u64));
             }
-            if let Some(trace) = &mut self.trace {
-                trace.write_durable_change(stamp, node, change);
-            }
             self.learn_of(stamp, node, &Fact::Durable { node, change });
+        }
+        if !changes.is_empty() {
+            self.record_insight(|| Insight::Durable(changes));
         }
         if let (Some((index, bytes)), Some(group)) = (snapshot, self.oracles.group_of(node)) {
             let all = self.disks.used_bytes(node, view);
@@ -331,6 +331,7 @@ impl Monitor {
     fn data_lost(&mut self, stamp: EventTime, node: NodeId, view: &View<'_>) {
         if let Some(left) = self.disks.data_lost(node, view) {
             self.learn_of(stamp, node, &Fact::DataLost { node, left: &left });
+            self.record_insight(|| Insight::DataLost(left));
         }
     }
 
@@ -342,6 +343,7 @@ impl Monitor {
         }
         self.marks.log_lost();
         self.learn_of(stamp, node, &Fact::DataLost { node, left: &[] });
+        self.record_insight(|| Insight::DataLost(Vec::new()));
     }
 
     /// A starting server has replaced its state. Its start begins again, with the new files.
@@ -481,11 +483,10 @@ impl Monitor {
     /// Dispatches every event except sent and delivered messages.
     fn dispatch(&mut self, stamp: EventTime, seen: &Observed<'_>, view: &View<'_>) {
         self.check_old_copies(stamp, view);
-        if let Some(trace) = &mut self.trace {
-            trace.write_event(stamp, seen);
-            if let Some((what, detail)) = describe_fault(seen) {
-                self.history.annotate(stamp, what, detail);
-            }
+        if self.recording.is_some()
+            && let Some((what, detail)) = describe_fault(seen)
+        {
+            self.history.annotate(stamp, what, detail);
         }
         let is_server = |node: NodeId| self.oracles.group_of(node).is_some();
         match *seen {
@@ -533,10 +534,9 @@ impl Monitor {
             _ => {}
         }
     }
-}
 
-impl Observer for Monitor {
-    fn observe(
+    /// Shows an event to the checks and the triggers.
+    fn check(
         &mut self,
         stamp: EventTime,
         seen: &Observed<'_>,
@@ -549,7 +549,7 @@ impl Observer for Monitor {
         self.oracles.stamp = stamp;
         self.disturbances.observe(stamp.at, seen);
         if second_process::is_involved(self.second_process, seen) {
-            return self.trace.iter_mut().for_each(|trace| trace.write_undecoded(stamp, seen));
+            return;
         }
         if !self.triggers.is_empty() {
             self.triggers.observe(stamp, seen);
@@ -562,6 +562,21 @@ impl Observer for Monitor {
         }
         if self.violation.is_some() {
             commands.push(SimCommand::End);
+        }
+    }
+}
+
+impl Observer for Monitor {
+    fn observe(
+        &mut self,
+        stamp: EventTime,
+        seen: &Observed<'_>,
+        world: &View<'_>,
+        commands: &mut Vec<SimCommand>,
+    ) {
+        self.check(stamp, seen, world, commands);
+        if self.recording.is_some() {
+            self.record(stamp, seen, world);
         }
     }
 }

@@ -2,12 +2,10 @@
 
 use super::Monitor;
 use crate::history::{Call, Reply};
-use crate::oracle::ring::{RingClientStep, RingOracle, describe, is_lww};
+use crate::oracle::ring::{RingClientStep, RingOracle, is_lww};
 use crate::oracle::runner_violation;
-use crate::runner::TraceLevel;
 use crate::system::kv::{CallError, ClerkReply};
-use crate::system::ring::{RingStep, WriteOutcome};
-use bytes::Bytes;
+use crate::system::ring::WriteOutcome;
 use labrpc::sim::{EventTime, Observed, SimCommand};
 
 impl Monitor {
@@ -16,19 +14,11 @@ impl Monitor {
             Observed::Reported { node, report } => {
                 if let Some((node, step)) = node.zip(report.downcast_ref()) {
                     self.with_ring_oracle(|oracle| oracle.server_step(node, step));
-                    if let Some(trace) = &mut self.trace {
-                        trace.write(stamp, Some(node), TraceLevel::Milestones, server_text(step));
-                    }
                 } else if let Some((client, step)) = report.downcast_ref::<(u32, RingClientStep)>()
                 {
                     self.with_ring_oracle(|oracle| oracle.client_step(*client, step));
                     self.record_ring_step(stamp, *client, step);
-                    if let Some(trace) = &mut self.trace {
-                        let text = format!("client {client} {}", client_text(step));
-                        trace.write(stamp, None, TraceLevel::Milestones, text);
-                    }
                 }
-                return;
             }
             Observed::Executed { command } => {
                 if let Some(node) = command.node_losing_data() {
@@ -41,7 +31,6 @@ impl Monitor {
             Observed::Booting { node, .. } => self.disks.faults.booting(node),
             _ => {}
         }
-        self.trace.iter_mut().for_each(|trace| trace.write_undecoded(stamp, seen));
     }
 
     /// Only a key whose last writer wins is a register, so the history has no other keys.
@@ -82,38 +71,6 @@ impl Monitor {
         call(oracle);
         for (check, detail) in std::mem::take(&mut oracle.violations) {
             self.violate(runner_violation(check, detail, self.oracles.stamp));
-        }
-    }
-}
-
-fn text(bytes: &Bytes) -> std::borrow::Cow<'_, str> {
-    String::from_utf8_lossy(bytes)
-}
-
-fn server_text(step: &RingStep) -> String {
-    match step {
-        RingStep::Minted { key, dot, .. } => format!("coordinates {} as {dot}", text(key)),
-        RingStep::Changed { key, after, .. } => format!("has {} = {}", text(key), describe(after)),
-        RingStep::HandedOff { key } => format!("has handed off {}", text(key)),
-        RingStep::Collected { key } => format!("forgets the tombstone of {}", text(key)),
-        RingStep::Moved { virtual_nodes } => format!("has {virtual_nodes} virtual nodes"),
-    }
-}
-
-fn client_text(step: &RingClientStep) -> String {
-    match step {
-        RingClientStep::Get { key, quorums } => format!("invokes: get {} ({quorums})", text(key)),
-        RingClientStep::Write { key, value: Some(value), quorums } => {
-            format!("invokes: put {} = {} ({quorums})", text(key), text(value))
-        }
-        RingClientStep::Write { key, value: None, quorums } => {
-            format!("invokes: delete {} ({quorums})", text(key))
-        }
-        RingClientStep::Got(Some(values)) => format!("returns: {}", describe(values)),
-        RingClientStep::Written(WriteOutcome::Acknowledged) => "returns: ok".into(),
-        RingClientStep::Written(WriteOutcome::Unknown) => "returns: unknown outcome".into(),
-        RingClientStep::Got(None) | RingClientStep::Written(WriteOutcome::Refused) => {
-            "returns: not executed".into()
         }
     }
 }

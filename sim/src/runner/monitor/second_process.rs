@@ -1,7 +1,7 @@
 //! Recognizes the second process that an action of the plan starts under the id of a server.
 //!
 //! The oracle follows only the first process of each server. So it must not see the events of the
-//! second process, nor the messages between this process and the servers. Only the trace and
+//! second process, nor the messages between this process and the servers. Only the recording and
 //! [`Disturbances`](super::disturbances::Disturbances) receive them.
 
 use labrpc::NodeId;

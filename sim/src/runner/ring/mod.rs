@@ -58,7 +58,12 @@ pub(super) async fn boot(
         observer: Box::new(move |step| _ = reporter.report_from(&node, &step)),
     };
     match system.boot(env.clone(), setup).await {
-        Ok(probe) => _ = lock(&shared.ring.probes).insert(env.id(), (env.boot().0, probe)),
+        Ok(probe) => {
+            lab.with_observer(|monitor: &mut Monitor| {
+                monitor.ring_server_started(env.id(), &probe)
+            });
+            lock(&shared.ring.probes).insert(env.id(), (env.boot().0, probe));
+        }
         Err(why) => refuse_to_start(env, &lab, &why).await,
     }
 }
@@ -115,6 +120,7 @@ impl PlanRunner {
                 Err(_) => self.restore_servers(self.all().minus(self.up())),
             }
         };
+        self.lab.note(None, "the servers have converged, and their keys are checked");
         if let Some(detail) = find_misplaced_key(&states, &self.plan.knobs.ring) {
             self.violate("placement", detail)?;
         }

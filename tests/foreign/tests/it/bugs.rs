@@ -29,6 +29,7 @@ fn a_general_campaign_finds_each_bug_and_its_command_reproduces_it() {
             "--seeds",
             CAMPAIGN,
             "--quiet",
+            "--no-save",
             "--bug",
             bug.name(),
         ]);

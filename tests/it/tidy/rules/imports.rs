@@ -25,6 +25,7 @@ const PURE: &[&str] = &[
     "labrpc::Rng",
     "labrpc::Role",
     "labrpc::ShardChange",
+    "labrpc::SourceLine",
     "labrpc::Term",
     "labrpc::Time",
     "labrpc::persister::Directory",
@@ -48,6 +49,8 @@ const PURE: &[&str] = &[
     "std::mem",
     "std::num",
     "std::ops",
+    // A constant that the compiler provides.
+    "std::panic::Location",
     "std::slice",
     "std::str",
     "std::sync::Arc",

@@ -1,0 +1,77 @@
+//! `explain`: finds the point of no return of a failing run.
+
+use super::source::{SourceArgs, protect};
+use super::{INCONCLUSIVE, OK, Usage, jobs, show, write};
+use crate::explain::{self, ExplainError, ExplainOptions, MIN_FORKS, explanation_text};
+use crate::scenario::Suite;
+use std::io::IsTerminal;
+use std::path::PathBuf;
+use timeline::page::RunPage;
+
+#[derive(clap::Args)]
+pub struct ExplainArgs {
+    /// Explain the failing run of this scenario, plan or failure directory.
+    what: String,
+    #[command(flatten)]
+    source: SourceArgs,
+    /// Fork the run at most this many times. More forks find smaller jumps.
+    #[arg(long, default_value_t = 1_500, value_name = "N")]
+    forks: usize,
+    /// Use this many threads [default: the number of cores]. The result does not depend on the
+    /// number.
+    #[arg(long)]
+    jobs: Option<usize>,
+    /// Print the result as JSON.
+    #[arg(long)]
+    json: bool,
+    /// Also write the page of the run, with the curves, to this file.
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+}
+
+const MAX_FORKS: usize = 10_000_000;
+
+pub fn explain(suites: &[Suite], args: &ExplainArgs) -> Result<u8, Usage> {
+    let run = args.source.choose(suites, &args.what)?;
+    args.out.iter().try_for_each(|out| protect(&args.what, out))?;
+    if !(MIN_FORKS..=MAX_FORKS).contains(&args.forks) {
+        return Err(Usage(format!("--forks is {}; use {MIN_FORKS} to {MAX_FORKS}", args.forks)));
+    }
+    let options =
+        ExplainOptions { forks: args.forks, jobs: jobs(args.jobs)?, hang_after: run.timeout };
+    let Some(report) = run.record() else { return Ok(run.report_hang()) };
+    let timeline = report.timeline();
+    let Some(violation) = &timeline.violation else {
+        return Err(Usage(format!("{}: {}", timeline.title, ExplainError::Passes)));
+    };
+    if !args.json {
+        let (check, event) = (&violation.check, timeline.number(violation.event));
+        show(format_args!(
+            "VIOLATED  {check}  at e{event} of {}\n  {}\n\n",
+            timeline.title, violation.detail
+        ));
+    }
+    if std::io::stderr().is_terminal() {
+        eprintln!("Forking the run up to {} times...\n", args.forks);
+    }
+    let explanation = match explain::explain(&run.suite.system, &run.plan, &timeline, options) {
+        Ok(explanation) => explanation,
+        Err(error) => {
+            eprintln!("error: {error}");
+            return Ok(INCONCLUSIVE);
+        }
+    };
+    if args.json {
+        super::print(&format!("{:#}\n", serde_json::json!(explanation)));
+    } else {
+        let event = explanation.largest_jump().map_or(explanation.event, |jump| jump.after.event);
+        show(explanation_text(&explanation));
+        show(format_args!("\nLook closer:  {} --around e{event}\n", run.commands.of("replay")));
+    }
+    if let Some(path) = &args.out {
+        let (explanation, commands) = (Some(&explanation), run.commands.for_page(&timeline));
+        write(path, RunPage { explanation, commands, ..RunPage::of(&timeline) }.to_html())?;
+        eprintln!("Wrote {}", path.display());
+    }
+    Ok(OK)
+}

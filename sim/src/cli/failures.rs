@@ -1,0 +1,192 @@
+//! Groups the failures of a campaign by signature, and saves one of each group as a directory.
+
+use super::{program, show};
+use crate::campaign::{
+    Finding, Job, RunCommands, failure_report, format_count, is_interrupted, run_with_timeout,
+};
+use crate::oracle::Violation;
+use crate::plan::Plan;
+use crate::runner::{Record, RunReport};
+use crate::scenario::Suite;
+use crate::shrink::{self, Runner};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, io};
+use timeline::page::RunPage;
+use timeline::text::Screen;
+
+pub const PLAN_FILE: &str = "plan.json";
+/// `shrink` writes `plan.min.json`, and searches longer.
+const SHRUNK_FILE: &str = "shrunk.json";
+/// The file that is written last.
+const STORY_FILE: &str = "story.txt";
+
+/// A campaign saves this many distinct failures.
+const MAX_SAVED: usize = 5;
+/// No failure is added to a directory with this many entries.
+const MAX_ENTRIES: usize = 100;
+const SHRINK_RUNS: u64 = 300;
+const SHRINK_TIME: Duration = Duration::from_secs(5);
+
+/// Where and how failures are saved.
+pub struct FailureStore<'a> {
+    /// `None`: nothing is saved.
+    pub root: Option<&'a Path>,
+    pub jobs: usize,
+    pub timeout: Duration,
+}
+
+/// What a check found, without numbers, keys, values and sets. Failures of one suite and check with
+/// equal patterns probably have the same cause.
+fn pattern(detail: &str) -> String {
+    let (mut plain, mut depth, mut quote) = (String::new(), 0usize, None);
+    for letter in detail.lines().next().unwrap_or_default().chars() {
+        match letter {
+            _ if quote.is_some() => quote = quote.filter(|quote| *quote != letter),
+            '"' | '`' => quote = Some(letter),
+            '{' | '[' => depth += 1,
+            '}' | ']' => depth = depth.saturating_sub(1),
+            _ if depth == 0 => plain.push(letter),
+            _ => {}
+        }
+    }
+    // The place of a panic is the best sign of its cause.
+    let is_kept = |word: &&str| word.contains(".rs:") || !word.contains(char::is_numeric);
+    Vec::from_iter(plain.split_whitespace().filter(is_kept)).join(" ")
+}
+
+/// The violations by signature, in the order of their first runs.
+fn group(failures: &[(Job, Finding)]) -> Vec<Vec<(&Job, &Violation)>> {
+    let mut groups: Vec<(_, Vec<_>)> = Vec::new();
+    for (job, found) in failures {
+        let Finding::Violation(violation) = found else { continue };
+        let signature = (&job.suite, &violation.check, pattern(&violation.detail));
+        match groups.iter_mut().find(|(known, _)| *known == signature) {
+            Some((_, runs)) => runs.push((job, &**violation)),
+            None => groups.push((signature, vec![(job, violation)])),
+        }
+    }
+    groups.into_iter().map(|(_, runs)| runs).collect()
+}
+
+impl FailureStore<'_> {
+    /// Lists the distinct failures, and saves the shortest run of each.
+    pub fn report(&self, suites: &[Suite], failures: &[(Job, Finding)]) {
+        let groups = group(failures);
+        if groups.is_empty() {
+            return;
+        }
+        let runs = format_count(groups.iter().map(Vec::len).sum::<usize>(), "failed run");
+        show(format_args!("{runs}, {}:\n", format_count(groups.len(), "distinct failure")));
+        for (nth, runs) in groups.iter().enumerate() {
+            let (job, violation) =
+                runs.iter().min_by_key(|it| it.1.event).expect("a group has a run");
+            let detail = violation.detail.lines().next().unwrap_or_default().trim_end_matches(':');
+            show(format_args!(
+                "{:>10}  {}: {detail}\n",
+                format_count(runs.len(), "run"),
+                violation.check
+            ));
+            let command = RunCommands::of_job(&program(), job).of("view");
+            let saved = self.root.filter(|_| nth < MAX_SAVED && !is_interrupted());
+            let next = match saved.map(|root| (root, self.save(root, suites, job))) {
+                Some((_, Ok(directory))) => {
+                    format!("open {}", directory.join("run.html").display())
+                }
+                Some((root, Err(why))) => {
+                    format!("{command}  (not saved in `{}`: {why})", root.display())
+                }
+                None => command,
+            };
+            show(format_args!("{:12}{next}\n", ""));
+        }
+        show("\n");
+    }
+
+    fn save(&self, root: &Path, suites: &[Suite], job: &Job) -> io::Result<PathBuf> {
+        let (suite, _) = job.find(suites).expect("the campaign ran this job");
+        let plan = job.plan(suites);
+        let report = run_with_timeout(&suite.system, &plan, Record::Everything, self.timeout);
+        let Some((report, violation)) = report.as_ref().and_then(|it| Some((it, it.violation()?)))
+        else {
+            return Err(io::Error::other("the failure does not repeat; try --check-determinism"));
+        };
+        fs::create_dir_all(root)?;
+        let name = format!("{}-{}-{}", job.scenario, job.seed, violation.check).replace('/', "-");
+        let is_full = fs::read_dir(root)?.count() >= MAX_ENTRIES;
+        for copy in 1..=MAX_ENTRIES {
+            let directory =
+                root.join(if copy == 1 { name.clone() } else { format!("{name}-{copy}") });
+            let read = |file| fs::read_to_string(directory.join(file)).unwrap_or_default();
+            if read(PLAN_FILE) == plan.to_json() && read(STORY_FILE).ends_with(&digest_line(report))
+            {
+                return Ok(directory);
+            }
+            // Of two campaigns that create the same directory, only one succeeds.
+            match (!is_full).then(|| fs::create_dir(&directory)) {
+                Some(Ok(())) => {
+                    return self
+                        .fill(&directory, suite, &plan, report, violation)
+                        .map(|()| directory);
+                }
+                Some(Err(error)) if error.kind() != io::ErrorKind::AlreadyExists => {
+                    return Err(error);
+                }
+                _ => {}
+            }
+        }
+        Err(io::Error::other(format!("it has {MAX_ENTRIES} entries or more; remove some")))
+    }
+
+    fn fill(
+        &self,
+        directory: &Path,
+        suite: &Suite,
+        plan: &Plan,
+        report: &RunReport,
+        violation: &Violation,
+    ) -> io::Result<()> {
+        let write = |file, text: String| fs::write(directory.join(file), text);
+        let commands = RunCommands::new(&program(), &directory.display().to_string());
+        let timeline = report.timeline();
+        write(PLAN_FILE, plan.to_json())?;
+        // The page can travel without its directory, so its commands name the seed.
+        let by_seed = RunCommands::of_job(&program(), &Job::of(plan)).for_page(&timeline);
+        write("run.html", RunPage { commands: by_seed, ..RunPage::of(&timeline) }.to_html())?;
+        if super::replay::missing_history(suite, report).is_none() {
+            write("history.jsonl", report.history.to_lines())?;
+        }
+        let options = shrink::Options {
+            jobs: self.jobs,
+            budget: SHRINK_RUNS,
+            time: Some(SHRINK_TIME),
+            hang_after: self.timeout,
+            quiet: true,
+        };
+        if let Ok(mut runner) = Runner::new(&suite.system, plan, options) {
+            write(SHRUNK_FILE, shrink::shrink(plan, &mut runner).to_json())?;
+        }
+        let found = Finding::Violation(Box::new(violation.clone()));
+        let story = failure_report(&commands, &Job::of(plan), &found, Some(report), Screen::PLAIN);
+        write(STORY_FILE, super::printable(&story) + &digest_line(report))
+    }
+}
+
+/// Identifies a run. After a change of the code, the same plan can give another run.
+fn digest_line(report: &RunReport) -> String {
+    format!("\n  Digest of the run: {:016x}\n", report.digest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_ignores_numbers_keys_and_sets_but_not_the_place_of_a_panic() {
+        let same = |one, other| pattern(one) == pattern(other);
+        assert!(same("S4 commits #54 on {S1 S2}", "S1 commits #7 on {S3}"));
+        assert!(same("`k = a` is lost, \"x\" is [a, [b]]", "`j = b c` is lost, \"y z\" is []"));
+        assert!(!same("S4 commits #54", "S4 truncates #54"));
+        assert!(!same("S1 panicked (at src/a.rs:1:2)", "S1 panicked (at src/a.rs:9:2)"));
+    }
+}

@@ -1,0 +1,161 @@
+//! The run that a command line names: a scenario with a seed, a plan, or a failure's directory.
+
+use super::failures::PLAN_FILE;
+use super::{INCONCLUSIVE, Usage, program, show, suggest};
+use crate::campaign::{Finding, Job, RunCommands, failure_report, run_with_timeout};
+use crate::plan::Plan;
+use crate::runner::{Record, RunReport};
+use crate::scenario::Suite;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use timeline::text::Screen;
+
+/// The options that select a run, beside its name.
+#[derive(clap::Args)]
+pub struct SourceArgs {
+    /// Set the seed of the scenario [default: 0]. The plan in a file has its own seed.
+    #[arg(long)]
+    pub seed: Option<u64>,
+    /// Plant a bug (see `list bugs`).
+    #[arg(long, value_name = "NAME")]
+    pub bug: Option<String>,
+    /// Disable a check (see `list checks`).
+    #[arg(long = "disable", value_name = "CHECK")]
+    pub disabled_checks: Vec<String>,
+    /// Count a run as hung after this many seconds of real time.
+    #[arg(long, default_value_t = 60, value_name = "SECONDS")]
+    hang_after: u64,
+}
+
+/// A valid plan with its suite.
+pub struct ChosenRun<'a> {
+    pub suite: &'a Suite,
+    pub plan: Plan,
+    pub commands: RunCommands,
+    pub timeout: Duration,
+}
+
+impl SourceArgs {
+    pub fn choose<'a>(&self, suites: &'a [Suite], what: &str) -> Result<ChosenRun<'a>, Usage> {
+        let (suite, mut plan) = find(suites, what, self.seed, self.bug.as_deref())?;
+        self.disabled_checks.iter().try_for_each(|name| suggest::require_check(name))?;
+        plan.disabled_checks.extend(self.disabled_checks.clone());
+        plan.check().map_err(|error| Usage(error.to_string()))?;
+        let seed = plan_file(what).is_none().then_some(plan.seed);
+        let commands = RunCommands::new(&program(), what).with_options(
+            seed,
+            self.bug.as_deref(),
+            &self.disabled_checks,
+        );
+        Ok(ChosenRun {
+            suite,
+            plan,
+            commands,
+            timeout: Duration::from_secs(self.hang_after.max(1)),
+        })
+    }
+
+    /// The options for a second run, named `what`. A scenario gets the seed of the first run.
+    pub fn for_other_run(&self, what: &str, seed: Option<u64>) -> SourceArgs {
+        SourceArgs {
+            seed: seed.filter(|_| plan_file(what).is_none()),
+            bug: None,
+            disabled_checks: Vec::new(),
+            hang_after: self.hang_after,
+        }
+    }
+}
+
+impl ChosenRun<'_> {
+    /// Executes and records the run. Returns `None` if it hangs.
+    pub fn record(&self) -> Option<RunReport> {
+        run_with_timeout(&self.suite.system, &self.plan, Record::Everything, self.timeout)
+    }
+
+    /// Reports that the run hangs. Returns the exit code.
+    pub fn report_hang(&self) -> u8 {
+        let hung = Finding::Hung { timeout: self.timeout, stderr: String::new() };
+        show(
+            failure_report(&self.commands, &Job::of(&self.plan), &hung, None, Screen::PLAIN) + "\n",
+        );
+        INCONCLUSIVE
+    }
+}
+
+/// The file with the plan, unless `what` names a scenario.
+pub fn plan_file(what: &str) -> Option<PathBuf> {
+    let (path, inside) = (Path::new(what), Path::new(what).join(PLAN_FILE));
+    if what.ends_with(".json") || path.is_file() {
+        Some(path.into())
+    } else {
+        (inside.is_file() || what.contains('/')).then_some(inside)
+    }
+}
+
+/// Finds the scenario or reads the plan, and plants the bug.
+pub(super) fn find<'a>(
+    suites: &'a [Suite],
+    what: &str,
+    seed: Option<u64>,
+    bug: Option<&str>,
+) -> Result<(&'a Suite, Plan), Usage> {
+    if let Some(file) = plan_file(what) {
+        if seed.is_some() {
+            return Err(Usage(format!("`{what}` is a plan with its own seed; leave out --seed")));
+        }
+        let (suite, mut plan) = read_plan(suites, &file.to_string_lossy())?;
+        plan.bug = bug.map(String::from).or(plan.bug);
+        plan.bug.iter().try_for_each(|bug| suggest::require_bug(suites, &[suite], bug))?;
+        return Ok((suite, plan));
+    }
+    let find = |suite: &'a Suite| suite.scenario(what).map(|scenario| (suite, scenario));
+    let Some((suite, scenario)) = suites.iter().find_map(find) else {
+        let names =
+            suites.iter().flat_map(|suite| suite.scenarios.iter().map(|scenario| scenario.name));
+        return Err(suggest::unknown_scenario(suites, what, names));
+    };
+    bug.iter().try_for_each(|bug| suggest::require_bug(suites, &[suite], bug))?;
+    Ok((suite, suite.plan(scenario, seed.unwrap_or(0), bug)))
+}
+
+/// Reads a plan, and finds the suite that it is for. The name of its scenario is only a label.
+fn read_plan<'a>(suites: &'a [Suite], file: &str) -> Result<(&'a Suite, Plan), Usage> {
+    let text = std::fs::read_to_string(file)
+        .map_err(|error| Usage(format!("cannot read `{file}`: {error}")))?;
+    let plan = Plan::from_json(&text).map_err(|error| Usage(format!("`{file}`: {error}")))?;
+    let suite = suites.iter().find(|suite| suite.name == plan.suite).ok_or_else(|| {
+        suggest::unknown_name("suite", &plan.suite, suites.iter().map(|suite| suite.name))
+    })?;
+    let ops = plan.service_ops();
+    let missing = match (suite.system.as_kv(), suite.system.as_controller()) {
+        _ if suite.system.as_ring().is_some() => {
+            let is_for_raft = plan.clients.iter().any(|client| !client.is_kv());
+            (is_for_raft || ops.iter().any(|op| !op.is_for_ring())).then_some("service on Raft")
+        }
+        _ if ops.iter().any(|op| op.is_only_for_ring()) => Some("ring"),
+        (None, _) if ops.iter().any(|op| !op.is_for_controller()) => Some("key/value service"),
+        (_, None) if ops.iter().any(|op| op.is_for_controller()) => Some("shard controller"),
+        _ => None,
+    };
+    if let Some(missing) = missing {
+        return Err(Usage(format!(
+            "`{file}`: the plan needs a {missing}, but `{}` has none",
+            suite.name
+        )));
+    }
+    if plan.groups > 1 && !suite.system.capabilities().groups {
+        let why =
+            format!("the plan has {} groups, but `{}` supports only one", plan.groups, suite.name);
+        return Err(Usage(format!("`{file}`: {why}")));
+    }
+    Ok((suite, plan))
+}
+
+/// Refuses an output file that would replace the plan or the events that `input` names.
+pub fn protect(input: &str, out: &Path) -> Result<(), Usage> {
+    let input = plan_file(input).and_then(|file| file.canonicalize().ok());
+    if input.is_some() && input == out.canonicalize().ok() {
+        return Err(Usage(format!("`{}` is an input; write to another file", out.display())));
+    }
+    Ok(())
+}

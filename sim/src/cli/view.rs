@@ -1,0 +1,168 @@
+//! `view`: writes a run as a page, or in the format of another viewer.
+
+use super::source::{ChosenRun, SourceArgs, protect};
+use super::{OK, Usage, one_line, show, write};
+use crate::campaign::format_count;
+use crate::scenario::Suite;
+use clap::ValueEnum;
+use std::io::BufRead;
+use std::path::PathBuf;
+use timeline::page::RunPage;
+use timeline::{Timeline, export, lines};
+
+#[derive(clap::Args)]
+pub struct ViewArgs {
+    /// Show this scenario, plan or failure directory. Or merge these files of events, from `node
+    /// start --events`, `replay --trace=json` or another system.
+    #[arg(required = true)]
+    what: Vec<String>,
+    #[command(flatten)]
+    source: SourceArgs,
+    /// Show a second run below the first: a plan, a failure directory or a file of events. Without
+    /// a value: the same run without its planted bug.
+    #[arg(long, value_name = "RUN")]
+    against: Option<Option<String>>,
+    /// Write a page, or a file for another tool.
+    #[arg(long, value_enum, default_value = "html")]
+    format: ViewFormat,
+    /// Write to this file [default: run.html, run.jsonl, run.pftrace or run.log].
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+enum ViewFormat {
+    Html,
+    Json,
+    Perfetto,
+    Shiviz,
+}
+
+/// Events from files, or a run that has yet to be executed.
+enum ViewInput<'a> {
+    Events(Box<Timeline>),
+    Run(Box<ChosenRun<'a>>),
+}
+
+impl ViewInput<'_> {
+    /// Returns the exit code if the run hangs.
+    fn into_timeline(self) -> Result<Timeline, u8> {
+        match self {
+            ViewInput::Events(timeline) => Ok(*timeline),
+            ViewInput::Run(run) => Ok(run.record().ok_or_else(|| run.report_hang())?.timeline()),
+        }
+    }
+}
+
+pub fn view(suites: &[Suite], args: &ViewArgs) -> Result<u8, Usage> {
+    let out = output(args)?;
+    let first = input(suites, &args.what, &args.source)?;
+    let seed = if let ViewInput::Run(run) = &first { Some(run.plan.seed) } else { None };
+    let second = second_input(suites, args, seed)?;
+    let commands = if let ViewInput::Run(run) = &first { Some(run.commands.clone()) } else { None };
+    let (run, against) =
+        match (first.into_timeline(), second.map(ViewInput::into_timeline).transpose()) {
+            (Ok(run), Ok(against)) => (run, against),
+            (Err(code), _) | (_, Err(code)) => return Ok(code),
+        };
+    let commands = commands.map_or(Vec::new(), |commands| commands.for_page(&run));
+    let page = RunPage { against: against.as_ref(), commands, ..RunPage::of(&run) };
+    let bytes = match args.format {
+        ViewFormat::Html => page.to_html().into(),
+        ViewFormat::Json => lines::write(&run).into(),
+        ViewFormat::Perfetto => export::perfetto(&run),
+        ViewFormat::Shiviz => export::shiviz(&run).into(),
+    };
+    write(&out, &bytes)?;
+    let verdict = match &run.violation {
+        Some(violation) => format!("VIOLATED {}", violation.check),
+        None => if run.is_checked { "ok" } else { "not checked" }.into(),
+    };
+    show(format_args!("{}: {verdict}\n", run.title));
+    against.iter().for_each(|other| show(format_args!("against {}\n", other.title)));
+    match against.map(|other| run.first_difference(&other)) {
+        Some(Some(at)) => show(format_args!("The runs first differ at e{}.\n", run.number(at))),
+        Some(None) => show("Both runs have the same events.\n"),
+        None => {}
+    }
+    let (events, size) = (format_count(run.events.len(), "event"), bytes.len().div_ceil(1_000));
+    let last = if run.skipped > 0 { "the last " } else { "" };
+    show(format_args!("Wrote {}: {last}{events}, {size} kB\n", out.display()));
+    Ok(OK)
+}
+
+fn output(args: &ViewArgs) -> Result<PathBuf, Usage> {
+    let default = match args.format {
+        ViewFormat::Html => "run.html",
+        ViewFormat::Json => "run.jsonl",
+        ViewFormat::Perfetto => "run.pftrace",
+        ViewFormat::Shiviz => "run.log",
+    };
+    let out = args.out.clone().unwrap_or(default.into());
+    args.what.iter().chain(args.against.iter().flatten()).try_for_each(|it| protect(it, &out))?;
+    Ok(out)
+}
+
+fn second_input<'a>(
+    suites: &'a [Suite],
+    args: &ViewArgs,
+    seed: Option<u64>,
+) -> Result<Option<ViewInput<'a>>, Usage> {
+    match &args.against {
+        None => Ok(None),
+        Some(_) if args.format != ViewFormat::Html => {
+            Err(Usage("only a page can show two runs; leave out --against or --format".into()))
+        }
+        Some(Some(other)) => {
+            input(suites, std::slice::from_ref(other), &args.source.for_other_run(other, seed))
+                .map(Some)
+        }
+        Some(None) => match input(suites, &args.what, &args.source)? {
+            ViewInput::Run(mut run) if run.plan.bug.is_some() => {
+                run.plan.bug = None;
+                Ok(Some(ViewInput::Run(run)))
+            }
+            _ => {
+                Err(Usage("the run has no planted bug; name the second run: --against RUN".into()))
+            }
+        },
+    }
+}
+
+fn input<'a>(
+    suites: &'a [Suite],
+    what: &[String],
+    source: &SourceArgs,
+) -> Result<ViewInput<'a>, Usage> {
+    if let [what] = what
+        && !has_events(what)
+    {
+        return Ok(ViewInput::Run(Box::new(source.choose(suites, what)?)));
+    }
+    if source.seed.is_some() || source.bug.is_some() || !source.disabled_checks.is_empty() {
+        return Err(Usage(
+            "files of events are not executed; leave out --seed, --bug and --disable".into(),
+        ));
+    }
+    let read = |name: &String| match std::fs::read(name) {
+        // A killed node can leave half a character.
+        Ok(bytes) => Ok((name.clone(), String::from_utf8_lossy(&bytes).into_owned())),
+        Err(error) => Err(Usage(format!("cannot read the events in `{name}`: {error}"))),
+    };
+    let files = what.iter().map(read).collect::<Result<Vec<_>, _>>()?;
+    let (timeline, warnings) = lines::read(&files).map_err(|error| Usage(error.to_string()))?;
+    warnings.iter().for_each(|warning| eprintln!("warning: {}", one_line(warning)));
+    Ok(ViewInput::Events(Box::new(timeline)))
+}
+
+/// Whether `what` is a file of events. Its first line is a whole object, and not a plan.
+fn has_events(what: &str) -> bool {
+    // A pipe can only be read once.
+    if std::fs::metadata(what).is_ok_and(|it| !it.is_file() && !it.is_dir()) {
+        return true;
+    }
+    let file = std::fs::File::open(what).ok().map(std::io::BufReader::new);
+    let line = file.and_then(|file| file.lines().next()?.ok()).unwrap_or_default();
+    let first = serde_json::from_str::<serde_json::Value>(&line);
+    what.ends_with(".jsonl") || first.is_ok_and(|first| first.get("suite").is_none())
+}

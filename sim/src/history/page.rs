@@ -1,0 +1,76 @@
+//! A history as a timeline, for the page of `check-history`.
+
+use super::text::request_and_reply;
+use crate::lin::Verdict;
+use crate::oracle::all_checks;
+use history::{History, OpId};
+use timeline::{EventKind, FailedCheck, NodeLane, Timeline, TimelineEvent};
+
+/// The operations and faults of a history, with its verdict. A history can have thousands of
+/// process ids, so a process takes over the lane of one that has ended.
+pub fn to_timeline(title: &str, history: &History, verdict: &Verdict) -> Timeline {
+    let operations = &history.operations;
+    let faults = history.annotations.iter().enumerate();
+    let mut order = Vec::from_iter(faults.map(|(nth, it)| (it.at, EventKind::Fault, nth)));
+    let mut last_of = std::collections::BTreeMap::new();
+    for (nth, operation) in operations.iter().enumerate() {
+        order.push((operation.invoked, EventKind::Invoke, nth));
+        order.extend(operation.returned().map(|at| (at, EventKind::Return, nth)));
+        last_of.insert(&operation.process, operation.returned().unwrap_or(operation.invoked));
+    }
+    order.sort();
+    let shares_lanes = last_of.len() > 20;
+    let mut timeline = Timeline { is_checked: verdict.is_ok(), ..Timeline::new(title) };
+    let (mut owners, mut spans) = (Vec::new(), vec![[0; 2]; operations.len()]);
+    for (position, (at, kind, nth)) in order.into_iter().enumerate() {
+        let time = timeline.events.last().map_or(0, |event| event.time).max(at.nanos);
+        let event = if kind == EventKind::Fault {
+            let fault = &history.annotations[nth];
+            TimelineEvent::new(0, kind, format!("{} {}", fault.what, fault.detail))
+        } else {
+            let (process, ends) = (&operations[nth].process, kind == EventKind::Return);
+            let own = owners.iter().position(|owner| *owner == process);
+            let free = || owners.iter().position(|owner| shares_lanes && last_of[owner] < at);
+            let slot = own.or_else(free).unwrap_or(owners.len());
+            if slot == owners.len() {
+                let name = if shares_lanes {
+                    format!("lane {}", slot + 1)
+                } else {
+                    format!("client {process}")
+                };
+                timeline.lanes.push(NodeLane {
+                    name: name.into(),
+                    client: true,
+                    ..NodeLane::default()
+                });
+                owners.push(process);
+            }
+            (owners[slot], spans[nth][usize::from(ends)]) = (process, position);
+            let (verb, what) =
+                (if ends { "returns" } else { "invokes" }, request_and_reply(&operations[nth]));
+            let who = if shares_lanes { format!("  (as client {process})") } else { String::new() };
+            let cause = ends.then_some(spans[nth][0]);
+            TimelineEvent {
+                cause,
+                ..TimelineEvent::new(slot + 1, kind, format!("{verb}: {what}{who}"))
+            }
+        };
+        timeline.events.push(TimelineEvent { time, ..event });
+    }
+    if let Verdict::Violated(window) = verdict {
+        let check = all_checks()
+            .into_iter()
+            .find(|it| it.id == "linearizability")
+            .expect("the check exists");
+        timeline.violation = Some(FailedCheck {
+            check: check.id.into(),
+            detail: verdict.to_string(),
+            property: check.property.into(),
+            source: check.source.into(),
+            lesson: check.lesson.into(),
+            event: spans[window.breaking_op.0][1],
+            conflict: window.conflict.iter().map(|OpId(nth)| spans[*nth][0]).collect(),
+        });
+    }
+    timeline
+}

@@ -1,0 +1,104 @@
+//! A timeline as one HTML file that needs no other file and no network.
+//!
+//! The page consists of the files next to this one, and of its data as Base64. Its content security
+//! policy admits only this script and this style, and forbids markup from text. So a key can
+//! contain markup, but the browser only displays its text.
+//!
+//! * `run.js` decodes the data, and answers questions about state and causality;
+//! * `pens.js` draws on a canvas or into an SVG file; `diagram.js` draws the lanes;
+//! * `panels.js` fills the parts that are text; `main.js` handles keys, mouse and links.
+
+mod columns;
+
+use crate::{Explanation, Timeline, story};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use columns::Columns;
+use serde_json::json;
+use sha2::{Digest, Sha256};
+
+const STYLE: &str = include_str!("style.css");
+const SCRIPT: &str = concat!(
+    "\"use strict\";\n",
+    include_str!("run.js"),
+    include_str!("pens.js"),
+    include_str!("diagram.js"),
+    include_str!("panels.js"),
+    include_str!("main.js"),
+);
+
+/// The content of a page.
+#[derive(Clone, Debug)]
+pub struct RunPage<'a> {
+    /// The run.
+    pub run: &'a Timeline,
+    /// A second run, which the page aligns with the first.
+    pub against: Option<&'a Timeline>,
+    /// What forks of the run have shown.
+    pub explanation: Option<&'a Explanation>,
+    /// Shell commands for the reader, each after its purpose.
+    pub commands: Vec<(&'static str, String)>,
+}
+
+impl<'a> RunPage<'a> {
+    /// The page of a run alone.
+    pub fn of(run: &'a Timeline) -> RunPage<'a> {
+        RunPage { run, against: None, explanation: None, commands: Vec::new() }
+    }
+
+    /// The file. Equal content gives equal bytes.
+    pub fn to_html(&self) -> String {
+        let verdict = self.run.violation.as_ref().map(|it| format!("{} violated: ", it.check));
+        let title = verdict.unwrap_or_default() + &self.run.title;
+        format!(
+            include_str!("page.html"),
+            title = title.replace('&', "&amp;").replace('<', "&lt;"),
+            policy = policy(),
+            style = unindented(STYLE),
+            script = unindented(SCRIPT),
+            data = BASE64.encode(miniz_oxide::deflate::compress_to_vec_zlib(&self.data(), 6)),
+        )
+    }
+
+    /// A line of JSON, followed by the columns of each run.
+    fn data(&self) -> Vec<u8> {
+        let (mut runs, mut bytes) = (Vec::new(), Vec::new());
+        for run in std::iter::once(self.run).chain(self.against) {
+            let columns = Columns::of(run);
+            runs.push(json!({
+                "title": run.title,
+                "lanes": run.lanes,
+                "count": run.events.len(),
+                "skipped": run.skipped,
+                "checked": run.is_checked,
+                "violation": run.violation,
+                "story": story(run),
+                "shapes": columns.shapes(),
+            }));
+            columns.append_to(&mut bytes);
+        }
+        let head = json!({
+            "runs": runs,
+            "difference": self.against.and_then(|other| self.run.first_difference(other)),
+            "explanation": self.explanation,
+            "noReturn": self.explanation.and_then(Explanation::largest_jump).map(|it| it.after.event),
+            "commands": self.commands,
+        });
+        [format!("{head}\n").into_bytes(), bytes].concat()
+    }
+}
+
+/// Also removes carriage returns, which a browser drops before it checks the hash.
+fn unindented(code: &str) -> String {
+    code.lines().flat_map(|line| [line.trim_start(), "\n"]).collect()
+}
+
+/// The content security policy of every page.
+pub fn policy() -> String {
+    let [script, style] =
+        [SCRIPT, STYLE].map(|code| BASE64.encode(Sha256::digest(unindented(code))));
+    format!(
+        "default-src 'none'; script-src 'sha256-{script}'; style-src 'sha256-{style}'; \
+         img-src data:; base-uri 'none'; form-action 'none'; require-trusted-types-for 'script'"
+    )
+}

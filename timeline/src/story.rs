@@ -1,0 +1,171 @@
+//! Selects the few events that explain a failure.
+//!
+//! The selection is a heuristic. It takes the direct causes of the violation, the events that
+//! concern the entries, terms and keys that the check names, and the last faults and elections.
+//! A violation often involves two nodes that know nothing of each other, such as two leaders. So
+//! some of these events lie outside the causal past of the last one.
+
+use crate::DeliveryOutcome::{Cut, Duplicated, Late, Lost};
+use crate::{Causality, EventKind, FailedCheck, StateChange, Timeline, TimelineEvent};
+use std::collections::BTreeSet;
+
+const FEWEST: usize = 5;
+const MOST: usize = 12;
+
+/// Returns at most twelve events, in order, and at least five if the run has that many before its
+/// violation. For a run without a violation: its first faults and elections.
+pub fn story(timeline: &Timeline) -> Vec<usize> {
+    let events = &timeline.events;
+    let Some(violation) = &timeline.violation else {
+        // The faults of the first millisecond are settings, such as the rates of clocks.
+        let is_fault = |at: usize| events[at].time >= 1_000_000 && timeline.begins_fault(at);
+        let notable = (0..events.len()).filter(|at| is_election(&events[*at]) || is_fault(*at));
+        return notable.take(MOST).collect();
+    };
+    let threads = threads(timeline, violation);
+    let mut chosen = BTreeSet::from([violation.event]);
+    // The threads take turns, so that a long one does not crowd out the others.
+    for event in (0..MOST).flat_map(|turn| threads.iter().filter_map(move |it| it.get(turn))) {
+        if chosen.len() < MOST {
+            chosen.insert(*event);
+        }
+    }
+    let earlier = || (0..violation.event).rev();
+    for event in earlier().filter(|at| events[*at].kind == EventKind::Step).chain(earlier()) {
+        if chosen.len() >= FEWEST {
+            break;
+        }
+        chosen.insert(event);
+    }
+    chosen.into_iter().collect()
+}
+
+/// Lists of candidates. In each list, the most telling event comes first.
+fn threads(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
+    use EventKind::*;
+    let (events, end) = (&timeline.events, violation.event);
+    let (last, causality) = (&events[end], Causality::of(timeline));
+    let latest = |count, is: &dyn Fn(usize, &TimelineEvent) -> bool| -> Vec<usize> {
+        (0..end).rev().filter(|at| is(*at, &events[*at])).take(count).collect()
+    };
+    let is_named = |lane: usize| {
+        lane != 0 && (lane == last.lane || mentions(&violation.detail, &timeline.lanes[lane].name))
+    };
+    // If applying an entry fails a check, the origin of the entry says more than its replication.
+    let entry = last.sets("applied").map(|index| format!("appends {index}@"));
+    let group_of = |at: usize| &timeline.lanes[events[at].lane].group;
+    let origin = entry.and_then(|entry| {
+        (0..end).find(|at| events[*at].text.starts_with(&entry) && group_of(*at) == group_of(end))
+    });
+    let causes = causality
+        .chain(origin.unwrap_or(end))
+        .take_while(|at| events[*at].lane != 0 && (events[*at].kind != Timer || *at == end));
+    let causes: Vec<usize> = causes.take(6).collect();
+    let server = causes.iter().find(|at| !timeline.lanes[events[**at].lane].client);
+    let in_group =
+        |lane: usize| server.is_none_or(|at| timeline.lanes[lane].group == *group_of(*at));
+    let is_telling =
+        |at: &usize| *at != end && matches!(events[*at].kind, Receive | Step | Invoke | Recover);
+    let decision = |cause: &usize| {
+        causality.step(*cause).filter(|at| *at < end && events[*at].kind == Step).last()
+    };
+    let contradicts =
+        |it: &TimelineEvent| it.cause.is_some_and(|it| violation.conflict.contains(&it));
+    let mut threads = vec![
+        causes.iter().copied().filter(is_telling).take(3).collect(),
+        latest(4, &|_, it| it.kind == Return && contradicts(it)),
+        causes.iter().filter_map(decision).collect(),
+        latest(1, &|_, it| it.kind == Step && it.lane == last.lane),
+    ];
+    for subject in subjects(&violation.detail).iter().take(3) {
+        let is_local = subject.starts_with(['#', 'T']);
+        threads.push(about(timeline, end, subject, |lane| !is_local || in_group(lane)));
+        let is_lost = |it: &TimelineEvent| matches!(it.outcome, Some(Lost | Cut));
+        threads.push(latest(2, &|_, it| !is_local && is_lost(it) && mentions(&it.text, subject)));
+    }
+    let is_odd = |send: usize| matches!(events[send].outcome, Some(Duplicated | Late));
+    threads.extend([
+        latest(1, &|_, it| it.kind == Fault && is_named(it.lane)),
+        latest(2, &|_, it| is_election(it) && in_group(it.lane)),
+        latest(1, &|_, it| it.kind == Fault && it.lane == last.lane),
+        latest(2, &|at, _| timeline.begins_fault(at)),
+        latest(2, &|_, it| {
+            it.kind == Receive && it.lane == last.lane && it.cause.is_some_and(is_odd)
+        }),
+        latest(2, &|_, it| it.kind == Return),
+    ]);
+    threads
+}
+
+fn is_election(event: &TimelineEvent) -> bool {
+    event.kind != EventKind::Note && event.sets("role") == Some("leader")
+}
+
+/// The last events before `end` that concern a subject. Servers of Raft repeat each other's steps,
+/// so only the first counts, and an append by the server at which the check failed.
+fn about(
+    timeline: &Timeline,
+    end: usize,
+    subject: &str,
+    includes: impl Fn(usize) -> bool,
+) -> Vec<usize> {
+    let index = |text: &str| text.strip_prefix('#')?.parse::<u64>().ok();
+    let mut seen = BTreeSet::new();
+    let mut found = Vec::new();
+    for (at, event) in timeline.events[..end].iter().enumerate() {
+        let commit = event.sets("commit").and_then(index);
+        let appends = matches!(event.changes.first(), Some(StateChange::Append { .. }));
+        let topic = match event.kind {
+            _ if !includes(event.lane)
+                || subject.starts_with('T') && (appends || event.sets("vote") == Some("none")) =>
+            {
+                continue;
+            }
+            EventKind::Step if index(subject).is_some() && commit >= index(subject) => "commit",
+            EventKind::Step | EventKind::Return
+                if (index(subject).is_none() || !event.changes.is_empty())
+                    && mentions(&event.text, subject) =>
+            {
+                &event.text
+            }
+            _ => continue,
+        };
+        let is_own = event.lane == timeline.events[end].lane && appends;
+        let is_of_ring = event.sets(&format!("key {subject}")).is_some();
+        if seen.insert((topic, is_own)) || is_of_ring {
+            found.push(at);
+        }
+    }
+    found.into_iter().rev().take(if subject.starts_with('T') { 2 } else { 6 }).collect()
+}
+
+/// The entries (`#54`), terms (`T3`), keys, shards and configurations that a text names.
+fn subjects(detail: &str) -> Vec<String> {
+    let words: Vec<&str> = detail.lines().next().unwrap_or_default().split(' ').collect();
+    let is_number = |text: &str| text.parse::<u64>().is_ok();
+    // A configuration also concerns all other shards.
+    let noun = if words.contains(&"shard") { "shard" } else { "configuration" };
+    let mut subjects = Vec::new();
+    for (before, word) in std::iter::once(&"").chain(&words).zip(&words) {
+        let bare = word.trim_matches([',', ';', ':', '`']);
+        let subject = if *before == noun && is_number(bare) {
+            format!("{before} {bare}")
+        } else if word.starts_with(['`', '"'])
+            || bare.strip_prefix(['#', 'T']).is_some_and(is_number)
+        {
+            bare.to_string()
+        } else {
+            continue;
+        };
+        if !subjects.contains(&subject) && !matches!(&*subject, "" | "#0" | "T0") {
+            subjects.push(subject);
+        }
+    }
+    subjects
+}
+
+/// Whether a text contains a word, and not only a longer word that begins with it.
+fn mentions(text: &str, word: &str) -> bool {
+    text.match_indices(word)
+        .any(|(at, _)| !text[at + word.len()..].starts_with(char::is_alphanumeric))
+}
