@@ -37,6 +37,9 @@ pub fn failure_report(
         }
         Finding::Diverged(divergence) => text.push_str(&divergence_text(divergence)),
     }
+    if found.is_not_written() {
+        return text;
+    }
     if let Some(report) = report {
         if !report.sampled.is_empty() {
             let _ = writeln!(text, "  Sampled from the seed:");
@@ -75,7 +78,9 @@ fn events_text(timeline: &Timeline, screen: Screen) -> String {
 pub fn heading(job: &Job, found: &Finding) -> String {
     let (word, run) = (found.label(), format!("{} {}, seed {}", job.suite, job.scenario, job.seed));
     match found {
-        Finding::Violation(violation) => format!("{word}  {}  in {run}", violation.check),
+        Finding::Violation(violation) if !found.is_not_written() => {
+            format!("{word}  {}  in {run}", violation.check)
+        }
         _ => format!("{word}  {run}"),
     }
 }

@@ -32,9 +32,15 @@ impl Finding {
         matches!(self, Finding::Violation(_) | Finding::Diverged(_))
     }
 
+    /// Whether the run reached code that a student has not written yet.
+    pub fn is_not_written(&self) -> bool {
+        matches!(self, Finding::Violation(violation) if violation.check == "not-written")
+    }
+
     /// The label in reports.
     pub fn label(&self) -> &'static str {
         match self {
+            _ if self.is_not_written() => "NOT WRITTEN YET",
             Finding::Violation(_) => "VIOLATED",
             Finding::Hung { .. } => "HUNG",
             Finding::Died { .. } => "DIED",

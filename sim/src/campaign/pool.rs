@@ -130,9 +130,11 @@ impl Pool<'_> {
         self.options.max_failures.max(1)
     }
 
-    /// Whether enough findings have been reported.
+    /// Whether enough findings have been reported. Unwritten code fails in the same way for each
+    /// seed, so one such finding is enough.
     fn is_over(&self) -> bool {
-        self.results.failures.len() >= self.max_failures()
+        let failures = &self.results.failures;
+        failures.len() >= self.max_failures() || failures.iter().any(|it| it.1.is_not_written())
     }
 
     fn is_idle(&self) -> bool {
@@ -173,7 +175,7 @@ impl Pool<'_> {
                 self.report_findings();
             }
             if self.is_over() {
-                return Ok(Some(CutShort::Failures(self.max_failures())));
+                return Ok(Some(CutShort::Failures(self.results.failures.len())));
             }
             (0..self.workers.len()).for_each(|slot| self.send_tasks(slot));
             if self.is_idle() {

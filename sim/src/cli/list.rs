@@ -2,8 +2,8 @@
 
 use super::{OK, Usage, show};
 use crate::campaign::format_count;
-use crate::oracle::{MARKS, Needs, all_checks};
-use crate::scenario::{Origin, Suite};
+use crate::oracle::{MARKS, Needs};
+use crate::scenario::{Origin, Suite, checks_of};
 use clap::ValueEnum;
 use serde_json::{Value, json};
 
@@ -34,7 +34,7 @@ pub fn list(suites: &[Suite], args: &ListArgs) -> Result<u8, Usage> {
         what if args.json => show(format_args!("{}\n", to_json(suites, what))),
         What::Scenarios => suites.iter().for_each(scenarios),
         What::Bugs => suites.iter().for_each(bugs),
-        What::Checks => checks(),
+        What::Checks => checks(suites),
         What::Marks => MARKS.iter().for_each(|mark| show(format_args!("{mark}\n"))),
     }
     Ok(OK)
@@ -60,7 +60,7 @@ fn to_json(suites: &[Suite], what: What) -> Value {
                 }));
             }
         }
-        What::Checks => rows.extend(all_checks().into_iter().map(|check| {
+        What::Checks => rows.extend(checks_of(suites).into_iter().map(|check| {
             json!({ "name": check.id, "property": check.property, "source": check.source,
                 "lesson": check.lesson })
         })),
@@ -101,8 +101,8 @@ fn bugs(suite: &Suite) {
     }
 }
 
-fn checks() {
-    for card in all_checks() {
+fn checks(suites: &[Suite]) {
+    for card in checks_of(suites) {
         let needs = match card.needs {
             Needs::Nothing => "",
             Needs::Events => " (needs events)",

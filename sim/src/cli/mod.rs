@@ -167,7 +167,7 @@ fn write(path: &Path, content: impl AsRef<[u8]>) -> Result<(), Usage> {
 }
 
 /// The shell command that starts this program, for the commands that it prints.
-fn program() -> String {
+pub fn program() -> String {
     // Cargo runs the program from the target directory, where a shell would not find it.
     match std::env::var_os("CARGO") {
         Some(_) => {

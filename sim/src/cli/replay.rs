@@ -172,7 +172,11 @@ pub fn print_plan(suites: &[Suite], args: &PlanArgs) -> Result<u8, Usage> {
 }
 
 fn summary(suite: &Suite, report: &RunReport) -> String {
-    let committed = suite.system.as_ring().map_or("entries committed", |_| "writes acknowledged");
+    let committed = match (suite.system.as_ring(), suite.system.as_black_box()) {
+        (Some(_), _) => format!("{} writes acknowledged, ", report.commits),
+        (_, Some(_)) => String::new(),
+        _ => format!("{} entries committed, ", report.commits),
+    };
     let bug = report.bug.as_ref().map_or(String::new(), |bug| format!(", bug {bug}"));
     let skipped = if report.skipped { "; did not reach the situation under test" } else { "" };
     let verdict = if report.violation().is_some() { "VIOLATED" } else { "ok" };
@@ -180,14 +184,13 @@ fn summary(suite: &Suite, report: &RunReport) -> String {
         report.unreached.iter().map(|what| format!("  not reached: {what}\n")).collect();
     format!(
         "{} {}, seed {}{bug}: {verdict}{skipped}\n  {} events, {} messages, {:.3} simulated s, \
-         {} {committed}, digest {:016x}\n{unmet}",
+         {committed}digest {:016x}\n{unmet}",
         report.suite,
         report.scenario,
         report.seed,
         report.events,
         report.messages,
         report.virtual_nanos as f64 / 1e9,
-        report.commits,
         report.digest
     )
 }

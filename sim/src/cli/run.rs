@@ -9,7 +9,7 @@ use crate::campaign::{
     failure_report, format_count, heading, run_with_timeout,
 };
 use crate::runner::{Record, RunReport};
-use crate::scenario::{Origin, Scenario, Suite};
+use crate::scenario::{Origin, Scenario, Suite, older_parts};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -20,7 +20,7 @@ const FULL_REPORTS: usize = 3;
 
 #[derive(clap::Args)]
 pub struct RunArgs {
-    /// Run these suites and scenarios [default: all].
+    /// Run these suites, scenarios and parts of the course [default: all].
     targets: Vec<String>,
     /// Run these seeds: N for 0 to N-1, or A..B for A to B-1.
     #[arg(long, default_value = "25")]
@@ -117,7 +117,7 @@ pub(super) fn run_campaign(
     if let Some(name) = &common.bug {
         suggest::require_bug(suites, &suites_of(suites, chosen), name)?;
     }
-    common.disabled_checks.iter().try_for_each(|name| suggest::require_check(name))?;
+    common.disabled_checks.iter().try_for_each(|name| suggest::require_check(suites, name))?;
     let jobs = CampaignRuns::of(
         chosen,
         seeds,
@@ -137,6 +137,10 @@ pub(super) fn run_campaign(
         .and_then(|()| campaign::run(in_time, jobs.count(), &options, print_finding))
         .map_err(|error| Usage(format!("cannot run the campaign: {error}")))?;
     print_reports(suites, &results.failures, options.hang_after);
+    // Unwritten code leaves nothing to debug.
+    if matches!(&*results.failures, [(_, found)] if found.is_not_written()) {
+        return Ok(results);
+    }
     let root = (!common.no_save).then_some(&*common.save_to);
     FailureStore { root, jobs: options.jobs, timeout: options.hang_after }
         .report(suites, &results.failures);
@@ -229,15 +233,25 @@ pub(super) fn choose_scenarios<'a>(
             .iter()
             .flat_map(|suite| suite.scenarios.iter().map(move |scenario| (suite.name, scenario)))
     };
-    let names =
-        || suites.iter().map(|suite| suite.name).chain(all().map(|(_, scenario)| scenario.name));
-    if let Some(target) = targets.iter().find(|target| !names().any(|name| name == target.as_str()))
-    {
-        return Err(suggest::unknown_scenario(suites, target, names()));
+    let older = older_parts();
+    let selects = |target: &str, suite: &str, scenario: &Scenario| {
+        let is_part = |(part, names): &(&str, Vec<&str>)| {
+            target.eq_ignore_ascii_case(part) && names.contains(&scenario.name)
+        };
+        // The number of a lab selects all its parts: `3` selects `3A` to `3D`.
+        let is_lab = target.parse::<u8>().is_ok() && suite.starts_with(target);
+        target.eq_ignore_ascii_case(suite)
+            || target == scenario.name
+            || is_lab
+            || older.iter().any(is_part)
+    };
+    let is_unknown = |target: &&String| !all().any(|(suite, it)| selects(target, suite, it));
+    if let Some(target) = targets.iter().find(is_unknown) {
+        let names = suites.iter().map(|suite| suite.name).chain(all().map(|(_, it)| it.name));
+        return Err(suggest::unknown_scenario(suites, target, names));
     }
     let is_target = |suite: &str, scenario: &Scenario| {
-        targets.is_empty()
-            || targets.iter().any(|target| target == suite || target == scenario.name)
+        targets.is_empty() || targets.iter().any(|target| selects(target, suite, scenario))
     };
     let chosen: Vec<_> = all()
         .filter(|(suite, scenario)| is_target(suite, scenario))

@@ -38,7 +38,7 @@ pub struct ChosenRun<'a> {
 impl SourceArgs {
     pub fn choose<'a>(&self, suites: &'a [Suite], what: &str) -> Result<ChosenRun<'a>, Usage> {
         let (suite, mut plan) = find(suites, what, self.seed, self.bug.as_deref())?;
-        self.disabled_checks.iter().try_for_each(|name| suggest::require_check(name))?;
+        self.disabled_checks.iter().try_for_each(|name| suggest::require_check(suites, name))?;
         plan.disabled_checks.extend(self.disabled_checks.clone());
         plan.check().map_err(|error| Usage(error.to_string()))?;
         let seed = plan_file(what).is_none().then_some(plan.seed);
@@ -126,28 +126,7 @@ fn read_plan<'a>(suites: &'a [Suite], file: &str) -> Result<(&'a Suite, Plan), U
     let suite = suites.iter().find(|suite| suite.name == plan.suite).ok_or_else(|| {
         suggest::unknown_name("suite", &plan.suite, suites.iter().map(|suite| suite.name))
     })?;
-    let ops = plan.service_ops();
-    let missing = match (suite.system.as_kv(), suite.system.as_controller()) {
-        _ if suite.system.as_ring().is_some() => {
-            let is_for_raft = plan.clients.iter().any(|client| !client.is_kv());
-            (is_for_raft || ops.iter().any(|op| !op.is_for_ring())).then_some("service on Raft")
-        }
-        _ if ops.iter().any(|op| op.is_only_for_ring()) => Some("ring"),
-        (None, _) if ops.iter().any(|op| !op.is_for_controller()) => Some("key/value service"),
-        (_, None) if ops.iter().any(|op| op.is_for_controller()) => Some("shard controller"),
-        _ => None,
-    };
-    if let Some(missing) = missing {
-        return Err(Usage(format!(
-            "`{file}`: the plan needs a {missing}, but `{}` has none",
-            suite.name
-        )));
-    }
-    if plan.groups > 1 && !suite.system.capabilities().groups {
-        let why =
-            format!("the plan has {} groups, but `{}` supports only one", plan.groups, suite.name);
-        return Err(Usage(format!("`{file}`: {why}")));
-    }
+    suite.check_fit(&plan).map_err(|why| Usage(format!("`{file}`: {why}")))?;
     Ok((suite, plan))
 }
 

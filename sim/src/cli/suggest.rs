@@ -75,11 +75,14 @@ pub fn require_bug(suites: &[Suite], chosen: &[&Suite], name: &str) -> Result<()
     )))
 }
 
-/// Returns an error if there is no check with this name.
-pub fn require_check(name: &str) -> Result<(), Usage> {
+/// Returns an error unless a plan can name this check to disable it.
+pub fn require_check(suites: &[Suite], name: &str) -> Result<(), Usage> {
     let cards = crate::oracle::all_checks();
     if cards.iter().any(|card| card.id == name) {
         return Ok(());
+    }
+    if crate::scenario::checks_of(suites).iter().any(|card| card.id == name) {
+        return Err(Usage(format!("cannot disable `{name}`: its suite always makes this check")));
     }
     Err(unknown_name("check", name, cards.iter().map(|card| card.id)))
 }

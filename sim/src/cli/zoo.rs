@@ -3,7 +3,7 @@
 use super::{INCONCLUSIVE, OK, Usage, show, suggest, write};
 use crate::campaign::Options;
 use crate::explain::{ExplainOptions, MIN_FORKS};
-use crate::scenario::Suite;
+use crate::scenario::{Origin, Suite};
 use crate::system::BugInfo;
 use crate::zoo::{
     Cache, JumpDistance, Method, Row, RunLimits, build_id, jump_distance, measure, page, table,
@@ -88,13 +88,19 @@ fn command(args: &ZooArgs) -> String {
 /// The chosen bugs with their suites. If two systems have a bug of the same name, the name selects
 /// both.
 fn choose<'a>(suites: &'a [Suite], names: &[String]) -> Result<Vec<(&'a Suite, BugInfo)>, Usage> {
-    let is_suite = |name: &str| suites.iter().any(|suite| suite.name == name);
-    let every: Vec<&Suite> = suites.iter().collect();
+    // The parts of the course have no targeted scenarios. `course bugs` measures their bugs.
+    let is_measured = |suite: &&Suite| {
+        let left_out = suite.unsupported.iter().map(|(scenario, _)| scenario);
+        suite.scenarios.iter().chain(left_out).any(|scenario| scenario.origin == Origin::Targeted)
+    };
+    let every: Vec<&Suite> = suites.iter().filter(is_measured).collect();
+    let is_suite = |name: &str| every.iter().any(|suite| suite.name == name);
     for name in names.iter().filter(|name| !is_suite(name)) {
         suggest::require_bug(suites, &every, name)?;
     }
-    let all = suites
+    let all = every
         .iter()
+        .copied()
         .flat_map(|suite| suite.system.bugs().into_iter().map(move |bug| (suite, bug)));
     let is_chosen = |(suite, bug): &(&Suite, BugInfo)| {
         names.is_empty() || names.iter().any(|name| name == bug.name || name == suite.name)

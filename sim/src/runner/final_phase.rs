@@ -36,6 +36,9 @@ impl PlanRunner {
         if let Some(ring) = self.shared.system.as_ring() {
             return self.final_phase_of_ring(ring).await;
         }
+        if let Some(run) = self.shared.black_box_run(&self.lab) {
+            return self.final_phase_of_black_box(run).await;
+        }
         if let Some(core) = &phase.core {
             let core = self.resolve_and_log(core).minus(self.outdated_servers());
             self.lab.note(None, &format!("PHASE recover: only {core} is healed"));

@@ -48,6 +48,9 @@ impl KvClient {
         if let Some(ring) = self.shared.system.as_ring() {
             return RingWorker::new(self, &*ring).run().await;
         }
+        if let Some(run) = self.shared.black_box_run(&self.lab) {
+            return super::black_box::run_client(run, self).await;
+        }
         let plan = self.shared.plan.clone();
         let client = &plan.clients[self.number as usize - 1];
         let setup = ClerkSetup {
@@ -358,7 +361,7 @@ impl LastSeen {
                 let servers = servers.iter().copied().map(NodeId).collect();
                 return ResolvedOp::Controller(ControllerRequest::SetServers(*group, servers));
             }
-            KvOp::UseQuorums(_) | KvOp::SetVirtualNodes { .. } => {
+            KvOp::UseQuorums(_) | KvOp::SetVirtualNodes { .. } | KvOp::Custom(_) => {
                 unreachable!("the plan fits the system under test")
             }
             KvOp::Watch { prefix, store_of, from_now } => {

@@ -8,6 +8,7 @@
 
 mod actions;
 mod administrator;
+mod black_box;
 mod client;
 mod complete_digest;
 mod digest_service;
@@ -42,6 +43,9 @@ use monitor::Monitor;
 use plan_runner::{Notes, PlanRunner};
 use shared::Shared;
 use std::sync::Arc;
+
+/// A panic whose message begins with this text marks code that a student has not written yet.
+pub const NOT_WRITTEN: &str = "not written yet: ";
 
 /// What a run keeps besides its verdict.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -162,7 +166,10 @@ fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
         Ok(from_runner) => {
             notes = from_runner;
             (monitor.violation.take())
-                .or_else(|| monitor.oracles.at_end(stamp, counters.messages_sent))
+                .or_else(|| {
+                    let is_raft = !monitor.is_black_box;
+                    is_raft.then(|| monitor.oracles.at_end(stamp, counters.messages_sent))?
+                })
                 .or_else(|| {
                     linearizability = check_history(plan, &monitor);
                     history_violation(plan, monitor.history(), linearizability.as_ref()?, stamp)
@@ -170,6 +177,9 @@ fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
                 .or_else(|| monitor.early_failure.take())
         }
         Err(Ending::Observer) => monitor.violation.take(),
+        Err(Ending::Panic { message, .. }) if message.starts_with(NOT_WRITTEN) => {
+            Some(runner_violation("not-written", message, stamp))
+        }
         Err(Ending::Panic { node, message }) => {
             let node = if node.0 == 0 { "the runner".into() } else { node.to_string() };
             Some(runner_violation("panic", format!("{node} panicked: {message}"), stamp))
@@ -210,6 +220,7 @@ fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
     };
     match monitor.ring.take() {
         Some(ring) => with_ring_results(report, ring),
+        None if monitor.is_black_box => RunReport { not_checked: Vec::new(), ..report },
         None => report,
     }
 }

@@ -101,11 +101,17 @@ impl PlanRunner {
     }
 
     fn start_all(&mut self) {
+        // A black box begins its run before any node starts.
+        self.shared.black_box_run(&self.lab);
         for node in self.plan.all_servers() {
             let (lab, shared) = (self.lab.clone(), self.shared.clone());
-            let booter: BootFn = Arc::new(move |env| match shared.system.as_ring() {
-                Some(ring) => Box::pin(super::ring::boot(ring, env, lab.clone(), shared.clone())),
-                None => Box::pin(super::digest_service::boot(env, lab.clone(), shared.clone())),
+            let booter: BootFn = Arc::new(move |env| {
+                let (lab, shared) = (lab.clone(), shared.clone());
+                match (shared.system.as_ring(), shared.black_box_run(&lab)) {
+                    (Some(ring), _) => Box::pin(super::ring::boot(ring, env, lab, shared)),
+                    (_, Some(run)) => Box::pin(super::black_box::boot(run, env, lab, shared)),
+                    _ => Box::pin(super::digest_service::boot(env, lab, shared)),
+                }
             });
             self.lab.add_node(node, self.plan.disk.clone(), booter);
         }

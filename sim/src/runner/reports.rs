@@ -113,6 +113,10 @@ pub(super) enum ClientReport {
     },
     /// The service executed an operation that it should have rejected.
     LimitExceeded { detail: String },
+    /// A client of a black box begins an operation that is not part of the history.
+    Began { client: u32, operation: String },
+    /// This operation ends.
+    Ended { client: u32, result: String },
 }
 
 impl ClientReport {

@@ -2,6 +2,7 @@
 //! clients.
 
 use super::administrator::TargetVoters;
+use super::black_box::BlackBoxState;
 use super::monitor::Monitor;
 use super::ring::RingRun;
 use crate::plan::{KvOp, Plan};
@@ -52,6 +53,7 @@ pub(super) struct Shared {
     unreached: Mutex<Vec<String>>,
     pub target_voters: TargetVoters,
     pub ring: RingRun,
+    pub black_box: BlackBoxState,
     /// Signals the fork, if the run has one that redraws the plan.
     pub redraw: Option<Reseed>,
 }
@@ -82,6 +84,7 @@ impl Shared {
             unreached: Mutex::new(Vec::new()),
             target_voters: TargetVoters::default(),
             ring: RingRun::default(),
+            black_box: BlackBoxState::default(),
             plan,
         }
     }

@@ -9,7 +9,7 @@ use labrpc::sim::{DurationRange, NetConditions, SimDuration};
 use std::sync::Arc;
 
 /// The course's election timeout: the time within which a leader must be elected.
-pub(super) const ELECTION_TIMEOUT: SimDuration = SimDuration::secs(1);
+pub const ELECTION_TIMEOUT: SimDuration = SimDuration::secs(1);
 
 /// The longest pause before an operation of a client, unless a scenario sets another maximum.
 const CLIENT_PAUSE: SimDuration = SimDuration::millis(60);
@@ -151,7 +151,7 @@ impl PlanBuilder {
 }
 
 /// The course's unreliable network: short delays, and a loss of one in ten requests and replies.
-pub(super) fn unreliable_network() -> NetConditions {
+pub fn unreliable_network() -> NetConditions {
     NetConditions {
         delay: DurationRange::of(SimDuration::micros(200), SimDuration::millis(27)),
         drop: 100_000,

@@ -20,7 +20,7 @@ pub(super) const SETTLE: SimDuration = SimDuration::millis(50);
 const JUMP: SimDuration = SimDuration::secs(30);
 
 /// `s(3)` is the server that traces call S3. The name is short because scripts use it so often.
-pub(super) fn s(n: u32) -> Selector {
+pub fn s(n: u32) -> Selector {
     Selector::s(n)
 }
 
@@ -30,7 +30,7 @@ pub(super) fn servers<const N: usize>(numbers: [u32; N]) -> Selector {
 }
 
 /// A client that runs only the operations that [`Plan::invoke`] requests.
-pub(super) fn idle_client(talks_to: Selector) -> Client {
+pub fn idle_client(talks_to: Selector) -> Client {
     Client { talks_to, from: SimDuration::ZERO, ops: Vec::new() }
 }
 
@@ -50,7 +50,7 @@ pub(super) fn controlled_cluster(builder: &mut PlanBuilder, servers: u32) -> Pla
 /// Elections, crashes, and membership.
 impl Plan {
     /// The course's `checkOneLeader`: sleeps for half a second, and then waits for a leader.
-    pub(super) fn check_one_leader(&mut self) -> &mut Plan {
+    pub fn check_one_leader(&mut self) -> &mut Plan {
         self.sleep(SimDuration::millis(500)).wait_leader(Selector::All)
     }
 
@@ -65,7 +65,7 @@ impl Plan {
     }
 
     /// Crashes servers with a power failure, which may lose their unsynced writes.
-    pub(super) fn power_off(&mut self, who: Selector) -> &mut Plan {
+    pub fn power_off(&mut self, who: Selector) -> &mut Plan {
         self.act(Action::Crash { who, power: true })
     }
 
@@ -128,19 +128,19 @@ impl Plan {
 /// The network.
 impl Plan {
     /// Cuts all links between two sets of servers.
-    pub(super) fn split(&mut self, one: Selector, other: Selector) -> &mut Plan {
+    pub fn split(&mut self, one: Selector, other: Selector) -> &mut Plan {
         self.act(Action::Cut { from: one.clone(), to: other.clone() })
             .act(Action::Cut { from: other, to: one })
     }
 
     /// Restores all links between two sets of servers.
-    pub(super) fn restore(&mut self, one: Selector, other: Selector) -> &mut Plan {
+    pub fn restore(&mut self, one: Selector, other: Selector) -> &mut Plan {
         self.act(Action::Restore { from: one.clone(), to: other.clone() })
             .act(Action::Restore { from: other, to: one })
     }
 
     /// Adds a rule for messages of one class.
-    pub(super) fn rule(
+    pub fn rule(
         &mut self,
         name: &str,
         class: MessageClass,
@@ -162,7 +162,7 @@ impl Plan {
     }
 
     /// Duplicates the next message of a class. The copy arrives after this delay.
-    pub(super) fn duplicate_next(
+    pub fn duplicate_next(
         &mut self,
         class: MessageClass,
         from: Selector,
@@ -184,7 +184,7 @@ impl Plan {
     }
 
     /// Holds messages of a class from now on.
-    pub(super) fn hold(
+    pub fn hold(
         &mut self,
         name: &str,
         class: MessageClass,
@@ -195,7 +195,7 @@ impl Plan {
     }
 
     /// Holds all messages from one set of servers to another from now on.
-    pub(super) fn hold_all(&mut self, name: &str, from: Selector, to: Selector) -> &mut Plan {
+    pub fn hold_all(&mut self, name: &str, from: Selector, to: Selector) -> &mut Plan {
         self.act(Action::Rule {
             name: name.into(),
             from,
@@ -209,7 +209,7 @@ impl Plan {
     }
 
     /// Drops messages of a class from now on.
-    pub(super) fn lose(
+    pub fn lose(
         &mut self,
         name: &str,
         class: MessageClass,
@@ -220,12 +220,12 @@ impl Plan {
     }
 
     /// Removes a rule. This does not release the messages that the rule holds.
-    pub(super) fn remove_rule(&mut self, name: &str) -> &mut Plan {
+    pub fn remove_rule(&mut self, name: &str) -> &mut Plan {
         self.act(Action::RemoveRule(name.into()))
     }
 
     /// Removes a rule and delivers the messages that it holds.
-    pub(super) fn release(&mut self, name: &str) -> &mut Plan {
+    pub fn release(&mut self, name: &str) -> &mut Plan {
         self.remove_rule(name).act(Action::Release(name.into())).sleep(SETTLE)
     }
 }
@@ -245,18 +245,18 @@ impl Plan {
 
     /// Expects that the cluster commits the commands tagged `tag`, and that the servers `on` apply
     /// these commands.
-    pub(super) fn expect_committed(&mut self, tag: &str, on: Selector) -> &mut Plan {
+    pub fn expect_committed(&mut self, tag: &str, on: Selector) -> &mut Plan {
         self.then(Step::ExpectCommitted { tag: tag.into(), on, within: SimDuration::secs(5) })
     }
 
     /// Queues an operation at a client. The script does not wait for the result.
-    pub(super) fn invoke(&mut self, client: u32, op: KvOp) -> &mut Plan {
+    pub fn invoke(&mut self, client: u32, op: KvOp) -> &mut Plan {
         self.act(Action::Invoke { client, op })
     }
 
     /// Waits until a client has completed `count` operations from [`Plan::invoke`], in total since
     /// the start of the run.
-    pub(super) fn await_completed(&mut self, client: u32, count: u32) -> &mut Plan {
+    pub fn await_completed(&mut self, client: u32, count: u32) -> &mut Plan {
         let condition = Condition::Completed { client, count };
         self.then(Step::Await {
             condition,
@@ -271,7 +271,7 @@ impl Plan {
     }
 
     /// Waits until each client has completed the operations in its list [`Client::ops`].
-    pub(super) fn await_clients(&mut self) -> &mut Plan {
+    pub fn await_clients(&mut self) -> &mut Plan {
         self.then(Step::AwaitClients { within: SimDuration::secs(300) })
     }
 }

@@ -4,10 +4,11 @@ mod bounds;
 mod builder;
 pub mod comparison;
 mod digests;
-mod dsl;
+pub mod dsl;
 mod faults;
 pub mod kv;
 mod nemesis;
+mod older_parts;
 pub mod raft;
 mod replacements;
 pub mod ring;
@@ -15,9 +16,11 @@ pub mod shard;
 pub mod swarm;
 mod waivers;
 
-use crate::plan::Plan;
+pub use builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
+pub use older_parts::older_parts;
+
+use crate::plan::{KvOp, Plan};
 use crate::system::{MessageClass, SystemUnderTest};
-use builder::PlanBuilder;
 use std::sync::Arc;
 
 /// The origin of a scenario.
@@ -155,7 +158,8 @@ impl Scenario {
         Scenario { name, origin, about, requirements: &[], build }
     }
 
-    const fn course(
+    /// A scenario after a test of the course.
+    pub const fn course(
         name: &'static str,
         about: &'static str,
         build: fn(&mut PlanBuilder) -> Plan,
@@ -163,7 +167,8 @@ impl Scenario {
         Scenario::of(Origin::Course, name, about, build)
     }
 
-    const fn extended(
+    /// A scenario for what the tests of the course omit.
+    pub const fn extended(
         name: &'static str,
         about: &'static str,
         build: fn(&mut PlanBuilder) -> Plan,
@@ -199,11 +204,28 @@ impl Scenario {
         Scenario { requirements, ..self }
     }
 
+    /// Draws the plan of this scenario for another scenario, which can then change it.
+    pub fn draw(&self, builder: &mut PlanBuilder) -> Plan {
+        (self.build)(builder)
+    }
+
     /// The capabilities that a system lacks. If there are none, the system can run the scenario.
     fn lacks(&self, system: &dyn SystemUnderTest) -> Vec<&'static str> {
         let missing = self.requirements.iter().filter(|requirement| !requirement.is_met(system));
         missing.map(|requirement| requirement.about()).collect()
     }
+}
+
+/// All checks of these suites: the general ones, and those that black boxes make themselves.
+pub fn checks_of(suites: &[Suite]) -> Vec<&'static crate::oracle::CheckInfo> {
+    let mut checks = crate::oracle::all_checks();
+    let black_boxes = suites.iter().filter_map(|suite| suite.system.as_black_box());
+    for check in black_boxes.flat_map(|system| system.checks()) {
+        if checks.iter().all(|known| known.id != check.id) {
+            checks.push(check);
+        }
+    }
+    checks
 }
 
 /// A system under test and its scenarios.
@@ -221,7 +243,10 @@ pub struct Suite {
 
 impl Suite {
     /// Builds a suite. `all` may contain scenarios that the system cannot run.
-    fn of<'a>(system: Arc<dyn SystemUnderTest>, all: impl Iterator<Item = &'a Scenario>) -> Suite {
+    pub fn of<'a>(
+        system: Arc<dyn SystemUnderTest>,
+        all: impl Iterator<Item = &'a Scenario>,
+    ) -> Suite {
         let mut suite =
             Suite { name: system.name(), system, scenarios: Vec::new(), unsupported: Vec::new() };
         for scenario in all {
@@ -246,6 +271,43 @@ impl Suite {
         plan.bug = bug.map(String::from);
         waivers::waive(&mut plan);
         plan
+    }
+
+    /// Checks whether the system has the services and the groups that a plan needs.
+    ///
+    /// # Errors
+    /// What the system lacks.
+    pub fn check_fit(&self, plan: &Plan) -> Result<(), String> {
+        let (system, ops) = (&self.system, plan.service_ops());
+        let has_raft_client = plan.clients.iter().any(|client| !client.is_kv());
+        let is_custom = |op: &&KvOp| matches!(op, KvOp::Custom(_));
+        if let Some(black_box) = system.as_black_box() {
+            if has_raft_client || !ops.iter().all(is_custom) {
+                return Err(format!(
+                    "the clients of `{}` have only `custom` operations",
+                    self.name
+                ));
+            }
+            return black_box.check_plan(plan);
+        }
+        let missing = match (system.as_kv(), system.as_controller()) {
+            _ if ops.iter().any(is_custom) => Some("client with `custom` operations"),
+            _ if system.as_ring().is_some() => (has_raft_client
+                || ops.iter().any(|op| !op.is_for_ring()))
+            .then_some("service on Raft"),
+            _ if ops.iter().any(|op| op.is_only_for_ring()) => Some("ring"),
+            (None, _) if ops.iter().any(|op| !op.is_for_controller()) => Some("key/value service"),
+            (_, None) if ops.iter().any(|op| op.is_for_controller()) => Some("shard controller"),
+            _ => None,
+        };
+        if let Some(missing) = missing {
+            return Err(format!("the plan needs a {missing}, but `{}` has none", self.name));
+        }
+        if plan.groups > 1 && !system.capabilities().groups {
+            let (groups, name) = (plan.groups, self.name);
+            return Err(format!("the plan has {groups} groups, but `{name}` supports only one"));
+        }
+        Ok(())
     }
 
     /// Finds a scenario that the system can run. `None` if there is none with this name.

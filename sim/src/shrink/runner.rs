@@ -153,6 +153,9 @@ impl Runner {
 
     /// Runs a plan. Returns how it failed, and the cost in runs.
     fn judge(&self, plan: &Plan) -> (Verdict, u64) {
+        if self.system.as_black_box().is_some_and(|system| system.check_plan(plan).is_err()) {
+            return (None, 1);
+        }
         let run = |plan: &Plan| {
             let report =
                 run_with_timeout(&self.system, plan, Record::Nothing, self.options.hang_after);

@@ -6,6 +6,7 @@
 //! the results of clients. If the system also emits events ([`labrpc::Env::emit`]) and decodes its
 //! messages ([`SystemUnderTest::decode`]), all checks of Raft apply.
 
+pub mod black_box;
 mod bugs;
 mod disk;
 mod knobs;
@@ -118,6 +119,11 @@ pub trait SystemUnderTest: Send + Sync + 'static {
 
     /// The ring, if the system is one. The runner then uses none of the methods for Raft.
     fn as_ring(&self) -> Option<Arc<dyn ring::RingSystem>> {
+        None
+    }
+
+    /// The black box, if the system is one. The runner then uses none of the methods for Raft.
+    fn as_black_box(&self) -> Option<&dyn black_box::BlackBox> {
         None
     }
 

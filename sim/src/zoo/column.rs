@@ -1,6 +1,6 @@
 //! The two measurements of each bug: which scenarios run in which order, and with which checks.
 
-use crate::oracle::all_checks;
+use crate::oracle::{ALWAYS_ENABLED, all_checks};
 use crate::scenario::{Origin, Suite};
 use crate::system::Difficulty;
 use serde::{Deserialize, Serialize};
@@ -23,8 +23,6 @@ const CLIENT_SIDE: [&str; 10] = [
     "configurations",
     "recovery-refused",
 ];
-/// Checks that cannot be disabled, because they end the run.
-const ENDS_THE_RUN: [&str; 2] = ["panic", "budget-exceeded"];
 
 /// A way to measure a bug. Each way is a column in the tables.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -64,7 +62,7 @@ impl Method {
     /// The checks that are disabled for this column.
     pub fn disabled_checks(self) -> Vec<String> {
         let is_on = |id: &str| match self {
-            Method::Course => CLIENT_SIDE.contains(&id) || ENDS_THE_RUN.contains(&id),
+            Method::Course => CLIENT_SIDE.contains(&id) || ALWAYS_ENABLED.contains(&id),
             Method::Hunt => true,
         };
         all_checks().iter().filter(|card| !is_on(card.id)).map(|card| card.id.into()).collect()
@@ -72,7 +70,7 @@ impl Method {
 
     /// The checks that are enabled for [`Method::Course`].
     pub fn client_side_checks() -> impl Iterator<Item = &'static str> {
-        CLIENT_SIDE.into_iter().chain(ENDS_THE_RUN)
+        CLIENT_SIDE.into_iter().chain(ALWAYS_ENABLED.into_iter().filter(|id| *id != "not-written"))
     }
 }
 

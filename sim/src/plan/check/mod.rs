@@ -8,6 +8,7 @@ mod selector_size;
 mod tests;
 
 use super::{FORMAT, Plan};
+use crate::oracle::ALWAYS_ENABLED;
 use labrpc::sim::NodeSet;
 use names::Names;
 
@@ -51,9 +52,6 @@ const MAX_SERVERS: u32 = 64;
 /// Maximum number of nodes: servers and clients of services. Node ids start at 1 and must fit into
 /// a [`NodeSet`].
 const MAX_NODES: u32 = NodeSet::CAPACITY - 1;
-
-/// Checks that end a run. They cannot be disabled, because the run cannot continue.
-const ALWAYS_ENABLED: [&str; 2] = ["panic", "budget-exceeded"];
 
 /// Rejects text that would break the lines of a report or control the terminal.
 pub(crate) fn check_printable(text: &str) -> Result<(), String> {

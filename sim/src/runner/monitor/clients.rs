@@ -66,6 +66,7 @@ impl Monitor {
                     self.early_failure.get_or_insert(violation);
                 }
             }
+            ClientReport::Began { .. } | ClientReport::Ended { .. } => {}
             ClientReport::LimitExceeded { ref detail } => {
                 self.violate(runner_violation("limits", detail.clone(), stamp));
             }

@@ -4,6 +4,7 @@
 //! to the recording. The first violation of an enabled check ends the run.
 
 mod applied;
+mod black_box;
 mod clients;
 mod controller;
 mod disk_faults;
@@ -57,6 +58,8 @@ pub struct Monitor {
     pub oracles: Oracles,
     /// Judges the run instead of `oracles`, if the system is a ring.
     pub ring: Option<RingOracle>,
+    /// Whether the system makes its own checks instead.
+    pub is_black_box: bool,
     /// The first violation of an enabled check.
     pub violation: Option<Violation>,
     /// The first clerk that gave up too early. This does not end the run, because the cause may
@@ -93,6 +96,7 @@ impl Monitor {
         Monitor {
             oracles: Oracles::new(plan, &system),
             ring: system.as_ring().map(|_| RingOracle::new(plan.knobs.ring.n)),
+            is_black_box: system.as_black_box().is_some(),
             violation: None,
             early_failure: None,
             disabled_checks: plan.disabled_checks.clone(),
@@ -207,7 +211,9 @@ impl Monitor {
 
     /// A server told the runner that it leads.
     pub fn report_leadership_claim(&mut self, node: NodeId, term: Term) {
-        self.learn_of(self.oracles.stamp, node, &Fact::AnsweredAsLeader { node, term });
+        if !self.is_black_box {
+            self.learn_of(self.oracles.stamp, node, &Fact::AnsweredAsLeader { node, term });
+        }
     }
 
     // --- messages
@@ -556,6 +562,7 @@ impl Monitor {
         }
         match *seen {
             _ if self.ring.is_some() => self.observe_ring(stamp, seen),
+            _ if self.is_black_box => self.observe_black_box(stamp, seen),
             Observed::Sent { packet, sending } => self.sent(stamp, packet, sending),
             Observed::Delivered { packet } => self.delivered(stamp, packet, commands),
             _ => self.dispatch(stamp, seen, world),

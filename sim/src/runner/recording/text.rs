@@ -122,6 +122,8 @@ pub(super) fn client(report: &ClientReport) -> String {
         ClientReport::ReadIndex { index, .. } => format!("a client may read at {index}"),
         ClientReport::GaveUp { failure, .. } => failure.clone(),
         ClientReport::LimitExceeded { detail } => detail.clone(),
+        ClientReport::Began { operation, .. } => format!("invokes {operation}"),
+        ClientReport::Ended { result, .. } => format!("returns: {result}"),
         ClientReport::ChangesRequested { request, .. } => format!("asks for {request}"),
         ClientReport::ChangesReceived { reply, .. } => {
             format!("receives {}", describe_page(&reply.page))

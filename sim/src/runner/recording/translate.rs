@@ -59,7 +59,7 @@ impl Recording {
 
     /// Whether the history of the clients must be linearizable.
     pub(in crate::runner) fn promises_linearizability(&self) -> bool {
-        self.system.as_kv().is_some()
+        self.system.as_kv().is_some() || self.system.as_black_box().is_some()
     }
 }
 
@@ -240,6 +240,8 @@ impl<'a> TimelineBuilder<'a> {
             Returned { process, .. } | ControllerReturned { process, .. } => {
                 (process, EventKind::Return)
             }
+            Began { client, .. } => (client, EventKind::Invoke),
+            Ended { client, .. } => (client, EventKind::Return),
             ChangesRequested { process, .. } | ChangesReceived { process, .. } => {
                 (process, EventKind::Step)
             }
@@ -263,9 +265,11 @@ impl<'a> TimelineBuilder<'a> {
 
     fn of_client(&mut self, process: u32, kind: EventKind, text: String) -> TimelineEvent {
         // After an unknown outcome, a client adds the number of clients to its process id. Only the
-        // last client of a ring has a higher number than those of the plan.
+        // last client of a ring or a black box has a higher number than those of the plan.
         let (servers, clients) = (self.plan.server_count() as usize, self.plan.clients.len());
-        let is_renamed = process as usize > clients && self.recording.system.as_ring().is_none();
+        let is_renamed = process as usize > clients
+            && self.recording.system.as_ring().is_none()
+            && self.recording.system.as_black_box().is_none();
         let client =
             if is_renamed { (process as usize - 1) % clients + 1 } else { process as usize };
         let lane = servers + client;
@@ -301,6 +305,9 @@ fn outcome(why: DropReason) -> DeliveryOutcome {
 
 /// Describes a command in the log of a server. The text begins with a space, or is empty.
 fn command_text(recording: &Recording, node: NodeId, command: &[u8]) -> String {
+    if recording.system.as_black_box().is_some() {
+        return String::new();
+    }
     let Some(kv) = recording.system.as_kv() else { return digest_service::describe(command) };
     let entry = kv.decode_command(recording.plan.group_of(node).unwrap_or(1), command);
     entry.map_or(String::new(), |entry| format!(" {}", describe_call(&entry.call)))

@@ -2,7 +2,7 @@
 //! checked for linearizability.
 
 mod availability;
-mod course;
+pub(super) mod course;
 mod efficiency;
 mod engines;
 mod extended;

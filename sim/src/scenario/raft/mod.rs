@@ -1,22 +1,27 @@
 //! Scenarios for implementations of Raft: those of the course, extended ones, and targeted ones.
 
 pub(super) mod chaos;
-mod course_2a;
-mod course_2b;
-mod course_2c;
-mod course_2d;
+pub(super) mod course_2a;
+pub(super) mod course_2b;
+pub(super) mod course_2c;
+pub(super) mod course_2d;
 mod disks;
 mod efficiency;
 pub(super) mod membership;
 mod networks;
 mod targeted;
 
-use super::Suite;
+use super::{Scenario, Suite};
 use crate::system::SystemUnderTest;
 use std::sync::Arc;
 
 /// The suite of an implementation of Raft.
 pub fn suite(system: Arc<dyn SystemUnderTest>) -> Suite {
+    Suite::of(system, scenarios())
+}
+
+/// All scenarios for Raft.
+pub fn scenarios() -> impl Iterator<Item = &'static Scenario> {
     let all = [
         course_2a::SCENARIOS,
         course_2b::SCENARIOS,
@@ -34,5 +39,5 @@ pub fn suite(system: Arc<dyn SystemUnderTest>) -> Suite {
         targeted::MEMBERSHIP,
         efficiency::SCENARIOS,
     ];
-    Suite::of(system, all.into_iter().flatten())
+    all.into_iter().flatten()
 }

@@ -4,11 +4,11 @@
 mod availability;
 mod efficiency;
 mod limits;
-mod master;
+pub(super) mod master;
 mod master_targeted;
 mod migration;
 mod scale;
-mod store;
+pub(super) mod store;
 mod store_targeted;
 pub(super) mod two_groups;
 
