@@ -1,0 +1,76 @@
+//! The interfaces that students implement, and all that their code may use.
+//!
+//! Each lab is a module with a few small traits. A [`Submission`] collects the implementations, and
+//! the tester runs it. This crate knows nothing of scenarios and checks, and the same code runs on
+//! real sockets and files.
+//!
+//! | lab | modules |
+//! |---|---|
+//! | 2 | [`kv`], [`lock`] |
+//! | 3 | [`raft`] |
+//! | 4 | [`rsm`], [`kv`] |
+//! | 5 | [`shard`] |
+
+#![deny(missing_docs)]
+
+mod env;
+pub mod kv;
+pub mod lock;
+pub mod raft;
+pub mod rsm;
+pub mod shard;
+mod submission;
+
+pub use bytes::Bytes;
+pub use env::{CallGate, Env, Rpc, RunSettings};
+pub use labrpc::{Index, Kind, NodeId, Rng, Term, Time};
+pub use submission::{PlantedBug, Submission};
+
+/// Channels and combinators. `select!` is missing, because its choice does not come from the seed.
+pub mod futures {
+    pub use futures::{
+        FutureExt, SinkExt, Stream, StreamExt, channel, future, join, lock, select_biased, stream,
+    };
+}
+
+/// Encodes a value, for example as a command or a snapshot.
+///
+/// # Panics
+/// If the result exceeds the size limit of `labgob`.
+pub fn encode<T: serde::Serialize + ?Sized>(value: &T) -> Bytes {
+    labgob::encode(value).expect("the value is below the size limit").into()
+}
+
+/// Decodes the result of [`encode`].
+///
+/// # Panics
+/// If the bytes are not an encoded `T`.
+#[track_caller]
+pub fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> T {
+    match labgob::decode(bytes) {
+        Ok(value) => value,
+        Err(why) => panic!("these bytes are no `{}`: {why}", std::any::type_name::<T>()),
+    }
+}
+
+/// Marks code that is not written yet. A run that reaches it ends as *not written yet*.
+///
+/// `unfinished!("3C", io)` does nothing while an earlier part is tested. Its second argument is an
+/// [`Env`] or the [`Io`](raft::Io) of Raft.
+#[macro_export]
+macro_rules! unfinished {
+    ($part:literal) => {
+        $crate::not_written($part)
+    };
+    ($part:literal, $env:expr) => {
+        if $env.is_tested($part) {
+            $crate::not_written($part)
+        }
+    };
+}
+
+#[doc(hidden)]
+#[track_caller]
+pub fn not_written(part: &str) -> ! {
+    panic!("not written yet: part {part}")
+}

@@ -1,0 +1,280 @@
+//! Drives a [`Raft`]: waits for its inputs, calls it, and carries out its effects in their order.
+//!
+//! After each step, the node compares the status of the server with the previous one, and reports
+//! the difference as events. So all checks apply to a server that reports nothing itself.
+
+use super::log::LogMark;
+use super::storage::{ChangeTracker, SaveRecord, StateFile};
+use super::{ApplyMsg, Message, NewRaft, Persistent, Raft, RaftConfig, RaftStatus, ServerRole};
+use crate::Env;
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::channel::mpsc;
+use labrpc::{EntryPayload, Event, Index, NodeId, Rng, Role, Term, Time, lock};
+use std::future::poll_fn;
+use std::sync::{Arc, Mutex};
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+/// The part from which a server must persist its state itself. Before, the node does that.
+const PERSISTENCE: &str = "3C";
+/// A server that keeps its deadline in the past gets this many timeouts at one instant.
+const MAX_TIMEOUTS_AT_ONCE: u32 = 100;
+
+/// What a server delivers to its service. Read it with `StreamExt::next`.
+pub type Applies = mpsc::UnboundedReceiver<ApplyMsg>;
+
+/// The effects of a server. They happen in the order of the calls, and a crash can come between any
+/// two.
+pub struct Io {
+    env: Env,
+    rng: Rng,
+    now: Time,
+    changes: ChangeTracker,
+    effects: Vec<RaftEffect>,
+}
+
+enum RaftEffect {
+    Send(NodeId, Message),
+    Save(SaveRecord),
+    Apply(ApplyMsg),
+}
+
+impl Io {
+    /// The time on this server's clock.
+    pub fn now(&self) -> Time {
+        self.now
+    }
+
+    /// A random duration from `min` to `max`.
+    pub fn random_between(&mut self, min: Duration, max: Duration) -> Duration {
+        self.rng.duration_between(min, max)
+    }
+
+    /// Sends a message to another server.
+    pub fn send(&mut self, to: NodeId, message: Message) {
+        self.effects.push(RaftEffect::Send(to, message));
+    }
+
+    /// Makes the state durable before any later effect. Costs nothing if the state is unchanged.
+    ///
+    /// In the tests of parts 3A and 3B, the node saves the state for you before each step's effects.
+    pub fn persist(&mut self, state: &Persistent) {
+        if self.is_tested(PERSISTENCE) {
+            self.effects.extend(self.changes.next_record(state).map(RaftEffect::Save));
+        }
+    }
+
+    /// Delivers a committed command or a snapshot to the service.
+    pub fn apply(&mut self, message: ApplyMsg) {
+        self.effects.push(RaftEffect::Apply(message));
+    }
+
+    /// See [`Env::is_tested`].
+    pub fn is_tested(&self, part: &str) -> bool {
+        self.env.is_tested(part)
+    }
+
+    /// See [`Env::bug`].
+    pub fn bug(&self, name: &str) -> bool {
+        self.env.bug(name)
+    }
+}
+
+/// A running server of Raft, as its service sees it. A clone is the same server.
+#[derive(Clone)]
+pub struct RaftNode(Arc<Mutex<NodeDriver>>);
+
+impl RaftNode {
+    /// Reads the disk and starts a server. For the tester.
+    ///
+    /// # Errors
+    /// The disk has failed.
+    pub fn boot(
+        env: &Env,
+        config: RaftConfig,
+        new: NewRaft,
+    ) -> Result<(RaftNode, Applies), String> {
+        let node = env.node.clone();
+        let (file, saved) = StateFile::open(node.blocking_disk()).map_err(|why| why.to_string())?;
+        let reported = ReportedStatus::of_recovery(&node, &saved);
+        let (rng, changes) = (node.rng("raft"), ChangeTracker::new(&saved));
+        let mut io = Io { env: env.clone(), rng, now: node.now(), changes, effects: Vec::new() };
+        let raft = new(config, saved, &mut io);
+        let (service, applies) = mpsc::unbounded();
+        let mut driver = NodeDriver { raft, io, file: Some(file), reported, service, timer: None };
+        driver.finish_step(false);
+        let server = RaftNode(Arc::new(Mutex::new(driver)));
+        node.spawn(server.clone().run(node.clone()));
+        Ok((server, applies))
+    }
+
+    /// Appends a command if this server leads. Returns the index and the term that the command has
+    /// if it is ever committed.
+    pub fn start(&self, command: Bytes) -> Option<(Index, Term)> {
+        let index = self.call(|raft, io| raft.start(command, io))?;
+        Some((index, self.state().0))
+    }
+
+    /// The current term, and whether this server believes that it leads.
+    pub fn state(&self) -> (Term, bool) {
+        let reported = &lock(&self.0).reported;
+        (reported.term, reported.role == ServerRole::Leader)
+    }
+
+    /// Hands over the state of the service after the entry `index`, so that the log can shrink.
+    pub fn snapshot(&self, index: Index, data: Bytes) {
+        self.call(|raft, io| raft.snapshot(index, data, io));
+    }
+
+    /// The approximate size of the log on the disk, without the snapshot, in bytes.
+    pub fn log_bytes(&self) -> u64 {
+        lock(&self.0).raft.status().state.log.bytes()
+    }
+
+    /// A step on behalf of the service.
+    fn call<T>(&self, step: impl FnOnce(&mut dyn Raft, &mut Io) -> T) -> T {
+        let mut driver = lock(&self.0);
+        let result = driver.step(false, step);
+        let deadline = driver.raft.deadline();
+        if let Some((_, task)) = driver.timer.take_if(|(armed, _)| deadline < *armed) {
+            task.wake();
+        }
+        result
+    }
+
+    /// Waits for messages and timeouts.
+    async fn run(self, node: labrpc::Env) {
+        let mut alarm = node.sleep_until(Time::NEVER);
+        poll_fn(|context| {
+            let mut driver = lock(&self.0);
+            while let Poll::Ready(received) = node.poll_recv(context) {
+                let Ok(message) = labgob::decode::<Message>(&received.body) else { continue };
+                let is_install = matches!(message, Message::InstallSnapshot(_));
+                driver.step(is_install, |raft, io| raft.on_message(received.from, message, io));
+            }
+            for _ in 0..MAX_TIMEOUTS_AT_ONCE {
+                let deadline = driver.raft.deadline();
+                alarm.reset(deadline);
+                if alarm.poll_unpin(context).is_pending() {
+                    driver.timer = Some((deadline, context.waker().clone()));
+                    return Poll::Pending;
+                }
+                driver.step(false, |raft, io| raft.on_timeout(io));
+            }
+            panic!("`on_timeout` leaves the deadline in the past, so the time cannot advance");
+        })
+        .await
+    }
+}
+
+struct NodeDriver {
+    raft: Box<dyn Raft>,
+    io: Io,
+    /// `None` after the disk has failed. The server then has no more effects.
+    file: Option<StateFile>,
+    reported: ReportedStatus,
+    service: mpsc::UnboundedSender<ApplyMsg>,
+    /// The deadline for which the task of the node waits, and this task.
+    timer: Option<(Time, Waker)>,
+}
+
+impl NodeDriver {
+    fn step<T>(&mut self, is_install: bool, step: impl FnOnce(&mut dyn Raft, &mut Io) -> T) -> T {
+        self.io.now = self.io.env.now();
+        let result = step(&mut *self.raft, &mut self.io);
+        self.finish_step(is_install);
+        result
+    }
+
+    fn finish_step(&mut self, is_install: bool) {
+        let (status, io) = (self.raft.status(), &mut self.io);
+        let node = &io.env.node;
+        self.reported.report_state(node, status, is_install);
+        let saves_itself = io.env.is_tested(PERSISTENCE);
+        let implicit = if saves_itself { None } else { io.changes.next_record(status.state) };
+        for effect in implicit.map(RaftEffect::Save).into_iter().chain(io.effects.drain(..)) {
+            let Some(file) = &mut self.file else { return };
+            match effect {
+                RaftEffect::Send(to, message) => {
+                    node.send(to, message.kind(), crate::encode(&message));
+                }
+                RaftEffect::Save(record) => {
+                    if let Err(why) = file.save(&record) {
+                        self.file = None;
+                        let _ = node.halt(&why.to_string()).now_or_never();
+                    }
+                }
+                // A service that has stopped reading needs no more entries.
+                RaftEffect::Apply(message) => _ = self.service.unbounded_send(message),
+            }
+        }
+        self.reported.report_commit(node, status.commit_index);
+    }
+}
+
+/// The status as the events have described it so far.
+struct ReportedStatus {
+    term: Term,
+    voted_for: Option<NodeId>,
+    role: ServerRole,
+    log: LogMark,
+    commit_index: Index,
+}
+
+impl ReportedStatus {
+    fn of_recovery(node: &labrpc::Env, saved: &Persistent) -> ReportedStatus {
+        let Persistent { term, voted_for, ref log } = *saved;
+        let snapshot = (log.snapshot().index, log.snapshot().term);
+        let last = (log.last_index(), log.last_term());
+        node.emit(&Event::Recovered { term, vote: voted_for, snapshot, last });
+        let (role, commit_index) = (ServerRole::Follower, snapshot.0);
+        ReportedStatus { term, voted_for, role, log: log.mark(), commit_index }
+    }
+
+    fn report_state(&mut self, node: &labrpc::Env, status: RaftStatus<'_>, is_install: bool) {
+        let Persistent { term, voted_for, ref log } = *status.state;
+        let campaigns_again = term != self.term && status.role != ServerRole::Follower;
+        if (term, voted_for) != (self.term, self.voted_for) {
+            node.emit(&Event::Term { term, vote: voted_for });
+        }
+        if status.role != self.role || campaigns_again {
+            let role = match status.role {
+                ServerRole::Follower => Role::Follower,
+                ServerRole::Candidate => Role::Candidate,
+                ServerRole::Leader => Role::Leader,
+            };
+            node.emit(&Event::Role { role, term });
+        }
+        let changes = log.changes_since(self.log);
+        if changes.is_truncated {
+            node.emit(&Event::Truncated { from: changes.first_new });
+        }
+        if changes.has_new_snapshot {
+            let (index, term) = (log.snapshot().index, log.snapshot().term);
+            let kept_suffix = changes.first_new > index.next();
+            node.emit(&match is_install {
+                true => Event::Installed { index, term, kept_suffix },
+                false => Event::Compacted { index, term },
+            });
+            self.commit_index = self.commit_index.max(index);
+        }
+        for (entry, index) in
+            log.entries_from(changes.first_new).into_iter().zip(changes.first_new.0..)
+        {
+            let content = EntryPayload::Command(entry.command);
+            node.emit(&Event::Appended { index: Index(index), term: entry.term, content });
+        }
+        (self.term, self.voted_for, self.role, self.log) =
+            (term, voted_for, status.role, log.mark());
+    }
+
+    /// Comes after the saves of the step, because a commit may count this server's own copy.
+    fn report_commit(&mut self, node: &labrpc::Env, index: Index) {
+        // A restarted server may begin below its snapshot, as Figure 2 begins at 0.
+        if index > self.commit_index {
+            self.commit_index = index;
+            node.emit(&Event::Committed { index });
+        }
+    }
+}

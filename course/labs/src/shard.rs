@@ -1,0 +1,1 @@
+//! Lab 5: a sharded key/value service.

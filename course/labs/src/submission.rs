@@ -1,0 +1,90 @@
+//! A submission: one implementation of each interface, with its type erased.
+//!
+//! The tester is compiled once, and runs any value of this type. A field of one submission can
+//! replace that of another, for example to run a service on a different Raft.
+
+use crate::Env;
+use crate::kv::{KvClerk, ReplicatedKv, SingleKv};
+use crate::lock::Lock;
+use crate::raft::{NewRaft, Raft};
+use crate::rsm::{RaftLink, Rsm, StateMachine};
+use labrpc::NodeId;
+use std::sync::Arc;
+
+type NewLock = fn(Env, Box<dyn KvClerk>, String) -> Box<dyn Lock>;
+type NewRsm = fn(Env, RaftLink, Box<dyn StateMachine>) -> Arc<dyn Rsm>;
+
+/// The implementations of all labs. Those that are not set report *not written yet*.
+#[derive(Clone, Copy)]
+pub struct Submission {
+    /// See [`SingleKv::serve`].
+    pub serve_single_kv: fn(Env),
+    /// See [`SingleKv::clerk`].
+    pub single_kv_clerk: fn(Env, NodeId) -> Box<dyn KvClerk>,
+    /// See [`Lock::new`].
+    pub new_lock: NewLock,
+    /// See [`Raft::new`].
+    pub new_raft: NewRaft,
+    /// See [`Rsm::new`].
+    pub new_rsm: NewRsm,
+    /// See [`ReplicatedKv::serve`].
+    pub serve_replicated_kv: fn(Env, RaftLink),
+    /// See [`ReplicatedKv::clerk`].
+    pub replicated_kv_clerk: fn(Env, Vec<NodeId>) -> Box<dyn KvClerk>,
+    /// The bugs that can be planted, in one list for each lab.
+    pub bugs: &'static [&'static [PlantedBug]],
+}
+
+/// A mistake that [`Env::bug`] plants in the reference solution.
+#[derive(Clone, Copy, Debug)]
+pub struct PlantedBug {
+    /// The name, as `--bug` expects it.
+    pub name: &'static str,
+    /// The first part whose scenarios detect the bug.
+    pub part: &'static str,
+    /// The mistake, in one sentence.
+    pub about: &'static str,
+    /// A scenario of this part that detects the bug.
+    pub scenario: &'static str,
+    /// The check that fails in this scenario.
+    pub check: &'static str,
+}
+
+impl Submission {
+    /// A submission in which nothing is written.
+    pub const EMPTY: Submission = Submission {
+        serve_single_kv: |_| crate::unfinished!("2"),
+        single_kv_clerk: |_, _| crate::unfinished!("2"),
+        new_lock: |_, _, _| crate::unfinished!("2"),
+        new_raft: |_, _, _| crate::unfinished!("3A"),
+        new_rsm: |_, _, _| crate::unfinished!("4A"),
+        serve_replicated_kv: |_, _| crate::unfinished!("4B"),
+        replicated_kv_clerk: |_, _| crate::unfinished!("4B"),
+        bugs: &[],
+    };
+
+    /// Sets the key/value service of lab 2.
+    pub fn with_single_kv<K: SingleKv>(self) -> Submission {
+        Submission { serve_single_kv: K::serve, single_kv_clerk: K::clerk, ..self }
+    }
+
+    /// Sets the lock of lab 2.
+    pub fn with_lock<L: Lock>(self) -> Submission {
+        Submission { new_lock: |env, clerk, name| Box::new(L::new(env, clerk, name)), ..self }
+    }
+
+    /// Sets the Raft of lab 3.
+    pub fn with_raft<R: Raft>(self) -> Submission {
+        Submission { new_raft: |config, saved, io| Box::new(R::new(config, saved, io)), ..self }
+    }
+
+    /// Sets the replicated state machine of part 4A.
+    pub fn with_rsm<R: Rsm>(self) -> Submission {
+        Submission { new_rsm: |env, link, machine| Arc::new(R::new(env, link, machine)), ..self }
+    }
+
+    /// Sets the key/value service of parts 4B and 4C.
+    pub fn with_replicated_kv<K: ReplicatedKv>(self) -> Submission {
+        Submission { serve_replicated_kv: K::serve, replicated_kv_clerk: K::clerk, ..self }
+    }
+}

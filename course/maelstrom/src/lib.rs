@@ -1,0 +1,1 @@
+//! Runs programs that speak the protocol of Maelstrom in the laboratory.

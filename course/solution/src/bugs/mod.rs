@@ -1,0 +1,26 @@
+//! The bugs that can be planted in the reference solution. The skeleton contains neither these
+//! lists nor the statements that follow a marker for a bug.
+
+// lab 2
+
+// lab 3
+mod raft;
+// lab 4
+
+// lab 5
+
+// lab 5D
+
+use shardlab_labs::PlantedBug;
+
+pub const ALL: &[&[PlantedBug]] = &[
+    // lab 2
+
+    // lab 3
+    raft::BUGS,
+    // lab 4
+
+    // lab 5
+
+    // lab 5D
+];

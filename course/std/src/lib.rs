@@ -1,0 +1,44 @@
+//! The part of the standard library that the labs may use.
+//!
+//! A solution depends on this crate under the name `std`. So code that would read a clock, start a
+//! thread or a process, or open a file does not compile. Such code makes runs nondeterministic, and
+//! could deceive the grader. The environment of a node has a replacement for each of them.
+
+pub use std::{
+    any, array, borrow, boxed, cell, char, clone, cmp, convert, default, error, fmt, future, iter,
+    marker, mem, num, ops, option, pin, prelude, primitive, rc, result, slice, str, string, task,
+    vec,
+};
+pub use std::{
+    assert, assert_eq, assert_ne, cfg, concat, dbg, debug_assert, debug_assert_eq, debug_assert_ne,
+    eprint, eprintln, file, format, format_args, line, matches, print, println, stringify, todo,
+    unimplemented, unreachable, write, writeln,
+};
+// The module `core::panic` has no panic hook, unlike `std::panic`.
+pub use core::panic;
+
+/// The ordered collections. The order of a hash table could differ between machines.
+pub mod collections {
+    pub use std::collections::{
+        BTreeMap, BTreeSet, BinaryHeap, Bound, VecDeque, binary_heap, btree_map, btree_set,
+        vec_deque,
+    };
+}
+
+/// Hashing, without the random keys of the standard hasher.
+pub mod hash {
+    pub use std::hash::{Hash, Hasher};
+}
+
+/// Locks and shared ownership. All tasks of a run share one thread, so nothing here waits for
+/// another task: use the channels of `shardlab_labs::futures` for that.
+pub mod sync {
+    pub use std::sync::{
+        Arc, Mutex, MutexGuard, OnceLock, RwLock, RwLockReadGuard, RwLockWriteGuard, Weak, atomic,
+    };
+}
+
+/// Durations. The time itself comes from the environment of a node.
+pub mod time {
+    pub use std::time::Duration;
+}

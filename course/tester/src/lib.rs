@@ -1,0 +1,57 @@
+//! The scenarios and checks of each part of the course, for any [`Submission`].
+//!
+//! Each part is a suite of the laboratory, and each of its scenarios is one test of the course. The
+//! tester contains no solution, so students get all of it.
+
+#![deny(missing_docs)]
+
+mod common;
+mod raft;
+
+use shardlab_labs::Submission;
+use sim::scenario::Suite;
+use std::process::ExitCode;
+
+/// A part of the course.
+#[derive(Clone, Copy)]
+pub struct CoursePart {
+    /// The name, such as `3B`. The order of the names is the order of the course.
+    pub name: &'static str,
+    /// What students build.
+    pub title: &'static str,
+    suite: fn(&'static str, Submission) -> Suite,
+}
+
+impl CoursePart {
+    /// The tests of this part for a submission. The suite has the name of the part.
+    pub fn suite(&self, submission: Submission) -> Suite {
+        (self.suite)(self.name, submission)
+    }
+}
+
+/// All parts, in the order of the course.
+pub const PARTS: &[CoursePart] = &[
+    // lab 2
+
+    // lab 3
+    CoursePart { name: "3A", title: "Raft: leader election", suite: raft::suite },
+    CoursePart { name: "3B", title: "Raft: log replication", suite: raft::suite },
+    CoursePart { name: "3C", title: "Raft: persistence", suite: raft::suite },
+    CoursePart { name: "3D", title: "Raft: log compaction", suite: raft::suite },
+    // lab 4
+
+    // lab 5
+
+    // lab 5D
+];
+
+/// The suites of all parts.
+pub fn suites(submission: Submission) -> Vec<Suite> {
+    PARTS.iter().map(|part| part.suite(submission)).collect()
+}
+
+/// The command line of a student: `run 3A`, `replay`, `view` and the other commands of the
+/// laboratory.
+pub fn main(submission: Submission) -> ExitCode {
+    sim::cli::main(&suites(submission))
+}

@@ -1,0 +1,3 @@
+//! Tests of the tester: the reference solution passes every part, and every planted bug fails one.
+
+mod reference;

@@ -1,0 +1,62 @@
+//! The commands for teachers: `course` and `grade`.
+
+use clap::{CommandFactory, Parser, Subcommand};
+use std::process::ExitCode;
+
+/// Describes these commands at the end of the laboratory's help.
+pub const ABOUT: &str = "\
+Commands for a course:
+  course  Create a course, its book and its quizzes
+  grade   Grade a submission or a class";
+
+#[derive(Parser)]
+#[command(name = "shardlab")]
+enum TeacherCommand {
+    /// Create a course, its book and its quizzes.
+    #[command(subcommand)]
+    Course(CourseCommand),
+    // grader
+}
+
+#[derive(Subcommand)]
+enum CourseCommand {
+    /// List the parts of the course.
+    Parts,
+    // grader
+
+    // skeleton
+
+    // book
+}
+
+/// These commands, for a program that describes them together with its own.
+pub fn command() -> clap::Command {
+    TeacherCommand::command()
+}
+
+/// Runs the command line. Returns `None` if it names none of these commands.
+pub fn main() -> Option<ExitCode> {
+    let name = std::env::args_os().nth(1)?;
+    command().find_subcommand(name)?;
+    // An error is one line for the user.
+    let outcome: Result<u8, String> = match TeacherCommand::parse() {
+        TeacherCommand::Course(CourseCommand::Parts) => Ok(list_parts()),
+        // grader
+
+        // skeleton
+
+        // book
+    };
+    Some(ExitCode::from(outcome.unwrap_or_else(|why| {
+        eprintln!("error: {why}");
+        sim::cli::USAGE
+    })))
+}
+
+fn list_parts() -> u8 {
+    for part in tester::PARTS {
+        let tests = part.suite(solution::submission()).scenarios.len();
+        println!("{:<3} {tests:>2} tests  {}", part.name, part.title);
+    }
+    sim::cli::OK
+}
