@@ -10,7 +10,7 @@ use labrpc::{Kind, NodeId, Rng, Time, lock};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -36,6 +36,7 @@ pub type CallGate = Arc<dyn Fn(NodeId, Kind) -> BoxFuture<'static, bool> + Send 
 
 /// Decodes a request and starts its handler. `None`: the request cannot be decoded.
 type Handler = Arc<dyn Fn(&[u8]) -> Option<BoxFuture<'static, Bytes>> + Send + Sync>;
+type Handlers = Mutex<Vec<(Kind, Handler)>>;
 
 /// The access of a node to the outside world, until its next crash. A clone is the same
 /// environment.
@@ -51,7 +52,7 @@ struct EnvState {
     rng: Mutex<Rng>,
     /// Empty until the first handler starts the task that accepts requests. That task owns the
     /// list, because handlers usually own an `Env`.
-    handlers: Mutex<std::sync::Weak<Mutex<Vec<(Kind, Handler)>>>>,
+    handlers: Mutex<Weak<Handlers>>,
 }
 
 impl Env {
@@ -159,7 +160,7 @@ impl Env {
 }
 
 /// Accepts requests, and runs all their handlers in this one task.
-async fn serve(node: labrpc::Env, handlers: Arc<Mutex<Vec<(Kind, Handler)>>>) {
+async fn serve(node: labrpc::Env, handlers: Arc<Handlers>) {
     let mut running = FuturesUnordered::new();
     poll_fn(|context| {
         while let Poll::Ready(request) = node.poll_accept(context) {
