@@ -3,6 +3,7 @@
 // grader
 
 // skeleton
+pub mod skeleton;
 
 // book
 
