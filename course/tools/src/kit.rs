@@ -1,0 +1,212 @@
+//! Compiles a solution against the libraries of a checkout.
+//!
+//! Cargo builds the libraries once. Then the kit calls `rustc` itself, so no manifest, build script
+//! or procedural macro of a solution is ever read. The solution is a crate of its own, which can
+//! name only the course's `std`, `shardlab_labs` and `serde`.
+
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+/// The environment variable that names the checkout, if it is not the one of this program.
+pub const KIT_VARIABLE: &str = "SHARDLAB_KIT";
+
+const MAIN: &str = "fn main() -> std::process::ExitCode { tester::main(solution::submission()) }\n";
+
+/// The limits of the compiler: 120 s of CPU, 6 GiB of address space, and files of at most 512 MiB.
+/// macOS has no limit on the address space.
+const LIMITED: &str = "ulimit -c 0; ulimit -t 120; ulimit -v 6291456 2>/dev/null; \
+                       ulimit -f 1048576; exec \"$@\"";
+
+/// The most that is kept of the compiler's messages, in bytes.
+const MAX_MESSAGES: u64 = 64 << 10;
+
+/// Why a solution has no executable.
+#[derive(Debug, thiserror::Error)]
+pub enum CompileError {
+    /// The compiler has found errors. These are its messages, one on each line.
+    #[error("the solution does not compile:\n{0}")]
+    Rejected(String),
+    /// The compiler was stopped.
+    #[error("the compiler ran out of time or memory")]
+    TooExpensive,
+    /// The machine or the checkout is at fault, not the solution.
+    #[error("cannot run the compiler: {0}")]
+    Broken(String),
+}
+
+/// The built libraries of a checkout, and the compiler that has built them.
+#[derive(Debug)]
+pub struct Kit {
+    checkout: PathBuf,
+    rustc: PathBuf,
+    /// The `.rlib` file of each crate.
+    libraries: BTreeMap<String, PathBuf>,
+}
+
+impl Kit {
+    /// The checkout that [`KIT_VARIABLE`] names, or else the one that this program was built from.
+    pub fn default_checkout() -> PathBuf {
+        let own = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        std::env::var_os(KIT_VARIABLE).map_or_else(own, PathBuf::from)
+    }
+
+    /// Builds the libraries in the target directory of a checkout, with the versions of its lock
+    /// file and without the network.
+    ///
+    /// # Errors
+    /// If the directory is no checkout, or Cargo fails.
+    pub fn open(checkout: &Path) -> Result<Kit, String> {
+        let found = checkout.canonicalize().ok().filter(|dir| dir.join("course/tester").is_dir());
+        let checkout = found.ok_or_else(|| {
+            format!("`{}` is no checkout of shardlab (set `{KIT_VARIABLE}`)", checkout.display())
+        })?;
+        // Cargo unifies features over the selected packages. With this selection, it reuses what
+        // it has built for this program.
+        let build = "build --release --locked --offline --message-format=json -p course --lib";
+        let messages = output_of(&checkout, "cargo", build)?;
+        let libraries = messages.lines().filter_map(library_of).collect();
+        let sysroot = output_of(&checkout, "rustc", "--print sysroot")?;
+        Ok(Kit { checkout, rustc: Path::new(sysroot.trim()).join("bin/rustc"), libraries })
+    }
+
+    /// The root of the checkout.
+    pub fn checkout(&self) -> &Path {
+        &self.checkout
+    }
+
+    /// Compiles the files of a solution, by name and including `lib.rs`, in the directory `out`.
+    /// Returns the executable, which is the command line of a student.
+    ///
+    /// # Errors
+    /// See [`CompileError`].
+    pub fn compile(
+        &self,
+        files: &BTreeMap<String, String>,
+        out: &Path,
+    ) -> Result<PathBuf, CompileError> {
+        self.compile_with(files, out, &[self.library("std", "shardlab_std")?])
+    }
+
+    /// Like [`compile`](Self::compile), but with the whole standard library. For the tests of the
+    /// grader's sandbox, whose attacks would not compile otherwise.
+    ///
+    /// # Errors
+    /// See [`CompileError`].
+    pub fn compile_with_whole_std(
+        &self,
+        files: &BTreeMap<String, String>,
+        out: &Path,
+    ) -> Result<PathBuf, CompileError> {
+        self.compile_with(files, out, &[])
+    }
+
+    fn compile_with(
+        &self,
+        files: &BTreeMap<String, String>,
+        out: &Path,
+        std: &[OsString],
+    ) -> Result<PathBuf, CompileError> {
+        let sources = out.join("solution/src");
+        fs::create_dir_all(&sources).map_err(broken)?;
+        for (name, text) in files {
+            fs::write(sources.join(name), text).map_err(broken)?;
+        }
+        fs::write(out.join("main.rs"), MAIN).map_err(broken)?;
+
+        let facade =
+            [self.library("shardlab_labs", "shardlab_labs")?, self.library("serde", "serde")?];
+        let solution = "solution/src/lib.rs --crate-name=solution --crate-type=rlib -Copt-level=2";
+        self.run_rustc(out, solution, &[std, &facade].concat())?;
+        let main = "main.rs -o labs -Cstrip=symbols --extern=solution=libsolution.rlib";
+        self.run_rustc(out, main, &[self.library("tester", "tester")?])?;
+        out.join("labs").canonicalize().map_err(broken)
+    }
+
+    /// The argument that gives a solution the crate `name` under the name `alias`.
+    fn library(&self, alias: &str, name: &str) -> Result<OsString, CompileError> {
+        let mut argument = OsString::from(format!("--extern={alias}="));
+        argument.push(self.file_of(name)?);
+        Ok(argument)
+    }
+
+    fn file_of(&self, name: &str) -> Result<&PathBuf, CompileError> {
+        self.libraries.get(name).ok_or_else(|| broken(format!("cargo has not built `{name}`")))
+    }
+
+    fn run_rustc(&self, out: &Path, args: &str, crates: &[OsString]) -> Result<(), CompileError> {
+        let mut dependencies = OsString::from("-Ldependency=");
+        dependencies.push(self.file_of("tester")?.with_file_name(""));
+        let log = out.join("rustc.log");
+        // All source files have relative names, and short messages quote no library. So the
+        // messages, and the locations of panics, are the same on each machine.
+        let status = Command::new("/bin/sh")
+            .args(["-c", LIMITED, "sh"])
+            .arg(&self.rustc)
+            .args(args.split(' '))
+            .args(["--edition=2024", "--cfg=madsim", "-Awarnings", "--error-format=short"])
+            .arg(dependencies)
+            .args(crates)
+            .current_dir(out)
+            .env_clear()
+            // Only the linker needs the search path, and `env!` must not find it.
+            .envs(
+                std::env::var_os("PATH")
+                    .filter(|_| args.starts_with("main.rs"))
+                    .map(|path| ("PATH", path)),
+            )
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(File::create(&log).map_err(broken)?)
+            .status()
+            .map_err(broken)?;
+        let mut messages = Vec::new();
+        let log = File::open(&log).map_err(broken)?;
+        log.take(MAX_MESSAGES).read_to_end(&mut messages).map_err(broken)?;
+        let messages = String::from_utf8_lossy(&messages).trim_end().to_owned();
+        match status.code() {
+            Some(0) => Ok(()),
+            // The shell has not found the compiler, or the compiler has not found its linker.
+            Some(126 | 127) => Err(CompileError::Broken(messages)),
+            Some(1) if messages.starts_with("error: linker") => Err(CompileError::Broken(messages)),
+            Some(1) => Err(CompileError::Rejected(messages)),
+            _ => Err(CompileError::TooExpensive),
+        }
+    }
+}
+
+fn broken(why: impl ToString) -> CompileError {
+    CompileError::Broken(why.to_string())
+}
+
+/// The name and the file of the library that a line of Cargo's output announces.
+fn library_of(line: &str) -> Option<(String, PathBuf)> {
+    let message: Value = serde_json::from_str(line).ok()?;
+    // Cargo builds the dependencies of build scripts and macros again, without optimization.
+    if message["profile"]["opt_level"] == "0" {
+        return None;
+    }
+    let mut files = message["filenames"].as_array()?.iter().filter_map(Value::as_str);
+    let file = files.find(|file| file.ends_with(".rlib"))?;
+    Some((message["target"]["name"].as_str()?.to_owned(), file.into()))
+}
+
+fn output_of(checkout: &Path, program: &str, args: &str) -> Result<String, String> {
+    let output = Command::new(program)
+        .args(args.split(' '))
+        .current_dir(checkout)
+        .output()
+        .map_err(|why| format!("cannot run `{program}`: {why} (install Rust)"))?;
+    if !output.status.success() {
+        let (dir, messages) = (checkout.display(), String::from_utf8_lossy(&output.stderr));
+        let why = messages.lines().find(|line| line.starts_with("error")).unwrap_or("no message");
+        return Err(format!(
+            "`{program} {args}` fails in `{dir}`: {why} (run `cargo fetch` there)"
+        ));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
