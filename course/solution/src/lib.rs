@@ -6,10 +6,13 @@
 //~ bug
 mod bugs;
 // lab 2
+pub mod kvsrv;
+pub mod lock;
 
 // lab 3
 pub mod raft;
 // lab 4
+pub mod rsm;
 
 // lab 5
 
@@ -23,8 +26,10 @@ pub fn submission() -> Submission {
     //~ bug
     let labs = Submission { bugs: bugs::ALL, ..labs };
     // lab 2
+    let labs = labs.with_single_kv::<kvsrv::SingleServer>().with_lock::<lock::KvLock>();
 
     // lab 4
+    let labs = labs.with_rsm::<rsm::ReplicatedStateMachine>();
 
     // lab 5
 

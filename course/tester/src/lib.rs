@@ -7,6 +7,7 @@
 
 mod common;
 mod raft;
+pub mod workload;
 
 use shardlab_labs::Submission;
 use sim::scenario::Suite;
