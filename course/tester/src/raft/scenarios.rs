@@ -168,18 +168,24 @@ const COMPACTION: &[Scenario] = &[
 /// The plan of one of the laboratory's scenarios for Raft.
 fn like(builder: &mut PlanBuilder, name: &str) -> Plan {
     let scenario = sim::scenario::raft::scenarios().find(|scenario| scenario.name == name);
-    scenario.expect("the laboratory has this scenario").draw(builder)
+    without_silence(scenario.expect("the laboratory has this scenario").draw(builder))
+}
+
+/// The leaders of the course append no no-op, so servers converge only with a new command (§5.4.2).
+fn without_silence(mut plan: Plan) -> Plan {
+    plan.final_phase.converge = false;
+    plan
 }
 
 /// Other runs end with a command. A Raft after part 3A cannot commit one.
 fn elections_only(builder: &mut PlanBuilder, name: &str) -> Plan {
     let mut plan = like(builder, name);
-    (plan.final_phase.converge, plan.final_phase.serve) = (false, false);
+    plan.final_phase.serve = false;
     plan
 }
 
 fn follower_failure(builder: &mut PlanBuilder) -> Plan {
-    let mut plan = builder.plan_with_knobs(3);
+    let mut plan = without_silence(builder.plan_with_knobs(3));
     let first = Selector::bound("first");
     plan.agree(Selector::All).check_one_leader();
     plan.bind("first", Selector::Followers.any(1)).disconnect(first.clone());
@@ -190,7 +196,7 @@ fn follower_failure(builder: &mut PlanBuilder) -> Plan {
 }
 
 fn leader_failure(builder: &mut PlanBuilder) -> Plan {
-    let mut plan = builder.plan_with_knobs(3);
+    let mut plan = without_silence(builder.plan_with_knobs(3));
     let first = Selector::bound("first");
     plan.agree(Selector::All).check_one_leader();
     plan.bind("first", Selector::Leader).disconnect(first.clone());
