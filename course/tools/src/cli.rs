@@ -27,6 +27,8 @@ enum CourseCommand {
     // skeleton
 
     // book
+    /// Build the book as a website. Needs `mdbook`.
+    Book(crate::book::BookArgs),
 }
 
 /// These commands, for a program that describes them together with its own.
@@ -46,6 +48,7 @@ pub fn main() -> Option<ExitCode> {
         // skeleton
 
         // book
+        TeacherCommand::Course(CourseCommand::Book(args)) => crate::book::build(&args),
     };
     Some(ExitCode::from(outcome.unwrap_or_else(|why| {
         eprintln!("error: {why}");

@@ -7,6 +7,8 @@ pub mod kit;
 pub mod skeleton;
 
 // book
+pub mod book;
+mod counterexample;
 
 mod cli;
 

@@ -1,0 +1,103 @@
+//! `course book`: the chapters, with a report, a page and a shrunk plan for each bug that they show.
+//!
+//! A chapter asks for a bug with the line `{{#include ../generated/NAME.md}}`. The generated files
+//! come from runs of the reference solution, so they cannot become outdated.
+
+use crate::counterexample::{ShrunkRun, planted_bugs};
+use sim::shrink::Size;
+use sim::timeline::page::RunPage;
+use sim::timeline::{story, text};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+const INCLUDE: &str = "{{#include ../generated/";
+
+/// The options of `course book`.
+#[derive(clap::Args)]
+pub struct BookArgs {
+    /// Write the sources into this new directory, and the website into its subdirectory `html`.
+    directory: PathBuf,
+}
+
+/// Writes the sources, and builds the website with `mdbook`.
+pub(crate) fn build(args: &BookArgs) -> Result<u8, String> {
+    let directory = &args.directory;
+    if fs::read_dir(directory).is_ok_and(|mut entries| entries.next().is_some()) {
+        return Err(format!("`{}` is not empty; choose a new directory", directory.display()));
+    }
+    let mdbook = |arguments: &[&std::ffi::OsStr]| {
+        Command::new("mdbook").args(arguments).output().map_err(|error| {
+            format!("cannot run `mdbook`: {error}; install it with `cargo install mdbook`")
+        })
+    };
+    mdbook(&["--version".as_ref()])?;
+    write_sources(&crate::skeleton::default_checkout(), directory)?;
+    let output = mdbook(&["build".as_ref(), directory.as_ref()])?;
+    // mdbook reports a broken include or tag, but still exits with 0.
+    let log = String::from_utf8_lossy(&output.stderr);
+    let problem = log.lines().find(|line| line.contains("ERROR") || line.contains("WARN"));
+    if problem.is_some() || !output.status.success() {
+        return Err(format!("mdbook has failed: {}", problem.unwrap_or("see `mdbook build`")));
+    }
+    println!("the book is in `{}`", directory.join("html/index.html").display());
+    Ok(sim::cli::OK)
+}
+
+/// Writes everything that `mdbook build` needs into `directory`. The answers are not part of it.
+///
+/// # Errors
+/// A file cannot be read or written, or a chapter names an unknown bug.
+pub fn write_sources(checkout: &Path, directory: &Path) -> Result<(), String> {
+    let book = checkout.join("course/book");
+    for entry in walkdir::WalkDir::new(&book).sort_by_file_name() {
+        let entry = entry.map_err(|error| format!("cannot read the book: {error}"))?;
+        let name = entry.path().strip_prefix(&book).expect("the walk stays in the book");
+        if entry.file_type().is_dir() || name.starts_with("answers") {
+            continue;
+        }
+        let text = fs::read_to_string(entry.path())
+            .map_err(|error| format!("cannot read `{}`: {error}", entry.path().display()))?;
+        write(&directory.join(name), &text)?;
+        for bug in included_bugs(&text) {
+            write_bug(bug, &directory.join("src/generated"))?;
+        }
+    }
+    Ok(())
+}
+
+/// The names of the bugs that a chapter shows.
+pub fn included_bugs(chapter: &str) -> impl Iterator<Item = &str> {
+    chapter.lines().filter_map(|line| line.strip_prefix(INCLUDE)?.strip_suffix(".md}}"))
+}
+
+fn write_bug(name: &str, directory: &Path) -> Result<(), String> {
+    let bug = planted_bugs().find(|bug| bug.name == name);
+    let bug = bug.ok_or_else(|| format!("the book shows `{name}`, which is no planted bug"))?;
+    let ShrunkRun { mut plan, report } = ShrunkRun::of(bug, 0)?;
+    let violation = report.violation().expect("a shrunk plan fails");
+    let timeline = report.timeline();
+    write(&directory.join(format!("{name}.html")), &RunPage::of(&timeline).to_html())?;
+    // Without the bug, the plan is a small test for a student's own code.
+    plan.bug = None;
+    write(&directory.join(format!("{name}.json")), &plan.to_json())?;
+    let (check, detail, size) = (&violation.check, &violation.detail, Size::of(&plan));
+    let events = text::sentences(&timeline, &story(&timeline));
+    let section = format!(
+        "```text\nVIOLATED  {check}\n  {detail}\n\n{events}```\n\n\
+         <details><summary>Step through this run</summary>\n\
+         <iframe class=\"run\" loading=\"lazy\" title=\"The run with the bug {name}\" \
+         src=\"../generated/{name}.html\"></iframe>\n</details>\n\n\
+         Open [the page](../generated/{name}.html) alone, or read [the shrunk \
+         plan](../generated/{name}.json) ({size}). To run your own code with this plan: \
+         `cargo run -- replay book/src/generated/{name}.json`\n"
+    );
+    write(&directory.join(format!("{name}.md")), &section)
+}
+
+fn write(file: &Path, text: &str) -> Result<(), String> {
+    let parent = file.parent().expect("the file is in the book's directory");
+    fs::create_dir_all(parent)
+        .and_then(|()| fs::write(file, text))
+        .map_err(|error| format!("cannot write `{}`: {error}", file.display()))
+}
