@@ -25,6 +25,14 @@ enum CourseCommand {
     // grader
 
     // skeleton
+    /// Create the directory that students get: skeleton, tester and book.
+    New(crate::handout::NewCourseArgs),
+    /// Grade each planted bug, beside a model of the course's own tests.
+    Bugs(crate::bug_costs::BugCostsArgs),
+    /// Count the planted bugs that a student's plans expose.
+    Kills(crate::kills::KillsArgs),
+    /// Create a quiz from shrunk traces: which rule was broken?
+    Quiz(crate::quiz::QuizArgs),
 
     // book
     /// Build the book as a website. Needs `mdbook`.
@@ -46,6 +54,10 @@ pub fn main() -> Option<ExitCode> {
         // grader
 
         // skeleton
+        TeacherCommand::Course(CourseCommand::New(args)) => crate::handout::create(&args),
+        TeacherCommand::Course(CourseCommand::Bugs(args)) => crate::bug_costs::compare(&args),
+        TeacherCommand::Course(CourseCommand::Kills(args)) => crate::kills::score(&args),
+        TeacherCommand::Course(CourseCommand::Quiz(args)) => crate::quiz::create(&args),
 
         // book
         TeacherCommand::Course(CourseCommand::Book(args)) => crate::book::build(&args),

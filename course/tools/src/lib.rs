@@ -4,6 +4,13 @@
 pub mod kit;
 
 // skeleton
+mod bug_costs;
+mod handout;
+mod kills;
+mod output;
+mod planted;
+mod quiz;
+mod selection;
 pub mod skeleton;
 
 // book

@@ -3,7 +3,7 @@
 
 const PREFIX: &str = "//~";
 const BEGIN_FORM: &str =
-    "write `//~ begin PART \"hint\"`, optionally with `silent` or `if-tested(env)` before the hint";
+    "write `//~ begin 3B \"hint\"`, optionally with `silent` or `if-tested(env)` before the hint";
 
 /// A malformed marker.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -75,10 +75,6 @@ pub fn roles<'a>(lines: &[&'a str]) -> Result<Vec<LineRole<'a>>, MarkerError> {
                     error(&format!("unknown marker `{marker}`: use `begin`, `end` or `bug`"))
                 })?;
                 let region = region(indent(line), rest).ok_or_else(|| error(BEGIN_FORM))?;
-                if !tester::PARTS.iter().any(|part| part.name == region.part) {
-                    let part = region.part;
-                    return Err(error(&format!("there is no part `{part}` (see `course parts`)")));
-                }
                 open.push(number);
                 roles.push(LineRole::Begin(region));
             }
@@ -104,7 +100,9 @@ fn region<'a>(indent: &'a str, marker: &'a str) -> Option<Region<'a>> {
             (part, RegionKind::IfTested(other.strip_prefix("if-tested(")?.strip_suffix(')')?))
         }
     };
-    Some(Region { part, indent, hint, kind })
+    // Parts are compared as strings, so `3b` would come after `3D`.
+    let is_part = matches!(part.as_bytes(), [b'0'..=b'9'] | [b'0'..=b'9', b'A'..=b'Z']);
+    is_part.then_some(Region { part, indent, hint, kind })
 }
 
 /// The number of lines of the first statement, item, field or match arm, with its comments.

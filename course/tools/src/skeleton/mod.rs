@@ -14,10 +14,9 @@ use std::path::{Path, PathBuf};
 /// The text of each file of a solution, by its name, such as `raft.rs`.
 pub type SolutionFiles = BTreeMap<String, String>;
 
-/// The checkout that this program was built from.
+/// See [`Kit::default_checkout`](crate::kit::Kit::default_checkout).
 pub fn default_checkout() -> PathBuf {
-    let package = Path::new(env!("CARGO_MANIFEST_DIR"));
-    package.ancestors().nth(2).unwrap_or(package).to_owned()
+    crate::kit::Kit::default_checkout()
 }
 
 /// Reads the reference solution with its markers: the files of a submission, and `lib.rs`.

@@ -1,0 +1,173 @@
+//! `course new`: the directory that a teacher commits and a student clones.
+//!
+//! The directory needs nothing but Rust and the packages of its lock file. Of the reference
+//! solution, it contains only the skeleton and the parts that are handed out solved.
+
+mod vendor;
+
+use crate::book;
+use crate::kit::Kit;
+use crate::output::{FileTree, require_empty, wrap, write_tree};
+use crate::planted::reference_suite;
+use crate::selection::{lab_of, select_parts};
+use crate::skeleton::{cut_files, solution_files};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The labs whose solutions the tests of a lab run on.
+const BUILDS_ON: [(&str, &[&str]); 2] = [("4", &["3"]), ("5", &["2", "3", "4"])];
+
+/// The templates have another extension, so that no tool takes them for a part of this package.
+const FIXED_FILES: [(&str, &str); 5] = [
+    (".gitignore", "/target\n/failures\n/book/html\n/*.html\n/*.min.json\n"),
+    (".cargo/config.toml", include_str!("template/config.txt")),
+    ("Cargo.toml", include_str!("template/manifest.txt")),
+    ("solution/Cargo.toml", include_str!("template/solution-manifest.txt")),
+    ("src/main.rs", include_str!("template/main.txt")),
+];
+
+#[derive(clap::Args)]
+pub struct NewCourseArgs {
+    /// Create the course in this directory, which must be new or empty.
+    dir: PathBuf,
+    /// Assign these labs or parts, such as 2,3 or 3A,3B [default: all].
+    #[arg(long, value_delimiter = ',', value_name = "LABS")]
+    labs: Vec<String>,
+}
+
+pub fn create(args: &NewCourseArgs) -> Result<u8, String> {
+    let assigned = select_parts(&args.labs)?;
+    let solved = solved_parts(&assigned)?;
+    require_empty(&args.dir)?;
+    write_tree(&args.dir, &course_files(&Kit::default_checkout(), &assigned, &solved)?)?;
+    prune_lock_file(&args.dir)?;
+    if !solved.is_empty() {
+        eprintln!(
+            "warning: students get the solution of {}, because the assigned parts build on it",
+            listed(&solved)
+        );
+    }
+    let (dir, first) = (args.dir.display(), assigned.first().unwrap_or(&""));
+    println!("Created a course with {}. Try it:", listed(&assigned));
+    println!("  cd {dir} && cargo run -- run {first}");
+    Ok(sim::cli::OK)
+}
+
+fn listed(parts: &BTreeSet<&str>) -> String {
+    Vec::from_iter(parts.iter().copied()).join(", ")
+}
+
+fn builds_on(part: &str, earlier: &str) -> bool {
+    let (lab, earlier_lab) = (lab_of(part), lab_of(earlier));
+    (lab == earlier_lab && earlier < part)
+        || BUILDS_ON.iter().any(|(later, labs)| *later == lab && labs.contains(&earlier_lab))
+}
+
+/// The parts that students do not write, although the assigned parts need them.
+fn solved_parts(assigned: &BTreeSet<&str>) -> Result<BTreeSet<&'static str>, String> {
+    let mut solved = BTreeSet::new();
+    for part in tester::PARTS.iter().map(|part| part.name).filter(|it| !assigned.contains(it)) {
+        let Some(user) = assigned.iter().find(|user| builds_on(user, part)) else { continue };
+        // The parts of a lab share their types, so a solution fits only on the reference.
+        if let Some(base) = assigned.iter().find(|it| lab_of(it) == lab_of(part) && **it < part) {
+            return Err(format!(
+                "{user} needs {part}, whose solution does not fit on a student's {base} (assign \
+                 {part} too)"
+            ));
+        }
+        solved.insert(part);
+    }
+    Ok(solved)
+}
+
+fn course_files(
+    checkout: &Path,
+    assigned: &BTreeSet<&str>,
+    solved: &BTreeSet<&str>,
+) -> Result<FileTree, String> {
+    let mut files = FileTree::new();
+    let mut add = |name: &str, text: String| files.insert(name.into(), text.into_bytes());
+    for (name, text) in cut_files(&solution_files(checkout)?, |part| !solved.contains(part))? {
+        add(&format!("solution/src/{name}"), text);
+    }
+    for (name, text) in FIXED_FILES {
+        add(name, text.to_owned());
+    }
+    add("README.md", readme(checkout, assigned, solved)?);
+    add("tests/parts.rs", cargo_tests(assigned)?);
+    for name in ["Cargo.lock", "rustfmt.toml"] {
+        add(name, vendor::read_text(&checkout.join(name))?);
+    }
+    files.extend(vendor::kit_files(checkout)?);
+    files.extend(book_files(checkout)?);
+    Ok(files)
+}
+
+/// The sources of the book. The includes are resolved, so that a chapter is complete without mdbook.
+fn book_files(checkout: &Path) -> Result<FileTree, String> {
+    let dir = tempfile::tempdir().map_err(|why| format!("cannot create a directory: {why}"))?;
+    book::write_sources(checkout, dir.path())?;
+    let mut files = vendor::read_tree(dir.path(), Path::new("book"))?;
+    for content in files.values_mut() {
+        let chapter = String::from_utf8_lossy(content).into_owned();
+        let mut complete = chapter.clone();
+        for bug in book::included_bugs(&chapter) {
+            let section = vendor::read_text(&dir.path().join(format!("src/generated/{bug}.md")))?;
+            let line = format!("{{{{#include ../generated/{bug}.md}}}}");
+            complete = complete.replace(&line, section.trim_end());
+        }
+        *content = complete.into_bytes();
+    }
+    Ok(files)
+}
+
+fn readme(
+    checkout: &Path,
+    assigned: &BTreeSet<&str>,
+    solved: &BTreeSet<&str>,
+) -> Result<String, String> {
+    let solution = solution_files(checkout)?;
+    let mut rows = String::new();
+    for part in tester::PARTS.iter().filter(|part| assigned.contains(part.name)) {
+        let (name, title, chapter) = (part.name, part.title, part.name.to_lowercase());
+        let marker = format!("//~ begin {name} ");
+        let to_edit = solution.iter().filter(|(_, text)| text.contains(&marker));
+        let to_edit = Vec::from_iter(to_edit.map(|(file, _)| format!("`{file}`"))).join(", ");
+        rows += &format!("| {name} | [{title}](book/src/parts/{chapter}.md) | {to_edit} |\n");
+    }
+    if !solved.is_empty() {
+        let note = format!("Your parts build on {}, which you get solved.", listed(solved));
+        rows += &format!("\n{}", wrap(&note, ""));
+    }
+    let first = assigned.first().unwrap_or(&"");
+    Ok(include_str!("template/readme.txt")
+        .replace("@ROWS@\n", &rows)
+        .replace("@FIRST@", first)
+        .replace("@first@", &first.to_lowercase()))
+}
+
+/// A test for each scenario of the assigned parts.
+fn cargo_tests(assigned: &BTreeSet<&str>) -> Result<String, String> {
+    let mut text = include_str!("template/tests.txt").to_owned();
+    for part in assigned {
+        for scenario in reference_suite(part)?.scenarios {
+            let (name, function) = (scenario.name, scenario.name.replace('-', "_"));
+            text += &format!("\n#[test]\nfn part_{function}() {{\n    passes(\"{name}\");\n}}\n");
+        }
+    }
+    Ok(text)
+}
+
+/// Removes the packages that the course does not need. Cargo keeps the versions of the others.
+fn prune_lock_file(dir: &Path) -> Result<(), String> {
+    let mut update = Command::new("cargo");
+    update.args(["update", "--workspace", "--offline"]).current_dir(dir);
+    let output = update.output().map_err(|why| format!("cannot run `cargo`: {why}"))?;
+    if output.status.success() {
+        return Ok(());
+    }
+    let (dir, messages) = (dir.display(), String::from_utf8_lossy(&output.stderr));
+    let why = messages.lines().find(|line| line.starts_with("error")).unwrap_or("no message");
+    Err(format!("cannot write the lock file: {why} (run `cargo update --workspace` in `{dir}`)"))
+}
