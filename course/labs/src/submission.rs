@@ -8,11 +8,14 @@ use crate::kv::{KvClerk, ReplicatedKv, SingleKv};
 use crate::lock::Lock;
 use crate::raft::{NewRaft, Raft};
 use crate::rsm::{RaftLink, Rsm, StateMachine};
+use crate::shard::{ConnectGroup, GroupClerk, ShardController, ShardGroup, ShardedKv};
 use labrpc::NodeId;
 use std::sync::Arc;
 
 type NewLock = fn(Env, Box<dyn KvClerk>, String) -> Box<dyn Lock>;
 type NewRsm = fn(Env, RaftLink, Box<dyn StateMachine>) -> Arc<dyn Rsm>;
+type NewController = fn(Env, Box<dyn KvClerk>, ConnectGroup) -> Box<dyn ShardController>;
+type NewShardedClerk = fn(Env, Box<dyn ShardController>, ConnectGroup) -> Box<dyn KvClerk>;
 
 /// The implementations of all labs. Those that are not set report *not written yet*.
 #[derive(Clone, Copy)]
@@ -31,6 +34,14 @@ pub struct Submission {
     pub serve_replicated_kv: fn(Env, RaftLink),
     /// See [`ReplicatedKv::clerk`].
     pub replicated_kv_clerk: fn(Env, Vec<NodeId>) -> Box<dyn KvClerk>,
+    /// See [`ShardGroup::serve`].
+    pub serve_shard_group: fn(Env, RaftLink, bool),
+    /// See [`ShardGroup::clerk`].
+    pub group_clerk: fn(Env, Vec<NodeId>) -> Box<dyn GroupClerk>,
+    /// See [`ShardController::new`].
+    pub new_controller: NewController,
+    /// See [`ShardedKv::clerk`].
+    pub sharded_kv_clerk: NewShardedClerk,
     /// The bugs that can be planted, in one list for each lab.
     pub bugs: &'static [&'static [PlantedBug]],
 }
@@ -60,6 +71,10 @@ impl Submission {
         new_rsm: |_, _, _| crate::unfinished!("4A"),
         serve_replicated_kv: |_, _| crate::unfinished!("4B"),
         replicated_kv_clerk: |_, _| crate::unfinished!("4B"),
+        serve_shard_group: |_, _, _| crate::unfinished!("5A"),
+        group_clerk: |_, _| crate::unfinished!("5A"),
+        new_controller: |_, _, _| crate::unfinished!("5A"),
+        sharded_kv_clerk: |_, _, _| crate::unfinished!("5A"),
         bugs: &[],
     };
 
@@ -86,5 +101,21 @@ impl Submission {
     /// Sets the key/value service of parts 4B and 4C.
     pub fn with_replicated_kv<K: ReplicatedKv>(self) -> Submission {
         Submission { serve_replicated_kv: K::serve, replicated_kv_clerk: K::clerk, ..self }
+    }
+
+    /// Sets the groups of part 5A.
+    pub fn with_shard_group<G: ShardGroup>(self) -> Submission {
+        Submission { serve_shard_group: G::serve, group_clerk: G::clerk, ..self }
+    }
+
+    /// Sets the controller of parts 5A to 5C.
+    pub fn with_controller<C: ShardController>(self) -> Submission {
+        let new: NewController = |env, store, connect| Box::new(C::new(env, store, connect));
+        Submission { new_controller: new, ..self }
+    }
+
+    /// Sets the clerk of the sharded store of part 5A.
+    pub fn with_sharded_kv<K: ShardedKv>(self) -> Submission {
+        Submission { sharded_kv_clerk: K::clerk, ..self }
     }
 }

@@ -15,6 +15,9 @@ pub mod raft;
 pub mod rsm;
 
 // lab 5
+pub mod shardctrler;
+pub mod shardgrp;
+pub mod shardkv;
 
 // lab 5D
 
@@ -32,6 +35,9 @@ pub fn submission() -> Submission {
     let labs = labs.with_rsm::<rsm::ReplicatedStateMachine>();
 
     // lab 5
+    let labs = labs.with_shard_group::<shardgrp::GroupService>();
+    let labs = labs.with_controller::<shardctrler::ConfigController>();
+    let labs = labs.with_sharded_kv::<shardkv::RoutingClerk>();
 
     // lab 5D
 

@@ -7,6 +7,7 @@
 
 mod common;
 mod raft;
+mod shard;
 pub mod workload;
 
 use shardlab_labs::Submission;
@@ -42,7 +43,9 @@ pub const PARTS: &[CoursePart] = &[
     // lab 4
 
     // lab 5
-
+    CoursePart { name: "5A", title: "Sharded store: moving shards", suite: shard::suite },
+    CoursePart { name: "5B", title: "Sharded store: a failed controller", suite: shard::suite },
+    CoursePart { name: "5C", title: "Sharded store: concurrent controllers", suite: shard::suite },
     // lab 5D
 ];
 

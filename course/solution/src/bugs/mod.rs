@@ -8,6 +8,7 @@ mod raft;
 // lab 4
 
 // lab 5
+mod shard;
 
 // lab 5D
 
@@ -21,6 +22,6 @@ pub const ALL: &[&[PlantedBug]] = &[
     // lab 4
 
     // lab 5
-
+    shard::BUGS,
     // lab 5D
 ];

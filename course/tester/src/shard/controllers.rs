@@ -1,0 +1,285 @@
+//! Runs the controllers of a submission, and interrupts them between two calls.
+//!
+//! The checks must not blame a controller for the unfinished change of another. So a roster records
+//! what each controller is doing.
+
+use super::ShardRun;
+use super::ops::{ControllerJob, Interruption};
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::channel::oneshot;
+use futures::future::{self, Either, Shared, join_all};
+use labrpc::{NodeId, lock};
+use shardlab_labs::kv::{PutError, Version};
+use shardlab_labs::shard::{ConfigNum, ConnectGroup, GroupCall, GroupClerk, SHARDS, ShardConfig};
+use shardlab_labs::{CallGate, Env};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// Longer than any delay of the network, so that a successor sees all that a controller has sent.
+const TAKEOVER_DELAY: Duration = Duration::from_millis(100);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ControllerActivity {
+    Running,
+    /// Crashed, paused or partitioned.
+    Interrupted,
+    /// Interrupted, and a successor has returned since then.
+    Superseded,
+    Returned,
+}
+
+struct RosterEntry {
+    activity: ControllerActivity,
+    /// The shards that its change moves.
+    moves: Vec<usize>,
+    /// Ends a pause or a partition.
+    resume: Option<oneshot::Sender<()>>,
+    returned: Shared<oneshot::Receiver<()>>,
+}
+
+/// All controllers that have got a job. The tester's own queries do not count.
+#[derive(Default)]
+pub struct ControllerRoster {
+    entries: Vec<RosterEntry>,
+    /// How often a controller has started or resumed.
+    starts: u32,
+}
+
+/// A time in which no controller runs. Two equal values belong to the same lull.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Lull {
+    starts: u32,
+    /// Whether each change that was begun must be complete.
+    pub is_settled: bool,
+}
+
+impl ControllerRoster {
+    /// `None` while a controller runs.
+    pub fn lull(&self) -> Option<Lull> {
+        let is_settled = self.with(ControllerActivity::Interrupted).is_empty();
+        let lull = Lull { starts: self.starts, is_settled };
+        self.with(ControllerActivity::Running).is_empty().then_some(lull)
+    }
+
+    /// Whether an interrupted change may have left this shard without a group that serves it.
+    pub fn is_stuck(&self, shard: usize) -> bool {
+        let interrupted = self.with(ControllerActivity::Interrupted);
+        interrupted.into_iter().any(|id| self.entries[id].moves.contains(&shard))
+    }
+
+    fn with(&self, activity: ControllerActivity) -> Vec<usize> {
+        (0..self.entries.len()).filter(|id| self.entries[*id].activity == activity).collect()
+    }
+
+    /// Before part 5C, a controller may assume that no other one runs or will continue.
+    fn admits_alone(&self, job: ControllerJob) -> bool {
+        self.entries.iter().all(|entry| entry.resume.is_none())
+            && self.lull().is_some_and(|lull| lull.is_settled || job == ControllerJob::Recover)
+    }
+}
+
+impl ShardRun {
+    /// Runs a new controller until it returns or is interrupted, and says which has happened.
+    pub async fn control(
+        self: &Arc<Self>,
+        env: &Env,
+        job: ControllerJob,
+        interrupt: Option<Interruption>,
+    ) -> String {
+        let predecessors = lock(&self.roster).with(ControllerActivity::Interrupted);
+        if !predecessors.is_empty() {
+            env.sleep(TAKEOVER_DELAY).await;
+        }
+        let current = self.query(env).await;
+        let next = self.next_config(&current, job);
+        if next.is_none() && job != ControllerJob::Recover {
+            return format!("skipped: configuration {} does not allow that", current.num);
+        }
+        if !env.is_tested("5C") && !lock(&self.roster).admits_alone(job) {
+            self.referee.unreached(format!("{job:?} is skipped: another change is unfinished"));
+            return "skipped".into();
+        }
+        let (on_return, returned) = oneshot::channel();
+        let returned = returned.shared();
+        let id = self.enroll(&current, next.as_ref(), returned.clone());
+        let (on_interrupt, interrupted) = oneshot::channel();
+        let gated = interrupt.map(|fault| env.with_gate(self.gate(id, fault, on_interrupt)));
+        let (run, own_env) = (self.clone(), env.clone());
+        env.spawn(async move {
+            run.work(id, gated.as_ref().unwrap_or(&own_env), next.as_ref(), &predecessors).await;
+            if let Some(next) = next {
+                run.check_change(&own_env, next.num).await;
+            }
+            let _ = on_return.send(());
+        });
+        match future::select(interrupted, returned.clone()).await {
+            Either::Left((Ok(how), _)) => how,
+            _ => {
+                let _ = returned.await;
+                format!("controller {} has returned", id + 1)
+            }
+        }
+    }
+
+    /// Ends all pauses and partitions of controllers, and waits until these controllers return.
+    pub async fn resume_controllers(&self) {
+        let mut resumed = Vec::new();
+        {
+            let ControllerRoster { entries, starts } = &mut *lock(&self.roster);
+            for entry in entries {
+                let Some(resume) = entry.resume.take() else { continue };
+                let _ = resume.send(());
+                if entry.activity != ControllerActivity::Returned {
+                    entry.activity = ControllerActivity::Running;
+                    *starts += 1;
+                    resumed.push(entry.returned.clone());
+                }
+            }
+        }
+        join_all(resumed).await;
+    }
+
+    fn next_config(&self, current: &ShardConfig, job: ControllerJob) -> Option<ShardConfig> {
+        let join = |gid| current.join(gid, self.plan.group_servers(gid));
+        match job {
+            ControllerJob::Join(gid) => join(gid),
+            ControllerJob::Leave(gid) => current.leave(gid),
+            ControllerJob::JoinOrLeave(gid) => join(gid).or_else(|| current.leave(gid)),
+            ControllerJob::Recover => None,
+        }
+    }
+
+    /// Returns the position of the new controller in the roster.
+    fn enroll(
+        &self,
+        current: &ShardConfig,
+        next: Option<&ShardConfig>,
+        returned: Shared<oneshot::Receiver<()>>,
+    ) -> usize {
+        next.into_iter().for_each(|next| lock(&self.configs).propose(next));
+        let is_moved =
+            |shard: &usize| next.is_some_and(|next| next.owners[*shard] != current.owners[*shard]);
+        let moves = (0..SHARDS).filter(is_moved).collect();
+        let mut roster = lock(&self.roster);
+        let activity = ControllerActivity::Running;
+        roster.entries.push(RosterEntry { activity, moves, resume: None, returned });
+        roster.starts += 1;
+        roster.entries.len() - 1
+    }
+
+    /// Changes to `next`, or else recovers from the interruption of `predecessors`.
+    async fn work(&self, id: usize, env: &Env, next: Option<&ShardConfig>, predecessors: &[usize]) {
+        let (referee, node) = (self.referee.clone(), env.me());
+        let note: ControllerNote = Arc::new(move |text| {
+            referee.note(Some(node), &format!("controller {}: {text}", id + 1));
+        });
+        let mut controller = self.controller(env, self.narrated_connect(env, note.clone()));
+        if let Some(next) = next {
+            note(&format!("change_config_to({next})"));
+            controller.change_config_to(next.clone()).await;
+        } else {
+            note("init_controller()");
+            controller.init_controller().await;
+            for predecessor in predecessors {
+                let activity = &mut lock(&self.roster).entries[*predecessor].activity;
+                if *activity == ControllerActivity::Interrupted {
+                    *activity = ControllerActivity::Superseded;
+                }
+            }
+        }
+        note("returns");
+        lock(&self.roster).entries[id].activity = ControllerActivity::Returned;
+    }
+
+    /// Lets the calls of a controller pass until the fault strikes.
+    fn gate(
+        self: &Arc<Self>,
+        id: usize,
+        fault: Interruption,
+        on_interrupt: oneshot::Sender<String>,
+    ) -> CallGate {
+        let (nth, verb) = match fault {
+            Interruption::CrashAtCall(nth) => (nth, "crashes"),
+            Interruption::PauseAtCall(nth) => (nth, "pauses"),
+            Interruption::PartitionAtCall(nth) => (nth, "is partitioned"),
+        };
+        let (resume, resumed) = oneshot::channel();
+        let (resumed, senders) = (resumed.shared(), Mutex::new(Some((resume, on_interrupt))));
+        let (run, calls) = (self.clone(), AtomicU32::new(0));
+        let crashes = matches!(fault, Interruption::CrashAtCall(_));
+        Arc::new(move |to, kind| {
+            if calls.fetch_add(1, Ordering::Relaxed) + 1 < nth {
+                return future::ready(true).boxed();
+            }
+            if let Some((resume, on_interrupt)) = lock(&senders).take() {
+                let entry = &mut lock(&run.roster).entries[id];
+                entry.activity = ControllerActivity::Interrupted;
+                entry.resume = (!crashes).then_some(resume);
+                let _ = on_interrupt
+                    .send(format!("controller {} {verb} before `{kind}` to {to}", id + 1));
+            }
+            match fault {
+                Interruption::CrashAtCall(_) => future::pending().boxed(),
+                Interruption::PauseAtCall(_) => resumed.clone().map(|_| true).boxed(),
+                Interruption::PartitionAtCall(_) => {
+                    future::ready(resumed.clone().now_or_never().is_some()).boxed()
+                }
+            }
+        })
+    }
+
+    fn narrated_connect(&self, env: &Env, note: ControllerNote) -> ConnectGroup {
+        let (connect, plan) = (self.connect(env), self.plan.clone());
+        Arc::new(move |servers: Vec<NodeId>| {
+            let gid = servers.first().and_then(|server| plan.group_of(*server)).unwrap_or(0);
+            Box::new(NarratedClerk { inner: connect(servers), gid, note: note.clone() })
+        })
+    }
+}
+
+type ControllerNote = Arc<dyn Fn(&str) + Send + Sync>;
+
+/// Writes the steps of a move to the trace, which cannot decode the calls of a submission.
+struct NarratedClerk {
+    inner: Box<dyn GroupClerk>,
+    gid: u32,
+    note: ControllerNote,
+}
+
+impl NarratedClerk {
+    fn narrate(&self, step: &str, shard: usize, num: ConfigNum) {
+        (self.note)(&format!("{step} shard {shard} at group {} for configuration {num}", self.gid));
+    }
+}
+
+impl GroupClerk for NarratedClerk {
+    fn get<'a>(&'a mut self, key: &'a str) -> GroupCall<'a, Option<(String, Version)>> {
+        self.inner.get(key)
+    }
+
+    fn put<'a>(
+        &'a mut self,
+        key: &'a str,
+        value: &'a str,
+        version: Version,
+    ) -> GroupCall<'a, Result<(), PutError>> {
+        self.inner.put(key, value, version)
+    }
+
+    fn freeze_shard(&mut self, shard: usize, num: ConfigNum) -> GroupCall<'_, Option<Bytes>> {
+        self.narrate("freeze", shard, num);
+        self.inner.freeze_shard(shard, num)
+    }
+
+    fn install_shard(&mut self, shard: usize, content: Bytes, num: ConfigNum) -> GroupCall<'_, ()> {
+        self.narrate("install", shard, num);
+        self.inner.install_shard(shard, content, num)
+    }
+
+    fn delete_shard(&mut self, shard: usize, num: ConfigNum) -> GroupCall<'_, ()> {
+        self.narrate("delete", shard, num);
+        self.inner.delete_shard(shard, num)
+    }
+}

@@ -1,0 +1,99 @@
+//! The operations of clients in the plans of lab 5, and which plans a part accepts.
+
+use super::FIRST_GROUP;
+use crate::workload::{KeyOp, ops_of};
+use serde::{Deserialize, Serialize};
+use shardlab_labs::shard::{Gid, key_to_shard};
+use sim::plan::Plan;
+
+/// An operation of a client.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub enum ShardOp {
+    /// An operation on one key.
+    Key(KeyOp),
+    /// Write one key of each shard, except the shards that an unfinished change moves.
+    WriteShards { bytes: u32 },
+    /// Read these keys, but not those of some groups.
+    ReadShards { except: Vec<Gid> },
+    /// Read the current configuration.
+    Query,
+    /// Ask each group which shards it serves.
+    CheckOwners,
+    /// Give a job to a new controller. The operation ends when the controller returns or is
+    /// interrupted.
+    Control {
+        job: ControllerJob,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        interrupt: Option<Interruption>,
+    },
+    /// Let all paused and partitioned controllers continue, and wait until they return.
+    Resume,
+}
+
+/// What a controller does. A change that the current configuration does not allow is skipped.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ControllerJob {
+    Join(Gid),
+    Leave(Gid),
+    /// For plans that cannot know which earlier changes have succeeded.
+    JoinOrLeave(Gid),
+    /// Call `init_controller`.
+    Recover,
+}
+
+/// A fault that strikes a controller just before it sends its nth call, counted from 1.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Interruption {
+    /// The controller never sends another call.
+    CrashAtCall(u32),
+    /// The call is sent after [`ShardOp::Resume`].
+    PauseAtCall(u32),
+    /// All calls are lost until [`ShardOp::Resume`].
+    PartitionAtCall(u32),
+}
+
+/// The first of the keys `{prefix}0`, `{prefix}1`, ... that belongs to a shard.
+pub fn key_in(shard: usize, prefix: char) -> String {
+    let mut keys = (0..u32::MAX).map(|n| format!("{prefix}{n}"));
+    keys.find(|key| key_to_shard(key) == shard).expect("each shard has keys")
+}
+
+/// Rejects operations on groups that do not exist, and faults that the part does not cover.
+pub fn check_plan(plan: &Plan, part: &str) -> Result<(), String> {
+    for op in ops_of::<ShardOp>(plan)? {
+        match op {
+            ShardOp::Query => {}
+            _ if plan.groups < FIRST_GROUP => {
+                return Err("group 1 only stores configurations: use at least 2 groups".into());
+            }
+            ShardOp::Key(op) => op.check()?,
+            ShardOp::WriteShards { bytes } => KeyOp::Fill(String::new(), bytes).check()?,
+            ShardOp::Control { job, interrupt } => check_control(plan, part, job, interrupt)?,
+            ShardOp::ReadShards { .. } | ShardOp::CheckOwners | ShardOp::Resume => {}
+        }
+    }
+    Ok(())
+}
+
+fn check_control(
+    plan: &Plan,
+    part: &str,
+    job: ControllerJob,
+    interrupt: Option<Interruption>,
+) -> Result<(), String> {
+    let crashes = matches!(interrupt, Some(Interruption::CrashAtCall(_)));
+    match job {
+        ControllerJob::Join(gid) | ControllerJob::Leave(gid) | ControllerJob::JoinOrLeave(gid)
+            if !(FIRST_GROUP..=plan.groups).contains(&gid) =>
+        {
+            Err(format!("group {gid} cannot serve shards: use a group from 2 to {}", plan.groups))
+        }
+        _ if part < "5B" && (crashes || job == ControllerJob::Recover) => {
+            Err("controllers do not crash or recover in part 5A: use the suite `5B`".into())
+        }
+        _ => Ok(()),
+    }
+}
