@@ -12,6 +12,7 @@ pub mod lock;
 // lab 3
 pub mod raft;
 // lab 4
+pub mod kvraft;
 pub mod rsm;
 
 // lab 5
@@ -33,6 +34,7 @@ pub fn submission() -> Submission {
 
     // lab 4
     let labs = labs.with_rsm::<rsm::ReplicatedStateMachine>();
+    let labs = labs.with_replicated_kv::<kvraft::ReplicatedServer>();
 
     // lab 5
     let labs = labs.with_shard_group::<shardgrp::GroupService>();

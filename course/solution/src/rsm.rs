@@ -120,12 +120,10 @@ impl CommandApplier {
         if self.env.bug("only-awaited-ops-applied") && submitter.is_none() {
             return;
         }
-        //~ begin 4C silent "A snapshot must contain each operation up to its index."
         //~ bug
         if self.env.bug("snapshot-before-apply") {
             self.snapshot_if_due(index);
         }
-        //~ end
         let result = self.machine.do_op(&op);
         if let Some(submitter) = submitter {
             // Another leader may have put another operation at this index.

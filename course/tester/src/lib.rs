@@ -6,6 +6,8 @@
 #![deny(missing_docs)]
 
 mod common;
+mod kvraft;
+mod kvsrv;
 mod raft;
 mod shard;
 pub mod workload;
@@ -34,14 +36,16 @@ impl CoursePart {
 /// All parts, in the order of the course.
 pub const PARTS: &[CoursePart] = &[
     // lab 2
-
+    CoursePart { name: "2", title: "Key/value server and lock", suite: kvsrv::suite },
     // lab 3
     CoursePart { name: "3A", title: "Raft: leader election", suite: raft::suite },
     CoursePart { name: "3B", title: "Raft: log replication", suite: raft::suite },
     CoursePart { name: "3C", title: "Raft: persistence", suite: raft::suite },
     CoursePart { name: "3D", title: "Raft: log compaction", suite: raft::suite },
     // lab 4
-
+    CoursePart { name: "4A", title: "Replicated state machine", suite: kvraft::suite },
+    CoursePart { name: "4B", title: "Key/value service on Raft", suite: kvraft::suite },
+    CoursePart { name: "4C", title: "Key/value service with snapshots", suite: kvraft::suite },
     // lab 5
     CoursePart { name: "5A", title: "Sharded store: moving shards", suite: shard::suite },
     CoursePart { name: "5B", title: "Sharded store: a failed controller", suite: shard::suite },

@@ -170,6 +170,18 @@ pub fn boot_raft(
     Ok((RaftLink { raft, applies, max_log_bytes }, Box::new(move || probed.state())))
 }
 
+/// Rejects a network that duplicates messages. A clerk could then receive the refusal of a copy of
+/// its first attempt, and would have no way to know that the put has succeeded.
+///
+/// # Errors
+/// The network of the plan duplicates messages.
+pub fn check_no_duplicates(plan: &Plan) -> Result<(), String> {
+    match plan.net.duplicate {
+        0 => Ok(()),
+        _ => Err("versioned puts need a network without duplicates: set `duplicate` to 0".into()),
+    }
+}
+
 /// Whether a plan has no fault: each message arrives once and soon, and no server is disturbed.
 pub fn is_fault_free(plan: &Plan) -> bool {
     fn is_harmless(step: &Step) -> bool {

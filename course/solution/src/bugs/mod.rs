@@ -2,10 +2,12 @@
 //! lists nor the statements that follow a marker for a bug.
 
 // lab 2
+mod kvsrv;
 
 // lab 3
 mod raft;
 // lab 4
+mod kvraft;
 
 // lab 5
 mod shard;
@@ -16,11 +18,11 @@ use shardlab_labs::PlantedBug;
 
 pub const ALL: &[&[PlantedBug]] = &[
     // lab 2
-
+    kvsrv::BUGS,
     // lab 3
     raft::BUGS,
     // lab 4
-
+    kvraft::BUGS,
     // lab 5
     shard::BUGS,
     // lab 5D

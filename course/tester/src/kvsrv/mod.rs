@@ -1,0 +1,245 @@
+//! Lab 2: runs the key/value server of a submission, and its lock on that server.
+
+mod scenarios;
+
+use crate::common::PartUnderTest;
+use crate::workload::{
+    ERROR_JUSTIFIED, JudgedClerk, KeyOp, KvJudge, MaybePolicy, check_no_duplicates, is_fault_free,
+    ops_of, parse,
+};
+use futures::future::BoxFuture;
+use labrpc::sim::SimDuration;
+use labrpc::{NodeId, lock};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use shardlab_labs::lock::Lock;
+use shardlab_labs::{Env, Submission};
+use sim::oracle::CheckInfo;
+use sim::plan::{Action, Plan, Step};
+use sim::scenario::Suite;
+use sim::system::BugInfo;
+use sim::system::black_box::{
+    BlackBox, BlackBoxClient, BlackBoxRun, BlackBoxUnderTest, LeaderProbe, Referee,
+};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+
+const SERVER: NodeId = NodeId(1);
+/// Enough to wait for all other clients, even with a clerk that retries only once a second.
+const OPERATION_LIMIT: SimDuration = SimDuration::secs(120);
+
+const MUTUAL_EXCLUSION: CheckInfo = CheckInfo::external(
+    "mutual-exclusion",
+    "At most one client holds a lock: from the return of `acquire` to the call of `release`",
+    "the course, lab 2: the lock",
+    "Find the put with which each of the two clients took the lock, and its result. `Maybe` says \
+     neither that the put succeeded nor that it failed: only the value of the key says that.",
+);
+
+const OPERATION_RETURNS: CheckInfo = CheckInfo::external(
+    "operation-returns",
+    "Each operation returns within two minutes of virtual time",
+    "the course, lab 2: a clerk keeps trying, and a free lock can be acquired",
+    "Look at the end of the trace for what repeats. If a client waits for a lock, find the last \
+     put of its key: does the client that made this put know that it holds the lock?",
+);
+
+/// An operation of a client of lab 2.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum SingleKvOp {
+    /// Replace the clerk of this client with a new one.
+    NewClerk,
+    /// A critical section. It is one operation, so that no smaller plan leaves a lock held.
+    Section(Vec<LockStep>),
+    #[serde(untagged)]
+    Key(KeyOp),
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum LockStep {
+    Acquire(String),
+    Work(SimDuration),
+    Release(String),
+}
+
+/// The suite of lab 2.
+pub fn suite(part: &'static str, submission: Submission) -> Suite {
+    let system = SingleKvLab(PartUnderTest { part, submission });
+    Suite::of(Arc::new(BlackBoxUnderTest(system)), scenarios::SCENARIOS.iter())
+}
+
+struct SingleKvLab(PartUnderTest);
+
+impl BlackBox for SingleKvLab {
+    fn name(&self) -> &'static str {
+        self.0.part
+    }
+
+    fn check_plan(&self, plan: &Plan) -> Result<(), String> {
+        let has_faults = !plan.faults.is_empty() || !plan.triggers.is_empty();
+        if plan.server_count() != 1 || has_faults || plan.script.iter().any(disturbs_server) {
+            return Err("lab 2 has one server, and no faults but those of `net`".into());
+        }
+        check_no_duplicates(plan)?;
+        ops_of(plan)?.iter().try_for_each(|op| match op {
+            SingleKvOp::NewClerk => Ok(()),
+            SingleKvOp::Section(steps) => check_section(steps, plan.clients.len() > 1),
+            SingleKvOp::Key(op) => op.check(),
+        })
+    }
+
+    fn begin(&self, plan: Arc<Plan>, referee: Arc<dyn Referee>) -> Arc<dyn BlackBoxRun> {
+        let policy =
+            if is_fault_free(&plan) { MaybePolicy::Never } else { MaybePolicy::AfterRetry };
+        let judge = KvJudge::new(referee.clone(), policy);
+        let holders = Mutex::default();
+        Arc::new(SingleKvRun { under_test: self.0, plan, referee, judge, holders })
+    }
+
+    fn checks(&self) -> Vec<&'static CheckInfo> {
+        vec![&ERROR_JUSTIFIED, &MUTUAL_EXCLUSION, &OPERATION_RETURNS]
+    }
+
+    fn bugs(&self) -> Vec<BugInfo> {
+        self.0.bugs()
+    }
+}
+
+fn disturbs_server(step: &Step) -> bool {
+    match step {
+        Step::Do(action) => !matches!(action, Action::Invoke { .. } | Action::Count(_)),
+        Step::Repeat { steps, .. } => steps.iter().any(disturbs_server),
+        _ => false,
+    }
+}
+
+/// Rejects a section that could block a correct lock for ever.
+fn check_section(steps: &[LockStep], has_rivals: bool) -> Result<(), String> {
+    let mut held = BTreeSet::new();
+    for step in steps {
+        match step {
+            LockStep::Acquire(name) if has_rivals && held.last() > Some(&name) => {
+                return Err(format!("`{name}` can deadlock: acquire locks in the order of names"));
+            }
+            LockStep::Acquire(name) if !held.insert(name) => {
+                return Err(format!("a section acquires `{name}` twice: release it first"));
+            }
+            LockStep::Release(name) if !held.remove(name) => {
+                return Err(format!("a section releases `{name}`: acquire it first"));
+            }
+            _ => {}
+        }
+    }
+    held.first().map_or(Ok(()), |name| Err(format!("a section keeps `{name}`: release it")))
+}
+
+struct SingleKvRun {
+    under_test: PartUnderTest,
+    plan: Arc<Plan>,
+    referee: Arc<dyn Referee>,
+    judge: Arc<KvJudge>,
+    /// The client that holds each lock.
+    holders: Mutex<BTreeMap<String, u32>>,
+}
+
+impl SingleKvRun {
+    fn clerk(&self, number: u32, env: &Env) -> JudgedClerk {
+        let new_clerk = self.under_test.submission.single_kv_clerk;
+        self.judge.clerk(number, env, |env| new_clerk(env, SERVER))
+    }
+}
+
+impl BlackBoxRun for SingleKvRun {
+    fn boot(self: Arc<Self>, node: labrpc::Env) -> Result<Option<LeaderProbe>, String> {
+        (self.under_test.submission.serve_single_kv)(self.under_test.env(node, &self.plan.bug));
+        Ok(None)
+    }
+
+    fn client(
+        self: Arc<Self>,
+        node: labrpc::Env,
+        number: u32,
+        _: Vec<NodeId>,
+    ) -> Box<dyn BlackBoxClient> {
+        let env = self.under_test.env(node, &self.plan.bug);
+        let clerk = self.clerk(number, &env);
+        Box::new(SingleKvClient { run: self, env, number, clerk, locks: BTreeMap::new() })
+    }
+
+    fn verify(self: Arc<Self>, node: labrpc::Env, number: u32) -> BoxFuture<'static, ()> {
+        let env = self.under_test.env(node, &self.plan.bug);
+        Box::pin(async move { self.clerk(number, &env).read_all().await })
+    }
+}
+
+struct SingleKvClient {
+    run: Arc<SingleKvRun>,
+    env: Env,
+    number: u32,
+    clerk: JudgedClerk,
+    locks: BTreeMap<String, Box<dyn Lock>>,
+}
+
+impl SingleKvClient {
+    /// A lock chooses its own keys and values, so its clerk is not part of the history.
+    fn handle_of(&mut self, name: &str) -> &mut dyn Lock {
+        let (env, labs) = (&self.env, &self.run.under_test.submission);
+        let new = || {
+            let clerk = (labs.single_kv_clerk)(env.clone(), SERVER);
+            (labs.new_lock)(env.clone(), clerk, name.into())
+        };
+        &mut **self.locks.entry(name.into()).or_insert_with(new)
+    }
+
+    async fn take_step(&mut self, step: &LockStep) {
+        let (run, client) = (self.run.clone(), self.number);
+        match step {
+            LockStep::Work(span) => self.env.sleep(span.0).await,
+            LockStep::Acquire(name) => {
+                run.referee.began(client, format!("acquire {name}"));
+                self.handle_of(name).acquire().await;
+                run.referee.ended(client, "held".into());
+                let holder = lock(&run.holders).insert(name.clone(), client);
+                if let Some(holder) = holder {
+                    let detail =
+                        format!("client {client} acquired `{name}`, which client {holder} holds");
+                    run.referee.violate(&MUTUAL_EXCLUSION, detail);
+                }
+            }
+            LockStep::Release(name) => {
+                lock(&run.holders).remove(name);
+                run.referee.began(client, format!("release {name}"));
+                self.handle_of(name).release().await;
+                run.referee.ended(client, "released".into());
+            }
+        }
+    }
+
+    async fn perform(&mut self, op: SingleKvOp) {
+        match op {
+            SingleKvOp::NewClerk => self.clerk = self.run.clerk(self.number, &self.env),
+            SingleKvOp::Key(op) => self.clerk.run(&op).await,
+            SingleKvOp::Section(steps) => {
+                for step in &steps {
+                    self.take_step(step).await;
+                }
+            }
+        }
+    }
+}
+
+impl BlackBoxClient for SingleKvClient {
+    fn execute<'a>(&'a mut self, op: &'a Value) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let env = self.env.clone();
+            if env.timeout(OPERATION_LIMIT.0, self.perform(parse(op))).await.is_none() {
+                let client = self.number;
+                let detail =
+                    format!("`{op}` of client {client} has not returned in {OPERATION_LIMIT}");
+                self.run.referee.violate(&OPERATION_RETURNS, detail);
+            }
+        })
+    }
+}
