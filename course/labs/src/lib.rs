@@ -9,7 +9,7 @@
 //! | 2 | [`kv`], [`lock`] |
 //! | 3 | [`raft`] |
 //! | 4 | [`rsm`], [`kv`] |
-//! | 5 | [`shard`] |
+//! | 5 | [`shard`], [`txn`] |
 
 #![deny(missing_docs)]
 
@@ -20,6 +20,7 @@ pub mod raft;
 pub mod rsm;
 pub mod shard;
 mod submission;
+pub mod txn;
 
 pub use bytes::Bytes;
 pub use env::{CallGate, Env, Rpc, RunSettings};

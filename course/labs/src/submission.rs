@@ -9,6 +9,7 @@ use crate::lock::Lock;
 use crate::raft::{NewRaft, Raft};
 use crate::rsm::{RaftLink, Rsm, StateMachine};
 use crate::shard::{ConnectGroup, GroupClerk, ShardController, ShardGroup, ShardedKv};
+use crate::txn::{LeasedKv, RangeClerk, TxnClerk, TxnGroups, TxnStore};
 use labrpc::NodeId;
 use std::sync::Arc;
 
@@ -42,6 +43,14 @@ pub struct Submission {
     pub new_controller: NewController,
     /// See [`ShardedKv::clerk`].
     pub sharded_kv_clerk: NewShardedClerk,
+    /// See [`LeasedKv::serve`].
+    pub serve_leased_kv: fn(Env, RaftLink),
+    /// See [`LeasedKv::clerk`].
+    pub leased_kv_clerk: fn(Env, Vec<NodeId>) -> Box<dyn RangeClerk>,
+    /// See [`TxnStore::serve`].
+    pub serve_txn_store: fn(Env, RaftLink, TxnGroups, usize),
+    /// See [`TxnStore::clerk`].
+    pub txn_clerk: fn(Env, TxnGroups) -> Box<dyn TxnClerk>,
     /// The bugs that can be planted, in one list for each lab.
     pub bugs: &'static [&'static [PlantedBug]],
 }
@@ -75,6 +84,10 @@ impl Submission {
         group_clerk: |_, _| crate::unfinished!("5A"),
         new_controller: |_, _, _| crate::unfinished!("5A"),
         sharded_kv_clerk: |_, _, _| crate::unfinished!("5A"),
+        serve_leased_kv: |_, _| crate::unfinished!("5D"),
+        leased_kv_clerk: |_, _| crate::unfinished!("5D"),
+        serve_txn_store: |_, _, _, _| crate::unfinished!("5D"),
+        txn_clerk: |_, _| crate::unfinished!("5D"),
         bugs: &[],
     };
 
@@ -117,5 +130,15 @@ impl Submission {
     /// Sets the clerk of the sharded store of part 5A.
     pub fn with_sharded_kv<K: ShardedKv>(self) -> Submission {
         Submission { sharded_kv_clerk: K::clerk, ..self }
+    }
+
+    /// Sets the service with leases and range queries of part 5D.
+    pub fn with_leased_kv<K: LeasedKv>(self) -> Submission {
+        Submission { serve_leased_kv: K::serve, leased_kv_clerk: K::clerk, ..self }
+    }
+
+    /// Sets the store with transactions of part 5D.
+    pub fn with_txn_store<S: TxnStore>(self) -> Submission {
+        Submission { serve_txn_store: S::serve, txn_clerk: S::clerk, ..self }
     }
 }

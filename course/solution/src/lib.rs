@@ -21,6 +21,8 @@ pub mod shardgrp;
 pub mod shardkv;
 
 // lab 5D
+pub mod leases;
+pub mod txn;
 
 use shardlab_labs::Submission;
 
@@ -42,6 +44,8 @@ pub fn submission() -> Submission {
     let labs = labs.with_sharded_kv::<shardkv::RoutingClerk>();
 
     // lab 5D
+    let labs = labs.with_leased_kv::<leases::LeasedStore>();
+    let labs = labs.with_txn_store::<txn::TwoPhaseStore>();
 
     labs.with_raft::<raft::RaftServer>()
 }

@@ -9,7 +9,9 @@ mod common;
 mod kvraft;
 mod kvsrv;
 mod raft;
+pub mod serializability;
 mod shard;
+mod txn;
 pub mod workload;
 
 use shardlab_labs::Submission;
@@ -51,6 +53,7 @@ pub const PARTS: &[CoursePart] = &[
     CoursePart { name: "5B", title: "Sharded store: a failed controller", suite: shard::suite },
     CoursePart { name: "5C", title: "Sharded store: concurrent controllers", suite: shard::suite },
     // lab 5D
+    CoursePart { name: "5D", title: "Leases, ranges and transactions", suite: txn::suite },
 ];
 
 /// The suites of all parts.

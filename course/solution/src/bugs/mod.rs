@@ -13,6 +13,7 @@ mod kvraft;
 mod shard;
 
 // lab 5D
+mod txn;
 
 use shardlab_labs::PlantedBug;
 
@@ -26,4 +27,5 @@ pub const ALL: &[&[PlantedBug]] = &[
     // lab 5
     shard::BUGS,
     // lab 5D
+    txn::BUGS,
 ];

@@ -1,0 +1,325 @@
+//! Part 5D: transactions across groups, with two-phase locking and two-phase commit.
+
+use crate::leases::LeaderFinder;
+use crate::rsm::ReplicatedStateMachine;
+use serde::{Deserialize, Serialize};
+use shardlab_labs::futures::future::{self, BoxFuture};
+use shardlab_labs::raft::RaftNode;
+use shardlab_labs::rsm::{RaftLink, Rsm, StateMachine, WrongLeader};
+use shardlab_labs::txn::{TxnAborted, TxnClerk, TxnGroups, TxnResult, TxnStep, TxnStore};
+use shardlab_labs::{Bytes, Env, Kind, Rpc, decode, encode};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// The store with transactions.
+pub struct TwoPhaseStore;
+
+impl TxnStore for TwoPhaseStore {
+    fn serve(env: Env, link: RaftLink, groups: TxnGroups, group: usize) {
+        //~ begin 5D "Start the state machine, the handlers, and a task for abandoned locks."
+        let (raft, shard) =
+            (link.raft.clone(), SharedShard { env: env.clone(), state: Arc::default() });
+        let rsm = ReplicatedStateMachine::new(env.clone(), link, Box::new(shard.clone()));
+        let server = Arc::new(TxnParticipant { env: env.clone(), raft, rsm, shard, groups, group });
+        env.spawn(server.clone().resolve_abandoned());
+        let for_votes = server.clone();
+        env.handle(move |prepare: PrepareTxn| {
+            let server = for_votes.clone();
+            async move { Ok(decode(&server.submit(&TxnCommand::Prepare(prepare)).await?)) }
+        });
+        env.handle(move |decide: DecideTxn| {
+            let server = server.clone();
+            async move { Ok(decode(&server.submit(&TxnCommand::Decide(decide)).await?)) }
+        });
+        //~ end
+    }
+
+    fn clerk(env: Env, groups: TxnGroups) -> Box<dyn TxnClerk> {
+        let finder = |servers: &Vec<_>| LeaderFinder::new(env.clone(), servers.clone());
+        let leaders = groups.servers.iter().map(finder).collect();
+        Box::new(TxnCoordinator { env, groups, leaders })
+    }
+}
+
+//~ begin 5D silent "Add your calls, the state machine with its locks, and the server."
+// The clerk coordinates. The first group of a transaction is its home, and the first decision in the
+// log of the home is the outcome. Any group may propose an abort there, so no lock depends on the
+// survival of a client.
+
+/// A transaction that holds locks for one to two such intervals counts as abandoned. A wrong guess
+/// costs an abort, never safety.
+const ABANDONED_AFTER: Duration = Duration::from_millis(1_500);
+/// How often a clerk asks for locks that another transaction holds, before it aborts.
+const LOCK_ATTEMPTS: u32 = 3;
+const LOCK_PAUSE: Duration = Duration::from_millis(20);
+
+type TxnNumber = u64;
+
+/// Phase one: asks a group to lock the keys of its steps, and to promise that it can commit them.
+#[derive(Clone, Serialize, Deserialize)]
+struct PrepareTxn {
+    txn: TxnNumber,
+    home: usize,
+    steps: Vec<TxnStep>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum PrepareVote {
+    /// The group holds the locks. These are the results of its reads.
+    Yes(Vec<Vec<u64>>),
+    /// Another transaction holds a lock. A later attempt may succeed.
+    Locked,
+    /// The transaction has already ended here.
+    Ended,
+}
+
+impl Rpc for PrepareTxn {
+    const KIND: Kind = Kind::new("Prepare");
+    type Reply = Result<PrepareVote, WrongLeader>;
+}
+
+/// Phase two: proposes the outcome to the home, or announces the outcome to another group.
+#[derive(Serialize, Deserialize)]
+struct DecideTxn {
+    txn: TxnNumber,
+    commit: bool,
+}
+
+impl Rpc for DecideTxn {
+    const KIND: Kind = Kind::new("Decide");
+    /// Whether the transaction is committed.
+    type Reply = Result<bool, WrongLeader>;
+}
+
+#[derive(Serialize, Deserialize)]
+enum TxnCommand {
+    Prepare(PrepareTxn),
+    Decide(DecideTxn),
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct ListShard {
+    lists: BTreeMap<String, Vec<u64>>,
+    /// These transactions hold a shared lock for each read, and an exclusive one for each append.
+    prepared: BTreeMap<TxnNumber, PrepareTxn>,
+    /// Whether each ended transaction is committed. A late request must not lock or append again.
+    outcomes: BTreeMap<TxnNumber, bool>,
+}
+
+impl ListShard {
+    /// Executes steps on copies of their lists.
+    fn read(&self, steps: &[TxnStep]) -> Vec<Vec<u64>> {
+        let (mut copies, mut reads) = (BTreeMap::new(), Vec::new());
+        for step in steps {
+            let stored = || self.lists.get(step.key()).cloned().unwrap_or_default();
+            let list: &mut Vec<u64> = copies.entry(step.key()).or_insert_with(stored);
+            match step {
+                TxnStep::Read(_) => reads.push(list.clone()),
+                TxnStep::Append(_, value) => list.push(*value),
+            }
+        }
+        reads
+    }
+
+    fn decide(&mut self, DecideTxn { txn, commit }: DecideTxn) -> bool {
+        let is_committed = *self.outcomes.entry(txn).or_insert(commit);
+        if let Some(prepared) = self.prepared.remove(&txn).filter(|_| is_committed) {
+            for step in prepared.steps {
+                if let TxnStep::Append(key, value) = step {
+                    self.lists.entry(key).or_default().push(value);
+                }
+            }
+        }
+        is_committed
+    }
+}
+
+/// The state machine, which the task for abandoned transactions also sees.
+#[derive(Clone)]
+struct SharedShard {
+    env: Env,
+    state: Arc<Mutex<ListShard>>,
+}
+
+impl SharedShard {
+    fn conflicts(&self, held: &TxnStep, wanted: &TxnStep) -> bool {
+        let is_read = |step: &TxnStep| matches!(step, TxnStep::Read(_));
+        //~ bug
+        if self.env.bug("read-locks-released-early") && is_read(held) {
+            return false;
+        }
+        held.key() == wanted.key() && !(is_read(held) && is_read(wanted))
+    }
+
+    /// Takes all locks or none. A repeated request gets the same reads, because of the locks.
+    fn prepare(&self, request: PrepareTxn) -> PrepareVote {
+        let mut shard = self.state.lock().unwrap();
+        if shard.outcomes.contains_key(&request.txn) {
+            return PrepareVote::Ended;
+        }
+        let others = shard.prepared.values().filter(|other| other.txn != request.txn);
+        let mut locks = others.flat_map(|other| &other.steps);
+        if locks.any(|held| request.steps.iter().any(|wanted| self.conflicts(held, wanted))) {
+            return PrepareVote::Locked;
+        }
+        let reads = shard.read(&request.steps);
+        shard.prepared.insert(request.txn, request);
+        PrepareVote::Yes(reads)
+    }
+}
+
+impl StateMachine for SharedShard {
+    fn do_op(&mut self, op: &[u8]) -> Bytes {
+        match decode(op) {
+            TxnCommand::Prepare(request) => encode(&self.prepare(request)),
+            TxnCommand::Decide(request) => encode(&self.state.lock().unwrap().decide(request)),
+        }
+    }
+
+    fn snapshot(&self) -> Bytes {
+        let shard = self.state.lock().unwrap();
+        //~ bug
+        if self.env.bug("snapshot-without-prepared") {
+            return encode(&ListShard { prepared: BTreeMap::new(), ..shard.clone() });
+        }
+        encode(&*shard)
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) {
+        *self.state.lock().unwrap() = decode(snapshot);
+    }
+}
+
+struct TxnParticipant {
+    env: Env,
+    raft: RaftNode,
+    rsm: ReplicatedStateMachine,
+    shard: SharedShard,
+    groups: TxnGroups,
+    group: usize,
+}
+
+impl TxnParticipant {
+    async fn submit(&self, command: &TxnCommand) -> Result<Bytes, WrongLeader> {
+        self.rsm.submit(encode(command)).await
+    }
+
+    /// Ends each transaction that two rounds in a row find prepared.
+    async fn resolve_abandoned(self: Arc<Self>) {
+        //~ bug
+        if self.env.bug("abandoned-locks-stay") {
+            return;
+        }
+        let mut suspects = BTreeSet::new();
+        loop {
+            self.env.sleep(ABANDONED_AFTER).await;
+            let prepared = self.shard.state.lock().unwrap().prepared.clone();
+            let is_leader = self.raft.state().1;
+            let abandoned = prepared.values().filter(|it| is_leader && suspects.contains(&it.txn));
+            // The limit keeps a home that is down from delaying the next round.
+            let attempts = future::join_all(abandoned.map(|it| self.resolve(it.txn, it.home)));
+            self.env.timeout(ABANDONED_AFTER, attempts).await;
+            suspects = prepared.into_keys().collect();
+        }
+    }
+
+    /// After its vote, a group must not abort alone: the home may have committed.
+    async fn resolve(&self, txn: TxnNumber, home: usize) {
+        let mut decision = DecideTxn { txn, commit: false };
+        //~ bug
+        let home = if self.env.bug("participant-aborts-alone") { self.group } else { home };
+        if home != self.group {
+            let mut home = LeaderFinder::new(self.env.clone(), self.groups.servers[home].clone());
+            decision.commit = home.call(&decision).await.0;
+        }
+        // If this fails, the next leader finds the transaction.
+        let _ = self.submit(&TxnCommand::Decide(decision)).await;
+    }
+}
+//~ end
+
+/// The clerk.
+struct TxnCoordinator {
+    env: Env,
+    groups: TxnGroups,
+    /// One for each group.
+    leaders: Vec<LeaderFinder>,
+}
+
+impl TxnClerk for TxnCoordinator {
+    fn transact<'a>(&'a mut self, steps: &'a [TxnStep]) -> BoxFuture<'a, TxnResult> {
+        Box::pin(async move {
+            //~ begin 5D "Collect the votes, make the decision durable, and then announce it."
+            let mut shares: BTreeMap<usize, Vec<TxnStep>> = BTreeMap::new();
+            for step in steps {
+                shares.entry(self.groups.group_of(step.key())).or_default().push(step.clone());
+            }
+            let (txn, home) = (self.env.random(), *shares.keys().next().expect("there is a step"));
+            let (mut asked, mut votes, mut commit) = (Vec::new(), BTreeMap::new(), true);
+            // All transactions lock in ascending order of the groups, so none waits in a cycle.
+            for (group, steps) in shares {
+                asked.push(group);
+                //~ bug
+                let is_blind = steps.iter().all(|step| matches!(step, TxnStep::Append(..)));
+                let vote = self.prepare(group, &PrepareTxn { txn, home, steps }).await;
+                //~ bug
+                if self.env.bug("commit-without-all-votes") && is_blind {
+                    continue;
+                }
+                let Some(reads) = vote else {
+                    commit = false;
+                    break;
+                };
+                votes.insert(group, reads.into_iter());
+            }
+            //~ bug
+            if self.env.bug("aborts-across-groups") && asked.len() > 1 {
+                commit = false;
+            }
+            if !self.decide(DecideTxn { txn, commit }, &asked).await {
+                return Err(TxnAborted);
+            }
+            let reads = steps.iter().filter(|step| matches!(step, TxnStep::Read(_)));
+            let list = |step: &TxnStep| votes.get_mut(&self.groups.group_of(step.key()))?.next();
+            Ok(reads.map(list).collect::<Option<_>>().expect("a vote has a list for each read"))
+            //~ end
+        })
+    }
+}
+
+//~ begin 5D silent "Add the methods that you need."
+impl TxnCoordinator {
+    /// Returns the reads of a group if it votes for the commit.
+    async fn prepare(&mut self, group: usize, request: &PrepareTxn) -> Option<Vec<Vec<u64>>> {
+        for _ in 0..LOCK_ATTEMPTS {
+            match self.leaders[group].call(request).await.0 {
+                PrepareVote::Yes(reads) => return Some(reads),
+                PrepareVote::Locked => self.env.sleep(LOCK_PAUSE).await,
+                PrepareVote::Ended => break,
+            }
+        }
+        None
+    }
+
+    /// Returns whether the transaction is committed. `groups` begins with the home. It includes a
+    /// group that has refused, because a late copy of the request could still take locks there.
+    async fn decide(&mut self, proposal: DecideTxn, groups: &[usize]) -> bool {
+        //~ bug
+        if self.env.bug("announced-before-decided") {
+            for group in groups.iter().rev() {
+                self.leaders[*group].call(&proposal).await;
+            }
+            return proposal.commit;
+        }
+        let (commit, _) = self.leaders[groups[0]].call(&proposal).await;
+        //~ bug
+        let commit = if self.env.bug("home-decision-ignored") { proposal.commit } else { commit };
+        let outcome = DecideTxn { commit, ..proposal };
+        for group in &groups[1..] {
+            self.leaders[*group].call(&outcome).await;
+        }
+        commit
+    }
+}
+//~ end

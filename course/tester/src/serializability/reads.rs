@@ -1,0 +1,165 @@
+//! The anomalies that need no graph, and the order of the appends to each key.
+
+use super::{Anomaly, AnomalyKind, ListStep, ListTxn, TxnEnd, list_text, txn_name};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Where an appended value comes from.
+#[derive(Clone, Copy)]
+pub struct AppendOrigin {
+    pub txn: usize,
+    /// The previous and the next value that this transaction appends to the same key.
+    previous: Option<u64>,
+    next: Option<u64>,
+}
+
+/// What a history shows of one key.
+#[derive(Default)]
+pub struct KeyObservations<'h> {
+    /// All appends, with any outcome.
+    pub origins: BTreeMap<u64, AppendOrigin>,
+    /// The longest list that was read. All other reads are prefixes of it.
+    pub order: &'h [u64],
+    longest_reader: usize,
+    /// For each committed transaction that reads the key: the list before its own appends.
+    pub reads: BTreeMap<usize, &'h [u64]>,
+}
+
+pub type Observations<'h> = BTreeMap<&'h str, KeyObservations<'h>>;
+
+fn anomaly<T>(kind: AnomalyKind, evidence: String) -> Result<T, Anomaly> {
+    Err(Anomaly { kind, needs_real_time: false, evidence })
+}
+
+/// Examines each read of a committed transaction.
+pub fn examine(history: &[ListTxn]) -> Result<Observations<'_>, Anomaly> {
+    let mut keys = index_appends(history);
+    for (txn, ListTxn { steps, end, .. }) in history.iter().enumerate() {
+        if !matches!(end, TxnEnd::Committed { .. }) {
+            continue;
+        }
+        let mut appended: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
+        for step in steps {
+            match step {
+                ListStep::Append(key, value) => appended.entry(key).or_default().push(*value),
+                ListStep::Read(key, list) => {
+                    let (read, known) = (ListRead { txn, key, list }, keys.entry(key).or_default());
+                    read.check_values(known, history)?;
+                    let before = read.check_own_steps(known, appended.entry(key).or_default())?;
+                    read.check_other_txns(known, before)?;
+                    read.extend_order(known)?;
+                    known.reads.insert(txn, before);
+                }
+            }
+        }
+    }
+    Ok(keys)
+}
+
+fn index_appends(history: &[ListTxn]) -> Observations<'_> {
+    let mut keys = Observations::new();
+    for (txn, ListTxn { steps, .. }) in history.iter().enumerate() {
+        let mut latest = BTreeMap::new();
+        for step in steps {
+            let ListStep::Append(key, value) = step else { continue };
+            let origins = &mut keys.entry(key).or_default().origins;
+            let previous = latest.insert(key, *value);
+            if let Some(origin) = previous.and_then(|previous| origins.get_mut(&previous)) {
+                origin.next = Some(*value);
+            }
+            let known = origins.insert(*value, AppendOrigin { txn, previous, next: None });
+            assert!(known.is_none(), "the history appends {value} to `{key}` twice");
+        }
+    }
+    keys
+}
+
+struct ListRead<'h> {
+    txn: usize,
+    key: &'h str,
+    list: &'h [u64],
+}
+
+impl<'h> ListRead<'h> {
+    fn fail<T>(&self, kind: AnomalyKind, why: &str) -> Result<T, Anomaly> {
+        let (txn, list) = (txn_name(self.txn), list_text(self.list));
+        anomaly(kind, format!("{txn} read {} = {list}, {why}", self.key))
+    }
+
+    /// Each value must come from one append that may have taken effect.
+    fn check_values(&self, known: &KeyObservations<'_>, all: &[ListTxn]) -> Result<(), Anomaly> {
+        let mut seen = BTreeSet::new();
+        for value in self.list {
+            let Some(origin) = known.origins.get(value) else {
+                let why = format!("but no transaction appended {value} to this key");
+                return self.fail(AnomalyKind::Garbage, &why);
+            };
+            if !seen.insert(value) {
+                let why = format!("which has {value} twice; {} appended it", txn_name(origin.txn));
+                return self.fail(AnomalyKind::Duplicate, &why);
+            }
+            if all[origin.txn].end == TxnEnd::Aborted {
+                let writer = txn_name(origin.txn);
+                let why = format!("but {value} is from {writer}, which was reported as aborted");
+                return self.fail(AnomalyKind::G1a, &why);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the list without `own`, the appends of this transaction before the read.
+    fn check_own_steps(
+        &self,
+        known: &KeyObservations<'_>,
+        own: &[u64],
+    ) -> Result<&'h [u64], Anomaly> {
+        let Some(before) = self.list.strip_suffix(own) else {
+            let why = format!("which does not end with its own appends {}", list_text(own));
+            return self.fail(AnomalyKind::Internal, &why);
+        };
+        if let Some(value) = before.iter().find(|value| known.origins[value].txn == self.txn) {
+            return self.fail(AnomalyKind::Internal, &format!("but it appends {value} only later"));
+        }
+        match known.reads.get(&self.txn) {
+            Some(first) if *first != before => {
+                let why = format!("but it found {} there in an earlier step", list_text(first));
+                self.fail(AnomalyKind::Internal, &why)
+            }
+            _ => Ok(before),
+        }
+    }
+
+    /// The appends of each other transaction must be in order, and the last ones complete.
+    fn check_other_txns(&self, known: &KeyObservations<'_>, before: &[u64]) -> Result<(), Anomaly> {
+        for (position, value) in before.iter().enumerate() {
+            let AppendOrigin { txn, previous, .. } = known.origins[value];
+            if let Some(previous) = previous.filter(|it| !before[..position].contains(it)) {
+                let why = format!("but {} appended {previous} before {value}", txn_name(txn));
+                return self.fail(AnomalyKind::ReorderedAppends, &why);
+            }
+        }
+        if let Some(last) = before.last()
+            && let AppendOrigin { txn, next: Some(next), .. } = known.origins[last]
+        {
+            let why = format!("but {} appended both {last} and {next}", txn_name(txn));
+            return self.fail(AnomalyKind::G1b, &why);
+        }
+        Ok(())
+    }
+
+    fn extend_order(&self, known: &mut KeyObservations<'h>) -> Result<(), Anomaly> {
+        if let Some(at) = self.list.iter().zip(known.order).position(|(one, other)| one != other) {
+            let (one, other) = (list_text(&self.list[..=at]), list_text(&known.order[..=at]));
+            let (reader, earlier) = (txn_name(self.txn), txn_name(known.longest_reader));
+            let evidence = format!(
+                "the first {} values of {} are {one} for {reader}, but {other} for {earlier}",
+                at + 1,
+                self.key
+            );
+            return anomaly(AnomalyKind::IncompatibleOrder, evidence);
+        }
+        if self.list.len() > known.order.len() {
+            (known.order, known.longest_reader) = (self.list, self.txn);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,300 @@
+//! The tests of part 5D. The course leaves this part open, and has no tests for it.
+
+use super::transactions::{ClerkFault, KeyUse, TxnRequest};
+use super::{FASTEST_CLOCK, SLOWEST_CLOCK, StoreRequest};
+use crate::workload::{KeyOp, black_box_plan, custom};
+use labrpc::sim::{DurationRange, LatencyTail, NetConditions, SimDuration};
+use labrpc::{NodeId, Rng};
+use shardlab_labs::txn::RangeQuery;
+use sim::plan::{Action, Client, KvOp, Op, Plan, Selector, Step};
+use sim::scenario::dsl::idle_client;
+use sim::scenario::{PlanBuilder, Scenario, unreliable_network};
+
+pub const ALL: &[Scenario] = &[
+    Scenario::extended(
+        "5d-lease-reads",
+        "A client reads 200 times in five seconds; the reads must cause no messages between servers.",
+        lease_reads,
+    ),
+    Scenario::extended(
+        "5d-lease-partitions",
+        "The holder of the lease is cut off, and its successor writes; no read may return the old value.",
+        |builder| replace_leaseholders(builder, false),
+    ),
+    Scenario::extended(
+        "5d-lease-clocks",
+        "The holder of the lease is cut off and has the slowest clock, and the others have the fastest.",
+        |builder| replace_leaseholders(builder, true),
+    ),
+    Scenario::extended(
+        "5d-lease-faults",
+        "Leaders pause, crash and are cut off, with drifting clocks, lost messages and snapshots.",
+        lease_faults,
+    ),
+    Scenario::extended(
+        "5d-range",
+        "Clients read ranges while others write; each range must have the right keys, from one instant.",
+        ranges,
+    ),
+    Scenario::extended(
+        "5d-txn-basic",
+        "One client runs transactions across three groups; each must commit.",
+        |builder| finish(txn_plan(builder, 1, 20, 6)),
+    ),
+    Scenario::extended(
+        "5d-txn-independent",
+        "One group after another is down; transactions on the other two groups must commit.",
+        independent_groups,
+    ),
+    Scenario::extended(
+        "5d-txn-contention",
+        "Five clients compete for three keys; all must finish, in a serial order.",
+        |builder| finish(txn_plan(builder, 5, 8, 3)),
+    ),
+    Scenario::extended(
+        "5d-txn-unreliable",
+        "Messages are lost, late and duplicated; each transaction must take effect once.",
+        |builder| finish(Plan { net: hostile_network(), ..txn_plan(builder, 3, 5, 6) }),
+    ),
+    Scenario::extended(
+        "5d-txn-server-faults",
+        "Leaders crash, pause and are cut off, and whole groups lose power, during transactions.",
+        |builder| server_faults(builder, None),
+    ),
+    Scenario::extended(
+        "5d-txn-client-crashes",
+        "Clients crash between two calls; their transactions must be atomic, and their locks must end.",
+        |builder| client_faults(builder, |after_calls| ClerkFault::Crash { after_calls }),
+    ),
+    Scenario::extended(
+        "5d-txn-client-stalls",
+        "Clients stall for five seconds between two calls; all groups must agree with their outcomes.",
+        |builder| {
+            let span = SimDuration::secs(5);
+            client_faults(builder, |after_calls| ClerkFault::Stall { after_calls, span })
+        },
+    ),
+    Scenario::extended(
+        "5d-txn-snapshots",
+        "Servers restart from snapshots that they took during transactions; no promise may be lost.",
+        |builder| server_faults(builder, Some(200)),
+    ),
+];
+
+fn finish(mut plan: Plan) -> Plan {
+    plan.await_clients();
+    plan
+}
+
+fn millis_up_to(rng: &mut Rng, longest: u64) -> SimDuration {
+    SimDuration::millis(rng.in_range(0..=longest))
+}
+
+/// A client with `count` operations, and a pause of at most `pause` milliseconds before each.
+fn draw_client(
+    rng: &mut Rng,
+    count: u32,
+    pause: u64,
+    mut draw: impl FnMut(&mut Rng) -> StoreRequest,
+) -> Client {
+    let op = |_| Op::Kv { after: millis_up_to(rng, pause), op: custom(&draw(rng)) };
+    Client { ops: (0..count).map(op).collect(), ..idle_client(Selector::All) }
+}
+
+/// The course's unreliable network, with duplicates, and with messages that arrive after a retry.
+fn hostile_network() -> NetConditions {
+    let tails = vec![LatencyTail { ppm: 30_000, delay: DurationRange::millis(200, 1_500) }];
+    NetConditions { duplicate: 100_000, tails, ..unreliable_network() }
+}
+
+/// Disturbs the leader of a group for `span`, in one of four ways.
+fn disturb(plan: &mut Plan, rng: &mut Rng, group: u32, span: SimDuration) {
+    let victim = || Selector::bound("victim");
+    let (who, fault, remedy) = match rng.below(4) {
+        0 => (Selector::Leader, Action::DisconnectFromServers(victim()), Action::Heal),
+        1 => (Selector::Leader, Action::Pause(victim()), Action::Resume(victim())),
+        nth => {
+            let who = if nth == 2 { Selector::Leader } else { Selector::All };
+            (who, Action::Crash { who: victim(), power: true }, Action::Restart(victim()))
+        }
+    };
+    plan.bind("victim", Selector::Group(group).and(who)).act(fault).sleep(span).act(remedy);
+}
+
+// --- leases and ranges
+
+/// Some keys are prefixes of others, and some are the first key after a prefix.
+const KEYS: [&str; 8] = ["a", "a1", "a2", "b", "b1", "b11", "b2", "c"];
+
+fn key_op(op: fn(String) -> KeyOp, key: &str) -> KvOp {
+    custom(&StoreRequest::Key(op(key.into())))
+}
+
+fn whole_range() -> StoreRequest {
+    StoreRequest::Range(RangeQuery { prefix: String::new(), after: None, limit: 100 })
+}
+
+fn draw_range(rng: &mut Rng) -> StoreRequest {
+    if rng.chance(400_000) {
+        return whole_range();
+    }
+    let prefix = rng.pick(&["", "a", "b", "b1", "d"]).to_string();
+    let after = rng.chance(500_000).then(|| rng.pick(&["a", "a1", "a3", "b1", "c"]).to_string());
+    StoreRequest::Range(RangeQuery { prefix, after, limit: rng.in_range(1..=5) as u32 })
+}
+
+fn draw_update(rng: &mut Rng) -> StoreRequest {
+    StoreRequest::Key(KeyOp::Update(rng.pick(&KEYS).to_string()))
+}
+
+fn lease_reads(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = black_box_plan(builder, 3);
+    plan.clients = vec![idle_client(Selector::All)];
+    plan.invoke(1, key_op(KeyOp::Update, "a")).invoke(1, custom(&whole_range()));
+    plan.await_completed(1, 2).act(Action::Count("reads".into()));
+    let read = |op| Step::Do(Action::Invoke { client: 1, op });
+    let pause = Step::Sleep(SimDuration::millis(50));
+    let steps = vec![read(key_op(KeyOp::Get, "a")), read(custom(&whole_range())), pause];
+    plan.then(Step::Repeat { times: 100, steps }).await_completed(1, 202);
+    // The reads need 400 messages and the heartbeats 200, which leaves 250 for renewals. A round to
+    // the followers for each get, or for each range, would need 400 more.
+    plan.expect_messages("reads", 0, 850);
+    plan
+}
+
+/// The readers still use the old holder of the lease when the put at the new holder completes.
+fn replace_leaseholders(builder: &mut PlanBuilder, with_drift: bool) -> Plan {
+    let mut plan = black_box_plan(builder, 3);
+    plan.clients = vec![idle_client(Selector::All); 3];
+    let (writer, getter, scanner) = (1, 2, 3);
+    for round in 0..=3 {
+        plan.invoke(writer, key_op(KeyOp::Update, "a")).await_completed(writer, round + 1);
+        plan.invoke(getter, key_op(KeyOp::Get, "a")).invoke(scanner, custom(&whole_range()));
+        plan.await_completed(getter, round + 1).await_completed(scanner, round + 1);
+        if round == 3 {
+            break;
+        }
+        plan.act(Action::Heal);
+        if with_drift {
+            plan.act(Action::ClockRate { who: Selector::Followers, ppm: FASTEST_CLOCK });
+            plan.act(Action::ClockRate { who: Selector::Leader, ppm: SLOWEST_CLOCK });
+        }
+        plan.sleep(SimDuration::millis(builder.rng.in_range(300..=1_000)));
+        plan.disconnect(Selector::Leader);
+    }
+    plan
+}
+
+fn lease_faults(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = black_box_plan(builder, 3);
+    let rng = &mut builder.rng;
+    (plan.net, plan.knobs.snapshot_bytes) = (unreliable_network(), Some(500));
+    let rate = |node: NodeId| (node, *rng.pick(&[SLOWEST_CLOCK, 1_000_000, FASTEST_CLOCK]));
+    plan.clocks = plan.all_servers().into_iter().map(rate).collect();
+    let draw = |rng: &mut Rng| match (rng.below(3), rng.pick(&KEYS[..2]).to_string()) {
+        (0, key) => StoreRequest::Key(KeyOp::Update(key)),
+        (1, key) => StoreRequest::Key(KeyOp::Get(key)),
+        _ => draw_range(rng),
+    };
+    plan.clients = (0..3).map(|_| draw_client(rng, 25, 400, draw)).collect();
+    plan.sleep(SimDuration::secs(5));
+    for _ in 0..2 {
+        let span = SimDuration::millis(rng.in_range(500..=6_000));
+        disturb(&mut plan, rng, 1, span);
+        plan.sleep(millis_up_to(rng, 5_000));
+    }
+    finish(plan)
+}
+
+fn ranges(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = black_box_plan(builder, 3);
+    let rng = &mut builder.rng;
+    plan.clients = (0..2).map(|_| draw_client(rng, 40, 2, draw_update)).collect();
+    plan.clients.extend((0..2).map(|_| draw_client(rng, 40, 15, draw_range)));
+    finish(plan)
+}
+
+// --- transactions
+
+/// With three groups, the keys `a`, `b`, `c` are in different groups, and so are `d`, `e`, `f`.
+fn txn_key(nth: u64) -> String {
+    char::from(b'a' + nth as u8).into()
+}
+
+fn draw_txn(rng: &mut Rng, keys: u64) -> TxnRequest {
+    let count = rng.in_range(2..=4);
+    let step =
+        |_| rng.pick(&[KeyUse::Read as fn(_) -> _, KeyUse::Append])(txn_key(rng.below(keys)));
+    TxnRequest { steps: (0..count).map(step).collect(), fault: None }
+}
+
+fn three_groups(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = black_box_plan(builder, 3);
+    (plan.groups, plan.final_phase.within) = (3, SimDuration::secs(30));
+    plan
+}
+
+fn txn_plan(builder: &mut PlanBuilder, clients: u32, txns: u32, keys: u64) -> Plan {
+    let mut plan = three_groups(builder);
+    let draw = |rng: &mut Rng| StoreRequest::Txn(draw_txn(rng, keys));
+    plan.clients = (0..clients).map(|_| draw_client(&mut builder.rng, txns, 10, draw)).collect();
+    plan
+}
+
+fn independent_groups(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = three_groups(builder);
+    plan.clients = vec![idle_client(Selector::All)];
+    let groups = shardlab_labs::txn::TxnGroups { servers: plan.all_groups() };
+    for down in 1..=3 {
+        let keys = (0..3).map(txn_key).filter(|key| groups.group_of(key) + 1 != down as usize);
+        let steps = keys.flat_map(|key| [KeyUse::Append(key.clone()), KeyUse::Read(key)]).collect();
+        // A clerk may return before all groups know the outcome of the previous transaction.
+        plan.sleep(SimDuration::secs(1)).crash(Selector::Group(down));
+        plan.invoke(1, custom(&StoreRequest::Txn(TxnRequest { steps, fault: None })));
+        plan.await_completed(1, down).restart(Selector::Group(down));
+    }
+    plan
+}
+
+fn server_faults(builder: &mut PlanBuilder, snapshot_bytes: Option<u32>) -> Plan {
+    let mut plan = txn_plan(builder, 4, 10, 9);
+    let rng = &mut builder.rng;
+    plan.knobs.snapshot_bytes = snapshot_bytes;
+    // Slow messages keep transactions prepared for most of the time.
+    plan.net.delay = DurationRange::millis(2, 20);
+    plan.wait_leader(Selector::All);
+    for _ in 0..5 {
+        plan.sleep(SimDuration::millis(rng.in_range(200..=900)));
+        let (group, span) = (rng.in_range(1..=3) as u32, millis_up_to(rng, 1_500));
+        if snapshot_bytes.is_some() {
+            plan.power_off(Selector::Group(group)).restart(Selector::Group(group));
+            plan.wait_leader(Selector::Group(group));
+        } else {
+            disturb(&mut plan, rng, group, span);
+        }
+    }
+    finish(plan)
+}
+
+/// Each client alternates between a transaction that finds all leaders, and one with a fault. So
+/// the calls of the second are steps of the protocol, not a search for a leader.
+fn client_faults(builder: &mut PlanBuilder, fault: impl Fn(u32) -> ClerkFault) -> Plan {
+    let mut plan = three_groups(builder);
+    for client in 0..3 {
+        let mut is_faulty = true;
+        let draw = |rng: &mut Rng| {
+            is_faulty = !is_faulty;
+            // The third client competes with the first.
+            let keys = (0..3).map(|nth| txn_key(client % 2 * 3 + nth));
+            let step = |key| match rng.chance(if is_faulty { 800_000 } else { 300_000 }) {
+                true => KeyUse::Append(key),
+                false => KeyUse::Read(key),
+            };
+            let steps = keys.map(step).collect();
+            let fault = is_faulty.then(|| fault(rng.in_range(1..=5) as u32));
+            StoreRequest::Txn(TxnRequest { steps, fault })
+        };
+        plan.clients.push(draw_client(&mut builder.rng, 4, 100, draw));
+    }
+    finish(plan)
+}
