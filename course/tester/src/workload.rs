@@ -242,7 +242,7 @@ impl KvJudge {
         Arc::new(KvJudge { referee, policy, keys: Mutex::default() })
     }
 
-    /// Wraps the clerk of the client `number`. `new_clerk` gets `env` with a gate that counts calls.
+    /// Wraps the clerk of a client. `new_clerk` gets `env` with a gate that counts calls.
     pub fn clerk(
         self: &Arc<Self>,
         number: u32,

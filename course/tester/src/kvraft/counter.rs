@@ -119,7 +119,7 @@ impl CounterLedger {
             (Some(known), _) if *known == tag => {}
             (Some(known), _) => {
                 return Err(format!(
-                    "{server} executes call {tag} as operation {position}, but that was call {known}"
+                    "{server} executes call {tag} as operation {position}, which was call {known}"
                 ));
             }
             (None, Some(left @ 1..)) => {
@@ -272,17 +272,20 @@ impl CounterServer {
             (tag, ledger.order.len())
         };
         let (server, referee, before) = (self.env.me(), &self.run.referee, self.raft.state());
+        let (term, was_leader) = before;
         let result = futures::select_biased! {
             result = self.rsm.submit(encode(&tag)).fuse() => result,
-            () = self.overdue(before.0).fuse() => {
-                let detail = format!("call {tag} still waits at {server}, long after {} ended", before.0);
+            () = self.overdue(term).fuse() => {
+                let detail = format!("call {tag} still waits at {server} after {term} has ended");
                 referee.violate(&SUBMIT_RETURNS, detail);
                 return false;
             }
         };
         let verdict = match &result {
             Ok(result) => lock(&self.run.ledger).check_result(tag, earlier, result),
-            Err(_) if before.1 && self.raft.state() == before && is_fault_free(&self.run.plan) => {
+            Err(_)
+                if was_leader && self.raft.state() == before && is_fault_free(&self.run.plan) =>
+            {
                 Err("`WrongLeader`, although the server leads".into())
             }
             Err(_) => Ok(()),

@@ -115,7 +115,7 @@ fn nested(builder: &mut PlanBuilder) -> Plan {
 /// Each client first holds two locks at once, and then one lock `turns` times.
 fn contend(builder: &mut PlanBuilder, clients: u32, turns: u32) -> Plan {
     let mut section = |names: &[&str]| {
-        // Some turns outlast a retry, so that a client that is wrong about its put meets the holder.
+        // Some turns outlast a retry, so a client that is wrong about its put meets the holder.
         let longest = *builder.rng.pick(&[20, 20, 20, 400]);
         let work = Work(SimDuration::millis(builder.rng.in_range(1..=longest)));
         let each =
