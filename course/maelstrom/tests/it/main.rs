@@ -1,0 +1,7 @@
+//! Runs the command with real processes, which need `python3`. The verdicts do not depend on the
+//! speed of the machine: virtual time slows down with it.
+
+mod bad_input;
+mod harness;
+mod processes;
+mod verdicts;

@@ -1,0 +1,74 @@
+//! Correct programs pass, and each check fails for the mistake that it is for.
+
+use crate::harness::{NodeTrial, QUIRKY};
+use sim::cli::{OK, VIOLATION};
+use sim::history::{History, ObjectModel};
+
+const NOT_LINEARIZABLE: &str = "VIOLATED  linearizability";
+
+#[test]
+fn echo_passes_even_if_its_processes_are_killed() {
+    NodeTrial::run(Some("examples/echo.py"), "echo --time 2 --scenario no-faults,kills")
+        .expect(OK, "2 runs passed");
+}
+
+#[test]
+fn raft_passes_under_partitions_and_message_loss() {
+    let trial =
+        NodeTrial::run(Some("examples/raft.py"), "lin-kv --time 4 --scenario partitions,lossy");
+    trial.expect(OK, "2 runs passed");
+    for run in ["partitions", "lossy"] {
+        assert!(trial.file(&format!("lin-kv-{run}-0.1/events.jsonl")).contains("lost"), "{run}");
+    }
+}
+
+#[test]
+fn stale_reads_are_caught_and_the_files_show_the_run_that_failed() {
+    let trial =
+        NodeTrial::run(Some("examples/stale_reads.py"), "lin-kv --time 3 --scenario partitions");
+    trial.expect(VIOLATION, NOT_LINEARIZABLE);
+    assert!(!trial.output.contains("Replay:"), "{}", trial.output);
+    let file = |name: &str| trial.file(&format!("lin-kv-partitions-0.1/{name}"));
+    assert!(trial.output.starts_with(&file("report.txt")));
+    assert!(file("run.html").contains("lin-kv partitions, seed 0"));
+    let history = History::parse(&file("history.jsonl"), ObjectModel::Kv).unwrap();
+    let verdict = sim::lin::check(&history, &sim::lin::Kv, sim::lin::Limits::default());
+    assert!(matches!(verdict, sim::lin::Verdict::Violated(_)), "{verdict:?}");
+}
+
+#[test]
+fn a_killed_node_loses_its_memory() {
+    NodeTrial::run(Some(QUIRKY), "lin-kv --nodes 1 --time 6 --scenario kills -- none")
+        .expect(VIOLATION, NOT_LINEARIZABLE);
+}
+
+#[test]
+fn a_write_may_take_effect_after_an_indefinite_error() {
+    NodeTrial::quirky("lin-kv", "writes-despite 13").expect(OK, "1 run passed");
+}
+
+#[test]
+fn a_write_must_not_take_effect_after_a_definite_error() {
+    NodeTrial::quirky("lin-kv", "writes-despite 11").expect(VIOLATION, NOT_LINEARIZABLE);
+}
+
+#[test]
+fn a_missing_key_is_a_result_that_the_checker_judges() {
+    NodeTrial::quirky("lin-kv", "hides-keys").expect(VIOLATION, NOT_LINEARIZABLE);
+}
+
+#[test]
+fn a_store_that_refuses_operations_does_not_pass() {
+    NodeTrial::quirky("lin-kv", "refuses-load").expect(VIOLATION, "only 0 of");
+    // `--wait` also bounds the start of the interpreter, so it cannot be very short.
+    let arguments = "lin-kv --nodes 1 --time 2 --wait 8 --scenario no-faults --";
+    std::thread::scope(|scope| {
+        for (quirk, when) in [("refuses", "before any fault"), ("no-cas", "after all faults ended")]
+        {
+            scope.spawn(move || {
+                NodeTrial::run(Some(QUIRKY), &format!("{arguments} {quirk}"))
+                    .expect(VIOLATION, &format!("{when}, no server served a client within 8s"));
+            });
+        }
+    });
+}
