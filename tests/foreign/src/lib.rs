@@ -11,6 +11,8 @@
 //! * `receive`: the rules for receivers; `replicate`: the rules for candidates and leaders;
 //! * `server`: the tasks, the only code that waits;
 //! * `lab`: the adapter for the simulator.
+//!
+//! [`ring`] is a second ring, for the same purpose. It shares no code with this Raft.
 
 mod bug;
 mod lab;
@@ -18,6 +20,7 @@ mod log;
 pub mod message;
 mod receive;
 mod replicate;
+pub mod ring;
 mod server;
 mod state;
 

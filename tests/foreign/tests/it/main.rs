@@ -3,4 +3,5 @@
 
 mod book;
 mod bugs;
+mod ring;
 mod suite;
