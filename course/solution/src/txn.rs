@@ -20,6 +20,10 @@ impl TxnStore for TwoPhaseStore {
         //~ begin 5D "Start the state machine, the handlers, and a task for abandoned locks."
         let (raft, shard) =
             (link.raft.clone(), SharedShard { env: env.clone(), state: Arc::default() });
+        //~ bug
+        let max_log_bytes = link.max_log_bytes.filter(|_| !env.bug("shard-takes-no-snapshots"));
+        //~ bug
+        let link = RaftLink { max_log_bytes, ..link };
         let rsm = ReplicatedStateMachine::new(env.clone(), link, Box::new(shard.clone()));
         let server = Arc::new(TxnParticipant { env: env.clone(), raft, rsm, shard, groups, group });
         env.spawn(server.clone().resolve_abandoned());
@@ -43,9 +47,9 @@ impl TxnStore for TwoPhaseStore {
 }
 
 //~ begin 5D silent "Add your calls, the state machine with its locks, and the server."
-// The clerk coordinates. The first group of a transaction is its home, and the first decision in the
-// log of the home is the outcome. Any group may propose an abort there, so no lock depends on the
-// survival of a client.
+// The clerk coordinates. The first group of a transaction is its home, and the first decision in
+// the log of the home is the outcome. Any group may propose an abort there, so no lock depends on
+// the survival of a client.
 
 /// A transaction that holds locks for one to two such intervals counts as abandoned. A wrong guess
 /// costs an abort, never safety.

@@ -101,4 +101,11 @@ pub const BUGS: &[PlantedBug] = &[
         scenario: "5d-txn-snapshots",
         check: "serializability",
     },
+    PlantedBug {
+        name: "shard-takes-no-snapshots",
+        part: "5D",
+        about: "A group ignores the limit of its log.",
+        scenario: "5d-txn-snapshots",
+        check: "disk-size",
+    },
 ];

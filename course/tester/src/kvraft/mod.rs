@@ -5,7 +5,7 @@
 
 mod counter;
 mod counter_scenarios;
-mod sizes;
+pub mod sizes;
 mod store;
 mod store_scenarios;
 

@@ -1,7 +1,7 @@
 //! Finds a short cycle of dependencies, in the most basic class that has one.
 
 use super::dependencies::{Dependency, DependencyGraph};
-use super::{Anomaly, AnomalyKind};
+use super::{Anomaly, AnomalyKind, ListTxn, TxnEnd, txn_name};
 use std::collections::VecDeque;
 
 /// Each class allows all cycles of the classes before it.
@@ -11,7 +11,7 @@ const CLASSES: [AnomalyKind; 4] =
 /// Edges, each with the transaction that it leaves and the one that it enters.
 type Cycle<'h> = Vec<(usize, usize, Dependency<'h>)>;
 
-pub fn find(graph: &DependencyGraph<'_>) -> Option<Anomaly> {
+pub fn find(history: &[ListTxn], graph: &DependencyGraph<'_>) -> Option<Anomaly> {
     let suspects = after_cycles(graph);
     for needs_real_time in [false, true] {
         for kind in CLASSES {
@@ -20,6 +20,11 @@ pub fn find(graph: &DependencyGraph<'_>) -> Option<Anomaly> {
                 continue;
             };
             let mut evidence = format!("no order of these {} transactions fits", cycle.len());
+            for &(position, ..) in &cycle {
+                let txn = &history[position];
+                let end = if txn.end == TxnEnd::Unknown { "outcome unknown" } else { "committed" };
+                evidence += &format!("\n  {} ({end}): {}", txn_name(position), txn.steps_text());
+            }
             for (from, to, dependency) in cycle {
                 evidence += &format!("\n  {}", dependency.explain(from, to));
             }

@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 #[derive(Clone, Copy)]
 pub enum Dependency<'h> {
     /// The value of the first transaction is before that of the second in the list.
-    WriteWrite { key: &'h str, first: u64, second: u64 },
+    /// If no read shows the second value, it can only be after all values that were read.
+    WriteWrite { key: &'h str, first: u64, second: u64, is_read: bool },
     /// The second transaction read a list that ends with the value of the first.
     WriteRead { key: &'h str, value: u64 },
     /// The first transaction read a list without the value of the second.
@@ -21,8 +22,11 @@ impl Dependency<'_> {
     pub fn explain(&self, from: usize, to: usize) -> String {
         let (from, to) = (txn_name(from), txn_name(to));
         let reason = match *self {
-            Dependency::WriteWrite { key, first, second } => {
-                format!("{from} appended {first} to {key}, and {to}'s {second} is not before it")
+            Dependency::WriteWrite { key, first, second, is_read: true } => {
+                format!("in {key}, {from}'s {first} is followed by {to}'s {second}")
+            }
+            Dependency::WriteWrite { key, first, second, is_read: false } => {
+                format!("a read of {key} has {from}'s {first}, but no read has {to}'s {second}")
             }
             Dependency::WriteRead { key, value } => {
                 format!("{from} appended {value} to {key}, and {to} read that")
@@ -79,7 +83,9 @@ fn add_key<'h>(
     let successors = |length: usize| known.order.get(length..=length).unwrap_or(&unread);
     for (position, &first) in known.order.iter().enumerate() {
         for &second in successors(position + 1) {
-            add(writer(first), writer(second), Dependency::WriteWrite { key, first, second });
+            let is_read = read.contains(&second);
+            let dependency = Dependency::WriteWrite { key, first, second, is_read };
+            add(writer(first), writer(second), dependency);
         }
     }
     for (&reader, &list) in &known.reads {

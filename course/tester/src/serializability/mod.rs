@@ -38,7 +38,7 @@ pub enum TxnEnd {
     Unknown,
 }
 
-/// A transaction of a history. Reports name it by its position: the first is T1.
+/// A transaction of a history. Reports name it by its position: the first is tx1.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ListTxn {
     /// The number of the event at which the client invoked the transaction.
@@ -47,6 +47,20 @@ pub struct ListTxn {
     pub steps: Vec<ListStep>,
     /// The outcome.
     pub end: TxnEnd,
+}
+
+impl ListTxn {
+    /// The steps as text, with the lists that a committed transaction has read.
+    pub fn steps_text(&self) -> String {
+        let text = |step: &ListStep| match (step, self.end) {
+            (ListStep::Append(key, value), _) => format!("append {value} to {key}"),
+            (ListStep::Read(key, list), TxnEnd::Committed { .. }) => {
+                format!("read {key} = {}", list_text(list))
+            }
+            (ListStep::Read(key, _), _) => format!("read {key}"),
+        };
+        self.steps.iter().map(text).collect::<Vec<_>>().join(", ")
+    }
 }
 
 /// The ways in which a history can fail to be strictly serializable.
@@ -102,7 +116,7 @@ pub struct Anomaly {
     /// Whether only real time rules out a serial order. The history is then serializable, but not
     /// strictly.
     pub needs_real_time: bool,
-    /// The evidence. For a cycle, it has one line for each edge.
+    /// The evidence. For a cycle, it has one line for each transaction and for each edge.
     pub evidence: String,
 }
 
@@ -119,12 +133,12 @@ impl fmt::Display for Anomaly {
 /// The most basic anomaly of the history. A cycle is the shortest of its class in the graph.
 pub fn check(history: &[ListTxn]) -> Result<(), Anomaly> {
     let observations = reads::examine(history)?;
-    cycles::find(&dependencies::infer(history, &observations)).map_or(Ok(()), Err)
+    cycles::find(history, &dependencies::infer(history, &observations)).map_or(Ok(()), Err)
 }
 
-/// The name of the transaction at this position of a history.
+/// The name of the transaction at this position of a history. In a trace, `T1` is a term.
 pub fn txn_name(position: usize) -> String {
-    format!("T{}", position + 1)
+    format!("tx{}", position + 1)
 }
 
 /// A list as text. A long list shows only its end, where reads differ.

@@ -85,8 +85,10 @@ fn write_skew_is_explained_edge_by_edge() {
     assert_eq!(
         check(&skew).unwrap_err().to_string(),
         "G2 (write skew): no order of these 2 transactions fits\n  \
-         T1 is before T2: T1 read x = [], without T2's 2\n  \
-         T2 is before T1: T2 read y = [], without T1's 1"
+         tx1 (committed): read x = [], append 1 to y\n  \
+         tx2 (committed): read y = [], append 2 to x\n  \
+         tx1 is before tx2: tx1 read x = [], without tx2's 2\n  \
+         tx2 is before tx1: tx2 read y = [], without tx1's 1"
     );
 }
 

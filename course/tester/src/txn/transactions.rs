@@ -5,6 +5,7 @@
 
 use super::StoreRequest;
 use crate::common::PartUnderTest;
+use crate::kvraft::sizes::{self, StoredSizes};
 use crate::serializability::{self, ListStep, ListTxn, TxnEnd, list_text, txn_name};
 use crate::workload::{boot_raft, parse};
 use futures::FutureExt;
@@ -87,19 +88,17 @@ impl TxnRun {
     /// Records an invocation. Returns its position in the history, and its steps.
     fn invoke(&self, client: u32, uses: &[KeyUse]) -> (usize, Vec<TxnStep>) {
         let records = &mut *lock(&self.records);
-        let (mut steps, mut recorded, mut texts) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut steps, mut recorded) = (Vec::new(), Vec::new());
         for key_use in uses {
             match key_use {
                 KeyUse::Read(key) => {
                     steps.push(TxnStep::Read(key.clone()));
                     recorded.push(ListStep::Read(key.clone(), Vec::new()));
-                    texts.push(format!("read {key}"));
                 }
                 KeyUse::Append(key) => {
                     records.values += 1;
                     steps.push(TxnStep::Append(key.clone(), records.values));
                     recorded.push(ListStep::Append(key.clone(), records.values));
-                    texts.push(format!("append {} to {key}", records.values));
                 }
             }
         }
@@ -107,8 +106,8 @@ impl TxnRun {
         records.events += 1;
         let position = records.history.len();
         let txn = ListTxn { began: records.events, steps: recorded, end: TxnEnd::Unknown };
+        self.referee.began(client, format!("{}: {}", txn_name(position), txn.steps_text()));
         records.history.push(txn);
-        self.referee.began(client, format!("{}: {}", txn_name(position), texts.join(", ")));
         (position, steps)
     }
 
@@ -118,7 +117,7 @@ impl TxnRun {
         let (txn, name) = (&mut records.history[position], txn_name(position));
         let Ok(lists) = result else {
             txn.end = TxnEnd::Aborted;
-            return self.referee.ended(client, format!("{name} aborted"));
+            return self.referee.ended(client, "aborted".into());
         };
         txn.end = TxnEnd::Committed { at: records.events };
         let reads: Vec<_> = (txn.steps.iter_mut())
@@ -131,7 +130,7 @@ impl TxnRun {
             let detail = format!("{name} has {} reads, but {} results", reads.len(), lists.len());
             return self.referee.violate(&SERIALIZABILITY, detail);
         }
-        let mut text = format!("{name} committed");
+        let mut text = String::from("committed");
         for ((key, slot), list) in reads.into_iter().zip(lists) {
             text += &format!(", {key} = {}", list_text(&list));
             *slot = list;
@@ -156,7 +155,8 @@ impl TxnRun {
 impl BlackBoxRun for TxnRun {
     fn boot(self: Arc<Self>, node: labrpc::Env) -> Result<Option<LeaderProbe>, String> {
         let group = self.plan.group_of(node.id()).expect("only servers boot") as usize - 1;
-        let env = self.under_test.env(node, &self.plan.bug);
+        let env = self.under_test.env(node.clone(), &self.plan.bug);
+        sizes::serve(&node, &env);
         let (link, probe) =
             boot_raft(&self.under_test, &env, &self.groups.servers[group], &self.plan)?;
         (self.under_test.submission.serve_txn_store)(env, link, self.groups.clone(), group);
@@ -182,7 +182,12 @@ impl BlackBoxRun for TxnRun {
                 client.commit(&TxnRequest { steps, fault: None }).await;
             }
             if let Err(anomaly) = serializability::check(&lock(&self.records).history) {
-                self.referee.violate(&SERIALIZABILITY, anomaly.to_string());
+                return self.referee.violate(&SERIALIZABILITY, anomaly.to_string());
+            }
+            if let Some(bytes) = self.plan.knobs.snapshot_bytes {
+                let limit = StoredSizes { log: 8 * u64::from(bytes), snapshot: u64::MAX };
+                let servers = self.plan.all_servers();
+                sizes::expect_at_most(&client.env, &*self.referee, &servers, limit).await;
             }
         })
     }
@@ -250,10 +255,7 @@ impl TxnClient {
                 (self.clerk, self.gate) = self.run.new_clerk(&self.env);
             }
             let Some(result) = result else {
-                let text =
-                    format!("{} has an unknown outcome: the clerk crashed", txn_name(position));
-                self.run.referee.ended(self.number, text);
-                return;
+                return self.run.referee.ended(self.number, "unknown: the clerk crashed".into());
             };
             let is_aborted = result == Err(TxnAborted);
             self.run.record_result(self.number, position, result);

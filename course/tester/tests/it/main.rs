@@ -1,3 +1,4 @@
 //! Tests of the tester: the reference solution passes every part, and every planted bug fails one.
 
 mod reference;
+mod txn;
