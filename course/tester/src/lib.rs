@@ -9,9 +9,11 @@ mod common;
 mod kvraft;
 mod kvsrv;
 mod raft;
+mod sandbox;
 pub mod serializability;
 mod shard;
 mod txn;
+pub mod worker;
 pub mod workload;
 
 use shardlab_labs::Submission;
@@ -64,5 +66,8 @@ pub fn suites(submission: Submission) -> Vec<Suite> {
 /// The command line of a student: `run 3A`, `replay`, `view` and the other commands of the
 /// laboratory.
 pub fn main(submission: Submission) -> ExitCode {
+    if std::env::args_os().nth(1).is_some_and(|first| first == worker::ARGUMENT) {
+        return worker::main(submission);
+    }
     sim::cli::main(&suites(submission))
 }

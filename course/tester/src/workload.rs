@@ -164,7 +164,7 @@ pub fn boot_raft(
     plan: &Plan,
 ) -> Result<(RaftLink, LeaderProbe), String> {
     let config = raft_config(env.me(), group, &plan.knobs);
-    let (raft, applies) = RaftNode::boot(env, config, under_test.submission.new_raft)?;
+    let (raft, applies) = RaftNode::boot_for_tester(env, config, under_test.submission.new_raft)?;
     let probed = raft.clone();
     let max_log_bytes = plan.knobs.snapshot_bytes.map(u64::from);
     Ok((RaftLink { raft, applies, max_log_bytes }, Box::new(move || probed.state())))

@@ -16,6 +16,8 @@ enum TeacherCommand {
     #[command(subcommand)]
     Course(CourseCommand),
     // grader
+    /// Grade a submission or a class.
+    Grade(crate::grader::cli::GradeArgs),
 }
 
 #[derive(Subcommand)]
@@ -23,6 +25,8 @@ enum CourseCommand {
     /// List the parts of the course.
     Parts,
     // grader
+    /// Build the autograder that Gradescope expects, as a zip file.
+    Gradescope(crate::grader::cli::GradescopeArgs),
 
     // skeleton
     /// Create the directory that students get: skeleton, tester and book.
@@ -52,6 +56,8 @@ pub fn main() -> Option<ExitCode> {
     let outcome: Result<u8, String> = match TeacherCommand::parse() {
         TeacherCommand::Course(CourseCommand::Parts) => Ok(list_parts()),
         // grader
+        TeacherCommand::Grade(args) => args.run(),
+        TeacherCommand::Course(CourseCommand::Gradescope(args)) => args.run(),
 
         // skeleton
         TeacherCommand::Course(CourseCommand::New(args)) => crate::handout::create(&args),

@@ -20,7 +20,7 @@ const MAIN: &str = "fn main() -> std::process::ExitCode { tester::main(solution:
 /// The limits of the compiler: 120 s of CPU, 6 GiB of address space, and files of at most 512 MiB.
 /// macOS has no limit on the address space.
 const LIMITED: &str = "ulimit -c 0; ulimit -t 120; ulimit -v 6291456 2>/dev/null; \
-                       ulimit -f 1048576; exec \"$@\"";
+                       ulimit -f 1048576; unset PWD OLDPWD; exec \"$@\"";
 
 /// The most that is kept of the compiler's messages, in bytes.
 const MAX_MESSAGES: u64 = 64 << 10;
@@ -68,7 +68,8 @@ impl Kit {
         // Cargo unifies features over the selected packages. With this selection, it reuses what
         // it has built for this program.
         let build = "build --release --locked --offline --message-format=json -p course --lib";
-        let messages = output_of(&checkout, "cargo", build)?;
+        let messages = output_of(&checkout, "cargo", build)
+            .map_err(|why| format!("{why} (run `cargo fetch` there)"))?;
         let libraries = messages.lines().filter_map(library_of).collect();
         let sysroot = output_of(&checkout, "rustc", "--print sysroot")?;
         Ok(Kit { checkout, rustc: Path::new(sysroot.trim()).join("bin/rustc"), libraries })
@@ -123,7 +124,11 @@ impl Kit {
         let solution = "solution/src/lib.rs --crate-name=solution --crate-type=rlib -Copt-level=2";
         self.run_rustc(out, solution, &[std, &facade].concat())?;
         let main = "main.rs -o labs -Cstrip=symbols --extern=solution=libsolution.rlib";
-        self.run_rustc(out, main, &[self.library("tester", "tester")?])?;
+        match self.run_rustc(out, main, &[self.library("tester", "tester")?]) {
+            // The solution has compiled, so the linker or the disk is at fault.
+            Err(CompileError::Rejected(why)) => Err(CompileError::Broken(why)),
+            linked => linked,
+        }?;
         out.join("labs").canonicalize().map_err(broken)
     }
 
@@ -170,9 +175,8 @@ impl Kit {
         let messages = String::from_utf8_lossy(&messages).trim_end().to_owned();
         match status.code() {
             Some(0) => Ok(()),
-            // The shell has not found the compiler, or the compiler has not found its linker.
+            // The shell has not found the compiler.
             Some(126 | 127) => Err(CompileError::Broken(messages)),
-            Some(1) if messages.starts_with("error: linker") => Err(CompileError::Broken(messages)),
             Some(1) => Err(CompileError::Rejected(messages)),
             _ => Err(CompileError::TooExpensive),
         }
@@ -195,18 +199,20 @@ fn library_of(line: &str) -> Option<(String, PathBuf)> {
     Some((message["target"]["name"].as_str()?.to_owned(), file.into()))
 }
 
-fn output_of(checkout: &Path, program: &str, args: &str) -> Result<String, String> {
+/// The standard output of a program that runs in the checkout.
+pub(crate) fn output_of(checkout: &Path, program: &str, args: &str) -> Result<String, String> {
     let output = Command::new(program)
         .args(args.split(' '))
         .current_dir(checkout)
         .output()
-        .map_err(|why| format!("cannot run `{program}`: {why} (install Rust)"))?;
+        .map_err(|why| format!("cannot run `{program}`: {why} (install it)"))?;
     if !output.status.success() {
         let (dir, messages) = (checkout.display(), String::from_utf8_lossy(&output.stderr));
-        let why = messages.lines().find(|line| line.starts_with("error")).unwrap_or("no message");
-        return Err(format!(
-            "`{program} {args}` fails in `{dir}`: {why} (run `cargo fetch` there)"
-        ));
+        let why = messages
+            .lines()
+            .find(|line| line.starts_with("error") || line.starts_with("fatal"))
+            .unwrap_or("no message");
+        return Err(format!("`{program} {args}` fails in `{dir}`: {why}"));
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

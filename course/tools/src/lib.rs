@@ -1,6 +1,7 @@
 //! Creates a course from the reference solution, and grades submissions.
 
 // grader
+pub mod grader;
 pub mod kit;
 
 // skeleton

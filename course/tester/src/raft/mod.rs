@@ -40,7 +40,8 @@ impl SystemUnderTest for SubmittedRaft {
         Box::pin(async move {
             let env = under_test.env(node, &setup.bug);
             let config = raft_config(setup.me, &setup.servers, &setup.knobs);
-            let (node, applies) = RaftNode::boot(&env, config, under_test.submission.new_raft)?;
+            let (node, applies) =
+                RaftNode::boot_for_tester(&env, config, under_test.submission.new_raft)?;
             let applies = applies.map(|message| match message {
                 raft::ApplyMsg::Command { index, command } => {
                     ApplyMsg::Command { index, term: None, command }

@@ -1,0 +1,125 @@
+//! The process in which the grader runs a submission. It receives plans and returns verdicts.
+//!
+//! A worker knows neither the secret nor the score. Its standard input is a socket, which carries
+//! one JSON value on each line in both directions. Submitted code can print only to the other two
+//! streams, and the grader discards them.
+
+pub use crate::sandbox::MEMORY_LIMIT;
+
+use serde::{Deserialize, Serialize};
+use shardlab_labs::Submission;
+use sim::campaign::{Finding, Job, RunCommands, failure_report};
+use sim::plan::Plan;
+use sim::runner::{Record, RunOutcome, run_plan};
+use sim::scenario::Suite;
+use sim::shrink::{Options, Runner, shrink};
+use sim::timeline::page::RunPage;
+use sim::timeline::text::Screen;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::process::ExitCode;
+use std::time::Duration;
+
+/// The hidden argument that starts a worker. The next argument is its limit in seconds of CPU.
+pub const ARGUMENT: &str = "__grade";
+
+/// A panic can have a message of any length.
+const MAX_DETAIL_CHARS: usize = 2_000;
+
+/// What the grader asks of a worker.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum GraderRequest {
+    /// Run the plan. The reply is [`WorkerReply::Verdict`].
+    Run(Plan),
+    /// Shrink a failing plan with at most this many runs, and describe the result. The reply is
+    /// [`WorkerReply::Explained`].
+    Explain(Plan, u64),
+}
+
+/// What a worker sends to the grader.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum WorkerReply {
+    /// The first message: the sandbox is in place, or why it is not.
+    Ready(Result<(), String>),
+    /// The name of the violated check, if there is one.
+    Verdict(Option<String>),
+    /// `None` if the plan has passed this time.
+    Explained(Option<ShownFailure>),
+}
+
+/// A failing run that a student may see.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShownFailure {
+    /// The report, as `replay` prints it. Its commands expect the plan in `SCENARIO.json`.
+    pub report: String,
+    /// The plan, as JSON.
+    pub plan: String,
+    /// The page, as HTML.
+    pub page: String,
+}
+
+/// Answers requests until the grader closes the socket.
+pub(crate) fn main(submission: Submission) -> ExitCode {
+    serve(submission).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+fn serve(submission: Submission) -> Option<()> {
+    let cpu_seconds = std::env::args().nth(2)?.parse().ok()?;
+    let confined = crate::sandbox::confine(cpu_seconds).map_err(|why| why.to_string());
+    send(&WorkerReply::Ready(confined.clone()))?;
+    confined.ok()?;
+    let suites = crate::suites(submission);
+    let suite_of = |plan: &Plan| suites.iter().find(|suite| suite.name == plan.suite);
+    for line in std::io::stdin().lines() {
+        send(&match serde_json::from_str(&line.ok()?).ok()? {
+            GraderRequest::Run(plan) => WorkerReply::Verdict(verdict(suite_of(&plan)?, &plan)),
+            GraderRequest::Explain(plan, runs) => {
+                WorkerReply::Explained(explain(suite_of(&plan)?, plan, runs))
+            }
+        })?;
+    }
+    Some(())
+}
+
+fn send(reply: &WorkerReply) -> Option<()> {
+    let line = serde_json::to_string(reply).ok()? + "\n";
+    let mut rest = line.as_bytes();
+    while !rest.is_empty() {
+        rest = &rest[rustix::io::write(std::io::stdin(), rest).ok()?..];
+    }
+    Some(())
+}
+
+fn verdict(suite: &Suite, plan: &Plan) -> Option<String> {
+    // Submitted code also runs outside the tasks of its node, for example in a destructor.
+    match catch_unwind(AssertUnwindSafe(|| run_plan(&suite.system, plan, Record::Nothing))) {
+        Ok(report) => report.violation().map(|violation| violation.check.clone()),
+        Err(_) => Some("panic".into()),
+    }
+}
+
+fn explain(suite: &Suite, mut plan: Plan, budget: u64) -> Option<ShownFailure> {
+    if budget > 0 {
+        // The grader stops a worker that hangs. A timeout here would make the result depend on the
+        // speed of the machine.
+        let hang_after = Duration::from_secs(24 * 3_600);
+        let options = Options { jobs: 1, budget, time: None, hang_after, quiet: true };
+        plan = shrink(&plan, &mut Runner::new(&suite.system, &plan, options).ok()?);
+    }
+    let mut run = run_plan(&suite.system, &plan, Record::Everything);
+    let RunOutcome::Violated(violation) = &mut run.outcome else { return None };
+    violation.detail = portable(&violation.detail).chars().take(MAX_DETAIL_CHARS).collect();
+    let finding = Finding::Violation(violation.clone());
+    let commands = RunCommands::new("cargo run --", &format!("{}.json", plan.scenario));
+    let report = failure_report(&commands, &Job::of(&plan), &finding, Some(&run), Screen::PLAIN);
+    let timeline = run.timeline();
+    let commands = vec![("Replay", commands.of("replay") + " --trace")];
+    let page = RunPage { commands, ..RunPage::of(&timeline) }.to_html();
+    Some(ShownFailure { report, plan: serde_json::to_string(&plan).ok()?, page })
+}
+
+/// Removes the directories of this machine from the location of a panic in a library.
+fn portable(detail: &str) -> String {
+    let Some((message, place)) = detail.rsplit_once(" (at /") else { return detail.into() };
+    let package = place.rfind("/src/").and_then(|src| place[..src].rfind('/'));
+    format!("{message} (at {}", &place[package.map_or(0, |slash| slash + 1)..])
+}

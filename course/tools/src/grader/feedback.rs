@@ -1,0 +1,76 @@
+//! Repeats the failure of a secret run with a public seed, so that a student can see it.
+//!
+//! The workers here are new processes, and never receive a secret seed.
+
+use super::grade::printable;
+use super::process::SandboxedWorker;
+use super::scoring::{FailedPlan, TestUnderGrading};
+use sim::oracle::CheckInfo;
+use sim::plan::Plan;
+use tester::worker::{GraderRequest, ShownFailure, WorkerReply};
+
+/// The search tries the seeds below this number. It then misses a bug that shows in one of 50 runs
+/// with a probability of 2 %.
+const PUBLIC_SEEDS: u64 = 200;
+/// If that fails, it tries the faults and operations of the secret run with this many seeds.
+const RESEEDS: u64 = 50;
+/// The budget for shrinking, in runs.
+const SHRINK_RUNS: u64 = 200;
+/// Shrinking may take this many times as long as a run that hangs.
+const SHRINK_TIME_FACTOR: u32 = 6;
+/// A longer plan is only written to a file.
+const MAX_INLINE_PLAN_BYTES: usize = 16 << 10;
+
+/// Finds a public run that violates the same check as `secret`, and shrinks it.
+pub fn public_failure(
+    test: &TestUnderGrading<'_>,
+    secret: &FailedPlan,
+) -> Result<Option<ShownFailure>, String> {
+    let is_same = |failure: &FailedPlan| failure.check.id == secret.check.id;
+    let is_found = |failures: &[FailedPlan]| failures.last().is_some_and(is_same);
+    let series = test.run((0..PUBLIC_SEEDS).map(|seed| test.plan(seed)), is_found)?;
+    if let Some(FailedPlan { plan, .. }) = series.failures.into_iter().find(is_same) {
+        return match explain(test, &plan, SHRINK_RUNS)? {
+            // A smaller plan can make the submission hang.
+            None => explain(test, &plan, 0),
+            shown => Ok(shown),
+        };
+    }
+    let reseeded = |seed| Plan { seed, schedule: seed, sampled: Vec::new(), ..secret.plan.clone() };
+    // A scenario could have copied its seed into an operation.
+    if reseeded(0).to_json().contains(&secret.plan.seed.to_string()) {
+        return Ok(None);
+    }
+    let series = test.run((0..RESEEDS).map(reseeded), is_found)?;
+    let found = series.failures.into_iter().find(is_same);
+    found.map_or(Ok(None), |failure| explain(test, &failure.plan, SHRINK_RUNS))
+}
+
+fn explain(
+    test: &TestUnderGrading<'_>,
+    plan: &Plan,
+    runs: u64,
+) -> Result<Option<ShownFailure>, String> {
+    let limit = test.rules.hang_after * SHRINK_TIME_FACTOR;
+    let mut worker = SandboxedWorker::start(test.executable, limit)?;
+    Ok(match worker.ask(&GraderRequest::Explain(plan.clone(), runs), limit) {
+        Ok(WorkerReply::Explained(shown)) => shown,
+        _ => None,
+    })
+}
+
+/// What a student reads about a failed test.
+pub fn text(scenario: &str, check: &CheckInfo, shown: Option<&ShownFailure>) -> String {
+    let Some(ShownFailure { report, plan, .. }) = shown else {
+        let CheckInfo { property, source, lesson, .. } = check;
+        return format!(
+            "  Property: {property}\n  Source:   {source}\n  Lesson:   {lesson}\n\
+             To find such a run: cargo run -- run {scenario} --seeds 1000\n"
+        );
+    };
+    let plan = match plan.len() <= MAX_INLINE_PLAN_BYTES {
+        true => format!("Save this plan as {scenario}.json:\n{}", printable(plan)),
+        false => format!("The plan is too long for this report: ask for {scenario}.json."),
+    };
+    format!("A run with a public seed fails in the same way:\n\n{}\n{plan}\n", printable(report))
+}

@@ -1,0 +1,72 @@
+//! Builds the autograder for Gradescope: two scripts, the secret, and the files of the checkout.
+
+use super::GradingRules;
+use crate::kit::{KIT_VARIABLE, output_of};
+use std::error::Error;
+use std::io::{Cursor, Write};
+use std::path::Path;
+use zip::write::SimpleFileOptions;
+
+const TOOLCHAIN_FILE: &str = "rust-toolchain.toml";
+
+/// Gradescope runs this script once, with a network, when it builds the image.
+const SETUP: &str = r#"#!/usr/bin/env bash
+# Installs Rust and builds the kit. Grading then needs no network.
+set -euo pipefail
+export PATH="$PATH:$HOME/.cargo/bin"
+cd "$(dirname "$0")/kit"
+if ! command -v cc >/dev/null || ! command -v curl >/dev/null; then
+    apt-get update
+    apt-get install --yes build-essential ca-certificates curl
+fi
+if ! command -v rustup >/dev/null; then
+    curl --proto '=https' --fail --silent --show-error https://sh.rustup.rs |
+        sh -s -- -y --default-toolchain none
+fi
+rustup toolchain install
+cargo fetch --locked
+cargo build --release --locked -p course --target-dir target
+cp target/release/shardlab-course ..
+"#;
+
+/// The content of the zip file. Equal inputs give equal bytes.
+pub fn archive(checkout: &Path, rules: &GradingRules) -> Result<Vec<u8>, Box<dyn Error>> {
+    let mut zip = zip::ZipWriter::new(Cursor::new(Vec::new()));
+    let mut add = |name: &str, mode, bytes: &[u8]| {
+        let options = SimpleFileOptions::default().last_modified_time(zip::DateTime::default());
+        zip.start_file(name, options.unix_permissions(mode))?;
+        zip.write_all(bytes)
+    };
+    add("setup.sh", 0o755, SETUP.as_bytes())?;
+    add("run_autograder", 0o755, run_script(rules).as_bytes())?;
+    add("secret", 0o600, rules.secret.as_bytes())?;
+    // The messages of the compiler are part of a grade, so the image gets exactly this version.
+    let version = output_of(checkout, "rustc", "--version")?;
+    let version = version.split(' ').nth(1).ok_or("`rustc --version` names no version")?;
+    let toolchain = format!("[toolchain]\nchannel = \"{version}\"\nprofile = \"minimal\"\n");
+    add(&format!("kit/{TOOLCHAIN_FILE}"), 0o644, toolchain.as_bytes())?;
+    for name in output_of(checkout, "git", "ls-files -z")?.split_terminator('\0') {
+        let file = checkout.join(name);
+        if name != TOOLCHAIN_FILE && file.is_file() {
+            add(&format!("kit/{name}"), 0o644, &std::fs::read(file)?)?;
+        }
+    }
+    Ok(zip.finish()?.into_inner())
+}
+
+/// Gradescope copies this script to `/autograder`, and runs it for each submission.
+fn run_script(rules: &GradingRules) -> String {
+    let parts = String::from_iter(rules.parts.iter().map(|part| format!(" --part {}", part.name)));
+    let (seeds, hang_after) = (rules.seeds, rules.hang_after.as_secs());
+    format!(
+        r#"#!/usr/bin/env bash
+set -euo pipefail
+export PATH="$PATH:${{HOME:-/root}}/.cargo/bin"
+cd "$(dirname "$0")"
+export {KIT_VARIABLE}="$PWD/source/kit"
+exec source/shardlab-course grade submission{parts} \
+    --secret source/secret --seeds {seeds} --hang-after {hang_after} \
+    --format gradescope --out results/results.json
+"#
+    )
+}
