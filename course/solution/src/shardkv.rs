@@ -70,6 +70,10 @@ impl KvClerk for RoutingClerk {
                     Ok(result) => return result,
                     Err(error) => is_retry |= error == GroupError::Unknown,
                 }
+                //~ bug
+                if self.env.bug("version-error-after-move") {
+                    is_retry = false;
+                }
                 self.forget_config().await;
             }
             //~ end

@@ -15,7 +15,14 @@ pub const BUGS: &[PlantedBug] = &[
         part: "5A",
         about: "The clerk of a group reports `WrongGroup` although an earlier attempt may have \
                 succeeded.",
-        scenario: "5a-many-clerks-unreliable",
+        scenario: "5a-many-clerks",
+        check: "error-justified",
+    },
+    PlantedBug {
+        name: "version-error-after-move",
+        part: "5A",
+        about: "The clerk of the store forgets an unanswered put when it turns to another group.",
+        scenario: "5a-many-clerks",
         check: "error-justified",
     },
     PlantedBug {
@@ -95,7 +102,7 @@ pub const BUGS: &[PlantedBug] = &[
         part: "5C",
         about: "A controller replaces the next configuration of a rival with its own.",
         scenario: "5c-concurrent",
-        check: "config-sequence",
+        check: "one-owner",
     },
     PlantedBug {
         name: "maybe-counts-as-posted",

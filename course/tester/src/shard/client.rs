@@ -41,7 +41,9 @@ impl ShardClient {
         if self.run.plan.groups < FIRST_GROUP {
             return self.perform(&ShardOp::Query).await;
         }
-        self.perform(&ShardOp::Resume).await;
+        if lock(&self.run.roster).can_resume() {
+            self.perform(&ShardOp::Resume).await;
+        }
         if lock(&self.run.roster).lull().is_some_and(|lull| !lull.is_settled) {
             self.perform(&ShardOp::Control { job: ControllerJob::Recover, interrupt: None }).await;
         }
@@ -73,7 +75,7 @@ impl ShardClient {
             }
             ShardOp::Resume => {
                 let resume = async {
-                    run.resume_controllers().await;
+                    run.resume_controllers(&env).await;
                     "all have returned".into()
                 };
                 self.report("interrupted controllers continue", resume).await;

@@ -19,6 +19,8 @@ use std::time::Duration;
 
 /// Longer than any delay of the network, so that a successor sees all that a controller has sent.
 const TAKEOVER_DELAY: Duration = Duration::from_millis(100);
+/// How long a resumed controller runs before the next one resumes. It may be waiting for that one.
+const HEAD_START: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ControllerActivity {
@@ -69,13 +71,28 @@ impl ControllerRoster {
         interrupted.into_iter().any(|id| self.entries[id].moves.contains(&shard))
     }
 
+    /// Whether a controller is paused or partitioned.
+    pub fn can_resume(&self) -> bool {
+        self.entries.iter().any(|entry| entry.resume.is_some())
+    }
+
+    fn resume_oldest(&mut self) -> Option<Shared<oneshot::Receiver<()>>> {
+        let entry = self.entries.iter_mut().find(|entry| entry.resume.is_some())?;
+        let _ = entry.resume.take()?.send(());
+        if entry.activity != ControllerActivity::Returned {
+            entry.activity = ControllerActivity::Running;
+        }
+        self.starts += 1;
+        Some(entry.returned.clone())
+    }
+
     fn with(&self, activity: ControllerActivity) -> Vec<usize> {
         (0..self.entries.len()).filter(|id| self.entries[*id].activity == activity).collect()
     }
 
     /// Before part 5C, a controller may assume that no other one runs or will continue.
     fn admits_alone(&self, job: ControllerJob) -> bool {
-        self.entries.iter().all(|entry| entry.resume.is_none())
+        !self.can_resume()
             && self.lull().is_some_and(|lull| lull.is_settled || job == ControllerJob::Recover)
     }
 }
@@ -123,20 +140,13 @@ impl ShardRun {
         }
     }
 
-    /// Ends all pauses and partitions of controllers, and waits until these controllers return.
-    pub async fn resume_controllers(&self) {
+    /// Ends all pauses and partitions, the oldest first, and waits until these controllers return.
+    pub async fn resume_controllers(&self, env: &Env) {
+        let resume_next = || lock(&self.roster).resume_oldest();
         let mut resumed = Vec::new();
-        {
-            let ControllerRoster { entries, starts } = &mut *lock(&self.roster);
-            for entry in entries {
-                let Some(resume) = entry.resume.take() else { continue };
-                let _ = resume.send(());
-                if entry.activity != ControllerActivity::Returned {
-                    entry.activity = ControllerActivity::Running;
-                    *starts += 1;
-                    resumed.push(entry.returned.clone());
-                }
-            }
+        while let Some(returned) = resume_next() {
+            env.timeout(HEAD_START, returned.clone()).await;
+            resumed.push(returned);
         }
         join_all(resumed).await;
     }
@@ -215,7 +225,10 @@ impl ShardRun {
             }
             if let Some((resume, on_interrupt)) = lock(&senders).take() {
                 let entry = &mut lock(&run.roster).entries[id];
-                entry.activity = ControllerActivity::Interrupted;
+                // A task of the controller may outlive the call that has started it.
+                if entry.activity == ControllerActivity::Running {
+                    entry.activity = ControllerActivity::Interrupted;
+                }
                 entry.resume = (!crashes).then_some(resume);
                 let _ = on_interrupt
                     .send(format!("controller {} {verb} before `{kind}` to {to}", id + 1));

@@ -27,7 +27,7 @@ pub enum ShardOp {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         interrupt: Option<Interruption>,
     },
-    /// Let all paused and partitioned controllers continue, and wait until they return.
+    /// Let all paused and partitioned controllers continue, the oldest first. Wait for them.
     Resume,
 }
 

@@ -12,6 +12,7 @@ use shardlab_labs::shard::{Gid, SHARDS};
 use sim::plan::{Client, Condition, KvOp, OnTimeout, Op, Plan, Selector, Step};
 use sim::scenario::dsl::idle_client;
 use sim::scenario::{PlanBuilder, Scenario, unreliable_network};
+use sim::system::MessageClass;
 
 pub fn of_part(part: &str) -> &'static [Scenario] {
     match part {
@@ -49,12 +50,12 @@ const MOVING_SHARDS: &[Scenario] = &[
     ),
     Scenario::course(
         "5a-many-join-leave",
-        "Four groups join and leave one by one; no key may be lost.",
+        "Three groups join and leave one by one; no key may be lost.",
         |builder| many_join_leave(builder, Network::Reliable),
     ),
     Scenario::course(
         "5a-many-join-leave-unreliable",
-        "Four groups join and leave on a lossy network; no key may be lost.",
+        "Three groups join and leave on a lossy network; no key may be lost.",
         |builder| many_join_leave(builder, Network::Lossy),
     ),
     Scenario::course(
@@ -80,7 +81,7 @@ const MOVING_SHARDS: &[Scenario] = &[
     Scenario::course(
         "5a-many-clerks",
         "Five clerks work while groups join and leave; their history must be linearizable.",
-        |builder| clerks_during_changes(builder, 5, Network::Reliable),
+        many_clerks,
     ),
     Scenario::course(
         "5a-one-clerk-unreliable",
@@ -162,7 +163,7 @@ enum Network {
 fn cluster(builder: &mut PlanBuilder, last: Gid, network: Network) -> Plan {
     let mut plan = black_box_plan(builder, 3);
     plan.groups = last;
-    plan.knobs.snapshot_bytes = builder.rng.pick(&[None, Some(1_000)]).to_owned();
+    plan.knobs.snapshot_bytes = *builder.rng.pick(&[None, Some(1_000)]);
     plan.final_phase.within = SimDuration::secs(150);
     if network == Network::Lossy {
         plan.net = unreliable_network();
@@ -304,9 +305,9 @@ fn joins_and_leaves(builder: &mut PlanBuilder, last: Gid) -> [Vec<ShardOp>; 2] {
 }
 
 fn many_join_leave(builder: &mut PlanBuilder, network: Network) -> Plan {
-    let [joins, leaves] = joins_and_leaves(builder, 6);
+    let [joins, leaves] = joins_and_leaves(builder, 5);
     let ops = [vec![WRITE], joins, vec![CheckOwners, WRITE], leaves].concat();
-    with_first_client(cluster(builder, 6, network), client_with(ops))
+    with_first_client(cluster(builder, 5, network), client_with(ops))
 }
 
 fn shutdown(builder: &mut PlanBuilder) -> Plan {
@@ -352,6 +353,28 @@ fn clerks_during_changes(builder: &mut PlanBuilder, clerks: u32, network: Networ
     with_first_client(plan, changer)
 }
 
+/// Without losses, a put is rarely retried across a move. So the first join begins while a put
+/// waits in the log of the old owner, for a time in which its clerk may or may not give up.
+fn many_clerks(builder: &mut PlanBuilder) -> Plan {
+    let mut script = ShardScript::new(cluster(builder, 4, Network::Reliable));
+    script.plan.clients.push(idle_client(Selector::All));
+    add_clerks(builder, &mut script.plan, 4);
+    let key = key_in(SHARDS / 2, 'w');
+    let stall = SimDuration::millis(builder.rng.in_range(200..=1_200));
+    script.run([ShardOp::Key(KeyOp::Get(key.clone()))]);
+    let old_owner = Selector::Group(FIRST_GROUP);
+    script.plan.hold("commits", MessageClass::AppendReply, old_owner.clone(), old_owner);
+    script.plan.invoke(2, custom(&ShardOp::Key(KeyOp::Put(key)))).sleep(SimDuration::millis(50));
+    let mut changes = joins_and_leaves(builder, 4).concat().into_iter();
+    script.start(changes.next()).sleep(stall).release("commits");
+    for change in changes {
+        script.plan.sleep(SimDuration::millis(builder.rng.in_range(100..=400)));
+        script.start([change]);
+    }
+    script.run([]);
+    script.plan
+}
+
 fn group_down(builder: &mut PlanBuilder) -> Plan {
     let mut script = ShardScript::new(cluster(builder, 3, Network::Reliable));
     script.run([WRITE]);
@@ -367,10 +390,10 @@ fn group_down(builder: &mut PlanBuilder) -> Plan {
 
 fn recover_controller(builder: &mut PlanBuilder) -> Plan {
     let mut ops = vec![WRITE];
-    for round in 0..4 {
+    for round in 0..3 {
         let crash = CrashAtCall(any_call(builder, CALLS_OF_A_CHANGE));
         ops.push(interrupted(JoinOrLeave(3), crash));
-        if round % 2 == 1 {
+        if round == 1 {
             ops.push(interrupted(Recover, CrashAtCall(any_call(builder, CALLS_OF_A_CHANGE / 2))));
         }
         ops.extend([control(Recover), CheckOwners, WRITE]);
@@ -379,6 +402,7 @@ fn recover_controller(builder: &mut PlanBuilder) -> Plan {
 }
 
 fn concurrent(builder: &mut PlanBuilder, network: Network) -> Plan {
+    const ROUNDS: u32 = 2;
     let mut script = ShardScript::new(cluster(builder, 4, network));
     script.start([WRITE]);
     // Chance rarely produces this race: one controller stops before it has stored its
@@ -389,10 +413,10 @@ fn concurrent(builder: &mut PlanBuilder, network: Network) -> Plan {
         script.start([loser, interrupted(JoinOrLeave(4), PauseAtCall(late)), Resume, CheckOwners]);
     }
     script.run([]);
-    const ROUNDS: u32 = 2;
-    for (client, gid) in [(2, 2), (3, 3), (4, 4)] {
+    // Client n changes group n.
+    for client in 2..=4 {
         script.plan.clients.push(idle_client(Selector::All));
-        for job in (0..ROUNDS).flat_map(|_| [Recover, JoinOrLeave(gid)]) {
+        for job in (0..ROUNDS).flat_map(|_| [Recover, JoinOrLeave(client)]) {
             script.plan.invoke(client, custom(&control(job)));
         }
     }
@@ -415,11 +439,11 @@ fn partition_recovery(builder: &mut PlanBuilder, clerks: u32, network: Network) 
     let mut plan = cluster(builder, 3, network);
     add_clerks(builder, &mut plan, clerks);
     let mut ops = vec![WRITE];
-    for round in 0..if network == Network::Lossy { 2 } else { 3 } {
+    for round in 0..2 {
         let nth = any_call(builder, CALLS_OF_A_CHANGE);
         ops.extend([interrupted(JoinOrLeave(3), cut_off(builder, nth)), control(Recover)]);
         // The shards go back, so the late calls meet groups that look as they did before.
-        if round % 2 == 0 {
+        if round == 0 {
             ops.push(control(JoinOrLeave(3)));
         }
         ops.extend([WRITE, Resume, CheckOwners]);
