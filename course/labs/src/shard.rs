@@ -1,10 +1,10 @@
 //! Lab 5: a sharded key/value service.
 //!
-//! Each key belongs to one of [`SHARDS`] shards, and a [`ShardConfig`] assigns each shard to a group
-//! of servers. A group ([`ShardGroup`]) knows nothing of configurations and never calls another
-//! group. A [`ShardController`] moves the shards: it is a client of the groups, and keeps the
-//! configurations in the key/value server of lab 2. The clerk of a [`ShardedKv`] asks a controller
-//! where a key is.
+//! Each key belongs to one of [`SHARDS`] shards, and a [`ShardConfig`] assigns each shard to a
+//! group of servers. A group ([`ShardGroup`]) knows nothing of configurations and never calls
+//! another group. A [`ShardController`] moves the shards: it is a client of the groups, and keeps
+//! the configurations in the key/value server of lab 2. The clerk of a [`ShardedKv`] asks a
+//! controller where a key is.
 
 use crate::Env;
 use crate::kv::{KvClerk, PutError, Version};

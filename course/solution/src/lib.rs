@@ -39,7 +39,7 @@ pub fn submission() -> Submission {
     let labs = labs.with_replicated_kv::<kvraft::ReplicatedServer>();
 
     // lab 5
-    let labs = labs.with_shard_group::<shardgrp::GroupService>();
+    let labs = labs.with_shard_group::<shardgrp::ShardGroupServer>();
     let labs = labs.with_controller::<shardctrler::ConfigController>();
     let labs = labs.with_sharded_kv::<shardkv::RoutingClerk>();
 

@@ -16,9 +16,9 @@ use std::time::Duration;
 //~ end
 
 /// The servers of a group.
-pub struct GroupService;
+pub struct ShardGroupServer;
 
-impl ShardGroup for GroupService {
+impl ShardGroup for ShardGroupServer {
     fn serve(env: Env, raft: RaftLink, is_first: bool) {
         //~ begin 5A "Create the replicated state machine, and register the handlers."
         let phase = if is_first { ShardPhase::Serving } else { ShardPhase::Absent };

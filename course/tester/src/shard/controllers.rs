@@ -211,14 +211,14 @@ impl ShardRun {
         on_interrupt: oneshot::Sender<String>,
     ) -> CallGate {
         let (nth, verb) = match fault {
-            Interruption::CrashAtCall(nth) => (nth, "crashes"),
-            Interruption::PauseAtCall(nth) => (nth, "pauses"),
-            Interruption::PartitionAtCall(nth) => (nth, "is partitioned"),
+            Interruption::Crash(nth) => (nth, "crashes"),
+            Interruption::Pause(nth) => (nth, "pauses"),
+            Interruption::Partition(nth) => (nth, "is partitioned"),
         };
         let (resume, resumed) = oneshot::channel();
         let (resumed, senders) = (resumed.shared(), Mutex::new(Some((resume, on_interrupt))));
         let (run, calls) = (self.clone(), AtomicU32::new(0));
-        let crashes = matches!(fault, Interruption::CrashAtCall(_));
+        let crashes = matches!(fault, Interruption::Crash(_));
         Arc::new(move |to, kind| {
             if calls.fetch_add(1, Ordering::Relaxed) + 1 < nth {
                 return future::ready(true).boxed();
@@ -234,9 +234,9 @@ impl ShardRun {
                     .send(format!("controller {} {verb} before `{kind}` to {to}", id + 1));
             }
             match fault {
-                Interruption::CrashAtCall(_) => future::pending().boxed(),
-                Interruption::PauseAtCall(_) => resumed.clone().map(|_| true).boxed(),
-                Interruption::PartitionAtCall(_) => {
+                Interruption::Crash(_) => future::pending().boxed(),
+                Interruption::Pause(_) => resumed.clone().map(|_| true).boxed(),
+                Interruption::Partition(_) => {
                     future::ready(resumed.clone().now_or_never().is_some()).boxed()
                 }
             }

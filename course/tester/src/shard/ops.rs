@@ -45,14 +45,16 @@ pub enum ControllerJob {
 
 /// A fault that strikes a controller just before it sends its nth call, counted from 1.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
 pub enum Interruption {
     /// The controller never sends another call.
-    CrashAtCall(u32),
+    #[serde(rename = "crash-at-call")]
+    Crash(u32),
     /// The call is sent after [`ShardOp::Resume`].
-    PauseAtCall(u32),
+    #[serde(rename = "pause-at-call")]
+    Pause(u32),
     /// All calls are lost until [`ShardOp::Resume`].
-    PartitionAtCall(u32),
+    #[serde(rename = "partition-at-call")]
+    Partition(u32),
 }
 
 /// The first of the keys `{prefix}0`, `{prefix}1`, ... that belongs to a shard.
@@ -84,7 +86,7 @@ fn check_control(
     job: ControllerJob,
     interrupt: Option<Interruption>,
 ) -> Result<(), String> {
-    let crashes = matches!(interrupt, Some(Interruption::CrashAtCall(_)));
+    let crashes = matches!(interrupt, Some(Interruption::Crash(_)));
     match job {
         ControllerJob::Join(gid) | ControllerJob::Leave(gid) | ControllerJob::JoinOrLeave(gid)
             if !(FIRST_GROUP..=plan.groups).contains(&gid) =>

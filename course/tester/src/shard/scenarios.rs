@@ -3,10 +3,11 @@
 
 use super::FIRST_GROUP;
 use super::ops::ControllerJob::{self, Join, JoinOrLeave, Leave, Recover};
-use super::ops::Interruption::{self, CrashAtCall, PartitionAtCall, PauseAtCall};
+use super::ops::Interruption::{self, Crash, Partition, Pause};
 use super::ops::ShardOp::{self, CheckOwners, Query, Resume};
 use super::ops::key_in;
 use crate::workload::{KeyLoad, KeyOp, black_box_plan, client_with, custom, parse};
+use ShardNetwork::{Lossy, Reliable};
 use labrpc::sim::SimDuration;
 use shardlab_labs::shard::{Gid, SHARDS};
 use sim::plan::{Client, Condition, KvOp, OnTimeout, Op, Plan, Selector, Step};
@@ -51,12 +52,12 @@ const MOVING_SHARDS: &[Scenario] = &[
     Scenario::course(
         "5a-many-join-leave",
         "Three groups join and leave one by one; no key may be lost.",
-        |builder| many_join_leave(builder, Network::Reliable),
+        |builder| many_join_leave(builder, Reliable),
     ),
     Scenario::course(
         "5a-many-join-leave-unreliable",
         "Three groups join and leave on a lossy network; no key may be lost.",
-        |builder| many_join_leave(builder, Network::Lossy),
+        |builder| many_join_leave(builder, Lossy),
     ),
     Scenario::course(
         "5a-shutdown",
@@ -76,7 +77,7 @@ const MOVING_SHARDS: &[Scenario] = &[
     Scenario::course(
         "5a-one-clerk",
         "One clerk works while groups join and leave; its history must be linearizable.",
-        |builder| clerks_during_changes(builder, 1, Network::Reliable),
+        |builder| clerks_during_changes(builder, 1, Reliable),
     ),
     Scenario::course(
         "5a-many-clerks",
@@ -86,12 +87,12 @@ const MOVING_SHARDS: &[Scenario] = &[
     Scenario::course(
         "5a-one-clerk-unreliable",
         "One clerk works while shards move on a lossy network; its history must be linearizable.",
-        |builder| clerks_during_changes(builder, 1, Network::Lossy),
+        |builder| clerks_during_changes(builder, 1, Lossy),
     ),
     Scenario::course(
         "5a-many-clerks-unreliable",
         "Five clerks work while shards move on a lossy network; the history must be linearizable.",
-        |builder| clerks_during_changes(builder, 5, Network::Lossy),
+        |builder| clerks_during_changes(builder, 5, Lossy),
     ),
 ];
 
@@ -112,12 +113,12 @@ const CONCURRENT_CONTROLLERS: &[Scenario] = &[
     Scenario::course(
         "5c-concurrent",
         "Controllers compete for each number; only one of their configurations may take effect.",
-        |builder| concurrent(builder, Network::Reliable),
+        |builder| concurrent(builder, Reliable),
     ),
     Scenario::course(
         "5c-concurrent-unreliable",
         "Controllers compete on a lossy network; only one may win each number.",
-        |builder| concurrent(builder, Network::Lossy),
+        |builder| concurrent(builder, Lossy),
     ),
     Scenario::course(
         "5c-partition-join",
@@ -127,22 +128,22 @@ const CONCURRENT_CONTROLLERS: &[Scenario] = &[
     Scenario::course(
         "5c-partition-recovery",
         "Controllers are cut off, superseded and reconnected; they must change nothing.",
-        |builder| partition_recovery(builder, 0, Network::Reliable),
+        |builder| partition_recovery(builder, 0, Reliable),
     ),
     Scenario::course(
         "5c-partition-recovery-unreliable",
         "Superseded controllers return on a lossy network; they must change nothing.",
-        |builder| partition_recovery(builder, 0, Network::Lossy),
+        |builder| partition_recovery(builder, 0, Lossy),
     ),
     Scenario::course(
         "5c-partition-recovery-clerks",
         "Superseded controllers return while clerks work; the history must be linearizable.",
-        |builder| partition_recovery(builder, 3, Network::Reliable),
+        |builder| partition_recovery(builder, 3, Reliable),
     ),
     Scenario::course(
         "5c-partition-recovery-clerks-unreliable",
         "Superseded controllers return among clerks and losses; the history must be linearizable.",
-        |builder| partition_recovery(builder, 3, Network::Lossy),
+        |builder| partition_recovery(builder, 3, Lossy),
     ),
 ];
 
@@ -154,18 +155,18 @@ const CALLS_OF_A_CHANGE: u64 = 26;
 const SCRIPT_LIMIT: SimDuration = SimDuration::secs(400);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Network {
+enum ShardNetwork {
     Reliable,
     Lossy,
 }
 
 /// A plan with the groups from 2 to `last`. With half of the seeds, the groups take snapshots.
-fn cluster(builder: &mut PlanBuilder, last: Gid, network: Network) -> Plan {
+fn cluster(builder: &mut PlanBuilder, last: Gid, network: ShardNetwork) -> Plan {
     let mut plan = black_box_plan(builder, 3);
     plan.groups = last;
     plan.knobs.snapshot_bytes = *builder.rng.pick(&[None, Some(1_000)]);
     plan.final_phase.within = SimDuration::secs(150);
-    if network == Network::Lossy {
+    if network == Lossy {
         plan.net = unreliable_network();
     }
     plan
@@ -189,7 +190,7 @@ fn any_call(builder: &mut PlanBuilder, last: u64) -> u32 {
 
 /// A pause or a partition.
 fn cut_off(builder: &mut PlanBuilder, nth: u32) -> Interruption {
-    *builder.rng.pick(&[PauseAtCall(nth), PartitionAtCall(nth)])
+    *builder.rng.pick(&[Pause(nth), Partition(nth)])
 }
 
 /// Adds clients that use random keys for about as long as the first client changes configurations.
@@ -252,18 +253,18 @@ impl ShardScript {
 
 /// Has no group for shards, so that it passes before the groups are written.
 fn init_query(builder: &mut PlanBuilder) -> Plan {
-    with_first_client(cluster(builder, 1, Network::Reliable), client_with([Query]))
+    with_first_client(cluster(builder, 1, Reliable), client_with([Query]))
 }
 
 fn one_group(builder: &mut PlanBuilder) -> Plan {
-    let mut script = ShardScript::new(cluster(builder, 2, Network::Reliable));
+    let mut script = ShardScript::new(cluster(builder, 2, Reliable));
     script.run([WRITE, READ]).crash(Selector::Leader);
     script.run([READ, WRITE]);
     script.plan
 }
 
 fn join(builder: &mut PlanBuilder) -> Plan {
-    let mut script = ShardScript::new(cluster(builder, 3, Network::Reliable));
+    let mut script = ShardScript::new(cluster(builder, 3, Reliable));
     script.run([WRITE, control(Join(3)), CheckOwners]);
     script.read_without(2);
     script.read_without(3);
@@ -273,7 +274,7 @@ fn join(builder: &mut PlanBuilder) -> Plan {
 fn delete(builder: &mut PlanBuilder) -> Plan {
     const VALUE_BYTES: u32 = 2_000;
     const LOG_BYTES: u32 = 500;
-    let mut plan = cluster(builder, 3, Network::Reliable);
+    let mut plan = cluster(builder, 3, Reliable);
     plan.knobs.snapshot_bytes = Some(LOG_BYTES);
     // The first shard stays and the last one moves. These puts make both groups take a snapshot.
     let fill_log = |shard| ShardOp::Key(KeyOp::Fill(key_in(shard, 'f'), LOG_BYTES));
@@ -287,7 +288,7 @@ fn delete(builder: &mut PlanBuilder) -> Plan {
 }
 
 fn join_leave(builder: &mut PlanBuilder) -> Plan {
-    let mut script = ShardScript::new(cluster(builder, 3, Network::Reliable));
+    let mut script = ShardScript::new(cluster(builder, 3, Reliable));
     // The clerk does not see the leave, so it first asks the group that is down.
     script.run([WRITE, control(Join(3)), READ, control(Leave(2))]).crash(Selector::Group(2));
     script.run([WRITE]).restart(Selector::Group(2));
@@ -304,14 +305,14 @@ fn joins_and_leaves(builder: &mut PlanBuilder, last: Gid) -> [Vec<ShardOp>; 2] {
     [(3..=last).map(Join).map(control).collect(), leaves]
 }
 
-fn many_join_leave(builder: &mut PlanBuilder, network: Network) -> Plan {
+fn many_join_leave(builder: &mut PlanBuilder, network: ShardNetwork) -> Plan {
     let [joins, leaves] = joins_and_leaves(builder, 5);
     let ops = [vec![WRITE], joins, vec![CheckOwners, WRITE], leaves].concat();
     with_first_client(cluster(builder, 5, network), client_with(ops))
 }
 
 fn shutdown(builder: &mut PlanBuilder) -> Plan {
-    let mut plan = cluster(builder, 4, Network::Reliable);
+    let mut plan = cluster(builder, 4, Reliable);
     // Small, so that the moves are in snapshots at the time of the crash.
     plan.knobs.snapshot_bytes = Some(200);
     let (mut script, groups) = (ShardScript::new(plan), Selector::Group(1).not());
@@ -322,7 +323,7 @@ fn shutdown(builder: &mut PlanBuilder) -> Plan {
 }
 
 fn progress_shutdown(builder: &mut PlanBuilder) -> Plan {
-    let mut script = ShardScript::new(cluster(builder, 5, Network::Reliable));
+    let mut script = ShardScript::new(cluster(builder, 5, Reliable));
     let mut gids = [2, 3, 4, 5];
     builder.rng.shuffle(&mut gids);
     script.run([WRITE, control(Join(3)), control(Join(4)), control(Join(5))]);
@@ -335,13 +336,13 @@ fn progress_join(builder: &mut PlanBuilder) -> Plan {
     let mut ops = vec![WRITE, control(Join(3))];
     for job in [Join(4), Leave(4), Join(4)] {
         // Each of these changes moves four shards, so it has more calls than this.
-        let pause = PauseAtCall(any_call(builder, 13));
+        let pause = Pause(any_call(builder, 13));
         ops.extend([interrupted(job, pause), WRITE, CheckOwners, Resume]);
     }
-    with_first_client(cluster(builder, 4, Network::Reliable), client_with(ops))
+    with_first_client(cluster(builder, 4, Reliable), client_with(ops))
 }
 
-fn clerks_during_changes(builder: &mut PlanBuilder, clerks: u32, network: Network) -> Plan {
+fn clerks_during_changes(builder: &mut PlanBuilder, clerks: u32, network: ShardNetwork) -> Plan {
     let mut plan = cluster(builder, 4, network);
     add_clerks(builder, &mut plan, clerks);
     let mut changer = client_with(joins_and_leaves(builder, 4).concat());
@@ -356,7 +357,7 @@ fn clerks_during_changes(builder: &mut PlanBuilder, clerks: u32, network: Networ
 /// Without losses, a put is rarely retried across a move. So the first join begins while a put
 /// waits in the log of the old owner, for a time in which its clerk may or may not give up.
 fn many_clerks(builder: &mut PlanBuilder) -> Plan {
-    let mut script = ShardScript::new(cluster(builder, 4, Network::Reliable));
+    let mut script = ShardScript::new(cluster(builder, 4, Reliable));
     script.plan.clients.push(idle_client(Selector::All));
     add_clerks(builder, &mut script.plan, 4);
     let key = key_in(SHARDS / 2, 'w');
@@ -376,7 +377,7 @@ fn many_clerks(builder: &mut PlanBuilder) -> Plan {
 }
 
 fn group_down(builder: &mut PlanBuilder) -> Plan {
-    let mut script = ShardScript::new(cluster(builder, 3, Network::Reliable));
+    let mut script = ShardScript::new(cluster(builder, 3, Reliable));
     script.run([WRITE]);
     // First the old owner is down, then the new one.
     for (down, job) in [(2, Join(3)), (3, Leave(2))] {
@@ -391,17 +392,17 @@ fn group_down(builder: &mut PlanBuilder) -> Plan {
 fn recover_controller(builder: &mut PlanBuilder) -> Plan {
     let mut ops = vec![WRITE];
     for round in 0..3 {
-        let crash = CrashAtCall(any_call(builder, CALLS_OF_A_CHANGE));
+        let crash = Crash(any_call(builder, CALLS_OF_A_CHANGE));
         ops.push(interrupted(JoinOrLeave(3), crash));
         if round == 1 {
-            ops.push(interrupted(Recover, CrashAtCall(any_call(builder, CALLS_OF_A_CHANGE / 2))));
+            ops.push(interrupted(Recover, Crash(any_call(builder, CALLS_OF_A_CHANGE / 2))));
         }
         ops.extend([control(Recover), CheckOwners, WRITE]);
     }
-    with_first_client(cluster(builder, 3, Network::Reliable), client_with(ops))
+    with_first_client(cluster(builder, 3, Reliable), client_with(ops))
 }
 
-fn concurrent(builder: &mut PlanBuilder, network: Network) -> Plan {
+fn concurrent(builder: &mut PlanBuilder, network: ShardNetwork) -> Plan {
     const ROUNDS: u32 = 2;
     let mut script = ShardScript::new(cluster(builder, 4, network));
     script.start([WRITE]);
@@ -410,7 +411,7 @@ fn concurrent(builder: &mut PlanBuilder, network: Network) -> Plan {
     for _ in 0..2 {
         let (early, late) = (any_call(builder, 3), 4 + any_call(builder, 8));
         let loser = interrupted(JoinOrLeave(3), cut_off(builder, early));
-        script.start([loser, interrupted(JoinOrLeave(4), PauseAtCall(late)), Resume, CheckOwners]);
+        script.start([loser, interrupted(JoinOrLeave(4), Pause(late)), Resume, CheckOwners]);
     }
     script.run([]);
     // Client n changes group n.
@@ -430,12 +431,12 @@ fn concurrent(builder: &mut PlanBuilder, network: Network) -> Plan {
 }
 
 fn partition_join(builder: &mut PlanBuilder) -> Plan {
-    let partition = PartitionAtCall(4 + any_call(builder, CALLS_OF_A_CHANGE - 8));
+    let partition = Partition(4 + any_call(builder, CALLS_OF_A_CHANGE - 8));
     let ops = [WRITE, interrupted(Join(3), partition), control(Recover), WRITE, Resume, READ];
-    with_first_client(cluster(builder, 3, Network::Reliable), client_with(ops))
+    with_first_client(cluster(builder, 3, Reliable), client_with(ops))
 }
 
-fn partition_recovery(builder: &mut PlanBuilder, clerks: u32, network: Network) -> Plan {
+fn partition_recovery(builder: &mut PlanBuilder, clerks: u32, network: ShardNetwork) -> Plan {
     let mut plan = cluster(builder, 3, network);
     add_clerks(builder, &mut plan, clerks);
     let mut ops = vec![WRITE];

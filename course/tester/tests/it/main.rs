@@ -1,5 +1,5 @@
 //! Tests of the tester: the reference solution passes every part, and every planted bug fails one.
 
 mod reference;
-mod txn;
 mod shard;
+mod txn;
