@@ -388,8 +388,10 @@ impl RaftServer {
         stored.sort_unstable();
         let index = stored[stored.len() - self.majority()];
         //~ bug
-        let index =
-            if io.bug("commit-without-majority") { stored[stored.len() / 2 + 1] } else { index };
+        let index = match stored.get(stored.len() - self.majority() + 1) {
+            Some(too_high) if io.bug("commit-without-majority") => *too_high,
+            _ => index,
+        };
         let is_current = self.state.log.term_at(index) == Some(self.state.term);
         //~ bug
         let is_current = is_current || io.bug("commits-older-term");

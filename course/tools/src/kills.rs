@@ -13,12 +13,12 @@ use sim::scenario::Suite;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-const DEFAULT_BUGS: &str = "votes-twice,longest-log-wins,append-always-truncates,\
-                            commits-older-term,old-snapshot-installed";
+const DEFAULT_BUGS: &str = "votes-twice,longest-log-wins,commits-older-term,\
+                            snapshot-has-current-term,old-snapshot-installed";
 
 const SEEDS: u64 = 20;
 const SEEDS_TO_KILL: usize = 18;
-const MAX_STEPS: usize = 20;
+const MAX_STEPS: usize = 12;
 const MAX_SERVERS: u32 = 5;
 const MAX_EVENTS: u64 = 20_000;
 const MAX_FILE_BYTES: u64 = 64 << 10;

@@ -20,12 +20,13 @@ use std::path::PathBuf;
 
 const CHOICES: [char; 4] = ['A', 'B', 'C', 'D'];
 const LAST_MILESTONES: usize = 35;
-const LAST_EVENTS: usize = 20;
+const LAST_EVENTS: usize = 30;
 
 const INTRODUCTION: &str = "\
 Each trace comes from a solution with one bug. It ends when the tester finds that a rule is broken.
-A trace leaves out some earlier events: the gaps in the numbers show where. `->` sends a message,
-`<-` receives one, `x-` loses one, and `==` is an action of the tester.
+Its last 30 events are complete, with each write to a disk. Before them, gaps in the numbers show
+where events are left out. `->` sends a message, `<-` receives one, `x-` loses one, and `==` is an
+action of the tester. `#3@T2` is the log entry with index 3 and term 2.
 ";
 
 #[derive(clap::Args)]
@@ -67,7 +68,8 @@ pub fn create(args: &QuizArgs) -> Result<u8, String> {
     let mut rng = Rng::new(seed, "quiz");
     rng.shuffle(&mut bugs);
 
-    let mut quiz = format!("# Which rule was broken? ({})\n\n{INTRODUCTION}", args.term);
+    // The questions omit the name of the term, because it lets anyone generate the key.
+    let mut quiz = format!("# Which rule was broken?\n\n{INTRODUCTION}");
     let mut key = format!("# Answers ({})\n", args.term);
     let mut files = FileTree::new();
     for (bug, number) in bugs.into_iter().take(count).zip(1..) {
@@ -93,6 +95,12 @@ impl QuizQuestion {
         let suite = reference_suite(bug.part)?;
         let ShrunkRun { plan, report } = ShrunkRun::of(bug, rng.below(1_000_000))?;
         let violation = report.violation().cloned().expect("a shrunk plan fails");
+        let (name, check) = (bug.name, bug.check);
+        if violated_check(&suite, &Plan { bug: None, ..plan.clone() })?.as_deref() == Some(check) {
+            return Err(format!(
+                "the trace for `{name}` violates `{check}` even without the bug (use another term)"
+            ));
+        }
         let choices = choices(&suite, &plan, &violation.check, rng)?;
         Ok(QuizQuestion { bug, trace: trace(&report, &violation), plan, violation, choices })
     }
@@ -132,9 +140,11 @@ fn trace(report: &RunReport, violation: &Violation) -> String {
     };
     let mut shown = BTreeSet::from_iter(story(&timeline));
     shown.extend(last(TraceLevel::Milestones, LAST_MILESTONES));
-    shown.extend(last(TraceLevel::Messages, LAST_EVENTS));
-    shown.extend(last(TraceLevel::All, 1));
-    shown.retain(|at| !timeline.events[*at].text.contains(&violation.detail));
+    shown.extend(last(TraceLevel::All, LAST_EVENTS));
+    // A plan without steps begins with its final phase, which first ends faults that never began.
+    let mut at_start = timeline.events.iter().take_while(|event| event.time == 0);
+    let first = at_start.position(|event| event.text == "PHASE verify").unwrap_or(0);
+    shown.retain(|at| *at >= first && !timeline.events[*at].text.contains(&violation.detail));
     columns(&timeline, &Vec::from_iter(shown), Screen { width: 120, has_colours: false })
 }
 

@@ -190,7 +190,11 @@ impl NodeDriver {
     fn finish_step(&mut self, is_install: bool) {
         let (status, io) = (self.raft.status(), &mut self.io);
         let node = &io.env.node;
-        self.reported.report_state(node, status, is_install);
+        // A single server wins in the step in which it campaigns. Its vote counts once it is saved.
+        let wins_at_once =
+            status.role == ServerRole::Leader && status.state.term != self.reported.term;
+        let role = if wins_at_once { ServerRole::Candidate } else { status.role };
+        self.reported.report_state(node, RaftStatus { role, ..status }, is_install);
         let saves_itself = io.env.is_tested(PERSISTENCE);
         let implicit = if saves_itself { None } else { io.changes.next_record(status.state) };
         for effect in implicit.map(RaftEffect::Save).into_iter().chain(io.effects.drain(..)) {
@@ -208,6 +212,9 @@ impl NodeDriver {
                 // A service that has stopped reading needs no more entries.
                 RaftEffect::Apply(message) => _ = self.service.unbounded_send(message),
             }
+        }
+        if wins_at_once {
+            self.reported.report_state(node, status, false);
         }
         self.reported.report_commit(node, status.commit_index);
     }

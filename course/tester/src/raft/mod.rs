@@ -6,7 +6,8 @@ mod scenarios;
 use crate::common::{PartUnderTest, decode_raft, raft_config, raft_kinds};
 use bytes::Bytes;
 use futures::StreamExt;
-use futures::future::{self, BoxFuture};
+use futures::channel::oneshot;
+use futures::future::BoxFuture;
 use labrpc::persister::Directory;
 use labrpc::{Direction, Index, Kind, NodeId, Term};
 use shardlab_labs::Submission;
@@ -38,9 +39,9 @@ impl SystemUnderTest for SubmittedRaft {
     ) -> BoxFuture<'static, Result<Booted, String>> {
         let under_test = self.0;
         Box::pin(async move {
-            let env = under_test.env(node, &setup.bug);
+            let env = under_test.env(node.clone(), &setup.bug);
             let config = raft_config(setup.me, &setup.servers, &setup.knobs);
-            let (node, applies) =
+            let (raft, applies) =
                 RaftNode::boot_for_tester(&env, config, under_test.submission.new_raft)?;
             let applies = applies.map(|message| match message {
                 raft::ApplyMsg::Command { index, command } => {
@@ -50,7 +51,7 @@ impl SystemUnderTest for SubmittedRaft {
                     ApplyMsg::Snapshot { index: snapshot.index, content: snapshot.data }
                 }
             });
-            Ok(Booted { peer: Arc::new(SubmittedPeer(node)), applies: Box::pin(applies) })
+            Ok(Booted { peer: Arc::new(SubmittedPeer { raft, node }), applies: Box::pin(applies) })
         })
     }
 
@@ -83,18 +84,24 @@ impl SystemUnderTest for SubmittedRaft {
     }
 }
 
-struct SubmittedPeer(RaftNode);
+struct SubmittedPeer {
+    raft: RaftNode,
+    node: labrpc::Env,
+}
 
 impl RaftPeer for SubmittedPeer {
     fn start(&self, command: Bytes) -> BoxFuture<'_, Option<(Index, Term)>> {
-        Box::pin(future::ready(self.0.start(command)))
+        // The caller is a task of the runner, where a panic of the submission would end the process.
+        let (raft, (result, started)) = (self.raft.clone(), oneshot::channel());
+        self.node.spawn(async move { _ = result.send(raft.start(command)) });
+        Box::pin(async move { started.await.ok().flatten() })
     }
 
     fn state(&self) -> (Term, bool) {
-        self.0.state()
+        self.raft.state()
     }
 
     fn snapshot(&self, index: Index, content: Bytes) {
-        self.0.snapshot(index, content);
+        self.raft.snapshot(index, content);
     }
 }

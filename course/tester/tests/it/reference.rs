@@ -53,3 +53,17 @@ fn an_empty_submission_fails_every_test_as_not_written() {
         }
     }
 }
+
+/// The shrinker removes servers, so a correct Raft must pass with few of them.
+#[test]
+fn the_reference_raft_passes_with_one_and_with_two_servers() {
+    let suites = tester::suites(solution::submission());
+    for suite in suites.iter().filter(|suite| suite.name.starts_with('3')) {
+        for servers in [1, 2] {
+            let mut plan = sim::plan::Plan::new("custom", 0, servers);
+            (plan.knobs.noop, plan.final_phase.converge) = (false, false);
+            let report = execute_plan(&suite.system, &plan, Record::Nothing);
+            assert_eq!(report.violation(), None, "{} with {servers} servers", suite.name);
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! `course new`. A whole build of its directory takes minutes, so these tests let Cargo only resolve
+//! it. The staircase compiles the skeleton.
+
+use crate::program::{course_in, read};
+use crate::staircase::solution_lines;
+use std::path::Path;
+use std::process::Command;
+use walkdir::WalkDir;
+
+/// Checks that the lock file is complete, and that each package is pinned or in the directory.
+fn assert_self_contained(dir: &Path) {
+    let mut cargo = Command::new("cargo");
+    cargo.args(["tree", "--locked", "--offline", "--prefix=none"]).current_dir(dir);
+    let output = cargo.output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let (packages, dir) = (String::from_utf8(output.stdout).unwrap(), dir.canonicalize().unwrap());
+    let local = Vec::from_iter(packages.lines().filter(|line| line.contains("(/")));
+    assert!(local.iter().any(|line| line.starts_with("sim ")), "{packages}");
+    assert!(local.iter().all(|line| line.contains(dir.to_str().unwrap())), "{packages}");
+    let ours = read(course::kit::Kit::default_checkout().join("Cargo.lock"));
+    let theirs = read(dir.join("Cargo.lock"));
+    assert!(theirs.lines().filter(|it| it.starts_with("checksum")).all(|it| ours.contains(it)));
+}
+
+#[test]
+fn a_course_is_self_contained_and_has_no_solution() {
+    let root = tempfile::tempdir().unwrap();
+    let (code, printed) = course_in(root.path(), &["new", "labs"]);
+    assert!(code == 0 && !printed.contains("warning"), "{printed}");
+    let dir = root.path().join("labs");
+    assert_self_contained(&dir);
+    assert!(read(dir.join(".cargo/config.toml")).contains("madsim"));
+    assert!(read(dir.join("tests/parts.rs")).contains("fn part_3b_rejoin()"));
+    assert!(read(dir.join("book/src/parts/3a.md")).contains("VIOLATED  vote-once"));
+    for link in read(dir.join("README.md")).split("](").skip(1) {
+        assert!(dir.join(link.split(')').next().unwrap()).is_file(), "{link}");
+    }
+
+    let secret = solution_lines();
+    for entry in WalkDir::new(&dir).into_iter().map(Result::unwrap) {
+        let name = entry.path().strip_prefix(&dir).unwrap();
+        assert!(!["answers", "bugs"].iter().any(|it| name.ends_with(it)), "{name:?}");
+        if entry.file_type().is_file() {
+            // The simulator shares a few idioms with any solution, but never three lines in a row.
+            let text = read(entry.path());
+            let lines = Vec::from_iter(text.lines().map(str::trim).filter(|it| it.len() >= 30));
+            let copy = lines.windows(3).find(|lines| lines.iter().all(|it| secret.contains(*it)));
+            assert_eq!(copy, None, "{name:?}");
+        }
+    }
+}
+
+#[test]
+fn parts_that_the_assigned_ones_need_are_solved_with_a_warning() {
+    let root = tempfile::tempdir().unwrap();
+    let (code, printed) = course_in(root.path(), &["new", ".", "--labs", "3b"]);
+    assert_eq!(code, 0, "{printed}");
+    assert!(printed.contains("warning: students get the solution of 3A, because"), "{printed}");
+    let raft = read(root.path().join("solution/src/raft.rs"));
+    assert!(!raft.contains("TODO(3A)") && raft.contains("TODO(3B)") && raft.contains("TODO(3C)"));
+    assert!(!raft.contains(".bug("));
+    assert!(read(root.path().join("solution/src/kvsrv.rs")).contains("TODO(2)"));
+    assert!(!read(root.path().join("tests/parts.rs")).contains("3a-"));
+}
+
+#[test]
+fn a_bad_request_gets_one_line_and_changes_nothing() {
+    let root = tempfile::tempdir().unwrap();
+    std::fs::write(root.path().join("README.md"), "mine").unwrap();
+    let cases = [
+        (["new", ".", "--labs", "3"], "is not empty"),
+        (["new", "labs", "--labs", "7"], "there is no lab or part `7`"),
+        (["new", "labs", "--labs", "3A,3C"], "assign 3B too"),
+    ];
+    for (arguments, problem) in cases {
+        let (code, printed) = course_in(root.path(), &arguments);
+        assert!(
+            code == 2 && printed.lines().count() == 1 && printed.contains(problem),
+            "{printed}"
+        );
+    }
+    assert_eq!(std::fs::read_dir(root.path()).unwrap().count(), 1);
+    assert_eq!(read(root.path().join("README.md")), "mine");
+}

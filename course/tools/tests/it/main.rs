@@ -1,0 +1,14 @@
+//! Tests of the commands for teachers.
+
+// grader
+
+// skeleton
+mod bug_costs;
+mod handout;
+mod kills;
+mod markers;
+mod program;
+mod quiz;
+mod staircase;
+
+// book
