@@ -13,17 +13,20 @@ use sim::scenario::{PlanBuilder, Scenario, unreliable_network};
 pub const ALL: &[Scenario] = &[
     Scenario::extended(
         "5d-lease-reads",
-        "A client reads 200 times in five seconds; the reads must cause no messages between servers.",
+        "A client reads 200 times in five seconds; the reads must cause no messages between \
+         servers.",
         lease_reads,
     ),
     Scenario::extended(
         "5d-lease-partitions",
-        "The holder of the lease is cut off, and its successor writes; no read may return the old value.",
+        "The holder of the lease is cut off, and its successor writes; no read may return the \
+         old value.",
         |builder| replace_leaseholders(builder, false),
     ),
     Scenario::extended(
         "5d-lease-clocks",
-        "The holder of the lease is cut off and has the slowest clock, and the others have the fastest.",
+        "The holder of the lease is cut off and has the slowest clock, and the others have the \
+         fastest.",
         |builder| replace_leaseholders(builder, true),
     ),
     Scenario::extended(
@@ -33,7 +36,8 @@ pub const ALL: &[Scenario] = &[
     ),
     Scenario::extended(
         "5d-range",
-        "Clients read ranges while others write; each range must have the right keys, from one instant.",
+        "Clients read ranges while others write; each range must have the right keys, from one \
+         instant.",
         ranges,
     ),
     Scenario::extended(
@@ -63,12 +67,14 @@ pub const ALL: &[Scenario] = &[
     ),
     Scenario::extended(
         "5d-txn-client-crashes",
-        "Clients crash between two calls; their transactions must be atomic, and their locks must end.",
+        "Clients crash between two calls; their transactions must be atomic, and their locks \
+         must end.",
         |builder| client_faults(builder, |after_calls| ClerkFault::Crash { after_calls }),
     ),
     Scenario::extended(
         "5d-txn-client-stalls",
-        "Clients stall for five seconds between two calls; all groups must agree with their outcomes.",
+        "Clients stall for five seconds between two calls; all groups must agree with their \
+         outcomes.",
         |builder| {
             let span = SimDuration::secs(5);
             client_faults(builder, |after_calls| ClerkFault::Stall { after_calls, span })
@@ -76,7 +82,8 @@ pub const ALL: &[Scenario] = &[
     ),
     Scenario::extended(
         "5d-txn-snapshots",
-        "Servers restart from snapshots that they took during transactions; no promise may be lost.",
+        "Servers restart from snapshots that they took during transactions; no promise may be \
+         lost.",
         |builder| server_faults(builder, Some(200)),
     ),
 ];
