@@ -339,7 +339,7 @@ impl PipeRelay {
         if !self.cluster.servers.contains(&to) && message.in_reply_to().is_none() {
             let body = message.quoted_body();
             return Err(format!(
-                "sent `{body}` to a client; a reply has the `msg_id` of its request as `in_reply_to`"
+                "sent `{body}` to a client; a reply has the request's `msg_id` as `in_reply_to`"
             ));
         }
         self.env.send(to, self.cluster.kind(message.type_name()), line);

@@ -48,6 +48,23 @@ fn the_ring_passes_each_scenario_that_fits_its_features() {
     }
 }
 
+/// Only the swarm has crashes, pauses and failing disks under load.
+#[test]
+fn the_ring_passes_the_plans_of_the_swarm_that_fit_its_features() {
+    const NEEDS_MORE: [&str; 3] = ["servers are cut off", "last writer wins", "late objects"];
+    let suite = suite();
+    let swarm = suite.scenario("ring-swarm").unwrap();
+    let fits = |seed: &u64| {
+        let sampled = suite.plan(swarm, *seed, None).sampled.join("\n");
+        !NEEDS_MORE.iter().any(|choice| sampled.contains(choice))
+    };
+    let seeds = Vec::from_iter(seeds_or(40).filter(fits));
+    assert!(!seeds.is_empty(), "no plan fits; select more seeds");
+    for seed in seeds {
+        passes_for(&suite, swarm.name, seed..seed + 1);
+    }
+}
+
 #[test]
 fn the_named_check_detects_each_bug_of_the_ring() {
     let suite = suite();
