@@ -49,7 +49,7 @@ pub const BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "group-clerk-never-gives-up",
         part: "5A",
-        about: "The clerk of a group retries for ever, even if the group has left.",
+        about: "The clerk of a group retries forever, even if the group has left.",
         scenario: "5a-join-leave",
         check: "availability",
     },
