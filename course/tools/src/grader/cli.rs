@@ -147,8 +147,8 @@ impl GradescopeArgs {
     }
 }
 
-/// Writes a directory for each student, and a table. A fault of the machine leaves the score of that
-/// student empty, and the others are still graded.
+/// Writes a directory for each student, and a table. A fault of the machine leaves the score of
+/// that student empty, and the others are still graded.
 fn grade_class(
     grader: &Grader<'_>,
     class: &Path,

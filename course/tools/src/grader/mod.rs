@@ -1,7 +1,7 @@
 //! Grades submissions. `docs/reference/grader.md` describes the rules and the defences.
 //!
-//! A submission passes through these steps: `intake` reads its files, `scan` refuses some words, the
-//! [`Kit`] compiles it, `scoring` runs it in a `process` with secret seeds, and `feedback` repeats
+//! `intake` reads the files of a submission, `scan` refuses some words, and the [`Kit`] compiles
+//! the files. `scoring` runs the result in a `process` with secret seeds, and `feedback` repeats
 //! failures with public seeds. No submitted code runs in the process of the grader.
 
 pub(crate) mod cli;

@@ -23,14 +23,14 @@ struct PendingTokens {
     tokens: TokenStream,
     /// The line of the string that has these tokens, if they are in a string.
     string_line: Option<usize>,
-    /// Whether items can be here. In a string, serde accepts a path or a type. Those have items only
-    /// in a block or in the arguments of a macro. So "the fast path" is a harmless string.
+    /// Whether items can be here. In a string, serde accepts a path or a type. Those have items
+    /// only in a block or in the arguments of a macro. So "the fast path" is a harmless string.
     is_code: bool,
 }
 
 /// Checks one file. An error is a sentence for the student, about the first line with a problem.
 pub fn check(name: &str, text: &str) -> Result<(), String> {
-    // The compiler skips a shebang line and front matter. There, `/*` would hide code from the scan.
+    // The compiler skips a shebang and front matter. There, `/*` would hide code from the scan.
     let is_shebang = text.starts_with("#!") && !text.starts_with("#![");
     if is_shebang || text.trim_start().starts_with("---") {
         return Err(format!("`{name}` begins like a script: remove its first line."));

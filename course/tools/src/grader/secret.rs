@@ -20,7 +20,7 @@ impl GradingSecret {
         let bytes = bytes.trim_ascii();
         if bytes.len() < MIN_BYTES {
             return Err(format!(
-                "the secret has fewer than {MIN_BYTES} bytes (create one with `openssl rand -hex 32`)"
+                "the secret has fewer than {MIN_BYTES} bytes (use `openssl rand -hex 32`)"
             ));
         }
         Ok(GradingSecret(bytes.to_vec()))

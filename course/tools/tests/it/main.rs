@@ -1,6 +1,8 @@
 //! Tests of the commands for teachers.
 
 // grader
+#[cfg(target_os = "linux")]
+mod grader;
 
 // skeleton
 mod bug_costs;

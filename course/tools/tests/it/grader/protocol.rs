@@ -1,0 +1,57 @@
+//! What the grader sends to its workers. A shell script plays the worker.
+
+use super::*;
+use sim::plan::Plan;
+use std::path::PathBuf;
+use std::process::Command;
+use tester::worker::GraderRequest;
+
+/// Another process creates the executable. A file that this process has open for writing could be
+/// inherited by a child of another test, and could then not be executed.
+fn script(dir: &TempDir, body: &str) -> PathBuf {
+    let (text, executable) = (dir.path().join("text"), dir.path().join("worker"));
+    write(&text, &format!("#!/bin/sh\ncd {:?}\n{body}", dir.path()));
+    assert!(Command::new("install").arg(text).arg(&executable).status().unwrap().success());
+    executable
+}
+
+#[test]
+fn a_machine_without_a_sandbox_gives_an_error_and_no_grade() {
+    let dir = TempDir::new().unwrap();
+    let worker = script(&dir, r#"echo '{"Ready":{"Err":"no seccomp"}}' >&0"#);
+    let error = grader().grade_executable(&worker, 1).unwrap_err();
+    assert!(error.starts_with("cannot set up the sandbox: no seccomp"), "{error}");
+}
+
+#[test]
+fn if_no_public_seed_fails_the_secret_plan_is_repeated_with_public_seeds() {
+    // The secret run fails. Then 200 public plans pass, and the second of the next plans fails.
+    let dir = TempDir::new().unwrap();
+    let worker = script(
+        &dir,
+        r#"echo '{"Ready":{"Ok":null}}' >&0
+        n=0; [ -f count ] && read n < count
+        while read -r line; do
+            n=$((n + 1)); echo $n > count; printf '%s\n' "$line" >> requests
+            case $n in
+                1|203) echo '{"Verdict":"panic"}';;
+                204) echo '{"Explained":{"report":"the report","plan":"","page":""}}';;
+                *) echo '{"Verdict":null}';;
+            esac >&0
+        done"#,
+    );
+    let grader = Grader::new(&KIT, rules(&["3A"], SECRET, 1)).unwrap();
+    let grade = grader.grade_executable(&worker, 1).unwrap();
+    assert!(grade.tests[0].feedback.contains("the report"), "{:?}", grade.tests[0]);
+
+    let log = fs::read_to_string(dir.path().join("requests")).unwrap();
+    let request = |nth| serde_json::from_str(log.lines().nth(nth).unwrap()).unwrap();
+    let (GraderRequest::Run(secret), GraderRequest::Explain(shown, 1..)) =
+        (request(0), request(203))
+    else {
+        panic!("the plan was not shrunk");
+    };
+    assert_eq!(log.lines().filter(|line| line.contains(&secret.seed.to_string())).count(), 1);
+    assert!(!log.contains(SECRET));
+    assert_eq!(shown, Plan { seed: 1, schedule: 1, sampled: Vec::new(), ..secret });
+}
