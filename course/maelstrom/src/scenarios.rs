@@ -8,8 +8,9 @@ use sim::plan::{Action, Client, Condition, KvOp, OnTimeout, Op, Plan, Selector, 
 use sim::scenario::dsl::idle_client;
 use std::time::Duration;
 
-/// Each server has this many clients, which contact no other server.
-const CLIENTS_PER_SERVER: u32 = 2;
+/// Whether each client of a server writes. These clients contact no other server. At a server that
+/// is cut off, the writers mostly wait for their timeouts, so only a reader sees its stale values.
+const CLIENT_WRITES: [bool; 3] = [true, true, false];
 /// The longest pause of a client before an operation, in milliseconds.
 const MAX_PAUSE: u64 = 100;
 
@@ -62,8 +63,9 @@ impl ProcessScenario {
         plan.limits.bytes = u64::MAX;
 
         plan.clients = vec![idle_client(Selector::All)];
-        let homes = (0..CLIENTS_PER_SERVER).flat_map(|_| 1..=shape.servers);
-        plan.clients.extend(homes.map(|server| client(rng, shape, server)));
+        for writes in CLIENT_WRITES {
+            plan.clients.extend((1..=shape.servers).map(|it| client(rng, shape, it, writes)));
+        }
         plan.invoke(1, custom(WorkloadOp::WarmUp)).then(Step::Await {
             condition: Condition::Completed { client: 1, count: 1 },
             within: SimDuration(shape.wait + Duration::from_secs(10)),
@@ -106,14 +108,14 @@ fn lossy_network() -> NetConditions {
 }
 
 /// The pauses of the client alone fill the time of the load.
-fn client(rng: &mut Rng, shape: &RunShape, server: u32) -> Client {
+fn client(rng: &mut Rng, shape: &RunShape, server: u32, writes: bool) -> Client {
     let (mut ops, mut millis) = (Vec::new(), 0);
     while millis < shape.millis {
         let (pause, key) = (rng.in_range(1..=MAX_PAUSE), rng.below(KEYS));
         let op = match (shape.workload, rng.below(4)) {
             (Workload::Echo, _) => WorkloadOp::Echo,
-            (Workload::LinKv, 0) => WorkloadOp::Write(key),
-            (Workload::LinKv, 1) => WorkloadOp::Cas(key),
+            (Workload::LinKv, 0) if writes => WorkloadOp::Write(key),
+            (Workload::LinKv, 1) if writes => WorkloadOp::Cas(key),
             (Workload::LinKv, _) => WorkloadOp::Read(key),
         };
         ops.push(Op::Kv { after: SimDuration::millis(pause), op: custom(op) });
