@@ -1,5 +1,8 @@
 //! Tests of the tester: the reference solution passes every part, and every planted bug fails one.
 
+mod false_errors;
 mod reference;
 mod shard;
+#[cfg(feature = "net")]
+mod tcp;
 mod txn;
