@@ -3,6 +3,7 @@
 //! The Go tests do not run here. A model stands for them, and gives them the benefit of each doubt:
 //! see [`MODEL`].
 
+use crate::grader::{POINTS_PER_TEST, earns_half};
 use crate::output::wrap;
 use crate::planted::{all_bugs, bug_named, reference_suite, violated_check};
 use crate::selection::select_parts;
@@ -14,7 +15,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 /// The seeds of each test in a grading.
-const SEEDS: u64 = 50;
+const SEEDS: u32 = 50;
 /// The number of gradings with the Go tests. Each runs every test once.
 const SINGLE_RUNS: u64 = 20;
 
@@ -26,7 +27,7 @@ Each row is the reference solution with one planted bug, graded on the tests of 
 
 - **Our grade**: each test runs for the seeds 0 to 49, with all checks. It earns 2 points if all
   seeds pass, 1 point if at least 90 % pass, and otherwise none.
-- **Go tests**: each test runs once, and passes or fails. The column is the mean of 20 such gradings.
+- **Go tests**: each test runs once, and passes or fails. The column is the mean of 20 gradings.
 - **Unnoticed**: how many of these 20 gradings give full marks.
 ";
 
@@ -66,8 +67,8 @@ pub struct BugCostsArgs {
 /// The two grades of one bug.
 #[derive(Default)]
 struct BugCost {
-    points: u64,
-    max_points: u64,
+    points: u32,
+    max_points: u32,
     /// The checks that have failed in our grading.
     checks: BTreeSet<String>,
     go_tests: u64,
@@ -134,7 +135,7 @@ impl BugCost {
     fn add_test(&mut self, suite: &Suite, scenario: &Scenario, bug: &str) -> Result<(), String> {
         let is_in_go = scenario.origin == Origin::Course;
         let mut failures = 0;
-        for seed in 0..SEEDS {
+        for seed in 0..u64::from(SEEDS) {
             let plan = suite.plan(scenario, seed, Some(bug));
             let is_single_run = is_in_go && seed < SINGLE_RUNS;
             if points(failures) > 0 {
@@ -177,10 +178,10 @@ impl BugCost {
 }
 
 /// The points of a test for which this many seeds fail.
-fn points(failures: u64) -> u64 {
+fn points(failures: usize) -> u32 {
     match failures {
-        0 => 2,
-        _ if 10 * failures <= SEEDS => 1,
+        0 => POINTS_PER_TEST,
+        _ if earns_half(failures, SEEDS) => POINTS_PER_TEST / 2,
         _ => 0,
     }
 }

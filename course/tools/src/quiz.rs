@@ -1,7 +1,7 @@
 //! `course quiz`: asks which rule a trace breaks. The traces are shrunk runs of planted bugs.
 //!
-//! The name of the term decides the bugs, the seeds and the choices. Nothing depends on the machine,
-//! because the shrinker has a budget of runs and none of time.
+//! The name of the term decides the bugs, the seeds and the choices. Nothing depends on the
+//! machine, because the shrinker has a budget of runs and none of time.
 
 use crate::counterexample::ShrunkRun;
 use crate::output::{FileTree, require_empty, wrap, write_tree};

@@ -17,6 +17,7 @@ mod secret;
 
 pub use format::{ClassroomIdentity, GradeFormat};
 pub use grade::{Grade, POINTS_PER_TEST, TestGrade};
+pub(crate) use scoring::earns_half;
 pub use secret::GradingSecret;
 
 use crate::kit::{CompileError, Kit};

@@ -83,7 +83,7 @@ pub fn grade_part(
 }
 
 /// Whether at least 90 % of the seeds can still pass.
-fn earns_half(failures: usize, seeds: u32) -> bool {
+pub fn earns_half(failures: usize, seeds: u32) -> bool {
     failures * 10 <= seeds as usize
 }
 

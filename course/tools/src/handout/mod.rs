@@ -104,7 +104,7 @@ fn course_files(
     Ok(files)
 }
 
-/// The sources of the book. The includes are resolved, so that a chapter is complete without mdbook.
+/// The sources of the book. Resolves the includes, so that a chapter is complete without mdbook.
 fn book_files(checkout: &Path) -> Result<FileTree, String> {
     let dir = tempfile::tempdir().map_err(|why| format!("cannot create a directory: {why}"))?;
     book::write_sources(checkout, dir.path())?;

@@ -1,5 +1,5 @@
-//! `course new`. A whole build of its directory takes minutes, so these tests let Cargo only resolve
-//! it. The staircase compiles the skeleton.
+//! `course new`. A whole build of its directory takes minutes, so these tests let Cargo only
+//! resolve it. The staircase compiles the skeleton.
 
 use crate::program::{course_in, read};
 use crate::staircase::solution_lines;

@@ -40,16 +40,16 @@ fn a_cut_replaces_this_part_and_later_ones() {
     let vote = "fn vote(io: &Io) -> bool {\n";
     let unwritten = "    // TODO(3A): Vote.\n    shardlab_labs::unfinished!(\"3A\")\n}\n";
     assert_eq!(cut(MARKED, "3A").unwrap().text, [fields, vote, unwritten].concat());
-    let written = "    let is_free = free();\n    if is_free {\n        // TODO(3C): Save.\n        \
-                   shardlab_labs::unfinished!(\"3C\", io);\n    }\n    is_free\n}\n";
+    let written = "    let is_free = free();\n    if is_free {\n        // TODO(3C): \
+                   Save.\n        shardlab_labs::unfinished!(\"3C\", io);\n    }\n    is_free\n}\n";
     assert_eq!(cut(MARKED, "3B").unwrap().text, [fields, vote, written].concat());
 }
 
 #[test]
 fn without_its_bugs_the_solution_has_no_trace_of_them() {
     let expected = "struct Server {\n    term: u64,\n\n    next: u64,\n}\n\n\
-                    fn vote(io: &Io) -> bool {\n    let is_free = free();\n    if is_free {\n        \
-                    save();\n    }\n    is_free\n}\n";
+                    fn vote(io: &Io) -> bool {\n    let is_free = free();\n    \
+                    if is_free {\n        save();\n    }\n    is_free\n}\n";
     assert_eq!(without_bugs(MARKED).unwrap(), expected);
 }
 
