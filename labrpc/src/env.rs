@@ -16,6 +16,7 @@ use crate::sim::{SimBlockingDisk, SimEnv, SimSleep};
 use crate::time::Time;
 use bytes::Bytes;
 use std::future::{Future, poll_fn};
+use std::panic::Location;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -176,9 +177,16 @@ impl Env {
     /// Sends a one-way message. The network may lose, delay, reorder or duplicate it.
     #[track_caller]
     pub fn send(&self, to: NodeId, kind: Kind, body: impl Into<Bytes>) {
+        self.send_from(to, kind, body, Location::caller());
+    }
+
+    /// Like [`send`](Self::send), for a driver that sends on behalf of another line of code.
+    /// Recordings of simulated runs show this line.
+    #[cfg_attr(not(feature = "sim"), allow(unused_variables))]
+    pub fn send_from(&self, to: NodeId, kind: Kind, body: impl Into<Bytes>, source: SourceLine) {
         match &self.backend {
             #[cfg(feature = "sim")]
-            Backend::Sim(env) => env.send(to, kind, body.into()),
+            Backend::Sim(env) => env.send(to, kind, body.into(), source),
             #[cfg(feature = "net")]
             Backend::Net(env) => env.send(to, kind, body.into()),
         }
@@ -268,6 +276,17 @@ impl Env {
         }
     }
 
+    /// Reports an event on behalf of another line of code. `None`: the line is unknown.
+    #[cfg_attr(not(feature = "sim"), allow(unused_variables))]
+    pub fn emit_from(&self, event: &Event, source: Option<SourceLine>) {
+        match &self.backend {
+            #[cfg(feature = "sim")]
+            Backend::Sim(env) => env.emit_all(std::slice::from_ref(event), &[], source),
+            #[cfg(feature = "net")]
+            Backend::Net(env) => env.emit(event),
+        }
+    }
+
     /// Reports several events, in this order.
     #[track_caller]
     pub fn emit_all(&self, events: &[Event]) {
@@ -281,7 +300,7 @@ impl Env {
     pub fn emit_with_sources(&self, events: &[Event], sources: &[SourceLine]) {
         match &self.backend {
             #[cfg(feature = "sim")]
-            Backend::Sim(env) => env.emit_all(events, sources),
+            Backend::Sim(env) => env.emit_all(events, sources, Some(Location::caller())),
             #[cfg(feature = "net")]
             Backend::Net(env) => events.iter().for_each(|event| env.emit(event)),
         }

@@ -7,9 +7,6 @@ use sim::scenario::Suite;
 use sim::system::BugInfo;
 use std::collections::BTreeMap;
 
-/// These checks end a run and cannot be disabled.
-const ENDS_THE_RUN: [&str; 2] = ["panic", "budget-exceeded"];
-
 /// A check that is never the first to detect a planted bug in the bug's targeted scenario.
 struct SecondaryCheck {
     check: &'static str,
@@ -109,6 +106,11 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
         reason: "it ends the run and cannot be disabled; any bug may cause it",
     },
     SecondaryCheck {
+        check: "not-written",
+        detects: None,
+        reason: "it reports the skeleton of the course; the tests of the course violate it",
+    },
+    SecondaryCheck {
         check: "budget-exceeded",
         detects: None,
         reason: "it ends the run and cannot be disabled; any bug may cause it",
@@ -192,7 +194,7 @@ fn secondary_checks_detect_their_bug_when_all_others_are_disabled() {
         let others: Vec<&str> = all_checks()
             .iter()
             .map(|card| card.id)
-            .filter(|id| id != check && !ENDS_THE_RUN.contains(id))
+            .filter(|id| id != check && !sim::oracle::ALWAYS_ENABLED.contains(id))
             .collect();
         let by = suites.iter().find_map(|suite| {
             let bug = suite.system.bugs().into_iter().find(|bug| bug.name == *name)?;

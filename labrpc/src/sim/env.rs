@@ -72,11 +72,10 @@ impl SimEnv {
         }
     }
 
-    #[track_caller]
-    pub fn send(&self, to: NodeId, kind: Kind, body: Bytes) {
+    pub fn send(&self, to: NodeId, kind: Kind, body: Bytes, source: SourceLine) {
         let mut world = self.shared.lock();
         if world.before_effect(self.boot_id, Effect::Send, kind.name()) {
-            world.source = Some(Location::caller());
+            world.source = Some(source);
             world.transmit(self.boot_id.node, to, kind, Direction::OneWay, 0, body);
             world.after_effect(self.boot_id, Effect::Send, kind.name());
         }
@@ -164,18 +163,23 @@ impl SimEnv {
 
     #[track_caller]
     pub fn emit(&self, event: &Event) {
-        self.emit_all(std::slice::from_ref(event), &[Location::caller()]);
+        self.emit_all(std::slice::from_ref(event), &[], Some(Location::caller()));
     }
 
-    #[track_caller]
-    pub fn emit_all(&self, events: &[Event], sources: &[SourceLine]) {
+    /// `otherwise` is the source of the events for which `sources` has none.
+    pub fn emit_all(
+        &self,
+        events: &[Event],
+        sources: &[SourceLine],
+        otherwise: Option<SourceLine>,
+    ) {
         if events.is_empty() {
             return;
         }
         let mut world = self.shared.lock();
         for (at, event) in events.iter().enumerate() {
             if world.before_effect(self.boot_id, Effect::Emit, event.name()) {
-                world.source = sources.get(at).copied().or(Some(Location::caller()));
+                world.source = sources.get(at).copied().or(otherwise);
                 world.record(&Observed::Emitted { node: self.boot_id.node, event });
                 world.after_effect(self.boot_id, Effect::Emit, event.name());
             }

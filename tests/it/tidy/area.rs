@@ -315,6 +315,41 @@ const AREAS: &[Area] = &[
         world: World::Pure,
         ..INSIDE
     },
+    // The course. A solution knows only the facade, and the facade knows nothing of the tests.
+    Area { places: &["course/solution/"], may_name: &[], ..INSIDE },
+    Area { places: &["course/labs/"], may_name: &["labgob", "labrpc", "futures"], ..INSIDE },
+    Area { places: &["course/std/"], may_name: &[], prints: true, ..AROUND },
+    Area {
+        places: &[
+            "course/tester/src/lib.rs",
+            "course/tester/src/worker",
+            "course/tester/examples/",
+            "course/tester/tests/",
+            "course/tools/",
+            "course/maelstrom/",
+        ],
+        may_name: &[
+            "clap",
+            "futures",
+            "labgob",
+            "labrpc",
+            "labrpc::net",
+            "labrpc::sim",
+            "sim",
+            "sim::campaign",
+            "sim::cli",
+            "sim::runner",
+            "sim::scenario",
+            "tokio",
+        ],
+        prints: true,
+        ..AROUND
+    },
+    Area {
+        places: &["course/tester/src/"],
+        may_name: &["futures", "labgob", "labrpc", "labrpc::sim", "sim", "sim::scenario"],
+        ..INSIDE
+    },
     // Development tasks work on the text of the source.
     Area { places: &["xtask/"], may_name: &[], prints: true, ..AROUND },
     // A second Raft, as a reader would write it. It does not know the first.

@@ -4,8 +4,9 @@
 //! changed, so that a save writes only the difference.
 
 use bytes::Bytes;
-use labrpc::{Index, Term};
+use labrpc::{Index, SourceLine, Term};
 use serde::{Deserialize, Serialize};
+use std::panic::Location;
 
 /// What an entry needs on the disk besides its command, in bytes.
 const ENTRY_OVERHEAD: u64 = 32;
@@ -39,6 +40,15 @@ pub struct Log {
     pushes: u64,
     compactions: u64,
     bytes: u64,
+    pub(super) sources: LogSources,
+}
+
+/// The lines of code that last changed a log, for traces.
+#[derive(Debug, Default)]
+pub(super) struct LogSources {
+    pub push: Option<SourceLine>,
+    pub truncate: Option<SourceLine>,
+    pub compact: Option<SourceLine>,
 }
 
 /// The log as a reader last saw it.
@@ -60,8 +70,8 @@ pub(super) struct LogChanges {
 
 impl Log {
     pub(super) fn new() -> Log {
-        let snapshot = Snapshot::default();
-        Log { snapshot, entries: Vec::new(), pushes: 0, compactions: 0, bytes: 0 }
+        let (snapshot, sources) = Default::default();
+        Log { snapshot, entries: Vec::new(), pushes: 0, compactions: 0, bytes: 0, sources }
     }
 
     /// The snapshot that precedes the entries.
@@ -103,7 +113,9 @@ impl Log {
     }
 
     /// Appends an entry.
+    #[track_caller]
     pub fn push(&mut self, entry: Entry) {
+        self.sources.push = Some(Location::caller());
         self.pushes += 1;
         self.bytes += size(&entry);
         self.entries.push((entry, self.pushes));
@@ -115,6 +127,7 @@ impl Log {
     /// If the snapshot covers `index`.
     #[track_caller]
     pub fn truncate_from(&mut self, index: Index) {
+        self.sources.truncate = Some(Location::caller());
         let kept = self.position_after_snapshot(index).min(self.entries.len());
         self.bytes -= self.entries.drain(kept..).map(|(entry, _)| size(&entry)).sum::<u64>();
     }
@@ -132,6 +145,7 @@ impl Log {
         self.bytes -= self.entries.drain(..covered).map(|(entry, _)| size(&entry)).sum::<u64>();
         self.snapshot = snapshot;
         self.compactions += 1;
+        self.sources.compact = Some(Location::caller());
     }
 
     /// The approximate size of the entries on the disk, in bytes.

@@ -10,8 +10,9 @@ use crate::Env;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::channel::mpsc;
-use labrpc::{EntryPayload, Event, Index, NodeId, Rng, Role, Term, Time, lock};
+use labrpc::{EntryPayload, Event, Index, NodeId, Rng, Role, SourceLine, Term, Time, lock};
 use std::future::poll_fn;
+use std::panic::Location;
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 use std::time::Duration;
@@ -35,7 +36,7 @@ pub struct Io {
 }
 
 enum RaftEffect {
-    Send(NodeId, Message),
+    Send(NodeId, Message, SourceLine),
     Save(SaveRecord),
     Apply(ApplyMsg),
 }
@@ -52,8 +53,9 @@ impl Io {
     }
 
     /// Sends a message to another server.
+    #[track_caller]
     pub fn send(&mut self, to: NodeId, message: Message) {
-        self.effects.push(RaftEffect::Send(to, message));
+        self.effects.push(RaftEffect::Send(to, message, Location::caller()));
     }
 
     /// Makes the state durable before any later effect. Costs nothing if the state is unchanged.
@@ -200,8 +202,8 @@ impl NodeDriver {
         for effect in implicit.map(RaftEffect::Save).into_iter().chain(io.effects.drain(..)) {
             let Some(file) = &mut self.file else { return };
             match effect {
-                RaftEffect::Send(to, message) => {
-                    node.send(to, message.kind(), crate::encode(&message));
+                RaftEffect::Send(to, message, source) => {
+                    node.send_from(to, message.kind(), crate::encode(&message), source);
                 }
                 RaftEffect::Save(record) => {
                     if let Err(why) = file.save(&record) {
@@ -220,7 +222,7 @@ impl NodeDriver {
     }
 }
 
-/// The status as the events have described it so far.
+/// The status as the events have described it so far. Only the log knows which line changed it.
 struct ReportedStatus {
     term: Term,
     voted_for: Option<NodeId>,
@@ -234,7 +236,7 @@ impl ReportedStatus {
         let Persistent { term, voted_for, ref log } = *saved;
         let snapshot = (log.snapshot().index, log.snapshot().term);
         let last = (log.last_index(), log.last_term());
-        node.emit(&Event::Recovered { term, vote: voted_for, snapshot, last });
+        node.emit_from(&Event::Recovered { term, vote: voted_for, snapshot, last }, None);
         let (role, commit_index) = (ServerRole::Follower, snapshot.0);
         ReportedStatus { term, voted_for, role, log: log.mark(), commit_index }
     }
@@ -243,7 +245,7 @@ impl ReportedStatus {
         let Persistent { term, voted_for, ref log } = *status.state;
         let campaigns_again = term != self.term && status.role != ServerRole::Follower;
         if (term, voted_for) != (self.term, self.voted_for) {
-            node.emit(&Event::Term { term, vote: voted_for });
+            node.emit_from(&Event::Term { term, vote: voted_for }, None);
         }
         if status.role != self.role || campaigns_again {
             let role = match status.role {
@@ -251,26 +253,30 @@ impl ReportedStatus {
                 ServerRole::Candidate => Role::Candidate,
                 ServerRole::Leader => Role::Leader,
             };
-            node.emit(&Event::Role { role, term });
+            node.emit_from(&Event::Role { role, term }, None);
         }
         let changes = log.changes_since(self.log);
         if changes.is_truncated {
-            node.emit(&Event::Truncated { from: changes.first_new });
+            node.emit_from(&Event::Truncated { from: changes.first_new }, log.sources.truncate);
         }
         if changes.has_new_snapshot {
             let (index, term) = (log.snapshot().index, log.snapshot().term);
             let kept_suffix = changes.first_new > index.next();
-            node.emit(&match is_install {
+            let event = match is_install {
                 true => Event::Installed { index, term, kept_suffix },
                 false => Event::Compacted { index, term },
-            });
+            };
+            node.emit_from(&event, log.sources.compact);
             self.commit_index = self.commit_index.max(index);
         }
         for (entry, index) in
             log.entries_from(changes.first_new).into_iter().zip(changes.first_new.0..)
         {
             let content = EntryPayload::Command(entry.command);
-            node.emit(&Event::Appended { index: Index(index), term: entry.term, content });
+            node.emit_from(
+                &Event::Appended { index: Index(index), term: entry.term, content },
+                log.sources.push,
+            );
         }
         (self.term, self.voted_for, self.role, self.log) =
             (term, voted_for, status.role, log.mark());
@@ -281,7 +287,7 @@ impl ReportedStatus {
         // A restarted server may begin below its snapshot, as Figure 2 begins at 0.
         if index > self.commit_index {
             self.commit_index = index;
-            node.emit(&Event::Committed { index });
+            node.emit_from(&Event::Committed { index }, None);
         }
     }
 }
