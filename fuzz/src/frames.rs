@@ -10,7 +10,7 @@
 use super::gauge::peak_memory_of;
 use super::tape::Tape;
 use bytes::{Bytes, BytesMut};
-use labrpc::net::frame::{Message, MessageCodec};
+use labrpc::net::frame::{FramedMessage, MessageCodec};
 use labrpc::{Direction, Kind};
 use tokio_util::codec::{Decoder, Encoder};
 
@@ -28,7 +28,7 @@ pub fn bound(bytes: usize) -> usize {
 /// Checks the properties for one input.
 pub fn holds(data: &[u8]) {
     let mut tape = Tape::new(data);
-    let sent: Vec<Message> = (0..tape.below(5)).map(|_| message(&mut tape)).collect();
+    let sent: Vec<FramedMessage> = (0..tape.below(5)).map(|_| message(&mut tape)).collect();
     let whole = encoded(&sent);
     let mut stream = whole.to_vec();
     let pieces: Vec<usize> = (0..1 + tape.below(4)).map(|_| 1 + tape.below(2_000)).collect();
@@ -67,17 +67,17 @@ pub fn holds(data: &[u8]) {
     assert_eq!(read(&stream, &pieces), (received, end), "in pieces of {pieces:?}");
 }
 
-fn message(tape: &mut Tape<'_>) -> Message {
+fn message(tape: &mut Tape<'_>) -> FramedMessage {
     let direction = [Direction::OneWay, Direction::Request, Direction::Reply][tape.below(3)];
     let (call, kind) = (tape.number(), KINDS[tape.below(KINDS.len())]);
     let body = match tape.below(4) {
         0 => vec![tape.byte(); tape.below(60_000)],
         _ => tape.bytes(300),
     };
-    Message { direction, call, kind, body: Bytes::from(body) }
+    FramedMessage { direction, call, kind, body: Bytes::from(body) }
 }
 
-fn encoded(messages: &[Message]) -> BytesMut {
+fn encoded(messages: &[FramedMessage]) -> BytesMut {
     let mut bytes = BytesMut::new();
     for message in messages {
         MessageCodec::new(LIMIT)
@@ -89,7 +89,7 @@ fn encoded(messages: &[Message]) -> BytesMut {
 
 /// Decodes a stream that arrives in pieces of these sizes, repeated cyclically. Returns the
 /// messages, and the error if there was one.
-fn read(stream: &[u8], pieces: &[usize]) -> (Vec<Message>, Option<String>) {
+fn read(stream: &[u8], pieces: &[usize]) -> (Vec<FramedMessage>, Option<String>) {
     let (mut codec, mut buffer, mut messages) =
         (MessageCodec::new(LIMIT), BytesMut::new(), Vec::new());
     let (mut rest, mut sizes) = (stream, pieces.iter().cycle());

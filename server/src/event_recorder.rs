@@ -7,7 +7,7 @@
 use crate::cluster_config::NodeConfig;
 use crate::{admin, metrics};
 use bytes::Bytes;
-use labrpc::net::frame::Message;
+use labrpc::net::frame::FramedMessage;
 use labrpc::net::{EventObserver, FIRST_CLIENT};
 use labrpc::{Direction, EntryPayload, Event, Kind, NodeId, lock};
 use std::collections::{BTreeMap, VecDeque};
@@ -34,7 +34,7 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(5);
 enum NodeActivity {
     /// With the size of its command.
     Emitted(Event, usize),
-    Message {
+    FramedMessage {
         is_sent: bool,
         peer: NodeId,
         kind: Kind,
@@ -99,10 +99,10 @@ impl EventRecorder {
         state.recent.push_back((now, activity));
     }
 
-    fn add_message(&self, is_sent: bool, peer: NodeId, message: &Message) {
-        let Message { kind, direction, call, ref body } = *message;
+    fn add_message(&self, is_sent: bool, peer: NodeId, message: &FramedMessage) {
+        let FramedMessage { kind, direction, call, ref body } = *message;
         if kind != admin::KIND {
-            self.add(NodeActivity::Message {
+            self.add(NodeActivity::FramedMessage {
                 is_sent,
                 peer,
                 kind,
@@ -190,11 +190,11 @@ impl EventObserver for EventRecorder {
         });
     }
 
-    fn on_send(&self, to: NodeId, message: &Message) {
+    fn on_send(&self, to: NodeId, message: &FramedMessage) {
         self.add_message(true, to, message);
     }
 
-    fn on_receive(&self, from: NodeId, message: &Message) {
+    fn on_receive(&self, from: NodeId, message: &FramedMessage) {
         self.add_message(false, from, message);
     }
 }
@@ -287,7 +287,7 @@ impl LineFormatter {
                     format!("{count} events are MISSING here, because the file was too slow");
                 self.line(*time, TimelineEvent::new(0, EventKind::Note, text)).to_json()
             }
-            NodeActivity::Message { is_sent, peer, kind, direction, call, size } => {
+            NodeActivity::FramedMessage { is_sent, peer, kind, direction, call, size } => {
                 let name = self.kinds.iter().find(|known| **known == kind).unwrap_or(&kind);
                 let reply = if direction == Direction::Reply { " reply" } else { "" };
                 let kind = if is_sent { EventKind::Send } else { EventKind::Receive };

@@ -1,6 +1,6 @@
 //! The configuration of a host.
 
-use super::frame::Message;
+use super::frame::FramedMessage;
 use super::tls::Tls;
 use crate::event::Event;
 use crate::id::NodeId;
@@ -49,15 +49,15 @@ pub struct HostConfig {
 
 /// An observer of all that a node does, for recordings. The node waits for each call.
 ///
-/// The sender, the receiver, the direction and [`Message::call`] identify a message, also across
+/// The sender, the receiver, the direction and [`FramedMessage::call`] identify a message, also across
 /// boots. The observer does not see messages from a node to itself.
 pub trait EventObserver: fmt::Debug + Send + Sync {
     /// The node reports a protocol event.
     fn on_event(&self, event: &Event);
     /// The node is about to send a message.
-    fn on_send(&self, to: NodeId, message: &Message);
+    fn on_send(&self, to: NodeId, message: &FramedMessage);
     /// A message has arrived, and the node has not read it yet.
-    fn on_receive(&self, from: NodeId, message: &Message);
+    fn on_receive(&self, from: NodeId, message: &FramedMessage);
 }
 
 /// An observer of the replies that a node sends to other nodes and to clients, for metrics.

@@ -2,7 +2,7 @@
 //! connection ends.
 
 use super::env::NetEnv;
-use super::frame::{Message, MessageCodec, WireError};
+use super::frame::{FramedMessage, MessageCodec, WireError};
 use super::router::Outbox;
 use crate::id::NodeId;
 use futures::future::{Either, select};
@@ -101,7 +101,7 @@ impl StallDetector {
         &mut self,
         incoming: &mut FramedRead<R, MessageCodec>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Message, WireError>>> {
+    ) -> Poll<Option<Result<FramedMessage, WireError>>> {
         if let Poll::Ready(next) = incoming.poll_next_unpin(context) {
             self.seen = None;
             return Poll::Ready(next);

@@ -7,7 +7,7 @@ use super::clock::{Clock, NetSleep};
 use super::config::{EventObserver, Limits, ReplyObserver};
 use super::disk::DiskThread;
 use super::event_log::EventLog;
-use super::frame::Message;
+use super::frame::FramedMessage;
 use super::handshake::Identity;
 use super::message_counts::MessageCounts;
 use super::peer::{Counts, Peer};
@@ -206,16 +206,16 @@ impl NetEnv {
             return self.router.deliver_one_way(to, kind, body);
         }
         let call = self.router.calls.next_number();
-        self.transmit(to, Message { direction: Direction::OneWay, call, kind, body });
+        self.transmit(to, FramedMessage { direction: Direction::OneWay, call, kind, body });
     }
 
     /// Counts a message that has arrived, and shows it to the observer.
-    pub fn note_arrival(&self, from: NodeId, message: &Message) {
+    pub fn note_arrival(&self, from: NodeId, message: &FramedMessage) {
         self.message_counts.received(message.kind, message.body.len());
         self.event_observer.iter().for_each(|observer| observer.on_receive(from, message));
     }
 
-    fn transmit(&self, to: NodeId, message: Message) {
+    fn transmit(&self, to: NodeId, message: FramedMessage) {
         self.event_observer.iter().for_each(|observer| observer.on_send(to, &message));
         let peers = read(&self.peers);
         let Some(Peer { outbox, counts, .. }) = peers.get(&to) else {
@@ -233,7 +233,7 @@ impl NetEnv {
     }
 
     /// Checks the size limit. The receiver would reject a larger message and close the connection.
-    fn fits(&self, message: &Message) -> bool {
+    fn fits(&self, message: &FramedMessage) -> bool {
         let (size, most) = (message.body.len(), self.limits.frame);
         if size > most {
             let kind = message.kind;
@@ -251,7 +251,7 @@ impl NetEnv {
                 if let Some(observer) = &self.reply_observer {
                     observer.on_reply(request, &body, arrived.elapsed());
                 }
-                let message = Message { direction: Direction::Reply, call, kind, body };
+                let message = FramedMessage { direction: Direction::Reply, call, kind, body };
                 self.event_observer.iter().for_each(|observer| observer.on_send(from, &message));
                 let size = message.body.len();
                 if self.fits(&message) && outbox.push(message, size) {
@@ -292,7 +292,7 @@ impl NetEnv {
         if to == self.id {
             self.router.deliver_request(to, kind, body, call, ReplyPath::Local);
         } else {
-            self.transmit(to, Message { direction: Direction::Request, call, kind, body });
+            self.transmit(to, FramedMessage { direction: Direction::Request, call, kind, body });
         }
         open.await
     }

@@ -23,7 +23,7 @@ const AHEAD: usize = 64 << 10;
 
 /// A message on a connection. The connection determines the sender and the receiver.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Message {
+pub struct FramedMessage {
     /// The direction of the message.
     pub direction: Direction,
     /// The call that the message belongs to. For a one-way message, a number that only recordings
@@ -80,10 +80,10 @@ impl MessageCodec {
     }
 }
 
-impl Encoder<Message> for MessageCodec {
+impl Encoder<FramedMessage> for MessageCodec {
     type Error = WireError;
 
-    fn encode(&mut self, message: Message, out: &mut BytesMut) -> Result<(), WireError> {
+    fn encode(&mut self, message: FramedMessage, out: &mut BytesMut) -> Result<(), WireError> {
         let (claimed, limit) = (message.body.len(), self.limit);
         if claimed > limit {
             return Err(WireError::Frame(FrameError::TooLong { claimed, limit }));
@@ -105,10 +105,10 @@ impl Encoder<Message> for MessageCodec {
 }
 
 impl Decoder for MessageCodec {
-    type Item = Message;
+    type Item = FramedMessage;
     type Error = WireError;
 
-    fn decode(&mut self, bytes: &mut BytesMut) -> Result<Option<Message>, WireError> {
+    fn decode(&mut self, bytes: &mut BytesMut) -> Result<Option<FramedMessage>, WireError> {
         let size = match frame::parse(bytes, self.limit + HEAD) {
             Ok(frame) if frame.payload.len() < HEAD => {
                 return Err(WireError::Short(frame.payload.len()));
@@ -131,11 +131,11 @@ impl Decoder for MessageCodec {
             other => return Err(WireError::Direction(other)),
         };
         let (call, kind) = (payload.get_u64_le(), Kind::of_hash(payload.get_u64_le()));
-        Ok(Some(Message { direction, call, kind, body: payload }))
+        Ok(Some(FramedMessage { direction, call, kind, body: payload }))
     }
 
     /// A stream may end between two messages, but not within one.
-    fn decode_eof(&mut self, bytes: &mut BytesMut) -> Result<Option<Message>, WireError> {
+    fn decode_eof(&mut self, bytes: &mut BytesMut) -> Result<Option<FramedMessage>, WireError> {
         match self.decode(bytes)? {
             None if !bytes.is_empty() => Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
             message => Ok(message),

@@ -3,7 +3,7 @@
 
 use super::config::{Limits, QueueLimit};
 use super::connection;
-use super::frame::{Message, WireError};
+use super::frame::{FramedMessage, WireError};
 use super::queue::Queue;
 use crate::id::{Boot, NodeId};
 use crate::locks::{lock, read, write};
@@ -17,7 +17,7 @@ use std::task::{Context, Waker};
 use std::time::Instant;
 
 /// Messages to write to one connection, or to successive connections with the same peer.
-pub(crate) type Outbox = Queue<Message>;
+pub(crate) type Outbox = Queue<FramedMessage>;
 
 /// The route of the reply to a request.
 #[derive(Clone)]
@@ -71,9 +71,9 @@ impl Router {
         from: NodeId,
         side: connection::Side,
         outbox: &Arc<Outbox>,
-        message: Message,
+        message: FramedMessage,
     ) -> Result<(), WireError> {
-        let Message { direction, call, kind, body } = message;
+        let FramedMessage { direction, call, kind, body } = message;
         self.received.fetch_add(1, Ordering::Relaxed);
         match (side, direction) {
             (connection::Side::Accepted, Direction::OneWay) => {
@@ -214,8 +214,8 @@ mod tests {
 
     const KIND: Kind = Kind::new("test");
 
-    fn message(direction: Direction, call: u64) -> Message {
-        Message { direction, call, kind: KIND, body: Bytes::from_static(b"body") }
+    fn message(direction: Direction, call: u64) -> FramedMessage {
+        FramedMessage { direction, call, kind: KIND, body: Bytes::from_static(b"body") }
     }
 
     #[test]

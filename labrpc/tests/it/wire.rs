@@ -2,7 +2,7 @@
 //! or fails, and never allocates much more than it received.
 
 use bytes::{Bytes, BytesMut};
-use labrpc::net::frame::{Message, MessageCodec, WireError};
+use labrpc::net::frame::{FramedMessage, MessageCodec, WireError};
 use labrpc::{Direction, Kind};
 use proptest::prelude::*;
 use testkit::gauge::largest_allocation_of;
@@ -15,7 +15,7 @@ const SMALL: usize = 200 << 10;
 
 const KINDS: [Kind; 3] = [Kind::new("vote"), Kind::new("append"), Kind::new("put")];
 
-fn messages() -> impl Strategy<Value = Vec<Message>> {
+fn messages() -> impl Strategy<Value = Vec<FramedMessage>> {
     let direction =
         prop_oneof![Just(Direction::OneWay), Just(Direction::Request), Just(Direction::Reply)];
     let body = prop_oneof![
@@ -23,7 +23,7 @@ fn messages() -> impl Strategy<Value = Vec<Message>> {
         1 => proptest::collection::vec(any::<u8>(), 10_000..40_000),
     ];
     let message = (direction, any::<u64>(), 0..KINDS.len(), body).prop_map(
-        |(direction, call, kind, body)| Message {
+        |(direction, call, kind, body)| FramedMessage {
             direction,
             call,
             kind: KINDS[kind],
@@ -33,7 +33,7 @@ fn messages() -> impl Strategy<Value = Vec<Message>> {
     proptest::collection::vec(message, 0..8)
 }
 
-fn encoded(messages: &[Message]) -> BytesMut {
+fn encoded(messages: &[FramedMessage]) -> BytesMut {
     let mut bytes = BytesMut::new();
     messages
         .iter()
@@ -43,7 +43,7 @@ fn encoded(messages: &[Message]) -> BytesMut {
 
 /// Decodes a stream that arrives in pieces of these sizes, repeated cyclically. Returns the
 /// messages and the result at the end.
-fn read(stream: &[u8], pieces: &[usize]) -> (Vec<Message>, Result<(), WireError>) {
+fn read(stream: &[u8], pieces: &[usize]) -> (Vec<FramedMessage>, Result<(), WireError>) {
     let (mut codec, mut buffer, mut messages) =
         (MessageCodec::new(LIMIT), BytesMut::new(), Vec::new());
     let (mut rest, mut sizes) = (stream, pieces.iter().cycle());
@@ -132,7 +132,7 @@ fn a_claimed_length_above_the_limit_is_rejected_before_an_allocation() {
 
 #[test]
 fn encoder_and_decoder_have_the_same_limit() {
-    let message = |size: usize| Message {
+    let message = |size: usize| FramedMessage {
         direction: Direction::OneWay,
         call: 0,
         kind: KINDS[0],

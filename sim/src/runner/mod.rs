@@ -45,7 +45,7 @@ use shared::Shared;
 use std::sync::Arc;
 
 /// A panic whose message begins with this text marks code that a student has not written yet.
-pub const NOT_WRITTEN: &str = "not written yet: ";
+const NOT_WRITTEN: &str = "not written yet: ";
 
 /// What a run keeps besides its verdict.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -176,19 +176,7 @@ fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
                 })
                 .or_else(|| monitor.early_failure.take())
         }
-        Err(Ending::Observer) => monitor.violation.take(),
-        Err(Ending::Panic { message, .. }) if message.starts_with(NOT_WRITTEN) => {
-            Some(runner_violation("not-written", message, stamp))
-        }
-        Err(Ending::Panic { node, message }) => {
-            let node = if node.0 == 0 { "the runner".into() } else { node.to_string() };
-            Some(runner_violation("panic", format!("{node} panicked: {message}"), stamp))
-        }
-        Err(Ending::Budget(budget)) => Some(runner_violation(
-            "budget-exceeded",
-            format!("the run exceeded a limit: {budget}"),
-            stamp,
-        )),
+        Err(ending) => violation_of_ending(ending, &mut monitor, stamp),
     };
     let report = RunReport {
         suite: plan.suite.clone(),
@@ -223,6 +211,28 @@ fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
         None if monitor.is_black_box => RunReport { not_checked: Vec::new(), ..report },
         None => report,
     }
+}
+
+/// Why a run ended early.
+fn violation_of_ending(
+    ending: Ending,
+    monitor: &mut Monitor,
+    stamp: EventTime,
+) -> Option<Violation> {
+    let (check, detail) = match ending {
+        Ending::Observer => return monitor.violation.take(),
+        Ending::Panic { message, .. } if message.starts_with(NOT_WRITTEN) => {
+            ("not-written", message)
+        }
+        Ending::Panic { node, message } => {
+            let node = if node.0 == 0 { "the runner".into() } else { node.to_string() };
+            ("panic", format!("{node} panicked: {message}"))
+        }
+        Ending::Budget(budget) => {
+            ("budget-exceeded", format!("the run exceeded a limit: {budget}"))
+        }
+    };
+    Some(runner_violation(check, detail, stamp))
 }
 
 /// Replaces the parts of a report that come from the checks of Raft.

@@ -1,15 +1,15 @@
 //! The log after the snapshot, and how much of it is durable.
 
-use crate::message::Entry;
+use crate::message::LogEntry;
 use labrpc::{Index, Term};
 use serde::{Deserialize, Serialize};
 
 /// The entries from `base + 1`. `base` is the last index that the snapshot covers.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Log {
+pub struct EntryLog {
     base: Index,
     base_term: Term,
-    entries: Vec<Entry>,
+    entries: Vec<LogEntry>,
     /// The log is durable up to this index.
     #[serde(skip)]
     stable: Index,
@@ -18,12 +18,12 @@ pub struct Log {
     being_saved: Index,
 }
 
-impl Log {
+impl EntryLog {
     pub fn base(&self) -> (Index, Term) {
         (self.base, self.base_term)
     }
 
-    pub fn entries(&self) -> &[Entry] {
+    pub fn entries(&self) -> &[LogEntry] {
         &self.entries
     }
 
@@ -35,7 +35,7 @@ impl Log {
         self.entries.last().map_or(self.base_term, |entry| entry.term)
     }
 
-    pub fn get(&self, index: Index) -> Option<&Entry> {
+    pub fn get(&self, index: Index) -> Option<&LogEntry> {
         self.entries.get(index.0.checked_sub(self.base.0 + 1)? as usize)
     }
 
@@ -49,7 +49,7 @@ impl Log {
     }
 
     /// The entries after `prev`. `prev` must not be before the base.
-    pub fn entries_after(&self, prev: Index) -> &[Entry] {
+    pub fn entries_after(&self, prev: Index) -> &[LogEntry] {
         &self.entries[(prev.0 - self.base.0) as usize..]
     }
 
@@ -65,7 +65,7 @@ impl Log {
         (self.base.0..end.0).rev().map(Index).find(|at| self.term_at(*at) == Some(term))
     }
 
-    pub fn push(&mut self, entry: Entry) {
+    pub fn push(&mut self, entry: LogEntry) {
         self.entries.push(entry);
     }
 

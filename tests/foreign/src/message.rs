@@ -13,7 +13,7 @@ pub const INSTALL: Kind = Kind::new("install");
 
 /// A log entry.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Entry {
+pub struct LogEntry {
     /// The term in which a leader received the command.
     pub term: Term,
     /// A command for the service.
@@ -35,7 +35,7 @@ pub struct RequestVoteArgs {
 
 /// The reply to [`RequestVoteArgs`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct RequestVoteReply {
+pub struct VoteReply {
     /// The voter's term.
     pub term: Term,
     /// Whether the candidate received the vote.
@@ -54,7 +54,7 @@ pub struct AppendEntriesArgs {
     /// The term of that entry.
     pub prev_log_term: Term,
     /// The new entries; empty for a heartbeat.
-    pub entries: Vec<Entry>,
+    pub entries: Vec<LogEntry>,
     /// The leader's commit index.
     pub leader_commit: Index,
 }
@@ -68,7 +68,7 @@ impl AppendEntriesArgs {
 
 /// The reply to [`AppendEntriesArgs`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct AppendEntriesReply {
+pub struct AppendReply {
     /// The follower's term.
     pub term: Term,
     /// Whether the follower accepted the entries: the leader's term is current, and the follower
@@ -106,7 +106,7 @@ pub struct InstallSnapshotArgs {
 
 /// The reply to [`InstallSnapshotArgs`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct InstallSnapshotReply {
+pub struct InstallReply {
     /// The follower's term.
     pub term: Term,
 }

@@ -2,15 +2,15 @@
 
 use crate::bug::Bug;
 use crate::message::{
-    AppendEntriesArgs, AppendEntriesReply, Conflict, InstallSnapshotArgs, InstallSnapshotReply,
-    RequestVoteArgs, RequestVoteReply,
+    AppendEntriesArgs, AppendReply, Conflict, InstallReply, InstallSnapshotArgs, RequestVoteArgs,
+    VoteReply,
 };
 use crate::state::{Role, State};
 use labrpc::{Index, Term, Time};
 
 impl State {
     /// Handles RequestVote.
-    pub fn request_vote(&mut self, args: &RequestVoteArgs, now: Time) -> RequestVoteReply {
+    pub fn request_vote(&mut self, args: &RequestVoteArgs, now: Time) -> VoteReply {
         self.observe_term(args.term);
         // Rule 2: this server has not voted for another candidate, and the candidate's log is at
         // least as up-to-date (§5.4.1).
@@ -29,7 +29,7 @@ impl State {
             // not.
             self.reset_timer(now);
         }
-        RequestVoteReply { term: self.term, vote_granted }
+        VoteReply { term: self.term, vote_granted }
     }
 
     /// Returns true if the sender is the leader of the current term, and follows it (Figure 2,
@@ -46,7 +46,7 @@ impl State {
     }
 
     /// Handles AppendEntries.
-    pub fn append_entries(&mut self, args: &AppendEntriesArgs, now: Time) -> AppendEntriesReply {
+    pub fn append_entries(&mut self, args: &AppendEntriesArgs, now: Time) -> AppendReply {
         // Rule 1.
         let is_leader = self.accept_leader(args.term, now);
         let conflict = if is_leader { self.find_conflict(args) } else { None };
@@ -54,7 +54,7 @@ impl State {
         if success {
             self.append_new_entries(args);
         }
-        AppendEntriesReply { term: self.term, success, conflict }
+        AppendReply { term: self.term, success, conflict }
     }
 
     /// Rule 2: the log must contain the previous entry. Entries that the snapshot covers match,
@@ -94,11 +94,7 @@ impl State {
 
     /// Handles InstallSnapshot. The snapshot arrives in one message, so rules 2 to 5 of Figure 13
     /// do not apply.
-    pub fn install_snapshot(
-        &mut self,
-        args: &InstallSnapshotArgs,
-        now: Time,
-    ) -> InstallSnapshotReply {
+    pub fn install_snapshot(&mut self, args: &InstallSnapshotArgs, now: Time) -> InstallReply {
         let index = args.last_included_index;
         // This server has all entries up to its commit index, and the service may have applied
         // them.
@@ -111,6 +107,6 @@ impl State {
             self.restore = true;
             self.commit_to(index);
         }
-        InstallSnapshotReply { term: self.term }
+        InstallReply { term: self.term }
     }
 }

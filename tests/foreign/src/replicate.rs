@@ -2,8 +2,8 @@
 //! leaders.
 
 use crate::message::{
-    APPEND, AppendEntriesArgs, AppendEntriesReply, Conflict, INSTALL, InstallSnapshotArgs,
-    InstallSnapshotReply, RequestVoteArgs, RequestVoteReply, VOTE,
+    APPEND, AppendEntriesArgs, AppendReply, Conflict, INSTALL, InstallReply, InstallSnapshotArgs,
+    RequestVoteArgs, VOTE, VoteReply,
 };
 use crate::state::{Role, State};
 use labrpc::{Index, Kind, NodeId, Term, Time};
@@ -123,14 +123,14 @@ impl State {
     ) -> Result<(), labgob::Error> {
         match call {
             Rpc::Vote(args) => {
-                let reply: RequestVoteReply = labgob::decode(answer)?;
+                let reply: VoteReply = labgob::decode(answer)?;
                 if self.is_current(Role::Candidate, args.term, reply.term) && reply.vote_granted {
                     self.votes.insert(from);
                     self.count_votes();
                 }
             }
             Rpc::Append(args) => {
-                let reply: AppendEntriesReply = labgob::decode(answer)?;
+                let reply: AppendReply = labgob::decode(answer)?;
                 if self.is_current(Role::Leader, args.term, reply.term) {
                     self.peer(from).awaits_reply = false;
                     match reply.conflict {
@@ -140,7 +140,7 @@ impl State {
                 }
             }
             Rpc::Install(args) => {
-                let reply: InstallSnapshotReply = labgob::decode(answer)?;
+                let reply: InstallReply = labgob::decode(answer)?;
                 if self.is_current(Role::Leader, args.term, reply.term) {
                     self.peer(from).awaits_reply = false;
                     self.record_match(from, args.last_included_index);

@@ -1,8 +1,8 @@
 //! The state of Figure 2, and how time, commands, the disk and the service change it.
 
 use crate::bug::Bug;
-use crate::log::Log;
-use crate::message::Entry;
+use crate::log::EntryLog;
+use crate::message::LogEntry;
 use bytes::Bytes;
 use futures::channel::mpsc;
 use labrpc::{Index, NodeId, Request, Rng, Term, Time};
@@ -27,7 +27,7 @@ pub struct Config {
 pub struct Persistent {
     pub term: Term,
     pub vote: Option<NodeId>,
-    pub log: Log,
+    pub log: EntryLog,
 }
 
 /// One write to the disk.
@@ -104,7 +104,7 @@ pub struct State {
     // Persistent state on all servers. Each change must be followed by a call to `changed`.
     pub term: Term,
     pub vote: Option<NodeId>,
-    pub log: Log,
+    pub log: EntryLog,
     pub snapshot: Bytes,
     // The number of changes to the persistent state, how many of these are durable, and whether the
     // snapshot is.
@@ -203,7 +203,7 @@ impl State {
         if self.role != Role::Leader {
             return None;
         }
-        self.log.push(Entry { term: self.term, command });
+        self.log.push(LogEntry { term: self.term, command });
         self.changed();
         self.notify_peers();
         Some((self.log.last(), self.term))
@@ -338,7 +338,7 @@ impl State {
         if index > self.commit.min(self.log.stable()) {
             return None;
         }
-        let Entry { term, command } = self.log.get(index)?.clone();
+        let LogEntry { term, command } = self.log.get(index)?.clone();
         self.delivered = index;
         Some(ApplyMsg::Command { index, term: Some(term), command })
     }

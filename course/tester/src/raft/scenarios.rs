@@ -2,7 +2,7 @@
 
 use labrpc::sim::SimDuration;
 use sim::plan::{Plan, Selector, Step};
-use sim::scenario::{ELECTION_TIMEOUT, PlanBuilder, Scenario};
+use sim::scenario::{ELECTION_TIMEOUT, PlanBuilder, Scenario, unreliable_network};
 
 pub fn of_part(part: &str) -> &'static [Scenario] {
     match part {
@@ -156,12 +156,12 @@ const COMPACTION: &[Scenario] = &[
     Scenario::course(
         "3d-snapshot-all-crash",
         "All servers crash at once; they must continue from their snapshots.",
-        |builder| like(builder, "snapshot-all-crash"),
+        |builder| on_lossy_network(builder, "snapshot-all-crash"),
     ),
     Scenario::course(
         "3d-snapshot-init",
         "All servers crash twice soon after a snapshot; they must elect a leader and continue.",
-        |builder| like(builder, "snapshot-init"),
+        |builder| on_lossy_network(builder, "snapshot-init"),
     ),
 ];
 
@@ -182,6 +182,10 @@ fn elections_only(builder: &mut PlanBuilder, name: &str) -> Plan {
     let mut plan = like(builder, name);
     plan.final_phase.serve = false;
     plan
+}
+
+fn on_lossy_network(builder: &mut PlanBuilder, name: &str) -> Plan {
+    Plan { net: unreliable_network(), ..like(builder, name) }
 }
 
 fn follower_failure(builder: &mut PlanBuilder) -> Plan {

@@ -23,12 +23,12 @@ use std::pin::pin;
 use std::sync::Arc;
 
 /// A transaction from a connection, and the channel for its result.
-type Submission = (Txn, oneshot::Sender<Result<TxnReply, BackendError>>);
+type SubmittedTxn = (Txn, oneshot::Sender<Result<TxnReply, BackendError>>);
 
 /// Hands the transactions of a connection to the client.
 struct ClientBackend {
     shards: u32,
-    submissions: mpsc::UnboundedSender<Submission>,
+    submissions: mpsc::UnboundedSender<SubmittedTxn>,
 }
 
 fn not_supported<T: Send + 'static>() -> BoxFuture<'static, Result<T, BackendError>> {

@@ -4,7 +4,7 @@
 //! line contains the text. After a change to the code, update the page with `UPDATE_PAGES=1 cargo
 //! test -p foreign --test it`.
 
-use foreign::message::{RequestVoteArgs, RequestVoteReply, VOTE};
+use foreign::message::{RequestVoteArgs, VOTE, VoteReply};
 use labrpc::{Direction, Kind, Term};
 use sim::system::MessageSummary;
 use std::path::{Path, PathBuf};
@@ -95,7 +95,7 @@ fn decode_vote(kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageS
             Some(MessageSummary::VoteRequest { term: args.term, last, pre: false })
         }
         Direction::Reply if kind == VOTE => {
-            let reply: RequestVoteReply = labgob::decode(body).ok()?;
+            let reply: VoteReply = labgob::decode(body).ok()?;
             Some(MessageSummary::VoteReply {
                 term: reply.term,
                 granted: reply.vote_granted,
@@ -108,7 +108,7 @@ fn decode_vote(kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageS
 
 #[test]
 fn the_example_decodes_a_vote() {
-    let reply = RequestVoteReply { term: Term(3), vote_granted: true };
+    let reply = VoteReply { term: Term(3), vote_granted: true };
     let body = labgob::encode(&reply).expect("a reply can be encoded");
     let vote = MessageSummary::VoteReply { term: Term(3), granted: true, pre: false };
     assert_eq!(decode_vote(VOTE, Direction::Reply, &body), Some(vote));
