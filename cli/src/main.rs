@@ -12,16 +12,25 @@ static ALLOCATOR: allocator::ChosenAllocator = allocator::ChosenAllocator;
 
 #[cfg(all(feature = "sim", feature = "net"))]
 fn main() -> ExitCode {
-    commands::main()
-        .unwrap_or_else(|| sim::cli::main_with_help(&shardlab::suites::all(), commands::ABOUT))
+    commands::main().unwrap_or_else(|| laboratory(&[commands::ABOUT]))
 }
 
 #[cfg(all(feature = "sim", not(feature = "net")))]
 fn main() -> ExitCode {
-    sim::cli::main(&shardlab::suites::all())
+    laboratory(&[])
 }
 
 #[cfg(not(feature = "sim"))]
 fn main() -> ExitCode {
     commands::main_alone()
+}
+
+/// Runs the commands that use the simulator. `others` describes further commands for the help.
+#[cfg(feature = "sim")]
+fn laboratory(others: &[&str]) -> ExitCode {
+    course::main().or_else(maelstrom::main).unwrap_or_else(|| {
+        let suites = [&shardlab::suites::all()[..], &course::reference_suites()].concat();
+        let help = [&[course::ABOUT, maelstrom::ABOUT], others].concat().join("\n\n");
+        sim::cli::main_with_help(&suites, &help)
+    })
 }

@@ -180,6 +180,7 @@ fn completions(shell: Shell) -> CliResult {
     {
         let simulator = sim::cli::command();
         command = command.subcommands(simulator.get_subcommands().cloned());
+        command = command.subcommands(course::command().get_subcommands().cloned());
     }
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, "shardlab", &mut script);

@@ -3,6 +3,7 @@
 
 mod commands;
 #[cfg(feature = "zoo")]
+mod course;
 mod debugging;
 mod determinism;
 #[cfg(feature = "zoo")]

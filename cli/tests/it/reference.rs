@@ -1,8 +1,8 @@
 //! Checks that the generated pages in `docs/reference` are current. With the variable
 //! `UPDATE_PAGES`, these tests write the pages.
 
-use sim::oracle::{MARKS, Needs, all_checks};
-use sim::scenario::Origin;
+use sim::oracle::{MARKS, Needs};
+use sim::scenario::{Origin, checks_of};
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -41,9 +41,9 @@ fn the_page_of_checks_is_current() {
     let mut text = String::from(
         "# Checks\n\nThese checks decide whether a run is correct. Some apply only to certain \
          services, or only if the\nplan has a step for them. Others need information that the \
-         system under test must provide.\n`--disable CHECK` disables a check.\n",
+         system under test must provide.\n`--disable CHECK` disables a check, except those that a part of the course adds.\n",
     );
-    for check in all_checks() {
+    for check in checks_of(&course::reference_suites()) {
         let needs = match check.needs {
             Needs::Nothing => "",
             Needs::Events => "\n- Needs: events of the system under test",
@@ -69,7 +69,7 @@ fn the_page_of_scenarios_is_current() {
          - *Efficiency* scenarios bound messages, latency and disk space. They are optional.\n\
          - A *swarm* also draws which kinds of faults occur.\n",
     );
-    for suite in shardlab::suites::all() {
+    for suite in shardlab::suites::all().into_iter().chain(course::reference_suites()) {
         let _ = write!(
             text,
             "\n## {}\n\n| scenario | origin | what happens |\n|---|---|---|\n",

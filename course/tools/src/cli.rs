@@ -50,8 +50,8 @@ pub fn command() -> clap::Command {
 
 /// Runs the command line. Returns `None` if it names none of these commands.
 pub fn main() -> Option<ExitCode> {
-    let name = std::env::args_os().nth(1)?;
-    command().find_subcommand(name)?;
+    let mut words = std::env::args_os().skip(1).skip_while(|word| word == "help");
+    command().find_subcommand(words.next()?)?;
     // An error is one line for the user.
     let outcome: Result<u8, String> = match TeacherCommand::parse() {
         TeacherCommand::Course(CourseCommand::Parts) => Ok(list_parts()),

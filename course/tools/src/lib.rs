@@ -21,3 +21,8 @@ mod counterexample;
 mod cli;
 
 pub use cli::{ABOUT, command, main};
+
+/// The suites of all parts, for the reference solution.
+pub fn reference_suites() -> Vec<sim::scenario::Suite> {
+    tester::suites(solution::submission())
+}

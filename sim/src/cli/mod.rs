@@ -172,12 +172,20 @@ pub fn program() -> String {
     match std::env::var_os("CARGO") {
         Some(_) => {
             format!(
-                "cargo run --release{} --",
+                "cargo run{}{} --",
+                if is_optimized_dev_build() { "" } else { " --release" },
                 member().map_or(String::new(), |name| format!(" -p {name}"))
             )
         }
         None => std::env::args().next().unwrap_or_default(),
     }
+}
+
+/// Whether the profile `dev` is set up for simulations, as in the directory of a course. There,
+/// `--release` would only build everything a second time.
+fn is_optimized_dev_build() -> bool {
+    let is_dev = |program: std::path::PathBuf| program.parent().is_some_and(|it| it.ends_with("debug"));
+    !cfg!(debug_assertions) && std::env::current_exe().is_ok_and(is_dev)
 }
 
 /// The name of the package that cargo runs. `None` if the current directory is that of the package.
