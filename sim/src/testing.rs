@@ -3,7 +3,9 @@
 //!
 //! `SHARDLAB_SEEDS=1000` selects the seeds 0 to 999, and `SHARDLAB_SEEDS=17..18` only seed 17.
 
-use crate::campaign::{Finding, Job, RunCommands, Seeds, failure_report, run_with_timeout};
+use crate::campaign::{
+    Finding, Job, RunCommands, Seeds, cargo_run, failure_report, run_with_timeout,
+};
 use crate::plan::Plan;
 use crate::runner::{Record, RunReport};
 use crate::scenario::Suite;
@@ -161,6 +163,5 @@ fn failure_text(suite: &Suite, seed: u64, scenario: &str, bug: Option<&str>) -> 
 /// The command that runs the package under test.
 fn program() -> String {
     let member = std::env::var("CARGO_PKG_NAME").ok().filter(|name| name != "shardlab");
-    member
-        .map_or("cargo run --release --".into(), |name| format!("cargo run --release -p {name} --"))
+    format!("{}{} --", cargo_run(), member.map_or(String::new(), |name| format!(" -p {name}")))
 }

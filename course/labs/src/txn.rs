@@ -51,7 +51,7 @@ pub trait LeasedKv: 'static {
     fn clerk(env: Env, servers: Vec<NodeId>) -> Box<dyn RangeClerk>;
 }
 
-/// The groups of a [`TxnStore`]. Each group is a Raft cluster that stores one shard, for ever.
+/// The groups of a [`TxnStore`]. Each group is a Raft cluster that stores one shard, forever.
 #[derive(Clone, Debug)]
 pub struct TxnGroups {
     /// The servers of each group. A group's number is its position here.

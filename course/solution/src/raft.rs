@@ -267,8 +267,8 @@ impl RaftServer {
         let log = &self.state.log;
         let next = log.last_index().next();
         //~ begin 3B silent "Figure 2, leaders: send the entries from nextIndex on."
-        // Assumes that the entries arrive, so that each is sent once. If they are lost, the follower
-        // refuses the next request.
+        // Assumes that the entries arrive, so that each is sent once. If they are lost, the
+        // follower refuses the next request.
         let follower = self.followers.get_mut(&peer).expect("a leader knows all followers");
         let next = std::mem::replace(&mut follower.next, next);
         //~ end

@@ -1,4 +1,5 @@
-//! `course book`: the chapters, with a report, a page and a shrunk plan for each bug that they show.
+//! `course book`: the chapters, with a report, a page and a shrunk plan for each bug that they
+//! show.
 //!
 //! A chapter asks for a bug with the line `{{#include ../generated/NAME.md}}`. The generated files
 //! come from runs of the reference solution, so they cannot become outdated.

@@ -49,8 +49,8 @@ pub struct HostConfig {
 
 /// An observer of all that a node does, for recordings. The node waits for each call.
 ///
-/// The sender, the receiver, the direction and [`FramedMessage::call`] identify a message, also across
-/// boots. The observer does not see messages from a node to itself.
+/// The sender, the receiver, the direction and [`FramedMessage::call`] identify a message, also
+/// across boots. The observer does not see messages from a node to itself.
 pub trait EventObserver: fmt::Debug + Send + Sync {
     /// The node reports a protocol event.
     fn on_event(&self, event: &Event);

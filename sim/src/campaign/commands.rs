@@ -62,3 +62,12 @@ impl RunCommands {
             .collect()
     }
 }
+
+/// `cargo run` with the profile for simulations. In the directory of a course, that is the profile
+/// `dev`, and `--release` would build everything a second time.
+pub(crate) fn cargo_run() -> &'static str {
+    let program = std::env::current_exe().unwrap_or_default();
+    // A test is one directory deeper than a program.
+    let is_dev = program.ancestors().skip(1).take(2).any(|directory| directory.ends_with("debug"));
+    if is_dev && !cfg!(debug_assertions) { "cargo run" } else { "cargo run --release" }
+}

@@ -20,6 +20,7 @@ mod timeout;
 mod worker;
 
 pub use commands::RunCommands;
+pub(crate) use commands::cargo_run;
 pub use failure_report::{failure_report, heading};
 pub use finding::{Divergence, Finding};
 pub(crate) use interrupt::is_interrupted;

@@ -167,25 +167,18 @@ fn write(path: &Path, content: impl AsRef<[u8]>) -> Result<(), Usage> {
 }
 
 /// The shell command that starts this program, for the commands that it prints.
-pub fn program() -> String {
+fn program() -> String {
     // Cargo runs the program from the target directory, where a shell would not find it.
     match std::env::var_os("CARGO") {
         Some(_) => {
             format!(
-                "cargo run{}{} --",
-                if is_optimized_dev_build() { "" } else { " --release" },
+                "{}{} --",
+                campaign::cargo_run(),
                 member().map_or(String::new(), |name| format!(" -p {name}"))
             )
         }
         None => std::env::args().next().unwrap_or_default(),
     }
-}
-
-/// Whether the profile `dev` is set up for simulations, as in the directory of a course. There,
-/// `--release` would only build everything a second time.
-fn is_optimized_dev_build() -> bool {
-    let is_dev = |program: std::path::PathBuf| program.parent().is_some_and(|it| it.ends_with("debug"));
-    !cfg!(debug_assertions) && std::env::current_exe().is_ok_and(is_dev)
 }
 
 /// The name of the package that cargo runs. `None` if the current directory is that of the package.

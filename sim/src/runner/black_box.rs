@@ -57,7 +57,8 @@ impl Referee for RunReferee {
     }
 
     fn violate(&self, check: &'static CheckInfo, detail: String) {
-        self.lab.note(None, &detail);
+        // An event is one line. The report has the whole text.
+        self.lab.note(None, detail.lines().next().unwrap_or_default());
         let ends = self.lab.with_observer(|monitor: &mut Monitor| {
             monitor.violate(Violation::of(check, detail, monitor.oracles.stamp));
             monitor.violation.is_some()

@@ -322,7 +322,8 @@ const AREAS: &[Area] = &[
     Area {
         places: &[
             "course/tester/src/lib.rs",
-            "course/tester/src/worker",
+            "course/tester/src/sandbox.rs",
+            "course/tester/src/worker.rs",
             "course/tester/examples/",
             "course/tester/tests/",
             "course/tools/",

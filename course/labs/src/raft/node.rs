@@ -60,7 +60,8 @@ impl Io {
 
     /// Makes the state durable before any later effect. Costs nothing if the state is unchanged.
     ///
-    /// In the tests of parts 3A and 3B, the node saves the state for you before each step's effects.
+    /// In the tests of parts 3A and 3B, the node saves the state for you before each step's
+    /// effects.
     pub fn persist(&mut self, state: &Persistent) {
         if self.is_tested(PERSISTENCE) {
             self.effects.extend(self.changes.next_record(state).map(RaftEffect::Save));

@@ -115,7 +115,7 @@ fn disturbs_server(step: &Step) -> bool {
     }
 }
 
-/// Rejects a section that could block a correct lock for ever.
+/// Rejects a section that could block a correct lock forever.
 fn check_section(steps: &[LockStep], has_rivals: bool) -> Result<(), String> {
     let mut held = BTreeSet::new();
     for step in steps {
