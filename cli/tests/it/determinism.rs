@@ -118,11 +118,11 @@ fn every_regression_plan_has_a_proof() {
 }
 
 fn scenarios() -> Vec<(Arc<Suite>, Scenario)> {
-    let suites = shardlab::suites::all().map(Arc::new);
+    let suites = shardlab::suites::all().into_iter().chain(course::reference_suites());
     let of = |suite: Arc<Suite>| {
         suite.scenarios.clone().into_iter().map(move |scenario| (suite.clone(), scenario))
     };
-    suites.into_iter().flat_map(of).collect()
+    suites.map(Arc::new).flat_map(of).collect()
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Part 5D: a store that reads under a lease, and a store with transactions across groups.
 //!
-//! Both build on the replicated state machine of part 4A. Neither moves shards, so this part needs
-//! nothing from parts 5A to 5C.
+//! Both build on the replicated state machine of parts 4A and 4C. Neither moves shards, so this
+//! part needs nothing from parts 5A to 5C.
 
 use crate::Env;
 use crate::kv::{KvClerk, Version};

@@ -179,6 +179,12 @@ impl LeaseServer {
             let wait = if self.env.bug("old-lease-not-awaited") { Duration::ZERO } else { wait };
             //~ bug
             let until = if self.env.bug("lease-never-expires") { Time::NEVER } else { until };
+            //~ bug
+            let until = if self.env.bug("lease-counted-from-reply") {
+                self.env.now() + LEASE
+            } else {
+                until
+            };
             let from = *begins.get_or_insert(self.env.now() + wait);
             *self.lease.lock().unwrap() = Some(HeldLease { term, from, until });
             self.env.sleep(RENEWAL_INTERVAL).await;

@@ -5,23 +5,15 @@
 
 //~ bug
 mod bugs;
-// lab 2
-pub mod kvsrv;
-pub mod lock;
-
-// lab 3
-pub mod raft;
-// lab 4
 pub mod kvraft;
+pub mod kvsrv;
+pub mod leases;
+pub mod lock;
+pub mod raft;
 pub mod rsm;
-
-// lab 5
 pub mod shardctrler;
 pub mod shardgrp;
 pub mod shardkv;
-
-// lab 5D
-pub mod leases;
 pub mod txn;
 
 use shardlab_labs::Submission;
@@ -31,21 +23,13 @@ pub fn submission() -> Submission {
     let labs = Submission::EMPTY;
     //~ bug
     let labs = Submission { bugs: bugs::ALL, ..labs };
-    // lab 2
     let labs = labs.with_single_kv::<kvsrv::SingleServer>().with_lock::<lock::KvLock>();
-
-    // lab 4
     let labs = labs.with_rsm::<rsm::ReplicatedStateMachine>();
     let labs = labs.with_replicated_kv::<kvraft::ReplicatedServer>();
-
-    // lab 5
     let labs = labs.with_shard_group::<shardgrp::ShardGroupServer>();
     let labs = labs.with_controller::<shardctrler::ConfigController>();
     let labs = labs.with_sharded_kv::<shardkv::RoutingClerk>();
-
-    // lab 5D
     let labs = labs.with_leased_kv::<leases::LeasedStore>();
     let labs = labs.with_txn_store::<txn::TwoPhaseStore>();
-
     labs.with_raft::<raft::RaftServer>()
 }

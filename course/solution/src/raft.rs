@@ -438,7 +438,10 @@ impl RaftServer {
         let is_new = is_new
             || (io.bug("old-snapshot-installed") && index >= self.state.log.snapshot().index);
         if is_leader && is_new {
-            if self.state.log.term_at(index) != Some(term) {
+            let conflicts = self.state.log.term_at(index) != Some(term);
+            //~ bug
+            let conflicts = conflicts && !io.bug("conflicting-suffix-kept");
+            if conflicts {
                 // Rule 7: the entries after the snapshot belong to another history.
                 self.state.log.truncate_from(index.next());
             }

@@ -342,7 +342,10 @@ impl GroupMachine {
 
     fn delete(&mut self, args: &DeleteShardArgs) {
         let shard = &mut self.shards[args.shard];
-        if shard.num == args.num && shard.phase == ShardPhase::Frozen {
+        let is_current = shard.num == args.num;
+        //~ bug
+        let is_current = is_current || self.env.bug("delete-not-fenced");
+        if is_current && shard.phase == ShardPhase::Frozen {
             shard.phase = ShardPhase::Absent;
             //~ bug
             if self.env.bug("deleted-shard-keeps-keys") {

@@ -10,6 +10,7 @@ mod kvraft;
 mod kvsrv;
 mod raft;
 mod sandbox;
+pub mod scan;
 pub mod serializability;
 mod shard;
 mod txn;
@@ -39,22 +40,17 @@ impl CoursePart {
 
 /// All parts, in the order of the course.
 pub const PARTS: &[CoursePart] = &[
-    // lab 2
     CoursePart { name: "2", title: "Key/value server and lock", suite: kvsrv::suite },
-    // lab 3
     CoursePart { name: "3A", title: "Raft: leader election", suite: raft::suite },
     CoursePart { name: "3B", title: "Raft: log replication", suite: raft::suite },
     CoursePart { name: "3C", title: "Raft: persistence", suite: raft::suite },
     CoursePart { name: "3D", title: "Raft: log compaction", suite: raft::suite },
-    // lab 4
     CoursePart { name: "4A", title: "Replicated state machine", suite: kvraft::suite },
     CoursePart { name: "4B", title: "Key/value service on Raft", suite: kvraft::suite },
     CoursePart { name: "4C", title: "Key/value service with snapshots", suite: kvraft::suite },
-    // lab 5
     CoursePart { name: "5A", title: "Sharded store: moving shards", suite: shard::suite },
     CoursePart { name: "5B", title: "Sharded store: a failed controller", suite: shard::suite },
     CoursePart { name: "5C", title: "Sharded store: concurrent controllers", suite: shard::suite },
-    // lab 5D
     CoursePart { name: "5D", title: "Leases, ranges and transactions", suite: txn::suite },
 ];
 
@@ -70,4 +66,19 @@ pub fn main(submission: Submission) -> ExitCode {
         return worker::main(submission);
     }
     sim::cli::main(&suites(submission))
+}
+
+/// Like [`main`], but first refuses the words that the grader would refuse. `sources` has the name
+/// and the text of each file of the submission.
+pub fn main_with_sources(submission: Submission, sources: &[(&str, &str)]) -> ExitCode {
+    // The workers of a campaign need not repeat the scan.
+    let is_worker = std::env::args_os().nth(1).is_some_and(|it| it == sim::campaign::WORKER);
+    let sources = sources.iter().filter(|_| !is_worker);
+    match sources.map(|(name, text)| scan::check(name, text)).find_map(Result::err) {
+        Some(refusal) => {
+            eprintln!("error: the grader would refuse this submission: {refusal}");
+            ExitCode::from(sim::cli::USAGE)
+        }
+        None => main(submission),
+    }
 }

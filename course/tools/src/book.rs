@@ -4,8 +4,9 @@
 //! A chapter asks for a bug with the line `{{#include ../generated/NAME.md}}`. The generated files
 //! come from runs of the reference solution, so they cannot become outdated.
 
-use crate::counterexample::{ShrunkRun, planted_bugs};
-use sim::shrink::Size;
+use crate::counterexample::ShrunkRun;
+use crate::kit::Kit;
+use crate::planted::bug_named;
 use sim::timeline::page::RunPage;
 use sim::timeline::{story, text};
 use std::fs;
@@ -24,16 +25,14 @@ pub struct BookArgs {
 /// Writes the sources, and builds the website with `mdbook`.
 pub(crate) fn build(args: &BookArgs) -> Result<u8, String> {
     let directory = &args.directory;
-    if fs::read_dir(directory).is_ok_and(|mut entries| entries.next().is_some()) {
-        return Err(format!("`{}` is not empty; choose a new directory", directory.display()));
-    }
+    crate::output::require_empty(directory)?;
     let mdbook = |arguments: &[&std::ffi::OsStr]| {
         Command::new("mdbook").args(arguments).output().map_err(|error| {
             format!("cannot run `mdbook`: {error}; install it with `cargo install mdbook`")
         })
     };
     mdbook(&["--version".as_ref()])?;
-    write_sources(&crate::skeleton::default_checkout(), directory)?;
+    write_sources(&Kit::default_checkout(), directory)?;
     let output = mdbook(&["build".as_ref(), directory.as_ref()])?;
     // mdbook reports a broken include or tag, but still exits with 0.
     let log = String::from_utf8_lossy(&output.stderr);
@@ -73,16 +72,14 @@ pub fn included_bugs(chapter: &str) -> impl Iterator<Item = &str> {
 }
 
 fn write_bug(name: &str, directory: &Path) -> Result<(), String> {
-    let bug = planted_bugs().find(|bug| bug.name == name);
-    let bug = bug.ok_or_else(|| format!("the book shows `{name}`, which is no planted bug"))?;
-    let ShrunkRun { mut plan, report } = ShrunkRun::of(bug, 0)?;
+    let ShrunkRun { mut plan, report } = ShrunkRun::of(bug_named(name)?, 0)?;
     let violation = report.violation().expect("a shrunk plan fails");
     let timeline = report.timeline();
     write(&directory.join(format!("{name}.html")), &RunPage::of(&timeline).to_html())?;
     // Without the bug, the plan is a small test for a student's own code.
     plan.bug = None;
     write(&directory.join(format!("{name}.json")), &plan.to_json())?;
-    let (check, detail, size) = (&violation.check, &violation.detail, Size::of(&plan));
+    let (check, detail) = (&violation.check, &violation.detail);
     let events = text::sentences(&timeline, &story(&timeline));
     let section = format!(
         "```text\nVIOLATED  {check}\n  {detail}\n\n{events}```\n\n\
@@ -90,7 +87,7 @@ fn write_bug(name: &str, directory: &Path) -> Result<(), String> {
          <iframe class=\"run\" loading=\"lazy\" title=\"The run with the bug {name}\" \
          src=\"../generated/{name}.html\"></iframe>\n</details>\n\n\
          Open [the page](../generated/{name}.html) alone, or read [the shrunk \
-         plan](../generated/{name}.json) ({size}). To run your own code with this plan: \
+         plan](../generated/{name}.json). To run your own code with this plan: \
          `cargo run -- replay book/src/generated/{name}.json`\n"
     );
     write(&directory.join(format!("{name}.md")), &section)

@@ -15,7 +15,6 @@ enum TeacherCommand {
     /// Create a course, its book and its quizzes.
     #[command(subcommand)]
     Course(CourseCommand),
-    // grader
     /// Grade a submission or a class.
     Grade(crate::grader::cli::GradeArgs),
 }
@@ -24,11 +23,8 @@ enum TeacherCommand {
 enum CourseCommand {
     /// List the parts of the course.
     Parts,
-    // grader
     /// Build the autograder that Gradescope expects, as a zip file.
     Gradescope(crate::grader::cli::GradescopeArgs),
-
-    // skeleton
     /// Create the directory that students get: skeleton, tester and book.
     New(crate::handout::NewCourseArgs),
     /// Grade each planted bug, beside a model of the course's own tests.
@@ -37,8 +33,6 @@ enum CourseCommand {
     Kills(crate::kills::KillsArgs),
     /// Create a quiz from shrunk traces: which rule was broken?
     Quiz(crate::quiz::QuizArgs),
-
-    // book
     /// Build the book as a website. Needs `mdbook`.
     Book(crate::book::BookArgs),
 }
@@ -55,17 +49,12 @@ pub fn main() -> Option<ExitCode> {
     // An error is one line for the user.
     let outcome: Result<u8, String> = match TeacherCommand::parse() {
         TeacherCommand::Course(CourseCommand::Parts) => Ok(list_parts()),
-        // grader
         TeacherCommand::Grade(args) => args.run(),
         TeacherCommand::Course(CourseCommand::Gradescope(args)) => args.run(),
-
-        // skeleton
         TeacherCommand::Course(CourseCommand::New(args)) => crate::handout::create(&args),
         TeacherCommand::Course(CourseCommand::Bugs(args)) => crate::bug_costs::compare(&args),
         TeacherCommand::Course(CourseCommand::Kills(args)) => crate::kills::score(&args),
         TeacherCommand::Course(CourseCommand::Quiz(args)) => crate::quiz::create(&args),
-
-        // book
         TeacherCommand::Course(CourseCommand::Book(args)) => crate::book::build(&args),
     };
     Some(ExitCode::from(outcome.unwrap_or_else(|why| {

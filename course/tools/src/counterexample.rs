@@ -1,5 +1,6 @@
 //! A small run that shows a planted bug of the reference solution, for the book and the quiz.
 
+use crate::planted::{reference_suite, violated_check};
 use shardlab_labs::PlantedBug;
 use sim::plan::Plan;
 use sim::runner::{Record, RunReport, run_plan};
@@ -11,12 +12,7 @@ const MAX_SEEDS: u64 = 500;
 /// A number of runs and not a time, so that the result is the same on every machine.
 const SHRINK_RUNS: u64 = 150;
 
-/// All planted bugs, in the order of the labs.
-pub fn planted_bugs() -> impl Iterator<Item = &'static PlantedBug> {
-    solution::submission().bugs.iter().copied().flatten()
-}
-
-/// A shrunk plan in which a bug violates its check.
+/// A shrunk plan in which a bug violates its check. Without the bug, the plan passes.
 pub struct ShrunkRun {
     /// The plan, with the bug.
     pub plan: Plan,
@@ -31,8 +27,7 @@ impl ShrunkRun {
     /// No seed shows the bug, so its description is outdated.
     pub fn of(bug: &PlantedBug, first_seed: u64) -> Result<ShrunkRun, String> {
         let not_shown = || format!("`{}` does not show the bug `{}`", bug.scenario, bug.name);
-        let part = tester::PARTS.iter().find(|part| part.name == bug.part).ok_or_else(not_shown)?;
-        let suite = part.suite(solution::submission());
+        let suite = reference_suite(bug.part)?;
         let scenario = suite.scenario(bug.scenario).ok_or_else(not_shown)?;
         let fails = |plan: &Plan| {
             let report = run_plan(&suite.system, plan, Record::Nothing);
@@ -50,7 +45,10 @@ impl ShrunkRun {
             quiet: true,
         };
         let mut runner = Runner::new(&suite.system, &plan, options).map_err(|_| not_shown())?;
-        let plan = shrink::shrink(&plan, &mut runner);
+        let small = shrink::shrink(&plan, &mut runner);
+        // Shrinking can remove a step that a later expectation needs.
+        let is_fair = violated_check(&suite, &Plan { bug: None, ..small.clone() })?.is_none();
+        let plan = if is_fair { small } else { plan };
         Ok(ShrunkRun { report: run_plan(&suite.system, &plan, Record::Everything), plan })
     }
 }

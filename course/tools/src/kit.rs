@@ -31,6 +31,13 @@ pub enum CompileError {
     /// The compiler has found errors. These are its messages, one on each line.
     #[error("the solution does not compile:\n{0}")]
     Rejected(String),
+    /// The compiler gave up before it listed the files that it has read. So these messages could
+    /// quote any file.
+    #[error("the solution cannot be parsed:\n{0}")]
+    Unparsed(String),
+    /// The compiler has read a file that is not part of the solution.
+    #[error("the solution reads a file that is not part of it")]
+    ReadsOtherFile,
     /// The compiler was stopped.
     #[error("the compiler ran out of time or memory")]
     TooExpensive,
@@ -122,7 +129,16 @@ impl Kit {
         let facade =
             [self.library("shardlab_labs", "shardlab_labs")?, self.library("serde", "serde")?];
         let solution = "solution/src/lib.rs --crate-name=solution --crate-type=rlib -Copt-level=2";
-        self.run_rustc(out, solution, &[std, &facade].concat())?;
+        let read_files = out.join("solution.d");
+        let _ = fs::remove_file(&read_files);
+        let solution = format!("{solution} --emit=link,dep-info");
+        let compiled = self.run_rustc(out, &solution, &[std, &facade].concat());
+        match (fs::read_to_string(read_files), compiled) {
+            (Ok(list), _) if names_other_file(&list, files) => Err(CompileError::ReadsOtherFile),
+            (Err(_), Err(CompileError::Rejected(why))) => Err(CompileError::Unparsed(why)),
+            (Err(why), Ok(())) => Err(broken(why)),
+            (_, compiled) => compiled,
+        }?;
         let main = "main.rs -o labs -Cstrip=symbols --extern=solution=libsolution.rlib";
         match self.run_rustc(out, main, &[self.library("tester", "tester")?]) {
             // The solution has compiled, so the linker or the disk is at fault.
@@ -181,6 +197,15 @@ impl Kit {
             _ => Err(CompileError::TooExpensive),
         }
     }
+}
+
+/// Whether the compiler's list of dependencies, in the format of `make`, names a file besides
+/// these.
+fn names_other_file(list: &str, files: &BTreeMap<String, String>) -> bool {
+    let is_own =
+        |file: &str| file.strip_prefix("solution/src/").is_some_and(|it| files.contains_key(it));
+    let read = list.lines().next().and_then(|line| line.strip_prefix("solution.d: "));
+    !read.is_some_and(|read| read.split(' ').all(is_own))
 }
 
 fn broken(why: impl ToString) -> CompileError {

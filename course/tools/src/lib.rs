@@ -1,24 +1,18 @@
 //! Creates a course from the reference solution, and grades submissions.
 
-// grader
-pub mod grader;
-pub mod kit;
-
-// skeleton
+pub mod book;
 mod bug_costs;
+mod cli;
+mod counterexample;
+pub mod grader;
 mod handout;
 mod kills;
+pub mod kit;
 mod output;
 mod planted;
 mod quiz;
 mod selection;
 pub mod skeleton;
-
-// book
-pub mod book;
-mod counterexample;
-
-mod cli;
 
 pub use cli::{ABOUT, command, main};
 

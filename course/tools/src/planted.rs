@@ -13,7 +13,7 @@ const HANG_AFTER: Duration = Duration::from_secs(60);
 
 /// All planted bugs, in the order of their parts.
 pub fn all_bugs() -> Vec<&'static PlantedBug> {
-    let mut bugs = Vec::from_iter(crate::counterexample::planted_bugs());
+    let mut bugs = Vec::from_iter(solution::submission().bugs.iter().copied().flatten());
     bugs.sort_by_key(|bug| bug.part);
     bugs
 }

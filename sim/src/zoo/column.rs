@@ -68,7 +68,8 @@ impl Method {
         all_checks().iter().filter(|card| !is_on(card.id)).map(|card| card.id.into()).collect()
     }
 
-    /// The checks that are enabled for [`Method::Course`].
+    /// The checks that can find a bug in [`Method::Course`]. `not-written` is enabled too, but it
+    /// reports missing code, not a bug.
     pub fn client_side_checks() -> impl Iterator<Item = &'static str> {
         CLIENT_SIDE.into_iter().chain(ALWAYS_ENABLED.into_iter().filter(|id| *id != "not-written"))
     }
@@ -113,7 +114,7 @@ mod tests {
         assert!(Method::Hunt.disabled_checks().is_empty());
         let (muted, all) = (Method::Course.disabled_checks(), all_checks().len());
         assert_eq!(
-            muted.len() + Method::client_side_checks().count(),
+            muted.len() + Method::client_side_checks().chain(["not-written"]).count(),
             all,
             "`CLIENT_SIDE` names a check that does not exist"
         );

@@ -256,7 +256,7 @@ impl ReportedStatus {
             };
             node.emit_from(&Event::Role { role, term }, None);
         }
-        let changes = log.changes_since(self.log);
+        let mut changes = log.changes_since(self.log);
         if changes.is_truncated {
             node.emit_from(&Event::Truncated { from: changes.first_new }, log.sources.truncate);
         }
@@ -269,6 +269,11 @@ impl ReportedStatus {
             };
             node.emit_from(&event, log.sources.compact);
             self.commit_index = self.commit_index.max(index);
+            // The checks assume that a snapshot removes a conflicting log. Entries that remain of
+            // such a log are reported again, so that the checks see them.
+            if log.get(index.next()).is_some_and(|entry| entry.term < term) {
+                changes.first_new = index.next();
+            }
         }
         for (entry, index) in
             log.entries_from(changes.first_new).into_iter().zip(changes.first_new.0..)

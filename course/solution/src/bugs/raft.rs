@@ -122,4 +122,11 @@ pub const BUGS: &[PlantedBug] = &[
         scenario: "3d-snapshot-all-crash",
         check: "apply-order",
     },
+    PlantedBug {
+        name: "conflicting-suffix-kept",
+        part: "3D",
+        about: "A follower keeps its entries after a snapshot, although its log conflicts with it.",
+        scenario: "3d-snapshot-over-conflict",
+        check: "log-well-formed",
+    },
 ];

@@ -135,4 +135,11 @@ pub const BUGS: &[PlantedBug] = &[
         scenario: "5c-partition-recovery",
         check: "config-sequence",
     },
+    PlantedBug {
+        name: "delete-not-fenced",
+        part: "5C",
+        about: "A group deletes a frozen shard for a request with an older number.",
+        scenario: "5c-late-delete",
+        check: "one-owner",
+    },
 ];

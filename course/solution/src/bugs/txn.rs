@@ -25,6 +25,13 @@ pub const BUGS: &[PlantedBug] = &[
         check: "linearizability",
     },
     PlantedBug {
+        name: "lease-counted-from-reply",
+        part: "5D",
+        about: "A leader counts its lease from the commit of the renewal, not from its request.",
+        scenario: "5d-lease-late-renewal",
+        check: "linearizability",
+    },
+    PlantedBug {
         name: "each-get-renews-lease",
         part: "5D",
         about: "The leader appends an entry for each get.",

@@ -163,6 +163,11 @@ const COMPACTION: &[Scenario] = &[
         "All servers crash twice soon after a snapshot; they must elect a leader and continue.",
         |builder| on_lossy_network(builder, "snapshot-init"),
     ),
+    Scenario::extended(
+        "3d-snapshot-over-conflict",
+        "A deposed leader with a long log receives a snapshot; it must discard its own entries.",
+        snapshot_over_conflict,
+    ),
 ];
 
 /// The plan of one of the laboratory's scenarios for Raft.
@@ -207,5 +212,17 @@ fn leader_failure(builder: &mut PlanBuilder) -> Plan {
     plan.agree_among(1, first.clone().not()).sleep(ELECTION_TIMEOUT).agree_among(1, first.not());
     plan.disconnect(Selector::Leader).propose(Selector::All, 1, "alone");
     plan.sleep(SimDuration::secs(2)).then(Step::ExpectNotCommitted { tag: "alone".into() });
+    plan
+}
+
+/// The uncommitted entries of the old leader reach beyond the snapshot (Figure 13, rule 7).
+fn snapshot_over_conflict(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = without_silence(builder.plan_with_knobs(3));
+    plan.knobs.snapshot_every = Some(10);
+    let old = Selector::bound("old");
+    plan.agree(Selector::All).check_one_leader().bind("old", Selector::Leader);
+    plan.disconnect(old.clone()).propose(old.clone(), 40, "lost");
+    plan.agree_among(builder.rng.in_range(10..=30) as u32, old.clone().not());
+    plan.connect(old).agree(Selector::All).then(Step::ExpectNotCommitted { tag: "lost".into() });
     plan
 }

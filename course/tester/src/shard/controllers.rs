@@ -13,6 +13,7 @@ use labrpc::{NodeId, lock};
 use shardlab_labs::kv::{PutError, Version};
 use shardlab_labs::shard::{ConfigNum, ConnectGroup, GroupCall, GroupClerk, SHARDS, ShardConfig};
 use shardlab_labs::{CallGate, Env};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -36,6 +37,8 @@ struct RosterEntry {
     activity: ControllerActivity,
     /// The shards that its change moves.
     moves: Vec<usize>,
+    /// The kinds of steps of a move that it has begun.
+    steps: BTreeSet<&'static str>,
     /// Ends a pause or a partition.
     resume: Option<oneshot::Sender<()>>,
     returned: Shared<oneshot::Receiver<()>>,
@@ -174,18 +177,30 @@ impl ShardRun {
         let moves = (0..SHARDS).filter(is_moved).collect();
         let mut roster = lock(&self.roster);
         let activity = ControllerActivity::Running;
-        roster.entries.push(RosterEntry { activity, moves, resume: None, returned });
+        roster.entries.push(RosterEntry {
+            activity,
+            moves,
+            steps: BTreeSet::new(),
+            resume: None,
+            returned,
+        });
         roster.starts += 1;
         roster.entries.len() - 1
     }
 
     /// Changes to `next`, or else recovers from the interruption of `predecessors`.
-    async fn work(&self, id: usize, env: &Env, next: Option<&ShardConfig>, predecessors: &[usize]) {
+    async fn work(
+        self: &Arc<Self>,
+        id: usize,
+        env: &Env,
+        next: Option<&ShardConfig>,
+        predecessors: &[usize],
+    ) {
         let (referee, node) = (self.referee.clone(), env.me());
         let note: ControllerNote = Arc::new(move |text| {
             referee.note(Some(node), &format!("controller {}: {text}", id + 1));
         });
-        let mut controller = self.controller(env, self.narrated_connect(env, note.clone()));
+        let mut controller = self.controller(env, self.narrated_connect(id, env, note.clone()));
         if let Some(next) = next {
             note(&format!("change_config_to({next})"));
             controller.change_config_to(next.clone()).await;
@@ -210,17 +225,26 @@ impl ShardRun {
         fault: Interruption,
         on_interrupt: oneshot::Sender<String>,
     ) -> CallGate {
-        let (nth, verb) = match fault {
-            Interruption::Crash(nth) => (nth, "crashes"),
-            Interruption::Pause(nth) => (nth, "pauses"),
-            Interruption::Partition(nth) => (nth, "is partitioned"),
+        let verb = match fault {
+            Interruption::Crash(_) | Interruption::CrashAtInstall => "crashes",
+            Interruption::Pause(_) | Interruption::PauseAtDelete => "pauses",
+            Interruption::Partition(_) => "is partitioned",
         };
         let (resume, resumed) = oneshot::channel();
         let (resumed, senders) = (resumed.shared(), Mutex::new(Some((resume, on_interrupt))));
         let (run, calls) = (self.clone(), AtomicU32::new(0));
-        let crashes = matches!(fault, Interruption::Crash(_));
+        let crashes = matches!(fault, Interruption::Crash(_) | Interruption::CrashAtInstall);
         Arc::new(move |to, kind| {
-            if calls.fetch_add(1, Ordering::Relaxed) + 1 < nth {
+            let call = calls.fetch_add(1, Ordering::Relaxed) + 1;
+            let has_begun = |step| lock(&run.roster).entries[id].steps.contains(step);
+            let is_due = match fault {
+                Interruption::Crash(nth)
+                | Interruption::Pause(nth)
+                | Interruption::Partition(nth) => call >= nth,
+                Interruption::CrashAtInstall => has_begun("install"),
+                Interruption::PauseAtDelete => has_begun("delete"),
+            };
+            if !is_due {
                 return future::ready(true).boxed();
             }
             if let Some((resume, on_interrupt)) = lock(&senders).take() {
@@ -234,8 +258,10 @@ impl ShardRun {
                     .send(format!("controller {} {verb} before `{kind}` to {to}", id + 1));
             }
             match fault {
-                Interruption::Crash(_) => future::pending().boxed(),
-                Interruption::Pause(_) => resumed.clone().map(|_| true).boxed(),
+                Interruption::Crash(_) | Interruption::CrashAtInstall => future::pending().boxed(),
+                Interruption::Pause(_) | Interruption::PauseAtDelete => {
+                    resumed.clone().map(|_| true).boxed()
+                }
                 Interruption::Partition(_) => {
                     future::ready(resumed.clone().now_or_never().is_some()).boxed()
                 }
@@ -243,11 +269,22 @@ impl ShardRun {
         })
     }
 
-    fn narrated_connect(&self, env: &Env, note: ControllerNote) -> ConnectGroup {
-        let (connect, plan) = (self.connect(env), self.plan.clone());
+    fn narrated_connect(
+        self: &Arc<Self>,
+        id: usize,
+        env: &Env,
+        note: ControllerNote,
+    ) -> ConnectGroup {
+        let (connect, run) = (self.connect(env), self.clone());
         Arc::new(move |servers: Vec<NodeId>| {
-            let gid = servers.first().and_then(|server| plan.group_of(*server)).unwrap_or(0);
-            Box::new(NarratedClerk { inner: connect(servers), gid, note: note.clone() })
+            let gid = servers.first().and_then(|server| run.plan.group_of(*server)).unwrap_or(0);
+            Box::new(NarratedClerk {
+                inner: connect(servers),
+                gid,
+                note: note.clone(),
+                run: run.clone(),
+                id,
+            })
         })
     }
 }
@@ -259,10 +296,14 @@ struct NarratedClerk {
     inner: Box<dyn GroupClerk>,
     gid: u32,
     note: ControllerNote,
+    run: Arc<ShardRun>,
+    /// The position of the controller in the roster.
+    id: usize,
 }
 
 impl NarratedClerk {
-    fn narrate(&self, step: &str, shard: usize, num: ConfigNum) {
+    fn narrate(&self, step: &'static str, shard: usize, num: ConfigNum) {
+        lock(&self.run.roster).entries[self.id].steps.insert(step);
         (self.note)(&format!("{step} shard {shard} at group {} for configuration {num}", self.gid));
     }
 }

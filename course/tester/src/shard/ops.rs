@@ -43,7 +43,7 @@ pub enum ControllerJob {
     Recover,
 }
 
-/// A fault that strikes a controller just before it sends its nth call, counted from 1.
+/// A fault that strikes a controller just before it sends a call. Calls are counted from 1.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Interruption {
     /// The controller never sends another call.
@@ -55,6 +55,12 @@ pub enum Interruption {
     /// All calls are lost until [`ShardOp::Resume`].
     #[serde(rename = "partition-at-call")]
     Partition(u32),
+    /// Like `Crash`, at the first call after the controller has begun to install a shard.
+    #[serde(rename = "crash-at-install")]
+    CrashAtInstall,
+    /// Like `Pause`, at the first call after the controller has begun to delete a shard.
+    #[serde(rename = "pause-at-delete")]
+    PauseAtDelete,
 }
 
 /// The first of the keys `{prefix}0`, `{prefix}1`, ... that belongs to a shard.
@@ -86,7 +92,7 @@ fn check_control(
     job: ControllerJob,
     interrupt: Option<Interruption>,
 ) -> Result<(), String> {
-    let crashes = matches!(interrupt, Some(Interruption::Crash(_)));
+    let crashes = matches!(interrupt, Some(Interruption::Crash(_) | Interruption::CrashAtInstall));
     match job {
         ControllerJob::Join(gid) | ControllerJob::Leave(gid) | ControllerJob::JoinOrLeave(gid)
             if !(FIRST_GROUP..=plan.groups).contains(&gid) =>

@@ -145,6 +145,11 @@ const CONCURRENT_CONTROLLERS: &[Scenario] = &[
         "Superseded controllers return among clerks and losses; the history must be linearizable.",
         |builder| partition_recovery(builder, 3, Lossy),
     ),
+    Scenario::extended(
+        "5c-late-delete",
+        "An old delete arrives while a later move has frozen the shard; the shard must survive.",
+        late_delete,
+    ),
 ];
 
 const WRITE: ShardOp = ShardOp::WriteShards { bytes: 0 };
@@ -433,6 +438,14 @@ fn concurrent(builder: &mut PlanBuilder, network: ShardNetwork) -> Plan {
 fn partition_join(builder: &mut PlanBuilder) -> Plan {
     let partition = Partition(4 + any_call(builder, CALLS_OF_A_CHANGE - 8));
     let ops = [WRITE, interrupted(Join(3), partition), control(Recover), WRITE, Resume, READ];
+    with_first_client(cluster(builder, 3, Reliable), client_with(ops))
+}
+
+/// The group has the only copy of the shard when the delete of the earlier move arrives.
+fn late_delete(builder: &mut PlanBuilder) -> Plan {
+    let earlier = [interrupted(Join(3), Interruption::PauseAtDelete), control(Recover)];
+    let later = [interrupted(Join(3), Interruption::CrashAtInstall), Resume, control(Recover)];
+    let ops = [&[WRITE], &earlier[..], &[control(Leave(3))], &later, &[CheckOwners, READ]].concat();
     with_first_client(cluster(builder, 3, Reliable), client_with(ops))
 }
 

@@ -6,9 +6,10 @@ use crate::workload::{KeyOp, black_box_plan, custom};
 use labrpc::sim::{DurationRange, LatencyTail, NetConditions, SimDuration};
 use labrpc::{NodeId, Rng};
 use shardlab_labs::txn::RangeQuery;
-use sim::plan::{Action, Client, KvOp, Op, Plan, Selector, Step};
+use sim::plan::{Action, Client, KvOp, Op, Plan, RuleAction, Selector, Step};
 use sim::scenario::dsl::idle_client;
 use sim::scenario::{PlanBuilder, Scenario, unreliable_network};
+use sim::system::MessageClass;
 
 pub const ALL: &[Scenario] = &[
     Scenario::extended(
@@ -28,6 +29,12 @@ pub const ALL: &[Scenario] = &[
         "The holder of the lease is cut off and has the slowest clock, and the others have the \
          fastest.",
         |builder| replace_leaseholders(builder, true),
+    ),
+    Scenario::extended(
+        "5d-lease-late-renewal",
+        "The replies to a renewal arrive after a successor is elected; they must not extend the \
+         lease.",
+        late_renewal,
     ),
     Scenario::extended(
         "5d-lease-faults",
@@ -73,10 +80,11 @@ pub const ALL: &[Scenario] = &[
     ),
     Scenario::extended(
         "5d-txn-client-stalls",
-        "Clients stall for five seconds between two calls; all groups must agree with their \
+        "Clients stall for twelve seconds between two calls; all groups must agree with their \
          outcomes.",
         |builder| {
-            let span = SimDuration::secs(5);
+            // Longer than a solution may keep the locks of a client.
+            let span = SimDuration::secs(12);
             client_faults(builder, |after_calls| ClerkFault::Stall { after_calls, span })
         },
     ),
@@ -192,6 +200,30 @@ fn replace_leaseholders(builder: &mut PlanBuilder, with_drift: bool) -> Plan {
     plan
 }
 
+/// The old holder learns of its renewal shortly before the successor begins to serve.
+fn late_renewal(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = black_box_plan(builder, 3);
+    plan.clients = vec![idle_client(Selector::All); 2];
+    let (writer, getter, holder) = (1, 2, Selector::bound("holder"));
+    let drop_all = |name: &str, from, to| {
+        let (name, classes, action) = (name.into(), Vec::new(), RuleAction::Drop);
+        Action::Rule { name, from, to, classes, chance: None, skip: 0, take: None, action }
+    };
+    plan.invoke(writer, key_op(KeyOp::Update, "a")).await_completed(writer, 1);
+    plan.invoke(getter, key_op(KeyOp::Get, "a")).await_completed(getter, 1);
+    plan.bind("holder", Selector::Leader);
+    plan.hold("replies", MessageClass::AppendReply, Selector::All, holder.clone());
+    plan.sleep(SimDuration::millis(1_500)).remove_rule("replies");
+    // A cut link would also lose the held replies.
+    plan.act(drop_all("from the holder", holder.clone(), Selector::All));
+    plan.act(drop_all("to the holder", Selector::All, holder));
+    plan.invoke(writer, key_op(KeyOp::Update, "a"));
+    plan.sleep(SimDuration::millis(builder.rng.in_range(2_500..=3_500)));
+    plan.act(Action::Release("replies".into())).await_completed(writer, 2);
+    plan.invoke(getter, key_op(KeyOp::Get, "a")).await_completed(getter, 2);
+    plan
+}
+
 fn lease_faults(builder: &mut PlanBuilder) -> Plan {
     let mut plan = black_box_plan(builder, 3);
     let rng = &mut builder.rng;
@@ -298,7 +330,9 @@ fn client_faults(builder: &mut PlanBuilder, fault: impl Fn(u32) -> ClerkFault) -
                 false => KeyUse::Read(key),
             };
             let steps = keys.map(step).collect();
-            let fault = is_faulty.then(|| fault(rng.in_range(1..=5) as u32));
+            // Two-phase commit on three groups needs six calls, and more with a round for reads.
+            let latest = *rng.pick(&[5, 5, 12]);
+            let fault = is_faulty.then(|| fault(rng.in_range(1..=latest) as u32));
             StoreRequest::Txn(TxnRequest { steps, fault })
         };
         plan.clients.push(draw_client(&mut builder.rng, 4, 100, draw));

@@ -102,6 +102,9 @@ impl GradeArgs {
         if !dir.is_dir() {
             return Err(format!("cannot grade `{}`: it is not a directory", dir.display()));
         }
+        if std::io::IsTerminal::is_terminal(&std::io::stderr()) {
+            eprintln!("Building the kit. The first time, this takes a few minutes.");
+        }
         let kit = Kit::open(&self.rules.checkout())?;
         let grader = Grader::new(&kit, rules)?;
         let jobs = self.jobs.or(std::thread::available_parallelism().ok()).map_or(1, usize::from);

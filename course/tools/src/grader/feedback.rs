@@ -5,6 +5,7 @@
 use super::grade::printable;
 use super::process::SandboxedWorker;
 use super::scoring::{FailedPlan, TestUnderGrading};
+use crate::planted::{reference_suite, violated_check};
 use sim::oracle::CheckInfo;
 use sim::plan::Plan;
 use tester::worker::{GraderRequest, ShownFailure, WorkerReply};
@@ -30,11 +31,7 @@ pub fn public_failure(
     let is_found = |failures: &[FailedPlan]| failures.last().is_some_and(is_same);
     let series = test.run((0..PUBLIC_SEEDS).map(|seed| test.plan(seed)), is_found)?;
     if let Some(FailedPlan { plan, .. }) = series.failures.into_iter().find(is_same) {
-        return match explain(test, &plan, SHRINK_RUNS)? {
-            // A smaller plan can make the submission hang.
-            None => explain(test, &plan, 0),
-            shown => Ok(shown),
-        };
+        return explain_fairly(test, &plan);
     }
     let reseeded = |seed| Plan { seed, schedule: seed, sampled: Vec::new(), ..secret.plan.clone() };
     // A scenario could have copied its seed into an operation.
@@ -43,7 +40,24 @@ pub fn public_failure(
     }
     let series = test.run((0..RESEEDS).map(reseeded), is_found)?;
     let found = series.failures.into_iter().find(is_same);
-    found.map_or(Ok(None), |failure| explain(test, &failure.plan, SHRINK_RUNS))
+    found.map_or(Ok(None), |failure| explain_fairly(test, &failure.plan))
+}
+
+/// A smaller plan can make the submission hang. It can also lack a step that a later expectation
+/// needs, so that even a correct solution fails it. In both cases, the student gets the whole plan.
+fn explain_fairly(
+    test: &TestUnderGrading<'_>,
+    plan: &Plan,
+) -> Result<Option<ShownFailure>, String> {
+    let reference = reference_suite(test.suite.name)?;
+    let is_fair = |shown: &ShownFailure| {
+        let plan = Plan::from_json(&shown.plan).ok().filter(|it| reference.check_fit(it).is_ok());
+        plan.is_some_and(|plan| violated_check(&reference, &plan) == Ok(None))
+    };
+    match explain(test, plan, SHRINK_RUNS)?.filter(is_fair) {
+        None => explain(test, plan, 0),
+        shown => Ok(shown),
+    }
 }
 
 fn explain(

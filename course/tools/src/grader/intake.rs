@@ -1,11 +1,11 @@
 //! Takes the listed source files from a submission, and nothing else.
 
 use super::grade::printable;
-use super::scan;
 use crate::skeleton::SolutionFiles;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use tester::scan;
 
 /// Where the files can be: in a course directory, in its package `solution`, or uploaded alone.
 const PLACES: [&[&str]; 3] = [&["solution", "src"], &["src"], &[]];

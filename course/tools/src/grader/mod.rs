@@ -1,8 +1,8 @@
 //! Grades submissions. `docs/reference/grader.md` describes the rules and the defences.
 //!
-//! `intake` reads the files of a submission, `scan` refuses some words, and the [`Kit`] compiles
-//! the files. `scoring` runs the result in a `process` with secret seeds, and `feedback` repeats
-//! failures with public seeds. No submitted code runs in the process of the grader.
+//! `intake` reads the files of a submission, [`tester::scan`] refuses some words, and the [`Kit`]
+//! compiles the files. `scoring` runs the result in a `process` with secret seeds, and `feedback`
+//! repeats failures with public seeds. No submitted code runs in the process of the grader.
 
 pub(crate) mod cli;
 mod feedback;
@@ -11,7 +11,6 @@ mod grade;
 mod gradescope;
 mod intake;
 mod process;
-mod scan;
 mod scoring;
 mod secret;
 
@@ -99,13 +98,21 @@ impl<'a> Grader<'a> {
             Ok(executable) => return Ok(Ok(executable)),
             Err(error) => error,
         };
-        // After a malformed token, the compiler may read the rest of a file differently than the
-        // scan. It still expands macros, and an error could then quote the secret. So errors of
-        // syntax come from a second compilation, which expands nothing.
-        match self.kit.compile(&only_parsed(files), dir).err().unwrap_or(error) {
-            CompileError::Rejected(messages) => {
+        // A message could quote the secret. So errors of syntax come from a second compilation,
+        // which expands no macro and reads no other file.
+        let error = match error {
+            CompileError::Unparsed(_) => (self.kit.compile(&only_parsed(files), dir).err())
+                .unwrap_or(CompileError::Rejected("See the errors of `cargo build`.".into())),
+            error => error,
+        };
+        match error {
+            CompileError::Rejected(messages) | CompileError::Unparsed(messages) => {
                 let lines = Vec::from_iter(messages.lines().take(MAX_COMPILER_LINES));
                 Ok(Err(format!("The submission does not compile.\n{}", lines.join("\n"))))
+            }
+            CompileError::ReadsOtherFile => {
+                Ok(Err("The submission does not compile: it reads a file that is not part of it."
+                    .into()))
             }
             CompileError::TooExpensive => {
                 Ok(Err("The compiler ran out of time or memory on this submission.".into()))

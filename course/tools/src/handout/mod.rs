@@ -19,12 +19,11 @@ use std::process::Command;
 const BUILDS_ON: [(&str, &[&str]); 2] = [("4", &["3"]), ("5", &["2", "3", "4"])];
 
 /// The templates have another extension, so that no tool takes them for a part of this package.
-const FIXED_FILES: [(&str, &str); 5] = [
+const FIXED_FILES: [(&str, &str); 4] = [
     (".gitignore", "/target\n/failures\n/book/html\n/*.html\n/*.min.json\n"),
     (".cargo/config.toml", include_str!("template/config.txt")),
     ("Cargo.toml", include_str!("template/manifest.txt")),
     ("solution/Cargo.toml", include_str!("template/solution-manifest.txt")),
-    ("src/main.rs", include_str!("template/main.txt")),
 ];
 
 #[derive(clap::Args)]
@@ -88,9 +87,14 @@ fn course_files(
 ) -> Result<FileTree, String> {
     let mut files = FileTree::new();
     let mut add = |name: &str, text: String| files.insert(name.into(), text.into_bytes());
+    let mut sources = String::new();
     for (name, text) in cut_files(&solution_files(checkout)?, |part| !solved.contains(part))? {
         add(&format!("solution/src/{name}"), text);
+        if name != "lib.rs" {
+            sources += &format!("    ({name:?}, include_str!(\"../solution/src/{name}\")),\n");
+        }
     }
+    add("src/main.rs", include_str!("template/main.txt").replace("@SOURCES@", &sources));
     for (name, text) in FIXED_FILES {
         add(name, text.to_owned());
     }
@@ -137,7 +141,10 @@ fn readme(
         rows += &format!("| {name} | [{title}](book/src/parts/{chapter}.md) | {to_edit} |\n");
     }
     if !solved.is_empty() {
-        let note = format!("Your parts build on {}, which you get solved.", listed(solved));
+        let note = format!(
+            "Your parts build on {}, which you get solved. Hand in these files too.",
+            listed(solved)
+        );
         rows += &format!("\n{}", wrap(&note, ""));
     }
     let first = assigned.first().unwrap_or(&"");

@@ -9,15 +9,10 @@ pub use marker::MarkerError;
 
 use marker::{LineRole, Region};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// The text of each file of a solution, by its name, such as `raft.rs`.
 pub type SolutionFiles = BTreeMap<String, String>;
-
-/// See [`Kit::default_checkout`](crate::kit::Kit::default_checkout).
-pub fn default_checkout() -> PathBuf {
-    crate::kit::Kit::default_checkout()
-}
 
 /// Reads the reference solution with its markers: the files of a submission, and `lib.rs`.
 ///

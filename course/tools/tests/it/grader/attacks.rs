@@ -64,6 +64,25 @@ fn the_scan_finds_forbidden_words_in_any_disguise() {
     }
     let hidden = "#!/bin/sh /*\nstatic X: u8 = 0; // */";
     assert_refused(&grade(hidden), "begins like a script");
+    for prefix in ["r", "br", "cr"] {
+        let hidden = format!(r#"m!('{prefix}"\" "); static X: u8 = 0; //`");"#);
+        assert_refused(&grade(&hidden), "has a lifetime that touches a string");
+    }
+}
+
+#[test]
+fn without_the_scan_a_solution_that_reads_a_file_gets_no_program_and_no_message() {
+    let dir = TempDir::new().unwrap();
+    let secret = dir.path().join("secret");
+    write(&secret, SECRET);
+    for attack in [
+        format!("const S: &str = core::include_str!({secret:?});"),
+        format!("core::compile_error!(core::include_str!({secret:?}));"),
+        format!("#[path = {secret:?}] mod theirs;"),
+    ] {
+        let compiled = KIT.compile(&[("lib.rs".into(), attack.clone())].into(), dir.path());
+        assert!(matches!(compiled, Err(course::kit::CompileError::ReadsOtherFile)), "{attack}");
+    }
 }
 
 #[test]

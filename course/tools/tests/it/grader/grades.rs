@@ -132,7 +132,8 @@ fn files_that_are_no_source_code_are_refused() {
 #[test]
 fn forbidden_words_are_allowed_in_comments_strings_and_lifetimes() {
     let statements = r#"let _: &'static str = "the fast path is (not) static"; // unsafe
-        /** Does not include the static path. */ struct Documented;"#;
+        /** Does not include the static path. Take the fast path! */ struct Documented;
+        println!("never static! if path != 0");"#;
     assert_eq!(grade(&format!("\u{feff}{}", raft_with(statements))).score(), 6);
 }
 

@@ -26,6 +26,7 @@ fn a_machine_without_a_sandbox_gives_an_error_and_no_grade() {
 #[test]
 fn if_no_public_seed_fails_the_secret_plan_is_repeated_with_public_seeds() {
     // The secret run fails. Then 200 public plans pass, and the second of the next plans fails.
+    // The worker shrinks it to a plan that is not valid, so the grader asks for the whole plan.
     let dir = TempDir::new().unwrap();
     let worker = script(
         &dir,
@@ -35,7 +36,8 @@ fn if_no_public_seed_fails_the_secret_plan_is_repeated_with_public_seeds() {
             n=$((n + 1)); echo $n > count; printf '%s\n' "$line" >> requests
             case $n in
                 1|203) echo '{"Verdict":"panic"}';;
-                204) echo '{"Explained":{"report":"the report","plan":"","page":""}}';;
+                204) echo '{"Explained":{"report":"unfair report","plan":"","page":""}}';;
+                205) echo '{"Explained":{"report":"the report","plan":"","page":""}}';;
                 *) echo '{"Verdict":null}';;
             esac >&0
         done"#,
@@ -51,6 +53,7 @@ fn if_no_public_seed_fails_the_secret_plan_is_repeated_with_public_seeds() {
     else {
         panic!("the plan was not shrunk");
     };
+    assert!(matches!(request(204), GraderRequest::Explain(whole, 0) if whole == shown));
     assert_eq!(log.lines().filter(|line| line.contains(&secret.seed.to_string())).count(), 1);
     assert!(!log.contains(SECRET));
     assert_eq!(shown, Plan { seed: 1, schedule: 1, sampled: Vec::new(), ..secret });

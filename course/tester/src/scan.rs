@@ -28,7 +28,10 @@ struct PendingTokens {
     is_code: bool,
 }
 
-/// Checks one file. An error is a sentence for the student, about the first line with a problem.
+/// Checks one file.
+///
+/// # Errors
+/// A sentence for the student, about the first line with a problem.
 pub fn check(name: &str, text: &str) -> Result<(), String> {
     // The compiler skips a shebang and front matter. There, `/*` would hide code from the scan.
     let is_shebang = text.starts_with("#!") && !text.starts_with("#![");
@@ -65,6 +68,9 @@ fn scan_level(
         let token = nth.and_then(|nth| tokens.get(nth));
         matches!(token, Some(TokenTree::Punct(punct)) if punct.as_char() == wanted)
     };
+    let is_macro_call = |nth: usize| {
+        is_punct(Some(nth + 1), '!') && matches!(tokens.get(nth + 2), Some(TokenTree::Group(_)))
+    };
     for (nth, token) in tokens.iter().enumerate() {
         let line = || string_line.unwrap_or_else(|| token.span().start().line);
         let before = nth.checked_sub(1);
@@ -73,6 +79,11 @@ fn scan_level(
                 let has_items = group.delimiter() == Delimiter::Brace || is_punct(before, '!');
                 let is_code = is_code || has_items;
                 pending.push(PendingTokens { tokens: group.stream(), string_line, is_code });
+            }
+            // In `'r"\" "`, the compiler sees a lifetime and a string, but this scan a raw string.
+            // The two would disagree about where the code continues.
+            TokenTree::Literal(_) if string_line.is_none() && is_punct(before, '\'') => {
+                problems.push((line(), "has a lifetime that touches a string: add a space".into()));
             }
             TokenTree::Literal(literal) => {
                 pending.extend(tokens_in(literal).map(|tokens| PendingTokens {
@@ -83,7 +94,7 @@ fn scan_level(
             }
             // For the compiler, a lifetime is one token. No macro can take the word out of it.
             TokenTree::Ident(_) if is_punct(before, '\'') => {}
-            TokenTree::Ident(word) if is_code || is_punct(Some(nth + 1), '!') => {
+            TokenTree::Ident(word) if is_code || is_macro_call(nth) => {
                 problems.extend(problem_of(&word.to_string()).map(|problem| (line(), problem)));
             }
             _ => {}
