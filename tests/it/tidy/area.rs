@@ -316,7 +316,7 @@ const AREAS: &[Area] = &[
         ..INSIDE
     },
     // The course. A solution knows only the facade, and the facade knows nothing of the tests.
-    Area { places: &["course/solution/"], may_name: &[], ..INSIDE },
+    Area { places: &["course/solution/", "tests/foreign/submission/"], may_name: &[], ..INSIDE },
     Area { places: &["course/labs/"], may_name: &["labgob", "labrpc", "futures"], ..INSIDE },
     Area { places: &["course/std/"], may_name: &[], prints: true, ..AROUND },
     Area {

@@ -4,4 +4,5 @@
 mod book;
 mod bugs;
 mod ring;
+mod submission;
 mod suite;
