@@ -2,9 +2,10 @@
 //!
 //! The scan looks at tokens, not at syntax. `macro_rules` can move a word into any position, but
 //! cannot create one. The derive macros of serde can: they turn strings into code. So the scan also
-//! looks into each string that could be code.
+//! looks into each string that could be code. It searches such a string as plain text, because two
+//! lexers can disagree about where a comment or a literal in it ends.
 
-use proc_macro2::{Delimiter, Literal, TokenStream, TokenTree};
+use proc_macro2::{Literal, TokenStream, TokenTree};
 
 /// Words, and why a submission may not use them.
 const FORBIDDEN: &[(&[&str], &str)] = &[
@@ -21,11 +22,8 @@ const FORBIDDEN: &[(&[&str], &str)] = &[
 /// Tokens that the scan has yet to look at.
 struct PendingTokens {
     tokens: TokenStream,
-    /// The line of the string that has these tokens, if they are in a string.
-    string_line: Option<usize>,
-    /// Whether items can be here. In a string, serde accepts a path or a type. Those have items
-    /// only in a block or in the arguments of a macro. So "the fast path" is a harmless string.
-    is_code: bool,
+    /// Whether a string here can get to serde: in its attribute, or through a macro.
+    can_reach_serde: bool,
 }
 
 /// Checks one file.
@@ -38,7 +36,8 @@ pub fn check(name: &str, text: &str) -> Result<(), String> {
     if is_shebang || text.trim_start().starts_with("---") {
         return Err(format!("`{name}` begins like a script: remove its first line."));
     }
-    let tokens = text.parse().map_err(|why: proc_macro2::LexError| {
+    // The compiler converts line endings first, also in strings.
+    let tokens = text.replace("\r\n", "\n").parse().map_err(|why: proc_macro2::LexError| {
         let line = why.span().start().line;
         format!(
             "The submission does not compile: {name}:{line} has an unmatched bracket or quote, or \
@@ -46,7 +45,7 @@ pub fn check(name: &str, text: &str) -> Result<(), String> {
         )
     })?;
     // A list instead of recursion, because a submission can nest brackets to any depth.
-    let mut pending = vec![PendingTokens { tokens, string_line: None, is_code: true }];
+    let mut pending = vec![PendingTokens { tokens, can_reach_serde: false }];
     let mut problems = Vec::new();
     while let Some(next) = pending.pop() {
         scan_level(next, &mut pending, &mut problems);
@@ -62,49 +61,74 @@ fn scan_level(
     pending: &mut Vec<PendingTokens>,
     problems: &mut Vec<(usize, String)>,
 ) {
-    let PendingTokens { tokens, string_line, is_code } = level;
-    let tokens = Vec::from_iter(tokens);
-    let is_punct = |nth: Option<usize>, wanted| {
-        let token = nth.and_then(|nth| tokens.get(nth));
-        matches!(token, Some(TokenTree::Punct(punct)) if punct.as_char() == wanted)
-    };
-    let is_macro_call = |nth: usize| {
-        is_punct(Some(nth + 1), '!') && matches!(tokens.get(nth + 2), Some(TokenTree::Group(_)))
-    };
+    let tokens = Vec::from_iter(level.tokens);
     for (nth, token) in tokens.iter().enumerate() {
-        let line = || string_line.unwrap_or_else(|| token.span().start().line);
-        let before = nth.checked_sub(1);
-        match token {
+        let before = &tokens[..nth];
+        let follows_quote = before.last().is_some_and(|token| is_punct(token, '\''));
+        let problem = match token {
             TokenTree::Group(group) => {
-                let has_items = group.delimiter() == Delimiter::Brace || is_punct(before, '!');
-                let is_code = is_code || has_items;
-                pending.push(PendingTokens { tokens: group.stream(), string_line, is_code });
+                let can_reach_serde = level.can_reach_serde || opens_macro_or_serde(before);
+                pending.push(PendingTokens { tokens: group.stream(), can_reach_serde });
+                None
             }
             // In `'r"\" "`, the compiler sees a lifetime and a string, but this scan a raw string.
             // The two would disagree about where the code continues.
-            TokenTree::Literal(_) if string_line.is_none() && is_punct(before, '\'') => {
-                problems.push((line(), "has a lifetime that touches a string: add a space".into()));
+            TokenTree::Literal(_) if follows_quote => {
+                Some("has a lifetime that touches a string: add a space".into())
             }
-            TokenTree::Literal(literal) => {
-                pending.extend(tokens_in(literal).map(|tokens| PendingTokens {
-                    tokens,
-                    string_line: Some(line()),
-                    is_code: false,
-                }));
-            }
+            TokenTree::Literal(literal) if level.can_reach_serde => problem_of_string(literal),
             // For the compiler, a lifetime is one token. No macro can take the word out of it.
-            TokenTree::Ident(_) if is_punct(before, '\'') => {}
-            TokenTree::Ident(word) if is_code || is_macro_call(nth) => {
-                problems.extend(problem_of(&word.to_string()).map(|problem| (line(), problem)));
-            }
-            _ => {}
-        }
+            TokenTree::Ident(word) if !follows_quote => problem_of(&word.to_string()),
+            _ => None,
+        };
+        problems.extend(problem.map(|problem| (token.span().start().line, problem)));
     }
 }
 
-/// The content of a string, if it consists of tokens.
-fn tokens_in(literal: &Literal) -> Option<TokenStream> {
-    litrs::StringLit::parse(literal.to_string()).ok()?.value().parse().ok()
+fn is_punct(token: &TokenTree, wanted: char) -> bool {
+    matches!(token, TokenTree::Punct(punct) if punct.as_char() == wanted)
+}
+
+/// Whether these tokens end in `name!`, `macro_rules! name` or `serde`.
+fn opens_macro_or_serde(tokens: &[TokenTree]) -> bool {
+    let is_serde =
+        |token| matches!(token, &TokenTree::Ident(ref it) if it == "serde" || it == "r#serde");
+    tokens.iter().rev().take(2).any(|token| is_punct(token, '!') || is_serde(token))
+}
+
+fn problem_of_string(literal: &Literal) -> Option<String> {
+    let literal = literal.to_string();
+    // Serde accepts no other kind of literal.
+    if !literal.starts_with(['"', 'r']) {
+        return None;
+    }
+    let Ok(string) = litrs::StringLit::parse(literal) else {
+        return Some("has a malformed string".into());
+    };
+    let text = string.value();
+    if !could_have_items(text) {
+        return None;
+    }
+    let mut words = text.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
+    words.find_map(problem_of).or_else(|| {
+        // A string in this string could spell a word with escapes.
+        (text.contains('"') && text.contains('\\'))
+            .then(|| "has a string with brackets, quotes and backslashes: split it".into())
+    })
+}
+
+/// In a string, serde accepts a path, a type or a bound. Those have items only in a block or in the
+/// arguments of a macro. So "the fast path! term={term:?}" is a harmless string.
+fn could_have_items(text: &str) -> bool {
+    let is_placeholder = |rest: &str| {
+        let is_format = |it: char| it.is_ascii_alphanumeric() || "_:?#.<>^+$".contains(it);
+        rest.trim_start_matches(is_format).starts_with('}')
+    };
+    // A comment can come before the arguments.
+    let has_arguments = |rest: &str| {
+        rest.trim_start_matches(|it: char| !it.is_ascii_graphic()).starts_with(['(', '[', '{', '/'])
+    };
+    !text.split('{').skip(1).all(is_placeholder) || text.split('!').skip(1).any(has_arguments)
 }
 
 fn problem_of(word: &str) -> Option<String> {

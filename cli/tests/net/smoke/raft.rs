@@ -14,12 +14,12 @@ struct Delivered {
     snapshots: Vec<(SnapshotMeta, Bytes)>,
 }
 
-struct RaftServer {
+struct RunningRaft {
     node: Node,
     delivered: Arc<Mutex<Delivered>>,
 }
 
-impl RaftServer {
+impl RunningRaft {
     fn applied(&self) -> Index {
         let delivered = self.delivered.lock().unwrap();
         let snapshot = delivered.snapshots.last().map(|(meta, _)| meta.last.index);
@@ -30,7 +30,7 @@ impl RaftServer {
 struct RaftCluster<'m> {
     hosts: &'m mut TestHosts,
     all: Vec<NodeId>,
-    running: BTreeMap<NodeId, RaftServer>,
+    running: BTreeMap<NodeId, RunningRaft>,
 }
 
 impl RaftCluster<'_> {
@@ -47,7 +47,7 @@ impl RaftCluster<'_> {
         let env = self.hosts.start(id);
         let config = Config::new(id, self.all.iter().copied());
         let node = Node::boot(env.clone(), config, options(id)).await.unwrap();
-        let server = RaftServer { node: node.clone(), delivered: Arc::default() };
+        let server = RunningRaft { node: node.clone(), delivered: Arc::default() };
         let delivered = server.delivered.clone();
         env.spawn(async move {
             loop {

@@ -43,5 +43,5 @@ pub fn submission() -> Submission {
     let labs = labs.with_leased_kv::<leases::LeasedStore>();
     let labs = labs.with_txn_store::<txn::TwoPhaseStore>();
 
-    labs.with_raft::<raft::RaftPeer>()
+    labs.with_raft::<raft::RaftServer>()
 }

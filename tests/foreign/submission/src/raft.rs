@@ -9,7 +9,7 @@ use shardlab_labs::{Bytes, Index, NodeId, Term, Time};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One server of a Raft cluster.
-pub struct RaftPeer {
+pub struct RaftServer {
     config: RaftConfig,
     /// The persistent state of Figure 2: term, vote and log.
     state: Persistent,
@@ -37,14 +37,14 @@ struct FollowerIndexes {
     is_probing: bool,
 }
 
-impl Raft for RaftPeer {
-    fn new(config: RaftConfig, saved: Persistent, io: &mut Io) -> RaftPeer {
+impl Raft for RaftServer {
+    fn new(config: RaftConfig, saved: Persistent, io: &mut Io) -> RaftServer {
         let snapshot = saved.log.snapshot();
         let commit_index = snapshot.index;
         if commit_index > Index(0) {
             io.apply(ApplyMsg::Snapshot(snapshot.clone()));
         }
-        let mut server = RaftPeer {
+        let mut server = RaftServer {
             config,
             state: saved,
             role: PeerRole::Follower,
@@ -116,7 +116,7 @@ impl Raft for RaftPeer {
 
 // --- elections
 
-impl RaftPeer {
+impl RaftServer {
     fn is_leader(&self) -> bool {
         matches!(self.role, PeerRole::Leader { .. })
     }
@@ -209,7 +209,7 @@ impl RaftPeer {
 
 // --- replication: the leader
 
-impl RaftPeer {
+impl RaftServer {
     fn send_heartbeats(&mut self, io: &mut Io) {
         self.deadline = io.now() + self.config.heartbeat;
         for peer in self.config.peers.clone() {
@@ -305,7 +305,7 @@ impl PeerRole {
 
 // --- replication: the follower
 
-impl RaftPeer {
+impl RaftServer {
     fn on_append_entries(&mut self, from: NodeId, request: AppendEntries, io: &mut Io) {
         let outcome = if self.accept_leader(request.term, io) {
             self.append(request, io)
@@ -352,7 +352,7 @@ impl RaftPeer {
 
 // --- snapshots
 
-impl RaftPeer {
+impl RaftServer {
     fn on_install_snapshot(&mut self, from: NodeId, request: InstallSnapshot, io: &mut Io) {
         let InstallSnapshot { term, snapshot } = request;
         let match_index = self.accept_leader(term, io).then_some(snapshot.index);

@@ -47,6 +47,12 @@ fn the_scan_finds_forbidden_words_in_any_disguise() {
         ("static", serde(r#"default = "f::<{ static X: u8 = 0; 1 }>""#)),
         ("static", serde(r#"default = "f::<{ \x73tat\u{69}c X: u8 = 0; 1 }>""#)),
         ("static", serde(r##"default = r#"f::<m!(static)>"#"##)),
+        ("static", serde("bound = \"[(); { static X: u8 = 0; 0 }]:\r\n Sized\"")),
+        ("static", serde("bound = \"#!x /*\n[(); { static X: u8 = 0; 0 }]: Sized // */\"")),
+        ("static", serde(r##"bound = r#"[(); { m!('r"\" "); static X: u8 = 0; //`");"#"##)),
+        ("static", serde("default = \"f::<m!\u{200e}/**/(static)>\"")),
+        ("static", "m! { /** f::<{ static X: u8 = 0; 1 }> */ }".into()),
+        ("static", r#"macro_rules! m { ($k:tt) => { #[$k(with = "f::<m!{static}>")] } }"#.into()),
         ("include_str", serde(r#"default = "f::<[u8; include_str!(\"secret\").len()]>""#)),
         ("include_str", "use core::include_str as read;".into()),
         ("include_bytes", "const S: &[u8] = r#include_bytes!(\"secret\");".into()),
@@ -62,6 +68,8 @@ fn the_scan_finds_forbidden_words_in_any_disguise() {
     for (word, code) in attacks {
         assert_refused(&grade(&format!("\n{code}")), &format!("raft.rs:2 uses `{word}`"));
     }
+    let nested = serde(r##"default = r#"f::<m!("{ \x73tatic X: u8 = 0; 1 }")>"#"##);
+    assert_refused(&grade(&nested), "quotes and backslashes");
     let hidden = "#!/bin/sh /*\nstatic X: u8 = 0; // */";
     assert_refused(&grade(hidden), "begins like a script");
     for prefix in ["r", "br", "cr"] {
@@ -90,11 +98,10 @@ fn a_malformed_token_does_not_make_the_compiler_quote_the_secret() {
     let dir = TempDir::new().unwrap();
     let secret = dir.path().join("secret");
     write(&secret, SECRET);
-    // The scan sees a string where the compiler sees the second macro.
-    let name = String::from_iter(secret.to_str().unwrap().chars().map(|c| format!("{c:?},")));
+    // The scan sees a comment where the compiler sees the second macro.
     let attack = format!(
         r##"macro_rules! m {{ ($($t:tt)*) => {{}} }}
-        m!(#"a"#r"\" "); core::compile_error!(core::include_str!(concat!({name}))); //`");"##
+        m!(#"a"#r"\" /* "); core::compile_error!(core::include_str!({secret:?})); // */);"##
     );
     let grade = grade(&format!("{attack}\n{}", no_header()));
     assert_refused(&grade, "does not compile");

@@ -133,8 +133,19 @@ fn files_that_are_no_source_code_are_refused() {
 fn forbidden_words_are_allowed_in_comments_strings_and_lifetimes() {
     let statements = r#"let _: &'static str = "the fast path is (not) static"; // unsafe
         /** Does not include the static path. Take the fast path! */ struct Documented;
-        println!("never static! if path != 0");"#;
-    assert_eq!(grade(&format!("\u{feff}{}", raft_with(statements))).score(), 6);
+        /// Returns `Reply { .. }` or `vec![]` on the fast path.
+        struct Other;
+        println!("never static! if path != 0, \
+            it can't take the \"fast\" path: {:>3} {:#?}", 1, 2);"#;
+    let from_windows = format!("\u{feff}{}", raft_with(statements).replace('\n', "\r\n"));
+    assert_eq!(grade(&from_windows).score(), 6);
+}
+
+#[test]
+fn a_solution_that_was_written_from_the_handout_is_accepted() {
+    let grader = Grader::new(&KIT, rules(&["3A"], SECRET, 1)).unwrap();
+    let grade = grader.grade(&KIT.checkout().join("tests/foreign/submission"), 1).unwrap();
+    assert_eq!(grade.score(), 6, "{:?}", grade.notes);
 }
 
 #[test]
