@@ -140,7 +140,8 @@ impl KeyLoad {
         let rng = &mut builder.rng;
         let mut draw_op = || {
             let key = format!("k{}", rng.below(self.keys.into()));
-            let op = rng.pick(&[KeyOp::Get, KeyOp::Put, KeyOp::Update, KeyOp::Update])(key);
+            let kinds = [KeyOp::Get, KeyOp::Put, KeyOp::Update, KeyOp::Update];
+            let op = rng.pick(&kinds)(key);
             let after = SimDuration::millis(rng.in_range(0..=self.pause.0.as_millis() as u64));
             Op::Kv { after, op: custom(&op) }
         };
