@@ -91,9 +91,10 @@ fn is_punct(token: &TokenTree, wanted: char) -> bool {
 
 /// Whether these tokens end in `name!`, `macro_rules! name` or `serde`.
 fn opens_macro_or_serde(tokens: &[TokenTree]) -> bool {
-    let is_serde =
-        |token| matches!(token, &TokenTree::Ident(ref it) if it == "serde" || it == "r#serde");
-    tokens.iter().rev().take(2).any(|token| is_punct(token, '!') || is_serde(token))
+    tokens.iter().rev().take(2).any(|token| match token {
+        TokenTree::Ident(word) => word == "serde" || word == "r#serde",
+        _ => is_punct(token, '!'),
+    })
 }
 
 fn problem_of_string(literal: &Literal) -> Option<String> {
