@@ -1,6 +1,6 @@
 //! A small language (DSL) for scripts: methods of [`Plan`] that the scenarios of all suites share.
 //!
-//! Most targeted scenarios run on a [`controlled_cluster`]. The election timeouts of this cluster
+//! Most targeted scenarios run on a `controlled_cluster`. The election timeouts of this cluster
 //! are 10 to 20 s, and a short script ends before they expire. So a server campaigns only when the
 //! script moves the server's clock forward. The seed still decides the delays of messages and
 //! disks.
