@@ -300,6 +300,16 @@ impl Kv {
         Ok(())
     }
 
+    /// Adds a key that another store has written `version` times. Watchers see no change.
+    pub(crate) fn import(&mut self, key: &Bytes, value: &[u8], version: u64) {
+        self.changes.record(key, version, ChangeKind::Touch, 0);
+        let revision = self.changes.revision();
+        self.edit(key, |slot| {
+            slot.replace(value);
+            (slot.version, slot.revision, slot.value_revision) = (version, revision, revision);
+        });
+    }
+
     /// Decodes a row of a checkpoint of this store. `None` if the row is no key of this store.
     ///
     /// # Errors

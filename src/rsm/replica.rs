@@ -246,6 +246,11 @@ impl<M: StateMachine> Replica<M> {
 
     // --- whole snapshots, for tests and tools
 
+    /// A replica with this state and no sessions, to write the first snapshot of a group.
+    pub fn with_state(settings: M::Settings, machine: M) -> Replica<M> {
+        Replica { machine, ..Replica::new(ServiceConfig::default(), settings) }
+    }
+
     /// Encodes the whole state as a [stream](crate::engine::stream).
     pub fn snapshot(&mut self) -> Vec<u8> {
         let mut rows = Vec::new();
@@ -291,9 +296,7 @@ pub(crate) fn through_snapshot<M: StateMachine + Clone>(
     settings: M::Settings,
 ) -> (M, Vec<u8>) {
     let config = ServiceConfig::default();
-    let mut replica =
-        Replica { machine: machine.clone(), ..Replica::new(config, settings.clone()) };
-    let snapshot = replica.snapshot();
+    let snapshot = Replica::with_state(settings.clone(), machine.clone()).snapshot();
     let restored = Replica::<M>::restore(config, settings, Index(0), &snapshot);
     (restored.expect("the snapshot is valid").machine, snapshot)
 }

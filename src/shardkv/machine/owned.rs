@@ -9,13 +9,40 @@ use crate::rsm::machine::StateMachine;
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
 use crate::shardkv::bugs::bug;
 use crate::shardkv::operation::{GroupAnswer, GroupReply};
+use crate::shardkv::settings::GroupSettings;
 use crate::shardkv::shard::Shard;
-use crate::shardmaster::types::ShardId;
+use crate::shardmaster::types::{ShardConfig, ShardId};
 use bytes::Bytes;
 use kvapi::{ClockTick, Txn};
 use labrpc::Index;
 
 impl ShardKv {
+    /// A group that has adopted `config` and has all its shards. They contain these keys, each with
+    /// its value and version.
+    ///
+    /// # Panics
+    /// If a key belongs to another group, or has version 0.
+    pub fn with_keys<'a>(
+        settings: &GroupSettings,
+        config: ShardConfig,
+        keys: impl IntoIterator<Item = (&'a Bytes, &'a [u8], u64)>,
+    ) -> ShardKv {
+        let mut group = ShardKv::new(settings);
+        group.set_current(config);
+        for shard in (0..group.shard_count()).map(ShardId) {
+            if group.current.owner(shard) == Some(settings.group) {
+                group.own(shard, Shard::new(shard, group.current.num));
+            }
+        }
+        for (key, value, version) in keys {
+            assert!(version > 0, "version 0 means that a key is absent");
+            let shard = group.shard_of(key);
+            let imported = group.owned.change(&shard, |owned| owned.kv.import(key, value, version));
+            imported.expect("the group owns the key");
+        }
+        group
+    }
+
     /// Begins to serve a shard.
     pub(super) fn own(&mut self, shard: ShardId, mut content: Shard) {
         let change_log_bytes = self.config.change_log_bytes;
