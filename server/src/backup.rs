@@ -8,6 +8,7 @@
 //! part: a header, any number of keys, and an end.
 
 use crate::client::{Client, ClientError};
+use crate::format::describe_newer;
 use crate::node::group_settings;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -28,8 +29,9 @@ use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The first field of the header. The number is the version of the format.
-const FORMAT: &str = "shardlab backup 1";
+/// The header is this text, followed by the version of the format.
+const HEADER: &str = "shardlab backup ";
+const FORMAT: u32 = 1;
 /// A part ends after this many keys or bytes. So it fits into one transaction.
 const PART_KEYS: usize = 1 << 10;
 const PART_BYTES: usize = 1 << 20;
@@ -172,7 +174,7 @@ async fn save_shards(
     writer: &mut BackupWriter,
     patience: Duration,
 ) -> Result<Summary, BackupError> {
-    writer.write(&Part::Header(FORMAT.into()))?;
+    writer.write(&Part::Header(format!("{HEADER}{FORMAT}")))?;
     let (env, mut config) = (client.env(), client.configuration().await?);
     let shards = config.shards.len() as u32;
     let mut missing: BTreeSet<ShardId> = (0..shards).map(ShardId).collect();
@@ -308,9 +310,17 @@ impl BackupReader {
     fn open(path: &Path) -> Result<BackupReader, BackupError> {
         let file = BufReader::new(File::open(path).map_err(file_error(path))?);
         let mut reader = BackupReader { path: path.into(), file, parts: 0 };
-        match reader.next_part()? {
-            Part::Header(format) if format == FORMAT => Ok(reader),
-            _ => Err(reader.damaged("another version has written it")),
+        let format = match reader.next_part()? {
+            Part::Header(text) => text.strip_prefix(HEADER).and_then(|it| it.parse().ok()),
+            Part::Keys(_) | Part::End(_) => None,
+        };
+        match format {
+            Some(FORMAT) => Ok(reader),
+            Some(found) if found > FORMAT => {
+                let problem = format!("it has {}", describe_newer(found, FORMAT));
+                Err(file_error(path)(io::Error::new(io::ErrorKind::Unsupported, problem)))
+            }
+            _ => Err(reader.damaged("it has no header")),
         }
     }
 

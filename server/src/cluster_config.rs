@@ -4,6 +4,7 @@
 //! ```toml
 //! cluster = 7                    # the id of the cluster; nodes refuse peers with another id
 //! shards = 16                    # cannot change after the first start
+//! format = 2                     # optional: the version of this format
 //! secret_file = "secret"         # optional: a secret that all nodes and clients share
 //! this_node = "g1-1"             # optional: the node that `node start` runs without --name
 //!

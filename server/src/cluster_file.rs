@@ -5,6 +5,7 @@ use super::cluster_config::{
     ClusterConfig, ConfigError, DEFAULT_SHARDS, HttpConfig, NodeConfig, NodeRole, RemovedNode,
     parse_name,
 };
+use super::format;
 use super::protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
 use super::storage_config::StorageConfig;
 use labrpc::NodeId;
@@ -20,9 +21,13 @@ struct TomlConfig {
     cluster: u64,
     #[serde(default = "default_shards")]
     shards: u32,
+    /// Absent in the files of formats 1 and 2 that releases without this key have written. Their
+    /// keys do not conflict: those of format 1 are aliases.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    format: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     secret_file: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "me", skip_serializing_if = "Option::is_none")]
     this_node: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     tls: Option<TomlTls>,
@@ -36,7 +41,7 @@ struct TomlConfig {
     storage: StorageConfig,
     #[serde(default)]
     node: Vec<TomlNode>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, alias = "gone", skip_serializing_if = "Vec::is_empty")]
     removed: Vec<TomlRemovedNode>,
 }
 
@@ -67,7 +72,7 @@ const fn default_shards() -> u32 {
 #[serde(deny_unknown_fields)]
 struct TomlNode {
     name: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "part", skip_serializing_if = "Option::is_none")]
     role: Option<NodeRole>,
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<u32>,
@@ -94,7 +99,7 @@ struct TomlNode {
 #[serde(deny_unknown_fields)]
 struct TomlRemovedNode {
     name: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "part", skip_serializing_if = "Option::is_none")]
     role: Option<NodeRole>,
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<u32>,
@@ -108,6 +113,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 /// Parses a file. The error is one line, which refers to the `page` about its format.
 pub(super) fn parse_toml<T: DeserializeOwned>(text: &str, page: &str) -> Result<T, String> {
+    format::check_config(text)?;
     toml::from_str(text).map_err(|error| {
         let line = error.span().map(|span| text[..span.start].matches('\n').count() + 1);
         let line = line.map_or(String::new(), |line| format!("line {line}: "));
@@ -145,6 +151,7 @@ impl ClusterConfig {
         let TomlConfig {
             cluster,
             shards,
+            format: _,
             secret_file,
             this_node,
             tls,
@@ -196,8 +203,8 @@ impl ClusterConfig {
     /// Writes the file atomically and durably.
     pub fn save(&self, path: &Path) -> std::io::Result<()> {
         let base = path.parent().unwrap_or(Path::new(""));
-        let text = toml::to_string(&self.to_toml(base)).expect("the configuration is valid TOML");
-        write_atomically(path, &text)
+        let file = TomlConfig { format: format::to_write(path), ..self.to_toml(base) };
+        write_atomically(path, &toml::to_string(&file).expect("the configuration is valid TOML"))
     }
 
     /// Omits roles and ids that the names imply. Paths inside `base` become relative to it.
@@ -236,6 +243,7 @@ impl ClusterConfig {
         TomlConfig {
             cluster: self.cluster,
             shards: self.shards,
+            format: None,
             secret_file: self.secret_file.as_deref().map(relative),
             this_node: self.this_node.clone(),
             storage: self.storage,

@@ -5,6 +5,7 @@
 //! pid      the process id of the node, which locks this file while it runs
 //! log      the output of the node, if it was started in the background
 //! disk/    the files of the Raft server
+//! upgrade/ the new `owner` and `disk`, during `cluster upgrade`
 //! ```
 //!
 //! A node is running if and only if a process holds the lock on `pid`. The process id alone proves
@@ -16,6 +17,7 @@
 
 use super::cluster_config::{ClusterConfig, NodeConfig, NodeRole};
 use super::cluster_file::write_atomically;
+use super::format::{FORMAT, UPGRADE_PAGE, describe_newer, format_of};
 use labrpc::NodeId;
 use labrpc::net::create_dir_durably;
 use rustix::fs::{FlockOperation, flock};
@@ -24,14 +26,12 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-/// The format version of the data directory.
-const FORMAT: u32 = 2;
-
-const IDENTITY: &str = "owner";
+pub(super) const IDENTITY: &str = "owner";
 /// What an interrupted [`write_atomically`] leaves behind.
 const IDENTITY_DRAFT: &str = "owner.draft";
 const PID: &str = "pid";
 pub(super) const DISK: &str = "disk";
+pub(super) const STAGED: &str = "upgrade";
 /// The files that `labrpc::net::Host` can write to `disk` before the node records its identity.
 const FIRST_DISK_FILES: [&str; 5] =
     ["BOOTS", "BOOTS.draft", "PEERS", "PEERS.draft", "PEERS.damaged"];
@@ -43,10 +43,12 @@ pub struct NodeIdentity {
     pub format: u32,
     pub cluster: u64,
     pub node: NodeId,
+    #[serde(alias = "part")]
     pub role: NodeRole,
     pub shards: u32,
     /// The initial members of the node's group, including the node. Empty if the node joined an
     /// existing group.
+    #[serde(alias = "founders", alias = "servers")]
     pub initial_members: Vec<NodeId>,
 }
 
@@ -69,10 +71,10 @@ impl NodeIdentity {
         format!("{} of cluster {}, {}", self.node, self.cluster, self.role)
     }
 
-    /// Describes the first difference from the identity that was found in a data directory.
-    fn difference(&self, found: &NodeIdentity) -> Option<String> {
+    /// Describes the first difference from the identity that was found in a data directory,
+    /// apart from the format.
+    pub(super) fn difference(&self, found: &NodeIdentity) -> Option<String> {
         let fields = [
-            ("format", found.format.to_string(), self.format.to_string()),
             ("cluster", found.cluster.to_string(), self.cluster.to_string()),
             ("node", found.node.to_string(), self.node.to_string()),
             ("role", found.role.to_string(), self.role.to_string()),
@@ -86,11 +88,9 @@ impl NodeIdentity {
 
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
-    #[error(
-        "the data directory `{}` was created with {difference}; use another directory, or the \
-         original release and configuration",
-        .path.display()
-    )]
+    /// The directory belongs to another node, or has another format. `difference` ends with what to
+    /// do.
+    #[error("the data directory `{}` was created with {difference}", .path.display())]
     WrongIdentity { path: PathBuf, difference: String },
     #[error(
         "cannot read `{}`: {reason}; restore this one file, which never changes, from a backup, or \
@@ -166,6 +166,34 @@ impl DataDir {
             .map_err(|error| DataDirError::Io { path: self.path.clone(), error })
     }
 
+    /// Checks that a data directory is new, or has the format of this release. Changes nothing.
+    ///
+    /// # Errors
+    /// [`DataDirError::WrongIdentity`] for an earlier or newer format, and during an upgrade.
+    pub fn check_format(path: &Path) -> Result<(), DataDirError> {
+        let upgrade = || {
+            let cluster = path.parent().filter(|dir| dir.join("cluster.toml").exists());
+            let cluster =
+                cluster.map(|dir| if dir == Path::new("") { Path::new(".") } else { dir });
+            let cluster = cluster.map_or("DIR".into(), Path::to_string_lossy);
+            let cluster = shlex::try_quote(&cluster).unwrap_or("DIR".into());
+            format!("`shardlab cluster upgrade --dir {cluster}` (see {UPGRADE_PAGE})")
+        };
+        let difference = match format_in(path) {
+            Some(found) if found > FORMAT => describe_newer(found, FORMAT),
+            Some(found) if found < FORMAT => format!(
+                "format {found} of an earlier release; stop all nodes, and convert the cluster \
+                 with {}",
+                upgrade()
+            ),
+            None if path.join(STAGED).exists() => {
+                format!("an earlier format, and its upgrade has not finished; run {}", upgrade())
+            }
+            _ => return Ok(()),
+        };
+        Err(DataDirError::WrongIdentity { path: path.into(), difference })
+    }
+
     /// Returns whether a node has run with this data directory.
     ///
     /// # Errors
@@ -201,6 +229,7 @@ fn check(path: &Path, identity: &NodeIdentity) -> Result<Option<NodeIdentity>, D
     let found = read_identity(path)?;
     if let Some(found) = &found {
         if let Some(difference) = identity.difference(found) {
+            let difference = difference + "; use another directory, or the original configuration";
             return Err(DataDirError::WrongIdentity { path: path.into(), difference });
         }
         let disk = path.join(DISK);
@@ -281,12 +310,23 @@ fn has_others(path: &Path, expected: &[&str]) -> io::Result<bool> {
     })
 }
 
+/// The format of a data directory; `None` if it has no readable `owner`.
+pub(super) fn format_in(path: &Path) -> Option<u32> {
+    format_of(&fs::read_to_string(path.join(IDENTITY)).ok()?)
+}
+
 /// Reads the identity that a node has recorded in its data directory; `None` if there is none.
+/// Fails if the directory has another format.
 pub(super) fn read_identity(path: &Path) -> Result<Option<NodeIdentity>, DataDirError> {
-    let path = path.join(IDENTITY);
+    DataDir::check_format(path)?;
+    read_identity_file(&path.join(IDENTITY))
+}
+
+/// Reads an `owner` of this or an earlier format; `None` if there is none.
+pub(super) fn read_identity_file(path: &Path) -> Result<Option<NodeIdentity>, DataDirError> {
     let unreadable =
-        |reason: String| DataDirError::UnreadableIdentity { path: path.clone(), reason };
-    let text = match fs::read_to_string(&path) {
+        |reason: String| DataDirError::UnreadableIdentity { path: path.into(), reason };
+    let text = match fs::read_to_string(path) {
         Ok(text) => text,
         Err(missing) if missing.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(unreadable(error.to_string())),
@@ -295,7 +335,7 @@ pub(super) fn read_identity(path: &Path) -> Result<Option<NodeIdentity>, DataDir
 }
 
 /// Writes the file atomically and durably.
-fn write_identity(path: &Path, identity: &NodeIdentity) -> io::Result<()> {
+pub(super) fn write_identity(path: &Path, identity: &NodeIdentity) -> io::Result<()> {
     let text = toml::to_string(identity).expect("an identity is valid TOML");
     write_atomically(&path.join(IDENTITY), &text)
 }
@@ -345,12 +385,16 @@ mod tests {
         let others = [
             (identity(8, 1), "cluster 7, not cluster 8"),
             (identity(7, 2), "node S1, not node S2"),
-            (NodeIdentity { format: 3, ..identity(7, 1) }, "format 2, not format 3"),
             (NodeIdentity { shards: 8, ..identity(7, 1) }, "shards 16, not shards 8"),
         ];
         for (other, expected) in others {
             let error = run(&path, &other).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
+        }
+        for (format, expected) in [(1, "cluster upgrade"), (3, "format 3 of a newer release")] {
+            fs::write(path.join(IDENTITY), format!("format = {format}\nother = 1")).unwrap();
+            let error = run(&path, &identity(7, 1)).unwrap_err().to_string();
+            assert!(error.contains(expected) && !error.contains("replace"), "{error}");
         }
         fs::write(path.join(IDENTITY), "format = \"none\"").unwrap();
         let unreadable = run(&path, &identity(7, 1));

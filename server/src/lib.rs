@@ -18,6 +18,7 @@
 //! | [`metrics`] | the metrics of a node, for Prometheus |
 //! | [`mod@bench`] | the load test |
 //! | [`backup`] | saves the keys of a running cluster, and restores them |
+//! | [`upgrade`] | converts a stopped cluster of an earlier release |
 //! | [`StorageConfig`] | the engine of a node, and its memory |
 //! | [`ClusterConfig`] | the nodes of a cluster, and the file that lists them |
 //! | [`CertificateAuthority`] | signs the certificates of a cluster that uses TLS |
@@ -36,8 +37,10 @@ mod certificate_authority;
 pub mod client;
 mod cluster_config;
 mod cluster_file;
+mod compat;
 mod data_dir;
 mod event_recorder;
+mod format;
 pub mod gateway;
 pub mod inspection;
 pub mod metrics;
@@ -56,6 +59,7 @@ pub use certificate_authority::{CertificateAuthority, CertificateError};
 pub use cluster_config::{
     ClusterConfig, ConfigError, HttpConfig, NodeConfig, NodeRole, RemovedNode,
 };
+pub use compat::upgrade;
 pub use data_dir::{DataDir, DataDirError, NodeIdentity};
 pub use history::json_text;
 pub use labrpc::net::TlsFiles;

@@ -88,6 +88,7 @@ pub async fn run(
         location: "the cluster configuration".into(),
         problem: format!("there is no node `{name}`"),
     })?;
+    DataDir::check_format(&node.dir)?;
     let (secret, tls) = (cluster.secret()?, cluster.tls(name)?);
     let options = ClientOptions { secret, tls, ..ClientOptions::default() };
     let listen = listen_address(node, &options)?;

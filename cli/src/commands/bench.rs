@@ -74,7 +74,7 @@ pub struct BenchArgs {
     history: Option<PathBuf>,
     /// Connect to this node of the cluster. Repeat the option for alternatives [env:
     /// SHARDLAB_ENDPOINT]
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(long, alias = "entry", value_name = "HOST:PORT")]
     endpoint: Vec<String>,
     /// Use the cluster or ring in this directory on this machine [env: SHARDLAB_DIR]
     #[arg(long, value_name = "DIR", conflicts_with = "endpoint")]

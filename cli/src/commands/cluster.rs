@@ -3,7 +3,8 @@
 use super::members::{MembersArgs, ReplaceArgs, members, replace};
 use super::node_startup::is_elsewhere;
 use super::ports::LocalPorts;
-use super::target::{ClusterArgs, LocalCluster, find_node};
+use super::target::{ClusterArgs, LocalCluster, check_format, find_node};
+use super::upgrade::{UpgradeArgs, upgrade};
 use super::{CliError, CliResult, block_on, print, storage, top, up};
 use clap::{Parser, Subcommand};
 use labrpc::NodeId;
@@ -75,6 +76,7 @@ enum ClusterCommand {
     /// The cluster gets a new id, so that it cannot mix with the old one. Versions start again, and
     /// each time to live continues where it was. Start the cluster with `cluster up`.
     Restore(storage::RestoreArgs),
+    Upgrade(UpgradeArgs),
 }
 
 #[derive(Parser)]
@@ -190,6 +192,7 @@ pub fn cluster(args: ClusterCommandArgs) -> CliResult {
             ClusterCommand::Replace(args) => replace(args).await,
             ClusterCommand::Backup(args) => storage::backup(&args).await,
             ClusterCommand::Restore(args) => storage::restore(args).await,
+            ClusterCommand::Upgrade(args) => upgrade(&args).await,
         }
     })
 }
@@ -335,6 +338,8 @@ pub fn describe_stopped(nodes: usize) -> String {
 }
 
 async fn restart(local: &LocalCluster, node: &NodeConfig, timeout: Duration) -> CliResult {
+    // A node of another format would not come back.
+    check_format(&local.config)?;
     stop_processes(&[node]).await?;
     let (mut child, deadline) = (local.start(node)?, Instant::now() + timeout);
     local.wait_until_started(node, child.as_mut(), deadline).await?;

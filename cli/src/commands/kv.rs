@@ -25,7 +25,7 @@ pub struct KvArgs {
     json: bool,
     /// Connect to this node of the cluster. Repeat the option for alternatives [env:
     /// SHARDLAB_ENDPOINT]
-    #[arg(long, global = true, value_name = "HOST:PORT")]
+    #[arg(long, alias = "entry", global = true, value_name = "HOST:PORT")]
     endpoint: Vec<String>,
     /// Use the cluster in this directory on this machine [env: SHARDLAB_DIR]
     #[arg(long, global = true, value_name = "DIR", conflicts_with = "endpoint")]

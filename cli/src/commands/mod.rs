@@ -18,6 +18,7 @@ mod target;
 mod tls_args;
 mod top;
 mod up;
+mod upgrade;
 mod value;
 mod watch;
 

@@ -171,6 +171,7 @@ async fn if_running<'a>(node: &'a NodeConfig, options: &ClientOptions) -> Option
 /// the cluster configuration, next to the file `started`.
 pub fn check_data_dir(config_file: &Path, cluster: u64, node: &NodeConfig) -> CliResult {
     let NodeConfig { name, dir, .. } = node;
+    DataDir::check_format(dir).map_err(CliError::failed)?;
     if !started_nodes(config_file, cluster)?.contains(name)
         || DataDir::has_owner(dir).map_err(CliError::failed)?
     {

@@ -7,7 +7,7 @@ use super::{CliError, CliResult, positive_duration};
 use clap::Args;
 use labrpc::net::Secret;
 use server::client::{Client, ClientOptions};
-use server::{ClusterConfig, NodeConfig, NodeInfo, NodeRole, Status, processes};
+use server::{ClusterConfig, DataDir, NodeConfig, NodeInfo, NodeRole, Status, processes};
 use shardlab::shardmaster::GroupId;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -29,7 +29,7 @@ pub struct ClusterArgs {
     pub dir: Option<PathBuf>,
     /// Connect to this node of the cluster. Repeat the option for alternatives [env:
     /// SHARDLAB_ENDPOINT]
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(long, alias = "entry", value_name = "HOST:PORT")]
     pub endpoint: Vec<String>,
     /// Read the cluster's shared secret from this file. Not needed with --dir [env:
     /// SHARDLAB_SECRET for the secret itself]
@@ -140,6 +140,12 @@ impl ClusterArgs {
     }
 }
 
+/// Fails if the data directory of any node has another format than that of this release.
+pub fn check_format(config: &ClusterConfig) -> CliResult {
+    let mut nodes = config.nodes.values();
+    nodes.try_for_each(|node| DataDir::check_format(&node.dir)).map_err(CliError::failed)
+}
+
 /// Returns a variable of the environment, unless it is empty.
 pub fn variable(name: &str) -> Option<OsString> {
     std::env::var_os(name).filter(|value| !value.is_empty())
@@ -196,11 +202,13 @@ impl LocalCluster {
         let running = self.config.nodes.values().filter(is_running);
         let endpoints: Vec<String> = running.map(|node| node.address.clone()).collect();
         if endpoints.is_empty() {
+            check_format(&self.config)?;
             return Err(CliError::unknown(
                 "no node of the cluster is running: start the cluster with `cluster up`",
             ));
         }
-        Ok(Client::connect(&endpoints, self.client_options(timeout)?).await?)
+        let client = Client::connect(&endpoints, self.client_options(timeout)?).await;
+        client.map_err(|error| check_format(&self.config).err().unwrap_or_else(|| error.into()))
     }
 
     /// Returns the options of a client, with the secret and the certificates of the cluster.

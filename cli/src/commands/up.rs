@@ -6,7 +6,7 @@ use super::cluster::{
 use super::node_startup::last_error;
 use super::ports::{ProtocolArgs, connection_hints};
 use super::storage::StorageArgs;
-use super::target::{CONFIG_FILE, LocalCluster};
+use super::target::{CONFIG_FILE, LocalCluster, check_format};
 use super::{CliError, CliResult, print, shutdown_signal};
 use clap::Parser;
 use futures::future::{Either, select};
@@ -203,6 +203,7 @@ fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError>
     names.extend((1..=groups).flat_map(|group| group_node_names(GroupId(group.into()), replicas)));
     add_nodes(&mut config, &args.dir, &names, false)?;
     let config = config.validated("the command line").map_err(CliError::usage)?;
+    check_format(&config)?;
     config
         .save(file)
         .map_err(|error| CliError::failed(format!("cannot write `{}`: {error}", file.display())))?;
@@ -241,6 +242,8 @@ fn enable_http(local: &mut LocalCluster, port: u16) -> CliResult {
 /// Loads an existing cluster. Fails if the options do not match the cluster.
 fn load_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError> {
     let config = ClusterConfig::load(file).map_err(CliError::usage)?;
+    // Before the options change the file, and before any node starts with an empty directory.
+    check_format(&config)?;
     let dir = args.dir.display();
     if args.tls && config.tls.is_none() {
         return Err(CliError::usage(format!(

@@ -157,7 +157,9 @@ pub enum HandshakeError {
     UnknownProtocol,
     /// The peer runs an incompatible release.
     #[error(
-        "speaks protocol version {theirs}, but this node speaks version {VERSION}: run compatible releases"
+        "speaks protocol version {theirs}, but this node speaks version {VERSION}: it runs {} \
+         release (see docs/how-to/upgrade.md)",
+        if *theirs > VERSION { "a newer" } else { "an earlier" }
     )]
     Version {
         /// The protocol version of the peer.

@@ -256,8 +256,9 @@ impl Seal {
             return Err(damaged(len as u64));
         };
         if seal.format != FORMAT {
-            let release = |format: u32| format!("a release with file format {format}");
-            let (found, expected) = (release(seal.format), release(FORMAT));
+            let age = if seal.format > FORMAT { "a newer" } else { "an earlier" };
+            let found = format!("{age} release with file format {}", seal.format);
+            let expected = format!("a release with file format {FORMAT}");
             return Err(RecoveryError::WrongOwner { file: file.into(), found, expected });
         }
         let sealed = u64::from_le_bytes(seal.sealed);

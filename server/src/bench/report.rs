@@ -39,6 +39,9 @@ struct JsonReport {
     writes: JsonStats,
     not_started: u64,
     in_flight: u64,
+    /// The same two numbers, under their names in the first release.
+    not_begun: u64,
+    under_way: u64,
 }
 
 #[derive(Serialize)]
@@ -50,6 +53,9 @@ struct JsonStats {
     refused: u64,
     unknown: u64,
     latency_us: Option<serde_json::Map<String, serde_json::Value>>,
+    /// `completed` and `timed_out`, under their names in the first release.
+    finished: u64,
+    unanswered: u64,
 }
 
 impl Report {
@@ -81,6 +87,8 @@ impl Report {
             writes: self.plain(&self.tally.writes),
             not_started: self.not_started,
             in_flight: self.tally.in_flight(),
+            not_begun: self.not_started,
+            under_way: self.tally.in_flight(),
         };
         serde_json::to_string(&plain).expect("the report is valid JSON")
     }
@@ -98,6 +106,8 @@ impl Report {
             refused: stats.refused,
             unknown: stats.unknown,
             latency_us: (!stats.latency.is_empty()).then(|| percentiles.collect()),
+            finished: stats.completed,
+            unanswered: stats.reads_without_reply,
         }
     }
 

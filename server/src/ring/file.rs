@@ -3,6 +3,7 @@
 
 use crate::cluster_config::{ConfigError, read_secret};
 use crate::cluster_file::{parse_toml, write_atomically};
+use crate::format;
 use labrpc::NodeId;
 use labrpc::net::{FIRST_CLIENT, HostConfig};
 use serde::{Deserialize, Serialize};
@@ -66,7 +67,8 @@ impl RingFile {
         let invalid = |problem| ConfigError { location: path.display().to_string(), problem };
         let text = std::fs::read_to_string(&path)
             .map_err(|error| invalid(format!("{error}; create a ring with `ring up`")))?;
-        let file = parse_toml(&text, "docs/reference/ring.md").map_err(invalid)?;
+        format::check_config(&text).map_err(invalid)?;
+        let file = parse_toml(&without_format(&text), "docs/reference/ring.md").map_err(invalid)?;
         let file = RingFile { dir: dir.into(), ..file };
         file.check().map_err(invalid)?;
         Ok(file)
@@ -75,7 +77,11 @@ impl RingFile {
     /// Writes the file atomically and durably.
     pub fn save(&self) -> std::io::Result<()> {
         let text = toml::to_string(self).expect("the configuration is valid TOML");
-        write_atomically(&self.dir.join(RING_FILE), &text)
+        let path = self.dir.join(RING_FILE);
+        let format = format::to_write(&path).map(|format| format!("format = {format}\n"));
+        // The first line has the id, and the top level ends at the first node.
+        let (first, rest) = text.split_once('\n').expect("the file has several keys");
+        write_atomically(&path, &format!("{first}\n{}{rest}", format.unwrap_or_default()))
     }
 
     /// Returns what is wrong with the configuration, in one line.
@@ -149,4 +155,16 @@ impl RingFile {
             ..HostConfig::new(id, self.ring)
         })
     }
+}
+
+/// Blanks out the key `format`, which [`RingFile`] does not have. Line numbers stay the same.
+fn without_format(text: &str) -> String {
+    let mut rest = text.to_string();
+    if let Ok(table) = toml::de::DeTable::parse(text)
+        && let Some((key, value)) = table.get_ref().get_key_value("format")
+        && format::format_of(text).is_some()
+    {
+        rest.replace_range(key.span().start..value.span().end, "");
+    }
+    rest
 }

@@ -3,7 +3,9 @@
 
 use super::file::{RING_FILE, RingFile};
 use crate::cluster_config::ConfigError;
+use crate::cluster_file::write_atomically;
 use crate::data_dir::{DISK, DataDirError, lock_pid};
+use crate::format::{FORMAT, describe_newer, format_of};
 use crate::gateway::Gateway;
 use crate::gateway::http::{Access, ClientLimits, Listener, RingContext};
 use crate::node::{NodeError, resolve};
@@ -11,9 +13,13 @@ use futures::future::{Either, select};
 use labrpc::NodeId;
 use labrpc::net::{Host, HostConfig, create_dir_durably};
 use shardlab::ring::{RingConfig, RingEvent, RingServer};
+use std::fs::{self, File};
+use std::path::Path;
 use std::pin::pin;
 use std::time::{Duration, SystemTime};
 
+/// The file with the format of a data directory. A directory without it has format 2.
+const FORMAT_FILE: &str = "format";
 /// How often a node reads the file again, for the addresses of nodes that join or move.
 const RELOAD_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -34,8 +40,7 @@ pub async fn run(
         let advice = "set `secret_file`, or listen on 127.0.0.1";
         Err(invalid(format!("other machines could use {listen} without a secret: {advice}")))?;
     }
-    create_dir_durably(&dir).map_err(|error| DataDirError::Io { path: dir.clone(), error })?;
-    let _lock = lock_pid(&dir)?;
+    let _lock = lock_dir(&dir)?;
     let http = node.http.as_deref().map(|address| bind_http(file, address)).transpose()?;
     let host =
         Host::start(HostConfig { listen: Some(listen), dir: Some(dir.join(DISK)), ..config })?;
@@ -58,6 +63,22 @@ pub async fn run(
     };
     host.stop().await;
     outcome
+}
+
+/// Creates and locks the data directory of a node. Fails if a newer release has used it.
+fn lock_dir(dir: &Path) -> Result<File, DataDirError> {
+    let failed = |error| DataDirError::Io { path: dir.into(), error };
+    create_dir_durably(dir).map_err(failed)?;
+    let (lock, file) = (lock_pid(dir)?, dir.join(FORMAT_FILE));
+    match fs::read_to_string(&file).ok().and_then(|text| format_of(&text)) {
+        Some(found) if found > FORMAT => {
+            let difference = describe_newer(found, FORMAT);
+            return Err(DataDirError::WrongIdentity { path: dir.into(), difference });
+        }
+        Some(_) => {}
+        None => write_atomically(&file, &format!("format = {FORMAT}\n")).map_err(failed)?,
+    }
+    Ok(lock)
 }
 
 fn bind_http(file: &RingFile, address: &str) -> Result<(Listener, Access), NodeError> {

@@ -1,0 +1,74 @@
+//! `shardlab cluster upgrade`: converts a stopped cluster of an earlier release.
+
+use super::target::CONFIG_FILE;
+use super::{CliError, CliResult, print};
+use clap::Parser;
+use server::upgrade::{self, UpgradeError, UpgradeOutcome};
+use std::io::Write;
+use std::path::PathBuf;
+
+/// Convert a stopped cluster of an earlier release to the format of this one.
+///
+/// Keeps all keys, values and versions, the groups, addresses, secret and certificates. The old
+/// files stay in each data directory, as `owner.format-1` and `disk.format-1`. If the command is
+/// interrupted, run it again.
+///
+/// For a cluster on several machines, first copy `cluster.toml` and the data directories of all
+/// nodes into DIR, each under the name of its node (see docs/how-to/upgrade.md).
+#[derive(Parser)]
+pub struct UpgradeArgs {
+    /// Convert the cluster in this directory.
+    #[arg(long, value_name = "DIR", env = "SHARDLAB_DIR", hide_env_values = true)]
+    dir: PathBuf,
+    /// Report what the old files contain, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub async fn upgrade(UpgradeArgs { dir, dry_run }: &UpgradeArgs) -> CliResult {
+    let file = dir.join(CONFIG_FILE);
+    if !file.exists() {
+        return Err(CliError::usage(format!(
+            "there is no `{}`: use the directory with the configuration of the cluster, or write \
+             one (see docs/how-to/upgrade.md)",
+            file.display()
+        )));
+    }
+    let mut announced = None;
+    let announce = |step| {
+        if announced.replace(step) != Some(step) {
+            // Not `eprintln`, which panics if the terminal has been closed.
+            _ = writeln!(std::io::stderr(), "{step}");
+        }
+    };
+    let outcome = match dry_run {
+        true => upgrade::dry_run(&file),
+        false => upgrade::upgrade(&file, announce).await,
+    };
+    let found = match outcome? {
+        UpgradeOutcome::Converted(report) => report.to_string(),
+        UpgradeOutcome::Resumed(nodes) => {
+            format!("an interrupted upgrade has left verified files for {}\n", nodes.join(", "))
+        }
+        _ => return print("the cluster has the format of this release: nothing to convert\n"),
+    };
+    let dir = dir.to_string_lossy();
+    let dir = shlex::try_quote(&dir).map_err(CliError::usage)?;
+    print(match dry_run {
+        true => format!("{found}nothing has changed; convert with `cluster upgrade --dir {dir}`\n"),
+        false => format!(
+            "{found}converted; start the cluster with `cluster up --dir {dir}`, or each node on its \
+             machine\nonce it serves, you can delete `owner.format-1` and `disk.format-1` in each \
+             data directory\n"
+        ),
+    })
+}
+
+impl From<UpgradeError> for CliError {
+    fn from(error: UpgradeError) -> CliError {
+        match error {
+            UpgradeError::Config(_) => CliError::usage(error),
+            _ => CliError::failed(error),
+        }
+    }
+}

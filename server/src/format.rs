@@ -1,0 +1,42 @@
+//! The number of the format of configurations and data directories, and the refusal of newer ones.
+//! `docs/how-to/upgrade.md` lists all formats.
+
+use serde::Deserialize;
+
+/// The format that this release writes. Raise it with any change that an earlier release cannot
+/// read, also inside logs, snapshots and engines: a node would take those for damage.
+pub(crate) const FORMAT: u32 = 2;
+
+pub(crate) const UPGRADE_PAGE: &str = "docs/how-to/upgrade.md";
+
+/// The key `format` of a TOML file. Ignores all other keys, whose meaning depends on the format.
+pub(crate) fn format_of(text: &str) -> Option<u32> {
+    #[derive(Deserialize)]
+    struct Numbered {
+        format: u32,
+    }
+    toml::from_str::<Numbered>(text).ok().map(|file| file.format)
+}
+
+/// Describes a format that is newer than `known`, and says what to do.
+pub(crate) fn describe_newer(found: u32, known: u32) -> String {
+    format!(
+        "format {found} of a newer release, but this release reads only up to format {known}; \
+         install the newer release (see {UPGRADE_PAGE})"
+    )
+}
+
+/// Refuses a configuration with a format that this release does not know.
+pub(crate) fn check_config(text: &str) -> Result<(), String> {
+    match format_of(text) {
+        Some(0) => Err(format!("`format` is 0: use {FORMAT}")),
+        Some(found) if found > FORMAT => Err(format!("it has {}", describe_newer(found, FORMAT))),
+        _ => Ok(()),
+    }
+}
+
+/// The key `format` for a configuration that is written to this path. A file without the key stays
+/// without it: its nodes may still run a release that refuses the key.
+pub(crate) fn to_write(path: &std::path::Path) -> Option<u32> {
+    std::fs::read_to_string(path).map_or(Some(FORMAT), |text| format_of(&text).and(Some(FORMAT)))
+}
