@@ -5,6 +5,7 @@
 
 mod browser;
 mod cluster;
+mod compat;
 mod dashboard;
 mod http;
 mod http_client;

@@ -4,6 +4,7 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::net::TcpListener;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -36,7 +37,7 @@ pub fn args(command: &str) -> Vec<&str> {
 /// The ports for the clusters of one test. If tests shared ports, one could take the port of
 /// another's node while that node is down.
 struct PortBlock {
-    range: String,
+    range: RangeInclusive<u16>,
     /// Holds the port before the range, which reserves the block, also against other processes.
     _reservation: TcpListener,
 }
@@ -48,7 +49,7 @@ impl PortBlock {
         wait_until("a block of ports is free", || {
             blocks.clone().find_map(|port: u16| {
                 let _reservation = TcpListener::bind(("127.0.0.1", port)).ok()?;
-                Some(PortBlock { range: format!("{}-{}", port + 1, port + 99), _reservation })
+                Some(PortBlock { range: port + 1..=port + 99, _reservation })
             })
         })
     }
@@ -87,6 +88,11 @@ impl Sandbox {
         command
     }
 
+    /// The ports that only this test uses.
+    pub fn ports(&self) -> RangeInclusive<u16> {
+        self.ports.range.clone()
+    }
+
     /// Creates a command that runs any program in the directory of the test.
     fn program(&self, program: &str) -> Command {
         let mut command = Command::new(program);
@@ -97,7 +103,8 @@ impl Sandbox {
         }
         // The clusters of parallel tests would compete for the usual ports of Redis and memcached.
         command.env("SHARDLAB_ANY_PORTS", "true");
-        command.env("SHARDLAB_PORT_RANGE", &self.ports.range);
+        let (first, last) = self.ports().into_inner();
+        command.env("SHARDLAB_PORT_RANGE", format!("{first}-{last}"));
         command
     }
 

@@ -1,0 +1,7 @@
+//! The clusters, backups and rings in `tests/compat`, which the releases have written.
+
+mod fixture;
+mod interrupted;
+mod newer;
+mod releases;
+mod upgrade;

@@ -1,0 +1,59 @@
+//! The files of a newer release are refused with a line that says so, and stay unchanged.
+
+use super::fixture::{Fixture, SECOND, files};
+use crate::sandbox::{Sandbox, args};
+use std::fs;
+
+fn assert_refused(sandbox: &Sandbox, commands: &[&str]) {
+    let before = files(&sandbox.root);
+    for command in commands {
+        let (_, error) = sandbox.run_err(&args(command));
+        assert!(error.contains("format 3 of a newer release"), "{command}: {error}");
+        assert!(!error.contains("replace") && !error.contains("damaged"), "{command}: {error}");
+    }
+    assert!(files(&sandbox.root) == before);
+}
+
+/// Gives a TOML file a newer format, with a key that this release does not know.
+fn make_newer(sandbox: &Sandbox, file: &str) {
+    let text = sandbox.read(file).replace("format = 2\n", "");
+    fs::write(sandbox.root.join(file), format!("future = true\nformat = 3\n{text}")).unwrap();
+}
+
+#[test]
+fn a_newer_cluster_is_refused() {
+    let sandbox = Sandbox::new("newer-cluster");
+    let commands = [
+        "cluster up --dir data",
+        "cluster upgrade --dir data",
+        "kv get k --dir data",
+        "node start --config data/cluster.toml --name g1-1",
+        "inspect data/g1-1",
+    ];
+    for (file, commands) in [("data/cluster.toml", &commands[..4]), ("data/g1-1/owner", &commands)]
+    {
+        Fixture::of(SECOND, "no-groups").unpack(&sandbox, "data");
+        make_newer(&sandbox, file);
+        assert_refused(&sandbox, commands);
+    }
+}
+
+#[test]
+fn a_newer_ring_is_refused() {
+    let sandbox = Sandbox::new("newer-ring");
+    for file in ["ring/ring.toml", "ring/S1/format"] {
+        Fixture::of(SECOND, "ring").unpack(&sandbox, "ring");
+        make_newer(&sandbox, file);
+        assert_refused(&sandbox, &["ring run S1 --dir ring"]);
+    }
+}
+
+#[test]
+fn a_newer_backup_is_refused() {
+    let sandbox = Sandbox::new("newer-backup");
+    let mut backup = Vec::new();
+    // Part 0 is a header.
+    labgob::frame::append(&mut backup, &labgob::encode(&(0, 0, "shardlab backup 3")).unwrap());
+    fs::write(sandbox.root.join("backup"), backup).unwrap();
+    assert_refused(&sandbox, &["cluster restore backup --dir data"]);
+}

@@ -1,0 +1,32 @@
+#!/usr/bin/env bash
+# Builds a commit, and lets it write its directory in tests/compat. From then on, the tests require
+# that its files open, that its commands are accepted, and that its Rust names exist.
+#
+# Usage: scripts/add-release.sh COMMIT
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+fail() {
+  echo "add-release: $*" >&2
+  exit 1
+}
+
+[ $# -eq 1 ] || fail "usage: $0 COMMIT"
+commit=$(git rev-parse --verify --quiet "$1^{commit}") || fail "there is no commit \`$1\`"
+for existing in tests/compat/*/; do
+  [[ $commit != "$(basename "$existing")"* ]] || fail "$existing exists, and must not change"
+done
+out=$PWD/tests/compat/${commit:0:8}
+work=$(mktemp -d /tmp/shardlab.XXXXXX)
+trap 'rm -rf "$work"' EXIT
+
+mkdir "$work/source" "$work/out"
+git archive "$commit" | tar -x -C "$work/source"
+(cd "$work/source" && cargo build --locked --release --features net --target-dir "$work/target")
+program=$work/target/release/shardlab
+
+scripts/compat/record-clusters.sh "$program" "$work/out/clusters"
+scripts/compat/record-laboratory.sh "$program" "$work/source" "$work/out"
+scripts/compat/record-program.sh "$work/source" "$work/out"
+mv "$work/out" "$out"
+echo "wrote $out; add the release to docs/how-to/upgrade.md"
