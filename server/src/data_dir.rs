@@ -32,6 +32,8 @@ const IDENTITY_DRAFT: &str = "owner.draft";
 const PID: &str = "pid";
 pub(super) const DISK: &str = "disk";
 pub(super) const STAGED: &str = "upgrade";
+/// The extension of the files that `cluster upgrade` has replaced.
+pub(super) const RETIRED: &str = "format-1";
 /// The files that `labrpc::net::Host` can write to `disk` before the node records its identity.
 const FIRST_DISK_FILES: [&str; 5] =
     ["BOOTS", "BOOTS.draft", "PEERS", "PEERS.draft", "PEERS.damaged"];
@@ -188,6 +190,14 @@ impl DataDir {
             ),
             None if path.join(STAGED).exists() => {
                 format!("an earlier format, and its upgrade has not finished; run {}", upgrade())
+            }
+            None if !path.join(DISK).exists()
+                && path.join(DISK).with_extension(RETIRED).exists() =>
+            {
+                format!(
+                    "format 1, and has only the files from before its upgrade; to use them, remove \
+                     `.{RETIRED}` from their names on all nodes (see {UPGRADE_PAGE})"
+                )
             }
             _ => return Ok(()),
         };

@@ -11,7 +11,7 @@ use labrpc::NodeId;
 use serde_json::json;
 use server::client::Client;
 use server::{
-    CertificateAuthority, ClusterConfig, NodeConfig, NodeRole, format_details, processes,
+    CertificateAuthority, ClusterConfig, DataDir, NodeConfig, NodeRole, format_details, processes,
     status_to_json, table,
 };
 use shardlab::shardmaster::{ConfigNum, GroupId, ShardId};
@@ -338,8 +338,11 @@ pub fn describe_stopped(nodes: usize) -> String {
 }
 
 async fn restart(local: &LocalCluster, node: &NodeConfig, timeout: Duration) -> CliResult {
-    // A node of another format would not come back.
-    check_format(&local.config)?;
+    // A node of another format would not come back, and a new one must not join an old cluster.
+    match DataDir::has_owner(&node.dir).map_err(CliError::failed)? {
+        true => DataDir::check_format(&node.dir).map_err(CliError::failed)?,
+        false => check_format(&local.config)?,
+    }
     stop_processes(&[node]).await?;
     let (mut child, deadline) = (local.start(node)?, Instant::now() + timeout);
     local.wait_until_started(node, child.as_mut(), deadline).await?;

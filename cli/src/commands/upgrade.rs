@@ -45,23 +45,29 @@ pub async fn upgrade(UpgradeArgs { dir, dry_run }: &UpgradeArgs) -> CliResult {
         true => upgrade::dry_run(&file),
         false => upgrade::upgrade(&file, announce).await,
     };
-    let found = match outcome? {
-        UpgradeOutcome::Converted(report) => report.to_string(),
+    let (found, is_local) = match outcome? {
+        UpgradeOutcome::Converted(report) => (report.to_string(), !report.is_gathered),
         UpgradeOutcome::Resumed(nodes) => {
-            format!("an interrupted upgrade has left verified files for {}\n", nodes.join(", "))
+            let nodes = nodes.join(", ");
+            (format!("an interrupted upgrade has left verified files for {nodes}\n"), false)
         }
         _ => return print("the cluster has the format of this release: nothing to convert\n"),
     };
     let dir = dir.to_string_lossy();
     let dir = shlex::try_quote(&dir).map_err(CliError::usage)?;
-    print(match dry_run {
-        true => format!("{found}nothing has changed; convert with `cluster upgrade --dir {dir}`\n"),
-        false => format!(
-            "{found}converted; start the cluster with `cluster up --dir {dir}`, or each node on its \
-             machine\nonce it serves, you can delete `owner.format-1` and `disk.format-1` in each \
-             data directory\n"
-        ),
-    })
+    if *dry_run {
+        return print(format!(
+            "{found}nothing has changed; convert with `cluster upgrade --dir {dir}`\n"
+        ));
+    }
+    let next = match is_local {
+        true => format!("start the cluster with `cluster up --dir {dir}`"),
+        false => "copy each gathered directory back to its node, and then start the nodes".into(),
+    };
+    print(format!(
+        "{found}converted; {next}\nthe old files end with `.format-1`: delete them once the cluster \
+         serves\n"
+    ))
 }
 
 impl From<UpgradeError> for CliError {

@@ -71,6 +71,7 @@ fn the_old_files_stay_and_a_second_upgrade_changes_nothing() {
         let kept = path.replace("/owner", "/owner.format-1").replace("/disk", "/disk.format-1");
         assert!(new[Path::new(&kept)] == content, "{path}");
     }
+    assert_eq!(sandbox.read("data/cluster.toml.format-1"), sandbox.read("data/cluster.toml"));
     assert!(sandbox.run_ok(&args(UPGRADE)).contains("nothing to convert"));
     assert!(files(&dir) == new);
     assert_eq!(stored(&dir), fixture.expected());
@@ -117,7 +118,19 @@ fn running_foreign_and_mixed_directories_are_refused() {
     let dir = prepare();
     let owner = sandbox.read("data/m2/owner").replace("format = 1", "format = 2");
     fs::write(dir.join("m2/owner"), owner).unwrap();
-    assert_refused(&sandbox, "`data/m2` has format 2, but `data/m1` has format 1");
+    assert_refused(&sandbox, "has created `data/m2`: move `data/m2` aside");
+
+    let dir = prepare();
+    sandbox.run_ok(&args(UPGRADE));
+    for name in ["owner", "disk"] {
+        fs::rename(dir.join("m3").join(name), dir.join(name)).unwrap();
+    }
+    let (_, error) = sandbox.run_err(&args("node start --config data/cluster.toml --name m3"));
+    assert!(error.contains("only the files from before its upgrade"), "{error}");
+    for name in ["m3/owner", "m3/disk"] {
+        fs::rename(dir.join(name).with_extension("format-1"), dir.join(name)).unwrap();
+    }
+    assert_refused(&sandbox, "`data/m3` has format 1: move `data/m3` aside");
 
     let dir = prepare();
     let config = sandbox.read("data/cluster.toml");
@@ -142,9 +155,29 @@ fn gathered_directories_count_instead_of_those_on_the_machines() {
     fs::write(dir.join("cluster.toml"), format!("me = \"m1\"\n{config}")).unwrap();
     fs::remove_dir_all(dir.join("g2-3")).unwrap();
     let report = sandbox.run_ok(&args(UPGRADE));
-    assert!(report.contains("`data/g2-3` must replace `"), "{report}");
+    assert!(report.contains("copy each gathered directory back"), "{report}");
     assert!(!elsewhere.exists());
     assert_eq!(stored(&dir), fixture.expected());
+}
+
+#[test]
+fn a_copy_counts_only_if_it_equals_the_stopped_original() {
+    let sandbox = Sandbox::new("upgrade-copies");
+    let fixture = Fixture::of(FIRST, "no-groups");
+    let (dir, moved) = (fixture.unpack(&sandbox, "data"), fixture.unpack(&sandbox, "moved"));
+    let config = sandbox.read("data/cluster.toml");
+    let config = config.replace("\"g1-1\"", "\"g1-1\"\ndir = \"../moved/g1-1\"");
+    fs::write(dir.join("cluster.toml"), config).unwrap();
+    fs::write(moved.join("g1-1/pid"), "4711\n").unwrap();
+    let running = File::open(moved.join("g1-1/pid")).unwrap();
+    running.lock().unwrap();
+    assert_refused(&sandbox, "g1-1 is running");
+    running.unlock().unwrap();
+    fs::write(moved.join("g1-1/disk/BOOTS"), "2\n").unwrap();
+    assert_refused(&sandbox, "`data/g1-1` has other files of this node");
+    fs::write(dir.join("g1-1/disk/BOOTS"), "2\n").unwrap();
+    sandbox.run_ok(&args(UPGRADE));
+    assert_refused(&sandbox, "copy the converted directories back");
 }
 
 #[test]

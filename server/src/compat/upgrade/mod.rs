@@ -22,7 +22,8 @@ mod report;
 pub use report::{GroupFinding, UpgradeReport};
 
 use crate::cluster_config::{ClusterConfig, ConfigError, NodeRole};
-use crate::data_dir::DataDirError;
+use crate::cluster_file::write_atomically;
+use crate::data_dir::{self, DataDirError, RETIRED};
 use crate::format::{FORMAT, UPGRADE_PAGE};
 use new_state::NewState;
 use node_dir::{NodeDir, Stage};
@@ -38,7 +39,10 @@ pub enum UpgradeError {
     Config(#[from] ConfigError),
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    #[error("{node} is running as process {pid}: stop all nodes first (see `cluster down`)")]
+    #[error(
+        "{node} is running as process {pid}: first stop all nodes, with Ctrl-C in `cluster up` or \
+         else with `cluster down`"
+    )]
     Running { node: String, pid: i32 },
     /// The files do not determine the state of the cluster.
     #[error("{0} (see {UPGRADE_PAGE})")]
@@ -125,6 +129,7 @@ pub async fn upgrade(
         Work::Convert => {
             let old = OldCluster::read(&config, &dirs)?;
             let report = stage(&config, old, &dirs, &mut progress).await?;
+            keep_config(config_file)?;
             for dir in &dirs {
                 dir.retire(&mut || progress(Step::Retired))?;
             }
@@ -170,12 +175,15 @@ enum Work<'a> {
     Activate(Vec<&'a NodeDir>),
 }
 
-/// Like [`classify`], but fails if a node runs whose files would change.
+/// Like [`classify`], but fails if a node runs whose files would change, or if a copy is outdated.
 fn remaining_work(dirs: &[NodeDir]) -> Result<Work<'_>, UpgradeError> {
     let work = classify(dirs)?;
     match &work {
-        Work::Nothing => {}
-        Work::Convert => dirs.iter().try_for_each(NodeDir::check_stopped)?,
+        Work::Nothing => dirs.iter().try_for_each(check_copied_back)?,
+        Work::Convert => {
+            dirs.iter().try_for_each(NodeDir::check_stopped)?;
+            dirs.iter().try_for_each(NodeDir::check_copy)?;
+        }
         Work::Activate(dirs) => dirs.iter().try_for_each(|dir| dir.check_stopped())?,
     }
     Ok(work)
@@ -195,12 +203,7 @@ fn classify(dirs: &[NodeDir]) -> Result<Work<'_>, UpgradeError> {
         };
     };
     if let Some(old) = old {
-        return Err(UpgradeError::Incomplete(format!(
-            "`{}` has format {FORMAT}, but `{}` has format 1: if the cluster was converted \
-             elsewhere, copy the converted directories; otherwise move the first one away",
-            new.path.display(),
-            old.path.display()
-        )));
+        return Err(mixed(dirs, new, old));
     }
     let pending =
         dirs.iter().filter(|dir| matches!(dir.stage, Stage::Staged | Stage::HalfActivated));
@@ -208,12 +211,50 @@ fn classify(dirs: &[NodeDir]) -> Result<Work<'_>, UpgradeError> {
     Ok(if pending.is_empty() { Work::Nothing } else { Work::Activate(pending) })
 }
 
+/// The error for directories of both formats. Its advice spares those that can have new writes.
+fn mixed(dirs: &[NodeDir], new: &NodeDir, old: &NodeDir) -> UpgradeError {
+    let count = |stage| dirs.iter().filter(|dir| dir.stage == stage).count();
+    let is_converted = count(Stage::Current) >= count(Stage::Old)
+        || dirs.iter().any(|dir| dir.stage != Stage::Old && dir.has_retired_files());
+    let (new, old, name) = (new.path.display(), old.path.display(), &old.name);
+    UpgradeError::Incomplete(match is_converted {
+        true => format!(
+            "the cluster is converted, but `{old}` has format 1: move `{old}` aside, and put the \
+             converted directory of {name} there; if there is none, {name} needs a replacement"
+        ),
+        false => format!(
+            "the cluster has format 1, but a later release has created `{new}`: move `{new}` aside"
+        ),
+    })
+}
+
+fn check_copied_back(dir: &NodeDir) -> Result<(), UpgradeError> {
+    match dir.original.as_ref().filter(|it| data_dir::format_in(it) < Some(FORMAT)) {
+        None => Ok(()),
+        Some(original) => Err(UpgradeError::Incomplete(format!(
+            "`{}` is converted, but {} runs in `{}`: copy the converted directories back",
+            dir.path.display(),
+            dir.name,
+            original.display()
+        ))),
+    }
+}
+
+/// Copies the configuration, for a return to the old release: it refuses today's keys.
+fn keep_config(file: &Path) -> Result<(), UpgradeError> {
+    let mut copy = file.as_os_str().to_owned();
+    copy.push(format!(".{RETIRED}"));
+    let copied =
+        std::fs::read_to_string(file).and_then(|text| write_atomically(copy.as_ref(), &text));
+    copied.map_err(node_dir::failed(copy.as_ref()))
+}
+
 /// Keeps nodes of both releases, and other upgrades, out of these directories.
 fn lock<'a>(
     dirs: impl IntoIterator<Item = &'a NodeDir>,
 ) -> Result<Vec<std::fs::File>, UpgradeError> {
     let existing = dirs.into_iter().filter(|dir| dir.path.is_dir());
-    existing.map(|dir| Ok(crate::data_dir::lock_pid(&dir.path)?)).collect()
+    existing.map(|dir| Ok(data_dir::lock_pid(&dir.path)?)).collect()
 }
 
 fn names(dirs: &[&NodeDir]) -> Vec<String> {

@@ -3,15 +3,13 @@
 
 use super::UpgradeError;
 use crate::cluster_config::{ClusterConfig, NodeConfig};
-use crate::data_dir::{self, DISK, DataDir, DataDirError, IDENTITY, NodeIdentity, STAGED};
+use crate::data_dir::{self, DISK, DataDir, DataDirError, IDENTITY, NodeIdentity, RETIRED, STAGED};
 use crate::format::FORMAT;
 use labrpc::net::create_dir_durably;
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-
-/// The extension of the old `owner` and `disk`.
-pub(super) const RETIRED: &str = "format-1";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Stage {
@@ -32,6 +30,8 @@ pub(super) enum Stage {
 pub(super) struct NodeDir {
     pub name: String,
     pub path: PathBuf,
+    /// The node's own directory, if `path` is a copy and both are on this machine.
+    pub original: Option<PathBuf>,
     /// What the new `owner` says.
     pub identity: NodeIdentity,
     pub stage: Stage,
@@ -48,14 +48,13 @@ impl NodeDir {
         let is_gathered = config.nodes.values().any(is_copy);
         let dirs = config.nodes.values().map(|node| {
             let identity = NodeIdentity::from_config(config, node);
-            // On other machines, other nodes can have the same `dir`.
-            let is_in_place = || {
-                let files =
-                    [IDENTITY.into(), retired(Path::new(IDENTITY))].map(|it| node.dir.join(it));
-                files.iter().any(|file| read_owner(file).is_ok_and(|it| it.node == node.id))
-            };
-            let is_beside = is_copy(node) || is_gathered && !is_in_place();
-            NodeDir::open(node, if is_beside { beside(node) } else { node.dir.clone() }, identity)
+            let is_beside = is_copy(node) || is_gathered && !belongs_to(&node.dir, &identity);
+            if !is_beside {
+                return NodeDir::open(node, node.dir.clone(), identity);
+            }
+            let is_here = belongs_to(&node.dir, &identity) && !is_same(&node.dir, &beside(node));
+            let original = is_here.then(|| node.dir.clone());
+            Ok(NodeDir { original, ..NodeDir::open(node, beside(node), identity)? })
         });
         let dirs = dirs.collect::<Result<Vec<NodeDir>, _>>()?;
         for (nth, dir) in dirs.iter().enumerate() {
@@ -82,8 +81,8 @@ impl NodeDir {
             (Ok(_), false) => Stage::Retired,
             (Err(_), _) => Stage::Unknown,
         };
-        let mut dir =
-            NodeDir { name: node.name.clone(), path, identity: new, stage, problem: None };
+        let (name, original, problem) = (node.name.clone(), None, None);
+        let mut dir = NodeDir { name, path, original, identity: new, stage, problem };
         match found {
             Ok(found) => {
                 if let Some(difference) = dir.identity.difference(&found) {
@@ -97,10 +96,32 @@ impl NodeDir {
     }
 
     pub fn check_stopped(&self) -> Result<(), UpgradeError> {
-        match data_dir::running_pid(&self.path).map_err(failed(&self.path))? {
-            Some(pid) => Err(UpgradeError::Running { node: self.name.clone(), pid }),
-            None => Ok(()),
+        for path in self.original.iter().chain([&self.path]) {
+            if let Some(pid) = data_dir::running_pid(path).map_err(failed(path))? {
+                return Err(UpgradeError::Running { node: self.name.clone(), pid });
+            }
         }
+        Ok(())
+    }
+
+    /// Fails if this is a copy that differs from its original. It may be left from a move of the
+    /// directory, long ago.
+    pub fn check_copy(&self) -> Result<(), UpgradeError> {
+        let Some(original) = &self.original else { return Ok(()) };
+        if read_files(&original.join(DISK)).ok() == read_files(&self.old_disk()?).ok() {
+            return Ok(());
+        }
+        Err(UpgradeError::Incomplete(format!(
+            "{} runs in `{}`, but `{}` has other files of this node: move the latter away",
+            self.name,
+            original.display(),
+            self.path.display()
+        )))
+    }
+
+    /// Whether an upgrade has retired files in this directory.
+    pub fn has_retired_files(&self) -> bool {
+        retired(&self.path.join(IDENTITY)).exists()
     }
 
     /// The directory with the old log and snapshot.
@@ -171,6 +192,30 @@ fn retired(path: &Path) -> PathBuf {
 /// Whether a node or an upgrade has used a directory.
 fn has_node(path: &Path) -> bool {
     [IDENTITY, DISK, STAGED].iter().any(|name| path.join(name).exists())
+}
+
+/// Whether a directory is that of this node. On other machines, other nodes can have the same `dir`.
+fn belongs_to(path: &Path, node: &NodeIdentity) -> bool {
+    let owners = [path.join(IDENTITY), retired(&path.join(IDENTITY))];
+    let mut owners = owners.iter().filter_map(|file| read_owner(file).ok());
+    owners.any(|it| (it.cluster, it.node) == (node.cluster, node.node))
+}
+
+fn is_same(one: &Path, other: &Path) -> bool {
+    one.canonicalize().is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
+}
+
+pub(super) fn read_files(disk: &Path) -> io::Result<BTreeMap<String, Vec<u8>>> {
+    let mut files = BTreeMap::new();
+    for entry in fs::read_dir(disk)? {
+        let entry = entry?;
+        if let Ok(name) = entry.file_name().into_string()
+            && entry.path().is_file()
+        {
+            files.insert(name, fs::read(entry.path())?);
+        }
+    }
+    Ok(files)
 }
 
 fn read_owner(file: &Path) -> Result<NodeIdentity, String> {

@@ -5,8 +5,8 @@
 //! leader. Their clients have got no reply, so either outcome is correct.
 
 use super::UpgradeError;
-use super::node_dir::NodeDir;
-use super::report::{GroupFinding, UpgradeReport, warnings};
+use super::node_dir::{NodeDir, read_files};
+use super::report::{GroupFinding, UpgradeReport, is_local, lacks_secret};
 use crate::cluster_config::{ClusterConfig, NodeRole};
 use crate::compat::format_1::{Controller, Group, Keys, ShardProblem, latest_copy};
 use labrpc::persister::{self, Directory};
@@ -14,7 +14,6 @@ use shardlab::raft::{EntryId, Membership, Payload, Saved, Term, storage};
 use shardlab::rsm::Malformed;
 use shardlab::shardmaster::{GroupId, ShardConfig, ShardId};
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::Path;
 
 pub(super) struct OldCluster {
@@ -93,7 +92,9 @@ impl OldCluster {
             bytes: keys.iter().map(|(key, it)| (key.len() + it.value.len()) as u64).sum(),
             groups: reader.found,
             moving,
-            warnings: warnings(config, dirs),
+            is_gathered: !is_local(config)
+                || config.nodes.values().zip(dirs).any(|(node, dir)| node.dir != dir.path),
+            lacks_secret: lacks_secret(config),
         };
         Ok(OldCluster { placement: placement.clone(), controller, keys, logs: reader.logs, report })
     }
@@ -199,17 +200,4 @@ impl<'a> OldServer<'a> {
             initial => Membership::of(initial.iter().copied()),
         })
     }
-}
-
-fn read_files(disk: &Path) -> std::io::Result<BTreeMap<String, Vec<u8>>> {
-    let mut files = BTreeMap::new();
-    for entry in fs::read_dir(disk)? {
-        let entry = entry?;
-        if let Ok(name) = entry.file_name().into_string()
-            && entry.path().is_file()
-        {
-            files.insert(name, fs::read(entry.path())?);
-        }
-    }
-    Ok(files)
 }

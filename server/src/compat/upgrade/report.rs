@@ -1,7 +1,6 @@
 //! What an upgrade has found in the old files, for the operator.
 
-use super::node_dir::NodeDir;
-use crate::cluster_config::{ClusterConfig, NodeConfig, NodeRole};
+use crate::cluster_config::{ClusterConfig, NodeRole};
 use bytesize::ByteSize;
 use shardlab::raft::EntryId;
 use shardlab::shardmaster::{ConfigNum, GroupId, ShardId};
@@ -22,8 +21,10 @@ pub struct UpgradeReport {
     pub groups: Vec<GroupFinding>,
     /// The shards that had not arrived at their owners, with the groups that had them.
     pub moving: Vec<(ShardId, GroupId)>,
-    /// What the operator must do before the nodes can start.
-    pub warnings: Vec<String>,
+    /// Whether the directories may be copies, which must return to the machines of their nodes.
+    pub is_gathered: bool,
+    /// Whether the nodes refuse to start, because other machines could use them without a secret.
+    pub lacks_secret: bool,
 }
 
 /// The old files of a group or of the controller.
@@ -50,7 +51,10 @@ impl fmt::Display for UpgradeReport {
                     "  {role}: {node} has the most up-to-date log, up to entry {} of term {}",
                     index.0, term.0
                 )?,
-                None => writeln!(f, "  {role}: is unreadable, but has no shard and is no member")?,
+                None => writeln!(
+                    f,
+                    "  {role}: no readable majority, which is harmless: it holds no shard"
+                )?,
             }
             for (node, problem) in unreadable {
                 writeln!(f, "    {node} is not needed, and gets new files: {problem}")?;
@@ -59,30 +63,23 @@ impl fmt::Display for UpgradeReport {
         for (shard, group) in &self.moving {
             writeln!(f, "  {shard} was moving: {group} has its latest keys")?;
         }
-        self.warnings.iter().try_for_each(|warning| writeln!(f, "warning: {warning}"))
+        if self.lacks_secret {
+            let advice = "add `secret_file` to the configuration before you start them";
+            writeln!(f, "warning: nodes that other machines can reach need a secret: {advice}")?;
+        }
+        Ok(())
     }
 }
 
-pub(super) fn warnings(config: &ClusterConfig, dirs: &[NodeDir]) -> Vec<String> {
-    let mut warnings = Vec::new();
-    for (node, dir) in config.nodes.values().zip(dirs).filter(|(node, dir)| node.dir != dir.path) {
-        let (name, copy, own) = (&node.name, dir.path.display(), node.dir.display());
-        warnings.push(format!("`{copy}` must replace `{own}` on the machine of {name}"));
-    }
-    let is_loopback = |node: &NodeConfig| {
+/// Whether all nodes listen on loopback addresses.
+pub(super) fn is_local(config: &ClusterConfig) -> bool {
+    config.nodes.values().all(|node| {
         let address = node.listen.as_ref().unwrap_or(&node.address);
         address.starts_with("localhost:")
             || address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_loopback())
-    };
-    if config.secret_file.is_none()
-        && config.tls.is_none()
-        && !config.nodes.values().all(is_loopback)
-    {
-        warnings.push(
-            "nodes that other machines can reach need a shared secret or TLS: add `secret_file` to \
-             the configuration before you start them"
-                .into(),
-        );
-    }
-    warnings
+    })
+}
+
+pub(super) fn lacks_secret(config: &ClusterConfig) -> bool {
+    config.secret_file.is_none() && config.tls.is_none() && !is_local(config)
 }
