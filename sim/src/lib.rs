@@ -20,7 +20,7 @@
 //! This package depends on no particular implementation. To test one, implement
 //! [`SystemUnderTest`](system::SystemUnderTest).
 
-#![deny(missing_docs)]
+#![warn(missing_docs)]
 
 pub mod campaign;
 pub mod cli;

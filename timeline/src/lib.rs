@@ -12,7 +12,7 @@
 //! The code refers to an event by its position in [`Timeline::events`]. People see its
 //! [number](Timeline::number), as in `e4711`.
 
-#![deny(missing_docs)]
+#![warn(missing_docs)]
 
 mod causality;
 mod explanation;

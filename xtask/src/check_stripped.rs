@@ -28,7 +28,7 @@ futures = { version = "0.3", default-features = false, features = ["std", "async
 kvapi = { path = "../../kvapi" }
 labgob = { path = "../../labgob" }
 labrpc = { path = "../../labrpc", default-features = false, features = ["sim"] }
-redb = { version = "4.6", features = ["cache_metrics"] }
+redb = { version = "=4.6.0", features = ["cache_metrics"] }
 rpds = { version = "1", default-features = false, features = ["std"] }
 serde = { version = "1", features = ["derive"] }
 thiserror = "2"

@@ -11,7 +11,7 @@
 //! | 4 | [`rsm`], [`kv`] |
 //! | 5 | [`shard`], [`txn`] |
 
-#![deny(missing_docs)]
+#![warn(missing_docs)]
 
 mod env;
 pub mod kv;

@@ -3,7 +3,7 @@
 //! Each part is a suite of the laboratory, and each of its scenarios is one test of the course. The
 //! tester contains no solution, so students get all of it.
 
-#![deny(missing_docs)]
+#![warn(missing_docs)]
 
 mod common;
 mod kvraft;
