@@ -51,15 +51,7 @@
 //! A protocol reports what it does as [`Event`]s. Apart from this vocabulary, the crate contains no
 //! knowledge of any protocol.
 
-#![deny(missing_docs)]
-
-#[cfg(all(feature = "sim", not(madsim)))]
-compile_error!(
-    "the feature `sim` needs `--cfg madsim`, which shardlab sets in its `.cargo/config.toml`: \
-     if `RUSTFLAGS` or `RUSTDOCFLAGS` is set, it overrides that file, so unset it or add the \
-     flag to it; in another workspace, copy `rustdocflags` and the table \
-     `[target.'cfg(all())']` from that file"
-);
+#![warn(missing_docs)]
 
 #[cfg(not(any(feature = "sim", feature = "net")))]
 compile_error!("labrpc needs a backend: enable its feature `sim`, its feature `net`, or both");

@@ -1,10 +1,9 @@
 //! A build with missing settings fails with an error that says how to fix the settings, and a build
 //! for real nodes alone contains no simulator.
 //!
-//! The tests of these errors call the compiler without any dependencies: a guard fails the build
-//! before the compiler looks for dependencies.
+//! The tests of these errors build a guard without any dependencies, which would take minutes.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The compiler's errors for one of our crates with these settings.
@@ -24,18 +23,72 @@ fn compile_errors(package: &str, settings: &[&str]) -> String {
     String::from_utf8(output.stderr).expect("the compiler writes text")
 }
 
-const MADSIM: &str = "needs `--cfg madsim`";
+/// A copy of labrpc's guard, in a workspace of its own. The library would not compile, and the
+/// package `user` next to the workspace depends on it.
+fn workspace_with_guard(name: &str) -> PathBuf {
+    let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join("guards").join(name);
+    let _ = std::fs::remove_dir_all(&root);
+    let package = |name: &str| format!("[package]\nname = \"{name}\"\nedition = \"2024\"\n");
+    let labrpc =
+        "repository = \"https://example.org/r\"\n[features]\ndefault = [\"sim\"]\nsim = []";
+    let user = "[workspace]\n[dependencies]\nlabrpc.path = \"../shardlab/labrpc\"";
+    for (name, text) in [
+        ("shardlab/Cargo.toml", "[workspace]\nmembers = [\"labrpc\"]\nresolver = \"3\""),
+        ("shardlab/labrpc/Cargo.toml", &(package("labrpc") + labrpc)),
+        ("shardlab/labrpc/build.rs", include_str!("../../labrpc/build.rs")),
+        ("shardlab/labrpc/src/lib.rs", "#[cfg(all(feature = \"sim\", not(madsim)))] use madsim;"),
+        ("user/Cargo.toml", &(package("user") + user)),
+        ("user/src/lib.rs", ""),
+    ] {
+        let file = root.join(name);
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(file, text).unwrap();
+    }
+    root
+}
+
+/// The errors of `cargo check`, without Cargo's own last line.
+fn errors_of_check(dir: &Path, flags: &str, options: &[&str]) -> Vec<String> {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["check", "--offline", "--color=never", "--target-dir=target"]).args(options);
+    let output = cargo.current_dir(dir).env("RUSTFLAGS", flags).output().expect("cargo runs");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    let is_error = |line: &&str| line.starts_with("error") && !line.contains("logged errors");
+    let errors = Vec::from_iter(printed.lines().filter(is_error).map(String::from));
+    assert_eq!(output.status.success(), errors.is_empty(), "{printed}");
+    errors
+}
+
+#[track_caller]
+fn assert_one_error(dir: &Path, advice: &str) {
+    let errors = errors_of_check(dir, "", &[]);
+    let [error] = &*errors else { panic!("not one error: {errors:#?}") };
+    assert!(error.contains("needs `--cfg madsim`") && error.contains(advice), "{error}");
+}
 
 #[test]
-fn a_build_without_the_madsim_setting_names_the_likely_causes() {
-    let errors = compile_errors("labrpc", &["feature=\"sim\""]);
-    for word in [MADSIM, ".cargo/config.toml", "RUSTFLAGS", "RUSTDOCFLAGS"] {
-        assert!(errors.contains(word), "`{word}` is missing from:\n{errors}");
-    }
-    let errors = compile_errors("labrpc", &["feature=\"sim\"", "madsim"]);
-    assert!(
-        !errors.contains(MADSIM),
-        "the build complains although the setting is present:\n{errors}"
+fn a_checkout_without_the_madsim_setting_is_told_to_extend_rustflags() {
+    let dir = workspace_with_guard("checkout").join("shardlab");
+    assert_one_error(&dir, "so run: export RUSTFLAGS=\"$RUSTFLAGS --cfg madsim\"");
+    assert_eq!(errors_of_check(&dir, "--cfg madsim", &[]), [""; 0]);
+    assert_eq!(errors_of_check(&dir, "", &["--no-default-features"]), [""; 0]);
+}
+
+#[test]
+fn an_installation_without_the_madsim_setting_gets_the_command_of_the_readme() {
+    let dir = workspace_with_guard("installation").join("shardlab");
+    std::fs::write(dir.join(".cargo-ok"), "").unwrap();
+    let mut readme = include_str!("../../README.md").lines();
+    let command = readme.find(|line| line.contains("cargo install")).expect("it has a command");
+    assert_one_error(&dir, &command.replace(env!("CARGO_PKG_REPOSITORY"), "https://example.org/r"));
+}
+
+#[test]
+fn a_dependent_without_the_madsim_setting_is_told_what_to_configure() {
+    let dir = workspace_with_guard("dependent").join("user");
+    assert_one_error(
+        &dir,
+        "under `[target.'cfg(all())']` in the file `.cargo/config.toml` of your",
     );
 }
 
@@ -47,7 +100,6 @@ fn a_build_without_a_backend_names_the_features_to_enable() {
     for backend in [&["madsim", "feature=\"sim\""][..], &["feature=\"net\""]] {
         let errors = compile_errors("labrpc", backend);
         assert!(!errors.contains(message), "there is a backend:\n{errors}");
-        assert!(!errors.contains(MADSIM), "`--cfg madsim` is set or not needed:\n{errors}");
     }
 }
 
