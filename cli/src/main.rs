@@ -31,6 +31,6 @@ fn laboratory(others: &[&str]) -> ExitCode {
     course::main().or_else(maelstrom::main).unwrap_or_else(|| {
         let suites = [&shardlab::suites::all()[..], &course::reference_suites()].concat();
         let help = [&[course::ABOUT, maelstrom::ABOUT], others].concat().join("\n\n");
-        sim::cli::main_with_help(&suites, &help)
+        sim::cli::main_as("shardlab", env!("CARGO_PKG_VERSION"), &suites, &help)
     })
 }

@@ -43,7 +43,8 @@ pub const INCONCLUSIVE: u8 = 3;
 /// Exit code: Ctrl-C ended `run` or `hunt`.
 pub const INTERRUPTED: u8 = campaign::INTERRUPTED;
 
-const EXIT_CODES: &str = "\
+/// The exit codes, as the help describes them.
+pub const EXIT_CODES: &str = "\
 Exit codes:
   0  all checks passed
   1  a check failed, or a run was nondeterministic
@@ -55,7 +56,7 @@ Exit codes:
 
 /// Test distributed systems in a deterministic simulator, under faults, for thousands of seeds.
 #[derive(Parser)]
-#[command(version)]
+#[command(name = "shardlab", version)]
 struct Cli {
     #[command(subcommand)]
     command: LabCommand,
@@ -105,11 +106,29 @@ pub fn main(suites: &[Suite]) -> ExitCode {
 /// Like [`main`], for a program that handles further commands itself. `others` describes these
 /// commands at the end of the help.
 pub fn main_with_help(suites: &[Suite], others: &str) -> ExitCode {
+    // The version is that of the laboratory. Only the program knows its own.
+    let file = std::env::args_os().next().unwrap_or_default();
+    let name = Path::new(&file).file_name().unwrap_or_default().to_string_lossy();
+    let version = concat!("(shardlab ", env!("CARGO_PKG_VERSION"), ")");
+    dispatch(suites, others, Cli::command().display_name(name.into_owned()).version(version))
+}
+
+/// Like [`main_with_help`], for a program with this name and version, which `--version` prints.
+pub fn main_as(
+    name: &'static str,
+    version: &'static str,
+    suites: &[Suite],
+    others: &str,
+) -> ExitCode {
+    dispatch(suites, others, Cli::command().name(name).version(version))
+}
+
+fn dispatch(suites: &[Suite], others: &str, command: clap::Command) -> ExitCode {
     if std::env::args().nth(1).as_deref() == Some(campaign::WORKER) {
         return ExitCode::from(if campaign::run_worker(suites) { OK } else { USAGE });
     }
     let gap = if others.is_empty() { "" } else { "\n\n" };
-    let command = Cli::command().after_help(format!("{others}{gap}{EXIT_CODES}"));
+    let command = command.after_help(format!("{others}{gap}{EXIT_CODES}"));
     let cli = Cli::from_arg_matches(&command.get_matches()).unwrap_or_else(|error| error.exit());
     let outcome = match cli.command {
         LabCommand::List(args) => list::list(suites, &args),
