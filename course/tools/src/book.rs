@@ -5,7 +5,7 @@
 //! come from runs of the reference solution, so they cannot become outdated.
 
 use crate::counterexample::ShrunkRun;
-use crate::kit::Kit;
+use crate::kit::named_checkout;
 use crate::planted::bug_named;
 use sim::timeline::page::RunPage;
 use sim::timeline::{story, text};
@@ -28,11 +28,11 @@ pub(crate) fn build(args: &BookArgs) -> Result<u8, String> {
     crate::output::require_empty(directory)?;
     let mdbook = |arguments: &[&std::ffi::OsStr]| {
         Command::new("mdbook").args(arguments).output().map_err(|error| {
-            format!("cannot run `mdbook`: {error}; install it with `cargo install mdbook`")
+            format!("cannot run `mdbook`: {error}; install it with `cargo install --locked mdbook`")
         })
     };
     mdbook(&["--version".as_ref()])?;
-    write_sources(&Kit::default_checkout(), directory)?;
+    write_sources(&named_checkout().unwrap_or_else(crate::carried::book)?, directory)?;
     let output = mdbook(&["build".as_ref(), directory.as_ref()])?;
     // mdbook reports a broken include or tag, but still exits with 0.
     let log = String::from_utf8_lossy(&output.stderr);

@@ -1,9 +1,10 @@
-//! Compiles a solution against the libraries of a checkout.
+//! Compiles a solution against the libraries of a checkout, or those that the program carries.
 //!
 //! Cargo builds the libraries once. Then the kit calls `rustc` itself, so no manifest, build script
 //! or procedural macro of a solution is ever read. The solution is a crate of its own, which can
 //! name only the course's `std`, `shardlab_labs` and `serde`.
 
+use crate::{cache, carried};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -12,7 +13,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// The environment variable that names the checkout, if it is not the one of this program.
+/// The environment variable that names a checkout, to use instead of the carried sources.
 pub const KIT_VARIABLE: &str = "SHARDLAB_KIT";
 
 const MAIN: &str = "fn main() -> std::process::ExitCode { tester::main(solution::submission()) }\n";
@@ -56,27 +57,38 @@ pub struct Kit {
 }
 
 impl Kit {
-    /// The checkout that [`KIT_VARIABLE`] names, or else the one that this program was built from.
+    /// The checkout that [`KIT_VARIABLE`] names, or else the sources that this program carries,
+    /// which it writes to the user's cache directory.
+    ///
+    /// # Errors
+    /// If the variable names no checkout, the cache is not writable, or Cargo fails.
+    pub fn sources() -> Result<PathBuf, String> {
+        named_checkout().unwrap_or_else(carried::kit)
+    }
+
+    /// Like [`sources`](Self::sources), but hides an error: then [`open`](Self::open) refuses the
+    /// result.
     pub fn default_checkout() -> PathBuf {
-        let own = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        std::env::var_os(KIT_VARIABLE).map_or_else(own, PathBuf::from)
+        Kit::sources().unwrap_or_else(|_| std::env::var_os(KIT_VARIABLE).unwrap_or_default().into())
     }
 
     /// Builds the libraries in the target directory of a checkout, with the versions of its lock
-    /// file and without the network.
+    /// file. Uses the network only if Cargo has not downloaded these versions yet.
     ///
     /// # Errors
     /// If the directory is no checkout, or Cargo fails.
     pub fn open(checkout: &Path) -> Result<Kit, String> {
-        let found = checkout.canonicalize().ok().filter(|dir| dir.join("course/tester").is_dir());
-        let checkout = found.ok_or_else(|| {
-            format!("`{}` is no checkout of shardlab (set `{KIT_VARIABLE}`)", checkout.display())
-        })?;
-        // Cargo unifies features over the selected packages. With this selection, it reuses what
-        // it has built for this program.
-        let build = "build --release --locked --offline --message-format=json -p course --lib";
-        let messages = output_of(&checkout, "cargo", build)
-            .map_err(|why| format!("{why} (run `cargo fetch` there)"))?;
+        let checkout = require_checkout(checkout)?;
+        let selection = if cache::contains(&checkout) {
+            // In a shared target directory, Cargo could take the libraries of another version.
+            "-p tester -p shardlab-std --target-dir target"
+        } else {
+            // Cargo unifies features over the selected packages. With this selection, it reuses
+            // what it has built for this program.
+            "-p course"
+        };
+        let build = format!("build --release --locked --message-format=json --lib {selection}");
+        let messages = cargo(&checkout, &build)?;
         let libraries = messages.lines().filter_map(library_of).collect();
         let sysroot = output_of(&checkout, "rustc", "--print sysroot")?;
         Ok(Kit { checkout, rustc: Path::new(sysroot.trim()).join("bin/rustc"), libraries })
@@ -224,13 +236,47 @@ fn library_of(line: &str) -> Option<(String, PathBuf)> {
     Some((message["target"]["name"].as_str()?.to_owned(), file.into()))
 }
 
+/// The checkout that [`KIT_VARIABLE`] names, if the variable is set and not empty.
+pub(crate) fn named_checkout() -> Option<Result<PathBuf, String>> {
+    let named = std::env::var_os(KIT_VARIABLE).filter(|name| !name.is_empty());
+    named.map(|name| require_checkout(name.as_ref()))
+}
+
+pub(crate) fn require_checkout(dir: &Path) -> Result<PathBuf, String> {
+    let found = dir.canonicalize().ok().filter(|dir| dir.join("course/tester").is_dir());
+    found.ok_or_else(|| {
+        format!(
+            "`{}` is no checkout of shardlab (without `--kit` and `{KIT_VARIABLE}`, the program \
+             uses its own sources)",
+            dir.display()
+        )
+    })
+}
+
+/// Removes the packages that a workspace does not need. Cargo keeps the versions of the others.
+pub(crate) fn prune_lock_file(dir: &Path) -> Result<(), String> {
+    cargo(dir, "update --workspace").map(drop)
+}
+
+/// The standard output of Cargo, which may use the network only if it fails without.
+fn cargo(dir: &Path, args: &str) -> Result<String, String> {
+    output_of(dir, "cargo", &format!("{args} --offline")).or_else(|_| output_of(dir, "cargo", args))
+}
+
 /// The standard output of a program that runs in the checkout.
 pub(crate) fn output_of(checkout: &Path, program: &str, args: &str) -> Result<String, String> {
-    let output = Command::new(program)
-        .args(args.split(' '))
-        .current_dir(checkout)
+    let mut command = Command::new(program);
+    // The user's flags for other projects would override the one that the simulator needs.
+    for flags in ["RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS"] {
+        if !std::env::var(flags).is_ok_and(|flags| flags.contains("madsim")) {
+            command.env_remove(flags);
+        }
+    }
+    command.args(args.split(' ')).current_dir(checkout).env("CARGO_TERM_COLOR", "never");
+    let what = if program == "git" { "it" } else { "Rust from https://rustup.rs" };
+    let output = command
         .output()
-        .map_err(|why| format!("cannot run `{program}`: {why} (install it)"))?;
+        .map_err(|why| format!("cannot run `{program}`: {why} (install {what})"))?;
     if !output.status.success() {
         let (dir, messages) = (checkout.display(), String::from_utf8_lossy(&output.stderr));
         let why = messages

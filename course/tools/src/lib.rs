@@ -2,6 +2,8 @@
 
 pub mod book;
 mod bug_costs;
+mod cache;
+mod carried;
 mod cli;
 mod counterexample;
 pub mod grader;

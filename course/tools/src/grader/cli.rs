@@ -5,7 +5,7 @@ use super::{
     ClassroomIdentity, Grade, GradeFormat, Grader, GradingRules, GradingSecret, gradescope,
     parallel_map,
 };
-use crate::kit::Kit;
+use crate::kit::{Kit, require_checkout};
 use crate::selection::select_parts;
 use clap::{Args, ValueEnum, value_parser};
 use std::fs;
@@ -32,7 +32,7 @@ struct RulesArgs {
     #[arg(value_parser = value_parser!(u64).range(1..=3_600))]
     hang_after: u64,
     /// Take the tester and the libraries from this checkout of shardlab [default: $SHARDLAB_KIT, or
-    /// the checkout that this program was built from].
+    /// the sources that this program carries].
     #[arg(long, value_name = "DIR")]
     kit: Option<PathBuf>,
 }
@@ -89,8 +89,8 @@ impl RulesArgs {
         Ok(GradingRules { parts, secret, seeds: self.seeds, hang_after })
     }
 
-    fn checkout(&self) -> PathBuf {
-        self.kit.clone().unwrap_or_else(Kit::default_checkout)
+    fn checkout(&self) -> Result<PathBuf, String> {
+        self.kit.as_deref().map_or_else(Kit::sources, require_checkout)
     }
 }
 
@@ -102,10 +102,11 @@ impl GradeArgs {
         if !dir.is_dir() {
             return Err(format!("cannot grade `{}`: it is not a directory", dir.display()));
         }
+        let checkout = self.rules.checkout()?;
         if std::io::IsTerminal::is_terminal(&std::io::stderr()) {
             eprintln!("Building the kit. The first time, this takes a few minutes.");
         }
-        let kit = Kit::open(&self.rules.checkout())?;
+        let kit = Kit::open(&checkout)?;
         let grader = Grader::new(&kit, rules)?;
         let jobs = self.jobs.or(std::thread::available_parallelism().ok()).map_or(1, usize::from);
         if let (Some(class), Some(out)) = (&self.class, &self.out) {
@@ -141,7 +142,8 @@ impl GradeArgs {
 impl GradescopeArgs {
     /// Writes the zip file.
     pub fn run(&self) -> Result<u8, String> {
-        let zip = gradescope::archive(&self.rules.checkout(), &self.rules.rules()?)
+        let rules = self.rules.rules()?;
+        let zip = gradescope::archive(&self.rules.checkout()?, &rules)
             .map_err(|why| format!("cannot build the autograder: {why}"))?;
         write(&self.out, zip)?;
         let out = self.out.display();

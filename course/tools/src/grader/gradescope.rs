@@ -1,7 +1,9 @@
-//! Builds the autograder for Gradescope: two scripts, the secret, and the files of the checkout.
+//! Builds the autograder for Gradescope: two scripts, the secret, and the sources of the kit.
 
 use super::GradingRules;
+use crate::cache;
 use crate::kit::{KIT_VARIABLE, output_of};
+use crate::output::FileTree;
 use std::error::Error;
 use std::io::{Cursor, Write};
 use std::path::Path;
@@ -45,13 +47,27 @@ pub fn archive(checkout: &Path, rules: &GradingRules) -> Result<Vec<u8>, Box<dyn
     let version = version.split(' ').nth(1).ok_or("`rustc --version` names no version")?;
     let toolchain = format!("[toolchain]\nchannel = \"{version}\"\nprofile = \"minimal\"\n");
     add(&format!("kit/{TOOLCHAIN_FILE}"), 0o644, toolchain.as_bytes())?;
-    for name in output_of(checkout, "git", "ls-files -z")?.split_terminator('\0') {
-        let file = checkout.join(name);
-        if name != TOOLCHAIN_FILE && file.is_file() {
-            add(&format!("kit/{name}"), 0o644, &std::fs::read(file)?)?;
+    for (name, content) in sources(checkout)? {
+        if name != Path::new(TOOLCHAIN_FILE) {
+            add(&format!("kit/{}", name.display()), 0o644, &content)?;
         }
     }
     Ok(zip.finish()?.into_inner())
+}
+
+/// The carried sources, or the files that Git tracks in a checkout.
+fn sources(checkout: &Path) -> Result<FileTree, Box<dyn Error>> {
+    if cache::contains(checkout) {
+        return Ok(cache::files_of(checkout)?);
+    }
+    let mut files = FileTree::new();
+    for name in output_of(checkout, "git", "ls-files -z")?.split_terminator('\0') {
+        let file = checkout.join(name);
+        if file.is_file() {
+            files.insert(name.into(), std::fs::read(file)?);
+        }
+    }
+    Ok(files)
 }
 
 /// Gradescope copies this script to `/autograder`, and runs it for each submission.

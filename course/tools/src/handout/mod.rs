@@ -6,22 +6,24 @@
 mod vendor;
 
 use crate::book;
-use crate::kit::Kit;
+use crate::kit::{Kit, prune_lock_file};
 use crate::output::{FileTree, require_empty, wrap, write_tree};
 use crate::planted::reference_suite;
 use crate::selection::{lab_of, select_parts};
 use crate::skeleton::{cut_files, solution_files};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 /// The labs whose solutions the tests of a lab run on.
 const BUILDS_ON: [(&str, &[&str]); 2] = [("4", &["3"]), ("5", &["2", "3", "4"])];
 
+/// The settings of a workspace that builds the simulator.
+pub const CARGO_CONFIG: &str = include_str!("template/config.txt");
+
 /// The templates have another extension, so that no tool takes them for a part of this package.
 const FIXED_FILES: [(&str, &str); 4] = [
     (".gitignore", "/target\n/failures\n/book/html\n/*.html\n/*.min.json\n"),
-    (".cargo/config.toml", include_str!("template/config.txt")),
+    (".cargo/config.toml", CARGO_CONFIG),
     ("Cargo.toml", include_str!("template/manifest.txt")),
     ("solution/Cargo.toml", include_str!("template/solution-manifest.txt")),
 ];
@@ -39,8 +41,8 @@ pub fn create(args: &NewCourseArgs) -> Result<u8, String> {
     let assigned = select_parts(&args.labs)?;
     let solved = solved_parts(&assigned)?;
     require_empty(&args.dir)?;
-    write_tree(&args.dir, &course_files(&Kit::default_checkout(), &assigned, &solved)?)?;
-    prune_lock_file(&args.dir)?;
+    write_tree(&args.dir, &course_files(&Kit::sources()?, &assigned, &solved)?)?;
+    prune_lock_file(&args.dir).map_err(|why| format!("cannot write the lock file: {why}"))?;
     if !solved.is_empty() {
         eprintln!(
             "warning: students get the solution of {}, because the assigned parts build on it",
@@ -164,17 +166,4 @@ fn cargo_tests(assigned: &BTreeSet<&str>) -> Result<String, String> {
         }
     }
     Ok(text)
-}
-
-/// Removes the packages that the course does not need. Cargo keeps the versions of the others.
-fn prune_lock_file(dir: &Path) -> Result<(), String> {
-    let mut update = Command::new("cargo");
-    update.args(["update", "--workspace", "--offline"]).current_dir(dir);
-    let output = update.output().map_err(|why| format!("cannot run `cargo`: {why}"))?;
-    if output.status.success() {
-        return Ok(());
-    }
-    let (dir, messages) = (dir.display(), String::from_utf8_lossy(&output.stderr));
-    let why = messages.lines().find(|line| line.starts_with("error")).unwrap_or("no message");
-    Err(format!("cannot write the lock file: {why} (run `cargo update --workspace` in `{dir}`)"))
 }

@@ -42,6 +42,9 @@ pub fn kit_files(checkout: &Path) -> Result<FileTree, String> {
         let text = format!("{manifest}\n[lints]\nworkspace = true\n");
         files.insert(to.join("Cargo.toml"), text.into_bytes());
         files.extend(read_tree(&from.join("src"), &to.join("src"))?);
+        if from.join("build.rs").exists() {
+            files.insert(to.join("build.rs"), read_text(&from.join("build.rs"))?.into_bytes());
+        }
     }
     files.retain(|file, _| !file.iter().any(|name| name == "tests" || name == "tests.rs"));
     shared.retain(|name, _| used.contains(name));

@@ -8,7 +8,7 @@ use std::process::Command;
 use walkdir::WalkDir;
 
 /// Checks that the lock file is complete, and that each package is pinned or in the directory.
-fn assert_self_contained(dir: &Path) {
+pub fn assert_self_contained(dir: &Path) {
     let mut cargo = Command::new("cargo");
     cargo.args(["tree", "--locked", "--offline", "--prefix=none"]).current_dir(dir);
     let output = cargo.output().unwrap();
@@ -35,10 +35,20 @@ fn a_course_is_self_contained_and_has_no_solution() {
     for link in read(dir.join("README.md")).split("](").skip(1) {
         assert!(dir.join(link.split(')').next().unwrap()).is_file(), "{link}");
     }
+    assert_has_no_solution(&dir);
+}
 
-    let secret = solution_lines();
-    for entry in WalkDir::new(&dir).into_iter().map(Result::unwrap) {
-        let name = entry.path().strip_prefix(&dir).unwrap();
+/// Searches each file for the reference solution and for the answers of the book.
+pub fn assert_has_no_solution(dir: &Path) {
+    let mut secret = solution_lines();
+    let answers = Path::new(env!("CARGO_MANIFEST_DIR")).join("../book/answers");
+    for file in std::fs::read_dir(answers).unwrap().map(|entry| entry.unwrap().path()) {
+        if file.is_file() {
+            secret.extend(read(file).lines().map(|line| line.trim().to_owned()));
+        }
+    }
+    for entry in WalkDir::new(dir).into_iter().map(Result::unwrap) {
+        let name = entry.path().strip_prefix(dir).unwrap();
         assert!(!["answers", "bugs"].iter().any(|it| name.ends_with(it)), "{name:?}");
         if entry.file_type().is_file() {
             // The simulator shares a few idioms with any solution, but never three lines in a row.

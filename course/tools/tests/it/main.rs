@@ -4,6 +4,7 @@ mod bug_costs;
 #[cfg(target_os = "linux")]
 mod grader;
 mod handout;
+mod installed;
 mod kills;
 mod markers;
 mod program;

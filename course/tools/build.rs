@@ -1,0 +1,71 @@
+//! Lists the sources that the program carries, so that an installed program needs no checkout.
+//!
+//! In a checkout, the files are in their usual places. `cargo package` takes nothing from outside a
+//! package, so the directory `packaged` has a link to each entry of these lists.
+
+use std::fmt::Write;
+use std::path::{Path, PathBuf};
+use std::{env, fs, io};
+
+/// This package, and all of ours that it depends on.
+const PACKAGES: [&str; 12] = [
+    "course/labs",
+    "course/solution",
+    "course/std",
+    "course/tester",
+    "course/tools",
+    "history",
+    "kvapi",
+    "labgob",
+    "labrpc",
+    "protocols",
+    "sim",
+    "timeline",
+];
+
+/// The answers of the book are not among these.
+const OTHERS: [&str; 10] = [
+    "Cargo.lock",
+    "Cargo.toml",
+    "LICENSE-APACHE",
+    "LICENSE-MIT",
+    "course/book/book.css",
+    "course/book/book.toml",
+    "course/book/src",
+    "course/tools/build.rs",
+    "labrpc/build.rs",
+    "rustfmt.toml",
+];
+
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let package = PathBuf::from(env::var("CARGO_MANIFEST_DIR")?);
+    let is_packaged = package.join("Cargo.toml.orig").exists();
+    let root = package.join(if is_packaged { "packaged" } else { "../.." });
+    let parts = PACKAGES.iter().flat_map(|it| [format!("{it}/Cargo.toml"), format!("{it}/src")]);
+    let mut rows = String::new();
+    for name in parts.chain(OTHERS.map(String::from)) {
+        // Cargo would leave out a directory with a manifest, as another package.
+        let suffix = if is_packaged && name.ends_with("Cargo.toml") { ".txt" } else { "" };
+        let path = root.join(format!("{name}{suffix}"));
+        println!("cargo::rerun-if-changed={}", path.display());
+        list(&name, &path, &mut rows).map_err(|why| format!("cannot carry {path:?}: {why}"))?;
+    }
+    Ok(fs::write(Path::new(&env::var("OUT_DIR")?).join("carried.rs"), format!("&[\n{rows}]\n"))?)
+}
+
+/// Adds a row for a file, or for each file in a directory.
+fn list(name: &str, path: &Path, rows: &mut String) -> io::Result<()> {
+    if fs::metadata(path)?.is_file() {
+        return writeln!(rows, "({name:?}, include_bytes!({path:?})),").map_err(io::Error::other);
+    }
+    let mut entries = fs::read_dir(path)?.collect::<io::Result<Vec<_>>>()?;
+    entries.sort_by_key(fs::DirEntry::file_name);
+    for entry in entries {
+        let child = entry.file_name().to_string_lossy().into_owned();
+        // Editors keep their locks and backups beside a file.
+        if !child.starts_with(['.', '#']) && !child.ends_with('~') {
+            list(&format!("{name}/{child}"), &entry.path(), rows)?;
+        }
+    }
+    Ok(())
+}
