@@ -1,4 +1,4 @@
-//! Commands for real clusters, such as `node` and `kv`, and `completions` for all commands.
+//! Commands for real clusters, such as `node` and `kv`, and `completions` and `man` for all.
 //!
 //! A command that fails prints an error that starts with `error: `, and exits with 1 (failed), 2
 //! (usage error) or 3 (no reply, or unknown outcome).
@@ -7,6 +7,7 @@ mod bench;
 mod cluster;
 mod inspect;
 mod kv;
+mod manual;
 mod members;
 mod node;
 mod node_startup;
@@ -40,7 +41,8 @@ Commands for clusters of real processes (see `shardlab COMMAND --help`):
   ring           Run and use a ring: a store without a leader
   bench          Run a load test and report throughput and latency
   inspect        Show the content of a node's data directory
-  completions    Print a script that completes these commands in a shell";
+  completions    Print a script that completes these commands in a shell
+  man            Print the man page of all commands";
 
 const EXIT_CODES: &str = "\
 Exit codes: 0 success; 1 failed or refused, the key is absent, or the condition of `kv cas` does not
@@ -73,6 +75,10 @@ enum Command {
         /// Shell to print the script for.
         shell: Shell,
     },
+    /// Print the man page of all commands.
+    ///
+    /// To read it: shardlab man | man -l -
+    Man,
 }
 
 /// A failed command: its exit code and an error message of one line.
@@ -165,6 +171,7 @@ pub fn main_alone() -> ExitCode {
         Command::Bench(args) => bench::bench(*args),
         Command::Inspect(args) => inspect::inspect(&args),
         Command::Completions { shell } => completions(shell),
+        Command::Man => print(manual::page(all_commands())),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
@@ -175,16 +182,19 @@ pub fn main_alone() -> ExitCode {
     }
 }
 
-fn completions(shell: Shell) -> CliResult {
-    let mut command = Cli::command();
+/// The commands of this module, and those of the simulator and the course.
+fn all_commands() -> clap::Command {
+    let command = Cli::command();
     #[cfg(feature = "sim")]
-    {
-        let simulator = sim::cli::command();
-        command = command.subcommands(simulator.get_subcommands().cloned());
-        command = command.subcommands(course::command().get_subcommands().cloned());
-    }
+    let command = [sim::cli::command(), course::command()]
+        .iter()
+        .fold(command, |all, others| all.subcommands(others.get_subcommands().cloned()));
+    command
+}
+
+fn completions(shell: Shell) -> CliResult {
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut command, "shardlab", &mut script);
+    clap_complete::generate(shell, &mut all_commands(), "shardlab", &mut script);
     print(script)
 }
 

@@ -8,6 +8,7 @@ mod debugging;
 mod determinism;
 #[cfg(feature = "zoo")]
 mod forks;
+mod installation;
 #[cfg(feature = "zoo")]
 mod reference;
 mod report;

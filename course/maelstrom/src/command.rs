@@ -8,7 +8,7 @@ use crate::cluster::{ENOUGH_OPERATIONS, NODE_PROTOCOL, ProgramUnderTest, ServerT
 use crate::process::NodeProgram;
 use crate::scenarios::{ProcessScenario, RunShape};
 use crate::wire::server_name;
-use clap::{Parser, ValueEnum, value_parser};
+use clap::{CommandFactory, Parser, ValueEnum, value_parser};
 use sim::campaign::{Finding, Job, RunCommands, Seeds, failure_report, format_count, heading};
 use sim::cli::{INCONCLUSIVE, OK, USAGE, VIOLATION};
 use sim::history::Outcome;
@@ -65,6 +65,11 @@ struct ProgramArgs {
     /// Pass these arguments to the program.
     #[arg(last = true)]
     arguments: Vec<OsString>,
+}
+
+/// This command, for a program that describes it together with its own.
+pub fn command() -> clap::Command {
+    ProgramArgs::command()
 }
 
 /// Runs the command if it is `run` with a workload of Maelstrom or with `--bin`. Returns `None`

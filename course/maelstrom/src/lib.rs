@@ -16,4 +16,4 @@ mod process;
 mod scenarios;
 mod wire;
 
-pub use command::{ABOUT, main};
+pub use command::{ABOUT, command, main};
