@@ -1,0 +1,74 @@
+#!/usr/bin/env bash
+# Builds an archive with the program, its man page, completions and licences, and prints its path.
+set -euo pipefail
+
+usage="usage: scripts/package.sh [--program FILE] [--out DIR]
+  --program FILE  Pack this build of the checkout, with the feature net [default: build one]
+  --out DIR       Write the archive and its checksum here [default: target/dist]"
+fail() { echo "error: $*" >&2; exit 2; }
+
+root=$(cd "$(dirname "$0")/.." && pwd)
+program='' out=$root/target/dist
+while [ $# -gt 0 ]; do
+  case $1 in
+    --program | --out)
+      [ -n "${2:-}" ] || fail "\`$1\` needs a value"
+      if [ "$1" = --out ]; then out=$2; else program=$2; fi
+      shift 2 ;;
+    -h | --help) echo "$usage"; exit ;;
+    *) fail "unknown argument \`$1\` (see --help)" ;;
+  esac
+done
+
+stage=$(mktemp -d)
+trap 'rm -rf "$stage"' EXIT
+umask 022
+# This variable would override the flag in .cargo/config.toml.
+if [ -n "${RUSTFLAGS+set}" ]; then export RUSTFLAGS="$RUSTFLAGS --cfg madsim"; fi
+
+if [ -z "$program" ]; then
+  program=$(cd "$root" && cargo build --release --locked -p shardlab-cli --features net \
+    --message-format json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p')
+fi
+if [ ! -f "$program" ] || [ ! -x "$program" ]; then fail "\`$program\` is not a program"; fi
+[[ $program == */* ]] || program=./$program
+read -r name version <<< "$("$program" --version 2> /dev/null)"
+[ "$name" = shardlab ] || fail "\`$program\` is not a current build of shardlab"
+"$program" man > /dev/null 2>&1 || fail "\`$program\` has no man page (build with --features net)"
+
+name=shardlab-$version-$(rustc -vV | sed -n 's/^host: //p')
+share=$stage/$name/share
+doc=$share/doc/shardlab
+mkdir -p "$stage/$name/bin" "$doc" \
+  "$share"/{man/man1,bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}
+install -m 755 "$program" "$stage/$name/bin/shardlab"
+# Debug information is most of the file. Backtraces keep the names of functions.
+strip -S "$stage/$name/bin/shardlab"
+"$program" man > "$share/man/man1/shardlab.1"
+"$program" completions bash > "$share/bash-completion/completions/shardlab"
+"$program" completions zsh > "$share/zsh/site-functions/_shardlab"
+"$program" completions fish > "$share/fish/vendor_completions.d/shardlab.fish"
+install -m 644 "$root"/{README.md,CHANGELOG.md,LICENSE-APACHE,LICENSE-MIT} "$doc"
+
+# The licences of the dependencies require that their notices accompany the program. Only our own
+# packages have a path in the tree.
+(cd "$root" && cargo tree --locked -p shardlab-cli --features net --edges normal,no-proc-macro \
+  --prefix none --no-dedupe --format '{p} {l}') | grep -v ' (/' | LC_ALL=C sort -u > "$stage/tree"
+(cd "$root" && cargo metadata --locked --format-version 1 --features shardlab-cli/net \
+  --filter-platform "${name#"shardlab-$version-"}") |
+  grep -o '"manifest_path":"[^"]*"' | cut -d '"' -f 4 > "$stage/manifests"
+while read -r package release licence; do
+  printf '\n======== %s %s: %s\n' "$package" "$release" "$licence"
+  manifest=$(grep -m 1 -F -e "/$package-${release#v}/Cargo.toml" -e "/$package/Cargo.toml" \
+    "$stage/manifests") || fail "cannot find the source of \`$package\`"
+  find "$(dirname "$manifest")" -type f ! -name '*.rs' \
+    \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'notice*' \) | LC_ALL=C sort |
+    while read -r file; do echo; cat "$file"; done
+done < "$stage/tree" > "$doc/LICENSES-OF-DEPENDENCIES"
+
+mkdir -p "$out"
+tar -czf "$stage/$name.tar.gz" --owner 0 --group 0 -C "$stage" "$name"
+if command -v sha256sum > /dev/null; then sum=(sha256sum); else sum=(shasum -a 256); fi
+(cd "$stage" && "${sum[@]}" "$name.tar.gz" > "$name.tar.gz.sha256")
+mv "$stage/$name.tar.gz" "$stage/$name.tar.gz.sha256" "$out"
+echo "$out/$name.tar.gz"
