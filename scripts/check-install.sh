@@ -88,7 +88,7 @@ check_program() {
   export XDG_CACHE_HOME=$PWD/cache
   step "run Raft with $shardlab"
   expect 0 '^shardlab [0-9]+\.[0-9]+\.[0-9]+$' "$shardlab" --version
-  expect 0 'passed' "$shardlab" run raft --seeds 1 --hang-after 900
+  expect 0 '^0 of [1-9][0-9]* runs failed' "$shardlab" run raft --seeds 1 --hang-after 900
   step "catch a planted bug, and write its page"
   expect 1 'VIOLATED +committed-immutable' "$shardlab" run backup --bug commit-unclamped --seeds 1
   expect 0 '</html>' cat failures/backup-0-committed-immutable/run.html

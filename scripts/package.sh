@@ -67,7 +67,9 @@ while read -r package release licence; do
 done < "$stage/tree" > "$doc/LICENSES-OF-DEPENDENCIES"
 
 mkdir -p "$out"
-tar -czf "$stage/$name.tar.gz" --owner 0 --group 0 -C "$stage" "$name"
+# Without entries for directories, unpacking does not change the permissions of existing ones.
+(cd "$stage" && find "$name" -type f | LC_ALL=C sort |
+  tar -czf "$name.tar.gz" --owner 0 --group 0 -T -)
 if command -v sha256sum > /dev/null; then sum=(sha256sum); else sum=(shasum -a 256); fi
 (cd "$stage" && "${sum[@]}" "$name.tar.gz" > "$name.tar.gz.sha256")
 mv "$stage/$name.tar.gz" "$stage/$name.tar.gz.sha256" "$out"
