@@ -52,17 +52,17 @@ expect() {
 check_course() {
   local shardlab=$1 grade=(--part 3A --secret secret --seeds 2 --hang-after 60)
   step "create a course"
-  expect 0 'Created a course' "$shardlab" course new labs
-  expect 0 'TODO\(3A\)' cat labs/solution/src/raft.rs
   # A course that begins at 3B has 3A solved.
-  expect 0 'solution of 3A' "$shardlab" course new solved --labs 3B
-  step "grade part 3A"
+  expect 0 'solution of 3A' "$shardlab" course new class/solved --labs 3B
+  expect 0 'TODO\(3B\)' cat class/solved/solution/src/raft.rs
+  step "grade part 3A, solved and unsolved"
   echo "a secret for this check only" > secret
-  mkdir class
-  mv labs solved class
-  expect 0 '^"labs",0,[1-9]' "$shardlab" grade --class class --out grades "${grade[@]}"
+  # The grader takes a missing file from the skeleton.
+  mkdir class/unsolved
+  cp class/solved/solution/src/kvsrv.rs class/unsolved
+  expect 0 '^"unsolved",0,[1-9]' "$shardlab" grade --class class --out grades "${grade[@]}"
   expect 0 '^"solved",([1-9][0-9]*),\1$' cat grades/grades.csv
-  expect 0 'not written' cat grades/labs/grade.txt
+  expect 0 'not written' cat grades/unsolved/grade.txt
 }
 
 check_cluster() {
