@@ -146,6 +146,7 @@ const AREAS: &[Area] = &[
         prints: true,
         ..AROUND
     },
+    Area { places: &["sim/src/compat/files/options.rs"], may_name: &["sim", "clap"], ..AROUND },
     Area {
         places: &["sim/src/campaign/progress.rs"],
         may_name: &["sim", "sim::campaign", "indicatif"],
