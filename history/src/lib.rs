@@ -17,10 +17,12 @@
 //! assert_eq!(history.to_lines().lines().count(), 2);
 //! ```
 
+mod compat;
 mod edn;
 mod parse;
 mod txn;
 mod txn_json;
+mod version;
 mod write;
 
 pub use parse::{ObjectModel, ParseError};

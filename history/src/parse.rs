@@ -3,7 +3,7 @@
 
 use super::write::name;
 use super::{At, Call, Expect, History, OpId, Operation, Outcome, ProcessId, Reply, Value};
-use super::{edn, quoted, txn_json};
+use super::{compat, edn, quoted, txn_json, version};
 use bytes::Bytes;
 use serde_json::{Map, Value as Json};
 use std::borrow::Cow;
@@ -34,7 +34,7 @@ impl History {
     /// order is the order of events.
     ///
     /// # Errors
-    /// [`ParseError`] for the first invalid entry.
+    /// [`ParseError`] for a history in a newer format, or for the first invalid entry.
     pub fn parse(text: &str, model: ObjectModel) -> Result<History, ParseError> {
         History::parse_with_absent(text, model, None)
     }
@@ -49,6 +49,7 @@ impl History {
         model: ObjectModel,
         absent: Option<Value>,
     ) -> Result<History, ParseError> {
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let is_edn = edn::is_edn(text);
         let value = move |text: &str| -> Result<Json, String> {
             if is_edn {
@@ -70,6 +71,7 @@ impl History {
     }
 }
 
+#[derive(Clone)]
 struct Reader {
     history: History,
     /// The open operation of each process.
@@ -84,6 +86,25 @@ struct Reader {
 impl Reader {
     /// Reads all entries, which are numbered from 0.
     fn read<'t>(
+        self,
+        entries: impl Iterator<Item = (usize, Result<Cow<'t, Json>, String>)> + Clone,
+    ) -> Result<History, ParseError> {
+        let error = match self.clone().read_current(entries.clone()) {
+            Ok(history) => return Ok(history),
+            Err(error) => error,
+        };
+        // Another version of the format may be the reason. Only then is a second pass worthwhile.
+        let parsed = entries.clone().filter_map(|(nth, entry)| Some((nth, entry.ok()?)));
+        for (nth, entry) in parsed.clone() {
+            version::check(&entry).map_err(|why| self.error(nth, why))?;
+        }
+        if !compat::files::has_named_faults(parsed.map(|(_, entry)| entry)) {
+            return Err(error);
+        }
+        self.read_current(entries.map(|(nth, entry)| (nth, entry.map(compat::files::upgrade))))
+    }
+
+    fn read_current<'t>(
         mut self,
         entries: impl Iterator<Item = (usize, Result<Cow<'t, Json>, String>)> + Clone,
     ) -> Result<History, ParseError> {
@@ -93,12 +114,17 @@ impl Reader {
             .unwrap_or(false);
         for (nth, entry) in entries {
             let read = entry.and_then(|entry| self.entry(&entry, nth as u64));
-            read.map_err(|why| ParseError { place: format!("{} {}", self.unit, nth + 1), why })?;
+            read.map_err(|why| self.error(nth, why))?;
         }
         Ok(self.history)
     }
 
+    fn error(&self, nth: usize, why: String) -> ParseError {
+        ParseError { place: format!("{} {}", self.unit, nth + 1), why }
+    }
+
     fn entry(&mut self, entry: &Json, nth: u64) -> Result<(), String> {
+        version::check(entry)?;
         let entry = entry.as_object().ok_or("not an object")?;
         let at = At { nth, nanos: nanos(entry)? };
         let kind = string(entry, "type")?;

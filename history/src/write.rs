@@ -1,8 +1,8 @@
 //! Writes histories as JSON lines, with the vocabulary of Jepsen.
 //! `docs/reference/history-format.md` describes the format.
 
-use super::txn_json;
 use super::{Annotation, At, Call, Expect, History, Operation, Outcome, ProcessId, Reply};
+use super::{txn_json, version};
 use bytes::Bytes;
 use serde_json::{Map, Value as Json, json};
 use std::collections::BTreeMap;
@@ -46,7 +46,14 @@ impl History {
                 .map(|annotation| ((annotation.at, 2), LineContent::Annotation(annotation))),
         );
         lines.sort_by_key(|(at, _)| *at);
-        lines.into_iter().try_for_each(|(_, line)| writeln!(out, "{}", Json::Object(line.json())))
+        for (nth, (_, line)) in lines.into_iter().enumerate() {
+            let mut entry = line.json();
+            if nth == 0 {
+                version::mark(&mut entry);
+            }
+            writeln!(out, "{}", Json::Object(entry))?;
+        }
+        Ok(())
     }
 }
 
