@@ -13,6 +13,23 @@ use std::sync::Arc;
 /// The name and version of the format.
 pub const FORMAT: &str = "shardlab-events/1";
 
+/// The version of the format that a header names.
+fn version(format: &str) -> Option<u64> {
+    format.strip_prefix("shardlab-events/")?.parse().ok()
+}
+
+/// Why a file is refused if it has a header of a later release. Its other lines may be unreadable.
+fn newer_format(name: &str, text: &str) -> Option<String> {
+    text.lines().zip(1..).find_map(|(line, number)| {
+        let header: serde_json::Value = serde_json::from_str(line).ok()?;
+        let format = header["format"].as_str().filter(|it| version(it) > version(FORMAT))?;
+        Some(format!(
+            "`{name}`, line {number}: the events have the format `{format}`, which is newer than \
+             this version reads (`{FORMAT}`); upgrade shardlab"
+        ))
+    })
+}
+
 /// A page with more lanes could not be drawn.
 pub const MAX_NODES: usize = 256;
 
@@ -127,8 +144,8 @@ pub struct EventFileError(String);
 /// node leaves them, and about causes that no file contains.
 ///
 /// # Errors
-/// If a line is malformed, two events have the same id, the causes form a cycle, or there are no
-/// events or too many nodes.
+/// If a file has a newer format, a line is malformed, two events have the same id, the causes form
+/// a cycle, or there are no events or too many nodes.
 pub fn read(files: &[(String, String)]) -> Result<(Timeline, Vec<String>), EventFileError> {
     let names: Vec<&str> = files.iter().map(|(name, _)| name.as_str()).collect();
     let mut merger = Merger {
@@ -140,7 +157,8 @@ pub fn read(files: &[(String, String)]) -> Result<(Timeline, Vec<String>), Event
     };
     let mut warnings = Vec::new();
     for (name, text) in files {
-        for (line, number) in text.trim_start_matches('\u{feff}').lines().zip(1..) {
+        let text = text.trim_start_matches('\u{feff}');
+        for (line, number) in text.lines().zip(1..) {
             match merger.add(line) {
                 Ok(true) => {}
                 Ok(false) => {
@@ -148,9 +166,8 @@ pub fn read(files: &[(String, String)]) -> Result<(Timeline, Vec<String>), Event
                 }
                 Err(why) => {
                     let advice = "see docs/reference/event-format.md";
-                    return Err(EventFileError(format!(
-                        "`{name}`, line {number}: {why} ({advice})"
-                    )));
+                    let malformed = format!("`{name}`, line {number}: {why} ({advice})");
+                    return Err(EventFileError(newer_format(name, text).unwrap_or(malformed)));
                 }
             }
         }
@@ -193,12 +210,12 @@ impl Merger {
             Err(error) => {
                 return match serde_json::from_str::<serde_json::Value>(line) {
                     Err(error) if error.is_eof() => Ok(false),
-                    Ok(value) if value.get("format").is_some() => self
-                        .add_header(serde_json::from_value(value).map_err(reason)?)
-                        .map(|()| true),
                     Ok(value) if value.get("process").is_some() => {
                         Err("this is a history and not an event; use `check-history --html`".into())
                     }
+                    Ok(value) if value.get("format").is_some() => self
+                        .add_header(serde_json::from_value(value).map_err(reason)?)
+                        .map(|()| true),
                     _ => Err(reason(error)),
                 };
             }
