@@ -24,6 +24,7 @@
 
 pub mod campaign;
 pub mod cli;
+mod compat;
 pub mod explain;
 pub mod history;
 pub mod levels;

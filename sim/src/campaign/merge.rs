@@ -2,13 +2,17 @@
 //!
 //! The suite, scenario, seed, planted bug and disabled checks identify a run. A run that occurs
 //! twice with the same digest counts once. Two different digests count as a divergence, as in
-//! `run --check-determinism`.
+//! `run --check-determinism`. Lines of different formats come from different releases, so their
+//! digests are not compared.
 
 use super::Job;
+use super::result_line::{self, FORMAT, LineError};
 use crate::oracle::MARKS;
 use crate::plan::check_printable;
 use crate::runner::RunSummary;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{BufRead, BufReader};
@@ -59,33 +63,45 @@ pub struct LineRef {
 /// What the lines of all files say about one run.
 #[derive(Clone, Debug)]
 pub struct Run {
-    /// The first line with a digest of the run, or the first line about the run if there is no
-    /// digest.
+    /// The first line with a violation, or else with a digest, or else about the run.
     line_ref: LineRef,
-    /// The first digest, if the run ended in any file.
-    digest: Option<u64>,
     /// The findings: a label, and the check or details. A violation comes first.
     findings: Vec<(&'static str, String)>,
-    /// Further digests that differ from the first one, each with its first line.
-    others: Vec<(LineRef, u64)>,
+    /// The distinct digests. There are none unless the run ended in some file.
+    digests: Vec<ReportedDigest>,
+}
+
+/// A digest of a run, with the first line that has it.
+#[derive(Clone, Debug)]
+struct ReportedDigest {
+    digest: u64,
+    /// The format of the line.
+    format: u64,
+    line_ref: LineRef,
 }
 
 impl Run {
+    /// The digests that differ from another one of the same format.
+    fn diverging(&self) -> impl Iterator<Item = &ReportedDigest> {
+        let of_format = |format| self.digests.iter().filter(move |it| it.format == format);
+        self.digests.iter().filter(move |it| of_format(it.format).nth(1).is_some())
+    }
+
     /// Whether the system under test failed.
     pub fn is_failure(&self) -> bool {
-        !self.others.is_empty()
+        self.diverging().next().is_some()
             || self.findings.iter().any(|(word, _)| matches!(*word, "VIOLATED" | "DIVERGED"))
     }
 
     /// Whether the run hung or died in every file that reports it.
     pub fn is_inconclusive(&self) -> bool {
-        self.digest.is_none() && !self.is_failure()
+        self.digests.is_empty() && !self.is_failure()
     }
 
     /// The findings, each a label with details. If the run ended in one file, the files in which it
     /// hung or died do not count.
     pub fn findings(&self) -> impl Iterator<Item = (&'static str, &str)> {
-        let ended = self.digest.is_some();
+        let ended = !self.digests.is_empty();
         let wrong = self.findings.iter().map(|(word, what)| (*word, what.as_str()));
         wrong.filter(move |(word, _)| !(ended && matches!(*word, "HUNG" | "DIED")))
     }
@@ -121,10 +137,9 @@ struct FindingLine {
     detail: String,
 }
 
-/// Distinguishes a [`FindingLine`] from the summary of a run.
-#[derive(Deserialize)]
-struct LineKind {
-    found: Option<serde::de::IgnoredAny>,
+/// The content of a line as a [`FindingLine`] or as the summary of a run.
+fn typed<T: DeserializeOwned>(line: Map<String, Value>) -> Result<T, String> {
+    serde_path_to_error::deserialize(Value::Object(line)).map_err(|error| error.to_string())
 }
 
 /// The runs of several files, each counted once.
@@ -150,7 +165,7 @@ impl Merged {
     /// Adds the runs of a file.
     ///
     /// # Errors
-    /// If the file cannot be read.
+    /// If the file cannot be read, or has a newer format.
     pub fn read(&mut self, path: &Path) -> std::io::Result<FileSummary> {
         let file = std::fs::File::open(path)?;
         self.take(path, BufReader::new(file))
@@ -169,7 +184,14 @@ impl Merged {
                 Ok(Some(true)) => read.fresh += 1,
                 Ok(Some(false)) => read.again += 1,
                 Ok(None) => {}
-                Err(why) => read.bad.push(BadLine { line, why }),
+                Err(LineError::Unreadable(why)) => read.bad.push(BadLine { line, why }),
+                Err(LineError::Newer(format)) => {
+                    let why = format!(
+                        "line {line}: the results have format {format}, which is newer than this \
+                         version reads (up to {FORMAT}); upgrade shardlab"
+                    );
+                    return Err(std::io::Error::new(std::io::ErrorKind::InvalidData, why));
+                }
             }
         }
         Ok(read)
@@ -177,22 +199,17 @@ impl Merged {
 
     /// Adds a line. Returns whether its run is new. `None`: the line adds a divergence to a known
     /// run.
-    fn line(&mut self, line_ref: LineRef, text: &[u8]) -> Result<Option<bool>, String> {
-        // serde reports line 1, since each line is parsed separately.
-        let wrong = |error: serde_json::Error| match error.is_eof() {
-            true => "the line is incomplete: its writer was stopped".into(),
-            false => error.to_string().replace(" at line 1 column ", ", column "),
-        };
-        let LineKind { found } = serde_json::from_slice(text).map_err(wrong)?;
-        if found.is_none() {
-            return self.summary(line_ref, serde_json::from_slice(text).map_err(wrong)?).map(Some);
+    fn line(&mut self, line_ref: LineRef, text: &[u8]) -> Result<Option<bool>, LineError> {
+        let (format, line) = result_line::read(text)?;
+        if line.get("found").is_none_or(Value::is_null) {
+            return Ok(Some(self.summary(line_ref, format, typed(line)?)?));
         }
-        let FindingLine { found, job, detail } = serde_json::from_slice(text).map_err(wrong)?;
+        let FindingLine { found, job, detail } = typed(line)?;
         let word = match found.as_str() {
             "hung" => "HUNG",
             "died" => "DIED",
             "diverged" => "DIVERGED",
-            other => return Err(format!("unknown finding `{other}`")),
+            other => return Err(format!("unknown finding `{other}`").into()),
         };
         let (seed, series) = (job.seed, Series::from(job));
         series.check_names()?;
@@ -204,7 +221,12 @@ impl Merged {
         Ok((is_fresh || word != "DIVERGED").then_some(is_fresh))
     }
 
-    fn summary(&mut self, line_ref: LineRef, summary: RunSummary) -> Result<bool, String> {
+    fn summary(
+        &mut self,
+        line_ref: LineRef,
+        format: u64,
+        summary: RunSummary,
+    ) -> Result<bool, String> {
         let digest = u64::from_str_radix(&summary.digest, 16).map_err(|_| {
             format!("`{}` is not a digest of 16 hexadecimal digits", summary.digest)
         })?;
@@ -226,12 +248,13 @@ impl Merged {
         let mut texts = texts.chain(&summary.waived).chain(&summary.not_checked);
         texts.try_for_each(|text| check_printable(text))?;
         let (is_fresh, run) = self.run(series, summary.seed, line_ref.clone());
-        let is_first = run.digest.is_none();
-        match run.digest {
-            Some(known)
-                if known == digest || run.others.iter().any(|(_, other)| *other == digest) => {}
-            Some(_) => run.others.push((line_ref, digest)),
-            None => (run.digest, run.line_ref) = (Some(digest), line_ref),
+        let is_first = run.digests.is_empty();
+        let has_violation = run.findings.iter().any(|(word, _)| *word == "VIOLATED");
+        if is_first || (summary.violation.is_some() && !has_violation) {
+            run.line_ref = line_ref.clone();
+        }
+        if !run.digests.iter().any(|known| (known.digest, known.format) == (digest, format)) {
+            run.digests.push(ReportedDigest { digest, format, line_ref });
         }
         if let Some(violation) = &summary.violation
             && !run
@@ -250,7 +273,7 @@ impl Merged {
     fn run(&mut self, series: Series, seed: u64, line_ref: LineRef) -> (bool, &mut Run) {
         let runs = self.runs.entry(series).or_default();
         let is_fresh = !runs.contains_key(&seed);
-        let new = || Run { line_ref, digest: None, findings: Vec::new(), others: Vec::new() };
+        let new = || Run { line_ref, findings: Vec::new(), digests: Vec::new() };
         (is_fresh, runs.entry(seed).or_insert_with(new))
     }
 
@@ -279,24 +302,29 @@ impl Merged {
         self.runs.values().map(|runs| runs.len() as u64).sum()
     }
 
+    /// The number of runs that have a digest in an older format.
+    pub(crate) fn older_runs(&self) -> u64 {
+        let runs = self.runs.values().flat_map(BTreeMap::values);
+        runs.filter(|run| run.digests.iter().any(|it| it.format < FORMAT)).count() as u64
+    }
+
     /// Whether there are no runs.
     pub fn is_empty(&self) -> bool {
         self.runs.is_empty()
     }
 
-    /// A line about the run, as `file:line`: the first line with a digest or, without any digest,
-    /// the first line.
+    /// A line about the run, as `file:line`: the first line with a violation, or else with a
+    /// digest, or else the first line.
     pub fn line_ref<'a>(&'a self, run: &'a Run) -> impl fmt::Display + 'a {
         self.file_and_line(&run.line_ref)
     }
 
-    /// The digests of a run and their lines, as text. Empty unless the run has several digests.
+    /// The digests of a run and their lines, as text. Empty unless the digests diverge.
     pub fn digests(&self, run: &Run) -> Vec<String> {
-        let Some(first) = run.digest.filter(|_| !run.others.is_empty()) else { return Vec::new() };
-        let all = std::iter::once((&run.line_ref, first))
-            .chain(run.others.iter().map(|(line_ref, digest)| (line_ref, *digest)));
-        all.map(|(line_ref, digest)| format!("{digest:016x}  {}", self.file_and_line(line_ref)))
-            .collect()
+        let text = |it: &ReportedDigest| {
+            format!("{:016x}  {}", it.digest, self.file_and_line(&it.line_ref))
+        };
+        run.diverging().map(text).collect()
     }
 
     fn file_and_line(&self, line_ref: &LineRef) -> impl fmt::Display + use<> {

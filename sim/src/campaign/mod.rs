@@ -13,6 +13,7 @@ mod merge;
 mod pool;
 mod process;
 mod progress;
+mod result_line;
 mod seeds;
 mod statistics;
 mod summary;

@@ -2,6 +2,7 @@
 
 use super::Job;
 use super::finding::Finding;
+use super::result_line;
 use super::statistics::{conclusion, format_count};
 use crate::oracle::MARKS;
 use crate::runner::RunSummary;
@@ -250,7 +251,7 @@ impl Lines {
     }
 
     fn write(&mut self, line: &impl Serialize) -> std::io::Result<()> {
-        let mut text = serde_json::to_vec(line)?;
+        let mut text = result_line::write(line)?;
         text.push(b'\n');
         self.file.write_all(&text).map_err(|error| with_path(&self.path, &error))?;
         self.tick()

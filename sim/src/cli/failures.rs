@@ -118,8 +118,8 @@ impl FailureStore<'_> {
             let directory =
                 root.join(if copy == 1 { name.clone() } else { format!("{name}-{copy}") });
             let read = |file| fs::read_to_string(directory.join(file)).unwrap_or_default();
-            if read(PLAN_FILE) == plan.to_json() && read(STORY_FILE).ends_with(&digest_line(report))
-            {
+            let has_plan = Plan::from_json(&read(PLAN_FILE)).is_ok_and(|saved| saved == plan);
+            if has_plan && read(STORY_FILE).ends_with(&digest_line(report)) {
                 return Ok(directory);
             }
             // Of two campaigns that create the same directory, only one succeeds.

@@ -25,6 +25,7 @@ mod view;
 mod zoo;
 
 use crate::campaign;
+use crate::compat::files::options;
 use crate::scenario::Suite;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::fmt;
@@ -78,7 +79,7 @@ enum LabCommand {
     Explain(explain::ExplainArgs),
     /// Reduce a failing plan to a minimal counterexample.
     Shrink(shrink::ShrinkArgs),
-    /// Print the plan for a scenario and a seed as JSON.
+    /// Print the plan for a scenario and a seed as JSON, or a saved plan in the current format.
     Plan(replay::PlanArgs),
     /// Check whether recorded histories are linearizable, including those of other systems.
     CheckHistory(history::CheckHistoryArgs),
@@ -129,7 +130,11 @@ fn dispatch(suites: &[Suite], others: &str, command: clap::Command) -> ExitCode 
     }
     let gap = if others.is_empty() { "" } else { "\n\n" };
     let command = command.after_help(format!("{others}{gap}{EXIT_CODES}"));
-    let cli = Cli::from_arg_matches(&command.get_matches()).unwrap_or_else(|error| error.exit());
+    let matches = options::accept(command).get_matches();
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    if let Some(notice) = options::notice(&matches) {
+        eprintln!("note: {notice}");
+    }
     let outcome = match cli.command {
         LabCommand::List(args) => list::list(suites, &args),
         LabCommand::Run(args) => run::run(suites, &args),

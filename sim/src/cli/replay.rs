@@ -56,11 +56,11 @@ pub struct ReplayArgs {
 
 #[derive(clap::Args)]
 pub struct PlanArgs {
-    /// Print the plan of this scenario (see `list`).
+    /// Print the plan of this scenario (see `list`), file or failure directory.
     scenario: String,
-    /// Set the seed from which the plan is drawn.
-    #[arg(long, default_value_t = 0)]
-    seed: u64,
+    /// Set the seed from which the plan is drawn [default: 0].
+    #[arg(long)]
+    seed: Option<u64>,
     /// Plant a bug (see `list bugs`).
     #[arg(long, value_name = "NAME")]
     bug: Option<String>,
@@ -68,6 +68,7 @@ pub struct PlanArgs {
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 enum Level {
+    #[value(alias = crate::compat::files::options::MILESTONES)]
     Milestones,
     Messages,
     All,
@@ -166,9 +167,22 @@ pub(super) fn missing_history(suite: &Suite, report: &RunReport) -> Option<&'sta
 }
 
 pub fn print_plan(suites: &[Suite], args: &PlanArgs) -> Result<u8, Usage> {
-    let (_, plan) = find(suites, &args.scenario, Some(args.seed), args.bug.as_deref())?;
-    show(plan.to_json());
+    let (_, plan) = find(suites, &args.scenario, args.seed, args.bug.as_deref())?;
+    print(&escape_controls(&plan.to_json()));
     Ok(OK)
+}
+
+/// Escapes the control characters that JSON permits in strings. The text stays JSON, and cannot
+/// change the terminal.
+fn escape_controls(json: &str) -> String {
+    let mut text = String::with_capacity(json.len());
+    for letter in json.chars() {
+        match letter {
+            '\u{7f}'..='\u{9f}' => text += &format!("\\u{:04x}", u32::from(letter)),
+            _ => text.push(letter),
+        }
+    }
+    text
 }
 
 fn summary(suite: &Suite, report: &RunReport) -> String {

@@ -163,6 +163,8 @@ fn has_events(what: &str) -> bool {
     }
     let file = std::fs::File::open(what).ok().map(std::io::BufReader::new);
     let line = file.and_then(|file| file.lines().next()?.ok()).unwrap_or_default();
-    let first = serde_json::from_str::<serde_json::Value>(&line);
-    what.ends_with(".jsonl") || first.is_ok_and(|first| first.get("suite").is_none())
+    let first = serde_json::from_str::<serde_json::Value>(line.trim_start_matches('\u{feff}'));
+    let is_plan =
+        |first: serde_json::Value| first.get("suite").is_some() || first["format"].is_number();
+    what.ends_with(".jsonl") || first.is_ok_and(|first| !is_plan(first))
 }

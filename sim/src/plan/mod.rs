@@ -6,6 +6,7 @@
 
 mod check;
 mod kv;
+mod parse;
 mod selector;
 mod step;
 pub(crate) mod trigger;
@@ -24,14 +25,15 @@ use labrpc::sim::{DiskConditions, NetConditions, RunLimits, SimDuration};
 use labrpc::{NodeId, Rng};
 use serde::{Deserialize, Serialize};
 
-/// Version of the plan format. Plans of any other version are rejected.
-pub const FORMAT: u32 = 1;
+/// Version of the plan format. [`Plan::from_json`] converts older plans, and rejects newer ones.
+pub const FORMAT: u32 = 2;
 
 /// A run as data.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Plan {
-    /// Must equal [`FORMAT`].
+    /// At most [`FORMAT`].
+    #[serde(default = "one")]
     pub format: u32,
     /// Name of the suite: it identifies the system under test.
     pub suite: String,
@@ -317,24 +319,12 @@ impl Plan {
         text
     }
 
-    /// Parses and validates a plan.
+    /// Parses and validates a plan of this or an earlier release.
     ///
     /// # Errors
     /// [`PlanError`] names the line and the field, or explains why the plan cannot be run.
     pub fn from_json(text: &str) -> Result<Plan, PlanError> {
-        let mut json = serde_json::Deserializer::from_str(text);
-        let plan: Plan = serde_path_to_error::deserialize(&mut json).map_err(|error| {
-            let field = error.path().to_string();
-            let inner = error.into_inner();
-            PlanError::Syntax {
-                line: inner.line(),
-                column: inner.column(),
-                field,
-                why: inner.to_string(),
-            }
-        })?;
-        json.end()
-            .map_err(|error| PlanError::Trailing { line: error.line(), column: error.column() })?;
+        let plan = parse::plan(text)?;
         plan.check()?;
         Ok(plan)
     }

@@ -6,6 +6,7 @@ mod missing_runs;
 use super::run::choose_scenarios;
 use super::{INCONCLUSIVE, OK, Usage, VIOLATION, one_line, program, show};
 use crate::campaign::{self, FileSummary, Merged, Run, RunCommands, Seeds, Series, format_count};
+use crate::compat::files::results;
 use crate::oracle::MARKS;
 use crate::scenario::Suite;
 use fix::Rate;
@@ -233,6 +234,9 @@ fn remarks(merged: &Merged) -> String {
     let mut text =
         format!("{runs}: {seconds:.0} simulated seconds, {} messages\n", merged.messages);
     text.push_str(&campaign::coverage_notes(merged.skipped, &merged.waived, &merged.not_checked));
+    if merged.older_runs() > 0 {
+        text.push_str(&results::remark(&format_count(merged.older_runs(), "run")));
+    }
     text
 }
 

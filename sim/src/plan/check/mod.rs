@@ -65,21 +65,23 @@ fn reject<T>(place: &str, why: String) -> Result<T, PlanError> {
     Err(PlanError::Impossible { place: place.into(), why })
 }
 
+/// Rejects a version of the plan format that this program does not know.
+pub(super) fn check_format(format: u64) -> Result<(), PlanError> {
+    let why = match format {
+        0 => format!("; must be 1 to {FORMAT}"),
+        _ if format <= FORMAT.into() => return Ok(()),
+        _ => format!(", which is newer than this version reads (up to {FORMAT}); upgrade shardlab"),
+    };
+    reject("format", format!("unsupported plan format {format}{why}"))
+}
+
 impl Plan {
     /// Checks whether the plan can be run.
     ///
     /// # Errors
     /// [`PlanError::Impossible`] names the part of the plan and the reason.
     pub fn check(&self) -> Result<(), PlanError> {
-        if self.format != FORMAT {
-            return reject(
-                "format",
-                format!(
-                    "unsupported plan format {}; this version runs format {FORMAT}",
-                    self.format
-                ),
-            );
-        }
+        check_format(self.format.into())?;
         if self.servers == 0 || self.servers > MAX_SERVERS {
             return reject(
                 "servers",

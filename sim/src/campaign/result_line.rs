@@ -1,0 +1,59 @@
+//! The version of a line of results. Each line has its own, because users concatenate and filter
+//! the files.
+
+use crate::compat::files::results;
+use serde::Serialize;
+use serde_json::{Map, Value};
+
+/// The version of the lines that this program writes. A new coverage mark needs a new version.
+pub(super) const FORMAT: u64 = 2;
+
+/// Why a line cannot be read.
+pub(super) enum LineError {
+    /// The line is damaged. The other lines of its file still count.
+    Unreadable(String),
+    /// The line has this format, which a later release has introduced.
+    Newer(u64),
+}
+
+impl From<String> for LineError {
+    fn from(why: String) -> LineError {
+        LineError::Unreadable(why)
+    }
+}
+
+/// A line with its version, without a line break.
+pub(super) fn write(content: &impl Serialize) -> serde_json::Result<Vec<u8>> {
+    #[derive(Serialize)]
+    struct Versioned<'a, T> {
+        #[serde(flatten)]
+        content: &'a T,
+        #[serde(flatten)]
+        earlier_keys: Map<String, Value>,
+        format: u64,
+    }
+    let earlier_keys = results::earlier_keys(&serde_json::to_value(content)?);
+    serde_json::to_vec(&Versioned { content, earlier_keys, format: FORMAT })
+}
+
+/// The format in which a line was written, and its content in today's form.
+pub(super) fn read(text: &[u8]) -> Result<(u64, Map<String, Value>), LineError> {
+    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+    // serde reports line 1, since each line is parsed separately.
+    let mut line: Map<String, Value> =
+        serde_json::from_slice(text).map_err(|error| match error.is_eof() {
+            true => "the line is incomplete: its writer was stopped".into(),
+            false => error.to_string().replace(" at line 1 column ", ", column "),
+        })?;
+    let format = match line.get("format") {
+        None => results::unmarked_format(&line),
+        Some(format) => (format.as_u64().filter(|format| *format > 0))
+            .ok_or_else(|| format!("`format` is {format}; in results, it is a number from 1"))?,
+    };
+    match format {
+        1 => results::upgrade(&mut line),
+        FORMAT => {}
+        _ => return Err(LineError::Newer(format)),
+    }
+    Ok((format, line))
+}
