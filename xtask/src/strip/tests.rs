@@ -98,3 +98,9 @@ fn a_bug_that_is_no_condition_is_an_error() {
         "cannot remove `bug!(self, A)`: it is not a condition; use it in an `if` or a match guard"
     );
 }
+
+#[test]
+fn the_old_names_of_a_module_disappear() {
+    let text = "pub use a::B;\n\n#[doc(hidden)]\npub use crate::compat::api::items::raft::*;\n";
+    assert_eq!(dense(&source(text).unwrap()), dense("pub use a::B;"));
+}
