@@ -85,6 +85,25 @@ pub fn run_fork_here(
     record: Record,
     fork: Option<RunFork>,
 ) -> RunReport {
+    let mut omitted = system.inapplicable_checks();
+    omitted.retain(|check| !is_disabled(&plan, check));
+    if omitted.is_empty() {
+        return simulate(system, plan, record, fork);
+    }
+    let mut restricted = Plan::clone(&plan);
+    restricted.disabled_checks.extend(omitted.iter().map(ToString::to_string));
+    let mut report = simulate(system, Arc::new(restricted), record, fork);
+    report.disabled_checks.clone_from(&plan.disabled_checks);
+    report.not_checked.extend(omitted);
+    report
+}
+
+fn simulate(
+    system: &Arc<dyn SystemUnderTest>,
+    plan: Arc<Plan>,
+    record: Record,
+    fork: Option<RunFork>,
+) -> RunReport {
     let setup = Setup {
         seed: plan.seed,
         schedule: plan.schedule,

@@ -131,6 +131,13 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     fn bugs(&self) -> Vec<BugInfo> {
         Vec::new()
     }
+
+    /// The checks that demand more than the interface for which the system was written. A run omits
+    /// them, and reports them as not checked. Only the adapters of earlier releases name any.
+    #[doc(hidden)]
+    fn inapplicable_checks(&self) -> Vec<&'static str> {
+        Vec::new()
+    }
 }
 
 /// The configuration of a server at boot.
