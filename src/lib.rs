@@ -34,6 +34,7 @@
 //! planted bug. `own_state_machine` replicates a bank account.
 
 mod bug_macros;
+mod compat;
 pub mod engine;
 #[cfg(feature = "sim")]
 mod handlers;

@@ -33,6 +33,9 @@ use bytes::Bytes;
 use kvapi::{Txn, TxnReply};
 use std::fmt;
 
+#[doc(hidden)]
+pub use compat::api::root::*;
+
 /// A key of the store under test.
 pub type Key = Bytes;
 /// A value of the store under test.

@@ -40,6 +40,7 @@
 //!
 //! Use the [`frame`] module where bytes can be cut or damaged. It adds a length and a checksum.
 
+mod compat;
 pub mod frame;
 
 use serde::{Deserialize, Serialize};

@@ -58,6 +58,7 @@ compile_error!("labrpc needs a backend: enable its feature `sim`, its feature `n
 
 mod blocking;
 mod boots;
+mod compat;
 mod disk;
 mod disk_op;
 mod env;
@@ -87,3 +88,6 @@ pub use locks::lock;
 pub use message::{CallError, Direction, Kind, OneWayMessage, Request};
 pub use rng::{Reseed, Rng};
 pub use time::Time;
+
+#[doc(hidden)]
+pub use compat::api::items::root::*;

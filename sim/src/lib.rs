@@ -41,3 +41,6 @@ pub mod zoo;
 
 pub use labrpc;
 pub use timeline;
+
+#[doc(hidden)]
+pub use compat::api::items::root::*;

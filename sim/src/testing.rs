@@ -13,6 +13,9 @@ use crate::system::SystemUnderTest;
 use std::sync::Arc;
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use crate::compat::api::items::testing::*;
+
 /// The number of seeds without `SHARDLAB_SEEDS`.
 const SEEDS: u64 = 50;
 /// Targeted scenarios whose crash point is reached only with the planted bug.

@@ -37,3 +37,6 @@ pub use operation::{
     Expect, KvAnswer, KvCommand, KvQuery, KvReply, MAX_KEY, MAX_SCAN, MAX_SCAN_BYTES, MAX_VALUE,
 };
 pub use server_config::{KINDS, KvConfig, digest_of_snapshot};
+
+#[doc(hidden)]
+pub use crate::compat::api::items::kvraft::*;

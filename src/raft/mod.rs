@@ -70,3 +70,6 @@ pub use snapshot_store::{PersistSteps, SnapshotStore};
 pub use types::{
     Entry, EntryId, HardState, Index, Membership, Payload, Role, Saved, SnapshotMeta, Term,
 };
+
+#[doc(hidden)]
+pub use crate::compat::api::items::raft::*;

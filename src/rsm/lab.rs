@@ -30,6 +30,9 @@ use sim::system::{
 };
 use std::sync::Arc;
 
+#[doc(hidden)]
+pub use crate::compat::api::items::rsm_lab::*;
+
 /// What [`SimAdapter`] needs to know about a service.
 pub trait LabService: Send + Sync + 'static {
     /// The name of the suite.

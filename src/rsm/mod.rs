@@ -52,3 +52,6 @@ pub use replica::{LogCommand, Replica};
 pub use server::{Server, ServerConfig, ServerParts};
 pub use servers::SharedServers;
 pub use sessions::{ApplyOutcome, DedupResult, SessionId, Sessions};
+
+#[doc(hidden)]
+pub use crate::compat::api::items::rsm::*;

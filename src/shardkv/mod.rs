@@ -46,3 +46,6 @@ pub use receipts::{MAX_RECEIPTS, MAX_TOKEN, Receipts};
 pub use server_config::{GroupConfig, KINDS, MIGRATION_KINDS, digest_of_snapshot};
 pub use settings::{GroupSettings, MAX_PIECE};
 pub use shard::{Executed, Shard, ShardSource};
+
+#[doc(hidden)]
+pub use crate::compat::api::items::shardkv::*;

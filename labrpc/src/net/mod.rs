@@ -120,6 +120,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::runtime::Handle;
 
+#[doc(hidden)]
+pub use crate::compat::api::items::net::*;
+
 /// Why a host did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {

@@ -38,6 +38,9 @@ use crate::wal::{self, Corruption, Records, Scan, Tail};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+#[doc(hidden)]
+pub use crate::compat::api::items::persister::*;
+
 /// Version of the files' format.
 const FORMAT: u32 = 2;
 /// The file that names the owner of the directory.

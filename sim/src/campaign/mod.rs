@@ -29,6 +29,7 @@ pub use interrupt::{INTERRUPTED, handle_interrupts};
 pub use merge::{BadLine, FileSummary, Merged, Run, Series, gaps};
 pub use pool::{Options, run};
 pub use seeds::{Partition, Seeds};
+pub(crate) use statistics::failure_bound;
 pub use statistics::{
     conclusion, failure_interval, format_count, format_probability, passes_needed,
 };
@@ -39,6 +40,9 @@ pub use worker::{WORKER, run_worker};
 
 use crate::scenario::{Scenario, Suite};
 use serde::{Deserialize, Serialize};
+
+#[doc(hidden)]
+pub use crate::compat::api::items::campaign::*;
 
 /// A run to execute.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -33,6 +33,9 @@ use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
 
+#[doc(hidden)]
+pub use crate::compat::api::items::cli::*;
+
 /// Exit code: all checks passed.
 pub const OK: u8 = 0;
 /// Exit code: a check failed, or a run was nondeterministic.

@@ -20,7 +20,7 @@ mod interner;
 mod kv;
 mod memo;
 mod partition;
-mod prefix_tree;
+pub(crate) mod prefix_tree;
 mod preprocess;
 mod register;
 mod search;
@@ -45,6 +45,9 @@ pub use spec::{Kv, Register, Spec};
 use crate::history::History;
 use std::fmt;
 use txn::{ComponentVerdict, KeyComponent};
+
+#[doc(hidden)]
+pub use crate::compat::api::items::lin::*;
 
 /// The limits of a check.
 #[derive(Clone, Copy, Debug)]

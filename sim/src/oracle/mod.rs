@@ -78,6 +78,9 @@ use labrpc::sim::EventTime;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
+#[doc(hidden)]
+pub use crate::compat::api::items::oracle::*;
+
 /// Describes a check: what it checks and why.
 #[derive(Debug)]
 pub struct CheckInfo {

@@ -25,6 +25,9 @@ use labrpc::sim::{DiskConditions, NetConditions, RunLimits, SimDuration};
 use labrpc::{NodeId, Rng};
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use crate::compat::api::items::plan::*;
+
 /// Version of the plan format. [`Plan::from_json`] converts older plans, and rejects newer ones.
 pub const FORMAT: u32 = 2;
 

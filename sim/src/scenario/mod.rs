@@ -14,7 +14,7 @@ mod replacements;
 pub mod ring;
 pub mod shard;
 pub mod swarm;
-mod waivers;
+pub(crate) mod waivers;
 
 pub use builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
 pub use older_parts::older_parts;
@@ -22,6 +22,9 @@ pub use older_parts::older_parts;
 use crate::plan::{KvOp, Plan};
 use crate::system::{MessageClass, SystemUnderTest};
 use std::sync::Arc;
+
+#[doc(hidden)]
+pub use crate::compat::api::items::scenario::*;
 
 /// The origin of a scenario.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -19,6 +19,9 @@ use crate::plan::{Action, Engines, Fault, Knobs, KvOp, Op, Plan, ReadMode, Selec
 use labrpc::sim::{DiskConditions, DurationRange, NetConditions, SimDuration};
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use crate::compat::api::items::scenario_swarm::*;
+
 /// Scenarios for implementations of Raft.
 pub const RAFT_SWARMS: &[Scenario] = &[Scenario::swarm(
     "swarm",

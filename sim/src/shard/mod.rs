@@ -15,6 +15,9 @@ use futures::future::BoxFuture;
 use labrpc::{Env, NodeId, Time};
 use std::fmt;
 
+#[doc(hidden)]
+pub use crate::compat::api::items::shard::*;
+
 /// A shard controller that the runner can test.
 pub trait ControllerSystem: Send + Sync {
     /// Creates a client of the controller. `env` is the environment of the client's own node.

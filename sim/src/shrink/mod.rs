@@ -29,6 +29,9 @@ pub use search::{Tester, shrink};
 use crate::plan::{Plan, Step};
 use std::fmt;
 
+#[doc(hidden)]
+pub use crate::compat::api::items::shrink::*;
+
 /// The size of a plan.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Size {

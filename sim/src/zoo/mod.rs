@@ -17,3 +17,6 @@ pub use distance::{JumpDistance, jump_distance};
 pub use measure::{Baseline, Detection, Measurement, measure};
 pub use page::{Row, catalogue_row, page, table};
 pub use waits::{detection_gaps, median};
+
+#[doc(hidden)]
+pub use crate::compat::api::items::zoo::*;

@@ -15,6 +15,9 @@ use super::{Scenario, Suite};
 use crate::system::SystemUnderTest;
 use std::sync::Arc;
 
+#[doc(hidden)]
+pub use crate::compat::api::items::scenario_raft::*;
+
 /// The suite of an implementation of Raft.
 pub fn suite(system: Arc<dyn SystemUnderTest>) -> Suite {
     Suite::of(system, scenarios())

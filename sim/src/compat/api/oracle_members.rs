@@ -1,0 +1,433 @@
+//! Old names of methods, constants and variants, for the types of the checks.
+
+use crate::history::Call;
+use crate::lin::prefix_tree::Tree;
+use crate::lin::{ContentInterner, KeyAccess, KvModel, KvOp, SearchResult, Timed};
+use crate::oracle::{
+    Configuration, Fact, FactKind, GhostServer, GhostState, GroupIndex, LogView, Mark, Oracles,
+    ServiceMarks, Violation,
+};
+use crate::shard::{ConfigHistory, ControllerReply, ControllerRequest, ObservedConfig, Ownership};
+use crate::system::kv::LogPosition;
+use labrpc::sim::{EventTime, NodeSet, View};
+use labrpc::{Event, Index, Members, NodeId, ShardChange, Term, Time};
+
+#[doc(hidden)]
+impl<'h> ContentInterner<'h> {
+    #[deprecated(note = "use `set_append_only`")]
+    pub fn follow(&mut self, longest: &'h [u8]) {
+        self.set_append_only(longest);
+    }
+
+    #[deprecated(note = "use `use_tree`")]
+    pub fn take_apart(&mut self, tree: Tree<'h>) {
+        self.use_tree(tree);
+    }
+
+    #[deprecated(note = "use `value_len`")]
+    pub fn len(&self, content: u32) -> usize {
+        self.value_len(content)
+    }
+
+    #[deprecated(note = "use `equals`")]
+    pub fn is(&mut self, content: u32, observed: u32) -> bool {
+        self.equals(content, observed)
+    }
+
+    #[deprecated(note = "use `is_part_of_observed`")]
+    pub fn is_part_of_seen(&self, bytes: &[u8]) -> bool {
+        self.is_part_of_observed(bytes)
+    }
+
+    #[deprecated(note = "use `observed_bytes`")]
+    pub fn seen_bytes(&self) -> usize {
+        self.observed_bytes()
+    }
+}
+
+#[doc(hidden)]
+impl<'h> KvModel<'h> {
+    #[deprecated(note = "use `set_append_only`")]
+    pub fn follow(&mut self, longest: &'h [u8]) {
+        self.set_append_only(longest);
+    }
+
+    #[deprecated(note = "use `index_versions`")]
+    pub fn learn(&mut self, ops: &[Timed<KvOp<'h>>]) {
+        self.index_versions(ops);
+    }
+
+    #[deprecated(note = "use `canonicalize`")]
+    pub fn blur(&self, ops: &mut [Timed<KvOp<'h>>]) {
+        self.canonicalize(ops);
+    }
+
+    #[deprecated(note = "use `preprocess`")]
+    pub fn study(&mut self, ops: &mut [Timed<KvOp<'h>>]) {
+        self.preprocess(ops);
+    }
+}
+
+#[doc(hidden)]
+impl<'h> KvOp<'h> {
+    #[deprecated(note = "use `Impossible`")]
+    pub const Never: Self = Self::Impossible;
+}
+
+#[doc(hidden)]
+impl SearchResult {
+    #[deprecated(note = "use `Linearizable`")]
+    pub const fn Order(value: Vec<usize>) -> Self {
+        Self::Linearizable(value)
+    }
+
+    #[deprecated(note = "use `NotLinearizable`")]
+    pub const None: Self = Self::NotLinearizable;
+    #[deprecated(note = "use `LimitReached`")]
+    pub const TooLarge: Self = Self::LimitReached;
+}
+
+#[doc(hidden)]
+impl<'h> KeyAccess<'h> {
+    #[deprecated(note = "use `Listed`")]
+    pub const fn Shown(first: &'h [u8], second: u64) -> Self {
+        Self::Listed(first, second)
+    }
+
+    #[deprecated(note = "use `NotListed`")]
+    pub const NotShown: Self = Self::NotListed;
+    #[deprecated(note = "use `MalformedScan`")]
+    pub const Disorder: Self = Self::MalformedScan;
+}
+
+#[doc(hidden)]
+impl Configuration {
+    #[deprecated(note = "use `count_voters`")]
+    pub fn count(&self, of: NodeSet) -> usize {
+        self.count_voters(of)
+    }
+
+    #[deprecated(note = "use `has_majority`")]
+    pub fn decides(&self, of: NodeSet) -> bool {
+        self.has_majority(of)
+    }
+}
+
+#[doc(hidden)]
+impl Fact<'_> {
+    #[deprecated(note = "use `kind`")]
+    pub fn sort(&self) -> FactKind {
+        self.kind()
+    }
+}
+
+#[doc(hidden)]
+impl GroupIndex {
+    #[deprecated(note = "use `log_position`")]
+    pub fn place(self, index: Index) -> LogPosition {
+        self.log_position(index)
+    }
+
+    #[deprecated(note = "use `to_word`")]
+    pub fn word(self) -> u64 {
+        self.to_word()
+    }
+
+    #[deprecated(note = "use `from_word`")]
+    pub fn of_word(word: u64) -> GroupIndex {
+        Self::from_word(word)
+    }
+}
+
+#[doc(hidden)]
+impl GhostState {
+    #[deprecated(note = "use `reported_state_digest`")]
+    pub fn state(&self, index: Index) -> Option<u64> {
+        self.reported_state_digest(index)
+    }
+
+    #[deprecated(note = "use `configuration`")]
+    pub fn electorate(&self) -> &Configuration {
+        self.configuration()
+    }
+
+    #[deprecated(note = "use `configuration_of`")]
+    pub fn electorate_of(&self, node: NodeId) -> Configuration {
+        self.configuration_of(node)
+    }
+
+    #[deprecated(note = "use `server_ids`")]
+    pub fn all(&self) -> NodeSet {
+        self.server_ids()
+    }
+
+    #[deprecated(note = "use `commit_index`")]
+    pub fn commit(&self) -> Index {
+        self.commit_index()
+    }
+
+    #[deprecated(note = "use `commit_before_term`")]
+    pub fn committed_before(&self, term: Term) -> Index {
+        self.commit_before_term(term)
+    }
+
+    #[deprecated(note = "use `committed_state_digest`")]
+    pub fn committed_digest(&self, index: Index) -> Option<u64> {
+        self.committed_state_digest(index)
+    }
+
+    #[deprecated(note = "use `servers_where`")]
+    pub fn who(&self, is: impl Fn(&GhostServer) -> bool) -> NodeSet {
+        self.servers_where(is)
+    }
+}
+
+#[doc(hidden)]
+impl LogView {
+    #[deprecated(note = "use `contains`")]
+    pub fn has(&self, index: Index, term: Term, hash: u64) -> bool {
+        self.contains(index, term, hash)
+    }
+
+    #[deprecated(note = "use `configurations`")]
+    pub fn memberships(&self) -> &[(Index, Members)] {
+        self.configurations()
+    }
+
+    #[deprecated(note = "use `configuration_entry`")]
+    pub fn membership_at(&self, index: Index) -> Option<&Members> {
+        self.configuration_entry(index)
+    }
+
+    #[deprecated(note = "use `truncate_from`")]
+    pub fn cut(&mut self, from: Index) {
+        self.truncate_from(from);
+    }
+
+    #[deprecated(note = "use `install_snapshot`")]
+    pub fn cover(&mut self, index: Index, term: Term, chain: Option<u64>) {
+        self.install_snapshot(index, term, chain);
+    }
+}
+
+#[doc(hidden)]
+impl Mark {
+    #[deprecated(note = "use `VoteRefusedLogBehind`")]
+    pub const VoteRefusedByLog: Self = Self::VoteRefusedLogBehind;
+    #[deprecated(note = "use `VoteRefusedAlreadyVoted`")]
+    pub const VoteRefusedVoted: Self = Self::VoteRefusedAlreadyVoted;
+    #[deprecated(note = "use `VoteRequestIgnored`")]
+    pub const RequestIgnored: Self = Self::VoteRequestIgnored;
+    #[deprecated(note = "use `LeaderReelected`")]
+    pub const LeaderStayed: Self = Self::LeaderReelected;
+    #[deprecated(note = "use `OldTermCommittedIndirectly`")]
+    pub const CommittedOldWithNew: Self = Self::OldTermCommittedIndirectly;
+    #[deprecated(note = "use `AppendRefused`")]
+    pub const RefusedAppend: Self = Self::AppendRefused;
+    #[deprecated(note = "use `NextIndexSkippedBack`")]
+    pub const SteppedBackATerm: Self = Self::NextIndexSkippedBack;
+    #[deprecated(note = "use `AppendBeforeSnapshot`")]
+    pub const AppendBelowBase: Self = Self::AppendBeforeSnapshot;
+    #[deprecated(note = "use `DuplicateDelivered`")]
+    pub const CopyDelivered: Self = Self::DuplicateDelivered;
+    #[deprecated(note = "use `UnsyncedEntriesLost`")]
+    pub const TornTail: Self = Self::UnsyncedEntriesLost;
+    #[deprecated(note = "use `CommittedByBareMajority`")]
+    pub const CommittedAlone: Self = Self::CommittedByBareMajority;
+    #[deprecated(note = "use `TransferStarted`")]
+    pub const Transferred: Self = Self::TransferStarted;
+    #[deprecated(note = "use `ApplyBurst`")]
+    pub const AppliedAtOnce: Self = Self::ApplyBurst;
+    #[deprecated(note = "use `LeaderRemovedItself`")]
+    pub const LeaderTookItselfOut: Self = Self::LeaderRemovedItself;
+    #[deprecated(note = "use `ConfigChangeTruncated`")]
+    pub const ChangeCutOff: Self = Self::ConfigChangeTruncated;
+    #[deprecated(note = "use `RemovedServerElected`")]
+    pub const LeavingServerElected: Self = Self::RemovedServerElected;
+    #[deprecated(note = "use `OperationDuplicated`")]
+    pub const OperationAgain: Self = Self::OperationDuplicated;
+    #[deprecated(note = "use `ShardReturned`")]
+    pub const ShardCameBack: Self = Self::ShardReturned;
+    #[deprecated(note = "use `ShardMovedAgain`")]
+    pub const ShardWentOn: Self = Self::ShardMovedAgain;
+    #[deprecated(note = "use `ShardUnassigned`")]
+    pub const ShardOfNobody: Self = Self::ShardUnassigned;
+    #[deprecated(note = "use `GroupLagged`")]
+    pub const GroupFarBehind: Self = Self::GroupLagged;
+}
+
+#[doc(hidden)]
+impl Oracles {
+    #[deprecated(note = "use `ghost_state_of_group`")]
+    pub fn known(&self, group: GroupIndex) -> &GhostState {
+        self.ghost_state_of_group(group)
+    }
+
+    #[deprecated(note = "use `ghost_state_of_server`")]
+    pub fn known_of(&self, node: NodeId) -> &GhostState {
+        self.ghost_state_of_server(node)
+    }
+
+    #[deprecated(note = "use `shard_changed`")]
+    pub fn moves(
+        &mut self,
+        group: GroupIndex,
+        index: Index,
+        shard_and_config: (u32, u64),
+        change: &ShardChange,
+    ) {
+        self.shard_changed(group, index, shard_and_config, change);
+    }
+
+    #[deprecated(note = "use `snapshot_persisted`")]
+    pub fn holds(
+        &mut self,
+        stamp: EventTime,
+        server: (GroupIndex, NodeId),
+        index: Index,
+        sizes: [u64; 2],
+    ) -> Option<Violation> {
+        self.snapshot_persisted(stamp, server, index, sizes)
+    }
+
+    #[deprecated(note = "use `operation_refused`")]
+    pub fn refuses(
+        &self,
+        stamp: EventTime,
+        group: GroupIndex,
+        index: Index,
+        call: &Call,
+    ) -> Option<Violation> {
+        self.operation_refused(stamp, group, index, call)
+    }
+
+    #[deprecated(note = "use `is_fully_connected`")]
+    pub fn can_all_talk(&self, view: &View<'_>) -> bool {
+        self.is_fully_connected(view)
+    }
+}
+
+#[doc(hidden)]
+impl ServiceMarks {
+    #[deprecated(note = "use `operation_duplicated`")]
+    pub fn is_there_again(&mut self) {
+        self.operation_duplicated();
+    }
+
+    #[deprecated(note = "use `outcome_unknown`")]
+    pub fn gives_up(&mut self) {
+        self.outcome_unknown();
+    }
+
+    #[deprecated(note = "use `shard_event_reported`")]
+    pub fn news(&mut self, event: &Event) {
+        self.shard_event_reported(event);
+    }
+
+    #[deprecated(note = "use `event_emitted`")]
+    pub fn says(&mut self, group: GroupIndex, event: &Event) {
+        self.event_emitted(group, event);
+    }
+}
+
+#[doc(hidden)]
+impl FactKind {
+    #[deprecated(note = "use `RecoveredEvent`")]
+    pub const SaysRecovered: Self = Self::RecoveredEvent;
+    #[deprecated(note = "use `TermEvent`")]
+    pub const SaysTerm: Self = Self::TermEvent;
+    #[deprecated(note = "use `RoleEvent`")]
+    pub const SaysRole: Self = Self::RoleEvent;
+    #[deprecated(note = "use `AppendedEvent`")]
+    pub const SaysAppended: Self = Self::AppendedEvent;
+    #[deprecated(note = "use `TruncatedEvent`")]
+    pub const SaysTruncated: Self = Self::TruncatedEvent;
+    #[deprecated(note = "use `ProgressEvent`")]
+    pub const SaysProgress: Self = Self::ProgressEvent;
+    #[deprecated(note = "use `CommittedEvent`")]
+    pub const SaysCommitted: Self = Self::CommittedEvent;
+    #[deprecated(note = "use `SnapshotEvent`")]
+    pub const SaysSnapshot: Self = Self::SnapshotEvent;
+    #[deprecated(note = "use `IgnoredEvent`")]
+    pub const SaysIgnored: Self = Self::IgnoredEvent;
+    #[deprecated(note = "use `OtherEvent`")]
+    pub const SaysOther: Self = Self::OtherEvent;
+    #[deprecated(note = "use `DurableHardState`")]
+    pub const StoresHard: Self = Self::DurableHardState;
+    #[deprecated(note = "use `DurableEntry`")]
+    pub const StoresEntry: Self = Self::DurableEntry;
+    #[deprecated(note = "use `DurableTruncation`")]
+    pub const StoresCut: Self = Self::DurableTruncation;
+    #[deprecated(note = "use `DurableSnapshot`")]
+    pub const StoresSnapshot: Self = Self::DurableSnapshot;
+    #[deprecated(note = "use `VoteMessage`")]
+    pub const SendsVote: Self = Self::VoteMessage;
+    #[deprecated(note = "use `LeaderMessage`")]
+    pub const SendsAsLeader: Self = Self::LeaderMessage;
+    #[deprecated(note = "use `OtherMessage`")]
+    pub const SendsOther: Self = Self::OtherMessage;
+    #[deprecated(note = "use `OpaqueMessage`")]
+    pub const SendsUnexplained: Self = Self::OpaqueMessage;
+    #[deprecated(note = "use `AnsweredAsLeader`")]
+    pub const Claims: Self = Self::AnsweredAsLeader;
+}
+
+#[doc(hidden)]
+impl ControllerReply {
+    #[deprecated(note = "use `Created`")]
+    pub const fn Made(value: u64) -> Self {
+        Self::Created(value)
+    }
+
+    #[deprecated(note = "use `Invalid`")]
+    pub const Senseless: Self = Self::Invalid;
+}
+
+#[doc(hidden)]
+impl ControllerRequest {
+    #[deprecated(note = "use `Query`")]
+    pub const fn Config(value: Option<u64>) -> Self {
+        Self::Query(value)
+    }
+}
+
+#[doc(hidden)]
+impl ConfigHistory {
+    #[deprecated(note = "use `highest_seen`")]
+    pub fn told(&self) -> u64 {
+        self.highest_seen()
+    }
+
+    #[deprecated(note = "use `check_change`")]
+    pub fn changed(
+        &mut self,
+        request: ControllerRequest,
+        num: u64,
+        floor: u64,
+    ) -> Result<(), String> {
+        self.check_change(request, num, floor)
+    }
+
+    #[deprecated(note = "use `check_query`")]
+    pub fn shown(
+        &mut self,
+        asked: Option<u64>,
+        config: ObservedConfig,
+        floor: u64,
+    ) -> Result<(), String> {
+        self.check_query(asked, config, floor)
+    }
+}
+
+#[doc(hidden)]
+impl Ownership {
+    #[deprecated(note = "use `find_overdue_copy`")]
+    pub fn left_behind(&self, now: Time, since: Time) -> Option<String> {
+        self.find_overdue_copy(now, since)
+    }
+
+    #[deprecated(note = "use `find_unfinished_move`")]
+    pub fn unsettled(&self) -> Option<String> {
+        self.find_unfinished_move()
+    }
+}
