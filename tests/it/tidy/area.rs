@@ -58,6 +58,29 @@ const INSIDE: Area = Area { places: &[], may_name: &[], world: World::Simulated,
 const AROUND: Area = Area { places: &[], may_name: &[], world: World::Outside, prints: false };
 
 const AREAS: &[Area] = &[
+    // The `compat` module of a package is at its edge, so it may name every layer of the package.
+    Area {
+        places: &["sim/src/compat/"],
+        may_name: &[
+            "clap",
+            "futures",
+            "labgob",
+            "labrpc",
+            "labrpc::sim",
+            "sim",
+            "sim::campaign",
+            "sim::cli",
+            "sim::runner",
+            "sim::scenario",
+        ],
+        ..AROUND
+    },
+    Area {
+        places: &["labrpc/src/compat/"],
+        may_name: &["labgob", "labrpc", "labrpc::net", "labrpc::sim", "tokio"],
+        ..AROUND
+    },
+    Area { places: &["src/compat/"], may_name: &["labgob", "labrpc", "shardlab", "sim"], ..INSIDE },
     // The codec, the only package that may use wincode.
     Area { places: &["labgob/src/"], may_name: &["labgob", "serde_wincode"], ..INSIDE },
     Area { places: &["labgob/"], may_name: &["labgob"], prints: true, ..AROUND },

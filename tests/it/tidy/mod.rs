@@ -6,6 +6,8 @@
 //!
 //! To allow an exception, write `tidy: allow(rule): why` in a comment on the same line or on the
 //! line above. [`EXCEPTIONS`] limits the number of exceptions.
+//!
+//! The files in `tests/compat/RELEASE` are frozen: only the rule `private-references` applies.
 
 mod allow;
 mod area;
@@ -87,4 +89,14 @@ fn a_violation_is_reported_with_its_line_rule_and_fix() {
     let [finding] = &*findings else { panic!("expected one finding, got {findings:?}") };
     assert_eq!((finding.line, finding.rule), (3, "imports"));
     assert!(finding.message.contains("shardlab::raft::node::Node"), "{}", finding.message);
+}
+
+#[test]
+fn a_frozen_file_is_checked_only_for_private_references() {
+    let rules = |path: &str| -> Vec<&str> {
+        let text = concat!("fn f() { dbg!(\"/wo", "rk\"); }\n");
+        examine(&Source::new(path, text)).0.iter().map(|finding| finding.rule).collect()
+    };
+    assert_eq!(rules("tests/compat/220e376/foreign/src/lib.rs"), ["private-references"]);
+    assert_eq!(rules("tests/compat/main.rs"), ["headers", "macros", "private-references"]);
 }

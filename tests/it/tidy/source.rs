@@ -15,7 +15,7 @@ pub struct Source {
     /// The path from the root of the repository, with slashes.
     pub path: String,
     pub text: String,
-    /// The parsed code, if this is a Rust file.
+    /// The parsed code, if this is a Rust file that is not frozen.
     pub code: Option<Code>,
 }
 
@@ -28,12 +28,24 @@ pub struct Code {
 }
 
 impl Source {
-    /// Parses the text if the path ends with `.rs`.
+    /// Whether the file is in `tests/compat/RELEASE`. A release has written these files, so today's
+    /// style does not apply.
+    pub fn is_frozen(&self) -> bool {
+        self.path.strip_prefix("tests/compat/").is_some_and(|rest| rest.contains('/'))
+    }
+
+    /// Whether the file belongs to a `compat` module, whose names come from earlier releases.
+    pub fn is_compat(&self) -> bool {
+        self.path.contains("src/compat/") || self.path.ends_with("src/compat.rs")
+    }
+
+    /// Parses the text if the path ends with `.rs` and the file is not frozen.
     ///
     /// # Panics
     /// If such a file is not valid Rust.
     pub fn new(path: &str, text: &str) -> Source {
-        let code = path.ends_with(".rs").then(|| {
+        let mut source = Source { path: path.into(), text: text.into(), code: None };
+        source.code = (path.ends_with(".rs") && !source.is_frozen()).then(|| {
             let tokens: TokenStream =
                 text.parse().unwrap_or_else(|why| panic!("{path} is not valid Rust: {why}"));
             let syntax = syn::parse2(tokens.clone())
@@ -41,7 +53,7 @@ impl Source {
             let paths = paths(path, tokens.clone());
             Code { tokens, syntax, paths }
         });
-        Source { path: path.into(), text: text.into(), code }
+        source
     }
 }
 

@@ -1,7 +1,8 @@
 //! Checks that no type name is defined more than twice, so that a search for a name finds its type.
 //!
 //! This rule needs the whole tree, unlike those under `rules`, and it allows no exceptions. It
-//! reads syntax, so it does not see definitions inside macros.
+//! reads syntax, so it does not see definitions inside macros. Types in `compat` modules do not
+//! count: earlier releases chose their names.
 
 use crate::tidy::source::{self, Source};
 use std::collections::BTreeMap;
@@ -33,7 +34,7 @@ impl<'ast> Visit<'ast> for TypeDefinitions<'ast> {
 /// Returns a message for each name that is defined too often.
 fn repeated_names(tree: &[Source]) -> Vec<String> {
     let mut places: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for source in tree {
+    for source in tree.iter().filter(|source| !source.is_compat()) {
         let Some(code) = &source.code else { continue };
         let mut definitions = TypeDefinitions(Vec::new());
         definitions.visit_file(&code.syntax);
@@ -91,6 +92,16 @@ fn associated_types_strings_and_pages_do_not_count() {
         Source::new("b.rs", "trait T { type Args; } impl T for u8 { type Args = u8; }"),
         Source::new("c.rs", "const TEXT: &str = \"struct Args;\";"),
         Source::new("d.md", "struct Args;"),
+    ];
+    assert_eq!(repeated_names(&tree), [""; 0]);
+}
+
+#[test]
+fn types_of_earlier_releases_do_not_count() {
+    let tree = [
+        Source::new("a.rs", "struct Args; mod inner { struct Args; }"),
+        Source::new("sim/src/compat/api/raft.rs", "struct Args;"),
+        Source::new("tests/compat/220e376/foreign/src/lib.rs", "struct Args;"),
     ];
     assert_eq!(repeated_names(&tree), [""; 0]);
 }

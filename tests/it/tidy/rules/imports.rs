@@ -119,6 +119,10 @@ fn local(path: &Path) -> Option<&'static str> {
     if name == "*" || name.starts_with(char::is_uppercase) {
         return Some("a pure file imports a name from the file that defines it, not from mod.rs");
     }
+    if lab == "compat" && path.segments.last().is_some_and(|last| last == "*") {
+        // Re-exports the old names of the file's own items.
+        return None;
+    }
     let of_its_file = area::of(&format!("src/{lab}/{name}.rs"));
     match of_its_file {
         Some(area) if area.world == World::Pure => None,
@@ -212,6 +216,21 @@ fn the_labs_do_not_import_real_nodes() {
         [3],
         "nodes get the time from their environment"
     );
+}
+
+#[test]
+fn a_pure_file_re_exports_its_old_names_and_imports_none() {
+    let code = "pub use crate::compat::api::items::raft_message::*;\n\
+                use crate::compat::api::items::raft::Asked;";
+    assert_eq!(caught("imports", "src/raft/message.rs", code), [2]);
+}
+
+#[test]
+fn a_compat_module_imports_its_own_package_and_those_before_it() {
+    let code = "use crate::runner::RunReport;\nuse crate::cli::main;\nuse shardlab::raft::Raft;";
+    assert_eq!(caught("imports", "sim/src/compat/api/lab.rs", code), [3]);
+    let code = "use labgob::decode;\nuse labrpc::wal;\nuse shardlab::raft;\nuse sim::plan;";
+    assert_eq!(caught("imports", "server/src/compat/cluster.rs", code), [4]);
 }
 
 #[test]

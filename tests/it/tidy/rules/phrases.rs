@@ -66,6 +66,10 @@ pub fn check(source: &Source, code: &Code, report: Report<'_>) {
             }
         }
     });
+    // Earlier releases chose the names in a `compat` module.
+    if source.is_compat() {
+        return;
+    }
     let mut names = Vec::new();
     public_names(&code.tokens, &mut names);
     Variants(&mut names).visit_file(&code.syntax);
@@ -160,4 +164,5 @@ fn forbidden_phrases_are_reported_in_public_names() {
     let code = "pub fn so_many() {}\npub(crate) const FOR_EVER: u8 = 0;\npub struct A { pub nobody: u8 }\n\
                 fn nobody() {}\npub enum B {\nIsTold }\npub fn lesters() {}";
     assert_eq!(caught("phrases", "src/raft/core.rs", code), [1, 2, 3, 6]);
+    assert_eq!(caught("phrases", "src/compat/api/items.rs", code), [0; 0]);
 }
