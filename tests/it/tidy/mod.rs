@@ -11,6 +11,7 @@
 
 mod allow;
 mod area;
+mod lost_paths;
 mod path;
 mod rules;
 mod source;
