@@ -2,6 +2,9 @@
 //! of the library.
 
 mod commands;
+mod compat;
+mod compat_commands;
+mod compat_versions;
 #[cfg(feature = "zoo")]
 mod course;
 mod debugging;
