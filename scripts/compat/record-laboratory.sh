@@ -165,11 +165,11 @@ example shrink plans/with-bug.json "$schedule" 1 "$disable" progress --budget 3 
 # Histories: of the simulator with and without a violation, and of a real cluster.
 attempt replay kv-swarm --seed 2 --history histories/swarm.jsonl
 attempt replay kv-answer-that-is-lost --bug retry-new-seq --history histories/violated.jsonl
-SHARDLAB_ANY_PORTS=true "$program" cluster up --dir cluster --groups 1 --replicas 1 >up 2>&1 &
+SHARDLAB_ANY_PORTS=true "$program" cluster up --dir cluster --groups 1 --replicas 1 >cluster.log 2>&1 &
 cluster=$!
 for _ in $(seq 600); do
   ! "$program" kv --dir cluster put ready yes >output 2>&1 || break
-  kill -0 $cluster || fail "the cluster did not start: $(cat up)"
+  kill -0 $cluster || fail "the cluster did not start: $(cat cluster.log)"
   sleep 0.1
 done
 "$program" bench --dir cluster --clients 3 --keys 4 --value-size 32 --rate 100 --for 1s \
@@ -214,8 +214,8 @@ example replay initial-election --seed 1 "$milestones"
   if "$program" replay initial-election "$disable" "$check" >output 2>&1; then
     echo "$disable=$check"
   fi
-done >checks
-mapfile -t checks <checks
+done >disabled
+mapfile -t checks <disabled
 example replay initial-election "${checks[@]}"
 example hunt raft --seeds 2 --for 10m "$repeat" "$disable" progress --quiet
 if has "hunt --guided"; then

@@ -55,7 +55,7 @@ pub(crate) fn earlier_keys(line: &Value) -> Map<String, Value> {
 /// What a reader of a report must know if `runs` of its runs are in format 1.
 pub(crate) fn remark(runs: &str) -> String {
     format!(
-        "in format 1: {runs}; they count only the first {OLD_MARKS} marks, and their seeds give \
-         other runs today\n"
+        "in format 1: {runs}; they count only the first {OLD_MARKS} marks, and their seeds may \
+         give other runs today\n"
     )
 }
