@@ -6,7 +6,7 @@ pub(crate) mod plan_words;
 pub(crate) mod results;
 
 /// The checks that have another name today, each with that name.
-const CHECKS: [(&str, &str); 7] = [
+pub(super) const CHECKS: [(&str, &str); 7] = [
     ("ack-honest", "reply-matches-log"),
     ("no-un-append", "acked-entry-retained"),
     ("ordering", "index-order"),
