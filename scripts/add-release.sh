@@ -20,13 +20,15 @@ out=$PWD/tests/compat/${commit:0:8}
 work=$(mktemp -d /tmp/shardlab.XXXXXX)
 trap 'rm -rf "$work"' EXIT
 
-mkdir "$work/source" "$work/out"
+# The name of the directory is also the name of the release's program.
+draft=$work/${commit:0:8}
+mkdir "$work/source" "$draft"
 git archive "$commit" | tar -x -C "$work/source"
 (cd "$work/source" && cargo build --locked --release --features net --target-dir "$work/target")
 program=$work/target/release/shardlab
 
-scripts/compat/record-clusters.sh "$program" "$work/out/clusters"
-scripts/compat/record-laboratory.sh "$program" "$work/source" "$work/out"
-scripts/compat/record-program.sh "$work/source" "$work/out"
-mv "$work/out" "$out"
-echo "wrote $out; add the release to docs/how-to/upgrade.md"
+scripts/compat/record-clusters.sh "$program" "$draft/clusters"
+scripts/compat/record-laboratory.sh "$program" "$work/source" "$draft"
+CARGO_TARGET_DIR=$work/target scripts/compat/record-program.sh "$work/source" "$draft/program"
+mv "$draft" "$out"
+echo "wrote $out; add the release to docs/how-to/upgrade.md, and commit Cargo.lock after a build"
