@@ -173,7 +173,8 @@ impl Kit {
 
     fn run_rustc(&self, out: &Path, args: &str, crates: &[OsString]) -> Result<(), CompileError> {
         let mut dependencies = OsString::from("-Ldependency=");
-        dependencies.push(self.file_of("tester")?.with_file_name(""));
+        // Cargo reports a selected package, such as the tester, outside the directory `deps`.
+        dependencies.push(self.file_of("shardlab_labs")?.with_file_name(""));
         let log = out.join("rustc.log");
         // All source files have relative names, and short messages quote no library. So the
         // messages, and the locations of panics, are the same on each machine.
