@@ -61,7 +61,7 @@ check_course() {
   mkdir class/unsolved
   cp class/solved/solution/src/kvsrv.rs class/unsolved
   expect 0 '^"unsolved",0,[1-9]' "$shardlab" grade --class class --out grades "${grade[@]}"
-  expect 0 '^"solved",([1-9][0-9]*),\1$' cat grades/grades.csv
+  expect 0 '^Score: ([1-9][0-9]*) of \1$' cat grades/solved/grade.txt
   expect 0 'not written' cat grades/unsolved/grade.txt
 }
 
