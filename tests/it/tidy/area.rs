@@ -273,6 +273,8 @@ const AREAS: &[Area] = &[
         prints: true,
         ..AROUND
     },
+    // No release has written a newer backup, so this test encodes one.
+    Area { places: &["cli/tests/net/compat/newer.rs"], may_name: &["labgob"], ..AROUND },
     Area {
         places: &["cli/"],
         may_name: &[

@@ -194,7 +194,7 @@ fn has_node(path: &Path) -> bool {
     [IDENTITY, DISK, STAGED].iter().any(|name| path.join(name).exists())
 }
 
-/// Whether a directory is that of this node. On other machines, other nodes can have the same `dir`.
+/// Whether a directory is that of this node. Nodes on other machines can have the same `dir`.
 fn belongs_to(path: &Path, node: &NodeIdentity) -> bool {
     let owners = [path.join(IDENTITY), retired(&path.join(IDENTITY))];
     let mut owners = owners.iter().filter_map(|file| read_owner(file).ok());
