@@ -172,6 +172,12 @@ fn an_older_history_may_give_its_faults_any_name() {
     // The mistake of a client with a name must not turn its operations into faults.
     let client = PUT.replace(":0", ":\"a\"");
     assert!(parse(format!("{faults}\n{PUT}\n{client}")).is_err());
+    for fields in
+        [r#""f":"txn""#, r#""f":"Get""#, r#""f":"gte","key":"x""#, r#""f":"raed","value":1"#]
+    {
+        let event = |kind| format!(r#"{{"process":"a","type":"{kind}",{fields}}}"#);
+        assert!(parse(format!("{PUT}\n{}\n{}", event("invoke"), event("ok"))).is_err(), "{fields}");
+    }
     assert!(parse(format!("{}{faults}", history.to_lines())).is_err());
 }
 
@@ -215,6 +221,10 @@ fn only_digests_of_the_same_format_can_diverge() {
     let report = run(&["report", &file("diverged.json", &(mixed + &line(42, "c")))], 1);
     let digests = ["a", "b", "c"].map(|digit| report.contains(&format!("{digit:0>16}")));
     assert_eq!(digests, [true, false, true], "{report}");
+    // A pass of the earlier release does not excuse a hang of this one.
+    let hung = r#"{"found":"hung","suite":"raft","scenario":"chaos","seed":1,"format":2}"#;
+    let report = run(&["report", &file("hung-today.json", &(line(42, "a") + hung))], 3);
+    assert!(report.contains("HUNG"), "{report}");
 }
 
 #[test]

@@ -69,6 +69,8 @@ pub struct Run {
     findings: Vec<(&'static str, String)>,
     /// The distinct digests. There are none unless the run ended in some file.
     digests: Vec<ReportedDigest>,
+    /// The highest format of a line in which the run hung or died; 0 if there is none.
+    stopped_in: u64,
 }
 
 /// A digest of a run, with the first line that has it.
@@ -87,6 +89,12 @@ impl Run {
         self.digests.iter().filter(move |it| of_format(it.format).nth(1).is_some())
     }
 
+    /// Whether the run ended in some file. An earlier release's run says nothing about a hang of a
+    /// later one.
+    fn has_ended(&self) -> bool {
+        self.digests.iter().any(|it| it.format >= self.stopped_in)
+    }
+
     /// Whether the system under test failed.
     pub fn is_failure(&self) -> bool {
         self.diverging().next().is_some()
@@ -95,13 +103,13 @@ impl Run {
 
     /// Whether the run hung or died in every file that reports it.
     pub fn is_inconclusive(&self) -> bool {
-        self.digests.is_empty() && !self.is_failure()
+        !self.has_ended() && !self.is_failure()
     }
 
     /// The findings, each a label with details. If the run ended in one file, the files in which it
     /// hung or died do not count.
     pub fn findings(&self) -> impl Iterator<Item = (&'static str, &str)> {
-        let ended = !self.digests.is_empty();
+        let ended = self.has_ended();
         let wrong = self.findings.iter().map(|(word, what)| (*word, what.as_str()));
         wrong.filter(move |(word, _)| !(ended && matches!(*word, "HUNG" | "DIED")))
     }
@@ -214,6 +222,9 @@ impl Merged {
         let (seed, series) = (job.seed, Series::from(job));
         series.check_names()?;
         let (is_fresh, run) = self.run(series, seed, line_ref);
+        if word != "DIVERGED" {
+            run.stopped_in = run.stopped_in.max(format);
+        }
         if !run.findings.iter().any(|(known, _)| *known == word) {
             run.findings.push((word, detail));
         }
@@ -273,7 +284,7 @@ impl Merged {
     fn run(&mut self, series: Series, seed: u64, line_ref: LineRef) -> (bool, &mut Run) {
         let runs = self.runs.entry(series).or_default();
         let is_fresh = !runs.contains_key(&seed);
-        let new = || Run { line_ref, findings: Vec::new(), digests: Vec::new() };
+        let new = || Run { line_ref, findings: Vec::new(), digests: Vec::new(), stopped_in: 0 };
         (is_fresh, runs.entry(seed).or_insert_with(new))
     }
 
