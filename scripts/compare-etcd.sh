@@ -3,7 +3,7 @@
 #
 #   scripts/compare-etcd.sh [options]
 #
-# compare/README.md describes the method, and --help lists the options.
+# scripts/etcd/README.md describes the method, and --help lists the options.
 #
 # The script needs etcd, and the protocol buffer compiler for etcd's client. If one is missing, the
 # script installs Debian's package (etcd-server, protobuf-compiler) without starting the etcd
@@ -29,7 +29,7 @@ fi
 
 target=${CARGO_TARGET_DIR:-target}
 cargo build --profile dist --features net --package shardlab-cli --bin shardlab
-cargo build --release --locked --manifest-path compare/Cargo.toml --target-dir "$target/compare"
+cargo build --release --locked --manifest-path scripts/etcd/Cargo.toml --target-dir "$target/compare"
 mkdir -p "$target/compare-data"
 status=0
 "$target/compare/release/shardlab-compare" --shardlab "$target/dist/shardlab" --dir "$target/compare-data" "$@" || status=$?

@@ -51,13 +51,13 @@ macro_rules! bugs {
             /// Returns these bugs as the laboratory lists them. Without the feature `zoo`, there
             /// are none.
             #[cfg(feature = "sim")]
-            pub(crate) fn cards(bugs: &[Bug]) -> Vec<sim::system::BugInfo> {
+            pub(crate) fn cards(bugs: &[Bug]) -> Vec<sim_model::system::BugInfo> {
                 let planted = if cfg!(feature = "zoo") { bugs } else { &[] };
                 planted.iter().map(|bug| bug.card()).collect()
             }
 
             #[cfg(feature = "sim")]
-            fn card(self) -> sim::system::BugInfo {
+            fn card(self) -> sim_model::system::BugInfo {
                 let (classification, directed) = match self {
                     $($(Bug::$name => (
                         $crate::bug_macros::classification!($layer, $difficulty, $rule),
@@ -65,7 +65,7 @@ macro_rules! bugs {
                     )),+),+
                 };
                 let (name, about) = (self.name(), self.about());
-                sim::system::BugInfo { name, about, directed, classification: Some(classification) }
+                sim_model::system::BugInfo { name, about, directed, classification: Some(classification) }
             }
         }
 
@@ -91,9 +91,9 @@ macro_rules! classification {
         $crate::bug_macros::classification!($layer, $difficulty, $rule).with_rationale($rationale)
     };
     ($layer:ident, $difficulty:ident, $rule:literal) => {
-        sim::system::BugClassification::new(
-            sim::system::Layer::$layer,
-            sim::system::Difficulty::$difficulty,
+        sim_model::system::BugClassification::new(
+            sim_model::system::Layer::$layer,
+            sim_model::system::Difficulty::$difficulty,
             $rule,
         )
     };

@@ -6,32 +6,32 @@ use crate::ring::lab::ShardlabRing;
 use crate::rsm::lab::SimAdapter;
 use crate::shardkv::lab::ShardlabShards;
 use crate::shardmaster::lab::ShardlabMaster;
-use sim::scenario::Suite;
+use sim_scenarios::Suite;
 use std::sync::Arc;
 
 /// This repository's Raft and its scenarios.
 pub fn raft() -> Suite {
-    sim::scenario::raft::suite(Arc::new(ShardlabRaft))
+    sim_scenarios::suites::raft(Arc::new(ShardlabRaft))
 }
 
 /// This repository's key/value service and its scenarios.
 pub fn kvraft() -> Suite {
-    sim::scenario::kv::suite(Arc::new(SimAdapter(ShardlabKv)))
+    sim_scenarios::suites::kv(Arc::new(SimAdapter(ShardlabKv)))
 }
 
 /// This repository's shard controller and its scenarios.
 pub fn shardmaster() -> Suite {
-    sim::scenario::shard::master(Arc::new(SimAdapter(ShardlabMaster)))
+    sim_scenarios::suites::master(Arc::new(SimAdapter(ShardlabMaster)))
 }
 
 /// This repository's sharded store and its scenarios.
 pub fn shardkv() -> Suite {
-    sim::scenario::shard::kv(Arc::new(SimAdapter(ShardlabShards)))
+    sim_scenarios::suites::shards(Arc::new(SimAdapter(ShardlabShards)))
 }
 
 /// This repository's ring and its scenarios.
 pub fn ring() -> Suite {
-    sim::scenario::ring::suite(Arc::new(ShardlabRing))
+    sim_scenarios::suites::ring(Arc::new(ShardlabRing))
 }
 
 /// The suites of the four labs that use Raft.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
 /// This package, and all of ours that it depends on.
-const PACKAGES: [&str; 12] = [
+const PACKAGES: [&str; 17] = [
     "course/labs",
     "course/solution",
     "course/std",
@@ -20,6 +20,11 @@ const PACKAGES: [&str; 12] = [
     "labrpc",
     "protocols",
     "sim",
+    "sim/check",
+    "sim/model",
+    "sim/oracle",
+    "sim/runner",
+    "sim/scenarios",
     "timeline",
 ];
 

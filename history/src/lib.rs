@@ -18,6 +18,7 @@
 //! ```
 
 mod compat;
+mod describe;
 mod edn;
 mod parse;
 mod txn;
@@ -25,6 +26,7 @@ mod txn_json;
 mod version;
 mod write;
 
+pub use describe::{describe, request_and_reply};
 pub use parse::{ObjectModel, ParseError};
 pub use txn::{ReportedKey, txn_reply_text, txn_text};
 pub use write::text as json_text;

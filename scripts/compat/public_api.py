@@ -12,7 +12,7 @@ from typing import Any
 Json = dict[str, Any]
 
 # Packages in these directories serve only the repository's own tests and tasks.
-PRIVATE_DIRECTORIES = {"tests", "testkit", "xtask"}
+PRIVATE_DIRECTORIES = {"scripts", "tests", "testkit", "xtask"}
 
 # JSON output is an unstable option. Only rustdoc sees the variable that unlocks it: build scripts
 # react to the variable, so Cargo would build the dependencies again.

@@ -8,7 +8,7 @@
 //! * [`shard`]: the interface that a shard controller implements, and the checks of configurations
 //!   and shards;
 //! * [`history`], [`lin`]: what clients observed, and the check that it is linearizable;
-//! * [`levels`]: the checks of weaker consistency levels;
+//! * [`levels`], [`serializability`]: the checks of weaker levels, and of transactions;
 //! * [`scenario`]: the scenarios;
 //! * [`campaign`]: many runs in parallel, with their progress and results;
 //! * [`zoo`]: measures how many runs it takes to find each planted bug;
@@ -18,7 +18,7 @@
 //! * [`testing`]: scenarios as tests for `cargo test`.
 //!
 //! This package depends on no particular implementation. To test one, implement
-//! [`SystemUnderTest`](system::SystemUnderTest).
+//! [`SystemUnderTest`](system::SystemUnderTest). The [`prelude`] has the names that you need.
 
 #![warn(missing_docs)]
 
@@ -27,20 +27,53 @@ pub mod cli;
 mod compat;
 pub mod explain;
 pub mod history;
-pub mod levels;
-pub mod lin;
-pub mod oracle;
-pub mod plan;
-pub mod runner;
+pub mod prelude;
 pub mod scenario;
-pub mod shard;
 pub mod shrink;
-pub mod system;
 pub mod testing;
 pub mod zoo;
 
 pub use labrpc;
+#[doc(inline)]
+pub use sim_check::{levels, serializability};
+#[doc(inline)]
+pub use sim_model::system;
+#[doc(inline)]
+pub use sim_runner::runner;
 pub use timeline;
 
 #[doc(hidden)]
 pub use compat::api::items::root::*;
+
+/// A linearizability checker: see [`sim_check::lin`].
+pub mod lin {
+    pub use sim_check::lin::*;
+
+    #[doc(hidden)]
+    pub use crate::compat::api::items::lin::*;
+}
+
+/// The checks that are made at every event of a run: see [`sim_oracle`].
+pub mod oracle {
+    pub use sim_oracle::*;
+
+    #[doc(hidden)]
+    pub use crate::compat::api::items::oracle::*;
+}
+
+/// A run as data, which can be printed, saved, edited and replayed.
+pub mod plan {
+    pub use sim_model::plan::*;
+
+    #[doc(hidden)]
+    pub use crate::compat::api::items::plan::*;
+}
+
+/// The interface of a shard controller, and the checks of configurations and shards.
+pub mod shard {
+    pub use sim_model::system::controller::*;
+    pub use sim_oracle::shard::*;
+
+    #[doc(hidden)]
+    pub use crate::compat::api::items::shard::*;
+}

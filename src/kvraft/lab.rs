@@ -11,12 +11,12 @@ use crate::rsm::{
 use futures::future::BoxFuture;
 use kvapi::{ClockTick, TxnReply};
 use labrpc::{Env, Index, Kind, NodeId, Time};
-use sim::history::{Call, Expect, Reply};
-use sim::system::kv::{
+use sim_model::history::{Call, Expect, Reply};
+use sim_model::system::kv::{
     CallError, ChangesReply, ChangesRequest, ClerkReply, ClerkSetup, KvClerk, KvSystem,
     LogPosition, LoggedOperation, ReplicaReply,
 };
-use sim::system::{BugInfo, PeerSetup};
+use sim_model::system::{BugInfo, PeerSetup};
 
 /// This repository's key/value store, for [`adapter::SimAdapter`].
 pub struct ShardlabKv;

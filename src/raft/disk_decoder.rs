@@ -12,7 +12,7 @@
 use bytes::Bytes;
 use labrpc::persister::Directory;
 use labrpc::{EntryPayload, Index, Members, NodeId, Term};
-use sim::system::{DurableChange, Recovered};
+use sim_model::system::{DurableChange, Recovered};
 use xxhash_rust::xxh3::xxh3_64;
 
 const IDENTITY: &str = "identity";

@@ -21,8 +21,8 @@ use labrpc::persister::{self, Directory};
 use labrpc::sim::DiskView;
 use labrpc::{Direction, EntryPayload, Env, Kind, Members, NodeId};
 use serde::Deserialize;
-use sim::plan::Knobs;
-use sim::system::{
+use sim_model::plan::Knobs;
+use sim_model::system::{
     ApplyMsg, Booted, BugInfo, Capabilities, DiskPart, DiskSummary, DiskTracker, DurableChange,
     MessageClass, MessageSummary, PeerSetup, RaftPeer, Recovered, SystemUnderTest, append_changes,
 };

@@ -11,11 +11,11 @@ use crate::handlers::handler;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use labrpc::{Direction, Env, Kind, NodeId, Time};
-use sim::system::ring::{
+use sim_model::system::ring::{
     KeyState, LWW_PREFIX, MemberState, RingClient, RingKnobs, RingProbe, RingQuorums, RingSetup,
     RingState, RingStep, RingSystem, WriteOutcome,
 };
-use sim::system::{BugInfo, MessageClass};
+use sim_model::system::{BugInfo, MessageClass};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -71,7 +71,7 @@ impl RingSystem for ShardlabRing {
 
     fn describe(&self, _: Kind, direction: Direction, body: &[u8]) -> Option<String> {
         let body = (direction == Direction::OneWay).then_some(body)?;
-        let siblings = |object: Object| sim::oracle::ring::describe(&object.values());
+        let siblings = |object: Object| sim_model::system::ring::describe(&object.values());
         match labgob::decode::<Envelope>(body).ok()?.message {
             RingMessage::Store { key, object, .. } => {
                 Some(format!("{} = {}", key.escape_ascii(), siblings(object)))

@@ -20,11 +20,11 @@ use futures::future::BoxFuture;
 use futures::stream::pending;
 use labrpc::persister::Directory;
 use labrpc::{Direction, Env, Index, Kind, Members, NodeId, Term, Time};
-use sim::oracle::ServiceSnapshot;
-use sim::plan::{Engines, Knobs, ReadMode};
-use sim::shard::ControllerSystem;
-use sim::system::kv::{CallError, ClerkReply, KvSystem, ReplicaReply};
-use sim::system::{
+use sim_model::plan::{Engines, Knobs, ReadMode};
+use sim_model::system::ServiceSnapshot;
+use sim_model::system::controller::ControllerSystem;
+use sim_model::system::kv::{CallError, ClerkReply, KvSystem, ReplicaReply};
+use sim_model::system::{
     Booted, BugInfo, Capabilities, DiskTracker, MessageClass, MessageSummary, PeerSetup, RaftPeer,
     Recovered, ServiceEvent, ServiceObserver, SystemUnderTest,
 };

@@ -19,14 +19,14 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use kvapi::ClockTick;
 use labrpc::{Env, Kind, NodeId, Time};
-use sim::history::{Call, Reply};
-use sim::plan::Knobs;
-use sim::shard::{Controller, ControllerSystem};
-use sim::system::kv::{
+use sim_model::history::{Call, Reply};
+use sim_model::plan::Knobs;
+use sim_model::system::controller::{Controller, ControllerSystem};
+use sim_model::system::kv::{
     CallError, ChangesReply, ChangesRequest, ClerkReply, ClerkSetup, KvClerk, KvSystem,
     LogPosition, LoggedOperation, ReplicaReply,
 };
-use sim::system::{BugInfo, PeerSetup};
+use sim_model::system::{BugInfo, PeerSetup};
 use std::time::Duration;
 
 /// This repository's sharded store, for [`adapter::SimAdapter`].

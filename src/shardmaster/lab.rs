@@ -11,10 +11,12 @@ use crate::rsm::lab::{self as adapter, LabService};
 use crate::rsm::{Failure, Malformed, Observer, RetryPolicy, Server};
 use futures::future::BoxFuture;
 use labrpc::{Env, Kind, NodeId, Time};
-use sim::plan::Knobs;
-use sim::shard::{Controller, ControllerReply, ControllerRequest, ControllerSystem};
-use sim::system::kv::{CallError, ClerkSetup};
-use sim::system::{BugInfo, PeerSetup};
+use sim_model::plan::Knobs;
+use sim_model::system::controller::{
+    Controller, ControllerReply, ControllerRequest, ControllerSystem,
+};
+use sim_model::system::kv::{CallError, ClerkSetup};
+use sim_model::system::{BugInfo, PeerSetup};
 
 /// This repository's shard controller, for [`adapter::SimAdapter`].
 pub struct ShardlabMaster;
@@ -137,9 +139,9 @@ impl Controller for ControllerClerk {
     }
 }
 
-fn to_sim_config(config: ShardConfig) -> sim::shard::ObservedConfig {
+fn to_sim_config(config: ShardConfig) -> sim_model::system::controller::ObservedConfig {
     let number = |group: GroupId| u32::try_from(group.0).unwrap_or(u32::MAX);
-    sim::shard::ObservedConfig {
+    sim_model::system::controller::ObservedConfig {
         num: config.num.0,
         shards: config.shards.iter().map(|owner| owner.map(number)).collect(),
         groups: config.groups.keys().copied().map(number).collect(),

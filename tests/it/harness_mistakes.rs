@@ -2,7 +2,7 @@
 //! mistake, a test fails if this laboratory makes it.
 //!
 //! These tests execute whole runs. Unit tests cover the parts: unknown outcomes in
-//! `sim/src/lin/tests`, random number streams in `labrpc/src/rng.rs`, and lost writes in
+//! `sim/check/src/lin/tests`, random number streams in `labrpc/src/rng.rs`, and lost writes in
 //! `labrpc/src/sim/disk_tests.rs`.
 
 use crate::common::bare_world::{S1, S2, boot_fn, start, world};

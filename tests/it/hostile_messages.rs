@@ -1,8 +1,8 @@
-//! Tests the properties of `fuzz/src/messages.rs` with random bytes.
+//! Tests the properties of `tests/fuzz/src/messages.rs` with random bytes.
 
-#[path = "../../fuzz/src/draw.rs"]
+#[path = "../fuzz/src/draw.rs"]
 mod draw;
-#[path = "../../fuzz/src/messages.rs"]
+#[path = "../fuzz/src/messages.rs"]
 mod messages;
 
 use proptest::prelude::*;

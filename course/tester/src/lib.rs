@@ -11,11 +11,12 @@ mod kvsrv;
 mod raft;
 mod sandbox;
 pub mod scan;
-pub mod serializability;
 mod shard;
 mod txn;
 pub mod worker;
 pub mod workload;
+
+pub use sim::serializability;
 
 use shardlab_labs::Submission;
 use sim::scenario::Suite;

@@ -1,10 +1,10 @@
-//! Uses random bytes to check the properties from `fuzz/` for frames, handshakes and the log.
+//! Uses random bytes to check the properties from `tests/fuzz/` for frames, handshakes and the log.
 
-#[path = "../../../fuzz/src/frames.rs"]
+#[path = "../../../tests/fuzz/src/frames.rs"]
 mod frames;
-#[path = "../../../fuzz/src/handshake.rs"]
+#[path = "../../../tests/fuzz/src/handshake.rs"]
 mod handshake;
-#[path = "../../../fuzz/src/wal.rs"]
+#[path = "../../../tests/fuzz/src/wal.rs"]
 mod wal;
 
 use proptest::prelude::*;

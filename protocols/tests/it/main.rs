@@ -2,7 +2,7 @@
 
 mod backend;
 mod memcached;
-#[path = "../../../fuzz/src/null_backend.rs"]
+#[path = "../../../tests/fuzz/src/null_backend.rs"]
 mod null_backend;
 mod parsers;
 mod redis;

@@ -1,6 +1,6 @@
-//! Tests the properties of `fuzz/src/parsers.rs` with random sequences of the fuzzer's tokens.
+//! Tests the properties of `tests/fuzz/src/parsers.rs` with random sequences of the fuzzer's tokens.
 
-#[path = "../../../fuzz/src/parsers.rs"]
+#[path = "../../../tests/fuzz/src/parsers.rs"]
 mod properties;
 
 use testkit::gauge;
@@ -23,10 +23,13 @@ fn check(dictionary: &str, holds: fn(&[u8])) {
 
 #[test]
 fn redis_requests_do_not_depend_on_where_the_input_is_split() {
-    check(include_str!("../../../fuzz/dictionaries/redis.dict"), properties::redis_holds);
+    check(include_str!("../../../tests/fuzz/dictionaries/redis.dict"), properties::redis_holds);
 }
 
 #[test]
 fn memcached_commands_do_not_depend_on_where_the_input_is_split() {
-    check(include_str!("../../../fuzz/dictionaries/memcached.dict"), properties::memcached_holds);
+    check(
+        include_str!("../../../tests/fuzz/dictionaries/memcached.dict"),
+        properties::memcached_holds,
+    );
 }

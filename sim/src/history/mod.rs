@@ -4,8 +4,6 @@
 //! simulator.
 
 mod page;
-mod text;
 
 pub use history::*;
 pub use page::to_timeline;
-pub use text::{describe, request_and_reply};

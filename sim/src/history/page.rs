@@ -1,9 +1,8 @@
 //! A history as a timeline, for the page of `check-history`.
 
-use super::text::request_and_reply;
 use crate::lin::Verdict;
 use crate::oracle::all_checks;
-use history::{History, OpId};
+use history::{History, OpId, request_and_reply};
 use timeline::{EventKind, FailedCheck, NodeLane, Timeline, TimelineEvent};
 
 /// The operations and faults of a history, with its verdict. A history can have thousands of

@@ -138,8 +138,8 @@ pub mod rsm_errands {
 #[cfg(feature = "sim")]
 pub mod rsm_lab {
     use crate::rsm::{Failure, RetryPolicy};
-    use sim::system::Knobs;
-    use sim::system::kv::CallError;
+    use sim_model::system::Knobs;
+    use sim_model::system::kv::CallError;
 
     #[deprecated(note = "use `LabService`")]
     pub use crate::rsm::lab::LabService as Service;

@@ -14,7 +14,9 @@ use bytes::Bytes;
 use labrpc::persister::Directory;
 use labrpc::sim::DiskView;
 use labrpc::{Index, NodeId, Term};
-use sim::system::{DiskPart, DiskSummary, DiskTracker, DurableChange, Recovered, append_changes};
+use sim_model::system::{
+    DiskPart, DiskSummary, DiskTracker, DurableChange, Recovered, append_changes,
+};
 
 /// Converts a snapshot to the form that the laboratory compares.
 pub type Comparable = fn(Index, &[u8]) -> Bytes;

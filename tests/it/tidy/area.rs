@@ -49,38 +49,32 @@ pub const WATCHED: &[&str] = &[
     "sim::cli",
     "sim::runner",
     "sim::scenario",
+    "sim_model",
+    "sim_scenarios",
     "tokio",
     "tokio_rustls",
     "tokio_util",
 ];
+
+/// For an area whose only limit is the manifest of its package, which Cargo enforces.
+const ANY_DEPENDENCY: &[&str] = WATCHED;
 
 const INSIDE: Area = Area { places: &[], may_name: &[], world: World::Simulated, prints: false };
 const AROUND: Area = Area { places: &[], may_name: &[], world: World::Outside, prints: false };
 
 const AREAS: &[Area] = &[
     // The `compat` module of a package is at its edge, so it may name every layer of the package.
-    Area {
-        places: &["sim/src/compat/"],
-        may_name: &[
-            "clap",
-            "futures",
-            "labgob",
-            "labrpc",
-            "labrpc::sim",
-            "sim",
-            "sim::campaign",
-            "sim::cli",
-            "sim::runner",
-            "sim::scenario",
-        ],
-        ..AROUND
-    },
+    Area { places: &["sim/src/compat/"], may_name: ANY_DEPENDENCY, ..AROUND },
     Area {
         places: &["labrpc/src/compat/"],
         may_name: &["labgob", "labrpc", "labrpc::net", "labrpc::sim", "tokio"],
         ..AROUND
     },
-    Area { places: &["src/compat/"], may_name: &["labgob", "labrpc", "shardlab", "sim"], ..INSIDE },
+    Area {
+        places: &["src/compat/"],
+        may_name: &["labgob", "labrpc", "shardlab", "sim_model"],
+        ..INSIDE
+    },
     // The codec, the only package that may use wincode.
     Area { places: &["labgob/src/"], may_name: &["labgob", "serde_wincode"], ..INSIDE },
     Area { places: &["labgob/"], may_name: &["labgob"], prints: true, ..AROUND },
@@ -141,35 +135,14 @@ const AREAS: &[Area] = &[
     // The vocabulary of the stores, and the protocols, which also run in simulations.
     Area { places: &["kvapi/"], world: World::Pure, ..INSIDE },
     Area { places: &["protocols/src/"], may_name: &["futures"], ..INSIDE },
-    Area {
-        places: &["protocols/"],
-        may_name: &["futures", "labrpc", "shardlab"],
-        prints: true,
-        ..AROUND
-    },
+    Area { places: &["protocols/"], may_name: ANY_DEPENDENCY, prints: true, ..AROUND },
     // Histories. This package imports only `kvapi`, because both clients and checkers use it.
     Area { places: &["history/"], may_name: &["history"], ..INSIDE },
     // Timelines. Both the simulator and real nodes make them, so this package knows neither.
     Area { places: &["timeline/"], may_name: &["labrpc"], ..INSIDE },
     // The simulator, which does not know the systems under test. Layers from top to bottom: command
     // line, campaigns, runs, oracle.
-    Area {
-        places: &["sim/src/cli/"],
-        may_name: &[
-            "labgob",
-            "labrpc",
-            "labrpc::sim",
-            "sim",
-            "sim::cli",
-            "sim::campaign",
-            "sim::runner",
-            "sim::scenario",
-            "clap",
-        ],
-        prints: true,
-        ..AROUND
-    },
-    Area { places: &["sim/src/compat/files/options.rs"], may_name: &["sim", "clap"], ..AROUND },
+    Area { places: &["sim/src/cli/"], may_name: ANY_DEPENDENCY, prints: true, ..AROUND },
     Area {
         places: &["sim/src/campaign/progress.rs"],
         may_name: &["sim", "sim::campaign", "indicatif"],
@@ -203,16 +176,20 @@ const AREAS: &[Area] = &[
         ..AROUND
     },
     Area {
-        places: &["sim/src/scenario/"],
-        may_name: &["labrpc", "labrpc::sim", "sim", "sim::scenario"],
+        places: &[
+            "sim/check/src/",
+            "sim/model/src/",
+            "sim/oracle/src/",
+            "sim/runner/src/",
+            "sim/scenarios/src/",
+            "sim/src/history/",
+            "sim/src/lib.rs",
+            "sim/src/prelude.rs",
+            "sim/src/scenario.rs",
+        ],
+        may_name: ANY_DEPENDENCY,
         ..INSIDE
     },
-    Area {
-        places: &["sim/src/runner/"],
-        may_name: &["labgob", "labrpc", "labrpc::sim", "sim", "sim::runner", "futures"],
-        ..INSIDE
-    },
-    Area { places: &["sim/src/history/"], may_name: &["history", "sim"], ..INSIDE },
     Area {
         places: &["sim/src/"],
         may_name: &["labgob", "labrpc", "labrpc::sim", "sim", "futures"],
@@ -241,21 +218,7 @@ const AREAS: &[Area] = &[
         may_name: &["futures", "history", "labgob", "labrpc", "labrpc::net", "server", "shardlab"],
         ..AROUND
     },
-    Area {
-        places: &["server/"],
-        may_name: &[
-            "futures",
-            "history",
-            "labgob",
-            "labrpc",
-            "labrpc::net",
-            "server",
-            "shardlab",
-            "tokio",
-        ],
-        prints: true,
-        ..AROUND
-    },
+    Area { places: &["server/"], may_name: ANY_DEPENDENCY, prints: true, ..AROUND },
     // The command uses the labs, the simulator and real nodes.
     Area {
         places: &["cli/src/"],
@@ -273,40 +236,20 @@ const AREAS: &[Area] = &[
         prints: true,
         ..AROUND
     },
-    // No release has written a newer backup, so this test encodes one.
-    Area { places: &["cli/tests/net/compat/newer.rs"], may_name: &["labgob"], ..AROUND },
-    Area {
-        places: &["cli/"],
-        may_name: &[
-            "futures",
-            "history",
-            "labrpc",
-            "labrpc::net",
-            "labrpc::sim",
-            "server",
-            "shardlab",
-            "sim",
-            "sim::campaign",
-            "sim::runner",
-            "sim::scenario",
-            "tokio",
-        ],
-        prints: true,
-        ..AROUND
-    },
+    Area { places: &["cli/"], may_name: ANY_DEPENDENCY, prints: true, ..AROUND },
     // The labs. Drivers wait for events, adapters know the simulator, and all other files are pure.
     Area { places: &["src/lib.rs"], may_name: &["shardlab"], ..INSIDE },
-    Area { places: &["src/suites.rs"], may_name: &["shardlab", "sim", "sim::scenario"], ..INSIDE },
+    Area { places: &["src/suites.rs"], may_name: &["shardlab", "sim_scenarios"], ..INSIDE },
     Area {
         places: &["src/*/lab.rs", "src/*/lab/", "src/bug_macros.rs"],
-        may_name: &["labgob", "labrpc", "labrpc::sim", "shardlab", "sim", "futures"],
+        may_name: &["labgob", "labrpc", "labrpc::sim", "shardlab", "sim_model", "futures"],
         ..INSIDE
     },
     // The oracle checks the storage code of the labs with this decoder. So the decoder must not use
     // that code.
     Area {
         places: &["src/raft/disk_decoder.rs"],
-        may_name: &["labrpc", "sim"],
+        may_name: &["labrpc", "sim_model"],
         world: World::Pure,
         ..INSIDE
     },
@@ -353,22 +296,9 @@ const AREAS: &[Area] = &[
             "course/tester/examples/",
             "course/tester/tests/",
             "course/tools/",
-            "course/maelstrom/",
+            "sim/maelstrom/",
         ],
-        may_name: &[
-            "clap",
-            "futures",
-            "labgob",
-            "labrpc",
-            "labrpc::net",
-            "labrpc::sim",
-            "sim",
-            "sim::campaign",
-            "sim::cli",
-            "sim::runner",
-            "sim::scenario",
-            "tokio",
-        ],
+        may_name: ANY_DEPENDENCY,
         prints: true,
         ..AROUND
     },
@@ -378,7 +308,7 @@ const AREAS: &[Area] = &[
         ..INSIDE
     },
     // Development tasks work on the text of the source.
-    Area { places: &["xtask/"], may_name: &[], prints: true, ..AROUND },
+    Area { places: &["scripts/xtask/"], may_name: &[], prints: true, ..AROUND },
     // A second Raft, as a reader would write it. It does not know the first.
     Area {
         places: &["tests/foreign/src/main.rs"],
@@ -391,62 +321,17 @@ const AREAS: &[Area] = &[
         may_name: &["foreign", "labgob", "labrpc", "labrpc::sim", "sim", "futures"],
         ..INSIDE
     },
-    Area {
-        places: &["tests/foreign/"],
-        may_name: &[
-            "foreign",
-            "futures",
-            "labgob",
-            "labrpc",
-            "labrpc::sim",
-            "sim",
-            "sim::campaign",
-            "sim::cli",
-            "sim::runner",
-            "sim::scenario",
-        ],
-        prints: true,
-        ..AROUND
-    },
-    Area { places: &["testkit/src/tool.rs"], may_name: &[], prints: true, ..AROUND },
+    Area { places: &["tests/foreign/"], may_name: ANY_DEPENDENCY, prints: true, ..AROUND },
+    Area { places: &["tests/testkit/src/tool.rs"], may_name: &[], prints: true, ..AROUND },
     // Properties of the decoders. The tests of labrpc include some of them, the tests of shardlab
     // the others.
-    Area { places: &["testkit/"], may_name: &[], ..AROUND },
-    Area {
-        places: &["fuzz/"],
-        may_name: &[
-            "futures",
-            "labgob",
-            "labrpc",
-            "labrpc::net",
-            "shardlab",
-            "tokio",
-            "tokio_util",
-        ],
-        ..AROUND
-    },
+    Area { places: &["tests/testkit/"], may_name: &[], ..AROUND },
+    Area { places: &["tests/fuzz/"], may_name: ANY_DEPENDENCY, ..AROUND },
     // Compares our client with the client of another system.
-    Area {
-        places: &["compare/"],
-        may_name: &["clap", "labrpc", "server", "shardlab", "tokio"],
-        prints: true,
-        ..AROUND
-    },
+    Area { places: &["scripts/etcd/"], may_name: ANY_DEPENDENCY, prints: true, ..AROUND },
     Area {
         places: &["tests/", "benches/", "examples/", "sim/"],
-        may_name: &[
-            "foreign",
-            "futures",
-            "labgob",
-            "labrpc",
-            "labrpc::sim",
-            "shardlab",
-            "sim",
-            "sim::campaign",
-            "sim::cli",
-            "sim::runner",
-            "sim::scenario",
-        ],
+        may_name: ANY_DEPENDENCY,
         prints: true,
         ..AROUND
     },

@@ -69,7 +69,7 @@ fn the_walk_covers_the_repository() {
     for path in [
         "labgob/src/lib.rs",
         "labrpc/src/sim/world.rs",
-        "sim/src/runner/mod.rs",
+        "sim/runner/src/lib.rs",
         "src/raft/core.rs",
         "tests/it/tidy/mod.rs",
         ".cargo/config.toml",

@@ -1,6 +1,6 @@
-//! Tests the properties of `fuzz/src/memcached.rs` with random bytes.
+//! Tests the properties of `tests/fuzz/src/memcached.rs` with random bytes.
 
-#[path = "../../../../fuzz/src/memcached.rs"]
+#[path = "../../../../tests/fuzz/src/memcached.rs"]
 mod properties;
 
 use super::scripts::ScriptAuthor;

@@ -1,6 +1,6 @@
-//! Tests the properties of `fuzz/src/redis.rs` with random bytes.
+//! Tests the properties of `tests/fuzz/src/redis.rs` with random bytes.
 
-#[path = "../../../../fuzz/src/redis.rs"]
+#[path = "../../../../tests/fuzz/src/redis.rs"]
 mod properties;
 
 use crate::null_backend;

@@ -1,22 +1,6 @@
 //! Files and command lines of the release 220e376. Its formats have the version 1.
 
 pub(crate) mod options;
-pub(crate) mod plan_meaning;
-pub(crate) mod plan_words;
 pub(crate) mod results;
 
-/// The checks that have another name today, each with that name.
-pub(super) const CHECKS: [(&str, &str); 7] = [
-    ("ack-honest", "reply-matches-log"),
-    ("no-un-append", "acked-entry-retained"),
-    ("ordering", "index-order"),
-    ("refused-disk", "recovery-refused"),
-    ("snapshot-honest", "snapshot-matches-log"),
-    ("stuck", "budget-exceeded"),
-    ("undecided", "checker-inconclusive"),
-];
-
-/// Today's name of a check.
-pub(crate) fn check_name(name: &str) -> &str {
-    CHECKS.iter().find(|(old, _)| *old == name).map_or(name, |(_, new)| new)
-}
+pub(crate) use sim_model::compat::{CHECKS, check_name};

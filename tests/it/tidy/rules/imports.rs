@@ -34,8 +34,8 @@ const PURE: &[&str] = &[
     "labrpc::wal::Records",
     "rpds",
     "serde",
-    "sim::system::DurableChange",
-    "sim::system::Recovered",
+    "sim_model::system::DurableChange",
+    "sim_model::system::Recovered",
     "std::array",
     "std::borrow",
     "std::cmp",
@@ -162,10 +162,10 @@ fn imports_inside_macros_and_under_other_names_are_reported() {
 }
 
 #[test]
-fn the_simulator_imports_no_system_and_the_oracle_no_runs() {
-    assert_eq!(caught("imports", "sim/src/runner/mod.rs", "use shardlab::raft::Raft;"), [1]);
-    assert_eq!(caught("imports", "sim/src/oracle/mod.rs", "use crate::runner::Report;"), [1]);
-    assert_eq!(caught("imports", "sim/src/runner/mod.rs", "use crate::campaign::Found;"), [1]);
+fn a_campaign_imports_no_command_and_only_adapters_import_the_laboratory() {
+    assert_eq!(caught("imports", "sim/src/campaign/pool.rs", "use crate::cli::main;"), [1]);
+    assert_eq!(caught("imports", "src/raft/node.rs", "use sim_model::plan::Plan;"), [1]);
+    assert_eq!(caught("imports", "src/kvraft/lab.rs", "use sim_model::plan::Plan;"), [0; 0]);
     assert_eq!(caught("imports", "tests/foreign/src/lib.rs", "use shardlab::raft::Raft;"), [1]);
 }
 

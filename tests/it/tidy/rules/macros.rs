@@ -49,7 +49,7 @@ fn leftovers_are_reported_everywhere_and_printing_only_in_libraries() {
     assert_eq!(caught("macros", "src/raft/core.rs", code), [2, 3, 4, 7]);
     assert_eq!(caught("macros", "tests/raft.rs", code), [2, 3, 4, 7]);
     let prints = "fn f() {\nprintln!();\neprint!(\"a\");\n}";
-    assert_eq!(caught("macros", "sim/src/oracle/mod.rs", prints), [2, 3]);
+    assert_eq!(caught("macros", "sim/oracle/src/lib.rs", prints), [2, 3]);
     assert_eq!(caught("macros", "sim/src/cli/run.rs", prints), [0; 0]);
     assert_eq!(caught("macros", "cli/src/main.rs", prints), [0; 0]);
     let fine = "fn f(dbg: bool) -> bool { dbg != true }\nconst A: &str = \"dbg!\";";

@@ -110,7 +110,7 @@ fn access_to_the_machine_is_reported_in_simulated_code_only() {
     let code = "use std::time::{Duration, Instant};\nuse std::time as clock;\nfn f() {\nclock::SystemTime::now();\n\
                 std::thread::spawn(f);\nrand::thread_rng();\nstd::env::var(\"A\");\n}";
     for path in
-        ["src/raft/core.rs", "src/raft/node.rs", "labrpc/src/sim/world.rs", "sim/src/oracle/mod.rs"]
+        ["src/raft/core.rs", "src/raft/node.rs", "labrpc/src/sim/world.rs", "sim/oracle/src/lib.rs"]
     {
         assert_eq!(caught("pure", path, code), [1, 4, 5, 7, 6], "{path}");
     }

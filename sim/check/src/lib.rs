@@ -1,0 +1,10 @@
+//! Checkers.
+
+#![warn(missing_docs)]
+
+mod compat;
+pub mod levels;
+pub mod lin;
+pub mod serializability;
+
+pub use history;

@@ -1,0 +1,100 @@
+//! What a check is, and what it reports. No check is implemented here.
+
+mod fact_kind;
+mod names;
+
+pub use fact_kind::FactKind;
+pub use names::{ALWAYS_ENABLED, CHECK_NAMES};
+
+use labrpc::sim::EventTime;
+use serde::{Deserialize, Serialize};
+
+/// Describes a check: what it checks and why.
+#[derive(Debug)]
+pub struct CheckInfo {
+    /// The name in reports, in plans and on the command line.
+    pub id: &'static str,
+    /// The property, if possible in the words of the paper.
+    pub property: &'static str,
+    /// Where the property is stated: in the paper, the thesis, the course, or this program.
+    pub source: &'static str,
+    /// What a student should learn from a violation, and where to look first.
+    pub lesson: &'static str,
+    /// The kinds of facts that the invariant looks at. Empty for the checks of the runner.
+    pub watches: &'static [FactKind],
+    /// Whether the invariant looks at a fact before or after the ghost state includes the fact.
+    pub when: When,
+    /// What the implementation must provide for this check.
+    pub needs: Needs,
+}
+
+impl CheckInfo {
+    /// A check that a [black box](crate::system::black_box) makes itself.
+    pub const fn external(
+        id: &'static str,
+        property: &'static str,
+        source: &'static str,
+        lesson: &'static str,
+    ) -> CheckInfo {
+        let (when, needs) = (When::After, Needs::Nothing);
+        CheckInfo { id, property, source, lesson, watches: &[], when, needs }
+    }
+}
+
+/// When an invariant looks at a fact.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum When {
+    /// Before the ghost state includes the fact, to compare it with the old state.
+    Before,
+    /// After the ghost state includes the fact.
+    After,
+}
+
+/// What an implementation must provide for a check.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Needs {
+    /// Only what every implementation provides.
+    Nothing,
+    /// The servers emit [`labrpc::Event`]s.
+    Events,
+    /// The implementation decodes its messages for the runner.
+    Wire,
+    /// Both events and decoded messages.
+    EventsAndWire,
+    /// A key/value service decodes the entries of its log for the runner.
+    Log,
+}
+
+/// A violated property, as a run reports it.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Violation {
+    /// The name of the check.
+    pub check: String,
+    /// The property that does not hold.
+    pub property: String,
+    /// Where the property is stated.
+    pub source: String,
+    /// What to learn from the violation.
+    pub lesson: String,
+    /// What happened in this run.
+    pub detail: String,
+    /// The number of the event at which the violation was detected.
+    pub event: u64,
+    /// The virtual time of that event, in nanoseconds.
+    pub at: u64,
+}
+
+impl Violation {
+    /// A violation of this check, detected at this event.
+    pub fn of(check: &CheckInfo, detail: String, stamp: EventTime) -> Violation {
+        Violation {
+            check: check.id.into(),
+            property: check.property.into(),
+            source: check.source.into(),
+            lesson: check.lesson.into(),
+            detail,
+            event: stamp.nth,
+            at: stamp.at.nanos(),
+        }
+    }
+}

@@ -1,0 +1,15 @@
+//! The vocabulary of the laboratory: plans, the interfaces of systems, and what a check is.
+//!
+//! This package executes nothing. A library that depends on it instead of on `sim` is not compiled
+//! again when a check or the runner changes.
+
+#![warn(missing_docs)]
+
+pub mod checks;
+#[doc(hidden)]
+pub mod compat;
+pub mod plan;
+mod plan_file;
+pub mod system;
+
+pub use history;

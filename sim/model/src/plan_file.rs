@@ -1,0 +1,57 @@
+//! Parses the text of a plan. The version comes first, because it decides which keys are known.
+
+use crate::compat::plan_meaning;
+use crate::compat::plan_words::Reworded;
+use crate::plan::check::check_format;
+use crate::plan::{FORMAT, Plan, PlanError};
+use serde::Deserialize;
+use serde_json::Deserializer;
+
+/// The only key that all versions of a plan share.
+#[derive(Deserialize)]
+struct PlanVersion {
+    format: Option<u64>,
+}
+
+impl Plan {
+    /// Parses and validates a plan of this or an earlier release.
+    ///
+    /// # Errors
+    /// [`PlanError`] names the line and the field, or explains why the plan cannot be run.
+    pub fn from_json(text: &str) -> Result<Plan, PlanError> {
+        let plan = plan(text)?;
+        plan.check()?;
+        Ok(plan)
+    }
+}
+
+/// The plan in today's format. It may still be impossible to run.
+fn plan(text: &str) -> Result<Plan, PlanError> {
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    // If the version is unreadable, the whole plan is too, with a better message.
+    let version = PlanVersion::deserialize(&mut Deserializer::from_str(text));
+    let format = version.ok().and_then(|version| version.format);
+    format.map_or(Ok(()), check_format)?;
+    let reworded = Reworded::of(text, format);
+    let place = |error: &serde_json::Error| {
+        (error.line(), reworded.original_column(error.line(), error.column()))
+    };
+    let text = reworded.text();
+    let mut json = Deserializer::from_str(&text);
+    let mut plan: Plan = serde_path_to_error::deserialize(&mut json).map_err(|error| {
+        let (field, error) = (error.path().to_string(), error.into_inner());
+        let (line, column) = place(&error);
+        let at = |column| format!(" at line {line} column {column}");
+        let why = error.to_string().replace(&at(error.column()), &at(column));
+        PlanError::Syntax { line, column, field, why }
+    })?;
+    json.end().map_err(|error| {
+        let (line, column) = place(&error);
+        PlanError::Trailing { line, column }
+    })?;
+    plan.format = FORMAT;
+    if reworded.is_old() {
+        plan_meaning::preserve(&mut plan);
+    }
+    Ok(plan)
+}

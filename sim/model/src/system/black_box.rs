@@ -1,0 +1,173 @@
+//! The interface of a system that is judged only from outside.
+//!
+//! A [`BlackBox`] brings its own servers, clients, operations and checks. The runner provides the
+//! rest: the network, disks and faults of the plan, the history with its check for linearizability,
+//! replay, shrinking and pages. The checks of Raft see none of its events.
+//!
+//! The operations of its clients are [`KvOp::Custom`](crate::plan::KvOp::Custom).
+
+use super::{
+    Booted, BugInfo, Capabilities, MessageClass, MessageSummary, PeerSetup, Recovered,
+    SystemUnderTest,
+};
+use crate::checks::CheckInfo;
+use crate::plan::Plan;
+use futures::future::{self, BoxFuture};
+use history::{Call, Reply};
+use labrpc::persister::Directory;
+use labrpc::{Direction, Env, Kind, NodeId, Term, Time};
+use serde_json::Value;
+use std::sync::Arc;
+
+/// A system whose servers the runner knows nothing about.
+pub trait BlackBox: Send + Sync + 'static {
+    /// The name of the system, which its suite and its plans use.
+    fn name(&self) -> &'static str;
+
+    /// Checks whether the system can run a plan from a file or from the shrinker.
+    ///
+    /// # Errors
+    /// Why it cannot, for example an operation that its clients do not have.
+    fn check_plan(&self, plan: &Plan) -> Result<(), String>;
+
+    /// Creates the state of one run, before any node starts. `plan` has passed
+    /// [`check_plan`](Self::check_plan), or comes from a scenario of this system.
+    fn begin(&self, plan: Arc<Plan>, referee: Arc<dyn Referee>) -> Arc<dyn BlackBoxRun>;
+
+    /// The checks that the system reports to its [`Referee`], besides those of the runner.
+    fn checks(&self) -> Vec<&'static CheckInfo> {
+        Vec::new()
+    }
+
+    /// See [`SystemUnderTest::kinds`].
+    fn kinds(&self, class: MessageClass) -> &'static [Kind] {
+        let _ = class;
+        &[]
+    }
+
+    /// Decodes a message of Raft, for recordings.
+    fn decode(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
+        let _ = (kind, direction, body);
+        None
+    }
+
+    /// See [`SystemUnderTest::describe`].
+    fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        let _ = (kind, direction, body);
+        None
+    }
+
+    /// The bugs that can be planted in the system.
+    fn bugs(&self) -> Vec<BugInfo> {
+        Vec::new()
+    }
+}
+
+/// Returns the term of a server, and whether the server believes that it leads.
+pub type LeaderProbe = Box<dyn Fn() -> (Term, bool) + Send + Sync>;
+
+/// One run of a [`BlackBox`]. It outlives the boots of all nodes, so checks keep their state here.
+pub trait BlackBoxRun: Send + Sync {
+    /// Starts a server, at each boot. With a probe, plans can select the server as a leader.
+    ///
+    /// # Errors
+    /// Why the server refuses to start from its disk.
+    fn boot(self: Arc<Self>, env: Env) -> Result<Option<LeaderProbe>, String>;
+
+    /// Creates a client on its own node. `number` counts from 1, and `servers` are the servers that
+    /// the plan lets it contact.
+    fn client(
+        self: Arc<Self>,
+        env: Env,
+        number: u32,
+        servers: Vec<NodeId>,
+    ) -> Box<dyn BlackBoxClient>;
+
+    /// The last step of the run, as a new client with this number. All faults have ended, and all
+    /// other clients have finished. Reads what must have survived, and makes the checks that need
+    /// the whole run. The runner then checks the history for linearizability.
+    fn verify(self: Arc<Self>, env: Env, number: u32) -> BoxFuture<'static, ()>;
+}
+
+/// A client of a [`BlackBox`].
+pub trait BlackBoxClient: Send {
+    /// Executes one operation of the plan, and reports it to the [`Referee`]. The operation may
+    /// wait as long as faults last. It must complete soon after they have ended.
+    fn execute<'a>(&'a mut self, op: &'a Value) -> BoxFuture<'a, ()>;
+}
+
+/// What a [`BlackBox`] may ask of the runner. A client has at most one open operation.
+pub trait Referee: Send + Sync {
+    /// The virtual time. Unlike the clock of a node, it is always correct.
+    fn now(&self) -> Time;
+
+    /// Reports a violation, which ends the run. `sim::oracle::runner_check` has
+    /// the general checks.
+    fn violate(&self, check: &'static CheckInfo, detail: String);
+
+    /// Writes a line to the trace, in the lane of a node or in that of the laboratory.
+    fn note(&self, node: Option<NodeId>, text: &str);
+
+    /// Reports that a planned situation did not occur.
+    fn unreached(&self, what: String);
+
+    /// A client invokes an operation that is part of the key/value history.
+    fn invoked(&self, client: u32, call: Call);
+
+    /// This operation returns. An error says whether it may have taken effect.
+    fn returned(&self, client: u32, result: Result<Reply, super::kv::CallError>);
+
+    /// A client begins an operation of another kind. It appears only in traces and pages.
+    fn began(&self, client: u32, operation: String);
+
+    /// This operation ends.
+    fn ended(&self, client: u32, result: String);
+}
+
+/// Lets a suite hold a black box. The runner uses [`SystemUnderTest::as_black_box`] instead of the
+/// methods for Raft.
+pub struct BlackBoxUnderTest<B>(pub B);
+
+const NO_RAFT: &str = "the runner does not know the servers of a black box";
+
+impl<B: BlackBox> SystemUnderTest for BlackBoxUnderTest<B> {
+    fn name(&self) -> &'static str {
+        self.0.name()
+    }
+
+    fn boot(&self, _: Env, _: PeerSetup) -> BoxFuture<'static, Result<Booted, String>> {
+        Box::pin(future::err(NO_RAFT.into()))
+    }
+
+    fn recover(&self, _: NodeId, _: &dyn Directory) -> Result<Recovered, String> {
+        Err(NO_RAFT.into())
+    }
+
+    fn decodes_messages(&self) -> bool {
+        true
+    }
+
+    fn decode(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
+        self.0.decode(kind, direction, body)
+    }
+
+    fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        self.0.describe(kind, direction, body)
+    }
+
+    fn kinds(&self, class: MessageClass) -> &'static [Kind] {
+        self.0.kinds(class)
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        Capabilities { groups: true, ..Capabilities::default() }
+    }
+
+    fn as_black_box(&self) -> Option<&dyn BlackBox> {
+        Some(&self.0)
+    }
+
+    fn bugs(&self) -> Vec<BugInfo> {
+        self.0.bugs()
+    }
+}

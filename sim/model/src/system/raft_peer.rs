@@ -1,0 +1,156 @@
+//! How a server and the service on top of it interact.
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use labrpc::{Index, Members, NodeId, Term};
+use std::fmt;
+use std::sync::Arc;
+
+/// A server as its service sees it. `start`, `state` and `snapshot` are the course's `Start`,
+/// `GetState` and `Snapshot`.
+pub trait RaftPeer: Send + Sync {
+    /// Appends a command to the log if this server believes that it leads. Returns the index and
+    /// term that the command has if it commits, or `None` if this server does not lead.
+    fn start(&self, command: Bytes) -> BoxFuture<'_, Option<(Index, Term)>>;
+
+    /// The current term, and whether this server believes that it leads.
+    fn state(&self) -> (Term, bool);
+
+    /// Accepts a snapshot of the service's state at `index`. Raft may discard the log up to there.
+    fn snapshot(&self, index: Index, content: Bytes);
+
+    /// The service has applied all entries up to `index`.
+    fn applied(&self, index: Index) {
+        let _ = index;
+    }
+
+    /// Starts a leadership transfer to another server. The transfer may fail.
+    fn transfer(&self, to: NodeId) {
+        let _ = to;
+    }
+
+    /// Proposes the next membership change towards a cluster of exactly these voters, if this
+    /// server leads.
+    ///
+    /// Returns true if the cluster has exactly these voters and this configuration is committed;
+    /// false if the call has proposed a change. `None`: the server cannot propose a change now.
+    fn reconcile_membership(&self, voters: Vec<NodeId>) -> BoxFuture<'_, Option<bool>> {
+        let _ = voters;
+        Box::pin(std::future::ready(None))
+    }
+
+    /// Waits until a read of the service's state sees every command that was committed before this
+    /// call, and returns the index that the service has reached. `None`: the server cannot confirm
+    /// that it leads.
+    fn read(&self) -> BoxFuture<'_, Option<Index>> {
+        Box::pin(std::future::ready(None))
+    }
+}
+
+/// What a server delivers to its service.
+#[derive(Clone, Debug)]
+pub enum ApplyMsg {
+    /// Apply a command.
+    Command {
+        /// The index of the entry.
+        index: Index,
+        /// The term of the entry, if known.
+        term: Option<Term>,
+        /// The command.
+        command: Bytes,
+    },
+    /// An entry without a command is committed.
+    Noop {
+        /// The index of the entry.
+        index: Index,
+        /// The term of the entry, if known.
+        term: Option<Term>,
+    },
+    /// A membership change is committed.
+    Membership {
+        /// The index of the entry.
+        index: Index,
+        /// The term of the entry, if known.
+        term: Option<Term>,
+        /// The new membership.
+        members: Members,
+    },
+    /// Replace the state with a snapshot.
+    Snapshot {
+        /// The last entry that the snapshot covers.
+        index: Index,
+        /// The content that a service passed to [`RaftPeer::snapshot`], on this or another server.
+        content: Bytes,
+    },
+}
+
+/// Receives the steps of a server that has its own state machine.
+///
+/// The server reports each step when it happens, before any client can see its effect.
+#[derive(Clone)]
+pub struct ServiceObserver(Arc<dyn Fn(ServiceEvent<'_>) + Send + Sync>);
+
+impl ServiceObserver {
+    #[doc(hidden)]
+    pub fn new(observe: impl Fn(ServiceEvent<'_>) + Send + Sync + 'static) -> ServiceObserver {
+        ServiceObserver(Arc::new(observe))
+    }
+
+    /// Reports a step.
+    pub fn notify(&self, event: ServiceEvent<'_>) {
+        (self.0)(event);
+    }
+}
+
+impl fmt::Debug for ServiceObserver {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ServiceObserver")
+    }
+}
+
+/// A step of a server that has its own state machine.
+#[derive(Clone, Copy, Debug)]
+pub enum ServiceEvent<'a> {
+    /// The server applied an entry.
+    Applied {
+        /// The index of the entry.
+        index: Index,
+        /// The term of the entry, if known.
+        term: Option<Term>,
+        /// The command, if the entry has one.
+        command: Option<&'a Bytes>,
+        /// Whether this entry executed the operation of a client. False for a duplicate, and for an
+        /// operation that the service refuses.
+        executed: bool,
+        /// The digest of the state after the entry.
+        digest: u64,
+    },
+    /// The server refused a request because of its state, for example because it does not own the
+    /// shard. Duplicates and expired sessions are not reported.
+    RefusedByState {
+        /// The last entry that the server had applied.
+        index: Index,
+        /// The command as the log holds it, or the encoded query.
+        request: &'a Bytes,
+        /// Whether the request is a query.
+        is_query: bool,
+    },
+    /// A snapshot replaced the state.
+    Restored {
+        /// The last entry that the snapshot covers.
+        index: Index,
+        /// The digest of the state.
+        digest: u64,
+    },
+    /// The server applied an entry that changes the membership. Such an entry has no command.
+    Reconfigured {
+        /// The index of the entry.
+        index: Index,
+        /// The term of the entry, if known.
+        term: Option<Term>,
+        /// The new membership.
+        members: &'a Members,
+        /// The digest of the state after the entry.
+        digest: u64,
+    },
+}

@@ -1,0 +1,52 @@
+//! The list of all checks.
+
+mod runner_checks;
+
+pub use runner_checks::RUNNER_CHECKS;
+
+use crate::raft::invariants;
+use crate::ring;
+use crate::store::{expiry, reply_matches_log, stale_read, watch};
+use labrpc::sim::EventTime;
+use sim_model::checks::{CheckInfo, Violation};
+use sim_model::plan::Plan;
+
+/// Checks that compare the logs of all groups.
+static CROSS_GROUP_CHECKS: [&CheckInfo; 4] =
+    [&reply_matches_log::INFO, &stale_read::INFO, &expiry::INFO, &watch::INFO];
+
+/// All checks: the invariants, the checks across groups, and those of the runner.
+pub fn all_checks() -> Vec<&'static CheckInfo> {
+    let plan = Plan::default();
+    let invariants = invariants(&plan, Box::new(|_| false));
+    invariants
+        .iter()
+        .map(|invariant| invariant.info())
+        .chain(CROSS_GROUP_CHECKS)
+        .chain(RUNNER_CHECKS)
+        .chain(ring::RING_CHECKS)
+        .collect()
+}
+
+/// The check with this name, among those that the runner reports.
+///
+/// # Panics
+/// If there is none.
+pub fn runner_check(id: &str) -> &'static CheckInfo {
+    let mut checks = RUNNER_CHECKS.iter().chain(CROSS_GROUP_CHECKS).chain(ring::RING_CHECKS);
+    checks.find(|check| check.id == id).expect("the name is a literal in the runner")
+}
+
+/// A violation of one of the runner's checks.
+///
+/// # Panics
+/// If the runner has no check with this name.
+pub fn runner_violation(check: &str, detail: String, stamp: EventTime) -> Violation {
+    Violation::of(runner_check(check), detail, stamp)
+}
+
+#[test]
+fn plans_know_the_name_of_each_check() {
+    let names = Vec::from_iter(all_checks().iter().map(|check| check.id));
+    assert_eq!(names, sim_model::checks::CHECK_NAMES, "update sim/model/src/checks/names.rs");
+}

@@ -1,0 +1,237 @@
+//! Describes the checks that the runner makes itself.
+
+use sim_model::checks::{CheckInfo, Needs, When};
+
+/// Checks that the runner makes itself, besides the [`Invariant`](crate::ghost::Invariant)s.
+pub const RUNNER_CHECKS: &[CheckInfo] = &[
+    CheckInfo {
+        id: "progress",
+        property: "Liveness: while a majority of the servers is up and connected, they elect a \
+                   leader and commit new commands",
+        source: "§5.2, §5.4; Students' Guide to Raft",
+        lesson: "A cluster that does nothing is safe but useless. Find the servers that could have \
+                 won an election, and ask what stopped them: a timer that is reset too often, \
+                 votes that are refused, or a follower that never accepts AppendEntries.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "agreement",
+        property: "A command is committed on the servers where the test expects it, and nowhere \
+                   without a majority",
+        source: "§5.3",
+        lesson: "A majority suffices to commit a command, and a minority never does. Check how the \
+                 leader counts replicas, and whether it keeps retrying followers that do not \
+                 answer.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "convergence",
+        property: "After all faults have ended and all clients have stopped, the running members \
+                   of each group reach the same state, and each shard reaches its owner in the \
+                   latest configuration",
+        source: "§5.3, §7",
+        lesson: "A follower must catch up without new client commands: heartbeats and retries have \
+                 to bring it up to date. Check what the leader does after a failed AppendEntries.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "message-count",
+        property: "The servers send no more messages and bytes than the work requires",
+        source: "the course's tests of RPC counts and bytes; the efficiency scenarios",
+        lesson: "Sending every entry again and again hides bugs and does not scale. Check what \
+                 triggers a message, and whether entries are sent again before the follower can \
+                 answer.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "disk-size",
+        property: "The log and the snapshots on disk are no larger than the state requires",
+        source: "§7; the course's tests of log and snapshot size",
+        lesson: "A snapshot replaces the log that led to the state. Delete the entries that the \
+                 snapshot covers. Store in the snapshot only what clients can still ask for.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "linearizability",
+        property: "Linearizability: every operation appears to take effect at one instant between \
+                   its invocation and its response",
+        source: "Herlihy and Wing, Linearizability; §8",
+        lesson: "To its clients, the cluster looks like a single server. Start at the first \
+                 response that fits no order of the operations: which server sent it, and what did \
+                 that server know? Typical causes are stale reads and retries that are executed \
+                 twice.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "availability",
+        property: "A clerk retries an operation until its deadline, unless its session was evicted. \
+                   Operations succeed where the plan expects that",
+        source: "the course, parts 3A and 4B: a clerk keeps trying; §8",
+        lesson: "A history in which every operation fails is linearizable, and useless. Find the \
+                 last response to this client, and ask why the clerk did not try again: at \
+                 another server, at another group, or with a new session.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "protocol",
+        property: "A command of Redis or memcached becomes the one transaction that it stands for, \
+                   and its reply states the result of this transaction",
+        source: "the specifications of both protocols",
+        lesson: "The other checks see only transactions. A connection that sends another \
+                 transaction, or misreports a result, breaks their guarantees for its client.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "limits",
+        property: "A store rejects keys, values and transactions that exceed their size limits, \
+                   and transactions whose keys belong to several shards",
+        source: "this program: the limits of keys, values and transactions",
+        lesson: "Every entry must fit into a message, and a shard can move at any time without \
+                 the others. Check the limits before the command enters the log, and for each key \
+                 of a transaction.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "read-age",
+        property: "The age that a stale read states is in the range that the plan expects",
+        source: "this program: what a stale read promises",
+        lesson: "A client uses the age to decide whether it can trust the value. A heartbeat \
+                 proves that the state is current only after the server has applied the commit \
+                 index in that heartbeat.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "complete-digest",
+        property: "The digest of a service covers its whole state: if a byte of a snapshot changes \
+                   or is appended, the service refuses the snapshot or computes another digest",
+        source: "the runner: `state-digest` and `snapshot-matches-log` compare only digests",
+        lesson: "Replicas can diverge unnoticed in a field that the digest leaves out. Find the \
+                 field at this offset of the snapshot, and add it to the digest.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "configurations",
+        property: "The configurations of the shard controller are numbered consecutively and never \
+                   change. A single change leads from each configuration to the next. A join or \
+                   leave balances the shards with as few moves as possible. No query returns an \
+                   outdated configuration",
+        source: "the course, part 4A",
+        lesson: "All clients and groups use these configurations to find data, so every server \
+                 must compute the same ones. A configuration may depend only on the log: not on \
+                 the iteration order of a hash map, and not on the server that answers.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "shard-ownership",
+        property: "At most one group serves a shard, and stops only if a configuration takes the \
+                   shard away. The next owner installs exactly what the old owner froze, client \
+                   sessions included, and only once. The old owner deletes its frozen copy after \
+                   that. Groups adopt configurations one by one, in order",
+        source: "the course, part 4B",
+        lesson: "A move transfers the data and the record of executed operations together. At each \
+                 step, ask what happens if all servers crash now: does some group still have the \
+                 shard?",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "shard-storage",
+        property: "A group stores only the shards it serves, shards it is receiving, and frozen \
+                   copies that another group still needs. It deletes a copy soon after the other \
+                   group has installed the shard",
+        source: "the course, part 4B, challenge 1",
+        lesson: "Shards keep moving, so old copies add up. The new owner must tell the old owner \
+                 that it has installed the shard, and must repeat this message until the old owner \
+                 confirms it, even after a crash.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "shard-available",
+        property: "A group executes operations on every shard that it owns, even while it waits \
+                   for other shards",
+        source: "the course, part 4B, challenge 2: unaffected shards are served during a \
+                 configuration change",
+        lesson: "Decide for each shard whether an operation can be executed. One status for the \
+                 whole group stops shards that the configuration change does not affect.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Log,
+    },
+    CheckInfo {
+        id: "checker-inconclusive",
+        property: "The linearizability checker reaches a verdict for every history",
+        source: "the runner: a history without a verdict does not count as passed",
+        lesson: "This says nothing about the system. Too many concurrent operations have an \
+                 unknown outcome: give clients longer deadlines, or use fewer clients.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "panic",
+        property: "No server panics",
+        source: "the assertions of the implementation",
+        lesson: "A failed assertion is an invariant that the code states itself. Read the \
+                 assertion first, then search the trace for the event that broke it.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "not-written",
+        property: "All code that the scenario needs is written",
+        source: "the skeleton of the course",
+        lesson: "The run reached `unfinished!`. Replace it with your code. The comment above it \
+                 and the chapter of this part say what the code must do.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "budget-exceeded",
+        property: "A run ends within its budget of events, bytes and virtual time",
+        source: "the limits of the runner",
+        lesson: "Look at the end of the trace for what repeats: a storm of retries, or a loop \
+                 without progress.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+    CheckInfo {
+        id: "recovery-refused",
+        property: "A server starts from any state that a crash can leave on its disk",
+        source: "Figure 2, persistent state",
+        lesson: "A power failure can leave a torn write at the end of a file. Truncate a torn \
+                 tail, and refuse to start only if earlier data is damaged.",
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    },
+];

@@ -1,0 +1,30 @@
+//! The oracle: checks the safety properties of Raft and its services at every event of a run.
+//!
+//! Each invariant has its own file, with the property, its source, and a lesson for a student whose
+//! code violates the property. An invariant looks at a [`Fact`] either *before* the [`GhostState`]
+//! includes the fact, to compare the two, or *after*.
+//!
+//! The oracle trusts no server. It compares what a server reports with the server's disk and with
+//! the other servers. If an implementation does not report enough for a check, reports list the
+//! check as *not checked*.
+
+#![warn(missing_docs)]
+
+mod catalog;
+mod compat;
+mod ghost;
+mod groups;
+mod marks;
+mod raft;
+pub mod ring;
+pub mod shard;
+mod store;
+
+pub use catalog::{RUNNER_CHECKS, all_checks, runner_check, runner_violation};
+pub use ghost::*;
+pub use groups::Oracles;
+pub use marks::{MARKS, Mark, MarkCounts, MarkSet, ServiceMarks};
+pub use raft::{Oracle, recovery_violation};
+pub use sim_model::checks::{ALWAYS_ENABLED, CheckInfo, FactKind, Needs, Violation, When};
+pub use sim_model::system::ServiceSnapshot;
+pub use store::expiry::ExpiringKey;

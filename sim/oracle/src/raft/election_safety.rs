@@ -1,0 +1,145 @@
+//! Each term has at most one leader, elected by a majority of durable votes.
+
+use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
+use labrpc::sim::NodeSet;
+use labrpc::{Event, NodeId, Role, Term};
+use sim_model::checks::{CheckInfo, FactKind, Needs, When};
+use sim_model::system::{DurableChange, MessageSummary};
+use std::collections::{BTreeMap, BTreeSet};
+
+static INFO: CheckInfo = CheckInfo {
+    id: "election-safety",
+    property: "Election Safety: at most one leader can be elected in a given term",
+    source: "Figure 3, §5.2, §5.4.3",
+    lesson: "Two leaders in one term mean that a server voted twice, or that a candidate \
+             miscounted. If a server voted for both, check what was on its disk when it voted. \
+             Otherwise, compare the replies that each leader counted with the votes.",
+    watches: &[
+        FactKind::DurableHardState,
+        FactKind::RoleEvent,
+        FactKind::LeaderMessage,
+        FactKind::AnsweredAsLeader,
+    ],
+    when: When::After,
+    needs: Needs::Nothing,
+};
+
+#[derive(Default)]
+pub struct ElectionSafety {
+    leaders: BTreeMap<Term, NodeId>,
+    /// For each term and candidate: the servers with a durable vote for it. A vote still counts
+    /// after its voter has moved on to a later term.
+    votes: BTreeMap<(Term, NodeId), BTreeSet<NodeId>>,
+    /// Leaders whose votes were checked. A leader may change the configuration later, so its votes
+    /// are checked only once.
+    elected: BTreeSet<(Term, NodeId)>,
+}
+
+impl ElectionSafety {
+    fn check_unique(&mut self, node: NodeId, term: Term) -> CheckResult {
+        let leader = *self.leaders.entry(term).or_insert(node);
+        if leader != node {
+            return Err(format!(
+                "{node} is leader in {term}, but {leader} is already the leader of that term"
+            ));
+        }
+        Ok(())
+    }
+
+    fn check_elected(&mut self, known: &GhostState, node: NodeId, term: Term) -> CheckResult {
+        self.check_unique(node, term)?;
+        if !self.elected.insert((term, node)) {
+            return Ok(());
+        }
+        let votes: NodeSet = self.votes.get(&(term, node)).into_iter().flatten().copied().collect();
+        // A candidate counts votes by the latest configuration in its own log (thesis 4.1).
+        let configuration = known.configuration_of(node);
+        if !configuration.has_majority(votes) {
+            let (votes, majority, all) = (
+                configuration.count_voters(votes),
+                configuration.majority(),
+                configuration.voters.len(),
+            );
+            return Err(format!(
+                "{node} became leader of {term} with the durable votes of {votes} of {all} voters; \
+                 a majority is {majority}"
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl Invariant for ElectionSafety {
+    fn info(&self) -> &'static CheckInfo {
+        &INFO
+    }
+
+    fn after(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
+        match fact {
+            Fact::Durable { node, change: DurableChange::HardState { term, vote: Some(vote) } } => {
+                self.votes.entry((*term, *vote)).or_default().insert(*node);
+                Ok(())
+            }
+            Fact::Emitted { node, event: Event::Role { role: Role::Leader, term } } => {
+                self.check_elected(known, *node, *term)
+            }
+            // The runner asks each server whether it leads, because some servers emit no events.
+            Fact::AnsweredAsLeader { node, term } => self.check_elected(known, *node, *term),
+            // Only a leader sends these messages.
+            Fact::Sent {
+                packet,
+                wire:
+                    Some(MessageSummary::Append { term, .. } | MessageSummary::Install { term, .. }),
+            } => self.check_unique(packet.from, *term),
+            _ => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ghost::testing::Harness;
+    use labrpc::Index;
+
+    #[test]
+    fn a_leader_needs_a_majority_of_durable_votes_and_a_second_leader_is_a_violation() {
+        let mut harness = Harness::new(3, ElectionSafety::default());
+        harness.enter_term(1, 1, Some(1));
+        harness.enter_term(2, 1, Some(1));
+        assert_eq!(harness.lead(1, 1), Ok(()));
+        harness.enter_term(3, 1, Some(3));
+        harness.enter_term(2, 1, Some(3));
+        assert!(harness.lead(3, 1).unwrap_err().contains("S3 is leader in T1, but S1 is already"));
+    }
+
+    #[test]
+    fn a_vote_that_is_not_durable_does_not_count() {
+        let mut harness = Harness::new(3, ElectionSafety::default());
+        harness.enter_term(1, 1, Some(1));
+        harness.emit(2, Event::Term { term: Term(1), vote: Some(NodeId(1)) }).unwrap();
+        assert!(harness.lead(1, 1).unwrap_err().contains("votes of 1 of 3 voters"));
+    }
+
+    #[test]
+    fn a_vote_still_counts_after_its_voter_entered_a_later_term() {
+        let mut harness = Harness::new(3, ElectionSafety::default());
+        harness.enter_term(1, 1, Some(1));
+        harness.enter_term(2, 1, Some(1));
+        harness.enter_term(2, 2, None);
+        assert_eq!(harness.lead(1, 1), Ok(()));
+    }
+
+    #[test]
+    fn a_second_leader_is_recognized_by_its_messages() {
+        let mut harness = Harness::new(3, ElectionSafety::default());
+        let append = MessageSummary::Append {
+            term: Term(1),
+            prev: (Index(0), Term(0)),
+            entries: 0,
+            commit: Index(0),
+        };
+        assert_eq!(harness.send(1, 2, &append), Ok(()));
+        assert!(harness.send(3, 2, &append).is_err());
+    }
+}

@@ -1,0 +1,93 @@
+//! What a ring promises. A write *has seen* the values that its client last read for the key, and
+//! all that those writes had seen.
+
+use sim_model::checks::{CheckInfo, Needs, When};
+
+const fn check(
+    id: &'static str,
+    property: &'static str,
+    source: &'static str,
+    lesson: &'static str,
+) -> CheckInfo {
+    CheckInfo {
+        id,
+        property,
+        source,
+        lesson,
+        watches: &[],
+        when: When::After,
+        needs: Needs::Nothing,
+    }
+}
+
+/// The checks of a ring.
+pub const RING_CHECKS: &[CheckInfo] = &[
+    check(
+        "no-lost-write",
+        "In the end, each acknowledged value is still stored, unless a later write or delete has \
+         seen it. This holds while fewer than W disks are lost, and not for last-writer-wins",
+        "Dynamo §4.4, §4.6",
+        "An acknowledgement promises W durable copies. Find the servers that had the value, and \
+         ask why each gave it up: before its sync, or before the homes had confirmed a handoff.",
+    ),
+    check(
+        "no-false-domination",
+        "A server replaces a value only by a write that has seen it, except for last-writer-wins",
+        "Almeida et al., Scalable and Accurate Causality Tracking for Eventually Consistent Stores",
+        "Two writes through one server can be concurrent, and so can a repair and a write. Merge \
+         every object that arrives, and drop only the siblings that the client's context covers.",
+    ),
+    check(
+        "no-false-conflict",
+        "Siblings are concurrent: none has seen another",
+        "Dynamo §4.4",
+        "The client has already resolved this conflict. Follow its context from the read to the \
+         replica that has both values, and find where a part of it was lost.",
+    ),
+    check(
+        "no-phantom",
+        "Each value was written to its key by a client, and that write was not refused",
+        "Lamport, On Interprocess Communication",
+        "A server may refuse a write only if no copy of it exists. After it has stored or \
+         forwarded the write, a timeout means that the outcome is unknown.",
+    ),
+    check(
+        "unique-dots",
+        "Each write has one dot, and no two writes of a key have the same dot",
+        "Almeida et al., Scalable and Accurate Causality Tracking for Eventually Consistent Stores",
+        "Replicas drop a write whose dot they have seen. A server that may have forgotten its \
+         dots needs a new identity, and a duplicated request must not get a second dot.",
+    ),
+    check(
+        "regular-register",
+        "With strict quorums and R + W > N, a read reflects each write that was acknowledged before \
+         the read began, unless a disk is lost",
+        "Dynamo §4.5; Lamport, On Interprocess Communication",
+        "The promise holds because the two quorums share a server. List the servers that each one \
+         counted: were all of them homes, and did a new home have its keys yet?",
+    ),
+    check(
+        "no-resurrection",
+        "In the end, no value is left that an acknowledged write or delete has seen. This holds \
+         while fewer than W disks are lost, and no disk is restored from an old copy",
+        "Dynamo §4.4; Cassandra's documentation of tombstones",
+        "A tombstone may go only when no replaced value is left: on a home that is down, in a \
+         hint, or in a message. With last-writer-wins, a timestamp must exceed all that it has seen.",
+    ),
+    check(
+        "placement",
+        "Each key has N homes on different servers, in as many different zones as possible",
+        "Dynamo §4.3",
+        "Neighbors on the circle can belong to one server or one zone. Skip them, or a single \
+         failure takes several copies.",
+    ),
+    check(
+        "replica-convergence",
+        "After all faults have ended and all clients have stopped, each key is on exactly its \
+         homes, with equal values and version vectors. Merkle roots and member tables agree, no \
+         member counts as dead, all moves have ended, and no tombstone is left",
+        "Dynamo §4.6 to §4.8",
+        "Without clients there is no read repair, so gossip, handoff and anti-entropy must finish \
+         the work. Equal objects need equal digests, whichever way they have arrived.",
+    ),
+];

@@ -1,0 +1,7 @@
+//! The checks of configurations and of the ownership of shards.
+
+mod config_history;
+mod ownership;
+
+pub use config_history::ConfigHistory;
+pub use ownership::Ownership;

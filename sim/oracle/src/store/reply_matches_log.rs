@@ -1,0 +1,458 @@
+//! Every reply to a client matches the log.
+//!
+//! The check executes the log a second time, with a simple reference map. A reply names the log
+//! entry that it comes from. For a write, that entry must be this operation, executed for the first
+//! time, with this result. For a read, the reply must show the state after the entry that it names.
+//! A scan must show the keys of a store at the same entry. If the scan returns only some of these
+//! keys, they must be the first ones in order, and the reply must say that there are more. A scan
+//! that continues an earlier one skips the keys that the earlier one returned. A transaction counts
+//! as a read if it is read-only, and otherwise as a write. Its whole reply must match.
+//!
+//! An operation must also follow every operation that completed before it began. So a read names
+//! the latest entry that was acknowledged before the read began, or a later entry. A write names a
+//! later entry. Together, these rules amount to linearizability, with the log as a witness. The
+//! separate check `linearizability` searches for a valid order without the log.
+//!
+//! With several groups, either each group has its own store, or all groups share one store whose
+//! shards move between them. A shard has a reference map that moves with it, and a reply must come
+//! from the group that owned the shard at the entry that the reply names. So this check covers all
+//! groups together.
+
+use super::reference_map::{ReferenceMap, StorePoint, TimeToLive};
+use super::reference_store::{Store, StoreId, StoreLimits};
+use super::storage_bounds::StorageBounds;
+use crate::ghost::CheckResult;
+use history::{At, Call, Key, Reply};
+use kvapi::ClockTick;
+use labrpc::{Index, ShardChange};
+use sim_check::lin::Execution;
+use sim_model::checks::{CheckInfo, Needs, When};
+use sim_model::system::kv::{ClerkReply, LogPosition, LoggedOperation, spans_shards};
+use std::collections::BTreeMap;
+
+pub(crate) static INFO: CheckInfo = CheckInfo {
+    id: "reply-matches-log",
+    property: "A write returns the result of its own log entry, which is executed once. A read \
+               returns the state after one entry of the log, and no later entry was acknowledged \
+               before the read began",
+    source: "§8; thesis 6.3 and 6.4",
+    lesson: "A reply is a promise about the log. Before the server replies to a write, its entry \
+             must be committed and executed. The entry must contain the operation of this client, \
+             and no earlier entry may have executed this operation.",
+    watches: &[],
+    when: When::Before,
+    needs: Needs::Log,
+};
+
+/// An operation that was executed.
+struct Executed {
+    call: Call,
+    /// The event at which the first server executed it.
+    event: At,
+    /// The point in the life of the store; `None` if the group did not own the store.
+    at: Option<StorePoint>,
+    /// The result in the reference map.
+    reply: Option<Reply>,
+    /// Whether a client has received a reply from this entry.
+    acknowledged: bool,
+}
+
+/// The latest entries that completed operations have named: for each log, and for each store.
+#[derive(Clone, Debug, Default)]
+struct Frontier {
+    logs: BTreeMap<u32, Index>,
+    stores: BTreeMap<StoreId, StorePoint>,
+}
+
+impl Frontier {
+    fn advance(&mut self, place: LogPosition, store: StoreId, at: StorePoint) {
+        let log = self.logs.entry(place.group).or_default();
+        *log = place.index.max(*log);
+        let store = self.stores.entry(store).or_default();
+        *store = at.max(*store);
+    }
+
+    /// Compares an entry with the frontier of its log and that of its store, and returns the lesser
+    /// result: the entry is greater only if it is after both.
+    fn compare(&self, place: LogPosition, store: StoreId, at: StorePoint) -> std::cmp::Ordering {
+        let log = place.index.cmp(&self.logs.get(&place.group).copied().unwrap_or_default());
+        log.min(at.cmp(&self.stores.get(&store).copied().unwrap_or_default()))
+    }
+}
+
+/// The value of a key, if it is present, and its version.
+pub type KeyState<'a> = (Option<&'a [u8]>, u64);
+
+/// The shard of a key, or `None` if shards do not move and each group has its own store.
+pub type ShardOf = Box<dyn Fn(&Key) -> Option<u32> + Send>;
+
+/// Executes the logs of all groups and compares the replies with the results.
+pub struct ReplyMatchesLog {
+    /// The number of groups.
+    groups: u32,
+    pub limits: StoreLimits,
+    shard_of: ShardOf,
+    stores: BTreeMap<StoreId, Store>,
+    executed: BTreeMap<LogPosition, Executed>,
+    /// Where each operation was executed. The key includes the group if each group has its own
+    /// store.
+    executed_at: BTreeMap<(Option<u32>, [u64; 2]), LogPosition>,
+    frontier: Frontier,
+    /// The frontier when each client invoked its current operation.
+    invoked: BTreeMap<u32, Frontier>,
+    /// How many bytes each group has to store, if shards move.
+    pub storage: StorageBounds,
+}
+
+impl ReplyMatchesLog {
+    /// Starts with empty logs.
+    pub fn new(groups: u32, limits: StoreLimits, shard_of: ShardOf) -> ReplyMatchesLog {
+        let (stores, executed, executed_at, frontier, invoked, storage) = Default::default();
+        ReplyMatchesLog {
+            groups,
+            limits,
+            shard_of,
+            stores,
+            executed,
+            executed_at,
+            frontier,
+            invoked,
+            storage,
+        }
+    }
+
+    /// The store that a key belongs to, if `group` executes an operation on it.
+    fn store_of(&self, key: &Key, group: u32) -> StoreId {
+        StoreId::of(group, (self.shard_of)(key))
+    }
+
+    fn store(&mut self, id: StoreId) -> &mut Store {
+        self.stores.entry(id).or_insert_with(|| Store::new(id))
+    }
+
+    /// The name of an entry in descriptions of violations.
+    fn name(&self, LogPosition { group, index }: LogPosition) -> String {
+        if self.groups == 1 { index.to_string() } else { format!("{index} of group {group}") }
+    }
+
+    /// Records that the entry at `place` changes the state of a shard.
+    pub fn shard_changed(
+        &mut self,
+        place: LogPosition,
+        shard: u32,
+        config: u64,
+        change: &ShardChange,
+    ) {
+        self.store(StoreId::Shard(shard)).shard_changed(place, change);
+        let ReplyMatchesLog { stores, storage, limits, .. } = self;
+        storage.shard_changed(place, (shard, config), change, |shard| size(stores, *limits, shard));
+    }
+
+    /// Records a tick in the log. Returns its point and the keys that expire, or `None` if the
+    /// store ignores the tick.
+    pub fn ticked(
+        &mut self,
+        place: LogPosition,
+        id: StoreId,
+        tick: ClockTick,
+    ) -> Option<(StorePoint, Vec<(Key, TimeToLive)>)> {
+        let store = self.store(id);
+        let at = store.current_point(place)?;
+        let expired = store.reference.tick(at, tick)?;
+        if !expired.is_empty() {
+            self.resized(place, id);
+        }
+        Some((at, expired))
+    }
+
+    fn resized(&mut self, place: LogPosition, id: StoreId) {
+        if let StoreId::Shard(_) = id {
+            let ReplyMatchesLog { stores, storage, limits, .. } = self;
+            storage.update(place, |shard| size(stores, *limits, shard));
+        }
+    }
+
+    /// The stores that a log has mentioned.
+    pub fn stores(&self) -> &BTreeMap<StoreId, Store> {
+        &self.stores
+    }
+
+    /// The store on which the entry at `place` executed an operation, and the point of the entry.
+    pub fn point_of_write(&self, place: LogPosition) -> Option<(StoreId, StorePoint)> {
+        let executed = self.executed.get(&place)?;
+        Some((self.store_of(executed.call.key(), place.group), executed.at?))
+    }
+
+    /// The writes that were executed, but whose replies no client has received.
+    pub fn unacknowledged(&self) -> Vec<Execution<'_>> {
+        let open = self.executed.values().filter(|executed| !executed.acknowledged);
+        open.filter_map(|Executed { call, event, reply, .. }| {
+            Some(Execution { call, reply: reply.as_ref()?, at: *event })
+        })
+        .collect()
+    }
+
+    /// Whether the operation has been executed.
+    pub fn has_executed(
+        &self,
+        place: LogPosition,
+        LoggedOperation { id, call, .. }: &LoggedOperation,
+    ) -> bool {
+        let group = matches!(self.store_of(call.key(), place.group), StoreId::Group(_))
+            .then_some(place.group);
+        self.executed_at.contains_key(&(group, *id))
+    }
+
+    /// Whether the group owns the shard of this operation after the entry at `place`. A
+    /// transaction on the keys of several shards has no shard: every group must refuse it.
+    pub fn owns_shard_of(&self, place: LogPosition, call: &Call) -> bool {
+        let id = self.store_of(call.key(), place.group);
+        matches!(id, StoreId::Shard(_))
+            && !spans_shards(call, &self.shard_of)
+            && self.stores.get(&id).is_some_and(|store| store.point(place).is_some())
+    }
+
+    /// Records that a group executes an operation. Fails if the operation was executed before. Call
+    /// this once for each entry, in log order.
+    pub fn operation_executed(
+        &mut self,
+        event: At,
+        place: LogPosition,
+        LoggedOperation { id: by, call, has_receipt }: &LoggedOperation,
+    ) -> CheckResult {
+        let id = self.store_of(call.key(), place.group);
+        let group = matches!(id, StoreId::Group(_)).then_some(place.group);
+        if let Some(first) = self.executed_at.insert((group, *by), place) {
+            let (first, again) = (self.name(first), self.name(place));
+            return Err(format!("the operation executed at {first} is executed again at {again}"));
+        }
+        let store = self.store(id);
+        let at = store.current_point(place);
+        let reply = at.and_then(|at| store.execute(at, by[0], call));
+        store.receipts += u64::from(*has_receipt);
+        self.executed
+            .insert(place, Executed { call: call.clone(), event, at, reply, acknowledged: false });
+        self.resized(place, id);
+        Ok(())
+    }
+
+    /// Records that a client invokes an operation.
+    pub fn invoked(&mut self, client: u32) {
+        self.invoked.insert(client, self.frontier.clone());
+    }
+
+    /// Checks the reply to a client's operation. `applied` tells whether any server has applied an
+    /// entry.
+    pub fn completed(
+        &mut self,
+        client: u32,
+        call: &Call,
+        ClerkReply { reply, positions }: &ClerkReply,
+        applied: impl Fn(LogPosition) -> bool,
+    ) -> CheckResult {
+        let invoked = self.invoked.get(&client).cloned().unwrap_or_default();
+        if let Some(place) = positions.iter().find(|place| !applied(**place)) {
+            let place = self.name(*place);
+            return Err(format!(
+                "client {client} received a reply from {place}, which no server has applied"
+            ));
+        }
+        if matches!(call, Call::Scan { .. }) {
+            return self.check_scan(client, call, reply, positions, &invoked);
+        }
+        let &[place] = &positions[..] else {
+            return Err("a reply does not name the log entry that it comes from".into());
+        };
+        if !call.is_read() {
+            return self.check_write(client, call, reply, place, &invoked);
+        }
+        let key = call.key();
+        let id = self.store_of(key, place.group);
+        let at = self.read_point(client, id, place, &invoked)?;
+        if let Call::Txn(txn) = call {
+            let expected = Reply::Txn(self.store(id).reference.transact(at, txn));
+            if *reply != expected {
+                let place = self.name(place);
+                return Err(format!(
+                    "client {client} received {reply:?}, but the state after {place} gives \
+                     {expected:?}"
+                ));
+            }
+            self.frontier.advance(place, id, at);
+            return Ok(());
+        }
+        let (value, version) = self.store(id).reference.get(key, at);
+        let Reply::Value { value: read, version: read_version } = reply else {
+            return Err(wrong_kind(client, call));
+        };
+        if read.as_deref() != value || (*read_version != 0 && *read_version != version) {
+            let place = self.name(place);
+            return Err(format!(
+                "client {client} read a value that its key does not have after {place}"
+            ));
+        }
+        self.frontier.advance(place, id, at);
+        Ok(())
+    }
+
+    /// The value and the version of a key after an entry, and its latest ones. `None` if the group
+    /// did not own the shard of the key at this entry.
+    pub fn value_after(&mut self, place: LogPosition, key: &Key) -> Option<[KeyState<'_>; 2]> {
+        let store: &Store = self.store(self.store_of(key, place.group));
+        let latest = StorePoint { tenure: usize::MAX, index: Index(u64::MAX) };
+        let at = store.point(place)?;
+        Some([at, latest].map(|at| store.reference.get(key, at)))
+    }
+
+    /// Completes a read whose reply another check compares. Returns the map and the point that the
+    /// reply must show. Fails if the read must not return the state at this point.
+    pub fn read_completed(
+        &mut self,
+        client: u32,
+        id: StoreId,
+        place: LogPosition,
+    ) -> Result<(&ReferenceMap, StorePoint), String> {
+        let invoked = self.invoked.get(&client).cloned().unwrap_or_default();
+        let at = self.read_point(client, id, place, &invoked)?;
+        self.frontier.advance(place, id, at);
+        Ok((&self.store(id).reference, at))
+    }
+
+    /// The point of the store that a read names. Fails if the read must not return the state at
+    /// this point.
+    fn read_point(
+        &mut self,
+        client: u32,
+        id: StoreId,
+        place: LogPosition,
+        invoked: &Frontier,
+    ) -> Result<StorePoint, String> {
+        let Some(at) = self.store(id).point(place) else {
+            return Err(self.not_owned(client, place));
+        };
+        if invoked.compare(place, id, at).is_lt() {
+            let place = self.name(place);
+            return Err(format!(
+                "client {client} read the state after {place}, but a later entry was acknowledged \
+                 before the read began"
+            ));
+        }
+        Ok(at)
+    }
+
+    fn not_owned(&self, client: u32, place: LogPosition) -> String {
+        let place = self.name(place);
+        format!(
+            "client {client} received a reply from {place}, where the group did not own the shard"
+        )
+    }
+
+    /// A scan reads each shard at one entry. Without shards, it reads the whole store at one entry.
+    fn check_scan(
+        &mut self,
+        client: u32,
+        call: &Call,
+        reply: &Reply,
+        places: &[LogPosition],
+        invoked: &Frontier,
+    ) -> CheckResult {
+        let (Call::Scan { prefix, limit, after }, Reply::Entries { items, more, .. }) =
+            (call, reply)
+        else {
+            return Err(wrong_kind(client, call));
+        };
+        let count = items.len();
+        if count > *limit as usize {
+            return Err(format!("client {client} scanned {count} keys, but the limit is {limit}"));
+        }
+        // A client that continues this scan would never reach the end.
+        if *more && count == 0 && *limit > 0 {
+            return Err(format!("client {client} scanned no key, although there are more"));
+        }
+        let sharded = (self.shard_of)(prefix).is_some();
+        if places.is_empty() || !sharded && places.len() > 1 {
+            return Err(
+                "the reply to a scan does not name the log entries that it comes from".into()
+            );
+        }
+        let mut read = Vec::new();
+        for (nth, place) in (0..).zip(places) {
+            let id = if sharded { StoreId::Shard(nth) } else { StoreId::Group(place.group) };
+            read.push((id, *place, self.read_point(client, id, *place, invoked)?));
+        }
+        let is_missing = |id: &StoreId| sharded && read.iter().all(|(read, ..)| read != id);
+        if let Some(id) = self.stores.keys().find(|id| is_missing(id)) {
+            return Err(format!("client {client} scanned all keys, but the reply leaves out {id}"));
+        }
+        let is_before = |key: &Key| after.as_ref().is_some_and(|after| key <= after);
+        let keys_of = |(id, _, at): &(StoreId, LogPosition, StorePoint)| {
+            let keys = self.stores[id].reference.scan(prefix, *at);
+            keys.skip_while(|(key, _)| is_before(key)).take(count + 1).collect::<Vec<_>>()
+        };
+        let mut expected: Vec<(&Key, &[u8])> = read.iter().flat_map(keys_of).collect();
+        expected.sort_unstable();
+        let mut expected = expected.into_iter();
+        let same = items.iter().all(|(key, value, _)| expected.next() == Some((key, value)));
+        if !same || *more != expected.next().is_some() {
+            let places: Vec<String> = places.iter().map(|place| self.name(*place)).collect();
+            let places = places.join(", ");
+            return Err(format!(
+                "client {client} scanned keys or values that differ from those after {places}"
+            ));
+        }
+        read.into_iter().for_each(|(id, place, at)| self.frontier.advance(place, id, at));
+        Ok(())
+    }
+
+    fn check_write(
+        &mut self,
+        client: u32,
+        call: &Call,
+        reply: &Reply,
+        place: LogPosition,
+        invoked: &Frontier,
+    ) -> CheckResult {
+        let (id, name) = (self.store_of(call.key(), place.group), self.name(place));
+        let Some(executed) =
+            self.executed.get_mut(&place).filter(|executed| executed.call == *call)
+        else {
+            return Err(format!(
+                "client {client} received a reply from {name}, which is not its operation"
+            ));
+        };
+        if std::mem::replace(&mut executed.acknowledged, true) {
+            return Err(format!(
+                "client {client} received a reply from {name}, which already completed another \
+                 operation"
+            ));
+        }
+        let Some(at) = executed.at else { return Err(self.not_owned(client, place)) };
+        if invoked.compare(place, id, at).is_le() {
+            return Err(format!(
+                "client {client} wrote at {name}, but this or a later entry was acknowledged \
+                 before the write began"
+            ));
+        }
+        if executed.reply.as_ref() != Some(reply) {
+            return Err(format!(
+                "client {client} received {reply:?}, but {name} returned {:?}",
+                executed.reply
+            ));
+        }
+        self.frontier.advance(place, id, at);
+        Ok(())
+    }
+}
+
+/// The current size of a shard in bytes.
+fn size(stores: &BTreeMap<StoreId, Store>, limits: StoreLimits, shard: u32) -> u64 {
+    stores.get(&StoreId::Shard(shard)).map_or(0, |store| store.bytes(limits))
+}
+
+fn wrong_kind(client: u32, call: &Call) -> String {
+    format!("client {client} received a reply of the wrong kind to {call:?}")
+}
+
+#[cfg(test)]
+#[path = "reply_matches_log_tests.rs"]
+mod tests;

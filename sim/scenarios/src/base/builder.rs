@@ -1,0 +1,161 @@
+//! Building plans: what the scenarios of all suites share.
+
+use super::Requirement;
+use labrpc::Rng;
+use labrpc::sim::{DurationRange, NetConditions, SimDuration};
+use sim_model::plan::{Client, Knobs, Op, Plan, Selector};
+use sim_model::system::ring::RingSystem;
+use sim_model::system::{Capabilities, SystemUnderTest};
+use std::sync::Arc;
+
+/// The course's election timeout: the time within which a leader must be elected.
+pub const ELECTION_TIMEOUT: SimDuration = SimDuration::secs(1);
+
+/// The longest pause before an operation of a client, unless a scenario sets another maximum.
+const CLIENT_PAUSE: SimDuration = SimDuration::millis(60);
+
+/// Builds the plan of one scenario and seed.
+pub struct PlanBuilder {
+    /// Name of the scenario.
+    name: &'static str,
+    seed: u64,
+    /// Random number generator of this scenario and seed.
+    pub rng: Rng,
+    /// What the system under test supports.
+    pub abilities: Capabilities,
+    /// Whether the system names the message kinds of its replies.
+    pub knows_replies: bool,
+    /// Whether the system names the message kinds of its requests.
+    knows_requests: bool,
+    /// The system, if it is a ring. Its scenarios need to know the homes of a key.
+    pub ring: Option<Arc<dyn RingSystem>>,
+}
+
+impl PlanBuilder {
+    /// A builder for one scenario and seed.
+    pub fn new(name: &'static str, seed: u64, system: &dyn SystemUnderTest) -> PlanBuilder {
+        PlanBuilder {
+            name,
+            seed,
+            rng: Plan::rng(name, seed),
+            abilities: system.capabilities(),
+            knows_replies: Requirement::ReplyKinds.is_met(system),
+            knows_requests: Requirement::RequestKinds.is_met(system),
+            ring: system.as_ring(),
+        }
+    }
+
+    /// Returns a new random number generator for one purpose in this scenario and seed. Its draws
+    /// do not affect those of [`PlanBuilder::rng`].
+    pub fn separate_rng(&self, purpose: &str) -> Rng {
+        Rng::new(self.seed, &format!("{}, {purpose}", self.name))
+    }
+
+    /// Whether faults can target the requests and replies of the system.
+    pub fn knows_messages(&self) -> bool {
+        self.knows_requests && self.knows_replies
+    }
+
+    /// An empty plan with default knobs, restricted to the capabilities of the system.
+    pub fn plan(&mut self, servers: u32) -> Plan {
+        let mut plan = Plan::new(self.name, self.seed, servers);
+        plan.knobs = self.supported(Knobs::default());
+        plan
+    }
+
+    /// An empty plan with sampled knobs. Every fourth seed keeps the defaults of the course.
+    pub fn plan_with_knobs(&mut self, servers: u32) -> Plan {
+        if self.seed.is_multiple_of(4) {
+            self.plan(servers)
+        } else {
+            self.plan_with_sampled_knobs(servers)
+        }
+    }
+
+    /// An empty plan whose knobs are always sampled.
+    pub fn plan_with_sampled_knobs(&mut self, servers: u32) -> Plan {
+        let mut plan = self.plan(servers);
+        let knobs = Knobs::sample(&mut self.rng);
+        plan.knobs = self.supported(knobs);
+        plan
+    }
+
+    /// Like [`PlanBuilder::plan_with_knobs`], but the service takes snapshots: after every 10
+    /// entries, or with a sampled frequency and size.
+    pub fn plan_with_snapshots(&mut self, servers: u32) -> Plan {
+        let mut plan = self.plan_with_knobs(servers);
+        plan.knobs.snapshot_every = Some(10);
+        if !self.seed.is_multiple_of(4) {
+            plan.knobs = plan.knobs.sample_snapshots(&mut self.rng);
+        }
+        plan
+    }
+
+    /// Disables the knobs that the system does not support.
+    fn supported(&self, mut knobs: Knobs) -> Knobs {
+        knobs.noop &= self.abilities.noop;
+        knobs.pre_vote &= self.abilities.pre_vote;
+        knobs.check_quorum &= self.abilities.check_quorum;
+        if !self.abilities.snapshots {
+            knobs.snapshot_every = None;
+        }
+        knobs
+    }
+
+    /// Returns clients that append commands. With `reads`, every third operation is a read if the
+    /// system supports reads.
+    pub fn clients(
+        &mut self,
+        count: u32,
+        ops: u32,
+        talks_to: Selector,
+        reads: bool,
+    ) -> Vec<Client> {
+        self.clients_with_pause(count, ops, CLIENT_PAUSE, talks_to, reads)
+    }
+
+    /// Like [`PlanBuilder::clients`], with another maximum pause before each operation.
+    pub fn clients_with_pause(
+        &mut self,
+        count: u32,
+        ops: u32,
+        pause: SimDuration,
+        talks_to: Selector,
+        reads: bool,
+    ) -> Vec<Client> {
+        let reads = reads && self.abilities.reads;
+        let longest = pause.0.as_micros() as u64;
+        let mut clients = Vec::new();
+        for _ in 0..count {
+            let mut list = Vec::new();
+            for n in 0..ops {
+                let after = SimDuration::micros(self.rng.in_range(1_000..=longest));
+                list.push(if reads && n % 3 == 2 {
+                    Op::Read { after }
+                } else {
+                    Op::Write { after, size: 16 }
+                });
+            }
+            clients.push(Client { talks_to: talks_to.clone(), from: SimDuration::ZERO, ops: list });
+        }
+        clients
+    }
+
+    /// A random non-empty selection of the groups from 1 to `most`.
+    pub fn groups(&mut self, most: u64) -> Vec<u32> {
+        let mut all: Vec<u32> = (1..=most as u32).collect();
+        self.rng.shuffle(&mut all);
+        all.truncate(self.rng.in_range(1..=most) as usize);
+        all
+    }
+}
+
+/// The course's unreliable network: short delays, and a loss of one in ten requests and replies.
+pub fn unreliable_network() -> NetConditions {
+    NetConditions {
+        delay: DurationRange::of(SimDuration::micros(200), SimDuration::millis(27)),
+        drop: 100_000,
+        drop_reply: 100_000,
+        ..NetConditions::default()
+    }
+}

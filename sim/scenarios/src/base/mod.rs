@@ -1,0 +1,294 @@
+//! What a scenario and a suite are, and what all scenarios are written with.
+
+pub(crate) mod bounds;
+pub(crate) mod builder;
+pub mod dsl;
+pub(crate) mod faults;
+#[doc(hidden)]
+pub mod waivers;
+
+use builder::PlanBuilder;
+use sim_model::plan::{KvOp, Plan};
+use sim_model::system::{MessageClass, SystemUnderTest};
+use std::sync::Arc;
+
+/// The origin of a scenario.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Origin {
+    /// A test of the MIT 6.824 course. The scenario has the name of the test, or a similar one.
+    Course,
+    /// Tests what the course's tests omit.
+    Extended,
+    /// Also draws from the seed which kinds of faults occur at all.
+    Swarm,
+    /// Written for one planted bug, or for a few.
+    Targeted,
+    /// Bounds the messages, the latency or the disk space of one mechanism. Only systems with
+    /// [`Capabilities::efficient`](sim_model::system::Capabilities::efficient) run such a scenario.
+    Efficiency,
+}
+
+/// A capability that a scenario requires of the system under test.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Requirement {
+    /// Takes snapshots.
+    Snapshots,
+    /// Names the message kinds of its Raft requests, so that faults can target them.
+    RequestKinds,
+    /// Names the message kinds of its Raft replies.
+    ReplyKinds,
+    /// Names the message kinds that groups exchange.
+    GroupMessageKinds,
+    /// Names the message kinds of its replies to clients.
+    ClientReplyKinds,
+    /// Transfers leadership on request.
+    LeadershipTransfer,
+    /// Confirms reads with a read index.
+    ConfirmedReads,
+    /// Changes its membership at run time.
+    MembershipChanges,
+    /// Resends entries that a follower's disk has lost.
+    LogRepair,
+    /// Refuses peers whose disks are outdated.
+    OutdatedPeers,
+    /// Answers reads under a lease.
+    Leases,
+    /// Answers reads at followers.
+    FollowerReads,
+    /// Executes transactions, expires keys and serves watchers.
+    Transactions,
+    /// Computes the digest of a snapshot.
+    SnapshotDigests,
+    /// Can keep its state in a file.
+    Engines,
+    /// Claims to meet the bounds of the efficiency scenarios.
+    Efficiency,
+}
+
+impl Requirement {
+    fn is_met(self, system: &dyn SystemUnderTest) -> bool {
+        let abilities = system.capabilities();
+        let names = |class: MessageClass| !system.kinds(class).is_empty();
+        let names_snapshot = |class: MessageClass| !abilities.snapshots || names(class);
+        match self {
+            Requirement::Snapshots => abilities.snapshots,
+            Requirement::RequestKinds => {
+                names(MessageClass::VoteRequest)
+                    && names(MessageClass::Append)
+                    && names_snapshot(MessageClass::Install)
+            }
+            Requirement::ReplyKinds => {
+                names(MessageClass::VoteReply)
+                    && names(MessageClass::AppendReply)
+                    && names_snapshot(MessageClass::InstallReply)
+            }
+            Requirement::GroupMessageKinds => {
+                names(MessageClass::ServiceRequest) && names(MessageClass::ServiceReply)
+            }
+            Requirement::ClientReplyKinds => names(MessageClass::ClientReply),
+            Requirement::LeadershipTransfer => abilities.transfer,
+            Requirement::ConfirmedReads => abilities.reads,
+            Requirement::MembershipChanges => abilities.membership,
+            Requirement::LogRepair => abilities.log_repair,
+            Requirement::OutdatedPeers => abilities.outdated_peers,
+            Requirement::Leases => abilities.leases,
+            Requirement::FollowerReads => abilities.follower_reads,
+            Requirement::Transactions => abilities.transactions,
+            Requirement::SnapshotDigests => abilities.snapshot_digests,
+            Requirement::Engines => abilities.engines,
+            Requirement::Efficiency => abilities.efficient,
+        }
+    }
+
+    /// Returns what a system without this capability lacks, for `shardlab list`.
+    fn about(self) -> &'static str {
+        match self {
+            Requirement::Snapshots => "snapshots",
+            Requirement::RequestKinds => "the message kinds of requests",
+            Requirement::ReplyKinds => "the message kinds of replies",
+            Requirement::GroupMessageKinds => "the message kinds between groups",
+            Requirement::ClientReplyKinds => "the message kinds of replies to clients",
+            Requirement::LeadershipTransfer => "leadership transfer",
+            Requirement::ConfirmedReads => "confirmed reads",
+            Requirement::MembershipChanges => "membership changes",
+            Requirement::LogRepair => "the repair of truncated logs",
+            Requirement::OutdatedPeers => "the refusal of peers with outdated disks",
+            Requirement::Leases => "leases",
+            Requirement::FollowerReads => "reads at followers",
+            Requirement::Transactions => "transactions",
+            Requirement::SnapshotDigests => "digests of snapshots",
+            Requirement::Engines => "a state engine on the disk",
+            Requirement::Efficiency => "the bounds on efficiency",
+        }
+    }
+}
+
+/// A family of plans, one for each seed.
+#[derive(Clone, Copy)]
+pub struct Scenario {
+    /// Unique name. The sampled choices depend on the name, so a renamed scenario has different
+    /// plans.
+    pub name: &'static str,
+    /// The origin of the scenario.
+    pub origin: Origin,
+    /// One sentence: what happens to the cluster, and what must hold.
+    pub about: &'static str,
+    pub(crate) requirements: &'static [Requirement],
+    pub(crate) build: fn(&mut PlanBuilder) -> Plan,
+}
+
+impl Scenario {
+    pub(crate) const fn of(
+        origin: Origin,
+        name: &'static str,
+        about: &'static str,
+        build: fn(&mut PlanBuilder) -> Plan,
+    ) -> Scenario {
+        Scenario { name, origin, about, requirements: &[], build }
+    }
+
+    /// A scenario after a test of the course.
+    pub const fn course(
+        name: &'static str,
+        about: &'static str,
+        build: fn(&mut PlanBuilder) -> Plan,
+    ) -> Scenario {
+        Scenario::of(Origin::Course, name, about, build)
+    }
+
+    /// A scenario for what the tests of the course omit.
+    pub const fn extended(
+        name: &'static str,
+        about: &'static str,
+        build: fn(&mut PlanBuilder) -> Plan,
+    ) -> Scenario {
+        Scenario::of(Origin::Extended, name, about, build)
+    }
+
+    pub(crate) const fn swarm(
+        name: &'static str,
+        about: &'static str,
+        build: fn(&mut PlanBuilder) -> Plan,
+    ) -> Scenario {
+        Scenario::of(Origin::Swarm, name, about, build)
+    }
+
+    pub(crate) const fn targeted(
+        name: &'static str,
+        about: &'static str,
+        build: fn(&mut PlanBuilder) -> Plan,
+    ) -> Scenario {
+        Scenario::of(Origin::Targeted, name, about, build).requires(&[Requirement::RequestKinds])
+    }
+
+    pub(crate) const fn efficiency(
+        name: &'static str,
+        about: &'static str,
+        build: fn(&mut PlanBuilder) -> Plan,
+    ) -> Scenario {
+        Scenario::of(Origin::Efficiency, name, about, build).requires(&[Requirement::Efficiency])
+    }
+
+    pub(crate) const fn requires(self, requirements: &'static [Requirement]) -> Scenario {
+        Scenario { requirements, ..self }
+    }
+
+    /// Draws the plan of this scenario for another scenario, which can then change it.
+    pub fn draw(&self, builder: &mut PlanBuilder) -> Plan {
+        (self.build)(builder)
+    }
+
+    /// The capabilities that a system lacks. If there are none, the system can run the scenario.
+    fn lacks(&self, system: &dyn SystemUnderTest) -> Vec<&'static str> {
+        let missing = self.requirements.iter().filter(|requirement| !requirement.is_met(system));
+        missing.map(|requirement| requirement.about()).collect()
+    }
+}
+
+/// A system under test and its scenarios.
+#[derive(Clone)]
+pub struct Suite {
+    /// Name of the suite.
+    pub name: &'static str,
+    /// The system under test.
+    pub system: Arc<dyn SystemUnderTest>,
+    /// The scenarios that the system can run.
+    pub scenarios: Vec<Scenario>,
+    /// The scenarios that the system cannot run, with the capabilities that it lacks.
+    pub unsupported: Vec<(Scenario, Vec<&'static str>)>,
+}
+
+impl Suite {
+    /// Builds a suite. `all` may contain scenarios that the system cannot run.
+    pub fn of<'a>(
+        system: Arc<dyn SystemUnderTest>,
+        all: impl Iterator<Item = &'a Scenario>,
+    ) -> Suite {
+        let mut suite =
+            Suite { name: system.name(), system, scenarios: Vec::new(), unsupported: Vec::new() };
+        for scenario in all {
+            match scenario.lacks(&*suite.system) {
+                lacks if lacks.is_empty() => suite.scenarios.push(*scenario),
+                lacks => suite.unsupported.push((*scenario, lacks)),
+            }
+        }
+        suite
+    }
+
+    /// Builds the plan of a scenario for a seed, optionally with a planted bug.
+    pub fn plan(&self, scenario: &Scenario, seed: u64, bug: Option<&str>) -> Plan {
+        let mut builder = PlanBuilder::new(scenario.name, seed, &*self.system);
+        let mut plan = (scenario.build)(&mut builder);
+        if scenario.origin == Origin::Swarm {
+            faults::lose_disk(&builder, &mut plan);
+            faults::truncate_logs(&builder, &mut plan);
+            faults::damage_logs(&builder, &mut plan);
+        }
+        plan.suite = self.name.into();
+        plan.bug = bug.map(String::from);
+        waivers::waive(&mut plan);
+        plan
+    }
+
+    /// Checks whether the system has the services and the groups that a plan needs.
+    ///
+    /// # Errors
+    /// What the system lacks.
+    pub fn check_fit(&self, plan: &Plan) -> Result<(), String> {
+        let (system, ops) = (&self.system, plan.service_ops());
+        let has_raft_client = plan.clients.iter().any(|client| !client.is_kv());
+        let is_custom = |op: &&KvOp| matches!(op, KvOp::Custom(_));
+        if let Some(black_box) = system.as_black_box() {
+            if has_raft_client || !ops.iter().all(is_custom) {
+                return Err(format!(
+                    "the clients of `{}` have only `custom` operations",
+                    self.name
+                ));
+            }
+            return black_box.check_plan(plan);
+        }
+        let missing = match (system.as_kv(), system.as_controller()) {
+            _ if ops.iter().any(is_custom) => Some("client with `custom` operations"),
+            _ if system.as_ring().is_some() => (has_raft_client
+                || ops.iter().any(|op| !op.is_for_ring()))
+            .then_some("service on Raft"),
+            _ if ops.iter().any(|op| op.is_only_for_ring()) => Some("ring"),
+            (None, _) if ops.iter().any(|op| !op.is_for_controller()) => Some("key/value service"),
+            (_, None) if ops.iter().any(|op| op.is_for_controller()) => Some("shard controller"),
+            _ => None,
+        };
+        if let Some(missing) = missing {
+            return Err(format!("the plan needs a {missing}, but `{}` has none", self.name));
+        }
+        if plan.groups > 1 && !system.capabilities().groups {
+            let (groups, name) = (plan.groups, self.name);
+            return Err(format!("the plan has {groups} groups, but `{name}` supports only one"));
+        }
+        Ok(())
+    }
+
+    /// Finds a scenario that the system can run. `None` if there is none with this name.
+    pub fn scenario(&self, name: &str) -> Option<&Scenario> {
+        self.scenarios.iter().find(|scenario| scenario.name == name)
+    }
+}

@@ -1,0 +1,201 @@
+//! Nemeses: combinations of faults, each aimed at one kind of mistake. Independent random faults
+//! seldom create the situation in which such a mistake has an effect.
+//!
+//! Each nemesis has its own file. The head of the file describes the situation, and then the
+//! mistakes that the nemesis targets. The swarm ([`crate::swarm`]) samples nemeses for each seed.
+
+mod config_storm;
+mod crash_on_effect;
+mod divergence;
+mod double_vote;
+mod fig8;
+mod interrupted_move;
+mod laggard;
+mod leader_hunter;
+mod leadership_flap;
+mod lease_race;
+mod lease_skew;
+mod minority_pair;
+mod power_fail;
+mod quiesce;
+mod restarted_leader;
+mod snapshot_chunks;
+mod topologies;
+
+use crate::base::builder::PlanBuilder;
+use labrpc::sim::{DurationRange, SimDuration};
+use sim_model::plan::{Action, Fault, Plan, RuleAction, Selector, Trigger, TriggerEvent};
+use sim_model::system::MessageClass;
+
+/// The systems that a nemesis applies to.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum AppliesTo {
+    /// Any Raft, with any service on top.
+    Raft,
+    /// A key/value service.
+    Service,
+    /// A sharded store.
+    Shards,
+}
+
+/// A named combination of faults and triggers.
+#[derive(Clone, Copy)]
+pub struct Nemesis {
+    /// Unique name.
+    pub name: &'static str,
+    /// What the nemesis does to the cluster.
+    pub about: &'static str,
+    /// The systems that the nemesis applies to.
+    pub applies_to: AppliesTo,
+    /// Whether the nemesis targets message classes. The system must then name its message kinds.
+    pub targets_messages: bool,
+    /// Adds the nemesis to a plan. Faults at fixed times begin within this duration from the start
+    /// of the run. Triggers are active until the final phase.
+    pub install: fn(&mut PlanBuilder, &mut Plan, SimDuration),
+}
+
+/// The nemeses that the swarm samples together, in this order. One more nemesis in this list would
+/// change the plans of all seeds, so add new ones to [`SAMPLED_ALONE`].
+pub const SAMPLED_TOGETHER: &[Nemesis] = &[
+    fig8::NEMESIS,
+    crash_on_effect::NEMESIS,
+    leader_hunter::NEMESIS,
+    double_vote::NEMESIS,
+    leadership_flap::NEMESIS,
+    minority_pair::NEMESIS,
+    restarted_leader::NEMESIS,
+    divergence::NEMESIS,
+    laggard::NEMESIS,
+    topologies::NEMESIS,
+    quiesce::NEMESIS,
+    config_storm::NEMESIS,
+    power_fail::NEMESIS,
+    lease_skew::NEMESIS,
+];
+
+/// The nemeses that the swarm samples independently, each with its own random numbers.
+pub const SAMPLED_ALONE: &[Nemesis] =
+    &[interrupted_move::NEMESIS, snapshot_chunks::NEMESIS, lease_race::NEMESIS];
+
+/// Returns all nemeses.
+pub fn all() -> impl Iterator<Item = &'static Nemesis> {
+    SAMPLED_TOGETHER.iter().chain(SAMPLED_ALONE)
+}
+
+/// Selects the server that the event of a trigger concerns.
+fn it() -> Selector {
+    Selector::bound("it")
+}
+
+/// Selects the second server of the event.
+fn other() -> Selector {
+    Selector::bound("other")
+}
+
+/// No delay.
+const NOW: DurationRange = DurationRange::ZERO;
+/// Up to two round trips on the default network.
+const TWO_ROUND_TRIPS: DurationRange = DurationRange::of(SimDuration::ZERO, SimDuration::millis(8));
+/// Shorter than any election timeout.
+const BEFORE_TIMEOUT: DurationRange = DurationRange::of(SimDuration::ZERO, SimDuration::millis(20));
+/// Usually longer than an election.
+const AFTER_ELECTION: DurationRange = DurationRange::millis(300, 1_500);
+
+fn crash(who: Selector, power: bool) -> Action {
+    Action::Crash { who, power }
+}
+
+/// Adds a rule for messages of one class.
+fn rule(
+    name: &str,
+    class: MessageClass,
+    from: Selector,
+    to: Selector,
+    action: RuleAction,
+) -> Action {
+    Action::Rule {
+        name: name.into(),
+        from,
+        to,
+        classes: vec![class],
+        chance: None,
+        skip: 0,
+        take: None,
+        action,
+    }
+}
+
+fn remove_rule(name: &str) -> Action {
+    Action::RemoveRule(name.into())
+}
+
+fn release(name: &str) -> Action {
+    Action::Release(name.into())
+}
+
+/// Transfers the leadership from time to time. Without this, a stable cluster has few elections,
+/// and triggers on elections seldom fire.
+fn transfer_leadership(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
+    for at in builder.times(duration, DurationRange::millis(1_500, 5_000)) {
+        plan.at(at, Action::Transfer { to: Selector::Followers.any(1) });
+    }
+}
+
+/// Makes the service take snapshots, in most plans frequently.
+fn frequent_snapshots(builder: &mut PlanBuilder, plan: &mut Plan) {
+    if builder.abilities.own_state {
+        plan.knobs.snapshot_bytes = Some(*builder.rng.pick(&[200, 500, 1_000]));
+    } else {
+        plan.knobs = plan.knobs.clone().sample_snapshots(&mut builder.rng);
+    }
+}
+
+impl PlanBuilder {
+    /// Draws times within the duration, separated by pauses from this range.
+    fn times(&mut self, duration: SimDuration, pause: DurationRange) -> Vec<SimDuration> {
+        let end = duration.0.as_micros() as u64;
+        let (least, most) = (pause.min.0.as_micros() as u64, pause.max.0.as_micros() as u64);
+        let mut at = self.rng.below(most.max(1));
+        let mut times = Vec::new();
+        while at < end {
+            times.push(SimDuration::micros(at));
+            at += self.rng.in_range(least..=most).max(1);
+        }
+        times
+    }
+}
+
+trait NemesisSteps {
+    /// Schedules an action.
+    fn at(&mut self, at: SimDuration, action: Action);
+
+    /// Adds a trigger. `cooldown` is the minimum time between two events that the trigger acts on,
+    /// and `chance` is in parts per million.
+    fn whenever(
+        &mut self,
+        on: TriggerEvent,
+        cooldown: SimDuration,
+        chance: u32,
+        then: impl IntoIterator<Item = (DurationRange, Action)>,
+    );
+}
+
+impl NemesisSteps for Plan {
+    fn at(&mut self, at: SimDuration, action: Action) {
+        self.faults.push(Fault { at, action });
+    }
+
+    fn whenever(
+        &mut self,
+        on: TriggerEvent,
+        cooldown: SimDuration,
+        chance: u32,
+        then: impl IntoIterator<Item = (DurationRange, Action)>,
+    ) {
+        self.triggers.push(Trigger { cooldown, chance: Some(chance), ..Trigger::on(on, then) });
+    }
+}
+
+fn later(at: SimDuration, by: SimDuration) -> SimDuration {
+    SimDuration(at.0 + by.0)
+}

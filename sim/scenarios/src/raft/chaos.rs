@@ -1,0 +1,53 @@
+//! Chaos scenarios: sampled sizes, knobs, networks, disks, and faults, all at once.
+
+use crate::base::builder::PlanBuilder;
+use crate::base::dsl::ScriptSteps;
+use crate::base::{Requirement, Scenario, faults};
+use labrpc::NodeId;
+use labrpc::sim::SimDuration;
+use sim_model::plan::{Plan, Selector};
+
+pub const SCENARIOS: &[Scenario] = &[
+    Scenario::extended(
+        "chaos",
+        "Sizes, knobs, network, disks, and faults are drawn from the seed; the cluster must stay safe and recover.",
+        |builder| chaos(builder, false),
+    ),
+    Scenario::extended(
+        "chaos-snapshot",
+        "Chaos with snapshots; the cluster must stay safe and recover.",
+        |builder| chaos(builder, true),
+    )
+    .requires(&[Requirement::Snapshots]),
+];
+
+/// Faults begin within this time from the start of the run.
+pub(super) const DURATION: SimDuration = SimDuration::secs(12);
+
+pub(crate) fn chaos(builder: &mut PlanBuilder, snapshots: bool) -> Plan {
+    let servers = *builder.rng.pick(&[3, 3, 5, 5, 5, 1, 2, 4, 7]);
+    let mut plan = if snapshots {
+        builder.plan_with_snapshots(servers)
+    } else {
+        builder.plan_with_knobs(servers)
+    };
+    plan.net = faults::network(builder);
+    plan.disk = faults::disk(builder);
+    if builder.rng.chance(300_000) {
+        for node in 1..=servers {
+            plan.clocks.push((NodeId(node), builder.rng.in_range(700_000..=1_500_000) as u32));
+        }
+    }
+    let clients = builder.rng.in_range(2..=6) as u32;
+    plan.clients = builder.clients(clients, 100, Selector::All, true);
+    plan.clients.extend(builder.clients(1, 100, Selector::s(1), true));
+    // Each family is present in half of the plans, because other faults can hide a bug.
+    for (_, family) in faults::FAMILIES {
+        if builder.rng.chance(500_000) {
+            faults::add_family(builder, &mut plan, *family, DURATION);
+        }
+    }
+    plan.sleep(DURATION);
+    plan.recover_majority_first();
+    plan
+}

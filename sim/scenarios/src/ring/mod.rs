@@ -1,0 +1,14 @@
+//! Scenarios for a ring: a leaderless store in the style of Dynamo.
+
+mod load;
+mod story;
+mod targeted;
+
+use crate::base::Suite;
+use sim_model::system::ring::{RingSystem, RingUnderTest};
+use std::sync::Arc;
+
+/// The suite of a ring.
+pub fn suite(system: Arc<dyn RingSystem>) -> Suite {
+    Suite::of(Arc::new(RingUnderTest(system)), load::SCENARIOS.iter().chain(targeted::SCENARIOS))
+}

@@ -1,0 +1,49 @@
+//! Scenarios: functions from a seed to a plan.
+
+pub use sim_scenarios::{
+    ELECTION_TIMEOUT, Origin, PlanBuilder, Scenario, Suite, comparison, dsl, older_parts, ring,
+    unreliable_network,
+};
+
+#[doc(hidden)]
+pub use crate::compat::api::items::scenario::*;
+
+/// Scenarios for implementations of Raft.
+pub mod raft {
+    pub use sim_scenarios::suites::{raft as suite, raft_scenarios as scenarios};
+
+    #[doc(hidden)]
+    pub use crate::compat::api::items::scenario_raft::*;
+}
+
+/// Scenarios for key/value services.
+pub mod kv {
+    pub use sim_scenarios::kv::*;
+    pub use sim_scenarios::suites::kv as suite;
+}
+
+/// Scenarios for a shard controller and a sharded store.
+pub mod shard {
+    pub use sim_scenarios::shard::*;
+    pub use sim_scenarios::suites::{master, shards as kv};
+}
+
+/// Scenarios that also draw from the seed which faults occur at all: see [`sim_scenarios::swarm`].
+pub mod swarm {
+    pub use sim_scenarios::swarm::*;
+
+    #[doc(hidden)]
+    pub use crate::compat::api::items::scenario_swarm::*;
+}
+
+/// All checks of these suites: the general ones, and those that black boxes make themselves.
+pub fn checks_of(suites: &[Suite]) -> Vec<&'static crate::oracle::CheckInfo> {
+    let mut checks = crate::oracle::all_checks();
+    let black_boxes = suites.iter().filter_map(|suite| suite.system.as_black_box());
+    for check in black_boxes.flat_map(|system| system.checks()) {
+        if checks.iter().all(|known| known.id != check.id) {
+            checks.push(check);
+        }
+    }
+    checks
+}
