@@ -21,6 +21,7 @@ mod compat;
 mod describe;
 mod edn;
 mod parse;
+mod recorder;
 mod txn;
 mod txn_json;
 mod version;
@@ -28,6 +29,7 @@ mod write;
 
 pub use describe::{describe, request_and_reply};
 pub use parse::{ObjectModel, ParseError};
+pub use recorder::{OperationError, Recorder};
 pub use txn::{ReportedKey, txn_reply_text, txn_text};
 pub use write::text as json_text;
 

@@ -1,97 +1,59 @@
 //! Records the operations of clients of real servers as a history, and checks whether the history
 //! is linearizable.
 
+use labrpc::lock;
 use shardlab::kvraft;
 use shardlab::rsm::Failure;
-use sim::history::{At, Call, Expect, History, OpId, Outcome, Reply, describe};
+use sim::history::{Call, Expect, History, Reply, describe};
 use sim::lin::{self, Verdict};
 use std::future::Future;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// The outcome of an operation without a reply.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum OperationError {
-    /// The operation was not executed and never will be.
-    NotExecuted,
-    /// The operation may have been executed, or may be executed later.
-    Unknown,
-}
+pub use history::OperationError;
 
 /// Executes operations on a key/value store.
 pub trait KvBackend: Send {
     fn call(&mut self, call: &Call) -> impl Future<Output = Result<Reply, OperationError>> + Send;
 }
 
-/// Records a history. All clones record the same history.
+/// A recorder with the clock of this machine. All clones record the same history.
 #[derive(Clone)]
-pub struct Recorder(Arc<Mutex<Inner>>);
-
-struct Inner {
-    history: History,
+pub struct Recorder {
+    shared: Arc<Mutex<history::Recorder>>,
+    processes: Arc<AtomicU32>,
     start: Instant,
-    events: u64,
-    processes: u32,
-}
-
-impl Inner {
-    /// Returns the next number and the time, for a new event. The caller holds the lock, so the
-    /// numbers follow the real-time order.
-    fn now(&mut self) -> At {
-        self.events += 1;
-        At { nth: self.events - 1, nanos: self.start.elapsed().as_nanos() as u64 }
-    }
 }
 
 impl Recorder {
     pub fn start() -> Recorder {
-        let inner =
-            Inner { history: History::new(), start: Instant::now(), events: 0, processes: 0 };
-        Recorder(Arc::new(Mutex::new(inner)))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().expect("no thread panics while it holds the lock")
+        Recorder { shared: Arc::default(), processes: Arc::default(), start: Instant::now() }
     }
 
     /// Returns an unused process id.
     fn new_process(&self) -> u32 {
-        let mut inner = self.lock();
-        inner.processes += 1;
-        inner.processes - 1
+        self.processes.fetch_add(1, Ordering::Relaxed)
     }
 
-    fn invoke(&self, process: u32, call: Call) -> OpId {
-        let mut inner = self.lock();
-        let at = inner.now();
-        inner.history.invoke(process, call, at)
-    }
-
-    fn complete(&self, op: OpId, result: &Result<Reply, OperationError>) {
-        let mut inner = self.lock();
-        let at = inner.now();
-        let outcome = match result {
-            Ok(reply) => Outcome::Ok { reply: reply.clone(), at },
-            Err(OperationError::NotExecuted) => Outcome::Fail { at },
-            Err(OperationError::Unknown) => Outcome::Unknown,
-        };
-        inner.history.ret(op, outcome);
+    fn record(&self, event: impl FnOnce(&mut history::Recorder, history::At)) {
+        let mut recorder = lock(&self.shared);
+        let at = recorder.next_at(self.elapsed().as_nanos() as u64);
+        event(&mut recorder, at);
     }
 
     /// Adds a fault to the history. The checker ignores faults, but they help readers.
     pub fn annotate(&self, what: &str, detail: &str) {
-        let mut inner = self.lock();
-        let at = inner.now();
-        inner.history.annotate(at, what, detail);
+        self.record(|it, at| it.annotate(what.into(), detail.into(), at));
     }
 
     pub fn elapsed(&self) -> Duration {
-        self.lock().start.elapsed()
+        self.start.elapsed()
     }
 
     /// Returns the history so far. Operations in flight have an unknown outcome.
     pub fn history(&self) -> History {
-        self.lock().history.clone()
+        lock(&self.shared).history.clone()
     }
 }
 
@@ -108,9 +70,9 @@ impl<B: KvBackend> RecordingClient<B> {
     }
 
     pub async fn call(&mut self, call: Call) -> Result<Reply, OperationError> {
-        let op = self.recorder.invoke(self.process, call.clone());
+        self.recorder.record(|it, at| it.invoke(self.process, call.clone(), at));
         let result = self.backend.call(&call).await;
-        self.recorder.complete(op, &result);
+        self.recorder.record(|it, at| _ = it.complete(self.process, result.clone(), at));
         if result == Err(OperationError::Unknown) {
             // The operation can still take effect, and a process has only one operation at any
             // moment.

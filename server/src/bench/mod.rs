@@ -5,8 +5,7 @@
 //! * `store`: the operations on a cluster and on a ring;
 //! * `keys`: the distribution of operations over keys;
 //! * `schedule`: due times in an open loop; `arrivals` waits for them;
-//! * `tally`: the counters of the clients; `report`: the results;
-//! * `history_recorder`: the history.
+//! * `tally`: the counters of the clients; `report`: the results.
 //!
 //! In a *closed loop* each client starts its next operation when the previous one completes. If the
 //! cluster stalls for a second, each client measures one slow operation and sends nothing else. The
@@ -15,7 +14,6 @@
 //! is measured from the due time, even if no client was free to send the operation.
 
 mod arrivals;
-mod history_recorder;
 mod keys;
 mod report;
 mod schedule;
@@ -36,8 +34,7 @@ use futures::StreamExt;
 use futures::channel::oneshot;
 use futures::future::{Either, join_all, select};
 use futures::lock::Mutex as AsyncMutex;
-use history::{Call, History};
-use history_recorder::{KnownOutcome, Recorder};
+use history::{Call, History, OperationError, Recorder, Reply};
 use keys::Keys;
 use labrpc::{Env, Time};
 use schedule::Schedule;
@@ -220,17 +217,16 @@ impl LoadTest {
             OperationKind::Read => Call::Get { key: key.clone() },
             OperationKind::Write => Call::Put { key: key.clone(), value: value.clone() },
         };
-        let op = self
-            .recorder()
-            .as_mut()
-            .map(|recorder| recorder.invoke(state.process, call, self.nanos()));
+        if let Some(recorder) = self.recorder().as_mut() {
+            recorder.invoke(state.process, call, recorder.next_at(self.nanos()));
+        }
         let (outcome, known) = self.send(operation.kind, key, value).await;
         let now = self.env.now();
+        if let Some(recorder) = self.recorder().as_mut() {
+            recorder.complete(state.process, known, recorder.next_at(self.nanos()));
+        }
         if outcome == OperationOutcome::Unknown {
             state.process = state.process.wrapping_add(self.settings.clients);
-        }
-        if let (Some(recorder), Some(op)) = (self.recorder().as_mut(), op) {
-            recorder.complete(op, known, self.nanos());
         }
         self.tally(state).record_outcome(operation.kind, outcome, due, now, self.window);
     }
@@ -240,21 +236,21 @@ impl LoadTest {
         kind: OperationKind,
         key: Bytes,
         value: Bytes,
-    ) -> (OperationOutcome, KnownOutcome) {
+    ) -> (OperationOutcome, Result<Reply, OperationError>) {
         let result = match kind {
             OperationKind::Read => self.store.read(key).await,
             OperationKind::Write => self.store.put(key, value).await,
         };
         match (result, kind) {
-            (Ok(reply), _) => (OperationOutcome::Replied, KnownOutcome::Reply(reply)),
+            (Ok(reply), _) => (OperationOutcome::Replied, Ok(reply)),
             (Err(_), OperationKind::Read) => {
-                (OperationOutcome::TimedOut, KnownOutcome::NotExecuted)
+                (OperationOutcome::TimedOut, Err(OperationError::NotExecuted))
             }
             (Err(error), OperationKind::Write) if error.may_have_executed => {
-                (OperationOutcome::Unknown, KnownOutcome::Unknown)
+                (OperationOutcome::Unknown, Err(OperationError::Unknown))
             }
             (Err(_), OperationKind::Write) => {
-                (OperationOutcome::Refused, KnownOutcome::NotExecuted)
+                (OperationOutcome::Refused, Err(OperationError::NotExecuted))
             }
         }
     }
@@ -270,7 +266,7 @@ impl LoadTest {
             Pace::Closed => 0,
             Pace::Fixed(_) | Pace::Poisson(_) => self.arrivals.lock().await.not_started(end),
         };
-        let history = self.recorder().take().map(Recorder::finish);
+        let history = self.recorder().take().map(|recorder| recorder.history);
         let mut tally = Tally::default();
         self.tallies.iter().for_each(|client| tally += &*lock(client));
         let report = Report {

@@ -1,22 +1,18 @@
 //! Records the history of the clients of a key/value service.
 
-use crate::history::{Call, History, OpId, Outcome};
+use crate::history::{Call, OperationError, Recorder};
 use crate::oracle::event_at;
 use crate::system::kv::{CallError, ClerkReply};
 use labrpc::sim::EventTime;
-use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
 
-/// The history so far, and the operation that each client has open.
+/// A recorder that takes the times and the replies of a simulation.
 #[derive(Default)]
-pub struct HistoryRecorder {
-    pub history: History,
-    open: BTreeMap<u32, OpId>,
-}
+pub struct HistoryRecorder(Recorder);
 
 impl HistoryRecorder {
     pub fn invoked(&mut self, stamp: EventTime, process: u32, call: &Call) {
-        let op = self.history.invoke(process, call.clone(), event_at(stamp));
-        self.open.insert(process, op);
+        self.0.invoke(process, call.clone(), event_at(stamp));
     }
 
     /// Ends a client's open operation, and returns its call. Without a result, returns `None`, and
@@ -27,20 +23,32 @@ impl HistoryRecorder {
         process: u32,
         result: Option<&Result<ClerkReply, CallError>>,
     ) -> Option<&Call> {
-        let op = self.open.remove(&process)?;
-        let outcome = match result? {
-            Ok(answer) => Outcome::Ok { reply: answer.reply.clone(), at: event_at(stamp) },
-            Err(CallError::Refused | CallError::Unsupported) => {
-                Outcome::Fail { at: event_at(stamp) }
+        let known = match result {
+            Some(Ok(answer)) => Ok(answer.reply.clone()),
+            Some(Err(CallError::Refused | CallError::Unsupported)) => {
+                Err(OperationError::NotExecuted)
             }
-            Err(CallError::Unknown) => Outcome::Unknown,
+            Some(Err(CallError::Unknown)) | None => Err(OperationError::Unknown),
         };
-        self.history.ret(op, outcome);
-        Some(&self.history.operations[op.0].call)
+        self.0.complete(process, known, event_at(stamp)).filter(|_| result.is_some())
     }
 
     /// Adds a fault, or its end.
     pub fn annotate(&mut self, stamp: EventTime, what: String, detail: String) {
-        self.history.annotate(event_at(stamp), what, detail);
+        self.0.annotate(what, detail, event_at(stamp));
+    }
+}
+
+impl Deref for HistoryRecorder {
+    type Target = Recorder;
+
+    fn deref(&self) -> &Recorder {
+        &self.0
+    }
+}
+
+impl DerefMut for HistoryRecorder {
+    fn deref_mut(&mut self) -> &mut Recorder {
+        &mut self.0
     }
 }
