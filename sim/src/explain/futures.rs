@@ -1,13 +1,13 @@
 //! Runs forks of one plan on several threads, and counts how they end.
 
 use super::{ExplainError, ExplainOptions};
-use crate::campaign::{run_with_timeout, with_timeout};
+use crate::campaign::{parallel_map, run_with_timeout, with_timeout};
 use crate::plan::Plan;
 use crate::runner::{Record, RunFork, run_fork_here};
 use crate::system::SystemUnderTest;
 use labrpc::sim::SimDuration;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use timeline::CurvePoint;
 
@@ -78,26 +78,14 @@ impl<'a> Futures<'a> {
     /// Runs the futures of one event.
     pub fn run(&mut self, event: u64, forks: &[RunFork]) -> Result<CurvePoint, ExplainError> {
         self.count += forks.len();
-        let [next, failing, other, hung]: [AtomicUsize; 4] = Default::default();
-        let work = || {
-            while hung.load(Ordering::Relaxed) == 0
-                && let Some(fork) = forks.get(next.fetch_add(1, Ordering::Relaxed))
-            {
-                let counter = match self.violated_check(*fork) {
-                    Ok(None) => continue,
-                    Ok(Some(check)) if check == self.check => &failing,
-                    Ok(Some(_)) => &other,
-                    Err(_) => &hung,
-                };
-                counter.fetch_add(1, Ordering::Relaxed);
+        let (mut failing, mut other) = (0, 0);
+        let run = |fork: &RunFork| self.violated_check(*fork);
+        for violated in parallel_map(forks, self.options.jobs, run, Result::is_err) {
+            match violated? {
+                Some(check) if check == self.check => failing += 1,
+                Some(_) => other += 1,
+                None => {}
             }
-        };
-        std::thread::scope(|scope| {
-            (0..self.options.jobs.min(forks.len())).for_each(|_| _ = scope.spawn(work))
-        });
-        let [failing, other, hung] = [failing, other, hung].map(AtomicUsize::into_inner);
-        if hung > 0 {
-            return Err(ExplainError::Hung);
         }
         Ok(CurvePoint { event, futures: forks.len(), failing, other })
     }

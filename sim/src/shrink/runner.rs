@@ -6,15 +6,15 @@
 
 use super::progress::ShrinkProgress;
 use super::{FairnessGuard, Size, Tester};
-use crate::campaign::run_with_timeout;
+use crate::campaign::{parallel_map, run_with_timeout};
 use crate::oracle::Violation;
 use crate::plan::Plan;
 use crate::runner::{Record, RunReport};
 use crate::system::SystemUnderTest;
 use labrpc::sim::SimDuration;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -206,34 +206,20 @@ impl Runner {
         SimDuration(self.failed.ended.0 * 5 / 4 + SLACK.0)
     }
 
-    /// Executes runs in order until one fails. Returns their results, and `None` for runs that were
-    /// not executed.
+    /// Executes runs in order until one fails. Returns their results, and `None` for a run that
+    /// came too late.
     fn make(&self, attempts: &[Attempt]) -> Vec<Option<(Verdict, u64)>> {
-        let made: Mutex<Vec<Option<(Verdict, u64)>>> = Mutex::new(vec![None; attempts.len()]);
-        let (next, first) = (AtomicUsize::new(0), AtomicUsize::new(usize::MAX));
-        let work = || {
-            loop {
-                let at = next.fetch_add(1, Ordering::Relaxed);
-                if at >= attempts.len() || at > first.load(Ordering::Relaxed) || self.is_late() {
-                    return;
-                }
-                let known = self.known.get(&attempts[at].key).copied();
-                let verdict = known.unwrap_or_else(|| {
-                    let mut plan = attempts[at].plan.clone();
-                    plan.limits.time = plan.limits.time.min(self.longest());
-                    self.judge(&plan)
-                });
-                if verdict.0.is_some() {
-                    first.fetch_min(at, Ordering::Relaxed);
-                }
-                made.lock().unwrap_or_else(PoisonError::into_inner)[at] = Some(verdict);
-            }
+        let make = |attempt: &Attempt| {
+            self.known.get(&attempt.key).copied().unwrap_or_else(|| {
+                let mut plan = attempt.plan.clone();
+                plan.limits.time = plan.limits.time.min(self.longest());
+                self.judge(&plan)
+            })
         };
-        std::thread::scope(|scope| {
-            (1..self.options.jobs).for_each(|_| _ = scope.spawn(work));
-            work();
-        });
-        made.into_inner().unwrap_or_else(PoisonError::into_inner)
+        let in_time = |attempt: &Attempt| (!self.is_late()).then(|| make(attempt));
+        parallel_map(attempts, self.options.jobs, in_time, |made| {
+            made.is_none_or(|(verdict, _)| verdict.is_some())
+        })
     }
 }
 

@@ -3,11 +3,11 @@
 use super::grade::printable;
 use super::{
     ClassroomIdentity, Grade, GradeFormat, Grader, GradingRules, GradingSecret, gradescope,
-    parallel_map,
 };
 use crate::kit::{Kit, require_checkout};
 use crate::selection::select_parts;
 use clap::{Args, ValueEnum, value_parser};
+use sim::campaign::parallel_map;
 use std::fs;
 use std::io::Write;
 use std::num::NonZeroUsize;
@@ -162,13 +162,14 @@ fn grade_class(
     jobs: usize,
 ) -> Result<u8, String> {
     let students = students(class, out)?;
-    let outcomes = parallel_map(&students, jobs, |student| {
+    let grade_student = |student: &PathBuf| {
         let grade = grader.grade(student, 1)?;
         let dir = out.join(student.file_name().unwrap_or_default());
         write(&dir.join("grade").with_extension(format.extension()), format.render(&grade))?;
         write_pages(&grade, &dir)?;
         Ok::<_, String>((grade.score(), grade.max_score()))
-    });
+    };
+    let outcomes = parallel_map(&students, jobs, grade_student, |_| false);
     let (mut table, mut code) = (String::from("submission,score,max_score\n"), sim::cli::OK);
     for (student, outcome) in students.iter().zip(outcomes) {
         let name = printable(&student.file_name().unwrap_or_default().to_string_lossy());

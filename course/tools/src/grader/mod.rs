@@ -22,9 +22,9 @@ pub use secret::GradingSecret;
 use crate::kit::{CompileError, Kit};
 use crate::skeleton::{self, SolutionFiles};
 use shardlab_labs::Submission;
+use sim::campaign::parallel_map;
 use sim::scenario::Suite;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tester::CoursePart;
 
@@ -128,7 +128,7 @@ impl<'a> Grader<'a> {
     pub fn grade_executable(&self, executable: &Path, jobs: usize) -> Result<Grade, String> {
         let grade_part = |suite: &Suite| scoring::grade_part(executable, suite, &self.rules);
         let parts: Result<Vec<_>, _> =
-            parallel_map(&self.suites, jobs, grade_part).into_iter().collect();
+            parallel_map(&self.suites, jobs, grade_part, Result::is_err).into_iter().collect();
         Ok(Grade { notes: Vec::new(), tests: parts?.concat() })
     }
 }
@@ -145,23 +145,4 @@ fn only_parsed(files: &SolutionFiles) -> SolutionFiles {
     }
     parsed.insert(intake::ROOT_FILE.into(), root);
     parsed
-}
-
-/// Maps the items on `jobs` threads, and keeps their order.
-fn parallel_map<T: Sync, R: Send>(
-    items: &[T],
-    jobs: usize,
-    map: impl Fn(&T) -> R + Sync,
-) -> Vec<R> {
-    let next = AtomicUsize::new(0);
-    let work = || {
-        let take = || Some(next.fetch_add(1, Ordering::Relaxed)).filter(|nth| *nth < items.len());
-        Vec::from_iter(std::iter::from_fn(take).map(|nth| (nth, map(&items[nth]))))
-    };
-    let mut results: Vec<(usize, R)> = std::thread::scope(|scope| {
-        let threads = Vec::from_iter((0..jobs.min(items.len()).max(1)).map(|_| scope.spawn(work)));
-        threads.into_iter().flat_map(|thread| thread.join().expect("no job panics")).collect()
-    });
-    results.sort_by_key(|(nth, _)| *nth);
-    results.into_iter().map(|(_, result)| result).collect()
 }
