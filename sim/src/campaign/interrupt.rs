@@ -4,15 +4,16 @@
 //! A terminal sends the signal to the workers too. The workers must survive the first signal:
 //! otherwise the campaign could report that their runs died.
 
-use std::sync::OnceLock;
+use signal_hook::consts::SIGINT;
+use signal_hook::flag;
 use std::sync::atomic::{AtomicBool, Ordering};
-use tokio::signal::unix::{SignalKind, signal};
+use std::sync::{Arc, OnceLock};
 
 /// The exit code of an interrupted command: 128 plus the number of SIGINT, which is 2.
 pub const INTERRUPTED: u8 = 130;
 
 /// Whether the first Ctrl-C has arrived. Empty if this process does not handle Ctrl-C.
-static ARRIVED: OnceLock<AtomicBool> = OnceLock::new();
+static ARRIVED: OnceLock<Arc<AtomicBool>> = OnceLock::new();
 
 /// Makes the first Ctrl-C end the campaign instead of the process. In a worker, the first Ctrl-C
 /// then has no effect.
@@ -20,20 +21,12 @@ static ARRIVED: OnceLock<AtomicBool> = OnceLock::new();
 /// # Errors
 /// If the signal handler cannot be installed.
 pub fn handle_interrupts() -> std::io::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let context = runtime.enter();
-    let mut interrupts = signal(SignalKind::interrupt())?;
-    drop(context);
-    let arrived = ARRIVED.get_or_init(AtomicBool::default);
-    std::thread::spawn(move || {
-        runtime.block_on(async {
-            while interrupts.recv().await.is_some() {
-                if arrived.swap(true, Ordering::Relaxed) {
-                    std::process::exit(INTERRUPTED.into());
-                }
-            }
-        });
-    });
+    let arrived = Arc::new(AtomicBool::new(false));
+    // The actions run in this order, so only the second Ctrl-C finds the flag set.
+    if ARRIVED.set(arrived.clone()).is_ok() {
+        flag::register_conditional_shutdown(SIGINT, INTERRUPTED.into(), arrived.clone())?;
+        flag::register(SIGINT, arrived)?;
+    }
     Ok(())
 }
 

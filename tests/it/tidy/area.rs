@@ -149,7 +149,6 @@ const AREAS: &[Area] = &[
         prints: true,
         ..AROUND
     },
-    Area { places: &["sim/src/campaign/interrupt.rs"], may_name: &["tokio"], ..AROUND },
     Area {
         places: &["sim/src/campaign/", "sim/src/explain/", "sim/src/zoo/", "sim/src/testing.rs"],
         may_name: &[
