@@ -1,36 +1,52 @@
 //! The `shardlab` command: runs the labs in the simulator (feature `sim`) and as real clusters
-//! (feature `net`).
+//! (feature `net`). Each package adds its commands to one tree, and executes them.
 
 mod allocator;
 #[cfg(feature = "net")]
 mod commands;
+mod features;
 
+use clap::Command;
 use std::process::ExitCode;
 
 #[global_allocator]
 static ALLOCATOR: allocator::ChosenAllocator = allocator::ChosenAllocator;
 
-#[cfg(all(feature = "sim", feature = "net"))]
-fn main() -> ExitCode {
-    commands::main().unwrap_or_else(|| laboratory(&[commands::ABOUT]))
+/// All commands of this build: the source of the parser, the help, completions and the man page.
+fn command() -> Command {
+    #[cfg(feature = "sim")]
+    let program = course::add_commands(maelstrom::add_options(sim::cli::command()));
+    #[cfg(not(feature = "sim"))]
+    let program = Command::new("shardlab").about("Run and use a sharded key/value store on Raft");
+    #[cfg(feature = "net")]
+    let program = commands::add_commands(program);
+    program
+        .version(env!("CARGO_PKG_VERSION"))
+        .subcommand_required(true)
+        .arg_required_else_help(true)
 }
 
-#[cfg(all(feature = "sim", not(feature = "net")))]
 fn main() -> ExitCode {
-    laboratory(&[])
+    let program = features::accept_missing(command());
+    #[cfg(feature = "sim")]
+    let matches = sim::cli::parse(program);
+    #[cfg(not(feature = "sim"))]
+    let matches = program.get_matches();
+    #[cfg(feature = "net")]
+    if let Some(code) = commands::execute(&matches, command) {
+        return code;
+    }
+    #[cfg(feature = "sim")]
+    if let Some(code) = execute_in_laboratory(&matches) {
+        return code;
+    }
+    features::refuse(&matches)
 }
 
-#[cfg(not(feature = "sim"))]
-fn main() -> ExitCode {
-    commands::main_alone()
-}
-
-/// Runs the commands that use the simulator. `others` describes further commands for the help.
 #[cfg(feature = "sim")]
-fn laboratory(others: &[&str]) -> ExitCode {
-    course::main().or_else(maelstrom::main).unwrap_or_else(|| {
+fn execute_in_laboratory(matches: &clap::ArgMatches) -> Option<ExitCode> {
+    course::execute(matches).or_else(|| maelstrom::execute(matches)).or_else(|| {
         let suites = [&shardlab::suites::all()[..], &course::reference_suites()].concat();
-        let help = [&[course::ABOUT, maelstrom::ABOUT], others].concat().join("\n\n");
-        sim::cli::main_as("shardlab", env!("CARGO_PKG_VERSION"), &suites, &help)
+        sim::cli::execute(&suites, matches)
     })
 }

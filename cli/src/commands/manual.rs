@@ -17,12 +17,6 @@ pub fn page(program: Command) -> String {
     page += &render(&man, Man::render_options_section);
     page += ".SH COMMANDS\n";
     add_subcommands(&program, &mut page);
-    #[cfg(feature = "sim")]
-    {
-        let mut programs = maelstrom::command();
-        programs.build();
-        add_command("shardlab run --bin", &programs, &mut page);
-    }
     page + &closing_sections(&program)
 }
 
@@ -53,12 +47,7 @@ fn add_command(title: &str, command: &Command, page: &mut String) {
 
 fn closing_sections(program: &Command) -> String {
     let mut text = String::from(".SH \"EXIT STATUS\"\n");
-    let mut add_codes = |title: &str, codes: &str| {
-        text += &(Roff::new().control("SS", [title]).to_roff() + &verbatim(codes));
-    };
-    add_codes("Clusters", &program.get_after_help().map(ToString::to_string).unwrap_or_default());
-    #[cfg(feature = "sim")]
-    add_codes("Simulator", sim::cli::EXIT_CODES);
+    text += &verbatim(&program.get_after_help().map(ToString::to_string).unwrap_or_default());
     let mut roff = Roff::new();
     roff.control("SH", ["ENVIRONMENT"]);
     for (name, effect) in [

@@ -23,7 +23,7 @@ mod upgrade;
 mod value;
 mod watch;
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{ArgMatches, FromArgMatches, Subcommand};
 use clap_complete::Shell;
 use server::client::ClientError;
 use std::fmt;
@@ -31,30 +31,12 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// The end of `shardlab --help`, which otherwise lists only the simulator's commands.
-#[cfg(feature = "sim")]
-pub const ABOUT: &str = "\
-Commands for clusters of real processes (see `shardlab COMMAND --help`):
-  node           Run one node of a cluster
-  cluster        Start and manage a cluster: nodes, groups, shards and members
-  kv             Read and write keys, with single commands or in a shell
-  ring           Run and use a ring: a store without a leader
-  bench          Run a load test and report throughput and latency
-  inspect        Show the content of a node's data directory
-  completions    Print a script that completes these commands in a shell
-  man            Print the man page of all commands";
-
 const EXIT_CODES: &str = "\
-Exit codes: 0 success; 1 failed or refused, the key is absent, or the condition of `kv cas` does not
-hold; 2 usage or configuration error; 3 no reply or unknown outcome.";
-
-/// Run and use a sharded key/value store on Raft.
-#[derive(Parser)]
-#[command(version, name = "shardlab", after_help = EXIT_CODES)]
-struct Cli {
-    #[command(subcommand)]
-    command: Command,
-}
+Exit codes of the commands for real clusters:
+  0  success
+  1  failed or refused, the key is absent, or the condition of `kv cas` does not hold
+  2  usage or configuration error
+  3  no reply, or unknown outcome";
 
 #[derive(Subcommand)]
 enum Command {
@@ -151,50 +133,38 @@ impl From<ClientError> for CliError {
     }
 }
 
-/// Runs the program if its first argument, or the one after `help`, is a command of this module.
-/// Returns `None` otherwise.
-#[cfg(feature = "sim")]
-pub fn main() -> Option<ExitCode> {
-    let mut arguments = std::env::args().skip(1);
-    let first = arguments.next()?;
-    let command = if first == "help" { arguments.next()? } else { first };
-    Cli::command().find_subcommand(command).is_some().then(main_alone)
+/// Adds these commands to those of a program, and their exit codes to its help.
+pub fn add_commands(program: clap::Command) -> clap::Command {
+    let others = program.get_after_help().map(|text| format!("{text}\n\n")).unwrap_or_default();
+    Command::augment_subcommands(program).after_help(others + EXIT_CODES)
 }
 
-/// Runs the program without the simulator's commands.
-pub fn main_alone() -> ExitCode {
-    let result = match Cli::parse().command {
+/// Executes a command of [`add_commands`]. Returns the exit code, or `None` for any other command.
+/// `completions` and `man` describe `program`.
+pub fn execute(matches: &ArgMatches, program: fn() -> clap::Command) -> Option<ExitCode> {
+    matches.subcommand_name().filter(|name| Command::has_subcommand(name))?;
+    let result = match Command::from_arg_matches(matches).unwrap_or_else(|error| error.exit()) {
         Command::Node(args) => node::node(*args),
         Command::Cluster(args) => cluster::cluster(args),
         Command::Kv(args) => kv::kv(args),
         Command::Ring(args) => ring::ring(*args),
         Command::Bench(args) => bench::bench(*args),
         Command::Inspect(args) => inspect::inspect(&args),
-        Command::Completions { shell } => completions(shell),
-        Command::Man => print(manual::page(all_commands())),
+        Command::Completions { shell } => completions(shell, program()),
+        Command::Man => print(manual::page(program())),
     };
-    match result {
+    Some(match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             error.print();
             ExitCode::from(error.code())
         }
-    }
+    })
 }
 
-/// The commands of this module, and those of the simulator and the course.
-fn all_commands() -> clap::Command {
-    let command = Cli::command();
-    #[cfg(feature = "sim")]
-    let command = [sim::cli::command(), course::command()]
-        .iter()
-        .fold(command, |all, others| all.subcommands(others.get_subcommands().cloned()));
-    command
-}
-
-fn completions(shell: Shell) -> CliResult {
+fn completions(shell: Shell, mut program: clap::Command) -> CliResult {
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut all_commands(), "shardlab", &mut script);
+    clap_complete::generate(shell, &mut program, "shardlab", &mut script);
     print(script)
 }
 

@@ -1,6 +1,7 @@
 //! Tests of the `shardlab` command in the simulator: its output, and whether its runs equal those
 //! of the library.
 
+mod command_tree;
 mod commands;
 mod compat;
 mod compat_commands;

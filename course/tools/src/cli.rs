@@ -1,16 +1,9 @@
 //! The commands for teachers: `course` and `grade`.
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
 use std::process::ExitCode;
 
-/// Describes these commands at the end of the laboratory's help.
-pub const ABOUT: &str = "\
-Commands for a course:
-  course  Create a course, its book and its quizzes
-  grade   Grade a submission or a class";
-
-#[derive(Parser)]
-#[command(name = "shardlab")]
+#[derive(Subcommand)]
 enum TeacherCommand {
     /// Create a course, its book and its quizzes.
     #[command(subcommand)]
@@ -37,17 +30,17 @@ enum CourseCommand {
     Book(crate::book::BookArgs),
 }
 
-/// These commands, for a program that describes them together with its own.
-pub fn command() -> clap::Command {
-    TeacherCommand::command()
+/// Adds `course` and `grade` to the commands of a program.
+pub fn add_commands(program: Command) -> Command {
+    TeacherCommand::augment_subcommands(program)
 }
 
-/// Runs the command line. Returns `None` if it names none of these commands.
-pub fn main() -> Option<ExitCode> {
-    let mut words = std::env::args_os().skip(1).skip_while(|word| word == "help");
-    command().find_subcommand(words.next()?)?;
+/// Executes a command of [`add_commands`]. Returns the exit code, or `None` for any other command.
+pub fn execute(matches: &ArgMatches) -> Option<ExitCode> {
+    matches.subcommand_name().filter(|name| TeacherCommand::has_subcommand(name))?;
+    let command = TeacherCommand::from_arg_matches(matches).unwrap_or_else(|error| error.exit());
     // An error is one line for the user.
-    let outcome: Result<u8, String> = match TeacherCommand::parse() {
+    let outcome: Result<u8, String> = match command {
         TeacherCommand::Course(CourseCommand::Parts) => Ok(list_parts()),
         TeacherCommand::Grade(args) => args.run(),
         TeacherCommand::Course(CourseCommand::Gradescope(args)) => args.run(),

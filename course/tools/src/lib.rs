@@ -5,6 +5,7 @@ mod bug_costs;
 mod cache;
 mod carried;
 mod cli;
+mod compat;
 mod counterexample;
 pub mod grader;
 mod handout;
@@ -16,7 +17,9 @@ mod quiz;
 mod selection;
 pub mod skeleton;
 
-pub use cli::{ABOUT, command, main};
+pub use cli::{add_commands, execute};
+#[doc(hidden)]
+pub use compat::{ABOUT, command, main};
 
 /// The suites of all parts, for the reference solution.
 pub fn reference_suites() -> Vec<sim::scenario::Suite> {

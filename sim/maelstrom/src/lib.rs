@@ -7,13 +7,17 @@
 //!
 //! * `wire`: the messages; `process`: one process and its pipes;
 //! * `cluster`: the servers of a run, and the pace of time; `client`: the workloads;
-//! * `scenarios`: the plans; `command`: the command line and the files of a run.
+//! * `scenarios`: the plans; `suite`: one run and its files; `command`: the options of `run`.
 
 mod client;
 mod cluster;
 mod command;
+mod compat;
 mod process;
 mod scenarios;
+mod suite;
 mod wire;
 
-pub use command::{ABOUT, command, main};
+pub use command::{add_options, execute};
+#[doc(hidden)]
+pub use compat::{ABOUT, main};

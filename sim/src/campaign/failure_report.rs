@@ -23,6 +23,26 @@ pub fn failure_report(
     report: Option<&RunReport>,
     screen: Screen,
 ) -> String {
+    let mut text = finding_text(job, found, report, screen);
+    if found.is_not_written() {
+        return text;
+    }
+    let replay = commands.of("replay");
+    let _ = writeln!(text, "\n  Replay:      {replay}\n  Full trace:  {replay} --trace");
+    if let Finding::Violation(_) = found {
+        let [view, explain] = ["view", "explain"].map(|command| commands.of(command));
+        let _ = writeln!(text, "  View:        {view}\n  Explain:     {explain}");
+    }
+    text
+}
+
+/// The report of a finding, without the commands that repeat the run.
+pub fn finding_text(
+    job: &Job,
+    found: &Finding,
+    report: Option<&RunReport>,
+    screen: Screen,
+) -> String {
     let mut text = String::new();
     let _ = writeln!(text, "{}", heading(job, found));
     match found {
@@ -37,21 +57,12 @@ pub fn failure_report(
         }
         Finding::Diverged(divergence) => text.push_str(&divergence_text(divergence)),
     }
-    if found.is_not_written() {
-        return text;
-    }
-    if let Some(report) = report {
+    if let Some(report) = report.filter(|_| !found.is_not_written()) {
         if !report.sampled.is_empty() {
             let _ = writeln!(text, "  Sampled from the seed:");
             report.sampled.iter().for_each(|drawn| _ = writeln!(text, "      {drawn}"));
         }
         text += &events_text(&report.timeline(), screen);
-    }
-    let replay = commands.of("replay");
-    let _ = writeln!(text, "\n  Replay:      {replay}\n  Full trace:  {replay} --trace");
-    if let Finding::Violation(_) = found {
-        let [view, explain] = ["view", "explain"].map(|command| commands.of(command));
-        let _ = writeln!(text, "  View:        {view}\n  Explain:     {explain}");
     }
     text
 }

@@ -3,6 +3,8 @@
 //! Runs execute in worker *processes*, each run on a fresh thread. Code under test that loops
 //! without ever yielding cannot be stopped from inside its process, but the process can be killed,
 //! and the campaign knows the seed. A worker that dies loses one run.
+//!
+//! Runs of real processes need no such guard, and execute in the process of the campaign.
 
 mod commands;
 mod determinism;
@@ -23,6 +25,7 @@ mod worker;
 
 pub use commands::RunCommands;
 pub(crate) use commands::cargo_run;
+pub(crate) use failure_report::finding_text;
 pub use failure_report::{failure_report, heading};
 pub use finding::{Divergence, Finding};
 pub(crate) use interrupt::is_interrupted;
@@ -30,6 +33,7 @@ pub use interrupt::{INTERRUPTED, handle_interrupts};
 pub use merge::{BadLine, FileSummary, Merged, Run, Series, gaps};
 pub use parallel::parallel_map;
 pub use pool::{Options, run};
+pub(crate) use pool::{RunPlace, run_in};
 pub use seeds::{Partition, Seeds};
 pub(crate) use statistics::failure_bound;
 pub use statistics::{

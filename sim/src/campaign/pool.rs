@@ -53,6 +53,14 @@ type WorkerEvent = (usize, u64, Option<WorkerMessage>);
 
 type OnFinding<'a> = dyn FnMut(&Job, &Finding) + 'a;
 
+/// Where the runs of a campaign execute.
+pub enum RunPlace<'a> {
+    /// In worker processes.
+    Workers,
+    /// In this function, one after another and without a time limit.
+    Here(&'a dyn Fn(&Job) -> std::io::Result<RunSummary>),
+}
+
 /// Runs a campaign of `total` jobs. Calls `on_finding` with each finding as soon as the runs of all
 /// earlier jobs have ended. So the findings, and their order, do not depend on the number of
 /// workers.
@@ -64,11 +72,22 @@ pub fn run(
     mut jobs: impl Iterator<Item = Job>,
     total: u64,
     options: &Options,
-    on_finding: impl FnMut(&Job, &Finding),
+    mut on_finding: impl FnMut(&Job, &Finding),
+) -> std::io::Result<CampaignSummary> {
+    run_in(&RunPlace::Workers, &mut jobs, total, options, &mut on_finding)
+}
+
+/// Like [`run`], in any place.
+pub fn run_in(
+    place: &RunPlace<'_>,
+    jobs: &mut dyn Iterator<Item = Job>,
+    total: u64,
+    options: &Options,
+    on_finding: &mut OnFinding<'_>,
 ) -> std::io::Result<CampaignSummary> {
     let (sender, events) = channel();
     let mut pool = Pool {
-        jobs: &mut jobs,
+        jobs,
         next_id: 0,
         workers: Vec::new(),
         generation: 0,
@@ -78,13 +97,15 @@ pub fn run(
         determinism: options.check_determinism.then(|| DeterminismCheck::new(options.hang_after)),
         progress: CampaignProgress::new(total, options.quiet),
         waiting: Vec::new(),
-        on_finding: Box::new(on_finding),
+        on_finding,
     };
-    for slot in 0..options.jobs.max(1) {
-        let worker = pool.start(slot)?;
-        pool.workers.push(worker);
+    if let RunPlace::Workers = place {
+        for slot in 0..options.jobs.max(1) {
+            let worker = pool.start(slot)?;
+            pool.workers.push(worker);
+        }
     }
-    let ended = pool.drive(&events);
+    let ended = pool.drive(place, &events);
     // If an error or Ctrl-C ended the campaign, findings may still be waiting for runs in progress.
     // These runs end here.
     pool.workers.clear();
@@ -107,7 +128,7 @@ struct Pool<'a> {
     /// Findings that have not been reported yet, with the numbers of their jobs, in the order of
     /// the jobs.
     waiting: Vec<(u64, Job, Finding)>,
-    on_finding: Box<OnFinding<'a>>,
+    on_finding: &'a mut OnFinding<'a>,
 }
 
 impl Pool<'_> {
@@ -165,7 +186,11 @@ impl Pool<'_> {
 
     /// Runs until all jobs are done, there are enough failures, or Ctrl-C arrives. Returns why the
     /// campaign was cut short, if it was.
-    fn drive(&mut self, events: &Receiver<WorkerEvent>) -> std::io::Result<Option<CutShort>> {
+    fn drive(
+        &mut self,
+        place: &RunPlace<'_>,
+        events: &Receiver<WorkerEvent>,
+    ) -> std::io::Result<Option<CutShort>> {
         loop {
             if is_interrupted() {
                 return Ok(Some(CutShort::Interrupted));
@@ -177,31 +202,45 @@ impl Pool<'_> {
             if self.is_over() {
                 return Ok(Some(CutShort::Failures(self.results.failures.len())));
             }
-            (0..self.workers.len()).for_each(|slot| self.send_tasks(slot));
-            if self.is_idle() {
-                return Ok(None);
-            }
-            match events.recv_timeout(Duration::from_millis(200)) {
-                Ok((slot, generation, message)) if self.workers[slot].generation == generation => {
-                    match message {
-                        Some(WorkerMessage::Started(_)) => {
-                            self.workers[slot].since = Instant::now()
-                        }
-                        Some(WorkerMessage::Finished(id, summary)) => {
-                            self.finished(slot, id, &summary)?
-                        }
-                        None => self.worker_exited(slot)?,
+            match place {
+                RunPlace::Workers => {
+                    (0..self.workers.len()).for_each(|slot| self.send_tasks(slot));
+                    if self.is_idle() {
+                        return Ok(None);
                     }
+                    self.receive(events)?;
+                    self.kill_hung()?;
                 }
-                Ok(_) | Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => unreachable!("the pool keeps a sender"),
+                RunPlace::Here(execute) => {
+                    let Some(job) = self.jobs.next() else { return Ok(None) };
+                    let summary = execute(&job)?;
+                    self.next_id += 1;
+                    self.add_run(self.next_id, job, &summary)?;
+                }
             }
-            self.kill_hung()?;
             self.check_pending(false)?;
             self.report_findings();
             self.results.tick()?;
             self.progress.tick(&self.results);
         }
+    }
+
+    /// Waits a moment for a message of a worker.
+    fn receive(&mut self, events: &Receiver<WorkerEvent>) -> std::io::Result<()> {
+        match events.recv_timeout(Duration::from_millis(200)) {
+            Ok((slot, generation, message)) if self.workers[slot].generation == generation => {
+                match message {
+                    Some(WorkerMessage::Started(_)) => self.workers[slot].since = Instant::now(),
+                    Some(WorkerMessage::Finished(id, summary)) => {
+                        self.finished(slot, id, &summary)?
+                    }
+                    None => self.worker_exited(slot)?,
+                }
+            }
+            Ok(_) | Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => unreachable!("the pool keeps a sender"),
+        }
+        Ok(())
     }
 
     fn finished(&mut self, slot: usize, id: u64, summary: &RunSummary) -> std::io::Result<()> {
@@ -210,19 +249,23 @@ impl Pool<'_> {
         if let Some((task, job)) = worker.tasks.pop_front()
             && task == id
         {
-            if let Some(determinism) = &mut self.determinism {
-                determinism.add(id, job.clone(), summary.digest.clone());
-            }
-            let written = self.results.add(summary);
-            if let Some(violation) = &summary.violation {
-                self.add_finding(id, job, Finding::Violation(violation.clone()))?;
-            }
-            written?;
+            self.add_run(id, job, summary)?;
         }
         if self.workers[slot].runs >= RUNS_PER_WORKER && self.workers[slot].tasks.is_empty() {
             self.replace(slot)?;
         }
         Ok(())
+    }
+
+    fn add_run(&mut self, id: u64, job: Job, summary: &RunSummary) -> std::io::Result<()> {
+        if let Some(determinism) = &mut self.determinism {
+            determinism.add(id, job.clone(), summary.digest.clone());
+        }
+        let written = self.results.add(summary);
+        if let Some(violation) = &summary.violation {
+            self.add_finding(id, job, Finding::Violation(violation.clone()))?;
+        }
+        written
     }
 
     /// Records a finding. It is reported when all earlier runs have ended.

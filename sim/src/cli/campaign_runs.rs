@@ -2,7 +2,6 @@
 
 use super::Usage;
 use crate::campaign::{Job, Partition};
-use crate::scenario::Scenario;
 use std::ops::Range;
 
 /// The maximum number of runs in a campaign. More would take thousands of years.
@@ -23,14 +22,12 @@ pub struct CampaignRuns {
 
 impl CampaignRuns {
     pub fn of(
-        chosen: &[(&'static str, &Scenario)],
+        chosen: Vec<(&'static str, &'static str)>,
         seeds: Range<u64>,
         partition: Option<Partition>,
         bug: Option<String>,
         disabled_checks: Vec<String>,
     ) -> Result<CampaignRuns, Usage> {
-        let chosen: Vec<_> =
-            chosen.iter().map(|(suite, scenario)| (*suite, scenario.name)).collect();
         let all =
             (seeds.end - seeds.start).checked_mul(chosen.len() as u64).filter(|all| *all <= MOST);
         let Some(all) = all else {

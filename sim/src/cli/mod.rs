@@ -6,6 +6,9 @@
 //!     sim::cli::main(&my_suites())
 //! }
 //! ```
+//!
+//! A program with commands of its own adds them to [`command`], calls [`parse`], and leaves the
+//! laboratory's to [`execute`].
 
 mod campaign_runs;
 mod compare;
@@ -21,13 +24,17 @@ mod shrink;
 mod source;
 mod suggest;
 mod terminal;
+mod unrepeatable;
 mod view;
 mod zoo;
+
+#[doc(hidden)]
+pub use {run::RunArgs, unrepeatable::UnrepeatableSuite};
 
 use crate::campaign;
 use crate::compat::files::options;
 use crate::scenario::Suite;
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Arg, ArgMatches, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::fmt;
 use std::io::Write;
 use std::path::Path;
@@ -48,7 +55,7 @@ pub const INCONCLUSIVE: u8 = 3;
 pub const INTERRUPTED: u8 = campaign::INTERRUPTED;
 
 /// The exit codes, as the help describes them.
-pub const EXIT_CODES: &str = "\
+const EXIT_CODES: &str = "\
 Exit codes:
   0  all checks passed
   1  a check failed, or a run was nondeterministic
@@ -60,7 +67,7 @@ Exit codes:
 
 /// Test distributed systems in a deterministic simulator, under faults, for thousands of seeds.
 #[derive(Parser)]
-#[command(name = "shardlab", version)]
+#[command(name = "shardlab", version, after_help = EXIT_CODES)]
 struct Cli {
     #[command(subcommand)]
     command: LabCommand,
@@ -97,9 +104,19 @@ enum LabCommand {
 /// Why a command could not run, as one line for the user.
 struct Usage(String);
 
-/// The commands of the laboratory, for a program that describes them together with its own.
-pub fn command() -> clap::Command {
+/// The commands of the laboratory, for a program that adds its own.
+pub fn command() -> Command {
     Cli::command()
+}
+
+/// Like [`command`], with the name of the program's file in `--version`.
+#[doc(hidden)]
+pub fn command_named_by_file() -> Command {
+    // The version is that of the laboratory. Only the program knows its own.
+    let file = std::env::args_os().next().unwrap_or_default();
+    let name = Path::new(&file).file_name().unwrap_or_default().to_string_lossy();
+    let version = concat!("(shardlab ", env!("CARGO_PKG_VERSION"), ")");
+    command().display_name(name.into_owned()).version(version)
 }
 
 /// Runs the command line for these suites. Returns the exit code.
@@ -110,37 +127,34 @@ pub fn main(suites: &[Suite]) -> ExitCode {
 /// Like [`main`], for a program that handles further commands itself. `others` describes these
 /// commands at the end of the help.
 pub fn main_with_help(suites: &[Suite], others: &str) -> ExitCode {
-    // The version is that of the laboratory. Only the program knows its own.
-    let file = std::env::args_os().next().unwrap_or_default();
-    let name = Path::new(&file).file_name().unwrap_or_default().to_string_lossy();
-    let version = concat!("(shardlab ", env!("CARGO_PKG_VERSION"), ")");
-    dispatch(suites, others, Cli::command().display_name(name.into_owned()).version(version))
-}
-
-/// Like [`main_with_help`], for a program with this name and version, which `--version` prints.
-pub fn main_as(
-    name: &'static str,
-    version: &'static str,
-    suites: &[Suite],
-    others: &str,
-) -> ExitCode {
-    dispatch(suites, others, Cli::command().name(name).version(version))
-}
-
-fn dispatch(suites: &[Suite], others: &str, command: clap::Command) -> ExitCode {
-    if std::env::args().nth(1).as_deref() == Some(campaign::WORKER) {
-        return ExitCode::from(if campaign::run_worker(suites) { OK } else { USAGE });
-    }
     let gap = if others.is_empty() { "" } else { "\n\n" };
-    let command = command.after_help(format!("{others}{gap}{EXIT_CODES}"));
-    let matches = options::accept(command).get_matches();
-    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let program = command_named_by_file().after_help(format!("{others}{gap}{EXIT_CODES}"));
+    execute(suites, &parse(program)).expect("the program has only the laboratory's commands")
+}
+
+/// Parses the arguments of this process. `program` is [`command`] with any additions. Exits after
+/// the help or a usage error.
+pub fn parse(program: Command) -> ArgMatches {
+    // The worker and the earlier options join only here, because completions offer hidden names.
+    let worker = Command::new(campaign::WORKER).hide(true).arg(Arg::new("words").num_args(0..));
+    let matches = options::accept(program).subcommand(worker).get_matches();
     if let Some(notice) = options::notice(&matches) {
         eprintln!("note: {notice}");
     }
-    let outcome = match cli.command {
+    matches
+}
+
+/// Executes the result of [`parse`]. Returns the exit code, or `None` if the command is not one of
+/// the laboratory.
+pub fn execute(suites: &[Suite], matches: &ArgMatches) -> Option<ExitCode> {
+    let name = matches.subcommand_name()?;
+    if name == campaign::WORKER {
+        return Some(ExitCode::from(if campaign::run_worker(suites) { OK } else { USAGE }));
+    }
+    let cli = LabCommand::has_subcommand(name).then(|| Cli::from_arg_matches(matches))?;
+    let outcome = match cli.unwrap_or_else(|error| error.exit()).command {
         LabCommand::List(args) => list::list(suites, &args),
-        LabCommand::Run(args) => run::run(suites, &args),
+        LabCommand::Run(args) => run::run(suites, args),
         LabCommand::Hunt(args) => hunt::hunt(suites, &args),
         LabCommand::Replay(args) => replay::replay(suites, &args),
         LabCommand::View(args) => view::view(suites, &args),
@@ -152,10 +166,10 @@ fn dispatch(suites: &[Suite], others: &str, command: clap::Command) -> ExitCode 
         LabCommand::Report(args) => report::report(suites, &args),
         LabCommand::Zoo(args) => zoo::zoo(suites, &args),
     };
-    ExitCode::from(outcome.unwrap_or_else(|Usage(why)| {
+    Some(ExitCode::from(outcome.unwrap_or_else(|Usage(why)| {
         eprintln!("error: {}", one_line(&why));
         USAGE
-    }))
+    })))
 }
 
 /// Escapes control characters, except line breaks and tabs. Text from a file or from the code under

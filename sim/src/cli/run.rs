@@ -3,25 +3,38 @@
 use super::campaign_runs::CampaignRuns;
 use super::failures::FailureStore;
 use super::terminal::plain_screen;
+use super::unrepeatable::{RunArchive, UnrepeatableSuite, tell};
 use super::{INCONCLUSIVE, INTERRUPTED, OK, Usage, VIOLATION, program, show, suggest};
 use crate::campaign::{
-    self, CampaignSummary, CutShort, Finding, Job, Options, Partition, RunCommands, Seeds,
-    failure_report, format_count, heading, run_with_timeout,
+    self, CampaignSummary, CutShort, Finding, Job, Options, Partition, RunCommands, RunPlace,
+    Seeds, failure_report, format_count, heading, run_with_timeout,
 };
 use crate::runner::{Record, RunReport};
 use crate::scenario::{Origin, Scenario, Suite, older_parts};
+use clap::Command;
+use clap::builder::ArgPredicate;
 use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::io;
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// How many failures get a full report. For such a report, the command repeats the run.
 const FULL_REPORTS: usize = 3;
 
+/// The options of `run` that also apply if runs do not repeat.
+const FOR_ANY_SUITE: [&str; 5] = ["seeds", "partition", "json", "max-failures", "quiet"];
+
+/// The arguments of `run`.
 #[derive(clap::Args)]
 pub struct RunArgs {
     /// Run these suites, scenarios and parts of the course [default: all].
-    targets: Vec<String>,
+    pub targets: Vec<String>,
+    /// Pass these arguments to the program under test.
+    // Without such a program, they are further targets.
+    #[arg(last = true, hide = true)]
+    pub arguments: Vec<OsString>,
     /// Run these seeds: N for 0 to N-1, or A..B for A to B-1.
     #[arg(long, default_value = "25")]
     seeds: Seeds,
@@ -74,14 +87,69 @@ pub(super) struct CommonArgs {
     quiet: bool,
 }
 
-pub fn run(suites: &[Suite], args: &RunArgs) -> Result<u8, Usage> {
+impl RunArgs {
+    /// Prepares the command `run` for an option that selects an [`UnrepeatableSuite`]. The caller
+    /// then adds the option.
+    pub fn unrepeatable_with(run: Command, option: &'static str) -> Command {
+        run.mut_args(|arg| match arg.get_long() {
+            Some("seeds") => arg.default_value_if(option, ArgPredicate::IsPresent, "1"),
+            Some(long) if !FOR_ANY_SUITE.contains(&long) => arg.conflicts_with(option),
+            _ => arg.hide(false),
+        })
+    }
+
+    /// Runs the campaign for this suite, and saves each run in `root`. Returns the exit code.
+    ///
+    /// # Errors
+    /// One line for the user, if the campaign is too large or a file cannot be written.
+    pub fn record_each(&self, suite: &dyn UnrepeatableSuite, root: &Path) -> Result<u8, String> {
+        let chosen = suite.scenarios().into_iter().map(|name| (suite.name(), name)).collect();
+        let jobs = self.common.runs(chosen, self.seeds.0.clone()).map_err(|Usage(why)| why)?;
+        // Each further run takes real time, so the first failure is enough. Each run prints a line.
+        let options =
+            Options { quiet: true, ..options(&self.common, 1).map_err(|Usage(why)| why)? };
+        let archive = RunArchive { suite, root, quiet: self.common.quiet };
+        let record = |job: &Job| archive.record(job).map_err(|Usage(why)| io::Error::other(why));
+        let (place, total) = (RunPlace::Here(&record), jobs.count());
+        let results = campaign::run_in(&place, &mut jobs.iter(), total, &options, &mut |_, _| {})
+            .map_err(|error| error.to_string())?;
+        if let Some(CutShort::Error(error)) = &results.cut_short {
+            return Err(error.to_string());
+        }
+        let is_undecided = |(_, found): &(Job, Finding)| match found {
+            Finding::Violation(violation) => violation.check == "checker-inconclusive",
+            _ => false,
+        };
+        if results.failures.is_empty() {
+            let (runs, root) = (format_count(results.runs, "run"), root.display());
+            tell(&format!("{runs} passed. The pages, histories and logs are in {root}\n"));
+        } else if results.failures.iter().all(is_undecided) {
+            return Ok(INCONCLUSIVE);
+        }
+        Ok(exit_code(&results))
+    }
+}
+
+impl CommonArgs {
+    fn runs(
+        &self,
+        chosen: Vec<(&'static str, &'static str)>,
+        seeds: Range<u64>,
+    ) -> Result<CampaignRuns, Usage> {
+        let (bug, disabled_checks) = (self.bug.clone(), self.disabled_checks.clone());
+        CampaignRuns::of(chosen, seeds, self.partition, bug, disabled_checks)
+    }
+}
+
+pub fn run(suites: &[Suite], mut args: RunArgs) -> Result<u8, Usage> {
+    args.targets.extend(args.arguments.iter().map(|word| word.to_string_lossy().into_owned()));
     let chosen = choose_scenarios(suites, &args.targets, args.without_targeted)?;
     let seeds = args.seeds.0.clone();
     let about = (!args.common.quiet).then(|| introduction(&chosen, &seeds));
     let default_failures = if args.common.bug.is_some() { 1 } else { 10 };
     let results =
         run_campaign(suites, &chosen, seeds, None, default_failures, about, &args.common)?;
-    for suite in suites_of(suites, &chosen).iter().filter(|suite| is_whole(suite, args)) {
+    for suite in suites_of(suites, &chosen).iter().filter(|suite| is_whole(suite, &args)) {
         show(unsupported_text(suite, args.without_targeted));
     }
     show(results.text());
@@ -118,13 +186,7 @@ pub(super) fn run_campaign(
         suggest::require_bug(suites, &suites_of(suites, chosen), name)?;
     }
     common.disabled_checks.iter().try_for_each(|name| suggest::require_check(suites, name))?;
-    let jobs = CampaignRuns::of(
-        chosen,
-        seeds,
-        common.partition,
-        common.bug.clone(),
-        common.disabled_checks.clone(),
-    )?;
+    let jobs = common.runs(chosen.iter().map(|(suite, it)| (*suite, it.name)).collect(), seeds)?;
     let ends = duration.map(|duration| Instant::now() + duration);
     let in_time = jobs.iter().take_while(|_| {
         if let Some(text) = introduction.take() {

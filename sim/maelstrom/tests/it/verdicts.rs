@@ -72,3 +72,12 @@ fn a_store_that_refuses_operations_does_not_pass() {
         }
     });
 }
+
+#[test]
+fn the_options_of_a_campaign_select_and_count_the_runs() {
+    let arguments = "echo --nodes 1 --scenario no-faults --seeds 9 --partition 2/2 \
+                     --max-failures 2 --json results.jsonl -- exits";
+    let trial = NodeTrial::run(Some(QUIRKY), arguments);
+    trial.expect(VIOLATION, "echo-no-faults-1.1").expect(VIOLATION, "echo-no-faults-3.1");
+    assert_eq!(trial.file("../results.jsonl").lines().count(), 2);
+}
