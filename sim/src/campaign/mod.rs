@@ -24,25 +24,31 @@ mod timeout;
 mod worker;
 
 pub use commands::RunCommands;
+pub use failure_report::failure_report;
+pub use finding::{Divergence, Finding};
+pub use interrupt::handle_interrupts;
+pub use pool::{Options, run};
+pub use seeds::{Partition, Seeds};
+pub use summary::{CampaignSummary, CutShort};
+pub use timeout::run_with_timeout;
+pub use worker::{WORKER, run_worker};
+
+#[doc(hidden)]
+pub use {
+    failure_report::heading,
+    interrupt::INTERRUPTED,
+    merge::{BadLine, FileSummary, Merged, Run, Series, gaps},
+    parallel::parallel_map,
+    statistics::{conclusion, failure_interval, format_count, format_probability, passes_needed},
+    summary::{coverage_notes, marks_text},
+};
+
 pub(crate) use commands::cargo_run;
 pub(crate) use failure_report::finding_text;
-pub use failure_report::{failure_report, heading};
-pub use finding::{Divergence, Finding};
 pub(crate) use interrupt::is_interrupted;
-pub use interrupt::{INTERRUPTED, handle_interrupts};
-pub use merge::{BadLine, FileSummary, Merged, Run, Series, gaps};
-pub use parallel::parallel_map;
-pub use pool::{Options, run};
 pub(crate) use pool::{RunPlace, run_in};
-pub use seeds::{Partition, Seeds};
 pub(crate) use statistics::failure_bound;
-pub use statistics::{
-    conclusion, failure_interval, format_count, format_probability, passes_needed,
-};
-pub use summary::{CampaignSummary, CutShort, coverage_notes, marks_text};
-pub use timeout::run_with_timeout;
 pub(crate) use timeout::with_timeout;
-pub use worker::{WORKER, run_worker};
 
 use crate::scenario::{Scenario, Suite};
 use serde::{Deserialize, Serialize};

@@ -10,6 +10,7 @@ mod curve;
 mod futures;
 mod report;
 
+#[doc(hidden)]
 pub use report::explanation_text;
 
 use self::futures::Futures;

@@ -33,6 +33,7 @@ use std::fmt;
 pub use crate::compat::api::items::shrink::*;
 
 /// The size of a plan.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Size {
     /// Faults at fixed times.

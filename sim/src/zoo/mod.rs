@@ -13,10 +13,14 @@ mod waits;
 
 pub use cache::{Cache, build_id};
 pub use column::{Method, RunLimits};
-pub use distance::{JumpDistance, jump_distance};
 pub use measure::{Baseline, Detection, Measurement, measure};
-pub use page::{Row, catalogue_row, page, table};
-pub use waits::{detection_gaps, median};
+
+#[doc(hidden)]
+pub use {
+    distance::{JumpDistance, jump_distance},
+    page::{Row, catalogue_row, page, table},
+    waits::{detection_gaps, median},
+};
 
 #[doc(hidden)]
 pub use crate::compat::api::items::zoo::*;
