@@ -5,9 +5,8 @@
 //! first [`ReadIndex`](super::message::ReadIndex). With the same generator, the same inputs
 //! therefore have the same effects in a simulation, in a unit test and on a real machine.
 //!
-//! The state of Figure 2 is in [`super::state`]. This file contains the inputs, the rules for all
-//! servers, and what the other rules share. The other rules are in `election`, `replication`,
-//! `snapshot`, `reads`, `stale_reads`, `transfer` and `membership`.
+//! The state of Figure 2 is in [`super::state`]. This file passes each input to its rule, and
+//! contains what the rules share. The rules are in `election`, `replication` and `commit`.
 
 use super::bugs::bug;
 use super::config::Config;
@@ -15,11 +14,12 @@ use super::log::Log;
 use super::membership::MembershipChange;
 use super::message::Message;
 use super::quorum::Quorum;
-use super::ready::{Apply, Outbox, Promise, Ready, SnapshotWrite, Write};
+use super::ready::{Outbox, Promise, Ready};
 use super::state::{CandidateState, LeaderState, PersistentState, VolatileState};
 use super::types::{
     Entry, EntryId, HardState, Index, Membership, Payload, Role, Saved, SnapshotMeta, Term,
 };
+use super::writes::Writes;
 use bytes::Bytes;
 use labrpc::{EntryPayload, Event, NodeId, Rng, Time};
 
@@ -80,7 +80,7 @@ pub enum Input {
     },
     /// A write is durable.
     Durable {
-        /// The number of the write, [`Write::seq`].
+        /// The number of the write, [`Write::seq`](super::Write::seq).
         seq: u64,
     },
     /// The service has applied everything up to `index`.
@@ -115,27 +115,6 @@ pub struct View {
     /// the arrival of a message, so it can be too late by the delay of that message. At first, the
     /// time at which this server started.
     pub current_at: Time,
-}
-
-/// The write in progress, and the state that is durable when this write is done.
-#[derive(Debug)]
-struct InFlight {
-    seq: u64,
-    hard_state: HardState,
-    last: EntryId,
-    snapshot: Option<SnapshotMeta>,
-}
-
-/// The writes so far, and the snapshot for the next one.
-#[derive(Debug)]
-pub(super) struct Writes {
-    in_flight: Option<InFlight>,
-    /// The number of the latest write.
-    seq: u64,
-    /// The term and vote of the latest write.
-    hard_state: HardState,
-    /// The snapshot that the next write must contain.
-    pub snapshot: Option<SnapshotWrite>,
 }
 
 /// One Raft server.
@@ -181,7 +160,7 @@ impl Raft {
             candidate: CandidateState::new(),
             leader: LeaderState::new(),
             outbox: Outbox::new(hard_state),
-            writes: Writes { in_flight: None, seq: 0, hard_state, snapshot: None },
+            writes: Writes::new(hard_state),
             output: Box::default(),
             spare: None,
             persistent: PersistentState {
@@ -439,7 +418,21 @@ impl Raft {
         }
     }
 
-    fn on_message(&mut self, from: NodeId, message: Message) {
+    /// Handles the timers of a leader.
+    fn on_leader_timeout(&mut self) {
+        let now = self.now;
+        if let Some(failed) = self.leader.transfer.take_if(|transfer| now >= transfer.deadline) {
+            self.output.emit(Event::TransferFailed { to: failed.to });
+        }
+        if self.now >= self.leader.check_quorum_deadline {
+            self.check_quorum();
+        }
+        if self.volatile.role == Role::Leader && self.now >= self.leader.heartbeat_deadline {
+            self.broadcast_heartbeat();
+        }
+    }
+
+    pub(super) fn on_message(&mut self, from: NodeId, message: Message) {
         if self.is_disruptive(&message) {
             let term = message.term().unwrap_or_default();
             return self.output.emit(Event::Ignored { from, term });
@@ -464,108 +457,5 @@ impl Raft {
             Message::ReadIndex(request) => self.on_read_index(from, &request),
             Message::ReadIndexReply(reply) => self.on_read_index_reply(from, &reply),
         }
-    }
-
-    // --- the disk
-
-    /// The next write, unless one is still in progress or nothing has changed.
-    fn take_write(&mut self) -> Option<Write> {
-        let PersistentState { hard_state, log, .. } = &mut self.persistent;
-        let writes = &mut self.writes;
-        let has_changed =
-            *hard_state != writes.hard_state || log.needs_write() || writes.snapshot.is_some();
-        if writes.in_flight.is_some() || !has_changed {
-            return None;
-        }
-        writes.seq += 1;
-        let snapshot = writes.snapshot.take();
-        let hard_state = if snapshot.is_some() && bug!(self, SnapshotBeforeTerm) {
-            writes.hard_state
-        } else {
-            *hard_state
-        };
-        let write = Write {
-            seq: writes.seq,
-            hard_state: (hard_state != writes.hard_state).then_some(hard_state),
-            log: log.take_write(),
-            snapshot,
-        };
-        writes.hard_state = hard_state;
-        let snapshot = write.snapshot.as_ref().map(|snapshot| snapshot.meta.clone());
-        writes.in_flight =
-            Some(InFlight { seq: write.seq, hard_state, last: log.last(), snapshot });
-        Some(write)
-    }
-
-    fn on_durable(&mut self, seq: u64) {
-        let Some(done) = self.writes.in_flight.take_if(|write| write.seq == seq) else { return };
-        self.outbox.mark_hard_state_durable(done.hard_state);
-        if let Some(meta) = done.snapshot {
-            self.persistent.log.mark_snapshot_durable(meta.last.index);
-            self.persistent.durable_snapshot = meta;
-            self.compact_log();
-        }
-        self.persistent.log.mark_durable(done.last);
-        self.release_messages();
-        if self.volatile.role == Role::Leader {
-            // The leader's own copy counts from now on.
-            self.advance_commit_index();
-        }
-    }
-
-    /// The last index that will be durable when the write in progress is done.
-    pub(super) fn in_flight_durable(&self) -> Index {
-        let last = self.writes.in_flight.as_ref().map_or(Index(0), |write| write.last.index);
-        last.max(self.persistent.log.durable())
-    }
-
-    /// Sends the messages whose promises are durable by now.
-    fn release_messages(&mut self) {
-        let me = self.config.me;
-        for message in self.outbox.release(me, self.persistent.log.durable()) {
-            self.on_message(me, message);
-        }
-    }
-
-    // --- the service
-
-    /// Figure 2, all servers, first rule (§5.3): if `commitIndex > lastApplied`, apply.
-    ///
-    /// The service receives the entries in order, and only when they are durable on this server
-    /// too. At most `max_unapplied` entries wait for the service.
-    fn deliver_committed(&mut self) {
-        let VolatileState { commit_index, last_delivered, last_applied, pending_restore, .. } =
-            &mut self.volatile;
-        let apply = &mut self.output.apply;
-        // `log.durable()` would be too early: the entries that a snapshot covers may be durable
-        // before the snapshot is.
-        let durable = self.persistent.durable_snapshot.last.index;
-        if let Some(meta) = pending_restore.take_if(|meta| meta.last.index <= durable) {
-            *last_delivered = meta.last.index;
-            apply.push(Apply::Snapshot(meta));
-        }
-        if pending_restore.is_some() {
-            return;
-        }
-        let log = &self.persistent.log;
-        let last = if bug!(self, ApplyUncommitted) {
-            log.last().index
-        } else {
-            log.durable().min(*commit_index)
-        };
-        let room = (last_applied.0 + self.config.max_unapplied).saturating_sub(last_delivered.0);
-        let count = last.0.saturating_sub(last_delivered.0).min(room);
-        for _ in 0..count {
-            let Some(entry) = log.entry(last_delivered.next()) else { break };
-            *last_delivered = entry.id.index;
-            apply.push(Apply::Entry(entry.clone()));
-        }
-    }
-
-    fn on_applied(&mut self, index: Index) {
-        self.volatile.last_applied = self.volatile.last_applied.max(index);
-        self.output.emit(Event::Applied { index });
-        self.update_current_at();
-        self.answer_reads();
     }
 }

@@ -1,8 +1,8 @@
-//! Elections (§5.2, §5.4.1; thesis 3.4, 4.2.3, 9.6).
+//! Elections (§5.2, §5.4.1; Figure 2, RequestVote and the rules for candidates).
 
 use super::bugs::bug;
 use super::core::Raft;
-use super::message::{Message, PreVote, PreVoteReply, RequestVote, RequestVoteReply};
+use super::message::{Message, RequestVote, RequestVoteReply};
 use super::progress::Progress;
 use super::ready::Promise;
 use super::types::{Entry, EntryId, HardState, Payload, Role};
@@ -17,30 +17,12 @@ impl Raft {
     pub(super) fn on_election_timeout(&mut self) {
         self.reset_election_timer();
         self.fail_read_requests(Duration::ZERO);
-        let is_incomplete =
-            self.lacks_acknowledged_entries() && !bug!(self, CampaignWithoutLostEntries);
-        if !self.may_campaign() || is_incomplete {
+        if !self.may_campaign() || self.waits_for_repair() {
             // Clients ask the leader that this server names. That leader may have stopped.
             self.volatile.leader = None;
             return;
         }
         if self.config.pre_vote { self.start_pre_vote() } else { self.campaign(false) }
-    }
-
-    /// Asks the other voters whether they would vote for this server. Its term and vote do not
-    /// change, so a server that returns from a minority partition does not depose a leader that it
-    /// cannot replace (thesis 9.6).
-    fn start_pre_vote(&mut self) {
-        self.set_role(Role::PreCandidate);
-        self.volatile.leader = None;
-        self.candidate.votes_received = vec![self.config.me];
-        let request = PreVote { term: self.term().next(), last_log: self.last_log() };
-        for peer in self.other_voters() {
-            self.outbox.send_now(peer, Message::PreVote(request.clone()));
-        }
-        if self.has_won() {
-            self.campaign(false);
-        }
     }
 
     /// Figure 2, candidates, first rule (§5.2): increment the term, vote for self, reset the
@@ -102,52 +84,17 @@ impl Raft {
         }
     }
 
-    fn other_voters(&self) -> Vec<NodeId> {
+    pub(super) fn other_voters(&self) -> Vec<NodeId> {
         let voters = &self.membership().voters;
         voters.iter().copied().filter(|&node| node != self.config.me).collect()
     }
 
     // --- voting
 
-    /// Whether to ignore this message. With check quorum, a server that heard from a leader within
-    /// the shortest election timeout ignores a request for its vote, unless that leader asked for
-    /// the election (thesis 4.2.3). So does a server on whose reply a lease may still depend.
-    pub(super) fn is_disruptive(&self, message: &Message) -> bool {
-        match message {
-            Message::RequestVote(request) if !request.transfer => {
-                let is_later = request.term > self.term();
-                let has_leader = self.config.check_quorum && is_later && self.hears_leader();
-                has_leader || self.may_back_lease()
-            }
-            _ => false,
-        }
-    }
-
-    /// Whether this server leads, or heard from its leader within the shortest election timeout.
-    fn hears_leader(&self) -> bool {
-        let min = self.config.election_timeout.0;
-        let is_recent = self.volatile.last_leader_contact.is_some_and(|at| self.now < at + min);
-        self.volatile.role == Role::Leader || (self.volatile.leader.is_some() && is_recent)
-    }
-
-    /// Whether the lease of a leader may still depend on a reply from this server. After a restart,
-    /// a server does not know to which leaders it has replied. So its start counts as a contact
-    /// with a leader.
-    fn may_back_lease(&self) -> bool {
-        let started =
-            if bug!(self, RestartedVoterVotes) { Time::ZERO } else { self.volatile.started };
-        let contact = self.volatile.last_leader_contact.map_or(started, |at| at.max(started));
-        self.config.lease.is_some() && self.now < contact + self.config.election_timeout.0
-    }
-
     /// §5.4.1: a voter denies its vote if its own log is more up-to-date than the candidate's. So
     /// the winner of an election has every committed entry.
-    fn is_up_to_date(&self, candidate: EntryId) -> bool {
-        let own = if bug!(self, VoteForgetsLostEntries) {
-            self.last_log()
-        } else {
-            self.last_log().max(self.volatile.lost.unwrap_or(EntryId::ZERO))
-        };
+    pub(super) fn is_up_to_date(&self, candidate: EntryId) -> bool {
+        let own = self.last_log_as_voter();
         if bug!(self, VoteIgnoresLog) {
             true
         } else if bug!(self, VoteIndexBeforeTerm) {
@@ -189,29 +136,6 @@ impl Raft {
         self.outbox.send_after(promise, from, reply);
     }
 
-    /// Tells the sender whether this server would vote for it. Changes no state.
-    pub(super) fn on_pre_vote(&mut self, from: NodeId, request: &PreVote) {
-        let has_leader = self.hears_leader() || self.may_back_lease();
-        let refusal = if has_leader && !bug!(self, PreVoteIgnoresLeader) {
-            Some(VoteRefusal::LeaderActive)
-        } else if request.term <= self.term() {
-            Some(VoteRefusal::StaleTerm)
-        } else if !self.is_up_to_date(request.last_log) {
-            Some(VoteRefusal::LogBehind)
-        } else {
-            None
-        };
-        if let Some(why) = refusal {
-            self.output.emit(Event::VoteRefused { to: from, term: request.term, why });
-            // The refusal contains the term of this server, so that a sender in an older term
-            // catches up.
-            let reply = PreVoteReply { term: self.term(), granted: false };
-            return self.outbox.send_after(self.promise_term(), from, Message::PreVoteReply(reply));
-        }
-        let reply = PreVoteReply { term: request.term, granted: true };
-        self.outbox.send_now(from, Message::PreVoteReply(reply));
-    }
-
     // --- counting votes
 
     pub(super) fn on_request_vote_reply(&mut self, from: NodeId, reply: &RequestVoteReply) {
@@ -229,18 +153,8 @@ impl Raft {
         }
     }
 
-    pub(super) fn on_pre_vote_reply(&mut self, from: NodeId, reply: &PreVoteReply) {
-        let is_current = reply.term == self.term().next();
-        if self.volatile.role == Role::PreCandidate && reply.granted && is_current {
-            self.candidate.votes_received.push(from);
-            if self.has_won() {
-                self.campaign(false);
-            }
-        }
-    }
-
     /// Figure 2, candidates, second rule (§5.2): whether a majority has voted for this server.
-    fn has_won(&self) -> bool {
+    pub(super) fn has_won(&self) -> bool {
         let (quorum, votes) = (self.quorum(), &self.candidate.votes_received);
         if bug!(self, DuplicateVoteCounted) {
             votes.len() >= quorum.majority()

@@ -265,6 +265,16 @@ impl Raft {
         }
     }
 
+    /// Whether the latest membership commits when the commit index rises from `before` to `index`.
+    pub(super) fn commits_membership(&self, before: Index, index: Index) -> bool {
+        let changed = self.volatile.memberships.latest().0;
+        if bug!(self, ChangeCommittedInPassing) {
+            changed == index
+        } else {
+            before < changed && changed <= index
+        }
+    }
+
     /// The latest membership is committed. The leader announces that to the removed members with
     /// one last heartbeat, and then forgets them. A leader that has removed itself steps down
     /// (thesis 4.2.2). Before that, this leader asks the voter with the highest match index to

@@ -7,30 +7,38 @@
 //! * `thesis 6.4`: Ongaro, *Consensus: Bridging Theory and Practice*;
 //! * `Students' Guide`: Gjengset, *Students' Guide to Raft*.
 //!
-//! # Where to start
+//! # Figure 2
 //!
-//! 1. [`types`] and [`message`]: entries, memberships, and the messages between servers.
-//! 2. [`state`]: the state of a server, grouped as in Figure 2.
-//! 3. `core`, `election` and `replication`: the rules of Figure 2, with pre-vote and check quorum.
-//! 4. `snapshot`, `reads`, `stale_reads`, `transfer` and `membership`: the other extensions, each
-//!    in its own file.
-//! 5. [`ready`]: the contract between these rules, which are pure, and the driver that does the
-//!    work.
-//! 6. `driver` and [`Node`]: a running server, and the interface for its service.
-//! 7. [`storage`]: the log on disk.
+//! 1. [`state`]: the state of a server. [`types`] and [`message`] have entries and messages.
+//! 2. `election`: RequestVote, and the rules for candidates.
+//! 3. `replication`: AppendEntries, at the leader and at the follower.
+//! 4. `commit`: when an entry is committed and applied.
+//! 5. `core`: passes each input to its rule.
 //!
-//! `recovery` reads the log when a server starts, and `snapshot_store` keeps the content of
-//! snapshots. Everything except these two, `node`, `driver`, `mailbox` and the laboratory's adapter
-//! `lab` is pure: the same inputs always give the same outputs. `disk_decoder` belongs to the
-//! laboratory too.
+//! Each `bug!` is false unless that bug is planted. For a lecture, `cargo xtask strip-bugs --out
+//! DIR` writes these files without the bugs. `course/solution/src/raft.rs` is a smaller Raft in
+//! one file.
+//!
+//! # Beyond Figure 2
+//!
+//! * Each extension has its file: `pre_vote`, `check_quorum`, `flow`, `snapshot`, `reads`,
+//!   `stale_reads`, `transfer`, `membership` and `repair`.
+//! * [`ready`] and `writes`: the work that the rules leave to the driver.
+//! * `driver` and [`Node`]: a running server, and the interface for its service.
+//! * [`storage`], `recovery` and `snapshot_store`: the log and the snapshots on disk.
+//! * `lab`: the adapter for the laboratory, with the oracle's decoder of disks.
+//!
+//! Everything except `driver`, `node`, `mailbox`, `recovery`, `snapshot_store` and `lab` is pure:
+//! the same inputs always give the same outputs.
 
 pub(crate) mod bugs;
+mod check_quorum;
+mod commit;
 mod config;
 mod core;
-#[cfg(feature = "sim")]
-pub mod disk_decoder;
 mod driver;
 mod election;
+mod flow;
 #[cfg(feature = "sim")]
 pub mod lab;
 mod log;
@@ -38,11 +46,13 @@ mod mailbox;
 mod membership;
 pub mod message;
 mod node;
+mod pre_vote;
 mod progress;
 mod quorum;
 mod reads;
 pub mod ready;
 mod recovery;
+mod repair;
 mod replication;
 mod snapshot;
 mod snapshot_store;
@@ -51,10 +61,13 @@ pub mod state;
 pub mod storage;
 mod transfer;
 pub mod types;
+mod writes;
 
 pub use bugs::Bug;
 pub use config::{Config, Drift, MAX_COMMAND};
 pub use core::{Input, Raft, View};
+#[cfg(feature = "sim")]
+pub use lab::disk_decoder;
 pub use log::{Log, LogWrite};
 pub use mailbox::ReplyFuture;
 pub use membership::{ChangeError, MembershipChange};

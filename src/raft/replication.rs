@@ -1,11 +1,10 @@
-//! Log replication (§5.3, §5.4.2; Figure 2, AppendEntries).
+//! Log replication (§5.3; Figure 2, AppendEntries).
 
 use super::bugs::bug;
 use super::config::MAX_COMMAND;
 use super::core::Raft;
 use super::message::{AppendEntries, AppendEntriesReply, AppendOutcome, Message};
-use super::progress::{Mode, Progress};
-use super::quorum::reached_by;
+use super::progress::Progress;
 use super::ready::{Promise, ProposeError};
 use super::types::{Entry, EntryId, Index, Payload, Role, Term};
 use bytes::Bytes;
@@ -42,46 +41,6 @@ impl Raft {
         Ok(id)
     }
 
-    /// Whether the entries up to `index` that the service has not applied take too much memory.
-    fn has_backlog_up_to(&self, index: Index) -> bool {
-        let log = &self.persistent.log;
-        let bytes =
-            log.bytes_after(self.volatile.last_applied).saturating_sub(log.bytes_after(index));
-        bytes > self.config.max_backlog_bytes
-    }
-
-    /// Handles the timers of a leader.
-    pub(super) fn on_leader_timeout(&mut self) {
-        let now = self.now;
-        if let Some(failed) = self.leader.transfer.take_if(|transfer| now >= transfer.deadline) {
-            self.output.emit(Event::TransferFailed { to: failed.to });
-        }
-        if self.now >= self.leader.check_quorum_deadline {
-            self.check_quorum();
-        }
-        if self.volatile.role == Role::Leader && self.now >= self.leader.heartbeat_deadline {
-            self.broadcast_heartbeat();
-        }
-    }
-
-    /// Steps down if no majority has replied within the shortest election timeout. Another server
-    /// may already lead, and clients should look for that server (thesis 6.2).
-    fn check_quorum(&mut self) {
-        self.leader.check_quorum_deadline = self.now + self.config.election_timeout.0;
-        let has_quorum = self.quorum().reached(|node| self.is_active(node));
-        if self.config.check_quorum && !has_quorum && !bug!(self, LeaderStaysWithoutQuorum) {
-            self.become_follower(self.term(), None);
-        }
-    }
-
-    /// Whether a member has replied within the shortest election timeout. The leader itself counts
-    /// as active.
-    pub(super) fn is_active(&self, node: NodeId) -> bool {
-        let min = self.config.election_timeout.0;
-        let has_replied = |progress: &Progress| self.now < progress.last_contact + min;
-        node == self.config.me || self.leader.progress.get(&node).is_some_and(has_replied)
-    }
-
     /// Figure 2, leaders, first rule (§5.2): send heartbeats, so that no follower starts an
     /// election. Heartbeats also announce the commit index.
     pub(super) fn broadcast_heartbeat(&mut self) {
@@ -97,63 +56,9 @@ impl Raft {
         }
     }
 
-    /// Sends an AppendEntries, which is empty unless the settings allow entries in heartbeats. The
-    /// reply also says whether the logs match before `next_index`, so a heartbeat makes up for a
-    /// lost probe.
-    pub(super) fn send_heartbeat(&mut self, peer: NodeId) {
-        let Some(progress) = self.leader.progress.get(&peer) else { return };
-        if matches!(progress.mode, Mode::Snapshot { .. }) {
-            return self.send_heartbeat_during_snapshot(peer);
-        }
-        let with_entries =
-            !self.config.empty_heartbeats && progress.can_send(self.config.max_inflight);
-        let count = if with_entries { self.config.max_entries } else { 0 };
-        // The entry at `next_index` may have been compacted since the last AppendEntries.
-        if self.needs_snapshot(progress.next_index) {
-            self.start_snapshot(peer);
-        } else {
-            self.send_append_entries(peer, count);
-        }
-    }
-
-    /// Figure 2, leaders, third rule (§5.3): send each follower the entries from `nextIndex` on, or
-    /// a snapshot if these entries are compacted. `max_inflight` limits the unacknowledged
-    /// messages. If reads wait for a round of heartbeats, starts that round first.
-    pub(super) fn replicate(&mut self) {
-        if self.volatile.role != Role::Leader {
-            return;
-        }
-        if self.leader.reads.begin_round() {
-            self.broadcast_heartbeat();
-        }
-        let (last, window) = (self.last_log().index, self.config.max_inflight);
-        let is_behind = |progress: &Progress| {
-            progress.next_index <= last || self.needs_snapshot(progress.next_index)
-        };
-        let behind =
-            self.leader.progress.iter().filter(|(_, it)| it.can_send(window) && is_behind(it));
-        for peer in behind.map(|(peer, _)| *peer).collect::<Vec<_>>() {
-            self.replicate_to(peer);
-        }
-    }
-
-    fn replicate_to(&mut self, peer: NodeId) {
-        while let Some(progress) = self.leader.progress.get(&peer)
-            && progress.can_send(self.config.max_inflight)
-        {
-            if self.needs_snapshot(progress.next_index) {
-                return self.start_snapshot(peer);
-            }
-            if progress.next_index > self.last_log().index {
-                return;
-            }
-            self.send_append_entries(peer, self.config.max_entries);
-        }
-    }
-
-    /// Sends an AppendEntries with at most `count` entries, starting with the follower's
-    /// `next_index`.
-    fn send_append_entries(&mut self, peer: NodeId, count: usize) {
+    /// Figure 2, leaders, third rule (§5.3): send a follower the entries from `nextIndex` on, but
+    /// at most `count`.
+    pub(super) fn send_append_entries(&mut self, peer: NodeId, count: usize) {
         let log = &self.persistent.log;
         let next_index = self.leader.progress[&peer].next_index;
         let prev_log =
@@ -235,19 +140,7 @@ impl Raft {
         }
     }
 
-    /// The follower has lost entries that it acknowledged. They no longer count towards a majority,
-    /// and the leader sends them again. Entries that are already committed stay committed: the
-    /// leader has them. If this reply arrives late, the leader only sends a few entries twice.
-    fn on_follower_lost_entries(&mut self, from: NodeId, last: Index) {
-        let acknowledged = self.leader.match_index(from);
-        let Some(progress) = self.leader.progress.get_mut(&from) else { return };
-        if progress.forget_lost_entries(last) {
-            self.output.emit(Event::EntriesLost { server: from, last, acknowledged });
-            self.report_progress(from);
-        }
-    }
-
-    fn report_progress(&mut self, peer: NodeId) {
+    pub(super) fn report_progress(&mut self, peer: NodeId) {
         let Progress { match_index, next_index, .. } = self.leader.progress[&peer];
         self.output.emit(Event::Progress { peer, match_index, next_index });
     }
@@ -259,67 +152,6 @@ impl Raft {
         let Some(term) = term else { return conflict };
         let last = self.persistent.log.last_of_term_at_most(term, prev.prev());
         if last.term == term && last.index >= conflict { last.index.next() } else { conflict }
-    }
-
-    /// Stops keeping entries for a follower that received a snapshot, if the follower now has
-    /// everything that the latest snapshot covers.
-    fn stop_keeping_entries(&mut self, peer: NodeId) {
-        let covered = self.persistent.durable_snapshot.last.index;
-        let Some(progress) = self.leader.progress.get_mut(&peer) else { return };
-        if progress.is_trailing && progress.match_index >= covered {
-            progress.is_trailing = false;
-            self.compact_log();
-        }
-    }
-
-    /// Figure 2, leaders, last rule (§5.3, §5.4.2): commit the highest entry that a majority stores
-    /// durably, if that entry is of the current term. All entries before it commit with it. An
-    /// entry of an older term is not safe even if a majority stores it: another leader can still
-    /// overwrite it (Figure 8).
-    pub(super) fn advance_commit_index(&mut self) {
-        let (quorum, log) = (self.quorum(), &self.persistent.log);
-        let own =
-            if bug!(self, LeaderCountsUndurableSelf) { log.last().index } else { log.durable() };
-        // A leader that removes itself does not count its own copy (thesis 4.2.2).
-        let counts_itself =
-            quorum.contains(self.config.me) || bug!(self, RemovedLeaderCountsItself);
-        let voters = self
-            .leader
-            .progress
-            .iter()
-            .filter(|(node, _)| quorum.contains(**node) || bug!(self, LearnersCounted));
-        let match_indexes = voters.map(|(_, progress)| progress.match_index);
-        let majority = if bug!(self, CommitQuorumShort) {
-            (quorum.majority() - 1).max(1)
-        } else {
-            quorum.majority()
-        };
-        let stored = match_indexes.chain(counts_itself.then_some(own));
-        let Some(index) = reached_by(majority, stored) else { return };
-        let is_current = log.term_at(index) == Some(self.term()) || bug!(self, CommitOldTerm);
-        let before = self.volatile.commit_index;
-        if index > before && is_current {
-            self.commit(index);
-            self.start_waiting_reads();
-            let changed = self.volatile.memberships.latest().0;
-            let is_committed_now = if bug!(self, ChangeCommittedInPassing) {
-                changed == index
-            } else {
-                before < changed && changed <= index
-            };
-            if is_committed_now {
-                self.on_membership_committed();
-            }
-        }
-    }
-
-    /// Raises the commit index to `index`, unless the commit index is already higher.
-    #[track_caller]
-    fn commit(&mut self, index: Index) {
-        if index > self.volatile.commit_index {
-            self.volatile.commit_index = index;
-            self.output.emit(Event::Committed { index });
-        }
     }
 
     // --- the follower
@@ -334,13 +166,9 @@ impl Raft {
             return self.reply_to_append(from, request.round, AppendOutcome::StaleTerm);
         }
         self.follow_leader(request.term, from);
-        // A late message has an old commit index. During the transfer of a snapshot, it is 0.
-        if request.leader_commit >= self.volatile.commit_index.max(Index(1)) {
-            self.learn_commit_index(request.leader_commit, self.now);
-        }
+        self.learn_leader_commit(request.leader_commit);
         let conflict = self.conflict_with(request.prev_log);
-        let is_acknowledged = request.prev_log.index <= request.match_index;
-        if request.match_index > self.last_log().index || (is_acknowledged && conflict.is_some()) {
+        if self.reveals_lost_entries(&request, conflict.is_some()) {
             return self.report_lost_entries(from, &request);
         }
         // Rule 2 (§5.3): refuse if the log does not contain `prev_log`.
@@ -356,10 +184,7 @@ impl Raft {
         // Rules 3 and 4 (§5.3): delete conflicting entries, append new ones.
         let match_index = Index(request.prev_log.index.0 + request.entries.len() as u64);
         self.append_entries(request.entries);
-        // The lost entries are back. A later leader may replace them, like any uncommitted entries.
-        if !self.lacks_acknowledged_entries() || bug!(self, LossForgottenTooEarly) {
-            self.volatile.lost = None;
-        }
+        self.end_repair_if_complete();
         // Rule 5: advance the commit index, at most to the last entry that this request has
         // checked. Later entries of this log may conflict with the leader's.
         let checked = if bug!(self, CommitUnclamped) { self.last_log().index } else { match_index };
@@ -380,29 +205,6 @@ impl Raft {
         self.volatile.last_leader_contact = Some(self.now);
         self.reset_election_timer();
         self.repeat_read_requests(leader);
-    }
-
-    /// This server's disk has lost entries that the server acknowledged in this term. Raft assumes
-    /// that this never happens (thesis 3.8): the leader may have committed them because of this
-    /// server, and perhaps only these two have them. Until it has received them again, the server
-    /// votes as if it still had them, and does not campaign.
-    fn report_lost_entries(&mut self, leader: NodeId, request: &AppendEntries) {
-        // If the leader has compacted the acknowledged entry, `match_term` may be later than the
-        // term of that entry. That does no harm: every later leader has the last compacted entry,
-        // which is committed.
-        let acknowledged = EntryId::new(request.match_term, request.match_index);
-        let last = self.last_log().index.min(request.match_index.prev());
-        if self.volatile.lost < Some(acknowledged) {
-            self.volatile.lost = Some(acknowledged);
-            let (server, acknowledged) = (self.config.me, request.match_index);
-            self.output.emit(Event::EntriesLost { server, last, acknowledged });
-        }
-        self.reply_to_append(leader, request.round, AppendOutcome::EntriesLost { last });
-    }
-
-    /// Whether entries that this server acknowledged are still missing.
-    pub(super) fn lacks_acknowledged_entries(&self) -> bool {
-        self.volatile.lost > Some(self.last_log())
     }
 
     /// The rejection to send if this log does not contain the leader's entry `prev`; `None` if it
@@ -447,7 +249,7 @@ impl Raft {
     }
 
     /// Replies to an AppendEntries. An acceptance waits until the accepted entries are durable.
-    fn reply_to_append(&mut self, to: NodeId, round: u64, outcome: AppendOutcome) {
+    pub(super) fn reply_to_append(&mut self, to: NodeId, round: u64, outcome: AppendOutcome) {
         let entries = match outcome {
             AppendOutcome::Accepted { match_index } if !bug!(self, AckBeforeDurable) => match_index,
             _ => Index(0),

@@ -90,6 +90,17 @@ impl Raft {
         }
     }
 
+    /// Stops keeping entries for a follower that received a snapshot, if the follower now has
+    /// everything that the latest snapshot covers.
+    pub(super) fn stop_keeping_entries(&mut self, peer: NodeId) {
+        let covered = self.persistent.durable_snapshot.last.index;
+        let Some(progress) = self.leader.progress.get_mut(&peer) else { return };
+        if progress.is_trailing && progress.match_index >= covered {
+            progress.is_trailing = false;
+            self.compact_log();
+        }
+    }
+
     /// The snapshots that this leader is sending to followers.
     pub(super) fn snapshots_in_transfer(&self) -> impl Iterator<Item = EntryId> + '_ {
         let leads = self.volatile.role == Role::Leader;

@@ -29,6 +29,14 @@ pub struct KnownCommit {
 }
 
 impl Raft {
+    /// A follower learns the commit index of its leader from an AppendEntries.
+    pub(super) fn learn_leader_commit(&mut self, index: Index) {
+        // A late message has an old commit index. During the transfer of a snapshot, it is 0.
+        if index >= self.volatile.commit_index.max(Index(1)) {
+            self.learn_commit_index(index, self.now);
+        }
+    }
+
     /// This server learns that the commit index of the current leader was `index` at the time
     /// `learned`.
     ///

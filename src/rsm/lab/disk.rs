@@ -7,7 +7,7 @@
 
 use crate::engine::stream::Encoder;
 use crate::engine::{Checkpoint, DiskEngine, DiskOptions, Engine, HEADERS_END, ReadOnly};
-use crate::raft::disk_decoder::snapshot_content;
+use crate::raft::lab::disk_decoder::snapshot_content;
 use crate::raft::lab::{DiskFollower, identity};
 use crate::rsm::storage::engine_file;
 use bytes::Bytes;

@@ -239,17 +239,17 @@ const AREAS: &[Area] = &[
     // The labs. Drivers wait for events, adapters know the simulator, and all other files are pure.
     Area { places: &["src/lib.rs"], may_name: &["shardlab"], ..INSIDE },
     Area { places: &["src/suites.rs"], may_name: &["shardlab", "sim_scenarios"], ..INSIDE },
-    Area {
-        places: &["src/*/lab.rs", "src/*/lab/", "src/bug_macros.rs"],
-        may_name: &["labgob", "labrpc", "labrpc::sim", "shardlab", "sim_model", "futures"],
-        ..INSIDE
-    },
     // The oracle checks the storage code of the labs with this decoder. So the decoder must not use
     // that code.
     Area {
-        places: &["src/raft/disk_decoder.rs"],
+        places: &["src/raft/lab/disk_decoder.rs"],
         may_name: &["labrpc", "sim_model"],
         world: World::Pure,
+        ..INSIDE
+    },
+    Area {
+        places: &["src/*/lab.rs", "src/*/lab/", "src/bug_macros.rs"],
+        may_name: &["labgob", "labrpc", "labrpc::sim", "shardlab", "sim_model", "futures"],
         ..INSIDE
     },
     Area {

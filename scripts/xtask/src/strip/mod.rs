@@ -53,9 +53,10 @@ pub fn labs(root: &Path, out: &Path) -> Result<()> {
 /// adapters and disk decoders.
 pub fn is_wanted(path: &Path) -> bool {
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    let lists_bugs = name == "bugs.rs" || path.parent().is_some_and(|dir| dir.ends_with("bugs"));
-    !lists_bugs
-        && !matches!(name, "lab.rs" | "disk_decoder.rs" | "tests.rs")
+    let is_in = |folder| path.parent().is_some_and(|dir| dir.ends_with(folder));
+    !is_in("bugs")
+        && !is_in("lab")
+        && !matches!(name, "bugs.rs" | "lab.rs" | "tests.rs")
         && !name.ends_with("_tests.rs")
 }
 

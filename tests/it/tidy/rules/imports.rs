@@ -173,7 +173,7 @@ fn a_campaign_imports_no_command_and_only_adapters_import_the_laboratory() {
 fn the_disk_decoder_of_the_oracle_shares_no_code_with_the_servers() {
     let code = "use labgob::frame;\nuse labrpc::wal::scan;\nuse labrpc::persister::read_records;\n\
                 use super::storage::Record;\nuse labrpc::persister::Directory;";
-    assert_eq!(caught("imports", "src/raft/disk_decoder.rs", code), [1, 2, 3, 4]);
+    assert_eq!(caught("imports", "src/raft/lab/disk_decoder.rs", code), [1, 2, 3, 4]);
 }
 
 #[test]

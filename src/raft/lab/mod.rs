@@ -3,9 +3,10 @@
 //!
 //! The protocol does not depend on the laboratory.
 
+pub mod disk_decoder;
+
 use super::bugs::Bug;
 use super::config::Config;
-use super::disk_decoder::DecodedDisk;
 use super::message::{
     AppendEntriesReply, AppendOutcome, InstallSnapshotReply, Message, PreVote, PreVoteReply,
     ReadIndex, ReadIndexReply, RequestVote, RequestVoteReply, TimeoutNow, kind,
@@ -15,6 +16,7 @@ use super::storage;
 use super::types::{Entry, EntryId, Index, Payload, Saved, Term};
 use crate::handlers::handler;
 use bytes::Bytes;
+use disk_decoder::DecodedDisk;
 use futures::Stream;
 use futures::future::BoxFuture;
 use labrpc::persister::{self, Directory};
@@ -113,8 +115,8 @@ impl SystemUnderTest for ShardlabRaft {
 
     fn handlers(&self) -> Vec<(Kind, Option<String>)> {
         vec![
-            (kind::PRE_VOTE, handler!("raft/election.rs", on_pre_vote)),
-            (kind::PRE_VOTE_REPLY, handler!("raft/election.rs", on_pre_vote_reply)),
+            (kind::PRE_VOTE, handler!("raft/pre_vote.rs", on_pre_vote)),
+            (kind::PRE_VOTE_REPLY, handler!("raft/pre_vote.rs", on_pre_vote_reply)),
             (kind::VOTE, handler!("raft/election.rs", on_request_vote)),
             (kind::VOTE_REPLY, handler!("raft/election.rs", on_request_vote_reply)),
             (kind::APPEND, handler!("raft/replication.rs", on_append_entries)),
