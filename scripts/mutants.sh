@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the tests: changes the labs in one small place at a time. Writes the changes that no test
-# detects to docs/mutants.md.
+# detects to docs/internals/mutants.md.
 #
 #   scripts/mutants.sh [--new | --update] [--sample N] [--shard i/n] [--jobs N]
 #
@@ -10,7 +10,7 @@
 #   --shard i/n  test only one of n parts of the mutants
 #   --jobs N     test N mutants at the same time (default: the number of cores)
 #
-# docs/how-to/run-campaigns.md explains the results.
+# docs/internals/mutation-testing.md explains the results.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -131,7 +131,7 @@ fn a_thousand_nodes_lose_a_zone_with_its_disks_and_converge() {
 #[test]
 fn anti_entropy_sends_little_more_than_what_differs() {
     const KEYS: u32 = 20_000;
-    // The goal is 1.5. Beside small values, keys, digests and version vectors weigh more.
+    // Beside small values, keys, digests and version vectors weigh more.
     for (every, size, limit) in
         [(10, 1_000, 1.5), (100, 1_000, 1.5), (1, 100, 3.0), (100, 100, 5.5)]
     {

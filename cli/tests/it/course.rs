@@ -5,7 +5,7 @@ use std::process::Command;
 
 #[test]
 fn the_course_map_has_every_test_and_names_only_existing_scenarios() {
-    let map = include_str!("../../../docs/course-map.md");
+    let map = include_str!("../../../docs/reference/course-map.md");
     let rows = map.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| part"));
     let mapped: BTreeSet<&str> =
         rows.filter_map(|row| row.split(" | ").last()?.split('`').nth(1)).collect();

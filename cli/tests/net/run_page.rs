@@ -250,7 +250,7 @@ fn hostile_text_stays_text() {
     assert_eq!(browser.run(markup, &[]), "TypeError", "the policy forbids markup from text");
 }
 
-/// With `--nocapture`, prints the figures of docs/reference/performance.md. Only the size is
+/// With `--nocapture`, prints the figures of docs/internals/speed.md. Only the size is
 /// checked, because the times depend on the machine.
 #[test]
 fn a_page_holds_a_million_events() {

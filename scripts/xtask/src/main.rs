@@ -20,7 +20,7 @@ Commands:
     --sample N               Test only N mutants, chosen at random
     --shard i/n              Test only one of n parts of the mutants
     --jobs N                 Test N mutants at the same time [default: the number of cores]
-  mutants report             Write the results to docs/mutants.md
+  mutants report             Write the results to docs/internals/mutants.md
 ";
 
 type Result<T> = std::result::Result<T, String>;

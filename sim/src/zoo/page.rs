@@ -110,6 +110,11 @@ fn percent(p: f64) -> String {
 
 /// The table of all bugs, and a summary.
 pub fn table(rows: &[Row]) -> String {
+    tables(rows, list_of_late_bugs)
+}
+
+/// `late` describes the bugs that need more runs than expected.
+fn tables(rows: &[Row], late: fn(&[String]) -> String) -> String {
     let mut text = String::new();
     let mut suite = "";
     for row in rows {
@@ -131,7 +136,7 @@ pub fn table(rows: &[Row]) -> String {
             row.distance
         );
     }
-    text + &verdict(rows) + &distances(rows)
+    text + &verdict(rows, late) + &distances(rows)
 }
 
 /// Says for how many bugs the point of no return is close to the first effect.
@@ -152,7 +157,7 @@ fn distances(rows: &[Row]) -> String {
 
 /// Says how many bugs are detected within how many runs, and which ones need more runs than
 /// expected.
-fn verdict(rows: &[Row]) -> String {
+fn verdict(rows: &[Row], late: fn(&[String]) -> String) -> String {
     let mut text = String::from("\n## Summary\n");
     let is_measured = |column: &Method| rows.iter().any(|row| row.cell(*column).is_some());
     for column in Method::ALL.into_iter().filter(is_measured) {
@@ -194,16 +199,22 @@ fn verdict(rows: &[Row]) -> String {
         }
         match short.as_slice() {
             [] => text.push_str("\nEvery bug is detected within its expected number of runs.\n"),
-            short => {
-                text.push_str(
-                    "\nThese bugs were detected later than expected, or never. For each detected \
-                     bug, the list gives the\nmedian number of runs:\n\n",
-                );
-                short.iter().for_each(|bug| _ = writeln!(text, "- {bug}"));
-            }
+            short => text += &late(short),
         }
     }
     text
+}
+
+fn list_of_late_bugs(bugs: &[String]) -> String {
+    format!(
+        "\nThese bugs were detected later than expected, or never. For each detected bug, the list \
+         gives the\nmedian number of runs:\n\n- {}\n",
+        bugs.join("\n- ")
+    )
+}
+
+fn number_of_late_bugs(bugs: &[String]) -> String {
+    format!("\nBugs that are detected later than expected, or never: {}.\n", bugs.len())
 }
 
 fn falls_short(bug: &str, class: Difficulty, detectability: Detectability) -> Option<String> {
@@ -226,7 +237,7 @@ pub fn page(rows: &[Row], limits: &RunLimits, command: &str) -> String {
     let checks: Vec<String> =
         Method::client_side_checks().map(|check| format!("`{check}`")).collect();
     let checks = join_and_wrap(&checks);
-    let tables = table(rows);
+    let (tables, count) = (tables(rows, number_of_late_bugs), rows.len());
     let bugs: String = rows.iter().map(|row| catalogue_row(row.suite, &row.bug)).collect();
     format!(
         "# Planted bugs
@@ -237,6 +248,7 @@ feature `zoo`, the program contains no planted bugs. `cargo xtask strip-bugs --o
 source code to `DIR` and removes the bugs from the copy.
 
 `{command}` generates this page.
+It measures {count} bugs. The solution of the course has [its own](course-bugs.md).
 
 Each bug has two measurements:
 
@@ -252,8 +264,8 @@ with the second seed, and so on. The order of the scenarios does not depend on t
 
 Each bug has an estimated difficulty. The checks should detect an easy bug within 20 runs, a medium
 one within 500, and a hard one within 5,000. The estimates assume random faults of all kinds, three
-to five servers, and several clients. Where possible, we estimated the difficulty before we planted
-the bug. We changed no estimate after a measurement.
+to five servers, and several clients. Where possible, an estimate precedes the planting of its bug.
+No estimate is adjusted to a measurement.
 
 A measurement stops after {detections} detections, or at a limit of runs. With the course's
 scenarios, the limit is {course} runs. With `hunt`, the limit is {easy} runs for an easy bug,
@@ -412,6 +424,8 @@ mod tests {
                      - `given-up` (hard, not in 20 runs, where the measurement stopped)\n\
                      - `dead` (hard, untested)\n";
         assert!(text.contains(short), "{text}");
+        let text = tables(&rows, number_of_late_bugs);
+        assert!(text.ends_with("or never: 4.\n"), "{text}");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use std::path::Path;
 use syn::Item;
 use syn::visit::{self, Visit};
 
-/// The limit that `docs/style.md` sets.
+/// The limit that `docs/internals/style.md` sets.
 const MAX_DEFINITIONS: usize = 2;
 
 /// The types that a file defines. Associated types are not items, so they do not count: their trait
@@ -59,7 +59,11 @@ fn repeated_names(tree: &[Source]) -> Vec<String> {
 #[test]
 fn no_type_name_is_defined_more_than_twice() {
     let messages = repeated_names(&source::tree(Path::new(env!("CARGO_MANIFEST_DIR"))));
-    assert!(messages.is_empty(), "these names break `docs/style.md`:\n{}", messages.join("\n"));
+    assert!(
+        messages.is_empty(),
+        "these names break `docs/internals/style.md`:\n{}",
+        messages.join("\n")
+    );
 }
 
 #[test]

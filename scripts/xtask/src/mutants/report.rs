@@ -15,11 +15,11 @@ pub type Proofs = BTreeMap<String, BTreeMap<String, String>>;
 pub fn write(root: &Path) -> Result<()> {
     let directory = directory(root);
     let build = Build::load(&directory)?;
-    let proofs: Proofs = toml::from_str(&strip::read(&root.join("docs/mutants.toml"))?)
-        .map_err(|why| format!("docs/mutants.toml: {why}"))?;
+    let proofs: Proofs = toml::from_str(&strip::read(&root.join("docs/internals/mutants.toml"))?)
+        .map_err(|why| format!("docs/internals/mutants.toml: {why}"))?;
     let page = page(&build, &results(&directory, &build), &proofs)?;
     println!("{}", page.split("\n## Survivors").next().unwrap_or_default());
-    strip::write(&root.join("docs/mutants.md"), &page)
+    strip::write(&root.join("docs/internals/mutants.md"), &page)
 }
 
 /// # Errors
@@ -30,17 +30,18 @@ pub fn page(build: &Build, results: &BTreeMap<u32, Tested>, proofs: &Proofs) -> 
     let killed = results.values().filter(|tested| tested.kill.is_some());
     let seconds_of_killed: Vec<f64> = killed.map(|tested| tested.cpu_seconds).collect();
     let mut page = format!(
-        "# Mutants\n\n`cargo xtask mutants report` writes this page.\n[Run campaigns]\
-         (how-to/run-campaigns.md#test-the-tests)\nexplains it. Commit {}: {} of {} mutants \
-         tested, in {:.1} hours of CPU time.\nA killed mutant took {:.1} seconds on average.\n{}\n\
+        "# Mutants\n\n`cargo xtask mutants report` writes this page, and [Test the tests]\
+         (mutation-testing.md) has the method.\nOnly the sources in the table have mutants: \
+         `src/ring` and `src/engine` have none.\n\n{} of {} mutants are tested, in {:.1} hours of \
+         CPU time.\nA kill takes {:.1} seconds on average.\n\
+         Kills that `--update` has kept without repeating them: {}.\n\n\
          | source | tested | equivalent | killed by the laboratory | killed in total |\n\
          |---|---|---|---|---|\n",
-        build.commit,
         results.len(),
         build.mutants.len(),
         seconds / 3600.0,
         seconds_of_killed.iter().sum::<f64>() / seconds_of_killed.len().max(1) as f64,
-        earlier_commits(build, results)
+        kept_kills(build, results)
     );
     let rows = SOURCES.iter().map(|source| (*source, std::slice::from_ref(source)));
     for (name, sources) in
@@ -58,28 +59,24 @@ pub fn page(build: &Build, results: &BTreeMap<u32, Tested>, proofs: &Proofs) -> 
         let (tested, equivalent) = (equivalent.len() + others.len(), equivalent.len());
         page += &format!("| {name} | {tested} | {equivalent} | {by_laboratory} | {by_all} |\n");
     }
-    page += "\n## Survivors\n\n| place | change | why no test can kill it |\n|---|---|---|\n";
+    page += "\n## Survivors\n\n";
+    page += "| file | function and change | why no test can kill it |\n|---|---|---|\n";
     for mutant in &build.mutants {
         if results.get(&mutant.number).is_none_or(|it| it.kill.is_some()) {
             continue;
         }
-        let Mutant { file, line, change, .. } = mutant;
+        let Mutant { file, change, .. } = mutant;
         let note = if build.reaches(mutant.number) { "" } else { "(no test reaches it)" };
         let (change, proof) = (change.replace('|', "\\|"), proof(proofs, mutant).unwrap_or(note));
-        page += &format!("| [{file}:{line}](../{file}#L{line}) | {change} | {proof} |\n");
+        page += &format!("| [{file}](../../{file}) | {change} | {proof} |\n");
     }
     Ok(page)
 }
 
-/// A line for each earlier commit from which the results include kills.
-fn earlier_commits(build: &Build, results: &BTreeMap<u32, Tested>) -> String {
-    let mut counts = BTreeMap::<&str, usize>::new();
-    for kill in results.values().filter_map(|tested| tested.kill.as_ref()) {
-        *counts.entry(&kill.commit).or_default() += 1;
-    }
-    counts.remove(&*build.commit);
-    let line = |(commit, count)| format!("{count} were killed at the earlier commit {commit}.\n");
-    counts.into_iter().map(line).collect()
+/// The number of kills that come from another build.
+fn kept_kills(build: &Build, results: &BTreeMap<u32, Tested>) -> usize {
+    let kills = results.values().filter_map(|tested| tested.kill.as_ref());
+    kills.filter(|kill| kill.commit != build.commit).count()
 }
 
 fn proof<'a>(proofs: &'a Proofs, mutant: &Mutant) -> Option<&'a str> {
@@ -98,7 +95,7 @@ fn check(build: &Build, results: &BTreeMap<u32, Tested>, proofs: &Proofs) -> Res
                 (_, Some(kill)) => format!("the proof is wrong: {kill}"),
                 _ => continue,
             };
-            return Err(format!("docs/mutants.toml: {file}: {change}: {why}"));
+            return Err(format!("docs/internals/mutants.toml: {file}: {change}: {why}"));
         }
     }
     Ok(())

@@ -201,11 +201,11 @@ fn the_page_omits_equivalent_mutants_from_the_percentages() {
     };
     let of = |change| page(&build, &results, &proofs(change));
     let page = of("`||` becomes `&&`: `a && b;`").unwrap();
-    assert!(page.contains("1 were killed at the earlier commit b."), "{page}");
+    assert!(page.contains("without repeating them: 1."), "{page}");
     let row = "| all of the above | 2 | 1 | 0 (0.0 %, 0 to 79 %) | 1 (100.0 %, 21 to 100 %) |\n";
     assert!(page.contains(row), "{page}");
     let row =
-        "| [src/raft/a.rs:2](../src/raft/a.rs#L2) | f: `\\|\\|` becomes `&&`: `a && b;` | P. |\n";
+        "| [src/raft/a.rs](../../src/raft/a.rs) | f: `\\|\\|` becomes `&&`: `a && b;` | P. |\n";
     assert!(page.ends_with(row), "{page}");
     assert!(of("`||` becomes `&&`: `a && c;`").unwrap_err().contains("no such mutant"));
     assert!(of("`==` becomes `!=`: `a != c`").unwrap_err().contains("the proof is wrong"));

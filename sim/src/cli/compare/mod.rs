@@ -1,5 +1,5 @@
-//! `compare`: runs a sharded store and a ring under the same faults and load. `docs/cap.md`
-//! explains the results.
+//! `compare`: runs a sharded store and a ring under the same faults and load.
+//! `docs/explanation/cap.md` explains the results.
 
 mod measure;
 mod plot;
