@@ -54,7 +54,7 @@ fn is_documentation(path: &str) -> bool {
 }
 
 /// The text without the targets of `[links](target)` and without URLs.
-fn without_link_targets(text: &str) -> String {
+pub fn without_link_targets(text: &str) -> String {
     let mut parts = text.split("](");
     let mut rest = parts.next().unwrap_or_default().to_string();
     for part in parts {

@@ -39,7 +39,7 @@ pub const ALL: &[Rule] = &[
     Rule { name: "macros", check: Check::Code(macros::check) },
     Rule { name: "headers", check: Check::Code(headers::check) },
     Rule { name: "private-references", check: Check::Text(private_references::check) },
-    Rule { name: "phrases", check: Check::Code(phrases::check) },
+    Rule { name: "phrases", check: Check::Text(phrases::check) },
 ];
 
 impl Rule {
