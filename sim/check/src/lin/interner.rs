@@ -31,6 +31,7 @@ struct Piece<'h> {
 }
 
 /// Gives numbers to the contents that one key may have.
+#[doc(hidden)]
 pub struct ContentInterner<'h> {
     pieces: Vec<Piece<'h>>,
     by_piece: Table,

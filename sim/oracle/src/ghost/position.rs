@@ -7,6 +7,7 @@ use sim_model::system::kv::LogPosition;
 
 /// The position of a group among all groups.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[doc(hidden)]
 pub struct GroupIndex(pub(crate) usize);
 
 impl GroupIndex {

@@ -72,6 +72,7 @@ impl Traffic {
 }
 
 /// The oracles of all groups, and the checks that cover all groups together.
+#[doc(hidden)]
 pub struct Oracles {
     groups: Vec<Oracle>,
     traffic: Traffic,

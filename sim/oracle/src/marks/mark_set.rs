@@ -4,6 +4,7 @@ use super::{MARKS, Mark};
 
 /// A set of marks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[doc(hidden)]
 pub struct MarkSet(u128);
 
 const _: () = assert!(MARKS.len() <= u128::BITS as usize);

@@ -20,6 +20,7 @@ struct Moving {
 
 /// Counts the marks of services, over all groups.
 #[derive(Debug)]
+#[doc(hidden)]
 pub struct ServiceMarks {
     counts: [u32; MARKS.len()],
     /// The marks that were reached since a recording last took them.
