@@ -71,6 +71,8 @@ pub struct Run {
     digests: Vec<ReportedDigest>,
     /// The highest format of a line in which the run hung or died; 0 if there is none.
     stopped_in: u64,
+    /// The line that the totals count, if it has an older format. A newer line replaces it.
+    counted: Option<Box<RunSummary>>,
 }
 
 /// A digest of a run, with the first line that has it.
@@ -260,6 +262,7 @@ impl Merged {
         texts.try_for_each(|text| check_printable(text))?;
         let (is_fresh, run) = self.run(series, summary.seed, line_ref.clone());
         let is_first = run.digests.is_empty();
+        let is_newest = run.digests.iter().all(|known| known.format < format);
         let has_violation = run.findings.iter().any(|(word, _)| *word == "VIOLATED");
         if is_first || (summary.violation.is_some() && !has_violation) {
             run.line_ref = line_ref.clone();
@@ -275,8 +278,12 @@ impl Merged {
         {
             run.findings.insert(0, ("VIOLATED", violation.check.clone()));
         }
-        if is_first {
-            self.count(&summary);
+        if is_newest {
+            let older = (format < FORMAT).then(|| Box::new(summary.clone()));
+            if let Some(replaced) = std::mem::replace(&mut run.counted, older) {
+                self.count(&replaced, true);
+            }
+            self.count(&summary, false);
         }
         Ok(is_fresh)
     }
@@ -284,23 +291,35 @@ impl Merged {
     fn run(&mut self, series: Series, seed: u64, line_ref: LineRef) -> (bool, &mut Run) {
         let runs = self.runs.entry(series).or_default();
         let is_fresh = !runs.contains_key(&seed);
-        let new = || Run { line_ref, findings: Vec::new(), digests: Vec::new(), stopped_in: 0 };
+        let new = || Run {
+            line_ref,
+            findings: Vec::new(),
+            digests: Vec::new(),
+            stopped_in: 0,
+            counted: None,
+        };
         (is_fresh, runs.entry(seed).or_insert_with(new))
     }
 
-    fn count(&mut self, summary: &RunSummary) {
-        self.messages += summary.messages;
-        self.virtual_seconds += summary.virtual_nanos as f64 / 1e9;
-        self.skipped += u64::from(summary.skipped);
-        for ((runs, times), count) in self.marks.iter_mut().zip(&summary.marks) {
-            *runs += u64::from(*count > 0);
-            *times += u64::from(*count);
+    /// Adds a run to the totals, or takes back one that they include.
+    fn count(&mut self, summary: &RunSummary, takes_back: bool) {
+        let change = if takes_back { u64::saturating_sub } else { u64::saturating_add };
+        self.messages = change(self.messages, summary.messages);
+        self.virtual_seconds += summary.virtual_nanos as f64 / if takes_back { -1e9 } else { 1e9 };
+        self.skipped = change(self.skipped, summary.skipped.into());
+        for ((runs, times), &count) in self.marks.iter_mut().zip(&summary.marks) {
+            *runs = change(*runs, (count > 0).into());
+            *times = change(*times, count.into());
         }
-        summary.waived.iter().for_each(|why| *self.waived.entry(why.clone()).or_default() += 1);
-        summary
-            .not_checked
-            .iter()
-            .for_each(|check| *self.not_checked.entry(check.clone()).or_default() += 1);
+        for (totals, names) in
+            [(&mut self.waived, &summary.waived), (&mut self.not_checked, &summary.not_checked)]
+        {
+            for name in names {
+                let runs = totals.entry(name.clone()).or_default();
+                *runs = change(*runs, 1);
+            }
+            totals.retain(|_, runs| *runs > 0);
+        }
     }
 
     /// The runs by series and seed.
@@ -401,6 +420,21 @@ mod tests {
 
     fn only(merged: &Merged, seed: u64) -> &Run {
         &merged.runs.values().next().expect("there are runs")[&seed]
+    }
+
+    #[test]
+    fn the_totals_count_the_newest_format_of_a_run_in_any_order() {
+        let mut old: Value = serde_json::from_str(&summary(1, 8, None)).unwrap();
+        (old["marks"], old["waived"]) = (vec![1; 42].into(), vec!["once"].into());
+        let (old, new) = ([old.to_string()], [summary(1, 7, None)]);
+        assert_eq!(merged(&[&old]).0.waived.len(), 1);
+        for (merged, _) in [merged(&[&old, &new]), merged(&[&new, &old])] {
+            assert_eq!(merged.marks, vec![(1, 2); MARKS.len()]);
+            assert_eq!(
+                (merged.messages, merged.virtual_seconds, merged.waived.len()),
+                (10, 2.0, 0)
+            );
+        }
     }
 
     #[test]
