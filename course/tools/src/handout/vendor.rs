@@ -48,10 +48,13 @@ pub fn kit_files(checkout: &Path) -> Result<FileTree, String> {
     }
     files.retain(|file, _| !file.iter().any(|name| name == "tests" || name == "tests.rs"));
     shared.retain(|name, _| used.contains(name));
+    // The repository has the reference solution.
+    let mut package = inherited("package")?;
+    package.insert("repository".into(), "".into());
     let workspace = Table::from_iter([
         ("members".to_owned(), Value::from(Vec::from_iter(members))),
         ("resolver".to_owned(), Value::from("3")),
-        ("package".to_owned(), Value::from(inherited("package")?)),
+        ("package".to_owned(), Value::from(package)),
         ("dependencies".to_owned(), Value::from(shared)),
     ]);
     let manifest = Table::from_iter([("workspace".to_owned(), Value::from(workspace))]);
