@@ -27,7 +27,11 @@ stop_cluster() {
   [ -z "$cluster" ] || { kill "$cluster" 2> /dev/null || true; wait "$cluster" || true; }
   cluster=''
 }
-trap 'stop_cluster; rm -rf "$work"' EXIT
+# Cargo names its copies of a clone after the last part of the URL, so these copies are only ours.
+name=shardlab-check-${work##*.}
+cargo_git=${CARGO_HOME:-$HOME/.cargo}/git
+delete_copies() { rm -rf "$cargo_git"/{db,checkouts}/"$name"-*; }
+trap 'stop_cluster; delete_copies; rm -rf "$work"' EXIT
 unset SHARDLAB_KIT CARGO
 
 if [ -n "$quick" ]; then
@@ -109,9 +113,7 @@ check_archive() {
 }
 
 check_from_git() {
-  # Cargo names its copies after the last part of the URL, so these copies are only ours.
-  local name=shardlab-check-${work##*.} command archive
-  local clone=$work/$name
+  local clone=$work/$name command archive
   git clone --quiet "$root" "$clone"
   command=$(grep -m 1 'cargo install .*--git ' "$clone/README.md")
   command=$(sed -E "s|--git [^ ]+|--git 'file://$clone'|" <<< "$command")
@@ -123,7 +125,8 @@ check_from_git() {
   archive=$(CARGO_TARGET_DIR=$work/target "$clone/scripts/package.sh" --out "$work/dist")
   step "delete the clone, the build, and Cargo's copies of the clone"
   rm -rf "$clone" "$work/target"
-  rm -r "${CARGO_HOME:-$HOME/.cargo}"/git/{db,checkouts}/"$name"-*
+  compgen -G "$cargo_git/checkouts/$name-*" > /dev/null || fail "Cargo has its copy elsewhere"
+  delete_copies
   check_program "$work/installed/bin/shardlab"
   check_archive "$archive"
 }

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 /// The commands that need the feature `net`.
-const OF_CLUSTERS: [&str; 7] = ["node", "cluster", "kv", "ring", "bench", "inspect", "completions"];
+const OF_CLUSTERS: [&str; 8] =
+    ["man", "node", "cluster", "kv", "ring", "bench", "inspect", "completions"];
 
 /// Why the program refuses a line of `commands.txt`. With `--help`, it parses the line and executes
 /// nothing.
