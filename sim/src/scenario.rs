@@ -36,11 +36,10 @@ pub mod swarm {
     pub use crate::compat::api::items::scenario_swarm::*;
 }
 
-/// All checks of these suites: the general ones, and those that black boxes make themselves.
+/// All checks of these suites: the general ones, and those that their systems add.
 pub fn checks_of(suites: &[Suite]) -> Vec<&'static crate::oracle::CheckInfo> {
     let mut checks = crate::oracle::all_checks();
-    let black_boxes = suites.iter().filter_map(|suite| suite.system.as_black_box());
-    for check in black_boxes.flat_map(|system| system.checks()) {
+    for check in suites.iter().flat_map(Suite::own_checks) {
         if checks.iter().all(|known| known.id != check.id) {
             checks.push(check);
         }

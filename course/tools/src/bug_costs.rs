@@ -187,10 +187,10 @@ fn points(failures: usize) -> u32 {
 }
 
 fn with_go_checks(suite: &Suite, mut plan: Plan) -> Plan {
-    if suite.system.as_black_box().is_none() {
-        let unknown_to_go = Method::Course.disabled_checks().into_iter();
-        plan.disabled_checks.extend(unknown_to_go.filter(|id| !ALSO_IN_GO.contains(&id.as_str())));
-    }
+    let own = suite.own_checks();
+    let is_in_go = |id: &str| ALSO_IN_GO.contains(&id) || own.iter().any(|check| check.id == id);
+    let unknown_to_go = Method::Course.disabled_checks().into_iter().filter(|id| !is_in_go(id));
+    plan.disabled_checks.extend(unknown_to_go);
     plan
 }
 

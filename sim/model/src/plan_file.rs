@@ -19,8 +19,16 @@ impl Plan {
     /// # Errors
     /// [`PlanError`] names the line and the field, or explains why the plan cannot be run.
     pub fn from_json(text: &str) -> Result<Plan, PlanError> {
+        Plan::from_json_with(text, &[])
+    }
+
+    /// Like [`from_json`](Self::from_json), for a system with these checks of its own.
+    ///
+    /// # Errors
+    /// As for [`from_json`](Self::from_json).
+    pub fn from_json_with(text: &str, own_checks: &[&str]) -> Result<Plan, PlanError> {
         let plan = plan(text)?;
-        plan.check()?;
+        plan.check_with(own_checks)?;
         Ok(plan)
     }
 }

@@ -5,7 +5,6 @@ use super::finding::Finding;
 use super::statistics::format_count;
 use super::{Divergence, Job, RunCommands};
 use crate::oracle::Violation;
-use crate::oracle::ring::RING_CHECKS;
 use crate::runner::RunReport;
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -62,17 +61,14 @@ pub fn finding_text(
             let _ = writeln!(text, "  Sampled from the seed:");
             report.sampled.iter().for_each(|drawn| _ = writeln!(text, "      {drawn}"));
         }
-        text += &events_text(&report.timeline(), screen);
+        text += &events_text(&report.timeline(), report.trace_level(), screen);
     }
     text
 }
 
 /// The last events before the violation, and the few that explain it.
-fn events_text(timeline: &Timeline, screen: Screen) -> String {
+fn events_text(timeline: &Timeline, level: TraceLevel, screen: Screen) -> String {
     let Some(violation) = &timeline.violation else { return String::new() };
-    // A ring always gossips, so its last messages would hide the writes that matter.
-    let is_ring = RING_CHECKS.iter().any(|check| check.id == violation.check);
-    let level = if is_ring { TraceLevel::Milestones } else { TraceLevel::Messages };
     let shown =
         Vec::from_iter((0..=violation.event).filter(|at| level.shows(&timeline.events[*at])));
     let shown = &shown[shown.len().saturating_sub(LAST)..];

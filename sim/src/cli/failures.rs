@@ -118,7 +118,9 @@ impl FailureStore<'_> {
             let directory =
                 root.join(if copy == 1 { name.clone() } else { format!("{name}-{copy}") });
             let read = |file| fs::read_to_string(directory.join(file)).unwrap_or_default();
-            let has_plan = Plan::from_json(&read(PLAN_FILE)).is_ok_and(|saved| saved == plan);
+            let checks = Vec::from_iter(plan.disabled_checks.iter().map(String::as_str));
+            let has_plan =
+                Plan::from_json_with(&read(PLAN_FILE), &checks).is_ok_and(|saved| saved == plan);
             if has_plan && read(STORY_FILE).ends_with(&digest_line(report)) {
                 return Ok(directory);
             }
@@ -153,7 +155,7 @@ impl FailureStore<'_> {
         // The page can travel without its directory, so its commands name the seed.
         let by_seed = RunCommands::of_job(&program(), &Job::of(plan)).for_page(&timeline);
         write("run.html", RunPage { commands: by_seed, ..RunPage::of(&timeline) }.to_html())?;
-        if super::replay::missing_history(suite, report).is_none() {
+        if crate::runner::missing_history(&*suite.system, &report.history).is_none() {
             write("history.jsonl", report.history.to_lines())?;
         }
         let options = shrink::Options {

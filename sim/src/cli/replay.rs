@@ -4,8 +4,7 @@ use super::source::{ChosenRun, SourceArgs, find, protect};
 use super::terminal::{page, plain_screen, screen};
 use super::{OK, Usage, VIOLATION, print, printable, show, write};
 use crate::campaign::{Finding, Job, failure_report};
-use crate::history::Call;
-use crate::runner::RunReport;
+use crate::runner::{RunReport, commit_unit, missing_history};
 use crate::scenario::Suite;
 use clap::ValueEnum;
 use std::path::PathBuf;
@@ -103,7 +102,7 @@ pub fn replay(suites: &[Suite], args: &ReplayArgs) -> Result<u8, Usage> {
         write(path, RunPage { commands, ..RunPage::of(&timeline) }.to_html())?;
     }
     if let Some(path) = &args.history {
-        if let Some(why) = missing_history(run.suite, &report) {
+        if let Some(why) = missing_history(&*run.suite.system, &report.history) {
             return Err(Usage(format!("cannot write a history of `{}`: {why}", report.scenario)));
         }
         write(path, report.history.to_lines())?;
@@ -155,17 +154,6 @@ fn verdict(run: &ChosenRun<'_>, report: &RunReport, events: Option<&RunReport>) 
     summary(run.suite, report) + &failure.unwrap_or_default()
 }
 
-/// Why a run has no history that a checker could read.
-pub(super) fn missing_history(suite: &Suite, report: &RunReport) -> Option<&'static str> {
-    let operations = &report.history.operations;
-    if suite.system.as_ring().is_none() {
-        return operations.is_empty().then_some("the run has no clients of a key/value service");
-    }
-    let has_delete = operations.iter().any(|op| matches!(op.call, Call::Delete { .. }));
-    (operations.is_empty() || has_delete)
-        .then_some("a ring has one only for keys under `lww/`, and without deletes")
-}
-
 pub fn print_plan(suites: &[Suite], args: &PlanArgs) -> Result<u8, Usage> {
     let (_, plan) = find(suites, &args.scenario, args.seed, args.bug.as_deref())?;
     print(&escape_controls(&plan.to_json()));
@@ -186,11 +174,8 @@ fn escape_controls(json: &str) -> String {
 }
 
 fn summary(suite: &Suite, report: &RunReport) -> String {
-    let committed = match (suite.system.as_ring(), suite.system.as_black_box()) {
-        (Some(_), _) => format!("{} writes acknowledged, ", report.commits),
-        (_, Some(_)) => String::new(),
-        _ => format!("{} entries committed, ", report.commits),
-    };
+    let unit = commit_unit(&*suite.system);
+    let committed = unit.map_or(String::new(), |unit| format!("{} {unit}, ", report.commits));
     let bug = report.bug.as_ref().map_or(String::new(), |bug| format!(", bug {bug}"));
     let skipped = if report.skipped { "; did not reach the situation under test" } else { "" };
     let verdict = if report.violation().is_some() { "VIOLATED" } else { "ok" };

@@ -81,7 +81,11 @@ pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
     write_new(&out, &least.to_json())?;
     let seconds = started.elapsed().as_secs_f64();
     let taken = format!("{}, {seconds:.1} s", format_count(runner.runs(), "run"));
-    confirm(suite, &ShrunkFile { out: &out, before: &plan, violation: &violation, timeout, taken })
+    confirm(
+        suite,
+        &super::suggest::check_names(suites),
+        &ShrunkFile { out: &out, before: &plan, violation: &violation, timeout, taken },
+    )
 }
 
 fn options(args: &ShrinkArgs, hang_after: Duration) -> Result<Options, Usage> {
@@ -132,11 +136,12 @@ struct ShrunkFile<'a> {
 
 /// Runs the written plan twice, and reports the second run. Both runs must violate the same check
 /// as the original plan, with equal digests.
-fn confirm(suite: &Suite, written: &ShrunkFile<'_>) -> Result<u8, Usage> {
+fn confirm(suite: &Suite, checks: &[&str], written: &ShrunkFile<'_>) -> Result<u8, Usage> {
     let name = written.out.display();
     let text = std::fs::read_to_string(written.out)
         .map_err(|error| Usage(format!("cannot read `{name}`: {error}")))?;
-    let plan = Plan::from_json(&text).map_err(|error| Usage(format!("`{name}`: {error}")))?;
+    let plan =
+        Plan::from_json_with(&text, checks).map_err(|error| Usage(format!("`{name}`: {error}")))?;
     let run = |record| run_with_timeout(&suite.system, &plan, record, written.timeout);
     let (Some(first), Some(second)) = (run(Record::Nothing), run(Record::Everything)) else {
         show(format_args!(

@@ -40,7 +40,7 @@ impl SourceArgs {
         let (suite, mut plan) = find(suites, what, self.seed, self.bug.as_deref())?;
         self.disabled_checks.iter().try_for_each(|name| suggest::require_check(suites, name))?;
         plan.disabled_checks.extend(self.disabled_checks.clone());
-        plan.check().map_err(|error| Usage(error.to_string()))?;
+        plan.check_with(&suggest::check_names(suites)).map_err(|error| Usage(error.to_string()))?;
         let seed = plan_file(what).is_none().then_some(plan.seed);
         let commands = RunCommands::new(&program(), what).with_options(
             seed,
@@ -122,7 +122,8 @@ pub(super) fn find<'a>(
 fn read_plan<'a>(suites: &'a [Suite], file: &str) -> Result<(&'a Suite, Plan), Usage> {
     let text = std::fs::read_to_string(file)
         .map_err(|error| Usage(format!("cannot read `{file}`: {error}")))?;
-    let plan = Plan::from_json(&text).map_err(|error| Usage(format!("`{file}`: {error}")))?;
+    let plan = Plan::from_json_with(&text, &suggest::check_names(suites))
+        .map_err(|error| Usage(format!("`{file}`: {error}")))?;
     let suite = suites.iter().find(|suite| suite.name == plan.suite).ok_or_else(|| {
         suggest::unknown_name("suite", &plan.suite, suites.iter().map(|suite| suite.name))
     })?;

@@ -75,16 +75,15 @@ pub fn require_bug(suites: &[Suite], chosen: &[&Suite], name: &str) -> Result<()
     )))
 }
 
+/// The names of all checks of these suites.
+pub fn check_names(suites: &[Suite]) -> Vec<&'static str> {
+    crate::scenario::checks_of(suites).iter().map(|check| check.id).collect()
+}
+
 /// Returns an error unless a plan can name this check to disable it.
 pub fn require_check(suites: &[Suite], name: &str) -> Result<(), Usage> {
-    let cards = crate::oracle::all_checks();
-    if cards.iter().any(|card| card.id == name) {
-        return Ok(());
-    }
-    if crate::scenario::checks_of(suites).iter().any(|card| card.id == name) {
-        return Err(Usage(format!("cannot disable `{name}`: its suite always makes this check")));
-    }
-    Err(unknown_name("check", name, cards.iter().map(|card| card.id)))
+    let names = check_names(suites);
+    if names.contains(&name) { Ok(()) } else { Err(unknown_name("check", name, names.into_iter())) }
 }
 
 #[cfg(test)]

@@ -12,7 +12,8 @@ const MOST: usize = 200;
 /// Removes invalid elements. Returns `None` if that does not make the plan valid.
 pub(super) fn repaired(mut plan: Plan) -> Option<Plan> {
     for _ in 0..MOST {
-        match plan.check() {
+        // Shrinking keeps the disabled checks, and some may be the system's own.
+        match plan.check_with(&Vec::from_iter(plan.disabled_checks.iter().map(String::as_str))) {
             Ok(()) => return Some(plan),
             Err(PlanError::Impossible { place, .. }) => remove(&mut plan, &place)?,
             Err(PlanError::Syntax { .. } | PlanError::Trailing { .. }) => return None,

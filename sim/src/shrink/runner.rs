@@ -11,6 +11,7 @@ use crate::oracle::Violation;
 use crate::plan::Plan;
 use crate::runner::{Record, RunReport};
 use crate::system::SystemUnderTest;
+use crate::system::front_end::front_end;
 use labrpc::sim::SimDuration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -153,7 +154,7 @@ impl Runner {
 
     /// Runs a plan. Returns how it failed, and the cost in runs.
     fn judge(&self, plan: &Plan) -> (Verdict, u64) {
-        if self.system.as_black_box().is_some_and(|system| system.check_plan(plan).is_err()) {
+        if front_end(&*self.system).check_plan(plan).is_err() {
             return (None, 1);
         }
         let run = |plan: &Plan| {

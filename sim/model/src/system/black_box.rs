@@ -7,8 +7,8 @@
 //! The operations of its clients are [`KvOp::Custom`](crate::plan::KvOp::Custom).
 
 use super::{
-    Booted, BugInfo, Capabilities, MessageClass, MessageSummary, PeerSetup, Recovered,
-    SystemUnderTest,
+    Booted, BugInfo, Capabilities, LogStep, MessageClass, MessageSummary, PeerSetup, Recovered,
+    RunChecker, SystemUnderTest,
 };
 use crate::checks::CheckInfo;
 use crate::plan::Plan;
@@ -57,6 +57,12 @@ pub trait BlackBox: Send + Sync + 'static {
         None
     }
 
+    /// See [`SystemUnderTest::checkers`].
+    fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
+        let _ = plan;
+        Vec::new()
+    }
+
     /// The bugs that can be planted in the system.
     fn bugs(&self) -> Vec<BugInfo> {
         Vec::new()
@@ -101,7 +107,8 @@ pub trait Referee: Send + Sync {
     /// The virtual time. Unlike the clock of a node, it is always correct.
     fn now(&self) -> Time;
 
-    /// Reports a violation, which ends the run. `sim::oracle::runner_check` has
+    /// Reports a violation, which ends the run unless the plan disables the check.
+    /// `sim::oracle::runner_check` has
     /// the general checks.
     fn violate(&self, check: &'static CheckInfo, detail: String);
 
@@ -116,6 +123,12 @@ pub trait Referee: Send + Sync {
 
     /// This operation returns. An error says whether it may have taken effect.
     fn returned(&self, client: u32, result: Result<Reply, super::kv::CallError>);
+
+    /// Reports a step of the server that runs on `env`, before any client can see its effect. The
+    /// runner shows it to the [checkers](BlackBox::checkers).
+    fn log_step(&self, env: &Env, step: LogStep) {
+        self.note(Some(env.id()), &step.to_string());
+    }
 
     /// A client begins an operation of another kind. It appears only in traces and pages.
     fn began(&self, client: u32, operation: String);
@@ -161,6 +174,10 @@ impl<B: BlackBox> SystemUnderTest for BlackBoxUnderTest<B> {
 
     fn capabilities(&self) -> Capabilities {
         Capabilities { groups: true, ..Capabilities::default() }
+    }
+
+    fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
+        self.0.checkers(plan)
     }
 
     fn as_black_box(&self) -> Option<&dyn BlackBox> {

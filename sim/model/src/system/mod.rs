@@ -8,8 +8,11 @@
 
 pub mod black_box;
 mod bugs;
+mod checker;
 pub mod controller;
 mod disk;
+#[doc(hidden)]
+pub mod front_end;
 pub mod kv;
 mod message;
 mod raft_peer;
@@ -17,12 +20,14 @@ pub mod ring;
 
 pub use crate::plan::{Engines, Knobs, MessageClass, ReadMode};
 pub use bugs::{BugClassification, BugInfo, Difficulty, Layer};
+pub use checker::{CheckFailures, LogStep, RunChecker};
 pub use disk::{
     DiskPart, DiskSummary, DiskTracker, DurableChange, Recovered, ServiceSnapshot, append_changes,
 };
 pub use message::MessageSummary;
 pub use raft_peer::{ApplyMsg, RaftPeer, ServiceEvent, ServiceObserver};
 
+use crate::plan::Plan;
 use controller::ControllerSystem;
 use disk::WholeDisk;
 use futures::Stream;
@@ -127,6 +132,13 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     /// The black box, if the system is one. The runner then uses none of the methods for Raft.
     fn as_black_box(&self) -> Option<&dyn black_box::BlackBox> {
         None
+    }
+
+    /// Creates the system's own checkers for one run. To list their checks, the laboratory calls
+    /// this with the default plan, so the checks must not depend on the plan.
+    fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
+        let _ = plan;
+        Vec::new()
     }
 
     /// The bugs that can be planted in the system.

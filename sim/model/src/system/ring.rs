@@ -4,7 +4,8 @@
 
 pub use crate::plan::ring::{RANGES, RingKnobs, RingQuorums};
 
-use super::{Booted, BugInfo, MessageClass, PeerSetup, Recovered, SystemUnderTest};
+use super::{Booted, BugInfo, MessageClass, PeerSetup, Recovered, RunChecker, SystemUnderTest};
+use crate::plan::Plan;
 use bytes::Bytes;
 use futures::future::{self, BoxFuture};
 use labrpc::persister::Directory;
@@ -44,11 +45,49 @@ pub trait RingSystem: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// The optional features of the ring. Its suite skips the scenarios that need others.
+    fn ring_capabilities(&self) -> RingCapabilities {
+        RingCapabilities::ALL
+    }
+
     /// The kinds of messages in a class.
     fn kinds(&self, class: MessageClass) -> &'static [Kind];
 
+    /// See [`SystemUnderTest::checkers`].
+    fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
+        let _ = plan;
+        Vec::new()
+    }
+
     /// The bugs that can be planted in the system.
     fn bugs(&self) -> Vec<BugInfo>;
+}
+
+/// The optional features of a ring. The default has none.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct RingCapabilities {
+    /// Other servers replace unreachable homes, and hand their hints off later. A ring without this
+    /// feature treats sloppy quorums as strict ones.
+    pub sloppy_quorums: bool,
+    /// Servers join, leave and change their weight ([`RingClient::set_virtual_nodes`]).
+    pub moves: bool,
+    /// Keys under [`LWW_PREFIX`] have no siblings.
+    pub last_writer_wins: bool,
+    /// Servers declare a silent member dead, and revive it when it returns.
+    pub failure_detector: bool,
+    /// No delay of a message brings a value back after its tombstone is collected.
+    pub safe_collection: bool,
+}
+
+impl RingCapabilities {
+    /// All features.
+    pub const ALL: RingCapabilities = RingCapabilities {
+        sloppy_quorums: true,
+        moves: true,
+        last_writer_wins: true,
+        failure_detector: true,
+        safe_collection: true,
+    };
 }
 
 /// Returns the state of a running server. The final phase calls it, and a recording calls it
@@ -195,6 +234,10 @@ impl SystemUnderTest for RingUnderTest {
 
     fn handlers(&self) -> Vec<(Kind, Option<String>)> {
         self.0.handlers()
+    }
+
+    fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
+        self.0.checkers(plan)
     }
 
     fn as_ring(&self) -> Option<Arc<dyn RingSystem>> {

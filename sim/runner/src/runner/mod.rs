@@ -2,62 +2,40 @@
 //! event.
 //!
 //! A run has two parts. The first executes the script, under load and with faults. The final phase
-//! follows in every scenario, unless the plan omits parts of it. A healed majority must make
-//! progress. Then the running members of each group must reach the same state without new commands,
-//! and commit again.
+//! follows in every scenario, unless the plan omits parts of it: the faults end, and the system
+//! must recover.
+//!
+//! Each folder imports only those before it:
+//!
+//! 1. `reports`: what clients and services tell the monitor;
+//! 2. `recording`: the events of a run, and their texts;
+//! 3. `monitor`: the path of each event to the checks;
+//! 4. `execution`: the script, faults and clients, and the interface `Protocol`;
+//! 5. `protocols`: its implementations for Raft, the ring and black boxes.
 
-mod actions;
-mod administrator;
-mod black_box;
-mod client;
-mod complete_digest;
-mod digest_service;
-mod disk_images;
-mod final_phase;
-mod kv_client;
-mod log_truncation;
+mod execution;
 mod monitor;
-mod operation_display;
-mod plan_runner;
+mod protocols;
 mod recording;
 mod report;
 mod reports;
-mod ring;
-mod script;
-mod shared;
-mod triggers;
-mod wait;
 
-pub use recording::{Recording, StateSample};
+pub use recording::{Record, Recording, StateSample};
 pub use report::{RunOutcome, RunReport, RunSummary};
 
+use self::protocols::protocol_of;
 use crate::history::History;
-use crate::lin;
-use crate::oracle::ring::RingOracle;
 use crate::oracle::{Violation, runner_violation};
 use crate::plan::Plan;
 use crate::system::SystemUnderTest;
+use execution::{Notes, PlanRunner, Shared};
 use labrpc::Time;
 use labrpc::sim::{Ending, EventTime, Finished, Fork, Setup, run};
-use monitor::Monitor;
-use plan_runner::{Notes, PlanRunner};
-use shared::Shared;
+use monitor::{Monitor, RunLedger};
 use std::sync::Arc;
 
 /// A panic whose message begins with this text marks code that a student has not written yet.
 const NOT_WRITTEN: &str = "not written yet: ";
-
-/// What a run keeps besides its verdict.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Record {
-    /// No events, and no faults in the history.
-    Nothing,
-    /// The events, and the faults in the history. Recording does not change the run.
-    Everything,
-    /// Everything, and [the state of all servers](Recording::samples) at one in this many events.
-    /// Tests compare these states with those that a page derives from the events.
-    WithSamples(u64),
-}
 
 /// How a run leaves the run of its plan. The default changes nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -86,37 +64,37 @@ pub fn run_fork_here(
     fork: Option<RunFork>,
 ) -> RunReport {
     let mut omitted = system.inapplicable_checks();
-    omitted.retain(|check| !is_disabled(&plan, check));
-    if omitted.is_empty() {
-        return simulate(system, plan, record, fork);
+    omitted.retain(|check| !plan.disables(check));
+    let mut restricted = plan.clone();
+    for check in &omitted {
+        Arc::make_mut(&mut restricted).disabled_checks.push(check.to_string());
     }
-    let mut restricted = Plan::clone(&plan);
-    restricted.disabled_checks.extend(omitted.iter().map(ToString::to_string));
-    let mut report = simulate(system, Arc::new(restricted), record, fork);
-    report.disabled_checks.clone_from(&plan.disabled_checks);
-    report.not_checked.extend(omitted);
-    report
+    report(&plan, omitted, simulate(system.clone(), restricted, record, fork))
 }
 
 fn simulate(
-    system: &Arc<dyn SystemUnderTest>,
+    system: Arc<dyn SystemUnderTest>,
     plan: Arc<Plan>,
     record: Record,
     fork: Option<RunFork>,
-) -> RunReport {
+) -> Finished<Notes> {
+    let monitor = {
+        let protocol = protocol_of(&*system);
+        protocol.monitor(RunLedger::new(system.clone(), plan.clone(), record, protocol.narrator()))
+    };
     let setup = Setup {
         seed: plan.seed,
         schedule: plan.schedule,
         net: plan.net.clone(),
         limits: plan.limits,
-        observer: Box::new(Monitor::new(system.clone(), &plan, record)),
+        observer: Box::new(Monitor(monitor)),
     };
-    let (system, shared) = (system.clone(), plan.clone());
-    let finished = run(setup, move |lab| async move {
+    run(setup, move |lab| async move {
         let redraw = fork.and_then(|it| Some(lab.fork(it.fork)).filter(|_| it.redraws_plan));
-        PlanRunner::new(lab, Arc::new(Shared::new(system, shared, redraw))).run().await
-    });
-    report(&plan, finished)
+        let shared = Arc::new(Shared::new(system, plan, redraw));
+        let protocol = protocol_of(&*shared.system).begin(lab.clone(), shared.clone());
+        PlanRunner::new(lab, shared, protocol).run().await
+    })
 }
 
 /// Runs a plan on a new thread.
@@ -136,68 +114,36 @@ pub fn run_plan(system: &Arc<dyn SystemUnderTest>, plan: &Plan, record: Record) 
     })
 }
 
-/// Decides whether the history of a key/value service is linearizable, unless the plan disables
-/// this check.
-fn check_history(plan: &Plan, monitor: &Monitor) -> Option<lin::Verdict> {
-    let (history, limits) = (monitor.history(), lin::Limits::default());
-    (!is_disabled(plan, "linearizability")).then(|| match monitor.oracles.unacknowledged() {
-        Some(executions) => lin::check_with_hints(history, executions, limits),
-        None => lin::check(history, &lin::Kv, limits),
-    })
+/// What [`RunReport::commits`] counts for this system, in words. `None`: it counts nothing.
+pub fn commit_unit(system: &dyn SystemUnderTest) -> Option<&'static str> {
+    protocol_of(system).narrator().commit_unit()
 }
 
-fn history_violation(
-    plan: &Plan,
-    history: &History,
-    verdict: &lin::Verdict,
-    stamp: EventTime,
-) -> Option<Violation> {
-    let (check, detail, stamp) = match verdict {
-        lin::Verdict::Ok => return None,
-        lin::Verdict::Violated(window) => {
-            let seen = EventTime { at: Time::from_nanos(window.to.nanos), nth: window.to.nth };
-            ("linearizability", operation_display::describe_window(history, window), seen)
-        }
-        lin::Verdict::Unknown(why) => ("checker-inconclusive", why.clone(), stamp),
-    };
-    (!is_disabled(plan, check)).then(|| runner_violation(check, detail, stamp))
+/// Why a run of this system has no history that a checker could read. `None`: it has one.
+pub fn missing_history(system: &dyn SystemUnderTest, history: &History) -> Option<&'static str> {
+    protocol_of(system).narrator().missing_history(history)
 }
 
-fn is_disabled(plan: &Plan, check: &str) -> bool {
-    plan.disabled_checks.iter().any(|disabled| disabled == check)
-}
-
-fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
+/// `omitted` are the checks that do not apply to the system.
+fn report(plan: &Plan, omitted: Vec<&'static str>, finished: Finished<Notes>) -> RunReport {
     let Finished { outcome, observer: hook, digest, counters, elapsed } = finished;
     let hook: Box<dyn std::any::Any> = hook;
-    let mut monitor: Box<Monitor> =
-        hook.downcast().expect("the run returns the observer that it was given");
+    let Monitor(mut monitor) =
+        *hook.downcast().expect("the run returns the observer that it was given");
     let nanos = u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX);
     let stamp = EventTime { at: Time::from_nanos(nanos), nth: counters.events };
-    let (mut notes, mut linearizability) = (Notes::default(), None);
-    let is_complete = outcome.is_ok() && monitor.violation.is_none();
-    let violation = match outcome {
-        // The final phase of a ring has made all its checks.
-        Ok(from_runner) if monitor.ring.is_some() => {
-            notes = from_runner;
-            monitor.violation.take()
+    let found = monitor.ledger().violation.take();
+    let is_complete = outcome.is_ok() && found.is_none();
+    let (violation, notes) = match outcome {
+        Ok(notes) => {
+            let found = found.or_else(|| monitor.at_end(stamp, counters.messages_sent));
+            let own = || monitor.ledger().ask_checkers(stamp, &|it, failures| it.at_end(failures));
+            (found.or_else(own), notes)
         }
-        Ok(from_runner) => {
-            notes = from_runner;
-            (monitor.violation.take())
-                .or_else(|| {
-                    let is_raft = !monitor.is_black_box;
-                    is_raft.then(|| monitor.oracles.at_end(stamp, counters.messages_sent))?
-                })
-                .or_else(|| {
-                    linearizability = check_history(plan, &monitor);
-                    history_violation(plan, monitor.history(), linearizability.as_ref()?, stamp)
-                })
-                .or_else(|| monitor.early_failure.take())
-        }
-        Err(ending) => violation_of_ending(ending, &mut monitor, stamp),
+        Err(ending) => (violation_of_ending(ending, stamp).or(found), Notes::default()),
     };
-    let report = RunReport {
+    let (summary, ledger) = (monitor.summary(), monitor.ledger());
+    RunReport {
         suite: plan.suite.clone(),
         scenario: plan.scenario.clone(),
         seed: plan.seed,
@@ -214,32 +160,23 @@ fn report(plan: &Plan, finished: Finished<Notes>) -> RunReport {
         messages: counters.messages_delivered,
         bytes: counters.bytes_sent,
         virtual_nanos: stamp.at.nanos(),
-        commits: monitor.oracles.commits(),
-        marks: monitor.marks(),
-        waived: plan.waived.clone(),
+        commits: summary.commits,
+        marks: summary.marks,
+        waived: [plan.waived.clone(), summary.waived].concat(),
         disabled_checks: plan.disabled_checks.clone(),
-        not_checked: monitor.oracles.not_checked(monitor.system_decodes_messages),
+        not_checked: [summary.not_checked, ledger.not_checked(), omitted].concat(),
         servers: plan.server_count(),
-        shards: std::mem::take(&mut monitor.shards.log),
-        recording: monitor.recording.take(),
-        history: monitor.take_history(),
-        linearizability,
-    };
-    match monitor.ring.take() {
-        Some(ring) => with_ring_results(report, ring),
-        None if monitor.is_black_box => RunReport { not_checked: Vec::new(), ..report },
-        None => report,
+        shards: summary.shards,
+        recording: ledger.recording.take(),
+        history: ledger.take_history(),
+        linearizability: ledger.linearizability.take(),
     }
 }
 
-/// Why a run ended early.
-fn violation_of_ending(
-    ending: Ending,
-    monitor: &mut Monitor,
-    stamp: EventTime,
-) -> Option<Violation> {
+/// Why a run ended early. `None`: the monitor ended it, and knows why.
+fn violation_of_ending(ending: Ending, stamp: EventTime) -> Option<Violation> {
     let (check, detail) = match ending {
-        Ending::Observer => return monitor.violation.take(),
+        Ending::Observer => return None,
         Ending::Panic { message, .. } if message.starts_with(NOT_WRITTEN) => {
             ("not-written", message)
         }
@@ -252,10 +189,4 @@ fn violation_of_ending(
         }
     };
     Some(runner_violation(check, detail, stamp))
-}
-
-/// Replaces the parts of a report that come from the checks of Raft.
-fn with_ring_results(mut report: RunReport, ring: RingOracle) -> RunReport {
-    report.waived.extend(ring.waived.iter().map(ToString::to_string));
-    RunReport { commits: ring.acknowledged(), marks: ring.marks, not_checked: Vec::new(), ..report }
 }

@@ -6,6 +6,7 @@ use crate::lin::{self, Verdict};
 use crate::oracle::Violation;
 use labrpc::{Event, Time};
 use serde::{Deserialize, Serialize};
+use timeline::text::TraceLevel;
 use timeline::{FailedCheck, Timeline};
 
 /// The verdict on a run.
@@ -102,6 +103,12 @@ impl RunReport {
             FailedCheck { check, detail, property, source, lesson, event, conflict }
         });
         timeline
+    }
+
+    /// The events that help to understand the violation of a recorded run.
+    pub fn trace_level(&self) -> TraceLevel {
+        let failed = self.recording.as_ref().zip(self.violation());
+        failed.map_or(TraceLevel::Messages, |(run, found)| run.narrator.trace_level(&found.check))
     }
 
     /// The invocations of operations that contradict each other. Another check often ends the run

@@ -4,7 +4,8 @@ use super::Requirement;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, NetConditions, SimDuration};
 use sim_model::plan::{Client, Knobs, Op, Plan, Selector};
-use sim_model::system::ring::RingSystem;
+use sim_model::system::front_end::front_end;
+use sim_model::system::ring::{RingCapabilities, RingSystem};
 use sim_model::system::{Capabilities, SystemUnderTest};
 use std::sync::Arc;
 
@@ -29,11 +30,13 @@ pub struct PlanBuilder {
     knows_requests: bool,
     /// The system, if it is a ring. Its scenarios need to know the homes of a key.
     pub ring: Option<Arc<dyn RingSystem>>,
+    pub(crate) ring_abilities: RingCapabilities,
 }
 
 impl PlanBuilder {
     /// A builder for one scenario and seed.
     pub fn new(name: &'static str, seed: u64, system: &dyn SystemUnderTest) -> PlanBuilder {
+        let front_end = front_end(system);
         PlanBuilder {
             name,
             seed,
@@ -41,7 +44,8 @@ impl PlanBuilder {
             abilities: system.capabilities(),
             knows_replies: Requirement::ReplyKinds.is_met(system),
             knows_requests: Requirement::RequestKinds.is_met(system),
-            ring: system.as_ring(),
+            ring: front_end.key_placement(),
+            ring_abilities: front_end.ring_capabilities(),
         }
     }
 

@@ -8,7 +8,9 @@ pub(crate) mod faults;
 pub mod waivers;
 
 use builder::PlanBuilder;
-use sim_model::plan::{KvOp, Plan};
+use sim_model::checks::CheckInfo;
+use sim_model::plan::Plan;
+use sim_model::system::front_end::front_end;
 use sim_model::system::{MessageClass, SystemUnderTest};
 use std::sync::Arc;
 
@@ -63,11 +65,22 @@ pub(crate) enum Requirement {
     Engines,
     /// Claims to meet the bounds of the efficiency scenarios.
     Efficiency,
+    /// Is a ring with sloppy quorums and hinted handoff.
+    SloppyQuorums,
+    /// Is a ring with joining and leaving.
+    Moves,
+    /// Is a ring with last-writer-wins.
+    LastWriterWins,
+    /// Is a ring with a failure detector.
+    FailureDetector,
+    /// Is a ring with safe collection under any delay.
+    SafeCollection,
 }
 
 impl Requirement {
     fn is_met(self, system: &dyn SystemUnderTest) -> bool {
         let abilities = system.capabilities();
+        let ring = || front_end(system).ring_capabilities();
         let names = |class: MessageClass| !system.kinds(class).is_empty();
         let names_snapshot = |class: MessageClass| !abilities.snapshots || names(class);
         match self {
@@ -97,6 +110,11 @@ impl Requirement {
             Requirement::SnapshotDigests => abilities.snapshot_digests,
             Requirement::Engines => abilities.engines,
             Requirement::Efficiency => abilities.efficient,
+            Requirement::SloppyQuorums => ring().sloppy_quorums,
+            Requirement::Moves => ring().moves,
+            Requirement::LastWriterWins => ring().last_writer_wins,
+            Requirement::FailureDetector => ring().failure_detector,
+            Requirement::SafeCollection => ring().safe_collection,
         }
     }
 
@@ -119,6 +137,11 @@ impl Requirement {
             Requirement::SnapshotDigests => "digests of snapshots",
             Requirement::Engines => "a state engine on the disk",
             Requirement::Efficiency => "the bounds on efficiency",
+            Requirement::SloppyQuorums => "sloppy quorums and hinted handoff",
+            Requirement::Moves => "joining and leaving",
+            Requirement::LastWriterWins => "last-writer-wins",
+            Requirement::FailureDetector => "a failure detector",
+            Requirement::SafeCollection => "safe collection under any delay",
         }
     }
 }
@@ -165,7 +188,8 @@ impl Scenario {
         Scenario::of(Origin::Extended, name, about, build)
     }
 
-    pub(crate) const fn swarm(
+    /// A scenario that also draws which kinds of faults occur at all. `hunt` runs such scenarios.
+    pub const fn swarm(
         name: &'static str,
         about: &'static str,
         build: fn(&mut PlanBuilder) -> Plan,
@@ -255,36 +279,16 @@ impl Suite {
     /// # Errors
     /// What the system lacks.
     pub fn check_fit(&self, plan: &Plan) -> Result<(), String> {
-        let (system, ops) = (&self.system, plan.service_ops());
-        let has_raft_client = plan.clients.iter().any(|client| !client.is_kv());
-        let is_custom = |op: &&KvOp| matches!(op, KvOp::Custom(_));
-        if let Some(black_box) = system.as_black_box() {
-            if has_raft_client || !ops.iter().all(is_custom) {
-                return Err(format!(
-                    "the clients of `{}` have only `custom` operations",
-                    self.name
-                ));
-            }
-            return black_box.check_plan(plan);
-        }
-        let missing = match (system.as_kv(), system.as_controller()) {
-            _ if ops.iter().any(is_custom) => Some("client with `custom` operations"),
-            _ if system.as_ring().is_some() => (has_raft_client
-                || ops.iter().any(|op| !op.is_for_ring()))
-            .then_some("service on Raft"),
-            _ if ops.iter().any(|op| op.is_only_for_ring()) => Some("ring"),
-            (None, _) if ops.iter().any(|op| !op.is_for_controller()) => Some("key/value service"),
-            (_, None) if ops.iter().any(|op| op.is_for_controller()) => Some("shard controller"),
-            _ => None,
-        };
-        if let Some(missing) = missing {
-            return Err(format!("the plan needs a {missing}, but `{}` has none", self.name));
-        }
-        if plan.groups > 1 && !system.capabilities().groups {
-            let (groups, name) = (plan.groups, self.name);
-            return Err(format!("the plan has {groups} groups, but `{name}` supports only one"));
-        }
-        Ok(())
+        let front_end = front_end(&*self.system);
+        front_end.check_services(self.name, plan)?;
+        front_end.check_plan(plan)
+    }
+
+    /// The checks that the system adds to those of the laboratory.
+    pub fn own_checks(&self) -> Vec<&'static CheckInfo> {
+        let mut checks = front_end(&*self.system).reported_checks();
+        checks.extend(self.system.checkers(&Plan::default()).iter().flat_map(|it| it.checks()));
+        checks
     }
 
     /// Finds a scenario that the system can run. `None` if there is none with this name.

@@ -1,15 +1,15 @@
 //! Scenarios of a ring under load: with one kind of fault, and with faults drawn from the seed.
 
 use super::story::{SLOPPY, ring_plan};
-use crate::base::Scenario;
 use crate::base::builder::{PlanBuilder, unreliable_network};
 use crate::base::dsl::{ScriptSteps, idle_client};
 use crate::base::faults::{self, Family};
+use crate::base::{Requirement, Scenario};
 use labrpc::Rng;
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
 use sim_model::plan::{Action, Client, Fault, KvOp, Op, Plan, RuleAction, Selector};
 use sim_model::system::MessageClass;
-use sim_model::system::ring::{LWW_PREFIX, RANGES, RingKnobs, RingQuorums};
+use sim_model::system::ring::{LWW_PREFIX, RANGES, RingCapabilities, RingKnobs, RingQuorums};
 
 /// The clients and the faults are active for this long.
 const SECONDS: u64 = 12;
@@ -48,7 +48,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             let knobs = RingKnobs { zones: 3, spares: 1, ..RingKnobs::default() };
             without_failures(with_moves(loaded(builder, 7, knobs, 60), &[(2, 7, 32)]))
         },
-    ),
+    )
+    .requires(&[Requirement::Moves]),
     Scenario::extended(
         "ring-moves-at-once",
         "Two servers join, one leaves and one gains weight at the same time; strict reads are current.",
@@ -56,7 +57,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             let plan = loaded(builder, 6, RingKnobs { spares: 2, ..RingKnobs::default() }, 10);
             without_failures(with_moves(plan, &[(2, 6, 16), (2, 5, 16), (2, 1, 0), (2, 2, 48)]))
         },
-    ),
+    )
+    .requires(&[Requirement::Moves]),
     Scenario::extended(
         "ring-lost-disks",
         "With W = 3, two servers lose their disks; anti-entropy restores all keys in small rounds.",
@@ -127,8 +129,9 @@ fn with_moves(mut plan: Plan, moves: &[(u64, u32, u32)]) -> Plan {
 
 fn swarm(builder: &mut PlanBuilder) -> Plan {
     let mut plan = sample_ring(builder);
-    sample_clients(&mut builder.rng, &mut plan);
-    if builder.rng.chance(100_000) {
+    let abilities = builder.ring_abilities;
+    sample_clients(&mut builder.rng, &mut plan, abilities);
+    if builder.rng.chance(100_000) && abilities.sloppy_quorums {
         return available_on_both_sides(&mut builder.rng, plan);
     }
     if builder.rng.chance(500_000) {
@@ -140,13 +143,13 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
         plan.sampled.push(format!("disks that sync in at most {}", plan.disk.sync.max));
     }
     for (name, family) in FAMILIES {
-        if builder.rng.chance(250_000) {
+        if builder.rng.chance(250_000) && (abilities.safe_collection || *name != LATE_OBJECTS) {
             faults::add_family(builder, &mut plan, *family, DURATION);
             plan.sampled.push(format!("faults: {name}"));
         }
     }
     let rng = &mut builder.rng;
-    if plan.knobs.ring.spares > 0 || rng.chance(150_000) {
+    if plan.knobs.ring.spares > 0 || (rng.chance(150_000) && abilities.moves) {
         sample_moves(rng, &mut plan);
     }
     if rng.chance(300_000) {
@@ -176,7 +179,7 @@ fn sample_ring(builder: &mut PlanBuilder) -> Plan {
         quorums: sample_quorums(rng, n),
         zones: *rng.pick(&[1, 2, 3, 3]),
         virtual_nodes: *rng.pick(&[1, 4, 16]),
-        spares: *rng.pick(&[0, 0, 0, 0, 1, 2]),
+        spares: if builder.ring_abilities.moves { *rng.pick(&[0, 0, 0, 0, 1, 2]) } else { 0 },
         round_bytes: *rng.pick(&[200, 64 << 10]),
         rewrite_bytes: *rng.pick(&[1_000, 64 << 10]),
     };
@@ -187,8 +190,8 @@ fn sample_ring(builder: &mut PlanBuilder) -> Plan {
     plan
 }
 
-fn sample_clients(rng: &mut Rng, plan: &mut Plan) {
-    let prefix = if rng.chance(150_000) { LWW_PREFIX } else { "" };
+fn sample_clients(rng: &mut Rng, plan: &mut Plan, abilities: RingCapabilities) {
+    let prefix = if rng.chance(150_000) && abilities.last_writer_wins { LWW_PREFIX } else { "" };
     let (count, first) = (*rng.pick(&[1, 2, 4, 16]), rng.below(100));
     let keys: Vec<String> = (first..first + count).map(|nth| format!("{prefix}k{nth}")).collect();
     let deletes = *rng.pick(&[0, 100_000, 500_000, 800_000]);
@@ -286,6 +289,8 @@ fn lose_disk(rng: &mut Rng, plan: &mut Plan) {
     then(rng.below(1_000_000), Action::Restart(who));
 }
 
+const LATE_OBJECTS: &str = "late objects";
+
 const FAMILIES: &[(&str, Family)] = &[
     ("partitions", partition),
     ("crashes", |builder| {
@@ -311,7 +316,7 @@ const FAMILIES: &[(&str, Family)] = &[
         let healthy = Action::Disk { who: Selector::All, conditions: DiskConditions::default() };
         (Action::Disk { who: Selector::All.any(1), conditions }, Some(healthy))
     }),
-    ("late objects", late_objects),
+    (LATE_OBJECTS, late_objects),
 ];
 
 fn partition(builder: &mut PlanBuilder) -> (Action, Option<Action>) {

@@ -2,7 +2,7 @@
 
 use super::story::{ALL, SLOPPY, Story};
 use crate::base::builder::PlanBuilder;
-use crate::base::{Origin, Scenario};
+use crate::base::{Origin, Requirement, Scenario};
 use labrpc::sim::{DiskConditions, DurationRange};
 use sim_model::plan::{Action, KvOp, Plan, RuleAction, Selector};
 use sim_model::system::MessageClass::{
@@ -39,7 +39,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
                 .expect_no_failure()
                 .end()
         },
-    ),
+    )
+    .requires(&[Requirement::SloppyQuorums]),
     story(
         "ring-write-after-lost-disk",
         "A server writes a key, loses its disk, and writes the key again; both values stay.",
@@ -56,7 +57,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             story.partition(&[4, 5]).put(4, "a").heal().wait(GOSSIP);
             story.partition(&[4, 5]).put(4, "b").end()
         },
-    ),
+    )
+    .requires(&[Requirement::SloppyQuorums]),
     story(
         "ring-write-at-a-stale-home",
         "A home has missed a write. It coordinates the next one, which replaces both older values.",
@@ -76,7 +78,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             // The clocks of the servers differ, so one of the two keys is replaced by a slower one.
             story.put(1, "a").get(2).put(2, "b").other_key().put(2, "a").get(1).put(1, "b").end()
         },
-    ),
+    )
+    .requires(&[Requirement::LastWriterWins]),
     story(
         "ring-lww-loses-an-update",
         "The last writer wins. Two clients read and write a key; one acknowledged write is lost.",
@@ -84,7 +87,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             let story = &mut Story::new(builder, 5, RingKnobs::default(), LWW_PREFIX);
             story.put(1, "a").get(1).get(2).put(1, "b").put(2, "c").expect_no_failure().end()
         },
-    ),
+    )
+    .requires(&[Requirement::LastWriterWins]),
     story(
         "ring-lww-in-a-partition",
         "Each side of a partition writes one key and misses the other; that is causal, not sequential.",
@@ -98,7 +102,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             story.call(1, KvOp::Get { key: other }).call(2, KvOp::Get { key: one });
             story.expect_no_failure().end()
         },
-    ),
+    )
+    .requires(&[Requirement::LastWriterWins]),
     // Requests and quorums.
     story(
         "ring-write-through-a-proxy",
@@ -132,7 +137,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         |builder| {
             Story::sloppy(builder).partition(&[4, 5]).put(4, "a").get(5).expect_no_failure().end()
         },
-    ),
+    )
+    .requires(&[Requirement::SloppyQuorums]),
     story(
         "ring-power-failure-after-a-write",
         "The disks are slow, and all servers lose power right after a write is acknowledged.",
@@ -169,7 +175,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         |builder| {
             Story::sloppy(builder).partition(&[4, 5]).put(4, "a").expect_no_failure().wait(2).end()
         },
-    ),
+    )
+    .requires(&[Requirement::SloppyQuorums]),
     story(
         "ring-handoff",
         "Two homes receive a write by handoff only; the Merkle trees of all homes agree.",
@@ -178,12 +185,14 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             story.lose(AntiEntropy, ALL).partition(&[1, 4, 5]).put(1, "a");
             story.wait(1).heal().wait(GOSSIP).end()
         },
-    ),
+    )
+    .requires(&[Requirement::SloppyQuorums]),
     story(
         "ring-dead-server-returns",
         "A server is cut off until all others believe that it is dead; it refutes that rumor.",
         |builder| Story::sloppy(builder).partition(&[3]).wait(GOSSIP).put(1, "a").end(),
-    ),
+    )
+    .requires(&[Requirement::FailureDetector]),
     story(
         "ring-read-during-a-join",
         "A server joins, but its keys do not arrive; reads with R = 1 still return all writes.",
@@ -196,7 +205,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             story.call(4, KvOp::SetVirtualNodes { server: 4, count: 1_000, range: None });
             story.wait(2).get(4).expect_no_failure().end()
         },
-    ),
+    )
+    .requires(&[Requirement::Moves]),
     // Deletes.
     story(
         "ring-late-delete",
@@ -224,7 +234,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             story.partition(&[1, 4]).put(1, "a").partition(&[4]);
             story.get(1).delete(1).wait(2 * GOSSIP).end()
         },
-    ),
+    )
+    .requires(&[Requirement::SloppyQuorums]),
     story(
         "ring-write-arrives-after-its-tombstone",
         "A message with a value arrives after its tombstone is collected; the value does not return.",
@@ -233,5 +244,6 @@ pub(super) const SCENARIOS: &[Scenario] = &[
             story.hold(Replicate, &[3]).put(1, "a").wait(1).allow(Replicate);
             story.get(1).delete(1).wait(GOSSIP).release(Replicate).end()
         },
-    ),
+    )
+    .requires(&[Requirement::SafeCollection]),
 ];

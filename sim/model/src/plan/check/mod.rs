@@ -77,11 +77,24 @@ pub(crate) fn check_format(format: u64) -> Result<(), PlanError> {
 }
 
 impl Plan {
+    /// Whether the check with this name is disabled.
+    pub fn disables(&self, check: &str) -> bool {
+        self.disabled_checks.iter().any(|disabled| disabled == check)
+    }
+
     /// Checks whether the plan can be run.
     ///
     /// # Errors
     /// [`PlanError::Impossible`] names the part of the plan and the reason.
     pub fn check(&self) -> Result<(), PlanError> {
+        self.check_with(&[])
+    }
+
+    /// Like [`check`](Self::check), for a system with these checks of its own.
+    ///
+    /// # Errors
+    /// As for [`check`](Self::check).
+    pub fn check_with(&self, own_checks: &[&str]) -> Result<(), PlanError> {
         check_format(self.format.into())?;
         if self.servers == 0 || self.servers > MAX_SERVERS {
             return reject(
@@ -125,7 +138,8 @@ impl Plan {
                        uncommitted until a client sends a command";
             return reject("final_phase.converge", why.into());
         }
-        let known = CHECK_NAMES;
+        let mut known = CHECK_NAMES.to_vec();
+        known.extend(own_checks.iter().filter(|own| !CHECK_NAMES.contains(own)));
         for check in &self.disabled_checks {
             if !known.contains(&check.as_str()) {
                 return reject(

@@ -2,7 +2,7 @@
 //!
 //! The oracle follows only the first process of each server. So it must not see the events of the
 //! second process, nor the messages between this process and the servers. Only the recording and
-//! [`Disturbances`](super::disturbances::Disturbances) receive them.
+//! [`ProtocolMonitor::notice`](super::ProtocolMonitor::notice) receive them.
 
 use labrpc::NodeId;
 use labrpc::sim::Observed;

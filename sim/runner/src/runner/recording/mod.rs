@@ -1,9 +1,11 @@
 //! The recording of a run. During the run, it only copies events. They become text afterwards.
 
 mod faults;
+mod narrator;
 mod text;
 mod translate;
 
+pub(super) use narrator::Narrator;
 pub(super) use text::describe_fault;
 
 use super::reports::{ClientReport, ServiceReport};
@@ -11,7 +13,7 @@ use crate::oracle::ring::RingClientStep;
 use crate::oracle::{Configuration, GhostServer, MarkSet};
 use crate::plan::Plan;
 use crate::system::ring::{RingState, RingStep};
-use crate::system::{DurableChange, MessageSummary, SystemUnderTest};
+use crate::system::{DurableChange, LogStep, MessageSummary, SystemUnderTest};
 use bytes::Bytes;
 use labrpc::sim::{AnyReport, DiskAct, DropReason, Observed, Packet, SendOutcome, SimCommand};
 use labrpc::{Direction, Event, Index, Kind, NodeId, SourceLine, Time};
@@ -26,17 +28,30 @@ const MAX_EVENTS: usize = 2_000_000;
 /// Of a larger message that the checks do not decode, only the size is kept. In bytes.
 const MAX_BODY: usize = 4_096;
 
+/// What a run keeps besides its verdict.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Record {
+    /// No events, and no faults in the history.
+    Nothing,
+    /// The events, and the faults in the history. Recording does not change the run.
+    Everything,
+    /// Everything, and [the state of all servers](Recording::samples) at one in this many events.
+    /// Tests compare these states with those that a page derives from the events.
+    WithSamples(u64),
+}
+
 /// All events of a run: see [`RunReport::timeline`](super::RunReport::timeline).
 #[derive(Clone)]
 pub struct Recording {
     system: Arc<dyn SystemUnderTest>,
     plan: Arc<Plan>,
+    pub(super) narrator: &'static dyn Narrator,
     chunks: VecDeque<Vec<RecordedEvent>>,
     skipped: u64,
     /// With the numbers of their events, in order.
     insights: VecDeque<(u64, Insight)>,
     files: Vec<String>,
-    /// See [`Record::WithSamples`](super::Record::WithSamples). By event number and server.
+    /// See [`Record::WithSamples`]. By event number and server.
     pub samples: Vec<(u64, NodeId, StateSample)>,
 }
 
@@ -77,6 +92,7 @@ enum Occurrence {
     Client(Box<ClientReport>),
     Ring(Box<RingStep>),
     RingClient(Box<(u32, RingClientStep)>),
+    Log(Box<LogStep>),
     Note(String),
 }
 
@@ -100,7 +116,7 @@ enum MessageContent {
 
 /// What the laboratory knows at an event, but the event does not say.
 #[derive(Clone)]
-pub(super) enum Insight {
+pub enum Insight {
     /// The durable state of the event's server changed.
     Durable(Vec<DurableChange>),
     /// The server's disk lost data. The changes lead from an empty disk to the rest.
@@ -113,9 +129,13 @@ pub(super) enum Insight {
 }
 
 impl Recording {
-    pub(super) fn new(system: Arc<dyn SystemUnderTest>, plan: Arc<Plan>) -> Recording {
+    pub(super) fn new(
+        system: Arc<dyn SystemUnderTest>,
+        plan: Arc<Plan>,
+        narrator: &'static dyn Narrator,
+    ) -> Recording {
         let (chunks, insights, files, samples) = Default::default();
-        Recording { system, plan, chunks, skipped: 0, insights, files, samples }
+        Recording { system, plan, narrator, chunks, skipped: 0, insights, files, samples }
     }
 
     pub(super) fn add_insight(&mut self, event: u64, insight: Insight) {
@@ -209,6 +229,7 @@ fn reported(report: AnyReport<'_>) -> Occurrence {
         None => (copy(report).map(Occurrence::Client))
             .or_else(|| copy(report).map(Occurrence::Ring))
             .or_else(|| copy(report).map(Occurrence::RingClient))
+            .or_else(|| copy(report).map(Occurrence::Log))
             .expect("only the runner makes reports"),
     }
 }

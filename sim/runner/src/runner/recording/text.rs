@@ -2,7 +2,7 @@
 
 use crate::oracle::ring::{RingClientStep, describe};
 use crate::plan::Plan;
-use crate::runner::operation_display::{
+use crate::runner::reports::display::{
     ControllerResult, OperationResult, describe_call, describe_exchange, describe_page,
 };
 use crate::runner::reports::{ClientReport, ServiceReport};

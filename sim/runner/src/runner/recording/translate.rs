@@ -5,8 +5,6 @@ use super::text::{self, node_name, set_on};
 use super::{Insight, MessageContent, Occurrence, RecordedEvent, Recording, SentMessage};
 use crate::oracle::ring::{RingClientStep, describe};
 use crate::plan::Plan;
-use crate::runner::digest_service;
-use crate::runner::operation_display::describe_call;
 use crate::runner::reports::{ClientReport, ServiceReport};
 use crate::system::DurableChange;
 use crate::system::kv::LogPosition;
@@ -59,7 +57,7 @@ impl Recording {
 
     /// Whether the history of the clients must be linearizable.
     pub(in crate::runner) fn promises_linearizability(&self) -> bool {
-        self.system.as_kv().is_some() || self.system.as_black_box().is_some()
+        self.narrator.promises_linearizability(&*self.system)
     }
 }
 
@@ -107,8 +105,10 @@ impl<'a> TimelineBuilder<'a> {
                 TimelineEvent { lane, peer, ..self.arrived(number, dropped, is_copy) }
             }
             Occurrence::Emitted(ref event) => {
-                let recording = self.recording;
-                self.servers[lane].translate(lane, event, |it| command_text(recording, node, it))
+                let Recording { narrator, system, .. } = self.recording;
+                let group = self.plan.group_of(node).unwrap_or(1);
+                let describe = |it: &[u8]| narrator.command_text(&**system, group, it);
+                self.servers[lane].translate(lane, event, describe)
             }
             Occurrence::Timer => event(Timer, "timer", vec![]),
             Occurrence::Idle => event(Detail, "idle", vec![]),
@@ -144,15 +144,9 @@ impl<'a> TimelineBuilder<'a> {
             },
             Occurrence::Client(ref report) => self.client(report),
             Occurrence::Ring(ref step) => event(Step, &text::ring_server(step), ring_changes(step)),
-            Occurrence::RingClient(ref report) => {
-                let (client, step) = &**report;
-                let begins =
-                    matches!(step, RingClientStep::Get { .. } | RingClientStep::Write { .. });
-                self.of_client(
-                    *client,
-                    if begins { Invoke } else { Return },
-                    text::ring_client(step),
-                )
+            Occurrence::RingClient(ref report) => self.ring_client(report.0, &report.1),
+            Occurrence::Log(ref step) => {
+                event(Step, &step.to_string(), vec![StateChange::set("applied", step.slot())])
             }
             Occurrence::Note(ref text) => event(Note, text, vec![]),
         }
@@ -263,23 +257,22 @@ impl<'a> TimelineBuilder<'a> {
         event
     }
 
+    fn ring_client(&mut self, client: u32, step: &RingClientStep) -> TimelineEvent {
+        let begins = matches!(step, RingClientStep::Get { .. } | RingClientStep::Write { .. });
+        let kind = if begins { EventKind::Invoke } else { EventKind::Return };
+        self.of_client(client, kind, text::ring_client(step))
+    }
+
     fn of_client(&mut self, process: u32, kind: EventKind, text: String) -> TimelineEvent {
-        // After an unknown outcome, a client adds the number of clients to its process id. Only the
-        // last client of a ring or a black box has a higher number than those of the plan.
-        let (servers, clients) = (self.plan.server_count() as usize, self.plan.clients.len());
-        let is_renamed = process as usize > clients
-            && self.recording.system.as_ring().is_none()
-            && self.recording.system.as_black_box().is_none();
-        let client =
-            if is_renamed { (process as usize - 1) % clients + 1 } else { process as usize };
-        let lane = servers + client;
+        let client = self.recording.narrator.client_of(self.plan, process);
+        let lane = (self.plan.server_count() + client) as usize;
         if kind == EventKind::Invoke {
             self.invoked.insert(lane, self.timeline.events.len());
         }
         let cause = if kind == EventKind::Return { self.invoked.remove(&lane) } else { None };
         let text = match cause.map(|invoked| &self.timeline.events[invoked].text) {
             Some(call) => format!("{} {text}", call.trim_start_matches("invokes ")),
-            None if is_renamed => format!("{text} (as client {process})"),
+            None if client != process => format!("{text} (as client {process})"),
             None => text,
         };
         TimelineEvent { cause, ..TimelineEvent::new(lane, kind, text) }
@@ -301,16 +294,6 @@ fn outcome(why: DropReason) -> DeliveryOutcome {
         DropReason::Late => DeliveryOutcome::Late,
         _ => DeliveryOutcome::Lost,
     }
-}
-
-/// Describes a command in the log of a server. The text begins with a space, or is empty.
-fn command_text(recording: &Recording, node: NodeId, command: &[u8]) -> String {
-    if recording.system.as_black_box().is_some() {
-        return String::new();
-    }
-    let Some(kv) = recording.system.as_kv() else { return digest_service::describe(command) };
-    let entry = kv.decode_command(recording.plan.group_of(node).unwrap_or(1), command);
-    entry.map_or(String::new(), |entry| format!(" {}", describe_call(&entry.call)))
 }
 
 fn key_field(key: &Bytes) -> String {

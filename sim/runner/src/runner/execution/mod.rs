@@ -1,0 +1,24 @@
+//! Executes a plan: its script, faults, triggers and clients. It reaches the system only through
+//! [`Protocol`], and knows none of the implementations.
+
+mod actions;
+mod administrator;
+mod clients;
+mod complete_digest;
+mod disk_images;
+mod final_phase;
+mod log_truncation;
+mod plan_runner;
+mod protocol;
+mod responses;
+mod script;
+mod servers;
+mod shared;
+mod wait;
+
+pub use clients::{ClientNode, ClientWorker, bytes, command};
+pub use plan_runner::{Notes, PlanRunner, Stop};
+pub use protocol::{Protocol, ProtocolRun};
+pub use servers::{Started, refuse_to_start};
+pub use shared::Shared;
+pub use wait::{monitor_change, with_deadline};
