@@ -2,7 +2,7 @@
 
 pub use history::{Call, Expect, Reply};
 pub use labrpc::persister::Directory;
-pub use labrpc::sim::{DurationRange, SimDuration};
+pub use labrpc::sim::{DurationRange, NodeSet, Observed, SimDuration, View};
 pub use labrpc::{Direction, Env, Index, Kind, NodeId, Term, Time};
 pub use sim_model::checks::CheckInfo;
 pub use sim_model::plan::{Action, Knobs, KvOp, MessageClass, Plan, Selector};
@@ -11,7 +11,8 @@ pub use sim_model::system::black_box::{
 };
 pub use sim_model::system::kv::{CallError, ClerkReply, ClerkSetup, KvClerk, KvSystem};
 pub use sim_model::system::{
-    ApplyMsg, Booted, BugInfo, Capabilities, MessageSummary, PeerSetup, RaftPeer, Recovered,
-    SystemUnderTest,
+    ApplyMsg, Booted, BugInfo, Capabilities, CheckFailures, LogStep, MessageSummary, PeerSetup,
+    RaftPeer, Recovered, RunChecker, SystemUnderTest,
 };
+pub use sim_oracle::replicated_log::{LogChecker, ReplicatedLog, StoredSlots};
 pub use sim_scenarios::{PlanBuilder, Scenario, Suite};

@@ -12,7 +12,9 @@ mod independent_groups;
 mod kvraft_basic;
 mod kvraft_reads;
 mod kvraft_scenarios;
+mod multi_paxos;
 mod nemeses;
+mod own_checks;
 mod paper;
 #[cfg(feature = "zoo")]
 mod raft_bugs;

@@ -12,6 +12,7 @@
 mod allow;
 mod area;
 mod lost_paths;
+mod one_protocol;
 mod path;
 mod rules;
 mod source;

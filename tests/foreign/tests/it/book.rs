@@ -1,6 +1,6 @@
-//! Keeps the code in `docs/how-to/bring-your-own-raft.md` equal to the code of this package.
+//! Keeps the code in the guides for other systems equal to the code that it quotes.
 //!
-//! A block of the page that begins with `// FILE: TEXT` shows the item of that file whose first
+//! A block of a page that begins with `// FILE: TEXT` shows the item of that file whose first
 //! line contains the text. After a change to the code, update the page with `UPDATE_PAGES=1 cargo
 //! test -p foreign --test it`.
 
@@ -55,13 +55,15 @@ fn updated(page: &str) -> String {
 }
 
 #[test]
-fn the_page_shows_the_current_code() {
-    let page = read(PAGE);
-    let updated = updated(&page);
-    if std::env::var_os("UPDATE_PAGES").is_some() {
-        std::fs::write(root().join(PAGE), &updated).expect("the page is writable");
-    } else {
-        assert!(page == updated, "{PAGE} shows old code: run this test with UPDATE_PAGES=1");
+fn the_pages_show_the_current_code() {
+    for file in [PAGE, "docs/how-to/bring-your-own-ring.md", "docs/how-to/test-any-protocol.md"] {
+        let page = read(file);
+        let updated = updated(&page);
+        if std::env::var_os("UPDATE_PAGES").is_some() {
+            std::fs::write(root().join(file), &updated).expect("the page is writable");
+        } else {
+            assert!(page == updated, "{file} shows old code: run this test with UPDATE_PAGES=1");
+        }
     }
 }
 
