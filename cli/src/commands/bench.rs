@@ -1,6 +1,7 @@
 //! `shardlab bench`: runs a load test against a cluster or a ring.
 
-use super::target::{ClusterArgs, DIR, variable};
+use super::local::variable;
+use super::target::{ClusterArgs, DIR};
 use super::tls_args::TlsArgs;
 use super::{
     CliError, CliResult, duration, positive_duration, print, runtime_error, shutdown_signal,

@@ -1,7 +1,7 @@
 //! `shardlab inspect`: shows the content of a node's data directory. The node may be down, or its
 //! directory a copy.
 
-use super::target::CONFIG_FILE;
+use super::local::CONFIG_FILE;
 use super::{CliError, CliResult, print};
 use clap::Parser;
 use server::ClusterConfig;

@@ -1,18 +1,17 @@
-//! `shardlab node`: runs one node in this process.
+//! `shardlab node`: runs one node in this process, or verifies the files of a running one.
 
-use super::node_startup::check_data_dir;
-use super::storage::{ScrubArgs, StorageArgs, scrub};
-use super::target::unknown_node;
+use super::local::check_data_dir;
+use super::local::foreground::{self, LogFormat};
+use super::storage_args::StorageArgs;
+use super::target::{ClusterArgs, find_node, unknown_node};
 use super::tls_args::TlsArgs;
-use super::{CliError, CliResult, block_on, runtime_error, shutdown_signal};
-use clap::{Parser, Subcommand, ValueEnum};
+use super::{CliError, CliResult, block_on, print};
+use bytesize::ByteSize;
+use clap::{Parser, Subcommand};
 use server::{ClusterConfig, ConfigError, node};
-use std::io::IsTerminal;
 use std::path::PathBuf;
-use tracing_subscriber::Layer;
+use tokio::runtime::Builder;
 use tracing_subscriber::filter::Targets;
-use tracing_subscriber::layer::SubscriberExt;
-use tracing_subscriber::util::SubscriberInitExt;
 
 /// Run or verify one node of a cluster.
 #[derive(Parser)]
@@ -69,7 +68,7 @@ struct Start {
     storage: StorageArgs,
     /// Set the format of the log on standard error.
     #[arg(long, value_enum, default_value = "text")]
-    log_format: Format,
+    log_format: LogFormat,
     /// Set the log level, for all modules or for some: for example `info,shardlab::net=debug`.
     #[arg(long, value_name = "FILTER", default_value = "info")]
     log: Targets,
@@ -83,10 +82,20 @@ struct Start {
     bug: Option<server::PlantedBug>,
 }
 
-#[derive(Clone, Copy, ValueEnum)]
-enum Format {
-    Text,
-    Json,
+#[derive(Parser)]
+struct ScrubArgs {
+    /// Name or address of the node. `g1-leader` is the leader of group 1.
+    node: String,
+    /// Read at most this much per second.
+    #[arg(long, value_name = "SIZE", default_value = "50MB", value_parser = parse_rate)]
+    rate: u64,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+}
+
+fn parse_rate(text: &str) -> Result<u64, String> {
+    let rate = text.parse::<ByteSize>()?.as_u64();
+    if rate >= 100_000 { Ok(rate) } else { Err("use at least 100kB".into()) }
 }
 
 pub fn node(args: NodeCommandArgs) -> CliResult {
@@ -112,24 +121,14 @@ fn run(start: &Start) -> CliResult {
     }
     let name = &this_node.name;
     let allocator = config.storage.budget().map_or(Ok(()), |_| crate::allocator::make_compact());
-    start.init_log();
+    foreground::init_log(start.log_format, start.log.clone());
     if let Err(error) = allocator {
         tracing::warn!("cannot change the allocator, so the node may exceed `memory`: {error}");
     }
-    let runtime =
-        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    let runtime = runtime.map_err(runtime_error)?;
-    let result = runtime.block_on(async {
-        let stop = shutdown_signal()?;
-        let (bug, events) = (start.planted_bug(), start.events.as_deref());
-        node::run(&config, name, bug, events, stop).await.map_err(|error| match error {
-            node::NodeError::Config(_) | node::NodeError::Listen { .. } => CliError::usage(error),
-            _ => CliError::failed(error),
-        })
-    });
-    // Do not wait for DNS lookups in other threads.
-    runtime.shutdown_background();
-    result
+    let (bug, events) = (start.planted_bug(), start.events.as_deref());
+    foreground::run(Builder::new_multi_thread().worker_threads(2), async |stop| {
+        node::run(&config, name, bug, events, stop).await
+    })
 }
 
 impl Start {
@@ -167,13 +166,19 @@ impl Start {
     fn planted_bug(&self) -> Option<server::PlantedBug> {
         None
     }
+}
 
-    fn init_log(&self) {
-        let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
-        let lines = match self.log_format {
-            Format::Text => lines.with_ansi(std::io::stderr().is_terminal()).boxed(),
-            Format::Json => lines.json().flatten_event(true).boxed(),
-        };
-        tracing_subscriber::registry().with(lines.with_filter(self.log.clone())).init();
+async fn scrub(ScrubArgs { node, rate, cluster }: &ScrubArgs) -> CliResult {
+    let (client, _) = cluster.connect().await?;
+    let node = find_node(&client, node, cluster.timeout).await?;
+    let name = &node.name;
+    let Some(report) = client.scrub(node.id, *rate).await else {
+        let problem =
+            format!("{name} does not reply: check a stopped node with `shardlab inspect`");
+        return Err(CliError::unknown(problem));
+    };
+    if !report.problems.is_empty() {
+        return Err(CliError::failed(format!("{name}: {}", report.problems.join("; "))));
     }
+    print(format!("{name} is intact: {} in {}\n", ByteSize(report.bytes), report.files.join(", ")))
 }

@@ -1,21 +1,17 @@
 //! Finds the cluster for a command: by a directory on this machine, or by the address of a node.
 //! Without options, the environment names the cluster.
 
-use super::cluster::POLL_INTERVAL;
+use super::local::{CONFIG_FILE, LocalCluster, POLL_INTERVAL, variable};
 use super::tls_args::TlsArgs;
-use super::{CliError, CliResult, positive_duration};
+use super::{CliError, positive_duration};
 use clap::Args;
 use labrpc::net::Secret;
 use server::client::{Client, ClientOptions};
-use server::{ClusterConfig, DataDir, NodeConfig, NodeInfo, NodeRole, Status, processes};
+use server::{ClusterConfig, NodeConfig, NodeInfo, NodeRole, Status};
 use shardlab::shardmaster::GroupId;
 use std::collections::BTreeSet;
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-
-/// The name of the cluster configuration in the cluster's directory.
-pub const CONFIG_FILE: &str = "cluster.toml";
 
 /// Variables of the environment that replace --dir, --endpoint and the content of --secret-file.
 pub const DIR: &str = "SHARDLAB_DIR";
@@ -46,13 +42,6 @@ pub struct ClusterArgs {
 enum Location {
     Dir(PathBuf),
     Endpoints(Vec<String>),
-}
-
-/// A cluster whose directory is on this machine.
-pub struct LocalCluster {
-    /// The path of the configuration file.
-    pub file: PathBuf,
-    pub config: ClusterConfig,
 }
 
 impl ClusterArgs {
@@ -140,17 +129,6 @@ impl ClusterArgs {
     }
 }
 
-/// Fails if the data directory of any node has another format than that of this release.
-pub fn check_format(config: &ClusterConfig) -> CliResult {
-    let mut nodes = config.nodes.values();
-    nodes.try_for_each(|node| DataDir::check_format(&node.dir)).map_err(CliError::failed)
-}
-
-/// Returns a variable of the environment, unless it is empty.
-pub fn variable(name: &str) -> Option<OsString> {
-    std::env::var_os(name).filter(|value| !value.is_empty())
-}
-
 fn secret_from_environment() -> Result<Option<Secret>, CliError> {
     let Some(secret) = variable(SECRET) else { return Ok(None) };
     let secret = secret.as_encoded_bytes().trim_ascii();
@@ -173,51 +151,6 @@ fn find_local(client: &Client) -> Option<LocalCluster> {
 }
 
 impl LocalCluster {
-    /// Locks and reloads the configuration, to change it. Dropping the returned file releases the
-    /// lock.
-    pub fn lock(&mut self) -> Result<std::fs::File, CliError> {
-        let path = self.file.with_extension("lock");
-        let failed = |error: std::io::Error| {
-            CliError::failed(format!("cannot lock `{}`: {error}", path.display()))
-        };
-        let file = std::fs::File::create(&path).map_err(failed)?;
-        if rustix::fs::flock(&file, rustix::fs::FlockOperation::NonBlockingLockExclusive).is_err() {
-            return Err(CliError::failed(
-                "another command is changing this cluster: retry when it has finished",
-            ));
-        }
-        self.config = ClusterConfig::load(&self.file).map_err(CliError::usage)?;
-        Ok(file)
-    }
-
-    pub fn save(&self) -> CliResult {
-        let failed =
-            |error| CliError::failed(format!("cannot write `{}`: {error}", self.file.display()));
-        self.config.save(&self.file).map_err(failed)
-    }
-
-    /// Connects to any running node.
-    pub async fn connect(&self, timeout: Duration) -> Result<Client, CliError> {
-        let is_running = |node: &&NodeConfig| matches!(processes::running_pid(node), Ok(Some(_)));
-        let running = self.config.nodes.values().filter(is_running);
-        let endpoints: Vec<String> = running.map(|node| node.address.clone()).collect();
-        if endpoints.is_empty() {
-            check_format(&self.config)?;
-            return Err(CliError::unknown(
-                "no node of the cluster is running: start the cluster with `cluster up`",
-            ));
-        }
-        let client = Client::connect(&endpoints, self.client_options(timeout)?).await;
-        client.map_err(|error| check_format(&self.config).err().unwrap_or_else(|| error.into()))
-    }
-
-    /// Returns the options of a client, with the secret and the certificates of the cluster.
-    pub fn client_options(&self, timeout: Duration) -> Result<ClientOptions, CliError> {
-        let secret = self.config.secret().map_err(CliError::usage)?;
-        let tls = self.config.client_tls().map_err(CliError::usage)?;
-        Ok(ClientOptions { timeout, secret, tls })
-    }
-
     /// Finds a node by name or address. `g1-leader` is the leader of group 1, and `m-leader` is the
     /// leader of the controller.
     pub async fn find(&self, node: &str, timeout: Duration) -> Result<&NodeConfig, CliError> {
@@ -231,6 +164,12 @@ impl LocalCluster {
         };
         found.ok_or_else(|| unknown_node(node, self.config.nodes.values().map(|node| &*node.name)))
     }
+}
+
+/// Parses a group number such as `2` or `g2`.
+pub fn parse_group(text: &str) -> Result<GroupId, String> {
+    let number = text.strip_prefix('g').unwrap_or(text).parse().ok().filter(|number| *number > 0);
+    number.map(GroupId).ok_or_else(|| "use a positive group number".into())
 }
 
 /// The group whose leader has this name: `g1-leader` or `m-leader`. `None` for other names.

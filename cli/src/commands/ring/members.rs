@@ -3,8 +3,7 @@
 
 use super::nodes::{DEFAULT_VIRTUAL_NODES, save};
 use super::{LocalRing, node_id, virtual_nodes};
-use crate::commands::cluster::POLL_INTERVAL;
-use crate::commands::ports::LocalPorts;
+use crate::commands::local::{LocalPorts, POLL_INTERVAL};
 use crate::commands::{CliError, CliResult, print};
 use clap::Args;
 use labrpc::NodeId;

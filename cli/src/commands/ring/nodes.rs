@@ -1,23 +1,24 @@
 //! Starts and stops the processes of a ring on this machine.
 
 use super::{LocalRing, virtual_nodes};
-use crate::commands::cluster::{POLL_INTERVAL, describe_stopped};
-use crate::commands::node_startup::last_error;
-use crate::commands::ports::LocalPorts;
-use crate::commands::up::lock;
-use crate::commands::{CliError, CliResult, print, runtime_error, shutdown_signal};
+use crate::commands::local::foreground::{self, LogFormat};
+use crate::commands::local::{
+    LocalNode, LocalNodes, LocalPorts, POLL_INTERVAL, describe_stopped, lock_for_up,
+};
+use crate::commands::{CliError, CliResult, print, shutdown_signal};
 use clap::Args;
 use futures::future::{Either, select};
 use labrpc::NodeId;
 use rustix::process::Signal;
-use server::node::NodeError;
 use server::processes;
 use server::ring::{RING_FILE, RingFile, RingNodeEntry};
-use std::io::IsTerminal;
 use std::path::Path;
 use std::pin::pin;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::{Duration, Instant};
+use tokio::runtime::Builder;
+use tracing::Level;
+use tracing_subscriber::filter::Targets;
 
 pub const DEFAULT_VIRTUAL_NODES: u32 = 128;
 
@@ -109,7 +110,7 @@ impl RingUpArgs {
 pub async fn up(dir: &Path, args: &RingUpArgs, timeout: Duration) -> CliResult {
     let shutdown = shutdown_signal()?;
     let new = (!dir.join(RING_FILE).exists()).then(|| args.new_ring(dir)).transpose()?;
-    let _lock = lock(dir, "ring up")?;
+    let _lock = lock_for_up(dir, "ring up")?;
     new.iter().try_for_each(save)?;
     let ring = LocalRing { file: RingFile::load(dir).map_err(CliError::usage)?, timeout };
     if !args.fits(&ring.file) {
@@ -118,41 +119,36 @@ pub async fn up(dir: &Path, args: &RingUpArgs, timeout: Duration) -> CliResult {
             dir.display()
         )));
     }
-    let mut children = Vec::new();
-    let result = match select(pin!(serve(&ring, &mut children)), pin!(shutdown)).await {
+    let mut supervisor = ring.supervisor();
+    let result = match select(pin!(serve(&ring, &mut supervisor)), pin!(shutdown)).await {
         Either::Left((result, _)) => result,
         Either::Right(_) => Ok(()),
     };
     // Other commands may have added nodes.
     let ring = LocalRing { file: RingFile::load(dir).unwrap_or(ring.file), timeout };
-    let mut stopped = 0;
-    for node in ring.file.members() {
-        stopped += usize::from(ring.signal(node.id, Signal::TERM).await?);
-    }
-    // A process that is still starting has no lock by which it could be found.
-    children.iter_mut().flat_map(|(_, child)| child).for_each(|child| _ = child.kill());
+    let members = ring.file.members().map(|node| ring.node(node.id));
+    let stopped = supervisor.stop_all(members.collect()).await?;
     result?;
     print(describe_stopped(stopped))
 }
 
 /// Starts all members. A ring runs without some of them, and `ring replace` needs it to.
-async fn serve(ring: &LocalRing, children: &mut Vec<(NodeId, Option<Child>)>) -> CliResult {
+async fn serve(ring: &LocalRing, supervisor: &mut LocalNodes) -> CliResult {
     for node in ring.file.members() {
-        children.push((node.id, ring.spawn(node.id)?));
+        ring.spawn(supervisor, node.id)?;
     }
     let mut failures = Vec::new();
-    for (id, child) in &mut *children {
-        failures.extend(ring.wait_until_started(*id, child).await.err());
+    for node in ring.file.members() {
+        failures.extend(ring.wait_until_started(supervisor, node.id).await.err());
     }
-    if failures.len() == children.len() {
+    if failures.len() == ring.file.members().count() {
         return Err(failures.into_iter().next().unwrap_or(CliError::usage("all nodes have left")));
     }
     failures.iter().for_each(CliError::print);
     print(format!("ring {} is up: use --dir {}\n", ring.file.ring, ring.file.dir.display()))?;
     ring.status(None, false).await?;
     loop {
-        // Reap killed nodes, which would otherwise remain as zombies.
-        children.iter_mut().flat_map(|(_, child)| child).for_each(|child| _ = child.try_wait());
+        supervisor.reap();
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }
@@ -177,72 +173,52 @@ pub async fn kill(ring: &LocalRing, id: NodeId) -> CliResult {
 
 pub fn run(ring: &LocalRing, id: NodeId) -> CliResult {
     ring.require_member(id)?;
-    let log = tracing_subscriber::fmt().with_writer(std::io::stderr);
-    log.with_ansi(std::io::stderr().is_terminal()).init();
+    foreground::init_log(LogFormat::Text, Targets::new().with_default(Level::INFO));
     // One task does the work of the node. A second thread would only pass messages to it.
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(runtime_error)?;
-    let result = runtime.block_on(async {
-        server::ring::run(&ring.file, id, shutdown_signal()?).await.map_err(|error| match error {
-            NodeError::Config(_) | NodeError::Listen { .. } => CliError::usage(error),
-            _ => CliError::failed(error),
-        })
-    });
-    // Do not wait for DNS lookups in other threads.
-    runtime.shutdown_background();
-    result
+    let mut runtime = Builder::new_current_thread();
+    foreground::run(&mut runtime, async |stop| server::ring::run(&ring.file, id, stop).await)
 }
 
 impl LocalRing {
-    fn is_running(&self, id: NodeId) -> Result<bool, CliError> {
-        let pid = processes::running_pid_in(&self.file.data_dir(id));
-        Ok(pid.map_err(CliError::failed)?.is_some())
+    fn supervisor(&self) -> LocalNodes {
+        LocalNodes::new(self.timeout, |name, _| {
+            CliError::failed(format!("{name} does not stop: use `ring kill {name}`"))
+        })
+    }
+
+    fn node(&self, id: NodeId) -> LocalNode {
+        LocalNode { name: id.to_string(), dir: self.file.data_dir(id) }
     }
 
     /// Starts a node, and waits until it serves. Returns false if it was already running.
     pub async fn start(&self, id: NodeId) -> Result<bool, CliError> {
         self.require_member(id)?;
-        let mut child = self.spawn(id)?;
-        self.wait_until_started(id, &mut child).await.map(|()| child.is_some())
+        let mut supervisor = self.supervisor();
+        let is_new = self.spawn(&mut supervisor, id)?;
+        self.wait_until_started(&mut supervisor, id).await.map(|()| is_new)
     }
 
-    fn spawn(&self, id: NodeId) -> Result<Option<Child>, CliError> {
-        if self.is_running(id)? {
-            return Ok(None);
-        }
-        let mut command = Command::new(std::env::current_exe().map_err(CliError::failed)?);
-        command.args(["ring", "run", &id.to_string(), "--dir"]).arg(&self.file.dir);
-        let child = processes::start_in(&self.file.data_dir(id), command);
-        child.map(Some).map_err(|error| CliError::failed(format!("cannot start {id}: {error}")))
+    fn spawn(&self, supervisor: &mut LocalNodes, id: NodeId) -> Result<bool, CliError> {
+        supervisor.start(self.node(id), |program| {
+            let mut command = Command::new(program);
+            command.args(["ring", "run", &id.to_string(), "--dir"]).arg(&self.file.dir);
+            processes::start_in(&self.file.data_dir(id), command)
+        })
     }
 
-    async fn wait_until_started(&self, id: NodeId, child: &mut Option<Child>) -> CliResult {
-        let deadline = Instant::now() + self.timeout;
-        let problem = |what| format!("{id} {what}{}", last_error(&self.file.data_dir(id)));
-        loop {
+    async fn wait_until_started(&self, supervisor: &mut LocalNodes, id: NodeId) -> CliResult {
+        let replies = async || {
             // A request on a connection that fails is lost, and its caller waits for the timeout.
             let (connection, pause) = (self.connect(Some(id))?, 10 * POLL_INTERVAL);
             tokio::time::sleep(POLL_INTERVAL).await;
-            if let Ok(Ok(_)) = tokio::time::timeout(pause, connection.status()).await {
-                return Ok(());
-            } else if child.as_mut().is_some_and(|child| !matches!(child.try_wait(), Ok(None))) {
-                return Err(CliError::failed(problem("did not start")));
-            } else if Instant::now() >= deadline {
-                return Err(CliError::unknown(problem("does not reply")));
-            }
-        }
+            let status = tokio::time::timeout(pause, connection.status()).await;
+            Ok(matches!(status, Ok(Ok(_))).then_some(()))
+        };
+        supervisor.wait_until(&self.node(id), Instant::now() + self.timeout, replies).await
     }
 
     /// Ends the process of a node, and waits for that. Returns false if it was not running.
     pub async fn signal(&self, id: NodeId, signal: Signal) -> Result<bool, CliError> {
-        let deadline = Instant::now() + self.timeout;
-        let was_running = processes::signal_in(&self.file.data_dir(id), signal);
-        while was_running.is_ok() && self.is_running(id)? {
-            if Instant::now() >= deadline {
-                return Err(CliError::failed(format!("{id} does not stop: use `ring kill {id}`")));
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-        was_running.map_err(CliError::failed)
+        self.supervisor().stop(self.node(id), signal).await
     }
 }

@@ -1,38 +1,57 @@
-//! Starts nodes on this machine, and waits until they serve.
+//! Starts the nodes of a cluster on this machine, and waits until they serve.
 //!
 //! The file `started` next to the cluster configuration lists the nodes that have run. Each line
 //! contains the id of a cluster and the name of a node. A listed node must not start again without
 //! its data directory: it would forget its vote and the entries that it has acknowledged (thesis
 //! 3.8).
 
-use super::cluster::POLL_INTERVAL;
-use super::target::LocalCluster;
-use super::{CliError, CliResult};
+use super::cluster::LocalCluster;
+use super::nodes::{LocalNode, LocalNodes};
+use crate::commands::{CliError, CliResult};
 use futures::future::join_all;
 use labrpc::net::probe;
+use rustix::process::Signal;
 use server::client::{Client, ClientError, ClientOptions};
 use server::{DataDir, NodeConfig, Status, processes};
 use std::collections::BTreeSet;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
 use std::net::{SocketAddr, ToSocketAddrs, UdpSocket};
 use std::path::Path;
-use std::process::Child;
 use std::sync::Once;
 use std::time::{Duration, Instant};
 
+/// Timeout for a graceful stop.
+pub const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 const STARTED_FILE: &str = "started";
 /// Timeout for one attempt to get a reply from a starting node.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
-/// How much of a log to search for the last error, in bytes.
-const LOG_TAIL: u64 = 8 << 10;
+
+impl From<&NodeConfig> for LocalNode {
+    fn from(node: &NodeConfig) -> LocalNode {
+        LocalNode { name: node.name.clone(), dir: node.dir.clone() }
+    }
+}
 
 impl LocalCluster {
-    /// Starts a node. Returns `None` if it is already running. Fails if the node has run before and
+    pub fn supervisor() -> LocalNodes {
+        LocalNodes::new(STOP_TIMEOUT, |name, signal| match signal {
+            Signal::KILL => CliError::unknown(format!("{name} is still running after SIGKILL")),
+            _ => CliError::failed(format!(
+                "{name} does not stop: use `cluster kill {name}`, which loses no acknowledged write"
+            )),
+        })
+    }
+
+    pub fn nodes(&self) -> Vec<LocalNode> {
+        self.config.nodes.values().map(LocalNode::from).collect()
+    }
+
+    /// Starts a node, unless it is already running. Fails if the node has run before and
     /// has lost its data directory.
-    pub fn start(&self, node: &NodeConfig) -> Result<Option<Child>, CliError> {
-        if processes::running_pid(node).map_err(CliError::failed)?.is_some() {
-            return Ok(None);
+    pub fn start(&self, supervisor: &mut LocalNodes, node: &NodeConfig) -> CliResult {
+        if LocalNode::from(node).is_running()? {
+            return Ok(());
         }
         self.record_started();
         if is_elsewhere(node) {
@@ -42,11 +61,8 @@ impl LocalCluster {
             )));
         }
         check_data_dir(&self.file, self.config.cluster, node)?;
-        let program = std::env::current_exe().map_err(CliError::failed)?;
-        let started = processes::start(&program, &self.file, node);
-        started
-            .map(Some)
-            .map_err(|error| CliError::failed(format!("cannot start {}: {error}", node.name)))
+        supervisor.start(node.into(), |program| processes::start(program, &self.file, node))?;
+        Ok(())
     }
 
     /// Adds the nodes that have run to the file `started`. If that fails, each command prints one
@@ -81,31 +97,23 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Waits until a node serves, which it does after it has read its disk. `child` is the node's
-    /// process, if this command has started it. Fails if the process exits, or after the deadline,
-    /// with the last error in the log of the node.
+    /// Waits until a node serves, which it does after it has read its disk. Fails as
+    /// [`LocalNodes::wait_until`] does.
     pub async fn wait_until_started(
         &self,
+        supervisor: &mut LocalNodes,
         node: &NodeConfig,
-        mut child: Option<&mut Child>,
         deadline: Instant,
     ) -> CliResult {
         let options = self.client_options(REPLY_TIMEOUT)?;
-        loop {
-            let status = status_of(node, &options).await?;
-            let is_running = processes::running_pid(node).map_err(CliError::failed)?.is_some();
-            if status.is_some_and(|status| status.service.is_some()) && is_running {
-                self.record_started();
-                return Ok(());
-            }
-            if has_exited(node, &mut child)? {
-                return Err(CliError::failed(describe(node, "did not start")));
-            }
-            if Instant::now() >= deadline {
-                return Err(CliError::unknown(describe(node, "does not reply")));
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+        let process = LocalNode::from(node);
+        let serves = async || {
+            let service = status_of(node, &options).await?.and_then(|status| status.service);
+            Ok((process.is_running()? && service.is_some()).then_some(()))
+        };
+        supervisor.wait_until(&process, deadline, serves).await?;
+        self.record_started();
+        Ok(())
     }
 
     /// Waits until each other server of the node's group has accepted the node or does not reply.
@@ -113,51 +121,31 @@ impl LocalCluster {
     /// files. Such a node stops, and this function fails with the last error in its log.
     pub async fn wait_until_accepted(
         &self,
+        supervisor: &mut LocalNodes,
         node: &NodeConfig,
-        mut child: Option<&mut Child>,
         deadline: Instant,
     ) -> Result<bool, CliError> {
         let options = self.client_options(REPLY_TIMEOUT)?;
-        loop {
-            if let Some(Status { accepted_by, .. }) = status_of(node, &options).await? {
-                let others = self.config.with_role(node.role).filter(|other| other.id != node.id);
-                let (accepted, rest): (Vec<_>, Vec<_>) =
-                    others.partition(|other| accepted_by.contains(&other.id));
-                let rest =
-                    join_all(rest.into_iter().map(|other| if_running(other, &options))).await;
-                let Some(waiting) = rest.into_iter().flatten().next() else {
-                    return Ok(!accepted.is_empty());
-                };
-                if Instant::now() >= deadline {
-                    return Err(CliError::unknown(format!(
-                        "{} is running, but has not reached {}: check the network between them",
-                        node.name, waiting.name
-                    )));
-                }
-            }
-            if has_exited(node, &mut child)? {
-                return Err(CliError::failed(describe(node, "did not start")));
-            }
+        let is_accepted = async || {
+            let Some(Status { accepted_by, .. }) = status_of(node, &options).await? else {
+                return Ok(None);
+            };
+            let others = self.config.with_role(node.role).filter(|other| other.id != node.id);
+            let (accepted, rest): (Vec<_>, Vec<_>) =
+                others.partition(|other| accepted_by.contains(&other.id));
+            let rest = join_all(rest.into_iter().map(|other| if_running(other, &options))).await;
+            let Some(waiting) = rest.into_iter().flatten().next() else {
+                return Ok(Some(!accepted.is_empty()));
+            };
             if Instant::now() >= deadline {
-                return Err(CliError::unknown(describe(node, "does not reply")));
+                return Err(CliError::unknown(format!(
+                    "{} is running, but has not reached {}: check the network between them",
+                    node.name, waiting.name
+                )));
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    }
-}
-
-/// Describes the problem of a node, with the last error in its log.
-fn describe(node: &NodeConfig, problem: &str) -> String {
-    format!("{} {problem}{}", node.name, last_error(&node.dir))
-}
-
-/// Returns whether the process of a node has exited. `child` is this process, if this command has
-/// started it.
-fn has_exited(node: &NodeConfig, child: &mut Option<&mut Child>) -> Result<bool, CliError> {
-    match child {
-        // `running_pid` cannot find a new process that has not locked its directory yet.
-        Some(child) => Ok(child.try_wait().map_err(CliError::failed)?.is_some()),
-        None => Ok(processes::running_pid(node).map_err(CliError::failed)?.is_none()),
+            Ok(None)
+        };
+        supervisor.wait_until(&node.into(), deadline, is_accepted).await
     }
 }
 
@@ -238,26 +226,4 @@ async fn status_of(node: &NodeConfig, options: &ClientOptions) -> Result<Option<
     let status = client.status(node.id, options.timeout).await;
     client.close().await;
     Ok(status)
-}
-
-/// The end of a message about a node that is down: the error with which the node exited, and the
-/// path of its log. The paths in the error are relative to the data directory. Empty if there is no
-/// log.
-pub fn last_error(data_dir: &Path) -> String {
-    let path = data_dir.join("log");
-    let Ok(log) = tail(&path) else { return String::new() };
-    // A node prints its error last.
-    let error = log.lines().next_back().and_then(|line| line.strip_prefix("error: "));
-    let error = error.map(|error| error.replace(&format!("{}/", data_dir.display()), ""));
-    let reason = error.map_or(String::new(), |error| format!(": {error}"));
-    format!("{reason} (see `{}`)", path.display())
-}
-
-fn tail(path: &Path) -> io::Result<String> {
-    let mut file = File::open(path)?;
-    let start = file.metadata()?.len().saturating_sub(LOG_TAIL);
-    file.seek(SeekFrom::Start(start))?;
-    let mut bytes = Vec::new();
-    file.read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }

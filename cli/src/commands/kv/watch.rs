@@ -1,6 +1,6 @@
 //! `shardlab kv watch`: prints the changes of keys as they happen.
 
-use super::{CliError, CliResult, shutdown_signal};
+use crate::commands::{CliError, CliResult, shutdown_signal};
 use futures::future::{Either, select};
 use serde_json::json;
 use server::client::{Client, WatchCursor, WatchError, WatchEvent};

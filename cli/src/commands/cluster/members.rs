@@ -1,13 +1,13 @@
 //! `shardlab cluster members` and `cluster replace`: show and change the members of a group or of
 //! the controller.
 
-use super::cluster::{
-    STATUS_TIMEOUT, add_nodes, parse_group, stop_by_request, stop_processes, sync_registries,
-};
-use super::target::{ClusterArgs, LocalCluster, wait_for_leader};
-use super::{CliError, CliResult, print};
+use super::requests::{STATUS_TIMEOUT, stop_by_request, sync_registries};
+use crate::commands::local::{LocalCluster, add_nodes};
+use crate::commands::target::{ClusterArgs, parse_group, wait_for_leader};
+use crate::commands::{CliError, CliResult, print};
 use clap::Parser;
 use labrpc::NodeId;
+use rustix::process::Signal;
 use serde_json::json;
 use server::client::Client;
 use server::{GroupMembers, NodeConfig, NodeRole};
@@ -100,8 +100,9 @@ pub async fn replace(args: ReplaceArgs) -> CliResult {
         None => create_replacement(&mut local, &old)?,
     };
     let new = local.config.find(&name).expect("the configuration contains the new node").clone();
-    let mut child = local.start(&new)?;
-    local.wait_until_started(&new, child.as_mut(), deadline).await?;
+    let mut supervisor = LocalCluster::supervisor();
+    local.start(&mut supervisor, &new)?;
+    local.wait_until_started(&mut supervisor, &new, deadline).await?;
     client.add_to_registry(&local.config);
     sync_registries(&client, deadline).await?;
     print(format!("{} is running\n", new.name))?;
@@ -121,7 +122,7 @@ async fn remove_node(
     message: String,
     deadline: Instant,
 ) -> CliResult {
-    let stopped = stop_processes(&[node]).await? > 0;
+    let stopped = LocalCluster::supervisor().stop(node.into(), Signal::TERM).await?;
     if !stopped && client.status(node.id, STATUS_TIMEOUT).await.is_some() {
         stop_by_request(client, node.id, &node.name).await?;
     }

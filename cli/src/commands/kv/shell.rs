@@ -1,7 +1,7 @@
 //! `shardlab kv shell`: runs commands at a prompt or from a pipe, with a single client.
 
-use super::kv::{KvOperation, execute};
-use super::{CliError, CliResult, print};
+use super::operation::{KvOperation, execute};
+use crate::commands::{CliError, CliResult, print};
 use clap::{Parser, Subcommand};
 use rustyline::completion::Completer;
 use rustyline::error::ReadlineError;

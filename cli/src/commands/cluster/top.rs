@@ -1,7 +1,7 @@
 //! `shardlab cluster top`: shows the cluster live in a terminal, with the data of the dashboard.
 
-use super::target::ClusterArgs;
-use super::{CliError, CliResult, print, shutdown_signal};
+use crate::commands::target::ClusterArgs;
+use crate::commands::{CliError, CliResult, print, shutdown_signal};
 use futures::future::{Either, select};
 use ratatui::DefaultTerminal;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};

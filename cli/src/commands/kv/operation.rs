@@ -1,65 +1,14 @@
-//! `shardlab kv`: reads and writes keys, with single commands or in a shell. Keys are text.
+//! The operations on keys, which `shardlab kv` and its shell share.
 
-use super::target::ClusterArgs;
-use super::tls_args::TlsArgs;
-use super::value::{InputValues, ValueArgs};
-use super::watch::{WatchArgs, watch};
-use super::{CliError, CliResult, block_on, positive_duration, print, shell};
+use crate::commands::value::{InputValues, ValueArgs};
+use crate::commands::{CliError, positive_duration, print};
 use bytes::Bytes;
 use clap::{Parser, Subcommand};
 use serde_json::json;
 use server::client::{CasResult, Client, ClientError, Consistency};
 use server::json_text;
 use shardlab::kvraft::Expect;
-use std::path::PathBuf;
 use std::time::Duration;
-
-/// Read and write keys of a cluster.
-#[derive(Parser)]
-pub struct KvArgs {
-    #[command(subcommand)]
-    command: KvCommand,
-    /// Print results as JSON, with one object on each line. Bytes that are not UTF-8 have the form
-    /// `{"hex":"ff00"}`.
-    #[arg(long, global = true)]
-    json: bool,
-    /// Connect to this node of the cluster. Repeat the option for alternatives [env:
-    /// SHARDLAB_ENDPOINT]
-    #[arg(long, alias = "entry", global = true, value_name = "HOST:PORT")]
-    endpoint: Vec<String>,
-    /// Use the cluster in this directory on this machine [env: SHARDLAB_DIR]
-    #[arg(long, global = true, value_name = "DIR", conflicts_with = "endpoint")]
-    dir: Option<PathBuf>,
-    /// Limit the time of each operation, including retries.
-    #[arg(long, global = true, value_name = "DURATION", value_parser = positive_duration, default_value = "10s")]
-    timeout: Duration,
-    /// Read the cluster's shared secret from this file. Not needed with --dir [env:
-    /// SHARDLAB_SECRET for the secret itself]
-    #[arg(long, global = true, value_name = "FILE")]
-    secret_file: Option<PathBuf>,
-    #[command(flatten)]
-    tls: TlsArgs,
-}
-
-#[derive(Subcommand)]
-enum KvCommand {
-    #[command(flatten)]
-    Operation(KvOperation),
-    /// Print the changes of keys as they happen: the kind, the key and the written bytes, separated
-    /// by tabs.
-    ///
-    /// Keys and values can contain tabs and line breaks, so scripts should use --json.
-    ///
-    /// Prints the changes of each key in order and exactly once, and waits while a group has no
-    /// leader. Prints the cursor to standard error at the start and at the end, and with --json in
-    /// each change. Exits with 1 if the cluster no longer has the changes after the cursor.
-    Watch(WatchArgs),
-    /// Run commands interactively or from a pipe.
-    ///
-    /// From a pipe, continues after errors, and exits with the code of the first one.
-    #[command(after_help = shell::HELP)]
-    Shell,
-}
 
 #[derive(Subcommand)]
 pub enum KvOperation {
@@ -156,26 +105,6 @@ struct Condition {
     /// Require that the key has this version.
     #[arg(long)]
     version: Option<u64>,
-}
-
-pub fn kv(args: KvArgs) -> CliResult {
-    let KvArgs { command, json, endpoint, dir, timeout, secret_file, tls } = args;
-    let cluster = ClusterArgs { dir, endpoint, secret_file, tls, timeout };
-    // Before the connection exists: standard input can take any time.
-    let values = match &command {
-        KvCommand::Operation(operation) => operation.read_values(true)?,
-        KvCommand::Watch(_) | KvCommand::Shell => InputValues::default(),
-    };
-    block_on(async {
-        let (client, _) = cluster.connect().await?;
-        match command {
-            KvCommand::Operation(operation) => {
-                execute(&client, operation, values, json).await.map(|_| ())
-            }
-            KvCommand::Watch(args) => watch(&client, args, json).await,
-            KvCommand::Shell => shell::shell(&client, json).await,
-        }
-    })
 }
 
 impl KvOperation {

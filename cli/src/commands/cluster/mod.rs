@@ -1,28 +1,28 @@
 //! `shardlab cluster`: manages the nodes of a cluster and the assignment of shards to groups.
 
-use super::members::{MembersArgs, ReplaceArgs, members, replace};
-use super::node_startup::is_elsewhere;
-use super::ports::LocalPorts;
-use super::target::{ClusterArgs, LocalCluster, check_format, find_node};
-use super::upgrade::{UpgradeArgs, upgrade};
-use super::{CliError, CliResult, block_on, print, storage, top, up};
-use clap::{Parser, Subcommand};
-use labrpc::NodeId;
-use serde_json::json;
-use server::client::Client;
-use server::{
-    CertificateAuthority, ClusterConfig, DataDir, NodeConfig, NodeRole, format_details, processes,
-    status_to_json, table,
+mod backup;
+mod members;
+mod protocol_args;
+mod requests;
+mod top;
+mod up;
+mod upgrade;
+
+use super::local::{
+    LocalCluster, add_nodes, check_format, describe_stopped, group_node_names, is_elsewhere,
 };
+use super::target::{ClusterArgs, find_node, parse_group};
+use super::{CliError, CliResult, block_on, print};
+use clap::{Parser, Subcommand};
+use members::{MembersArgs, ReplaceArgs, members, replace};
+use requests::{STATUS_TIMEOUT, stop_by_request, sync_registries};
+use rustix::process::Signal;
+use serde_json::json;
+use server::{DataDir, NodeConfig, NodeRole, format_details, processes, status_to_json, table};
 use shardlab::shardmaster::{ConfigNum, GroupId, ShardId};
 use std::path::Path;
 use std::time::{Duration, Instant};
-
-/// Timeout for one request to a node.
-pub const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
-/// Timeout for a graceful stop.
-const STOP_TIMEOUT: Duration = Duration::from_secs(15);
-pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
+use upgrade::{UpgradeArgs, upgrade};
 
 /// Start and manage a cluster: nodes, groups, shards and members.
 #[derive(Parser)]
@@ -70,12 +70,12 @@ enum ClusterCommand {
     /// Save all keys of a running cluster to a file, while the cluster continues to serve.
     ///
     /// The file has each shard as it was at one instant after this command began.
-    Backup(storage::BackupArgs),
+    Backup(backup::BackupArgs),
     /// Create a new cluster on this machine, with the keys of a backup.
     ///
     /// The cluster gets a new id, so that it cannot mix with the old one. Versions start again, and
     /// each time to live continues where it was. Start the cluster with `cluster up`.
-    Restore(storage::RestoreArgs),
+    Restore(backup::RestoreArgs),
     Upgrade(UpgradeArgs),
 }
 
@@ -159,12 +159,6 @@ struct MoveArgs {
     cluster: ClusterArgs,
 }
 
-/// Parses a group number such as `2` or `g2`.
-pub fn parse_group(text: &str) -> Result<GroupId, String> {
-    let number = text.strip_prefix('g').unwrap_or(text).parse().ok().filter(|number| *number > 0);
-    number.map(GroupId).ok_or_else(|| "use a positive group number".into())
-}
-
 pub fn cluster(args: ClusterCommandArgs) -> CliResult {
     block_on(async {
         match args.command {
@@ -190,8 +184,8 @@ pub fn cluster(args: ClusterCommandArgs) -> CliResult {
             }
             ClusterCommand::Members(args) => members(args).await,
             ClusterCommand::Replace(args) => replace(args).await,
-            ClusterCommand::Backup(args) => storage::backup(&args).await,
-            ClusterCommand::Restore(args) => storage::restore(args).await,
+            ClusterCommand::Backup(args) => backup::backup(&args).await,
+            ClusterCommand::Restore(args) => backup::restore(args).await,
             ClusterCommand::Upgrade(args) => upgrade(&args).await,
         }
     })
@@ -236,26 +230,11 @@ async fn status(StatusArgs { node, json, cluster }: &StatusArgs) -> CliResult {
     }
 }
 
-/// Waits until the process of a node has exited. Returns false after the timeout.
-async fn wait_for_exit(node: &NodeConfig, timeout: Duration) -> Result<bool, CliError> {
-    let deadline = Instant::now() + timeout;
-    while processes::running_pid(node).map_err(CliError::failed)?.is_some() {
-        if Instant::now() >= deadline {
-            return Ok(false);
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-    Ok(true)
-}
-
 async fn kill(node: &NodeConfig) -> CliResult {
     let name = &node.name;
-    if !processes::kill(node).map_err(CliError::failed)? {
-        return Err(CliError::failed(format!("{name} is not running")));
-    }
-    match wait_for_exit(node, STOP_TIMEOUT).await? {
+    match LocalCluster::supervisor().stop(node.into(), Signal::KILL).await? {
         true => print(format!("{name} was killed\n")),
-        false => Err(CliError::unknown(format!("{name} is still running after SIGKILL"))),
+        false => Err(CliError::failed(format!("{name} is not running"))),
     }
 }
 
@@ -280,61 +259,16 @@ async fn stop(node: &str, cluster: &ClusterArgs) -> CliResult {
     print(format!("{} has stopped\n", node.name))
 }
 
-/// Asks a node on another machine to stop, and waits until it no longer replies.
-pub async fn stop_by_request(client: &Client, node: NodeId, name: &str) -> CliResult {
-    if !client.stop(node, STATUS_TIMEOUT).await {
-        return Err(CliError::unknown(format!("{name} does not reply")));
-    }
-    let deadline = Instant::now() + STOP_TIMEOUT;
-    while client.status(node, STATUS_TIMEOUT).await.is_some() {
-        if Instant::now() >= deadline {
-            return Err(CliError::unknown(format!(
-                "{name} accepted the stop request but still replies"
-            )));
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-    Ok(())
-}
-
 async fn stop_process(node: &NodeConfig) -> CliResult {
-    match stop_processes(&[node]).await? {
-        0 => Err(CliError::failed(format!("{} is not running", node.name))),
-        _ => print(format!("{} has stopped\n", node.name)),
+    match LocalCluster::supervisor().stop(node.into(), Signal::TERM).await? {
+        false => Err(CliError::failed(format!("{} is not running", node.name))),
+        true => print(format!("{} has stopped\n", node.name)),
     }
-}
-
-/// Stops nodes gracefully, all at the same time. Returns how many were running.
-pub async fn stop_processes(nodes: &[&NodeConfig]) -> Result<usize, CliError> {
-    let mut stopping = Vec::new();
-    for node in nodes {
-        if processes::terminate(node).map_err(CliError::failed)? {
-            stopping.push(*node);
-        }
-    }
-    for node in &stopping {
-        if !wait_for_exit(node, STOP_TIMEOUT).await? {
-            let name = &node.name;
-            return Err(CliError::failed(format!(
-                "{name} does not stop: use `cluster kill {name}`, which loses no acknowledged write"
-            )));
-        }
-    }
-    Ok(stopping.len())
 }
 
 async fn down(cluster: &ClusterArgs) -> CliResult {
     let local = cluster.local().await?;
-    let nodes: Vec<&NodeConfig> = local.config.nodes.values().collect();
-    print(describe_stopped(stop_processes(&nodes).await?))
-}
-
-pub fn describe_stopped(nodes: usize) -> String {
-    match nodes {
-        0 => "no node was running\n".into(),
-        1 => "1 node has stopped\n".into(),
-        _ => format!("{nodes} nodes have stopped\n"),
-    }
+    print(describe_stopped(LocalCluster::supervisor().stop_all(local.nodes()).await?))
 }
 
 async fn restart(local: &LocalCluster, node: &NodeConfig, timeout: Duration) -> CliResult {
@@ -343,10 +277,12 @@ async fn restart(local: &LocalCluster, node: &NodeConfig, timeout: Duration) -> 
         true => DataDir::check_format(&node.dir).map_err(CliError::failed)?,
         false => check_format(&local.config)?,
     }
-    stop_processes(&[node]).await?;
-    let (mut child, deadline) = (local.start(node)?, Instant::now() + timeout);
-    local.wait_until_started(node, child.as_mut(), deadline).await?;
-    let is_accepted = local.wait_until_accepted(node, child.as_mut(), deadline).await?;
+    let mut supervisor = LocalCluster::supervisor();
+    supervisor.stop(node.into(), Signal::TERM).await?;
+    local.start(&mut supervisor, node)?;
+    let deadline = Instant::now() + timeout;
+    local.wait_until_started(&mut supervisor, node, deadline).await?;
+    let is_accepted = local.wait_until_accepted(&mut supervisor, node, deadline).await?;
     let is_alone = local.config.with_role(node.role).count() == 1;
     print(match is_accepted || is_alone {
         true => format!("{} is running\n", node.name),
@@ -365,12 +301,12 @@ async fn join(args: &JoinArgs) -> CliResult {
         client.add_to_registry(&local.config);
         let group = local.config.with_role(NodeRole::Group(args.group));
         let nodes: Vec<&NodeConfig> = group.filter(|node| !is_elsewhere(node)).collect();
-        let mut children = Vec::new();
+        let mut supervisor = LocalCluster::supervisor();
         for node in &nodes {
-            children.push(local.start(node)?);
+            local.start(&mut supervisor, node)?;
         }
-        for (node, child) in nodes.iter().zip(&mut children) {
-            local.wait_until_started(node, child.as_mut(), deadline).await?;
+        for node in nodes {
+            local.wait_until_started(&mut supervisor, node, deadline).await?;
         }
         sync_registries(&client, deadline).await?;
     }
@@ -397,42 +333,4 @@ fn create_group(local: &mut LocalCluster, args: &JoinArgs) -> CliResult {
     let names = group_node_names(args.group, args.replicas.unwrap_or(default));
     add_nodes(&mut local.config, &dir, &names, false)?;
     local.save()
-}
-
-pub fn group_node_names(group: GroupId, replicas: u32) -> Vec<String> {
-    (1..=replicas).map(|nth| format!("g{}-{nth}", group.0)).collect()
-}
-
-/// Adds nodes on free ports of this machine, with certificates if the cluster uses TLS, and with
-/// the protocols of the other nodes. Set `joins` if the nodes join an existing group.
-pub fn add_nodes(
-    config: &mut ClusterConfig,
-    dir: &Path,
-    names: &[String],
-    joins: bool,
-) -> CliResult {
-    let authority = CertificateAuthority::load(config).map_err(CliError::failed)?;
-    let mut ports = LocalPorts::of(config);
-    for name in names {
-        config.add_named(name, &ports.any()?, dir.join(name), joins).map_err(CliError::usage)?;
-        ports.serve_like_the_others(config, name)?;
-        if let (Some(authority), Some(node)) = (&authority, config.find(name)) {
-            authority.sign_node(config, node).map_err(CliError::failed)?;
-        }
-    }
-    Ok(())
-}
-
-/// Sends the client's registry to all nodes until every node that replies has it, so that the nodes
-/// find new ones at once.
-pub async fn sync_registries(client: &Client, deadline: Instant) -> CliResult {
-    while !client.publish_registry(STATUS_TIMEOUT).await {
-        if Instant::now() >= deadline {
-            return Err(CliError::unknown(
-                "the nodes did not update their registries in time: retry",
-            ));
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-    Ok(())
 }

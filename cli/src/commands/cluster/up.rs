@@ -1,18 +1,16 @@
 //! `shardlab cluster up`: runs a cluster on this machine until the command is stopped.
 
-use super::cluster::{
-    STATUS_TIMEOUT, add_nodes, describe_stopped, group_node_names, stop_processes,
+use super::protocol_args::{ProtocolArgs, connection_hints};
+use super::requests::STATUS_TIMEOUT;
+use crate::commands::local::{
+    CONFIG_FILE, LocalCluster, LocalNodes, POLL_INTERVAL, add_nodes, check_format,
+    describe_stopped, group_node_names, last_error, lock_for_up,
 };
-use super::node_startup::last_error;
-use super::ports::{ProtocolArgs, connection_hints};
-use super::storage::StorageArgs;
-use super::target::{CONFIG_FILE, LocalCluster, check_format};
-use super::{CliError, CliResult, print, shutdown_signal};
+use crate::commands::storage_args::StorageArgs;
+use crate::commands::{CliError, CliResult, print, shutdown_signal};
 use clap::Parser;
 use futures::future::{Either, select};
 use labrpc::NodeId;
-use labrpc::net::create_dir_durably;
-use rustix::fs::{FlockOperation, flock};
 use server::client::Client;
 use server::{
     CertificateAuthority, ClusterConfig, NodeConfig, NodeInfo, NodeRole, Status, TlsFiles, table,
@@ -24,14 +22,12 @@ use std::io::{IsTerminal, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
-use std::process::Child;
 use std::time::{Duration, Instant};
 
-/// Timeout for starting all nodes and electing leaders, and again for stopping all nodes.
+/// Timeout for starting all nodes and electing leaders.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time between two updates of the status table.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// This file exists in the directory of a cluster until `cluster restore` has written all keys.
 const RESTORING: &str = "restoring";
 
@@ -68,23 +64,23 @@ pub struct UpArgs {
 
 pub async fn up(args: UpArgs) -> CliResult {
     let shutdown = shutdown_signal()?;
-    let _lock = lock(&args.dir, "cluster up")?;
+    let _lock = lock_for_up(&args.dir, "cluster up")?;
     if args.dir.join(RESTORING).exists() {
         return Err(CliError::failed(format!(
             "`cluster restore` did not finish in `{}`: remove the directory, and restore again",
             args.dir.display()
         )));
     }
-    let (local, mut children) = (prepare(&args)?, BTreeMap::new());
+    let (local, mut supervisor) = (prepare(&args)?, LocalCluster::supervisor());
     let run = async {
-        let (client, failures) = start(&local, &mut children).await?;
-        show_status(&client, &local, &failures, &mut children).await
+        let (client, failures) = start(&local, &mut supervisor).await?;
+        show_status(&client, &local, &failures, &mut supervisor).await
     };
     let result = match select(pin!(run), pin!(shutdown)).await {
         Either::Left((result, _)) => result,
         Either::Right(_) => Ok(()),
     };
-    let stopped = stop(local, &mut children).await;
+    let stopped = stop(local, &mut supervisor).await;
     result?;
     print(describe_stopped(stopped?))
 }
@@ -92,7 +88,7 @@ pub async fn up(args: UpArgs) -> CliResult {
 /// Creates a cluster, writes the keys of a backup to it, and stops it. Returns its id.
 pub async fn restore(args: &UpArgs, backup: &Path) -> Result<u64, CliError> {
     let shutdown = shutdown_signal()?;
-    let (_lock, dir) = (lock(&args.dir, "cluster up")?, args.dir.display());
+    let (_lock, dir) = (lock_for_up(&args.dir, "cluster up")?, args.dir.display());
     if args.dir.join(CONFIG_FILE).exists() {
         return Err(CliError::usage(format!(
             "`{dir}` already contains a cluster: use a new --dir"
@@ -100,9 +96,9 @@ pub async fn restore(args: &UpArgs, backup: &Path) -> Result<u64, CliError> {
     }
     let marker = args.dir.join(RESTORING);
     File::create(&marker).map_err(CliError::failed)?;
-    let (local, mut children) = (prepare(args)?, BTreeMap::new());
+    let (local, mut supervisor) = (prepare(args)?, LocalCluster::supervisor());
     let run = async {
-        let (client, _) = start(&local, &mut children).await?;
+        let (client, _) = start(&local, &mut supervisor).await?;
         server::backup::restore(&client, backup).await?;
         Ok(client.cluster_id())
     };
@@ -110,7 +106,7 @@ pub async fn restore(args: &UpArgs, backup: &Path) -> Result<u64, CliError> {
         Either::Left((result, _)) => result,
         Either::Right(_) => Err(CliError::failed(format!("interrupted: remove `{dir}`"))),
     };
-    let stopped = stop(local, &mut children).await;
+    let stopped = stop(local, &mut supervisor).await;
     let id = result.and_then(|id| stopped.map(|_| id))?;
     fs::remove_file(marker).map_err(CliError::failed)?;
     Ok(id)
@@ -136,52 +132,14 @@ fn prepare(args: &UpArgs) -> Result<LocalCluster, CliError> {
 }
 
 /// Stops the cluster. Returns how many nodes were running.
-async fn stop(
-    local: LocalCluster,
-    children: &mut BTreeMap<String, Child>,
-) -> Result<usize, CliError> {
+async fn stop(local: LocalCluster, supervisor: &mut LocalNodes) -> Result<usize, CliError> {
     // Other commands may have added nodes. Stop all nodes of the current configuration.
     let config = ClusterConfig::load(&local.file).map_err(CliError::usage)?;
     let local = LocalCluster { config, ..local };
-    let nodes: Vec<&NodeConfig> = local.config.nodes.values().collect();
-    let stopped = stop_all(&nodes, children).await;
+    let stopped = supervisor.stop_all(local.nodes()).await;
     // Also record the nodes that were still starting.
     local.record_started();
     stopped
-}
-
-/// Stops all nodes, including those that are still starting. Returns how many were running.
-async fn stop_all(
-    nodes: &[&NodeConfig],
-    children: &mut BTreeMap<String, Child>,
-) -> Result<usize, CliError> {
-    let deadline = Instant::now() + STARTUP_TIMEOUT;
-    let mut stopped = 0;
-    loop {
-        stopped += stop_processes(nodes).await?;
-        // A new process cannot be found before it has locked its data directory.
-        if !children.values_mut().any(|child| matches!(child.try_wait(), Ok(None))) {
-            return Ok(stopped);
-        }
-        if Instant::now() >= deadline {
-            return Err(CliError::failed("some nodes did not stop: check `cluster status`"));
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-/// Creates the directory, and prevents a second such `command` in it: both would start and stop the
-/// same nodes.
-pub fn lock(dir: &Path, command: &str) -> Result<File, CliError> {
-    create_dir_durably(dir)
-        .map_err(|error| CliError::failed(format!("cannot create `{}`: {error}", dir.display())))?;
-    let file = File::create(dir.join("up")).map_err(CliError::failed)?;
-    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-        Ok(()) => Ok(file),
-        Err(_) => {
-            Err(CliError::usage(format!("another `{command}` is running in `{}`", dir.display())))
-        }
-    }
 }
 
 fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError> {
@@ -293,10 +251,10 @@ fn read_secret(file: &Path) -> Result<Vec<u8>, CliError> {
 /// Starts all nodes that are down and, in a new cluster, lets the groups join.
 async fn start(
     local: &LocalCluster,
-    children: &mut BTreeMap<String, Child>,
+    supervisor: &mut LocalNodes,
 ) -> Result<(Client, Failures), CliError> {
     let deadline = Instant::now() + STARTUP_TIMEOUT;
-    let failures = start_nodes(local, children, deadline).await?;
+    let failures = start_nodes(local, supervisor, deadline).await?;
     let client = local.connect(STARTUP_TIMEOUT).await?;
     let mut nodes = client.statuses(STATUS_TIMEOUT).await;
     while !all_have_leaders(&nodes) {
@@ -327,23 +285,20 @@ type Failures = BTreeMap<NodeId, CliError>;
 /// can work without the failed nodes: `cluster replace` needs a running group.
 async fn start_nodes(
     local: &LocalCluster,
-    children: &mut BTreeMap<String, Child>,
+    supervisor: &mut LocalNodes,
     deadline: Instant,
 ) -> Result<Failures, CliError> {
     let mut failures = Failures::new();
     for node in local.config.nodes.values() {
-        match local.start(node) {
-            Ok(Some(child)) => _ = children.insert(node.name.clone(), child),
-            Ok(None) => {}
-            Err(error) => _ = failures.insert(node.id, error),
+        if let Err(error) = local.start(supervisor, node) {
+            failures.insert(node.id, error);
         }
     }
     for node in local.config.nodes.values() {
         if failures.contains_key(&node.id) {
             continue;
         }
-        let child = children.get_mut(&node.name);
-        if let Err(error) = local.wait_until_started(node, child, deadline).await {
+        if let Err(error) = local.wait_until_started(supervisor, node, deadline).await {
             failures.insert(node.id, error);
         }
     }
@@ -389,7 +344,7 @@ async fn show_status(
     client: &Client,
     local: &LocalCluster,
     failures: &Failures,
-    children: &mut BTreeMap<String, Child>,
+    supervisor: &mut LocalNodes,
 ) -> CliResult {
     let header = connection_options(local) + &connection_hints(&local.config);
     let is_terminal = std::io::stdout().is_terminal();
@@ -415,8 +370,7 @@ async fn show_status(
             print(changed.map(|(_, summary)| format!("{summary}\n")).collect::<String>())?;
         }
         before = now;
-        // Reap killed nodes, which would otherwise remain as zombies.
-        children.values_mut().for_each(|child| _ = child.try_wait());
+        supervisor.reap();
         tokio::time::sleep(REFRESH_INTERVAL).await;
     }
 }

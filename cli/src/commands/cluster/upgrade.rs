@@ -1,7 +1,7 @@
 //! `shardlab cluster upgrade`: converts a stopped cluster of an earlier release.
 
-use super::target::CONFIG_FILE;
-use super::{CliError, CliResult, print};
+use crate::commands::local::CONFIG_FILE;
+use crate::commands::{CliError, CliResult, print};
 use clap::Parser;
 use server::upgrade::{self, UpgradeError, UpgradeOutcome};
 use std::io::Write;

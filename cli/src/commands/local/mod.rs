@@ -1,0 +1,23 @@
+//! Nodes on this machine. The commands of both stores use this module, which knows none of them.
+//!
+//! * `nodes`: the supervisor of processes; `foreground`: a node in this process;
+//! * `ports`: free ports;
+//! * `cluster`: the directory of a cluster; `startup`: when its nodes may start, and have started.
+
+mod cluster;
+pub mod foreground;
+mod nodes;
+mod ports;
+mod startup;
+
+pub use cluster::{CONFIG_FILE, LocalCluster, add_nodes, check_format, group_node_names};
+pub use nodes::{LocalNode, LocalNodes, POLL_INTERVAL, describe_stopped, last_error, lock_for_up};
+pub use ports::LocalPorts;
+pub use startup::{STOP_TIMEOUT, check_data_dir, is_elsewhere};
+
+use std::ffi::OsString;
+
+/// Returns a variable of the environment, unless it is empty.
+pub fn variable(name: &str) -> Option<OsString> {
+    std::env::var_os(name).filter(|value| !value.is_empty())
+}
