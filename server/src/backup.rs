@@ -8,8 +8,8 @@
 //! part: a header, any number of keys, and an end.
 
 use crate::client::{Client, ClientError};
-use crate::format::describe_newer;
-use crate::node::group_settings;
+use crate::cluster::group_settings;
+use crate::files::format::describe_newer;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use kvapi::{OpKind, Ttl, Txn, TxnOp};

@@ -25,49 +25,39 @@
 //! | [`DataDir`] | the data directory of a node, which a running node locks |
 //! | [`inspection`] | the content of a data directory, without changing it |
 //! | [`Registry`] | the known nodes and their addresses, which nodes exchange with each other |
-//! | `admin` | requests to a node about the node itself, such as status, stop and membership |
-//! | `event_recorder` | the events and messages of a node, for the page of a run |
 //! | [`Status`] | the reply to a status request |
 //! | [`PlantedBug`] | a known bug to plant in a node, to show that a test detects bugs |
+//!
+//! Each of these folders imports only those before it: `files`, `cluster`, `client`, `metrics`,
+//! `gateway`, `node`, `ring`, `bench`.
 
-mod admin;
 pub mod backup;
 pub mod bench;
-mod certificate_authority;
 pub mod client;
-mod cluster_config;
-mod cluster_file;
+mod cluster;
 mod compat;
-mod data_dir;
-mod event_recorder;
-mod format;
+mod files;
 pub mod gateway;
 pub mod inspection;
 pub mod metrics;
 pub mod node;
-mod planted_bug;
 pub mod processes;
-mod protocol_config;
-mod registry;
 pub mod ring;
-mod scrub;
-mod status;
-mod storage_config;
+mod stop;
 
-pub use admin::MembershipChangeReply;
-pub use certificate_authority::{CertificateAuthority, CertificateError};
-pub use cluster_config::{
-    ClusterConfig, ConfigError, HttpConfig, NodeConfig, NodeRole, RemovedNode,
-};
-pub use compat::upgrade;
-pub use data_dir::{DataDir, DataDirError, NodeIdentity};
-pub use history::json_text;
-pub use labrpc::net::TlsFiles;
-pub use planted_bug::PlantedBug;
-pub use protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
-pub use registry::{NodeInfo, Registry};
-pub use status::{
+pub use cluster::admin::MembershipChangeReply;
+pub use cluster::certificate_authority::{CertificateAuthority, CertificateError};
+pub use cluster::config::{ClusterConfig, HttpConfig, NodeConfig, NodeRole, RemovedNode};
+pub use cluster::data_dir::{DataDir, NodeIdentity};
+pub use cluster::protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
+pub use cluster::registry::{NodeInfo, Registry};
+pub use cluster::status::{
     DiskSpace, GroupMembers, LogStatus, NodeCounters, ServiceStatus, Status, format_details,
     status_to_json, table,
 };
-pub use storage_config::{Engine, StorageConfig};
+pub use cluster::storage_config::{Engine, StorageConfig};
+pub use compat::upgrade;
+pub use files::{ConfigError, DataDirError};
+pub use history::json_text;
+pub use labrpc::net::TlsFiles;
+pub use node::planted_bug::PlantedBug;

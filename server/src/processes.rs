@@ -1,8 +1,8 @@
 //! Node processes on this machine. The data directory of a node contains its process id, so other
 //! processes can find and stop the node. All functions return the I/O errors of the system.
 
-use super::cluster_config::NodeConfig;
-use super::data_dir;
+use crate::cluster::config::NodeConfig;
+use crate::files;
 use labrpc::net::create_dir_durably;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::OpenOptions;
@@ -20,7 +20,7 @@ pub fn running_pid(node: &NodeConfig) -> io::Result<Option<i32>> {
 
 /// Like [`running_pid`], for the node with this data directory.
 pub fn running_pid_in(dir: &Path) -> io::Result<Option<i32>> {
-    data_dir::running_pid(dir)
+    files::running_pid(dir)
 }
 
 /// Starts a node in the background with `program`, the `shardlab` command. The node outlives this

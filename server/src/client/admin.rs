@@ -1,11 +1,11 @@
 //! The part of the client that talks to the nodes themselves: status, members and stop.
 
 use super::{Client, ClientError};
-use crate::admin::{self, AdminReply, AdminRequest, MembershipChangeReply};
-use crate::cluster_config::{ClusterConfig, NodeRole};
-use crate::gateway::load::LoadReport;
-use crate::registry::NodeInfo;
-use crate::status::Status;
+use crate::cluster::admin::{self, AdminReply, AdminRequest, MembershipChangeReply};
+use crate::cluster::config::{ClusterConfig, NodeRole};
+use crate::cluster::load::LoadReport;
+use crate::cluster::registry::NodeInfo;
+use crate::cluster::status::Status;
 use labrpc::NodeId;
 use shardlab::rsm::RetryPolicy;
 use shardlab::rsm::storage::ScrubReport;

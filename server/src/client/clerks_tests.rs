@@ -1,8 +1,8 @@
 //! Tests of the clerks that a client keeps.
 
 use crate::client::{Client, ClientOptions, Consistency};
-use crate::cluster_config::ClusterConfig;
-use crate::registry::NodeInfo;
+use crate::cluster::config::ClusterConfig;
+use crate::cluster::registry::NodeInfo;
 use futures::FutureExt;
 use tokio::runtime::Builder;
 

@@ -2,8 +2,8 @@
 
 use super::clerks::Purpose;
 use super::{Client, ClientError, ClientOptions, start_host};
-use crate::cluster_config::NodeRole;
-use crate::registry::{NodeInfo, Registry};
+use crate::cluster::config::NodeRole;
+use crate::cluster::registry::{NodeInfo, Registry};
 use bytes::Bytes;
 use labrpc::net::Host;
 use shardlab::kvraft::{KvCommand, KvReply};

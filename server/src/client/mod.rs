@@ -31,8 +31,9 @@ pub use read::ReadResult;
 pub use shardlab::rsm::Consistency;
 pub use watch::{InvalidCursor, Watch, WatchCursor, WatchError, WatchEvent};
 
-use super::cluster_config::{ConfigError, NodeRole, read_secret, read_tls};
-use super::registry::Registry;
+use crate::cluster::config::NodeRole;
+use crate::cluster::registry::Registry;
+use crate::files::{ConfigError, read_secret, read_tls};
 use bytes::Bytes;
 use clerks::{BusyClerk, Clerks, Purpose};
 use labrpc::net::{FIRST_CLIENT, Host, HostConfig, Secret, StartError, Tls, TlsFiles, probe};

@@ -2,7 +2,7 @@
 
 use super::clerks::Purpose;
 use super::{Client, ClientError};
-use crate::cluster_config::NodeRole;
+use crate::cluster::config::NodeRole;
 use bytes::Bytes;
 use kvapi::{OpKind, OpResult, OpStatus, Ttl, Txn, TxnOp, TxnReply};
 use shardlab::rsm::Failure;

@@ -6,8 +6,8 @@
 
 use super::clerks::Purpose;
 use super::{Client, ClientError};
-use crate::cluster_config::NodeRole;
-use crate::registry::Registry;
+use crate::cluster::config::NodeRole;
+use crate::cluster::registry::Registry;
 use bytes::Bytes;
 use futures::future::try_join_all;
 use futures::stream::{self, BoxStream, SelectAll, StreamExt};

@@ -5,20 +5,20 @@
 
 pub mod dashboard;
 pub mod http;
-mod listeners;
-pub mod load;
-mod tcp;
-pub mod top_keys;
+pub(crate) mod tcp;
 
-pub use listeners::Listeners;
+pub use crate::cluster::{load, top_keys};
 
-use super::client::Client;
-use super::metrics::Metrics;
-use super::registry::NodeInfo;
-use http::{Access, Listener, RingContext, WriteTurns};
+use crate::client::Client;
+use crate::cluster::registry::NodeInfo;
+use crate::metrics::Metrics;
+use axum::Router;
+use http::{Access, Listener, WriteTurns};
+use labrpc::Env;
 use load::LoadRecorder;
 use std::sync::Arc;
 use std::time::Duration;
+use tcp::Ports;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -40,6 +40,12 @@ pub struct Context {
     pub turns: WriteTurns,
     /// One permit for each scan in progress: see [`http::ClientLimits::scans`].
     pub scans: Semaphore,
+}
+
+/// The bound ports of a node's gateways.
+pub struct Listeners {
+    pub(crate) http: Option<Listener>,
+    pub(crate) tcp: Option<Ports>,
 }
 
 /// The running gateways of a node. Dropping this value closes all connections.
@@ -65,12 +71,10 @@ impl Gateway {
         Gateway { stopping, tasks }
     }
 
-    /// Serves the HTTP clients of a ring on the current tokio runtime.
-    pub(crate) fn start_for_ring(listener: Listener, context: RingContext) -> Gateway {
+    /// Serves only HTTP, with these routes, on the current tokio runtime.
+    pub(crate) fn start_http(listener: Listener, router: Router, env: Env) -> Gateway {
         let ((stopping, stopped), mut tasks) = (watch::channel(()), JoinSet::new());
-        let node = (context.env.id(), context.env.clone());
-        let router = http::ring_router(context, listener.limits);
-        tasks.spawn(listener.serve(router, node, stopped));
+        tasks.spawn(listener.serve(router, (env.id(), env), stopped));
         Gateway { stopping, tasks }
     }
 

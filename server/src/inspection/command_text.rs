@@ -1,6 +1,6 @@
 //! Describes log entries for people who inspect a log.
 
-use crate::cluster_config::NodeRole;
+use crate::cluster::config::NodeRole;
 use history::{quoted, txn_text};
 use kvapi::{ClockTick, Txn};
 use labrpc::{Members, NodeId};

@@ -7,10 +7,11 @@ mod command_text;
 mod engine;
 mod report;
 
-use super::cluster_config::NodeRole;
-use super::data_dir::{self, DISK, DataDirError, NodeIdentity};
-use super::node::group_settings;
-use super::status::ServiceStatus;
+use crate::cluster::config::NodeRole;
+use crate::cluster::data_dir::{self, NodeIdentity};
+use crate::cluster::group_settings;
+use crate::cluster::status::ServiceStatus;
+use crate::files::{DISK, DataDirError, running_pid};
 use bytes::Bytes;
 use labrpc::Index;
 use labrpc::persister::{self, RecoveryError};
@@ -121,7 +122,7 @@ pub fn inspect(
         if files.is_empty() {
             return Err(DataDirError::NoDisk { path: disk.clone() }.into());
         }
-        let pid = data_dir::running_pid(path).map_err(unreadable)?;
+        let pid = running_pid(path).map_err(unreadable)?;
         let contents = Contents { disk: &disk, sizes: &before, files };
         let found = Inspection::of(node.clone(), pid, &contents, (until, with_keys));
         let is_intact = found.as_ref().is_ok_and(|found| found.problems.is_empty());

@@ -5,7 +5,7 @@
 
 use super::requests::Requests;
 use super::system::SystemUsage;
-use crate::status::{ServiceStatus, Status};
+use crate::cluster::status::{ServiceStatus, Status};
 use labrpc::net::{Durations, MessageCounters};
 use prometheus_client::metrics::MetricType;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -4,7 +4,7 @@
 //! Of a message that contains keys and values, only the start is decoded, because the rest can be
 //! large. The enums at the end of this file have the variants of these messages in the same order.
 
-use crate::admin;
+use crate::cluster::admin;
 use bytes::Bytes;
 use labrpc::Kind;
 use serde::Deserialize;

@@ -19,8 +19,8 @@ mod text;
 
 pub use catalogue::reference_table;
 
-use super::registry::NodeInfo;
-use super::status::Status;
+use crate::cluster::registry::NodeInfo;
+use crate::cluster::status::Status;
 use catalogue::{METRICS, Sources};
 use labrpc::Request;
 use labrpc::net::{FIRST_CLIENT, ReplyObserver};

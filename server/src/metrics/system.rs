@@ -3,7 +3,7 @@
 //! Each measurement is `None` if the system does not provide it. Memory and open files are read
 //! from `/proc`, which only Linux has.
 
-use crate::data_dir;
+use crate::files::DISK;
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
 use std::fs;
@@ -52,7 +52,7 @@ fn resident_bytes(status: String) -> Option<u64> {
 /// The total size of the files of one kind in a data directory. There can be two while the server
 /// replaces the old one.
 fn size_of_files(data_dir: &Path, prefix: &str) -> Option<u64> {
-    let files = fs::read_dir(data_dir.join(data_dir::DISK)).ok()?.flatten();
+    let files = fs::read_dir(data_dir.join(DISK)).ok()?.flatten();
     let files = files.filter(|file| file.file_name().to_string_lossy().starts_with(prefix));
     // The server may just have removed a file.
     Some(files.map(|file| file.metadata().map_or(0, |file| file.len())).sum())
@@ -65,7 +65,7 @@ mod tests {
     #[test]
     fn this_process_and_its_files_are_measured() {
         let dir = std::env::temp_dir().join(format!("shardlab-usage-{}", std::process::id()));
-        let disk = dir.join(data_dir::DISK);
+        let disk = dir.join(DISK);
         fs::create_dir_all(&disk).unwrap();
         for (file, size) in [("log-1", 10), ("log-2.tmp", 5), ("snap-1-1", 100), ("identity", 7)] {
             fs::write(disk.join(file), vec![0; size]).unwrap();

@@ -2,9 +2,11 @@
 
 use super::Metrics;
 use super::catalogue::METRICS;
-use crate::cluster_config::NodeRole;
-use crate::registry::NodeInfo;
-use crate::status::{DiskSpace, GroupMembers, LogStatus, NodeCounters, ServiceStatus, Status};
+use crate::cluster::config::NodeRole;
+use crate::cluster::registry::NodeInfo;
+use crate::cluster::status::{
+    DiskSpace, GroupMembers, LogStatus, NodeCounters, ServiceStatus, Status,
+};
 use labrpc::NodeId;
 use labrpc::net::{Histogram, MessageCounters, QueueLengths};
 use prometheus_client::metrics::MetricType;

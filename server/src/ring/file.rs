@@ -1,9 +1,8 @@
 //! The file `ring.toml`, which all nodes and clients of a ring share. `docs/reference/ring.md` has
 //! an example.
 
-use crate::cluster_config::{ConfigError, read_secret};
-use crate::cluster_file::{parse_toml, write_atomically};
-use crate::format;
+use crate::files::format;
+use crate::files::{ConfigError, parse_toml, read_secret, write_atomically};
 use labrpc::NodeId;
 use labrpc::net::{FIRST_CLIENT, HostConfig};
 use serde::{Deserialize, Serialize};

@@ -196,13 +196,13 @@ const AREAS: &[Area] = &[
     },
     // Real nodes run the labs on the `net` backend.
     Area {
-        places: &["server/src/certificate_authority.rs"],
+        places: &["server/src/cluster/certificate_authority.rs"],
         may_name: &["labrpc", "labrpc::net", "rcgen", "server"],
         ..AROUND
     },
     // A gateway knows the client of the cluster and nothing below it. It has sockets of its own.
     Area {
-        places: &["server/src/gateway/"],
+        places: &["server/src/gateway/", "server/src/node/listeners.rs"],
         may_name: &["futures", "labrpc", "labrpc::net", "server", "shardlab", "tokio"],
         ..AROUND
     },

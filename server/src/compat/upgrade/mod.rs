@@ -21,10 +21,10 @@ mod report;
 
 pub use report::{GroupFinding, UpgradeReport};
 
-use crate::cluster_config::{ClusterConfig, ConfigError, NodeRole};
-use crate::cluster_file::write_atomically;
-use crate::data_dir::{self, DataDirError, RETIRED};
-use crate::format::{FORMAT, UPGRADE_PAGE};
+use crate::cluster::config::{ClusterConfig, NodeRole};
+use crate::cluster::data_dir::{self, RETIRED};
+use crate::files::format::{FORMAT, UPGRADE_PAGE};
+use crate::files::{ConfigError, DataDirError, lock_pid, write_atomically};
 use new_state::NewState;
 use node_dir::{NodeDir, Stage};
 use old_state::OldCluster;
@@ -254,7 +254,7 @@ fn lock<'a>(
     dirs: impl IntoIterator<Item = &'a NodeDir>,
 ) -> Result<Vec<std::fs::File>, UpgradeError> {
     let existing = dirs.into_iter().filter(|dir| dir.path.is_dir());
-    existing.map(|dir| Ok(data_dir::lock_pid(&dir.path)?)).collect()
+    existing.map(|dir| Ok(lock_pid(&dir.path)?)).collect()
 }
 
 fn names(dirs: &[&NodeDir]) -> Vec<String> {

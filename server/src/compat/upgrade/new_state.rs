@@ -6,12 +6,13 @@
 use super::UpgradeError;
 use super::node_dir::{NodeDir, failed};
 use super::old_state::{LogEnd, OldCluster};
-use crate::cluster_config::{ClusterConfig, NodeRole};
+use crate::cluster::config::{ClusterConfig, NodeRole};
+use crate::cluster::data_dir;
+use crate::cluster::group_settings;
+use crate::cluster::status::ServiceStatus;
 use crate::compat::format_1::Versioned;
-use crate::data_dir::{self, DISK};
+use crate::files::DISK;
 use crate::inspection::{self, InspectedKey};
-use crate::node::group_settings;
-use crate::status::ServiceStatus;
 use bytes::Bytes;
 use labrpc::net::{Host, HostConfig};
 use labrpc::persister::{Persister, RecoveryError};

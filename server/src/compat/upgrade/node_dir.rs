@@ -2,9 +2,10 @@
 //! renames that take it further. Nothing here deletes or changes an old file.
 
 use super::UpgradeError;
-use crate::cluster_config::{ClusterConfig, NodeConfig};
-use crate::data_dir::{self, DISK, DataDir, DataDirError, IDENTITY, NodeIdentity, RETIRED, STAGED};
-use crate::format::FORMAT;
+use crate::cluster::config::{ClusterConfig, NodeConfig};
+use crate::cluster::data_dir::{self, DataDir, IDENTITY, NodeIdentity, RETIRED, STAGED};
+use crate::files::format::FORMAT;
+use crate::files::{DISK, DataDirError, running_pid};
 use labrpc::net::create_dir_durably;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -97,7 +98,7 @@ impl NodeDir {
 
     pub fn check_stopped(&self) -> Result<(), UpgradeError> {
         for path in self.original.iter().chain([&self.path]) {
-            if let Some(pid) = data_dir::running_pid(path).map_err(failed(path))? {
+            if let Some(pid) = running_pid(path).map_err(failed(path))? {
                 return Err(UpgradeError::Running { node: self.name.clone(), pid });
             }
         }

@@ -1,6 +1,6 @@
 //! What an upgrade has found in the old files, for the operator.
 
-use crate::cluster_config::{ClusterConfig, NodeRole};
+use crate::cluster::config::{ClusterConfig, NodeRole};
 use bytesize::ByteSize;
 use shardlab::raft::EntryId;
 use shardlab::shardmaster::{ConfigNum, GroupId, ShardId};

@@ -7,10 +7,10 @@ use super::overview::{
 };
 use super::warnings::{overall_health, summarize, warnings};
 use crate::client::Client;
-use crate::cluster_config::NodeRole;
-use crate::gateway::load::{HISTORY, Latencies, LoadReport, RECENT, SLICE};
-use crate::registry::NodeInfo;
-use crate::status::{ServiceStatus, Status};
+use crate::cluster::config::NodeRole;
+use crate::cluster::load::{HISTORY, Latencies, LoadReport, RECENT, SLICE};
+use crate::cluster::registry::NodeInfo;
+use crate::cluster::status::{ServiceStatus, Status};
 use futures::future::join3;
 use labrpc::NodeId;
 use shardlab::shardmaster::{GroupId, ShardConfig, ShardId, shard_of};

@@ -1,9 +1,9 @@
 //! What an overview says about a cluster of a controller and two groups with three servers each.
 
 use super::*;
+use crate::cluster::load::Slices;
+use crate::cluster::status::{DiskSpace, GroupMembers, LogStatus, NodeCounters};
 use crate::gateway::dashboard::overview::{Health, Warning};
-use crate::gateway::load::Slices;
-use crate::status::{DiskSpace, GroupMembers, LogStatus, NodeCounters};
 use shardlab::shardmaster::ConfigNum;
 
 const SHARDS: u32 = 4;

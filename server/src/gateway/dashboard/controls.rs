@@ -6,9 +6,9 @@
 //! another machine, the command fails, and the reply contains its error.
 
 use crate::client::Client;
+use crate::cluster::registry::NodeInfo;
 use crate::gateway::Context;
 use crate::gateway::http::Problem;
-use crate::registry::NodeInfo;
 use axum::Json;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;

@@ -48,7 +48,7 @@ pub fn routes(stopping: watch::Receiver<()>) -> Router<Arc<Context>> {
 }
 
 /// The routes of the page that draws a ring. The page gets its data from `/v1/ring`.
-pub(super) fn ring_routes<S: Clone + Send + Sync + 'static>() -> Router<S> {
+pub(crate) fn ring_routes<S: Clone + Send + Sync + 'static>() -> Router<S> {
     let headers =
         [(header::CONTENT_SECURITY_POLICY, POLICY), (header::REFERRER_POLICY, "no-referrer")];
     let page = || async { (headers, file("text/html; charset=utf-8", include_str!("ring.html"))) };

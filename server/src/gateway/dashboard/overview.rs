@@ -1,6 +1,6 @@
 //! The state of a cluster at one moment, as the dashboard and `cluster top` show it.
 
-use crate::cluster_config::NodeRole;
+use crate::cluster::config::NodeRole;
 use serde::Serialize;
 use std::fmt;
 

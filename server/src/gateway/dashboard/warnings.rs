@@ -2,7 +2,7 @@
 
 use super::collector::GroupReplies;
 use super::overview::{GroupOverview, Health, NodeCondition, ShardOverview, ShardState, Warning};
-use crate::cluster_config::NodeRole;
+use crate::cluster::config::NodeRole;
 use std::cmp::Reverse;
 
 /// The share of all requests that makes a shard hot, in percent.

@@ -15,7 +15,8 @@
 
 use super::problem::Problem;
 use super::request::has_effect;
-use crate::cluster_config::{ClusterConfig, ConfigError, HttpConfig};
+use crate::cluster::config::{ClusterConfig, HttpConfig};
+use crate::files::ConfigError;
 use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode, Version, header};
 use std::net::{IpAddr, SocketAddr};

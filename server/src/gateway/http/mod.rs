@@ -6,7 +6,6 @@
 //! * `watch`: the changes of keys, as server-sent events;
 //! * `turns`: how many writes may be in progress;
 //! * `nodes`: the status of the cluster and of this node;
-//! * `ring`: all paths of a node of a ring;
 //! * `request` and `problem`: what a request contains, and errors.
 //!
 //! `openapi.json` describes all paths of a cluster.
@@ -16,10 +15,9 @@ mod limits;
 mod listener;
 mod nodes;
 mod operations;
-mod problem;
-mod request;
+pub(crate) mod problem;
+pub(crate) mod request;
 mod rest_kv;
-mod ring;
 #[cfg(test)]
 mod tests;
 mod text_kv;
@@ -29,8 +27,6 @@ mod watch;
 pub use access::Access;
 pub use limits::ClientLimits;
 pub use listener::Listener;
-pub(crate) use ring::RingContext;
-pub(super) use ring::router as ring_router;
 pub use turns::WriteTurns;
 
 use super::{Context, dashboard};
@@ -91,7 +87,7 @@ async fn serve(
 
 /// Admits a request, executes it, and completes the reply. These steps share one layer, because
 /// each layer allocates memory for each request. `manual` says where the paths are described.
-async fn admit_and_run(
+pub(crate) async fn admit_and_run(
     access: &Access,
     limits: ClientLimits,
     request: Request,

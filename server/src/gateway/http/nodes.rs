@@ -2,9 +2,9 @@
 //! serves.
 
 use super::problem::{HandlerResult, Problem, json_line};
+use crate::cluster::status::status_to_json;
 use crate::gateway::Context;
 use crate::metrics::Metrics;
-use crate::status::status_to_json;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};

@@ -3,11 +3,11 @@
 
 use super::{Access, ClientLimits, Listener, WriteTurns, paths, watch};
 use crate::client::{Client, ClientOptions};
-use crate::cluster_config::{ClusterConfig, HttpConfig};
-use crate::gateway::load::LoadRecorder;
+use crate::cluster::config::{ClusterConfig, HttpConfig};
+use crate::cluster::load::LoadRecorder;
+use crate::cluster::registry::NodeInfo;
 use crate::gateway::{Context, Gateway, Listeners};
 use crate::metrics::Metrics;
-use crate::registry::NodeInfo;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};

@@ -1,10 +1,10 @@
 //! Tests of a lane without a cluster: each test takes the batches and invents their results.
 
 use super::*;
-use crate::cluster_config::ClusterConfig;
-use crate::gateway::load::LoadRecorder;
+use crate::cluster::config::ClusterConfig;
+use crate::cluster::load::LoadRecorder;
+use crate::cluster::registry::NodeInfo;
 use crate::metrics::Metrics;
-use crate::registry::NodeInfo;
 use bytes::Bytes;
 use kvapi::{MAX_VALUE, OpKind, OpResult, OpStatus, TxnOp};
 use shardlab::rsm::Failure;

@@ -19,7 +19,7 @@ mod topology;
 use super::Context;
 use super::http::{Access, ClientLimits};
 use backend::{NodeBackend, NodeStore};
-pub(super) use listener::Port;
+pub(crate) use listener::Port;
 use listener::PortBudget;
 use protocols::memcached::{Discovery, MemcachedNode, MemcachedOptions};
 use protocols::redis::{RedisNode, RedisOptions};
@@ -29,7 +29,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 /// The bound ports of a node, and their settings.
-pub(super) struct Ports {
+pub(crate) struct Ports {
     pub redis: Option<(Port, Access)>,
     pub memcached: Option<Port>,
     pub discovery: Option<Port>,

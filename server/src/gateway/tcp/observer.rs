@@ -2,7 +2,7 @@
 //! names as the requests over HTTP.
 
 use super::lane::Submission;
-use crate::gateway::load::LoadRecorder;
+use crate::cluster::load::LoadRecorder;
 use crate::metrics::Metrics;
 use kvapi::{OpKind, OpResult, OpStatus, Txn, TxnReply};
 use protocols::BackendError;

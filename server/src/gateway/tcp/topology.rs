@@ -3,10 +3,10 @@
 //! An update asks the controller and every node. So it happens only when a client needs the result.
 //! An outdated result makes no reply wrong, because the lanes find the owners themselves.
 
-use crate::cluster_config::NodeRole;
+use crate::cluster::config::NodeRole;
+use crate::cluster::registry::NodeInfo;
+use crate::cluster::status::Status;
 use crate::gateway::Context;
-use crate::registry::NodeInfo;
-use crate::status::Status;
 use futures::future::join;
 use labrpc::NodeId;
 use protocols::{Endpoint, ShardOwner};

@@ -208,11 +208,11 @@ fn the_labs_do_not_import_real_nodes() {
     let code = "use server::Layout;\nuse server::client::Client;";
     assert_eq!(caught("imports", "src/raft/core.rs", code), [1, 2]);
     assert_eq!(caught("imports", "src/shardkv/server_config.rs", code), [1, 2]);
-    assert_eq!(caught("imports", "server/src/node.rs", code), [0; 0]);
+    assert_eq!(caught("imports", "server/src/node/mod.rs", code), [0; 0]);
     let outside = "use labrpc::net::Host;\nuse std::time::Instant;\nuse tokio::time::sleep;";
     assert_eq!(caught("imports", "src/shardkv/server_config.rs", outside), [1, 3]);
     assert_eq!(
-        caught("imports", "server/src/node.rs", outside),
+        caught("imports", "server/src/node/mod.rs", outside),
         [3],
         "nodes get the time from their environment"
     );

@@ -1,7 +1,7 @@
 //! The status that a node reports. The status comes from the node's local state and can be
 //! outdated.
 
-use super::cluster_config::NodeRole;
+use super::config::NodeRole;
 use super::registry::NodeInfo;
 use comfy_table::{Table, presets::NOTHING};
 use labrpc::NodeId;
@@ -54,7 +54,7 @@ pub struct DiskSpace {
 
 impl DiskSpace {
     /// Returns the space in the file system of this directory.
-    pub(super) fn of(dir: &Path) -> Option<DiskSpace> {
+    pub(crate) fn of(dir: &Path) -> Option<DiskSpace> {
         let found = rustix::fs::statvfs(dir).ok()?;
         let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
         Some(DiskSpace { free: bytes(found.f_bavail), total: bytes(found.f_blocks) })
@@ -72,7 +72,7 @@ pub struct GroupMembers {
 }
 
 impl GroupMembers {
-    pub(super) fn of(node: &Node) -> GroupMembers {
+    pub(crate) fn of(node: &Node) -> GroupMembers {
         let (since, membership) = &*node.membership();
         let Membership { voters, learners } = membership.clone();
         GroupMembers { voters, learners, committed: *since <= node.view().commit }
@@ -176,7 +176,7 @@ pub struct NodeCounters {
 }
 
 impl NodeCounters {
-    pub(super) fn new(host: Counters, raft: Totals, cache: CacheStats) -> NodeCounters {
+    pub(crate) fn new(host: Counters, raft: Totals, cache: CacheStats) -> NodeCounters {
         let Counters { received, overflowed, without_address, turned_away, disk, peers, .. } = host;
         let sent = peers.values().map(|peer| peer.sent).sum();
         let unsent: u64 = peers.values().map(|peer| peer.overflowed + peer.unreachable).sum();
@@ -203,7 +203,7 @@ impl NodeCounters {
     }
 }
 
-pub(super) fn log_status(view: &View) -> LogStatus {
+pub(crate) fn log_status(view: &View) -> LogStatus {
     LogStatus {
         first: view.snapshot.index.0 + 1,
         last: view.last.index.0,
@@ -213,7 +213,7 @@ pub(super) fn log_status(view: &View) -> LogStatus {
     }
 }
 
-pub(super) const fn state_name(role: Role) -> &'static str {
+pub(crate) const fn state_name(role: Role) -> &'static str {
     match role {
         Role::Leader => "leader",
         Role::Follower => "follower",

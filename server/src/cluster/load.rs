@@ -81,7 +81,7 @@ fn slice_number(elapsed: Duration) -> u64 {
 
 /// The slices with requests, by their numbers since the start.
 #[derive(Debug, Default)]
-pub(super) struct Slices(BTreeMap<u64, Slice>);
+pub(crate) struct Slices(BTreeMap<u64, Slice>);
 
 #[derive(Debug, Default)]
 struct Slice {

@@ -8,32 +8,27 @@
 //! upgrade/ the new `owner` and `disk`, during `cluster upgrade`
 //! ```
 //!
-//! A node is running if and only if a process holds the lock on `pid`. The process id alone proves
-//! nothing: the system reuses the ids of exited processes.
-//!
 //! A node has run before if and only if there is an `owner`. If there is an `owner`, but `disk` is
 //! missing or empty, the node must not start: it has forgotten its vote and entries that it has
 //! acknowledged (thesis 3.8).
 
-use super::cluster_config::{ClusterConfig, NodeConfig, NodeRole};
-use super::cluster_file::write_atomically;
-use super::format::{FORMAT, UPGRADE_PAGE, describe_newer, format_of};
+use super::config::{ClusterConfig, NodeConfig, NodeRole};
+use crate::files::format::{FORMAT, UPGRADE_PAGE, describe_newer, format_of};
+use crate::files::{DISK, DataDirError, PID, lock_pid, write_atomically};
 use labrpc::NodeId;
 use labrpc::net::create_dir_durably;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind, Write};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-pub(super) const IDENTITY: &str = "owner";
+pub(crate) const IDENTITY: &str = "owner";
 /// What an interrupted [`write_atomically`] leaves behind.
 const IDENTITY_DRAFT: &str = "owner.draft";
-const PID: &str = "pid";
-pub(super) const DISK: &str = "disk";
-pub(super) const STAGED: &str = "upgrade";
+pub(crate) const STAGED: &str = "upgrade";
 /// The extension of the files that `cluster upgrade` has replaced.
-pub(super) const RETIRED: &str = "format-1";
+pub(crate) const RETIRED: &str = "format-1";
 /// The files that `labrpc::net::Host` can write to `disk` before the node records its identity.
 const FIRST_DISK_FILES: [&str; 5] =
     ["BOOTS", "BOOTS.draft", "PEERS", "PEERS.draft", "PEERS.damaged"];
@@ -69,13 +64,13 @@ impl NodeIdentity {
     }
 
     /// Returns the text that identifies this node in the files of its Raft server.
-    pub(super) fn disk_owner(&self) -> String {
+    pub(crate) fn disk_owner(&self) -> String {
         format!("{} of cluster {}, {}", self.node, self.cluster, self.role)
     }
 
     /// Describes the first difference from the identity that was found in a data directory,
     /// apart from the format.
-    pub(super) fn difference(&self, found: &NodeIdentity) -> Option<String> {
+    pub(crate) fn difference(&self, found: &NodeIdentity) -> Option<String> {
         let fields = [
             ("cluster", found.cluster.to_string(), self.cluster.to_string()),
             ("node", found.node.to_string(), self.node.to_string()),
@@ -86,36 +81,6 @@ impl NodeIdentity {
             fields.into_iter().find(|(_, found, expected)| found != expected)?;
         Some(format!("{field} {found}, not {field} {expected}"))
     }
-}
-
-#[derive(Debug, thiserror::Error)]
-pub enum DataDirError {
-    /// The directory belongs to another node, or has another format. `difference` ends with what to
-    /// do.
-    #[error("the data directory `{}` was created with {difference}", .path.display())]
-    WrongIdentity { path: PathBuf, difference: String },
-    #[error(
-        "cannot read `{}`: {reason}; restore this one file, which never changes, from a backup, or \
-         replace the node (see `cluster replace`)",
-        .path.display()
-    )]
-    UnreadableIdentity { path: PathBuf, reason: String },
-    #[error(
-        "the data directory `{}` contains other files, but no `owner`; use another directory or, if \
-         the node has run here, replace it (see `cluster replace`)",
-        .path.display()
-    )]
-    NoIdentity { path: PathBuf },
-    #[error(
-        "the node has run before, but its files in `{}` are gone; a server that forgets its vote and \
-         its log can lose acknowledged writes, so replace the node (see `cluster replace`)",
-        .path.display()
-    )]
-    NoDisk { path: PathBuf },
-    #[error("the node is already running: process {pid} has locked the data directory `{}`", .path.display())]
-    Locked { path: PathBuf, pid: String },
-    #[error("cannot use `{}`: {error}; the data directory must be writable", .path.display())]
-    Io { path: PathBuf, error: io::Error },
 }
 
 /// The data directory of a node. Dropping this value unlocks the directory.
@@ -252,54 +217,6 @@ fn check(path: &Path, identity: &NodeIdentity) -> Result<Option<NodeIdentity>, D
     Ok(found)
 }
 
-/// Returns the process id of the node that has locked a data directory, or `None` if no node has.
-pub(super) fn running_pid(path: &Path) -> io::Result<Option<i32>> {
-    let file = match File::open(path.join(PID)) {
-        Ok(file) => file,
-        Err(missing) if missing.kind() == ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error),
-    };
-    loop {
-        match flock(&file, FlockOperation::NonBlockingLockShared) {
-            Ok(()) => return Ok(None),
-            Err(rustix::io::Errno::WOULDBLOCK) => {
-                if let Ok(pid) = fs::read_to_string(path.join(PID))?.trim().parse() {
-                    return Ok(Some(pid));
-                }
-                // The node has the lock but has not written its process id yet.
-                std::thread::yield_now();
-            }
-            Err(error) => return Err(error.into()),
-        }
-    }
-}
-
-/// Marks the node of a data directory as running, until the file is closed.
-pub(super) fn lock_pid(path: &Path) -> Result<File, DataDirError> {
-    let file_path = path.join(PID);
-    let failed = |error| DataDirError::Io { path: file_path.clone(), error };
-    let file =
-        OpenOptions::new().create(true).truncate(false).read(true).write(true).open(&file_path);
-    let mut file = file.map_err(failed)?;
-    loop {
-        if flock(&file, FlockOperation::NonBlockingLockExclusive).is_ok() {
-            break;
-        }
-        // `running_pid` takes a shared lock for a moment; a running node holds an exclusive one. If
-        // a shared lock succeeds here, only `running_pid` was in the way.
-        match flock(&file, FlockOperation::NonBlockingLockShared) {
-            Ok(()) => std::thread::yield_now(),
-            Err(rustix::io::Errno::WOULDBLOCK) => {
-                let pid = fs::read_to_string(&file_path).unwrap_or_default().trim().into();
-                return Err(DataDirError::Locked { path: path.into(), pid });
-            }
-            Err(error) => return Err(failed(error.into())),
-        }
-    }
-    file.set_len(0).and_then(|()| writeln!(file, "{}", std::process::id())).map_err(failed)?;
-    Ok(file)
-}
-
 /// Returns whether a directory has files other than the leftovers of an interrupted first start.
 fn has_other_files(path: &Path) -> io::Result<bool> {
     let others = has_others(path, &["log", PID, IDENTITY_DRAFT, DISK])?;
@@ -321,19 +238,19 @@ fn has_others(path: &Path, expected: &[&str]) -> io::Result<bool> {
 }
 
 /// The format of a data directory; `None` if it has no readable `owner`.
-pub(super) fn format_in(path: &Path) -> Option<u32> {
+pub(crate) fn format_in(path: &Path) -> Option<u32> {
     format_of(&fs::read_to_string(path.join(IDENTITY)).ok()?)
 }
 
 /// Reads the identity that a node has recorded in its data directory; `None` if there is none.
 /// Fails if the directory has another format.
-pub(super) fn read_identity(path: &Path) -> Result<Option<NodeIdentity>, DataDirError> {
+pub(crate) fn read_identity(path: &Path) -> Result<Option<NodeIdentity>, DataDirError> {
     DataDir::check_format(path)?;
     read_identity_file(&path.join(IDENTITY))
 }
 
 /// Reads an `owner` of this or an earlier format; `None` if there is none.
-pub(super) fn read_identity_file(path: &Path) -> Result<Option<NodeIdentity>, DataDirError> {
+pub(crate) fn read_identity_file(path: &Path) -> Result<Option<NodeIdentity>, DataDirError> {
     let unreadable =
         |reason: String| DataDirError::UnreadableIdentity { path: path.into(), reason };
     let text = match fs::read_to_string(path) {
@@ -345,7 +262,7 @@ pub(super) fn read_identity_file(path: &Path) -> Result<Option<NodeIdentity>, Da
 }
 
 /// Writes the file atomically and durably.
-pub(super) fn write_identity(path: &Path, identity: &NodeIdentity) -> io::Result<()> {
+pub(crate) fn write_identity(path: &Path, identity: &NodeIdentity) -> io::Result<()> {
     let text = toml::to_string(identity).expect("an identity is valid TOML");
     write_atomically(&path.join(IDENTITY), &text)
 }
@@ -353,6 +270,7 @@ pub(super) fn write_identity(path: &Path, identity: &NodeIdentity) -> io::Result
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::files::running_pid;
 
     fn fresh(name: &str) -> PathBuf {
         let path =

@@ -3,13 +3,13 @@
 //! The node serves each request itself, as its coordinator or proxy. So a client sees the ring from
 //! that node's side of a partition.
 
-use super::problem::{HandlerResult, Problem, json_line};
-use super::request::{Parameters, key, single};
-use super::{Access, ClientLimits, admit_and_run};
+use super::report;
 use crate::gateway::dashboard;
+use crate::gateway::http::problem::{HandlerResult, Problem, json_line};
+use crate::gateway::http::request::{Parameters, key, single};
+use crate::gateway::http::{Access, ClientLimits, admit_and_run};
 use crate::json_text;
 use crate::metrics::Metrics;
-use crate::ring::report;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
@@ -34,7 +34,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 static CONTEXT: HeaderName = HeaderName::from_static("ring-context");
 
 /// What the handlers of a node of a ring share.
-pub(crate) struct RingContext {
+pub(super) struct RingContext {
     pub env: Env,
     pub server: RingServer,
     pub config: Arc<RingConfig>,
@@ -43,7 +43,7 @@ pub(crate) struct RingContext {
 
 type NodeState = State<Arc<RingContext>>;
 
-pub(in crate::gateway) fn router(context: RingContext, limits: ClientLimits) -> Router {
+pub(super) fn router(context: RingContext, limits: ClientLimits) -> Router {
     let context = Arc::new(context);
     let serve = move |State(context): NodeState, request: Request, next: Next| async move {
         admit_and_run(&context.access, limits, request, next, "docs/reference/ring.md").await

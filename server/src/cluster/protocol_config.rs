@@ -1,6 +1,6 @@
 //! The part of the cluster configuration for the clients of Redis and memcached.
 
-use super::cluster_config::{ClusterConfig, NodeConfig, is_host_and_port};
+use super::config::{ClusterConfig, NodeConfig, is_host_and_port};
 use serde::{Deserialize, Serialize};
 use std::ops::Not;
 
@@ -72,7 +72,7 @@ impl ClusterConfig {
         ProtocolAddresses { redis, memcached, discovery }
     }
 
-    pub(super) fn check_protocols(&self) -> Result<(), String> {
+    pub(crate) fn check_protocols(&self) -> Result<(), String> {
         let addresses = [
             ("`listen` of `[redis]`", &self.redis.listen),
             ("`listen` of `[memcached]`", &self.memcached.listen),

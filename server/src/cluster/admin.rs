@@ -1,7 +1,7 @@
 //! The admin API of a node: requests about the node itself, such as its status. They never reach
 //! the service that the node runs.
 
-use super::gateway::load::LoadReport;
+use super::load::LoadReport;
 use super::registry::NodeInfo;
 use super::scrub::ScrubProgress;
 use super::status::Status;
@@ -9,10 +9,10 @@ use labrpc::{Env, Kind, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
 /// The message kind of admin requests. It is part of the wire format.
-pub(super) const KIND: Kind = Kind::new("admin");
+pub(crate) const KIND: Kind = Kind::new("admin");
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) enum AdminRequest {
+pub(crate) enum AdminRequest {
     /// Exchanges registries: contains the entries of the sender. The reply contains those of the
     /// receiver.
     Registry(Vec<NodeInfo>),
@@ -50,7 +50,7 @@ pub enum MembershipChangeReply {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) enum AdminReply {
+pub(crate) enum AdminReply {
     Registry(Vec<NodeInfo>),
     Status(Box<Status>),
     Step(MembershipChangeReply),
@@ -63,7 +63,7 @@ pub(super) enum AdminReply {
 }
 
 /// Sends a request to a node. Returns `None` if no valid reply arrives before the deadline.
-pub(super) async fn call(
+pub(crate) async fn call(
     env: &Env,
     node: NodeId,
     request: &AdminRequest,

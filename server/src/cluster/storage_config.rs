@@ -73,7 +73,7 @@ impl StorageConfig {
         }
     }
 
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(crate) fn check(&self) -> Result<(), String> {
         let parts = [self.cache, self.buffer, self.buffer, self.buffer, self.buffer];
         let parts = parts.iter().flatten().fold(0, |sum: u64, it| sum.saturating_add(it.as_u64()));
         let has_sizes = self.memory.or(self.cache).or(self.buffer).is_some();
@@ -99,7 +99,7 @@ impl StorageConfig {
 
     /// Sets the bounds of a group's server. They add up to about half of the memory. The rest is
     /// for sessions, watchers, connections and the allocator, and for the operating system's cache.
-    pub(super) fn configure(&self, raft: &mut raft::Config, service: &mut ServiceConfig) {
+    pub(crate) fn configure(&self, raft: &mut raft::Config, service: &mut ServiceConfig) {
         let transfer_rate = Some(TRANSFER_RATE);
         service.engine.transfer_rate = transfer_rate;
         let Some(memory) = self.budget() else { return };
@@ -118,7 +118,7 @@ impl StorageConfig {
     }
 
     /// The limits of the queues of a group's server.
-    pub(super) fn limits(&self) -> Limits {
+    pub(crate) fn limits(&self) -> Limits {
         let limits = Limits::default();
         let Some(memory) = self.budget() else { return limits };
         let within = |queue: QueueLimit, bytes: u64| QueueLimit {

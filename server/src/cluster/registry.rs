@@ -9,7 +9,7 @@
 //! exchange entries does not matter.
 
 use super::admin::{self, AdminReply, AdminRequest};
-use super::cluster_config::{ClusterConfig, NodeConfig, NodeRole, RemovedNode};
+use super::config::{ClusterConfig, NodeConfig, NodeRole, RemovedNode};
 use super::protocol_config::ProtocolAddresses;
 use labrpc::net::{FIRST_CLIENT, Host};
 use labrpc::{Env, NodeId};
@@ -141,7 +141,7 @@ impl Registry {
     }
 
     /// Returns all entries, including those of removed nodes.
-    pub(super) fn entries(&self) -> Vec<NodeInfo> {
+    pub(crate) fn entries(&self) -> Vec<NodeInfo> {
         self.lock().values().cloned().collect()
     }
 
@@ -172,7 +172,7 @@ impl Registry {
 
     /// Merges entries and gives new addresses to the host. Connections to unchanged addresses stay
     /// open.
-    pub(super) fn learn(&self, host: &Host, entries: Vec<NodeInfo>) {
+    pub(crate) fn learn(&self, host: &Host, entries: Vec<NodeInfo>) {
         for NodeInfo { id, address, .. } in self.merge(entries) {
             host.set_peer(id, address);
         }
@@ -180,7 +180,7 @@ impl Registry {
 
     /// Sends `ours` to a node and merges the entries of its reply. Returns whether the node
     /// replied.
-    pub(super) async fn exchange(&self, host: &Host, with: NodeId, ours: Vec<NodeInfo>) -> bool {
+    pub(crate) async fn exchange(&self, host: &Host, with: NodeId, ours: Vec<NodeInfo>) -> bool {
         let env = host.env();
         match admin::call(&env, with, &AdminRequest::Registry(ours), env.now() + EXCHANGE_TIMEOUT)
             .await
@@ -195,7 +195,7 @@ impl Registry {
 
     /// Exchanges entries with all nodes of a role at the same time. A node calls this when it
     /// starts. If the node has lost files, the other servers of its group then refuse it early.
-    pub(super) async fn exchange_with_role(self, host: Arc<Host>, role: NodeRole) {
+    pub(crate) async fn exchange_with_role(self, host: Arc<Host>, role: NodeRole) {
         let (own, ours) = (host.env().id(), self.entries());
         let peers = self.with_role(role).into_iter().filter(|peer| *peer != own);
         let exchanges = peers.map(|peer| self.exchange(&host, peer, ours.clone()));
@@ -205,7 +205,7 @@ impl Registry {
     /// Keeps the registry up to date while the host exists: exchanges entries with one node after
     /// another, every second and soon after the host drops a message for lack of an address. With
     /// `publishes`, also sends its own entries: clients only read.
-    pub(super) async fn synchronize(self, host: Weak<Host>, env: Env, publishes: bool) {
+    pub(crate) async fn synchronize(self, host: Weak<Host>, env: Env, publishes: bool) {
         let mut without_address = 0;
         // Spreads the first exchanges of different nodes over their peers.
         let mut turn = env.id().0 as usize;

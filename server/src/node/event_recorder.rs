@@ -4,8 +4,9 @@
 //! The node only copies each event, and never waits for the file. Keys and values may be
 //! confidential, so a recording has only the sizes of commands and messages.
 
-use crate::cluster_config::NodeConfig;
-use crate::{admin, metrics};
+use crate::cluster::admin;
+use crate::cluster::config::NodeConfig;
+use crate::metrics;
 use bytes::Bytes;
 use labrpc::net::frame::FramedMessage;
 use labrpc::net::{EventObserver, FIRST_CLIENT};

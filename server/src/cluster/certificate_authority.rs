@@ -15,7 +15,7 @@
 //! The certificates that this CA signs are valid until the year 4096. To replace them earlier,
 //! create a new cluster or use an external CA.
 
-use super::cluster_config::{ClusterConfig, NodeConfig};
+use super::config::{ClusterConfig, NodeConfig};
 use labrpc::net::{TlsFiles, certificate_name};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -27,9 +27,9 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 /// The name of the client certificate.
-pub(super) const CLIENT: &str = "client";
+pub(crate) const CLIENT: &str = "client";
 /// The placeholder for a node's name in certificate paths.
-pub(super) const NAME_PLACEHOLDER: &str = "{name}";
+pub(crate) const NAME_PLACEHOLDER: &str = "{name}";
 
 /// Signs the certificates of one cluster.
 pub struct CertificateAuthority {

@@ -1,62 +1,56 @@
 //! Binds the ports that a node's configuration asks for, and refuses those that are unsafe.
 
-use super::http::{Access, ClientLimits, Listener};
-use super::tcp::{Port, Ports};
-use crate::cluster_config::{ClusterConfig, ConfigError, NodeConfig};
-use crate::node::{NodeError, resolve};
+use super::shell::{NodeError, resolve};
+use crate::cluster::config::{ClusterConfig, NodeConfig};
+use crate::files::ConfigError;
+use crate::gateway::Listeners;
+use crate::gateway::http::{Access, ClientLimits, Listener};
+use crate::gateway::tcp::{Port, Ports};
 use labrpc::net::Tls;
 use std::net::{Ipv4Addr, SocketAddr};
 
-/// The bound ports of a node's gateways.
-pub struct Listeners {
-    pub(super) http: Option<Listener>,
-    pub(super) tcp: Option<Ports>,
-}
-
-impl Listeners {
-    /// Also returns who may use HTTP, and the limits of clients. Returns `None` if the node has no
-    /// gateway. Fails if other machines could use the node without a token or certificate.
-    pub(crate) fn bind(
-        cluster: &ClusterConfig,
-        node: &NodeConfig,
-        tls: Option<&Tls>,
-    ) -> Result<Option<(Listeners, Access, ClientLimits)>, NodeError> {
-        let listen = cluster.protocols_listen(node);
-        let resolved = |address: Option<&str>| address.map(resolve).transpose();
-        let http = resolved(cluster.http_listen(node))?;
-        let redis = resolved(listen.redis.as_deref())?;
-        let memcached = resolved(listen.memcached.as_deref())?;
-        let discovery = resolved(listen.discovery.as_deref())?;
-        let has_ports = listen.iter().next().is_some();
-        let limits = ClientLimits::for_cluster(cluster.nodes.len());
-        let limits = match (http, has_ports) {
-            (None, false) => return Ok(None),
-            (Some(_), true) => limits.for_one_of_two(),
-            _ => limits,
-        };
-        let access = Access::new(&cluster.http, http.unwrap_or((Ipv4Addr::LOCALHOST, 0).into()))?;
-        let redis_access =
-            redis.map(|address| Access::for_redis(cluster, address, &access)).transpose()?;
-        let demands_token = redis_access.iter().chain([&access]).any(Access::demands_token);
-        for address in memcached.into_iter().chain(discovery) {
-            check_memcached(cluster, address, demands_token)?;
-        }
-        let tls_if = |is_wanted: bool| tls.filter(|_| is_wanted).cloned();
-        let bind = |address: Option<SocketAddr>, has_tls| {
-            address.map(|address| Port::bind(address, tls_if(has_tls))).transpose()
-        };
-        let http = http.map(|address| Listener::bind(address, tls_if(cluster.http.tls), limits));
-        let ports = Ports {
-            redis: bind(redis, cluster.redis.tls)?.zip(redis_access),
-            memcached: bind(memcached, cluster.memcached.tls)?,
-            discovery: bind(discovery, cluster.memcached.tls)?,
-            redirects: cluster.redis.redirects,
-            shards: cluster.shards,
-            limits,
-        };
-        let listeners = Listeners { http: http.transpose()?, tcp: has_ports.then_some(ports) };
-        Ok(Some((listeners, access, limits)))
+/// Also returns who may use HTTP, and the limits of clients. Returns `None` if the node has no
+/// gateway. Fails if other machines could use the node without a token or certificate.
+pub(super) fn bind(
+    cluster: &ClusterConfig,
+    node: &NodeConfig,
+    tls: Option<&Tls>,
+) -> Result<Option<(Listeners, Access, ClientLimits)>, NodeError> {
+    let listen = cluster.protocols_listen(node);
+    let resolved = |address: Option<&str>| address.map(resolve).transpose();
+    let http = resolved(cluster.http_listen(node))?;
+    let redis = resolved(listen.redis.as_deref())?;
+    let memcached = resolved(listen.memcached.as_deref())?;
+    let discovery = resolved(listen.discovery.as_deref())?;
+    let has_ports = listen.iter().next().is_some();
+    let limits = ClientLimits::for_cluster(cluster.nodes.len());
+    let limits = match (http, has_ports) {
+        (None, false) => return Ok(None),
+        (Some(_), true) => limits.for_one_of_two(),
+        _ => limits,
+    };
+    let access = Access::new(&cluster.http, http.unwrap_or((Ipv4Addr::LOCALHOST, 0).into()))?;
+    let redis_access =
+        redis.map(|address| Access::for_redis(cluster, address, &access)).transpose()?;
+    let demands_token = redis_access.iter().chain([&access]).any(Access::demands_token);
+    for address in memcached.into_iter().chain(discovery) {
+        check_memcached(cluster, address, demands_token)?;
     }
+    let tls_if = |is_wanted: bool| tls.filter(|_| is_wanted).cloned();
+    let bind = |address: Option<SocketAddr>, has_tls| {
+        address.map(|address| Port::bind(address, tls_if(has_tls))).transpose()
+    };
+    let http = http.map(|address| Listener::bind(address, tls_if(cluster.http.tls), limits));
+    let ports = Ports {
+        redis: bind(redis, cluster.redis.tls)?.zip(redis_access),
+        memcached: bind(memcached, cluster.memcached.tls)?,
+        discovery: bind(discovery, cluster.memcached.tls)?,
+        redirects: cluster.redis.redirects,
+        shards: cluster.shards,
+        limits,
+    };
+    let listeners = Listeners { http: http.transpose()?, tcp: has_ports.then_some(ports) };
+    Ok(Some((listeners, access, limits)))
 }
 
 /// memcached has no passwords. So a port needs the operator's consent if other machines can reach
@@ -117,7 +111,7 @@ mod tests {
             let node = "[[node]]\nname = \"m1\"\naddress = \"127.0.0.1:1\"";
             let text = format!("cluster = 7\n{}\n{node}", lines.join("\n"));
             let config = ClusterConfig::parse(&text, Path::new("")).unwrap();
-            let bound = Listeners::bind(&config, config.find("m1").unwrap(), None);
+            let bound = bind(&config, config.find("m1").unwrap(), None);
             let error = bound.err().expect("the node must not listen").to_string();
             assert!(error.contains(expected), "{lines:?}: {error}");
         }

@@ -17,7 +17,7 @@ pub struct ScrubProgress {
 
 /// Runs at most one scrub at a time.
 #[derive(Default)]
-pub(super) struct Scrubber(Arc<Mutex<ScrubProgress>>);
+pub(crate) struct Scrubber(Arc<Mutex<ScrubProgress>>);
 
 impl Scrubber {
     /// Starts the scrub with this id, unless it has run or another one is running.

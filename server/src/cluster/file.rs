@@ -1,18 +1,16 @@
 //! The file of a cluster configuration: its TOML form, and how it is read and written. See
-//! [`super::cluster_config`] for an example.
+//! [`super::config`] for an example.
 
-use super::cluster_config::{
-    ClusterConfig, ConfigError, DEFAULT_SHARDS, HttpConfig, NodeConfig, NodeRole, RemovedNode,
-    parse_name,
+use super::config::{
+    ClusterConfig, DEFAULT_SHARDS, HttpConfig, NodeConfig, NodeRole, RemovedNode, parse_name,
 };
-use super::format;
 use super::protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
 use super::storage_config::StorageConfig;
+use crate::files::format;
+use crate::files::{ConfigError, parse_toml, write_atomically};
 use labrpc::NodeId;
 use labrpc::net::TlsFiles;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
 #[derive(Serialize, Deserialize)]
@@ -111,28 +109,6 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// Parses a file. The error is one line, which refers to the `page` about its format.
-pub(super) fn parse_toml<T: DeserializeOwned>(text: &str, page: &str) -> Result<T, String> {
-    format::check_config(text)?;
-    toml::from_str(text).map_err(|error| {
-        let line = error.span().map(|span| text[..span.start].matches('\n').count() + 1);
-        let line = line.map_or(String::new(), |line| format!("line {line}: "));
-        let problem = error.message().trim().replace('\n', ", ");
-        format!("{line}{problem} (see {page})")
-    })
-}
-
-/// After a crash, the file has its old text or the new one.
-pub(super) fn write_atomically(path: &Path, text: &str) -> std::io::Result<()> {
-    let draft = path.with_extension("draft");
-    let mut out = std::fs::File::create(&draft)?;
-    out.write_all(text.as_bytes())?;
-    out.sync_all()?;
-    std::fs::rename(&draft, path)?;
-    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
-    std::fs::File::open(dir.unwrap_or(Path::new(".")))?.sync_all()
-}
-
 impl ClusterConfig {
     /// Reads a configuration file. Fails if the file is unreadable or the configuration invalid.
     pub fn load(path: &Path) -> Result<ClusterConfig, ConfigError> {
@@ -146,7 +122,7 @@ impl ClusterConfig {
         ClusterConfig::parse(&text, &base).map_err(|problem| ConfigError { location, problem })
     }
 
-    pub(super) fn parse(text: &str, base: &Path) -> Result<ClusterConfig, String> {
+    pub(crate) fn parse(text: &str, base: &Path) -> Result<ClusterConfig, String> {
         let file: TomlConfig = parse_toml(text, "docs/reference/cluster.md")?;
         let TomlConfig {
             cluster,

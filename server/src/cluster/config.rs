@@ -67,8 +67,9 @@
 use super::certificate_authority::{CLIENT, NAME_PLACEHOLDER};
 use super::protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
 use super::storage_config::StorageConfig;
+use crate::files::{ConfigError, read_secret, read_tls};
 use labrpc::NodeId;
-use labrpc::net::{FIRST_CLIENT, Secret, Tls, TlsError, TlsFiles};
+use labrpc::net::{FIRST_CLIENT, Secret, Tls, TlsFiles};
 use serde::{Deserialize, Serialize};
 use shardlab::shardmaster::{GroupId, MAX_SHARDS};
 use std::collections::BTreeMap;
@@ -79,7 +80,7 @@ use std::str::FromStr;
 /// The name of the nth server of group g implies the id `g * IDS_PER_GROUP + n`. The controller
 /// counts as group 0.
 const IDS_PER_GROUP: u64 = 100;
-pub(super) const DEFAULT_SHARDS: u32 = 16;
+pub(crate) const DEFAULT_SHARDS: u32 = 16;
 
 /// What a node belongs to: the shard controller or a replica group.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Serialize, Deserialize)]
@@ -149,7 +150,7 @@ pub struct NodeConfig {
 
 impl NodeConfig {
     /// Returns where other programs reach a port on which this node listens.
-    pub(super) fn advertised(&self, listen: &str) -> Option<String> {
+    pub(crate) fn advertised(&self, listen: &str) -> Option<String> {
         let (host, port) = listen.rsplit_once(':')?;
         let host = match (host, self.address.rsplit_once(':')) {
             // The node listens on all its addresses.
@@ -200,15 +201,6 @@ pub struct ClusterConfig {
     pub removed: BTreeMap<NodeId, RemovedNode>,
 }
 
-/// Why a configuration cannot be used, in one line.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{location}: {problem}")]
-pub struct ConfigError {
-    /// Where the problem is: the path of a file, or for example `the command line`.
-    pub location: String,
-    pub problem: String,
-}
-
 impl ClusterConfig {
     /// Creates a configuration without nodes, a secret or TLS.
     pub fn new(cluster: u64) -> ClusterConfig {
@@ -257,7 +249,7 @@ impl ClusterConfig {
         })
     }
 
-    pub(super) fn add(&mut self, node: NodeConfig) -> Result<(), String> {
+    pub(crate) fn add(&mut self, node: NodeConfig) -> Result<(), String> {
         let NodeConfig { id, name, address, .. } = &node;
         if name.is_empty()
             || name.len() > 64
@@ -314,7 +306,7 @@ impl ClusterConfig {
         Ok(())
     }
 
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(crate) fn check(&self) -> Result<(), String> {
         if self.cluster == 0 || i64::try_from(self.cluster).is_err() {
             return Err(format!(
                 "`cluster` is {}: use a number from 1 to {}",
@@ -462,37 +454,14 @@ impl ClusterConfig {
     }
 }
 
-pub(super) fn is_host_and_port(address: &str) -> bool {
+pub(crate) fn is_host_and_port(address: &str) -> bool {
     let parts = address.rsplit_once(':').map(|(host, port)| (host, port.parse::<u16>()));
     matches!(parts, Some((host, Ok(port))) if !host.is_empty() && port > 0)
 }
 
-pub(super) fn read_tls(files: &TlsFiles) -> Result<Tls, ConfigError> {
-    let invalid = |TlsError { path, what }| ConfigError {
-        location: path.display().to_string(),
-        problem: what,
-    };
-    Tls::load(files).map_err(invalid)
-}
-
-/// Reads a shared secret. Ignores whitespace before and after the secret.
-pub(super) fn read_secret(path: &Path) -> Result<Secret, ConfigError> {
-    let invalid = |problem| ConfigError { location: path.display().to_string(), problem };
-    let bytes =
-        std::fs::read(path).map_err(|error| invalid(format!("cannot read the secret: {error}")))?;
-    let secret = bytes.trim_ascii();
-    if secret.len() < Secret::MIN_LEN {
-        let (length, min) = (secret.len(), Secret::MIN_LEN);
-        return Err(invalid(format!(
-            "the secret has {length} bytes: use at least {min} random bytes"
-        )));
-    }
-    Ok(Secret::new(secret))
-}
-
 /// Derives role and id from a name: `m2` is the second server of the controller, `g3-1` the first
 /// of group 3.
-pub(super) fn parse_name(name: &str) -> Option<(NodeRole, NodeId)> {
+pub(crate) fn parse_name(name: &str) -> Option<(NodeRole, NodeId)> {
     let number = |text: &str| {
         text.parse::<u32>().ok().filter(|nth| *nth > 0 && !text.starts_with(['0', '+']))
     };
@@ -506,5 +475,5 @@ pub(super) fn parse_name(name: &str) -> Option<(NodeRole, NodeId)> {
 }
 
 #[cfg(test)]
-#[path = "cluster_config_tests.rs"]
+#[path = "config_tests.rs"]
 mod tests;

@@ -1,0 +1,61 @@
+//! Reads and writes the configuration files of both stores, and the secrets that they name.
+
+use super::format;
+use labrpc::net::{Secret, Tls, TlsError, TlsFiles};
+use serde::de::DeserializeOwned;
+use std::io::Write;
+use std::path::Path;
+
+/// Why a configuration cannot be used, in one line.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{location}: {problem}")]
+pub struct ConfigError {
+    /// Where the problem is: the path of a file, or for example `the command line`.
+    pub location: String,
+    pub problem: String,
+}
+
+pub(crate) fn read_tls(files: &TlsFiles) -> Result<Tls, ConfigError> {
+    let invalid = |TlsError { path, what }| ConfigError {
+        location: path.display().to_string(),
+        problem: what,
+    };
+    Tls::load(files).map_err(invalid)
+}
+
+/// Reads a shared secret. Ignores whitespace before and after the secret.
+pub(crate) fn read_secret(path: &Path) -> Result<Secret, ConfigError> {
+    let invalid = |problem| ConfigError { location: path.display().to_string(), problem };
+    let bytes =
+        std::fs::read(path).map_err(|error| invalid(format!("cannot read the secret: {error}")))?;
+    let secret = bytes.trim_ascii();
+    if secret.len() < Secret::MIN_LEN {
+        let (length, min) = (secret.len(), Secret::MIN_LEN);
+        return Err(invalid(format!(
+            "the secret has {length} bytes: use at least {min} random bytes"
+        )));
+    }
+    Ok(Secret::new(secret))
+}
+
+/// Parses a file. The error is one line, which refers to the `page` about its format.
+pub(crate) fn parse_toml<T: DeserializeOwned>(text: &str, page: &str) -> Result<T, String> {
+    format::check_config(text)?;
+    toml::from_str(text).map_err(|error| {
+        let line = error.span().map(|span| text[..span.start].matches('\n').count() + 1);
+        let line = line.map_or(String::new(), |line| format!("line {line}: "));
+        let problem = error.message().trim().replace('\n', ", ");
+        format!("{line}{problem} (see {page})")
+    })
+}
+
+/// After a crash, the file has its old text or the new one.
+pub(crate) fn write_atomically(path: &Path, text: &str) -> std::io::Result<()> {
+    let draft = path.with_extension("draft");
+    let mut out = std::fs::File::create(&draft)?;
+    out.write_all(text.as_bytes())?;
+    out.sync_all()?;
+    std::fs::rename(&draft, path)?;
+    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
+    std::fs::File::open(dir.unwrap_or(Path::new(".")))?.sync_all()
+}

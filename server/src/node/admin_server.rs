@@ -1,0 +1,174 @@
+//! Answers the admin requests to a node of a cluster.
+
+use super::event_recorder::EventRecorder;
+use crate::cluster::admin::{AdminReply, AdminRequest, MembershipChangeReply};
+use crate::cluster::config::NodeRole;
+use crate::cluster::load::LoadRecorder;
+use crate::cluster::registry::{NodeInfo, Registry};
+use crate::cluster::scrub::Scrubber;
+use crate::cluster::status::{self, DiskSpace, GroupMembers, NodeCounters, ServiceStatus, Status};
+use labrpc::net::{AdminRequests, Counters, Host};
+use labrpc::{Env, NodeId};
+use shardlab::raft::{self, ProposeError};
+use shardlab::rsm::{self, Request, Response};
+use shardlab::shardkv::{self, ShardKv};
+use shardlab::shardmaster::{self, ShardMaster};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+/// Timeout for a query to the node's own service.
+const SERVICE_TIMEOUT: Duration = Duration::from_millis(300);
+
+pub(super) struct Admin {
+    pub host: Arc<Host>,
+    pub own: NodeInfo,
+    pub server: rsm::Server,
+    pub registry: Registry,
+    pub load: LoadRecorder,
+    pub recorder: Arc<EventRecorder>,
+}
+
+impl Admin {
+    pub async fn serve(self, requests: AdminRequests, stop_requested: Arc<AtomicBool>) {
+        let Admin { host, own, server, registry, load, recorder } = self;
+        let (env, scrubber) = (host.env(), Scrubber::default());
+        loop {
+            let request = requests.accept().await;
+            match labgob::decode(&request.body) {
+                Ok(AdminRequest::Registry(theirs)) => {
+                    registry.learn(&host, theirs);
+                    reply(&env, &request, &AdminReply::Registry(registry.entries()));
+                }
+                Ok(AdminRequest::ReconcileMembership(voters)) => {
+                    let (env, raft) = (env.clone(), server.node().clone());
+                    let known = registry.with_role(own.role);
+                    host.env().spawn(async move {
+                        let step = reconcile_membership(&raft, &voters, &known).await;
+                        reply(&env, &request, &AdminReply::Step(step));
+                    });
+                }
+                Ok(AdminRequest::Stop) => {
+                    tracing::info!(target: "shardlab::node", node = %env.id(), "{} requested a stop", request.from);
+                    reply(&env, &request, &AdminReply::Stopping);
+                    stop_requested.store(true, Ordering::Relaxed);
+                }
+                // In a separate task: a slow service must not delay registry exchanges.
+                Ok(AdminRequest::Status) => {
+                    let (env, own, server) = (env.clone(), own.clone(), server.clone());
+                    let counters = host.counters();
+                    host.env().spawn(async move {
+                        let status = status_of(&env, own, &server, counters).await;
+                        reply(&env, &request, &AdminReply::Status(Box::new(status)));
+                    });
+                }
+                Ok(AdminRequest::Load) => {
+                    reply(&env, &request, &AdminReply::Load(load.report()));
+                }
+                Ok(AdminRequest::Scrub { id, rate }) => {
+                    let progress = scrubber.request(&env, server.storage(), id, rate);
+                    reply(&env, &request, &AdminReply::Scrub(progress));
+                }
+                Ok(AdminRequest::RecentEvents) => {
+                    let (env, recorder) = (env.clone(), recorder.clone());
+                    host.env().spawn(async move {
+                        let events = env.run_blocking(move || recorder.last_minute()).await;
+                        reply(&env, &request, &AdminReply::RecentEvents(events));
+                    });
+                }
+                // The request may come from a newer version. Its sender gets no reply and times
+                // out.
+                Err(_) => {}
+            }
+        }
+    }
+}
+
+async fn reconcile_membership(
+    raft: &raft::Node,
+    voters: &[NodeId],
+    known: &[NodeId],
+) -> MembershipChangeReply {
+    if voters.is_empty() {
+        return MembershipChangeReply::Invalid("a group needs at least one voter".into());
+    }
+    if let Some(unknown) = voters.iter().find(|voter| !known.contains(voter)) {
+        return MembershipChangeReply::Invalid(format!(
+            "{unknown} is not configured as a server of this group"
+        ));
+    }
+    match raft.reconcile_membership(voters).await {
+        Ok(true) => MembershipChangeReply::Done,
+        Ok(false) => MembershipChangeReply::Started,
+        Err(ProposeError::NotLeader(leader)) => MembershipChangeReply::NotLeader(leader),
+        Err(ProposeError::Change(refused)) if !refused.is_transient() => {
+            MembershipChangeReply::Invalid(refused.to_string())
+        }
+        Err(other) => MembershipChangeReply::Blocked(other.to_string()),
+    }
+}
+
+fn reply(env: &Env, request: &labrpc::Request, reply: &AdminReply) {
+    env.reply(request, labgob::encode(reply).expect("a reply is far below the size limit"));
+}
+
+async fn status_of(env: &Env, own: NodeInfo, server: &rsm::Server, counters: Counters) -> Status {
+    let raft = server.node();
+    let service = service_status(env, own.role).await;
+    let connected = counters.peers.iter().filter(|(_, peer)| peer.connections > 0);
+    let NodeInfo { id, name, role, boot, data_dir, .. } = own;
+    let view = raft.view();
+    Status {
+        id,
+        name,
+        role,
+        boot,
+        pid: std::process::id(),
+        state: status::state_name(view.role).into(),
+        is_leader: view.role == raft::Role::Leader,
+        term: view.term.0,
+        vote: view.vote,
+        leader: view.leader,
+        log: status::log_status(&view),
+        members: GroupMembers::of(raft),
+        accepted_by: connected.map(|(peer, _)| *peer).collect(),
+        service,
+        counters: NodeCounters::new(counters, raft.totals(), server.storage().cache_stats()),
+        disk_space: DiskSpace::of(Path::new(&data_dir)),
+    }
+}
+
+/// Asks the node's own service for its configuration and shards. Returns `None` after a timeout.
+async fn service_status(env: &Env, role: NodeRole) -> Option<ServiceStatus> {
+    match role {
+        NodeRole::Controller => {
+            let query = shardmaster::MasterQuery(None);
+            let config = query_service::<ShardMaster>(env, shardmaster::KINDS.query, query).await?;
+            Some(ServiceStatus::from(&config))
+        }
+        NodeRole::Group(_) => {
+            match query_service::<ShardKv>(env, shardkv::KINDS.query, shardkv::GroupQuery::Status)
+                .await?
+            {
+                shardkv::GroupAnswer::Status(status) => Some(status.into()),
+                _ => None,
+            }
+        }
+    }
+}
+
+/// Queries the service of this node. The reply comes from the local state, not through the log.
+async fn query_service<M: rsm::StateMachine>(
+    env: &Env,
+    kind: labrpc::Kind,
+    query: M::Query,
+) -> Option<M::Answer> {
+    let request = Request::<M::Command, M::Query>::LocalRead(query);
+    let body = labgob::encode(&request).expect("a query is far below the size limit");
+    let reply = env.call(env.id(), kind, body, env.now() + SERVICE_TIMEOUT).await.ok()?;
+    match labgob::decode::<Response<M::Reply, M::Answer>>(&reply).ok()? {
+        Response::Read { answer, .. } => Some(answer),
+        _ => None,
+    }
+}

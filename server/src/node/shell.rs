@@ -1,0 +1,156 @@
+//! The life of a node: it locks its directory, listens, boots, serves and stops. The shell does not
+//! know which store it hosts.
+
+use crate::client::ClientError;
+use crate::files::{ConfigError, DISK, DataDirError};
+use crate::gateway::Gateway;
+use crate::stop::StopSignal;
+use futures::FutureExt;
+use futures::future::{Either, select};
+use labrpc::Env;
+use labrpc::net::{Host, HostConfig, StartError};
+use shardlab::raft;
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::sync::Arc;
+
+/// Why a node did not start or had to stop.
+#[derive(Debug, thiserror::Error)]
+pub enum NodeError {
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
+    #[error("cannot listen on `{address}`: {reason}; configure an address of this machine")]
+    Listen { address: String, reason: String },
+    /// The host could not start, for example because another process uses the port.
+    #[error(transparent)]
+    Start(#[from] StartError),
+    /// The data on the disk is damaged or incomplete.
+    #[error(transparent)]
+    Disk(#[from] raft::BootError),
+    /// The client of the node's gateways could not start.
+    #[error("cannot start the gateways: {0}")]
+    Gateway(#[from] ClientError),
+    /// The node could not continue, for example because its disk failed.
+    #[error("the node has stopped: {0}")]
+    Halted(String),
+}
+
+/// What the configuration of a store says about one node.
+pub(crate) struct ShellConfig {
+    /// The identity, the peers, the secret and the certificates.
+    pub host: HostConfig,
+    /// The address for other nodes and for clients.
+    pub listen: String,
+    pub data_dir: PathBuf,
+    /// Where these settings are from, for errors.
+    pub location: String,
+    /// The settings that protect the address, for errors.
+    pub protections: &'static str,
+}
+
+/// The part of a node that depends on its store. The shell calls the methods in this order.
+pub(crate) trait NodeService {
+    /// Holds the lock on the data directory.
+    type Lock;
+    type Prepared;
+    type Server;
+
+    /// Locks the data directory, if this node may use it.
+    fn lock(&self, dir: &Path) -> Result<Self::Lock, DataDirError>;
+
+    /// Binds the ports of the gateways, and does whatever else can fail before the host counts a
+    /// start of the node.
+    fn prepare(&self, host: &mut HostConfig) -> Result<Self::Prepared, NodeError>;
+
+    /// Recovers from the disk. Starts the gateways as early as they can serve.
+    async fn boot(
+        &self,
+        shell: &mut NodeShell,
+        lock: &Self::Lock,
+        prepared: Self::Prepared,
+    ) -> Result<Self::Server, NodeError>;
+
+    /// Runs beside the server. The node stops gracefully if this completes.
+    async fn serve(&self, host: &Host);
+
+    /// Hands over the duties of the node in a graceful stop, after the last request of a gateway.
+    async fn leave(&self, _env: &Env, _server: &Self::Server) {}
+
+    /// Runs after the host has stopped, if the server has booted.
+    fn close(&self, _server: Self::Server) {}
+}
+
+/// The running parts of a node, which the shell stops at the end.
+pub(crate) struct NodeShell {
+    pub host: Arc<Host>,
+    pub listen: SocketAddr,
+    pub gateway: Option<Gateway>,
+}
+
+/// Runs a node until `stop` or the service ends it, or until it cannot continue.
+pub(crate) async fn run(
+    config: ShellConfig,
+    service: impl NodeService,
+    mut stop: StopSignal,
+) -> Result<(), NodeError> {
+    let listen = config.listen_address()?;
+    let lock = service.lock(&config.data_dir)?;
+    let dir = Some(config.data_dir.join(DISK));
+    let mut host = HostConfig { listen: Some(listen), dir, ..config.host };
+    let prepared = service.prepare(&mut host)?;
+    let host = Arc::new(Host::start(host)?);
+    let (mut shell, mut booted) = (NodeShell { host: host.clone(), listen, gateway: None }, None);
+    let life = async {
+        let boot = service.boot(&mut shell, &lock, prepared);
+        let server = match select(pin!(boot), &mut stop).await {
+            Either::Left((server, _)) => booted.insert(server?),
+            Either::Right(_) => return Ok(()),
+        };
+        select(stop, pin!(service.serve(&host))).await;
+        // First, because requests in progress may need the server.
+        if let Some(gateway) = shell.gateway.take() {
+            gateway.stop().await;
+        }
+        service.leave(&host.env(), server).await;
+        Ok(())
+    };
+    let outcome = match select(pin!(life), pin!(host.wait_until_halted())).await {
+        // A stop must not hide a halt at the same moment.
+        Either::Left((Ok(()), halted)) => {
+            halted.now_or_never().map(NodeError::Halted).map_or(Ok(()), Err)
+        }
+        Either::Left((failed, _)) => failed,
+        Either::Right((reason, _)) => Err(NodeError::Halted(reason)),
+    };
+    host.stop().await;
+    if let Some(server) = booted {
+        service.close(server);
+    }
+    outcome
+}
+
+impl ShellConfig {
+    /// Fails if other machines could use the address without a secret or certificate, because every
+    /// client can read all keys.
+    fn listen_address(&self) -> Result<SocketAddr, NodeError> {
+        let ShellConfig { host, location, protections, .. } = self;
+        let address = resolve(&self.listen)?;
+        if address.ip().is_loopback() || host.secret.is_some() || host.tls.is_some() {
+            return Ok(address);
+        }
+        let problem = format!(
+            "other machines could use {address} without a secret: set {protections}, or listen on \
+             127.0.0.1"
+        );
+        Err(ConfigError { location: location.clone(), problem }.into())
+    }
+}
+
+pub(crate) fn resolve(address: &str) -> Result<SocketAddr, NodeError> {
+    let failed = |reason: String| NodeError::Listen { address: address.into(), reason };
+    let found = address.to_socket_addrs().map_err(|error| failed(error.to_string()))?.next();
+    found.ok_or_else(|| failed("the host name has no address".into()))
+}
