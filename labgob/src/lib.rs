@@ -153,7 +153,9 @@ pub fn decode_prefix<'a, T: Deserialize<'a>>(mut bytes: &'a [u8]) -> Result<T, E
     take(&mut bytes)
 }
 
-/// Removes a value from the start of `bytes`.
+/// Removes a value from the start of `bytes`. Not inlined, so that a package links to the decoders
+/// that its dependencies have compiled.
+#[inline(never)]
 fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> Result<T, Error> {
     // The decoder reserves the claimed length of a string or blob before it looks for the bytes. No
     // part is longer than the whole, so short input may claim no more than a megabyte.

@@ -31,6 +31,10 @@
 //! Each of these folders imports only those before it: `files`, `cluster`, `client`, `metrics`,
 //! `gateway`, `node`, `ring`, `bench`.
 
+// The body of an `async fn` is compiled in each package that awaits it, with the optimization level
+// of that package. So large functions off the path of a request are `#[inline(never)]` and return a
+// `BoxFuture`, which is compiled once, here.
+
 pub mod backup;
 pub mod bench;
 pub mod client;

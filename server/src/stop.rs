@@ -1,8 +1,5 @@
 //! Lets a public function accept any future as its request to stop, without being generic in more
 //! than these few lines.
-//!
-//! The body of an `async fn` is compiled in each package that awaits it, with the optimization
-//! level of that package. A boxed future from a function that is not inlined is compiled here.
 
 use futures::channel::oneshot;
 use futures::future::{BoxFuture, Either, select};

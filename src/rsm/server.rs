@@ -102,7 +102,7 @@ impl Server {
             reconciler_backoff: None,
             scratch: Vec::new(),
         };
-        env.spawn(Box::new(driver).run());
+        Box::new(driver).spawn(&env);
         Ok(Server { node, storage })
     }
 
@@ -170,6 +170,12 @@ struct Driver<M: StateMachine> {
 }
 
 impl<M: StateMachine> Driver<M> {
+    /// Not inlined, so that other packages link to the drivers that this one has compiled.
+    #[inline(never)]
+    fn spawn(self: Box<Self>, env: &Env) {
+        env.spawn(self.run());
+    }
+
     async fn run(mut self: Box<Self>) {
         let error = poll_fn(|context| self.poll(context)).await;
         self.checkpoints.storage.fail(error);

@@ -28,11 +28,12 @@ pub use settings::{InvalidSettings, MAX_HISTORY_KEYS, MIN_HISTORY_VALUE_SIZE, Se
 pub use store::BenchStore;
 pub use tally::{OperationStats, Tally};
 
+use crate::stop::{StopSignal, with_stop};
 use arrivals::Arrivals;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::channel::oneshot;
-use futures::future::{Either, join_all, select};
+use futures::future::{BoxFuture, Either, join_all, select};
 use futures::lock::Mutex as AsyncMutex;
 use history::{Call, History, OperationError, Recorder, Reply};
 use keys::Keys;
@@ -77,10 +78,26 @@ pub async fn bench(
     settings: Settings,
     stop: impl Future<Output = ()>,
 ) -> Result<BenchResult, BenchError> {
+    with_stop(stop, |stop| run_boxed(store, settings, stop)).await
+}
+
+#[inline(never)]
+fn run_boxed(
+    store: BenchStore,
+    settings: Settings,
+    stop: StopSignal,
+) -> BoxFuture<'static, Result<BenchResult, BenchError>> {
+    Box::pin(run(store, settings, stop))
+}
+
+async fn run(
+    store: BenchStore,
+    settings: Settings,
+    mut stop: StopSignal,
+) -> Result<BenchResult, BenchError> {
     settings.check()?;
     let store = store.fit(&settings)?;
-    let mut stop = pin!(stop);
-    match select(pin!(prepare_keys(&store, &settings)), stop.as_mut()).await {
+    match select(pin!(prepare_keys(&store, &settings)), &mut stop).await {
         Either::Left((prepared, _)) => prepared?,
         Either::Right(_) => return Err(BenchError::StoppedEarly),
     }

@@ -36,6 +36,7 @@ use crate::cluster::registry::Registry;
 use crate::files::{ConfigError, read_secret, read_tls};
 use bytes::Bytes;
 use clerks::{BusyClerk, Clerks, Purpose};
+use futures::future::BoxFuture;
 use labrpc::net::{FIRST_CLIENT, Host, HostConfig, Secret, StartError, Tls, TlsFiles, probe};
 use labrpc::{Env, NodeId};
 use shardlab::kvraft::{self, Expect};
@@ -197,41 +198,44 @@ impl Client {
     }
 
     /// Connects through one endpoint. The inner error tells why the endpoint is not usable.
-    async fn connect_to(
-        endpoint: &str,
-        options: &ClientOptions,
-    ) -> Result<Result<Client, String>, ClientError> {
-        let timeout = CONNECT_TIMEOUT.min(options.timeout);
-        let peer = match probe(endpoint, options.tls.as_ref(), timeout).await {
-            Ok(peer) => peer,
-            Err(error) => return Ok(Err(error.to_string())),
-        };
-        match (peer.has_secret, options.secret.is_some()) {
-            (true, false) => {
-                return Ok(Err(format!(
-                    "the cluster of {endpoint} has a shared secret: pass its file"
-                )));
+    #[inline(never)]
+    fn connect_to<'a>(
+        endpoint: &'a str,
+        options: &'a ClientOptions,
+    ) -> BoxFuture<'a, Result<Result<Client, String>, ClientError>> {
+        Box::pin(async move {
+            let timeout = CONNECT_TIMEOUT.min(options.timeout);
+            let peer = match probe(endpoint, options.tls.as_ref(), timeout).await {
+                Ok(peer) => peer,
+                Err(error) => return Ok(Err(error.to_string())),
+            };
+            match (peer.has_secret, options.secret.is_some()) {
+                (true, false) => {
+                    return Ok(Err(format!(
+                        "the cluster of {endpoint} has a shared secret: pass its file"
+                    )));
+                }
+                (false, true) => {
+                    return Ok(Err(format!(
+                        "the cluster of {endpoint} has no shared secret: pass none"
+                    )));
+                }
+                _ => {}
             }
-            (false, true) => {
-                return Ok(Err(format!(
-                    "the cluster of {endpoint} has no shared secret: pass none"
-                )));
+            let peers = [(peer.node, endpoint.to_string())].into();
+            let host = start_host(peer.cluster, peers, options)?;
+            let env = host.env();
+            let registry = Registry::default();
+            let deadline = env.now() + timeout;
+            while !registry.exchange(&host, peer.node, Vec::new()).await {
+                let reason = host.unreachable_reason(peer.node);
+                if reason.is_some() || env.now() >= deadline {
+                    return Ok(Err(reason.unwrap_or_else(|| format!("{endpoint} does not reply"))));
+                }
             }
-            _ => {}
-        }
-        let peers = [(peer.node, endpoint.to_string())].into();
-        let host = start_host(peer.cluster, peers, options)?;
-        let env = host.env();
-        let registry = Registry::default();
-        let deadline = env.now() + timeout;
-        while !registry.exchange(&host, peer.node, Vec::new()).await {
-            let reason = host.unreachable_reason(peer.node);
-            if reason.is_some() || env.now() >= deadline {
-                return Ok(Err(reason.unwrap_or_else(|| format!("{endpoint} does not reply"))));
-            }
-        }
-        let client = Client::of_host(host, registry, peer.cluster, options);
-        Ok(client.ok_or_else(|| format!("{endpoint} has no controller in its registry")))
+            let client = Client::of_host(host, registry, peer.cluster, options);
+            Ok(client.ok_or_else(|| format!("{endpoint} has no controller in its registry")))
+        })
     }
 
     /// Creates a client with these nodes, and keeps its registry up to date. Returns `None` if no
@@ -349,11 +353,16 @@ impl Client {
     }
 
     /// Returns whether the controller replies that there are no groups. Then no shard has an owner.
-    async fn has_no_groups(&self) -> bool {
-        let mut controller = self.controller();
-        controller
-            .set_retry_policy(RetryPolicy { deadline: EXPLANATION_TIMEOUT, ..self.retry_policy });
-        controller.query(None).await.is_ok_and(|config| config.groups.is_empty())
+    #[inline(never)]
+    fn has_no_groups(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let mut controller = self.controller();
+            controller.set_retry_policy(RetryPolicy {
+                deadline: EXPLANATION_TIMEOUT,
+                ..self.retry_policy
+            });
+            controller.query(None).await.is_ok_and(|config| config.groups.is_empty())
+        })
     }
 
     /// Sets the value of a key. Returns the new version.
@@ -514,14 +523,17 @@ impl Client {
             .await
     }
 
-    async fn configure(
+    #[inline(never)]
+    fn configure(
         &self,
         command: shardmaster::MasterCommand,
-    ) -> Result<ConfigNum, ClientError> {
-        match self.controller().command(command).await?.1 {
-            shardmaster::MasterReply::Configured(num) => Ok(num),
-            shardmaster::MasterReply::Refused(refusal) => Err(refusal.into()),
-        }
+    ) -> BoxFuture<'_, Result<ConfigNum, ClientError>> {
+        Box::pin(async move {
+            match self.controller().command(command).await?.1 {
+                shardmaster::MasterReply::Configured(num) => Ok(num),
+                shardmaster::MasterReply::Refused(refusal) => Err(refusal.into()),
+            }
+        })
     }
 
     fn controller(&self) -> shardmaster::MasterClerk {

@@ -5,6 +5,7 @@ use super::load::LoadReport;
 use super::registry::NodeInfo;
 use super::scrub::ScrubProgress;
 use super::status::Status;
+use futures::future::BoxFuture;
 use labrpc::{Env, Kind, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
@@ -63,13 +64,16 @@ pub(crate) enum AdminReply {
 }
 
 /// Sends a request to a node. Returns `None` if no valid reply arrives before the deadline.
-pub(crate) async fn call(
-    env: &Env,
+#[inline(never)]
+pub(crate) fn call<'a>(
+    env: &'a Env,
     node: NodeId,
-    request: &AdminRequest,
+    request: &'a AdminRequest,
     deadline: Time,
-) -> Option<AdminReply> {
-    let body = labgob::encode(request).expect("a registry is far below the size limit");
-    let reply = env.call(node, KIND, body, deadline).await.ok()?;
-    labgob::decode(&reply).ok()
+) -> BoxFuture<'a, Option<AdminReply>> {
+    Box::pin(async move {
+        let body = labgob::encode(request).expect("a registry is far below the size limit");
+        let reply = env.call(node, KIND, body, deadline).await.ok()?;
+        labgob::decode(&reply).ok()
+    })
 }

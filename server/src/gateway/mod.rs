@@ -5,6 +5,7 @@
 
 pub mod dashboard;
 pub mod http;
+mod stream;
 pub(crate) mod tcp;
 
 pub use crate::cluster::{load, top_keys};

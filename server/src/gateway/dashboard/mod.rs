@@ -21,7 +21,7 @@ use super::Context;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{MethodRouter, get};
 use axum::{Extension, Router};
 use feed::Feed;
 use std::sync::Arc;
@@ -34,12 +34,12 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 /// The routes of the dashboard. Only the paths under `/v1` give access to data. The stream
 /// of events ends when the sender of `stopping` is dropped.
 pub fn routes(stopping: watch::Receiver<()>) -> Router<Arc<Context>> {
-    let script = || async { file("text/javascript", include_str!("script.js")) };
-    let live = || async { file("text/javascript", include_str!("live.js")) };
+    let script = file_route("text/javascript", include_str!("script.js"));
+    let live = file_route("text/javascript", include_str!("live.js"));
     shared_files()
         .route("/", get(page))
-        .route("/dashboard/script.js", get(script))
-        .route("/dashboard/live.js", get(live))
+        .route("/dashboard/script.js", script)
+        .route("/dashboard/live.js", live)
         .route("/v1/events", get(events))
         .route("/v1/control", get(controls::check_token).post(controls::control))
         .route("/v1/timeline", get(last_minute::page))
@@ -52,18 +52,26 @@ pub(crate) fn ring_routes<S: Clone + Send + Sync + 'static>() -> Router<S> {
     let headers =
         [(header::CONTENT_SECURITY_POLICY, POLICY), (header::REFERRER_POLICY, "no-referrer")];
     let page = || async { (headers, file("text/html; charset=utf-8", include_str!("ring.html"))) };
-    let style = || async { file("text/css", include_str!("ring.css")) };
-    let script = || async { file("text/javascript", include_str!("ring.js")) };
+    let style = file_route("text/css", include_str!("ring.css"));
+    let script = file_route("text/javascript", include_str!("ring.js"));
     shared_files()
         .route("/", get(page))
-        .route("/dashboard/ring.css", get(style))
-        .route("/dashboard/ring.js", get(script))
+        .route("/dashboard/ring.css", style)
+        .route("/dashboard/ring.js", script)
 }
 
 fn shared_files<S: Clone + Send + Sync + 'static>() -> Router<S> {
-    let style = || async { file("text/css", include_str!("style.css")) };
-    let icon = || async { file("image/svg+xml", include_str!("icon.svg")) };
-    Router::new().route("/dashboard/style.css", get(style)).route("/dashboard/icon.svg", get(icon))
+    let style = file_route("text/css", include_str!("style.css"));
+    let icon = file_route("image/svg+xml", include_str!("icon.svg"));
+    Router::new().route("/dashboard/style.css", style).route("/dashboard/icon.svg", icon)
+}
+
+/// All files share one type of handler, which is compiled once.
+fn file_route<S: Clone + Send + Sync + 'static>(
+    kind: &'static str,
+    content: &'static str,
+) -> MethodRouter<S> {
+    get(move || async move { file(kind, content) })
 }
 
 fn file(kind: &'static str, content: &'static str) -> Response {

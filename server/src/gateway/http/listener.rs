@@ -2,6 +2,7 @@
 //! with the reason.
 
 use super::limits::ClientLimits;
+use crate::gateway::stream::{ByteStream, erased};
 use axum::Router;
 use futures::future::{Either, select};
 use hyper::server::conn::http1;
@@ -15,7 +16,7 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
@@ -133,11 +134,11 @@ impl HttpServer {
         // A method begins with a letter, and empty lines may precede it.
         let is_http = matches!(first[0], b'A'..=b'Z' | b'\r' | b'\n');
         let reason = match (&self.tls, first[0]) {
-            (None, _) if is_http => return self.converse(stream, stopping).await,
+            (None, _) if is_http => return self.converse(erased(stream), stopping).await,
             (None, TLS_HANDSHAKE) => "speaks TLS, but this port serves plain HTTP: use http://",
             (Some(tls), TLS_HANDSHAKE) => {
                 match timeout(self.limits.idle, tls.accept(stream)).await {
-                    Ok(Ok(stream)) => self.converse(stream, stopping).await,
+                    Ok(Ok(stream)) => self.converse(erased(stream), stopping).await,
                     Ok(Err(error)) => self.log(format_args!("{peer} {error}")),
                     Err(_) => {}
                 }
@@ -156,11 +157,7 @@ impl HttpServer {
     }
 
     /// Serves requests until the client leaves or is too slow, or until the node stops.
-    async fn converse(
-        &self,
-        stream: impl AsyncRead + AsyncWrite + Unpin,
-        mut stopping: watch::Receiver<()>,
-    ) {
+    async fn converse(&self, stream: Box<dyn ByteStream>, mut stopping: watch::Receiver<()>) {
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new()).header_read_timeout(self.limits.idle).max_buf_size(BUFFER);
         let service = TowerToHyperService::new(self.router.clone());

@@ -4,6 +4,7 @@ use super::conversation::{Conversation, READ_AHEAD_CHUNKS};
 use super::services::PortService;
 use crate::gateway::Context;
 use crate::gateway::http::ClientLimits;
+use crate::gateway::stream::erased;
 use futures::future::{Either, select};
 use labrpc::net::{RateLimiter, StartError, Tls, bind, configure_socket};
 use std::io::Write;
@@ -129,23 +130,17 @@ impl<S: PortService> PortServer<S> {
     ) -> std::io::Result<()> {
         let PortBudget { limits, read_ahead, .. } = &*self.budget;
         configure_socket(&stream, limits.unread)?;
-        let Some(tls) = &self.tls else {
-            let conversation = Conversation::new(stream, read_ahead, limits.unread);
-            return conversation.run(&self.service, stopping).await;
-        };
-        // On the heap, so that connections without TLS do not reserve memory for it.
-        let secured = Box::pin(async {
-            match timeout(limits.idle, tls.accept(stream)).await? {
-                Ok(stream) => {
-                    let conversation = Conversation::new(stream, read_ahead, limits.unread);
-                    conversation.run(&self.service, stopping).await
-                }
+        let stream = match &self.tls {
+            None => erased(stream),
+            // On the heap, so that connections without TLS do not reserve memory for the handshake.
+            Some(tls) => match Box::pin(timeout(limits.idle, tls.accept(stream))).await? {
+                Ok(stream) => erased(stream),
                 Err(error) => {
                     self.budget.log(format_args!("{peer} {error}"));
-                    Ok(())
+                    return Ok(());
                 }
-            }
-        });
-        secured.await
+            },
+        };
+        Conversation::new(stream, read_ahead, limits.unread).run(&self.service, stopping).await
     }
 }
