@@ -1,128 +1,117 @@
-//! A minimal HTTP client for the conventional key/value interface. It reports whether a request may
-//! have been executed.
+//! The HTTP client of the tests. It reports whether a request may have been executed. So it uses
+//! single connections of hyper, and no pool that could repeat a request.
 
 use crate::recorder::{KvBackend, OperationError};
+use crate::sandbox::{TIMEOUT, text};
 use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper::header::{AUTHORIZATION, ETAG, HOST, IF_MATCH, IF_NONE_MATCH};
+use hyper::http::request::Builder;
+use hyper::{Request, Response};
+use hyper_util::rt::TokioIo;
 use sim::history::{Call, Expect, Reply};
-use std::io;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
+use tokio::runtime::Runtime;
 use tokio::time::timeout;
+
+/// Sends a GET to a node on this machine. Returns the body if the status is 200.
+pub fn get(port: u16, path: &str) -> Option<String> {
+    let mut client = HttpClient::new(vec![format!("127.0.0.1:{port}")], None, TIMEOUT);
+    let reply = Runtime::new().unwrap().block_on(client.request(Request::get(path), Bytes::new()));
+    let reply = reply.expect("the node replies");
+    (reply.status() == 200).then(|| text(reply.body()))
+}
 
 /// Sends requests to one node until a request fails, and then to the next one.
 pub struct HttpClient {
     /// The `host:port` of each node.
     nodes: Vec<String>,
-    token: String,
+    token: Option<&'static str>,
     timeout: Duration,
     node: usize,
-    connection: Option<BufReader<TcpStream>>,
-}
-
-struct HttpReply {
-    status: u16,
-    /// The version in the entity tag; 0 if there is none.
-    version: u64,
-    /// Whether the node closes the connection after this reply.
-    is_last: bool,
-    body: Bytes,
+    connection: Option<SendRequest<Full<Bytes>>>,
 }
 
 impl HttpClient {
-    pub fn new(nodes: Vec<String>, token: &str, timeout: Duration) -> HttpClient {
-        HttpClient { nodes, token: token.into(), timeout, node: 0, connection: None }
+    pub fn new(nodes: Vec<String>, token: Option<&'static str>, timeout: Duration) -> HttpClient {
+        HttpClient { nodes, token, timeout, node: 0, connection: None }
     }
 
     async fn request(
         &mut self,
-        line: &str,
-        headers: &str,
-        body: &[u8],
-    ) -> Result<HttpReply, OperationError> {
-        let node = &self.nodes[self.node];
-        let mut connection = match self.connection.take() {
-            Some(connection) => connection,
-            None => match timeout(self.timeout, TcpStream::connect(node)).await {
-                Ok(Ok(stream)) => BufReader::new(stream),
-                _ => {
-                    self.node = (self.node + 1) % self.nodes.len();
-                    return Err(OperationError::NotExecuted);
-                }
-            },
-        };
-        let (token, length) = (&self.token, body.len());
-        let head = format!(
-            "{line} HTTP/1.1\r\nHost: {node}\r\nAuthorization: Bearer {token}\r\n{headers}\
-             Content-Length: {length}\r\n\r\n"
-        );
-        let request = [head.as_bytes(), body].concat();
-        match timeout(self.timeout, exchange(&mut connection, &request)).await {
-            Ok(Ok(reply)) => {
-                self.connection = (!reply.is_last).then_some(connection);
-                Ok(reply)
-            }
-            // The node may have received the request.
-            _ => {
-                self.node = (self.node + 1) % self.nodes.len();
-                Err(OperationError::Unknown)
-            }
+        mut head: Builder,
+        body: Bytes,
+    ) -> Result<Response<Bytes>, OperationError> {
+        if let Some(token) = self.token {
+            head = head.header(AUTHORIZATION, format!("Bearer {token}"));
         }
+        let request = head.header(HOST, &self.nodes[self.node]).body(Full::new(body)).unwrap();
+        let error = match timeout(self.timeout, self.connect()).await {
+            Ok(Some(mut connection)) => {
+                match timeout(self.timeout, exchange(&mut connection, request)).await {
+                    Ok(Ok(reply)) => {
+                        self.connection = Some(connection);
+                        return Ok(reply);
+                    }
+                    // The node may have received the request.
+                    _ => OperationError::Unknown,
+                }
+            }
+            _ => OperationError::NotExecuted,
+        };
+        self.node = (self.node + 1) % self.nodes.len();
+        Err(error)
+    }
+
+    /// Takes the last connection if it is still open, or else opens one.
+    async fn connect(&mut self) -> Option<SendRequest<Full<Bytes>>> {
+        if let Some(mut connection) = self.connection.take()
+            && connection.ready().await.is_ok()
+        {
+            return Some(connection);
+        }
+        let stream = TcpStream::connect(&self.nodes[self.node]).await.ok()?;
+        let (connection, driver) = handshake(TokioIo::new(stream)).await.ok()?;
+        tokio::spawn(driver);
+        Some(connection)
     }
 }
 
-/// Sends a request and reads its reply.
-async fn exchange(connection: &mut BufReader<TcpStream>, request: &[u8]) -> io::Result<HttpReply> {
-    connection.get_mut().write_all(request).await?;
-    let mut reply = HttpReply { status: 0, version: 0, is_last: false, body: Bytes::new() };
-    let mut length = 0;
-    loop {
-        let mut line = String::new();
-        connection.read_line(&mut line).await?;
-        let number = |text: &str| text.trim_matches(['"', ' ']).parse::<u64>();
-        match line.trim_end().split_once([':', ' ']) {
-            // The end of the head, or of the connection.
-            None if line == "\r\n" && reply.status > 0 => break,
-            None => return Err(io::ErrorKind::UnexpectedEof.into()),
-            Some(("HTTP/1.1", status)) => {
-                reply.status = status.get(..3).and_then(|code| code.parse().ok()).unwrap_or(0);
-            }
-            Some(("etag", tag)) => reply.version = number(tag).map_err(io::Error::other)?,
-            Some(("content-length", text)) => length = number(text).map_err(io::Error::other)?,
-            Some(("connection", text)) => reply.is_last = text.trim() == "close",
-            Some(_) => {}
-        }
-    }
-    let mut body = vec![0; length as usize];
-    connection.read_exact(&mut body).await?;
-    reply.body = body.into();
-    Ok(reply)
+/// Sends a request and reads its whole reply.
+async fn exchange(
+    connection: &mut SendRequest<Full<Bytes>>,
+    request: Request<Full<Bytes>>,
+) -> hyper::Result<Response<Bytes>> {
+    let (head, body) = connection.send_request(request).await?.into_parts();
+    Ok(Response::from_parts(head, body.collect().await?.to_bytes()))
 }
 
 impl KvBackend for HttpClient {
     async fn call(&mut self, call: &Call) -> Result<Reply, OperationError> {
         let path = format!("/v1/kv/{}", String::from_utf8_lossy(call.key()));
-        let reply = match call {
-            Call::Get { .. } => self.request(&format!("GET {path}"), "", b"").await?,
-            Call::Put { value, .. } => self.request(&format!("PUT {path}"), "", value).await?,
-            Call::Append { value, .. } => {
-                self.request(&format!("PUT {path}?append"), "", value).await?
-            }
+        let (head, body) = match call {
+            Call::Get { .. } => (Request::get(path), Bytes::new()),
+            Call::Put { value, .. } => (Request::put(path), value.clone()),
+            Call::Append { value, .. } => (Request::put(path + "?append"), value.clone()),
             Call::Cas { expect, value, .. } => {
-                let condition = match expect {
-                    Expect::Value(None) | Expect::Version(0) => "If-None-Match: *\r\n".into(),
-                    Expect::Version(version) => format!("If-Match: \"{version}\"\r\n"),
-                    Expect::Present => "If-Match: *\r\n".into(),
+                let (condition, tag) = match expect {
+                    Expect::Value(None) | Expect::Version(0) => (IF_NONE_MATCH, "*".into()),
+                    Expect::Version(version) => (IF_MATCH, format!("\"{version}\"")),
+                    Expect::Present => (IF_MATCH, "*".into()),
                     Expect::Value(Some(_)) => unreachable!("HTTP compares only versions"),
                 };
-                self.request(&format!("PUT {path}"), &condition, value).await?
+                (Request::put(path).header(condition, tag), value.clone())
             }
             Call::Delete { .. } | Call::Scan { .. } | Call::Txn(_) => {
                 unreachable!("the load has no deletes or scans")
             }
         };
-        let HttpReply { status, version, body, .. } = reply;
-        match (call, status) {
+        let (head, body) = self.request(head, body).await?.into_parts();
+        let tag = head.headers.get(ETAG).map(|tag| tag.to_str().unwrap().trim_matches('"'));
+        let version = tag.map_or(0, |tag| tag.parse().expect("an entity tag is a version"));
+        match (call, head.status.as_u16()) {
             (Call::Get { .. }, 200) => Ok(Reply::Value { value: Some(body), version }),
             (Call::Get { .. }, 404) => Ok(Reply::Value { value: None, version: 0 }),
             (_, 201 | 204) => Ok(Reply::Written { version }),
@@ -133,4 +122,20 @@ impl KvBackend for HttpClient {
             (call, status) => panic!("{call:?} got {status}: {}", String::from_utf8_lossy(&body)),
         }
     }
+}
+
+#[test]
+fn only_a_request_without_a_connection_counts_as_not_executed() {
+    Runtime::new().unwrap().block_on(async {
+        let sockets = [(); 2].map(|()| tokio::net::TcpSocket::new_v4().unwrap());
+        sockets.iter().for_each(|socket| socket.bind(([127, 0, 0, 1], 0).into()).unwrap());
+        let nodes = sockets.iter().map(|socket| socket.local_addr().unwrap().to_string());
+        let mut client = HttpClient::new(nodes.collect(), None, TIMEOUT);
+        let [_refuses, hangs_up] = sockets;
+        let hangs_up = hangs_up.listen(1).unwrap();
+        tokio::spawn(async move { hangs_up.accept().await.unwrap().0.peek(&mut [0]).await });
+        let call = Call::Get { key: "k".into() };
+        assert!(matches!(client.call(&call).await, Err(OperationError::NotExecuted)));
+        assert!(matches!(client.call(&call).await, Err(OperationError::Unknown)));
+    });
 }

@@ -1,10 +1,10 @@
 //! The metrics of real nodes rise by what the nodes have done, and `promtool` accepts the metrics,
 //! the alerts and the dashboard.
 
+use crate::http_client::get;
 use crate::sandbox::{Sandbox, args, free_http_ports, has_tool, text, wait_until};
 use serde_json::{Value, json};
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
@@ -39,18 +39,6 @@ fn assert_accepted(output: Option<Output>, input: &str) {
 
 fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
-
-/// Sends a GET to a node, without curl, so that this test also runs where curl is missing. Returns
-/// the body of a successful reply.
-fn get(port: u16, path: &str) -> Option<String> {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).unwrap();
-    let mut reply = String::new();
-    stream.read_to_string(&mut reply).unwrap();
-    let (head, body) = reply.split_once("\r\n\r\n").expect("the reply has a head");
-    head.starts_with("HTTP/1.1 200 ").then(|| body.into())
 }
 
 /// Fetches the metrics of a node. On a busy machine, the node may not report its service in time.

@@ -1,5 +1,6 @@
 //! The real clients of Redis and memcached against real nodes.
 
+use crate::http_client::get;
 use crate::sandbox::{Sandbox, TIMEOUT, args, free_http_ports, has_tool, text, wait_until};
 use server::{ClusterConfig, ProtocolAddresses};
 use std::fs;
@@ -136,9 +137,7 @@ fn check_redis_benchmark(sandbox: &Sandbox) {
 fn check_metrics(port: u16) {
     let sample = r#"interface="redis",command="incr",outcome="ok"} 1"#;
     wait_until("the metrics count the command", || {
-        let address = Some(format!("127.0.0.1:{port}"));
-        let metrics = until_closed(connect(&address, "GET /metrics HTTP/1.0\r\n\r\n"));
-        metrics.lines().any(|line| line.ends_with(sample)).then_some(())
+        get(port, "/metrics")?.lines().any(|line| line.ends_with(sample)).then_some(())
     });
 }
 

@@ -118,7 +118,7 @@ impl ClusterBackend {
             }
             ClientInterface::Http => {
                 let nodes = shuffled(endpoints.http);
-                ClusterBackend::Http(HttpClient::new(nodes, TOKEN, OPERATION_TIMEOUT))
+                ClusterBackend::Http(HttpClient::new(nodes, Some(TOKEN), OPERATION_TIMEOUT))
             }
             ClientInterface::Redis => {
                 text(TextProtocol::Redis { password: TOKEN }, shuffled(endpoints.redis))
