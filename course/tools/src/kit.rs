@@ -16,6 +16,11 @@ use std::process::{Command, Stdio};
 /// The environment variable that names a checkout, to use instead of the carried sources.
 pub const KIT_VARIABLE: &str = "SHARDLAB_KIT";
 
+/// The environment variable with the arguments of `cargo build` that select the profile, packages
+/// and features in a checkout. With those of an earlier build, the kit compiles no library again.
+#[doc(hidden)]
+pub const BUILD_VARIABLE: &str = "SHARDLAB_KIT_BUILD";
+
 const MAIN: &str = "fn main() -> std::process::ExitCode { tester::main(solution::submission()) }\n";
 
 /// The limits of the compiler: 120 s of CPU, 6 GiB of address space, and files of at most 512 MiB.
@@ -54,6 +59,8 @@ pub struct Kit {
     rustc: PathBuf,
     /// The `.rlib` file of each crate.
     libraries: BTreeMap<String, PathBuf>,
+    /// How much the compiler optimizes a solution.
+    opt_level: u8,
 }
 
 impl Kit {
@@ -78,20 +85,31 @@ impl Kit {
     /// # Errors
     /// If the directory is no checkout, or Cargo fails.
     pub fn open(checkout: &Path) -> Result<Kit, String> {
+        Kit::open_with(checkout, std::env::var(BUILD_VARIABLE).ok().as_deref(), 2)
+    }
+
+    /// Like [`open`](Self::open), with a value for [`BUILD_VARIABLE`], and a level of optimization
+    /// for solutions.
+    #[doc(hidden)]
+    pub fn open_with(checkout: &Path, build: Option<&str>, opt_level: u8) -> Result<Kit, String> {
         let checkout = require_checkout(checkout)?;
         let selection = if cache::contains(&checkout) {
             // In a shared target directory, Cargo could take the libraries of another version.
-            "-p tester -p shardlab-std --target-dir target"
+            "--release --lib -p tester -p shardlab-std --target-dir target"
         } else {
             // Cargo unifies features over the selected packages. With this selection, it reuses
             // what it has built for this program.
-            "-p course"
+            build.unwrap_or("--release --lib -p course")
         };
-        let build = format!("build --release --locked --message-format=json --lib {selection}");
+        let build = format!("build --locked --message-format=json {selection}");
         let messages = cargo(&checkout, &build)?;
-        let libraries = messages.lines().filter_map(library_of).collect();
+        let mut built = Vec::from_iter(messages.lines().filter_map(library_of));
+        // Cargo builds the dependencies of build scripts and macros again, without optimization.
+        built.sort_by_key(|(is_optimized, _)| *is_optimized);
+        let libraries = built.into_iter().map(|(_, library)| library).collect();
         let sysroot = output_of(&checkout, "rustc", "--print sysroot")?;
-        Ok(Kit { checkout, rustc: Path::new(sysroot.trim()).join("bin/rustc"), libraries })
+        let rustc = Path::new(sysroot.trim()).join("bin/rustc");
+        Ok(Kit { checkout, rustc, libraries, opt_level })
     }
 
     /// The root of the checkout.
@@ -140,10 +158,11 @@ impl Kit {
 
         let facade =
             [self.library("shardlab_labs", "shardlab_labs")?, self.library("serde", "serde")?];
-        let solution = "solution/src/lib.rs --crate-name=solution --crate-type=rlib -Copt-level=2";
+        let solution = "solution/src/lib.rs --crate-name=solution --crate-type=rlib \
+                        -Cdebug-assertions=off";
         let read_files = out.join("solution.d");
         let _ = fs::remove_file(&read_files);
-        let solution = format!("{solution} --emit=link,dep-info");
+        let solution = format!("{solution} -Copt-level={} --emit=link,dep-info", self.opt_level);
         let compiled = self.run_rustc(out, &solution, &[std, &facade].concat());
         match (fs::read_to_string(read_files), compiled) {
             (Ok(list), _) if names_other_file(&list, files) => Err(CompileError::ReadsOtherFile),
@@ -174,7 +193,7 @@ impl Kit {
     fn run_rustc(&self, out: &Path, args: &str, crates: &[OsString]) -> Result<(), CompileError> {
         let mut dependencies = OsString::from("-Ldependency=");
         // Cargo reports a selected package, such as the tester, outside the directory `deps`.
-        dependencies.push(self.file_of("shardlab_labs")?.with_file_name(""));
+        dependencies.push(self.file_of("serde")?.with_file_name(""));
         let log = out.join("rustc.log");
         // All source files have relative names, and short messages quote no library. So the
         // messages, and the locations of panics, are the same on each machine.
@@ -225,16 +244,13 @@ fn broken(why: impl ToString) -> CompileError {
     CompileError::Broken(why.to_string())
 }
 
-/// The name and the file of the library that a line of Cargo's output announces.
-fn library_of(line: &str) -> Option<(String, PathBuf)> {
+/// The library that a line of Cargo's output announces: whether it is optimized, its name and file.
+fn library_of(line: &str) -> Option<(bool, (String, PathBuf))> {
     let message: Value = serde_json::from_str(line).ok()?;
-    // Cargo builds the dependencies of build scripts and macros again, without optimization.
-    if message["profile"]["opt_level"] == "0" {
-        return None;
-    }
+    let is_optimized = message["profile"]["opt_level"] != "0";
     let mut files = message["filenames"].as_array()?.iter().filter_map(Value::as_str);
     let file = files.find(|file| file.ends_with(".rlib"))?;
-    Some((message["target"]["name"].as_str()?.to_owned(), file.into()))
+    Some((is_optimized, (message["target"]["name"].as_str()?.to_owned(), file.into())))
 }
 
 /// The checkout that [`KIT_VARIABLE`] names, if the variable is set and not empty.
@@ -271,6 +287,15 @@ pub(crate) fn output_of(checkout: &Path, program: &str, args: &str) -> Result<St
     for flags in ["RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS"] {
         if !std::env::var(flags).is_ok_and(|flags| flags.contains("madsim")) {
             command.env_remove(flags);
+        }
+    }
+    // Cargo sets these for a program that it runs. Build scripts that watch them would run again.
+    let is_of_package = |name: &str| {
+        ["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR"].iter().any(|start| name.starts_with(start))
+    };
+    for (name, _) in std::env::vars_os() {
+        if name.to_str().is_some_and(is_of_package) {
+            command.env_remove(name);
         }
     }
     command.args(args.split(' ')).current_dir(checkout).env("CARGO_TERM_COLOR", "never");

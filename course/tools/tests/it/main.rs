@@ -1,6 +1,7 @@
 //! Tests of the commands for teachers.
 
 mod bug_costs;
+mod built;
 #[cfg(target_os = "linux")]
 mod grader;
 mod handout;

@@ -1,6 +1,7 @@
 //! The staircase: a student who has finished the earlier parts passes them, and fails the next part
 //! only because it is not written yet.
 
+use crate::built::KIT;
 use crate::program::read;
 use course::kit::Kit;
 use course::skeleton::{SolutionFiles, cut, cut_files, solution_files};
@@ -62,12 +63,11 @@ fn problems_of_step(kit: &Kit, written: usize) -> Vec<String> {
 
 #[test]
 fn each_cut_passes_the_earlier_parts_and_fails_its_own_only_as_not_written() {
-    let kit = Kit::open(&Kit::default_checkout()).unwrap();
     let mut problems = Vec::new();
     // The last step is the whole solution without its planted bugs.
     for written in 0..=PARTS.len() {
         let step = PARTS.get(written).map_or("the end", |part| part.name);
-        let found = problems_of_step(&kit, written);
+        let found = problems_of_step(&KIT, written);
         problems.extend(found.iter().map(|problem| format!("cut at {step}: {problem}")));
     }
     assert!(problems.is_empty(), "{}", problems.join("\n"));

@@ -1,6 +1,8 @@
 //! The commands `grade` and `course gradescope`, as a teacher runs them.
 
 use super::*;
+use crate::built::this_build;
+use course::kit::BUILD_VARIABLE;
 use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
@@ -16,7 +18,13 @@ fn with_secret() -> TempDir {
 }
 
 fn run(dir: &TempDir, line: &str) -> Output {
-    Command::new(PROGRAM).args(line.split(' ')).current_dir(dir).output().unwrap()
+    let mut command = Command::new(PROGRAM);
+    command
+        .env(BUILD_VARIABLE, this_build())
+        .args(line.split(' '))
+        .current_dir(dir)
+        .output()
+        .unwrap()
 }
 
 fn stdout(output: Output) -> String {
@@ -98,7 +106,9 @@ fn the_autograder_for_gradescope_writes_its_results() {
     symlink(PROGRAM, source.join("shardlab-course")).unwrap();
     fs::rename(source.join("run_autograder"), root.join("run_autograder")).unwrap();
     write(&root.join("submission/raft.rs"), &correct_raft());
-    stdout(Command::new("bash").arg("-c").arg(root.join("run_autograder")).output().unwrap());
+    let mut shell = Command::new("bash");
+    shell.env(BUILD_VARIABLE, this_build());
+    stdout(shell.arg("-c").arg(root.join("run_autograder")).output().unwrap());
     let results = fs::read_to_string(root.join("results/results.json")).unwrap();
     let results: serde_json::Value = serde_json::from_str(&results).unwrap();
     assert_eq!(results["score"], 6);

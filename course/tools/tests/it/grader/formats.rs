@@ -6,6 +6,7 @@
 use super::*;
 use course::grader::{ClassroomIdentity, GradeFormat};
 use serde_json::{Value, json};
+use std::sync::LazyLock;
 
 /// A grade with passed and failed tests in two parts, a note, and characters that need escapes.
 static GRADE: LazyLock<Grade> = LazyLock::new(|| {

@@ -7,20 +7,17 @@ mod grades;
 mod protocol;
 mod sandbox;
 
+use crate::built::KIT;
 use course::grader::{Grade, Grader, GradingRules, GradingSecret};
-use course::kit::Kit;
 use course::skeleton::{self, SolutionFiles};
 use std::fs;
 use std::path::Path;
-use std::sync::LazyLock;
 use std::time::Duration;
 use tempfile::TempDir;
 
 const SECRET: &str = "a secret that only the tests know";
 /// Each server calls this method in each run.
 const ON_TIMEOUT: &str = "fn on_timeout(&mut self, io: &mut Io) {";
-
-static KIT: LazyLock<Kit> = LazyLock::new(|| Kit::open(&Kit::default_checkout()).unwrap());
 
 /// The reference solution, with the parts that `is_cut` selects left out.
 fn solution(is_cut: impl Fn(&str) -> bool) -> SolutionFiles {
@@ -60,7 +57,7 @@ fn submission(raft: &str) -> TempDir {
     dir
 }
 
-/// The limit for a hang is time on a core, and hundreds of times what a run of these parts needs.
+/// The limit for a hang is time on a core, and many times what a run of these parts needs.
 fn rules(parts: &[&str], secret: &str, seeds: u32) -> GradingRules {
     GradingRules {
         parts: tester::PARTS.iter().copied().filter(|part| parts.contains(&part.name)).collect(),
