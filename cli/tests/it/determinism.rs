@@ -4,7 +4,7 @@
 use sim::lin::{self, Kv, Limits, Verdict};
 use sim::oracle::Mark;
 use sim::plan::Plan;
-use sim::runner::{Record, run_plan};
+use sim::runner::{Record, RunSummary, run_plan};
 use sim::scenario::{Scenario, Suite};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -88,6 +88,7 @@ fn regression_plans_pass_and_still_cover_their_situations() {
         if let Some(violation) = report.violation() {
             panic!("{name}: {} {}", violation.check, violation.detail);
         }
+        assert!(report.recording.is_none(), "{name}");
         match proof {
             Proof::Mark(mark) => {
                 assert!(report.marks[*mark as usize] > 0, "{name}: {mark:?} is not reached")
@@ -140,22 +141,6 @@ fn generated_plans_are_valid() {
 }
 
 #[test]
-fn recording_a_trace_does_not_change_the_digest() {
-    for (suite, scenario) in scenarios() {
-        let plan = suite.plan(&scenario, 7, None);
-        let (off, on) = (Record::Nothing, Record::Everything);
-        let (off, on) = (run_plan(&suite.system, &plan, off), run_plan(&suite.system, &plan, on));
-        let run = on.timeline();
-        assert!(
-            off.recording.is_none() && run.skipped + run.events.len() as u64 == on.events,
-            "{}",
-            scenario.name
-        );
-        assert_eq!((off.digest, off.events), (on.digest, on.events), "{}", scenario.name);
-    }
-}
-
-#[test]
 fn a_plan_survives_a_round_trip_through_json() {
     for (suite, scenario) in scenarios() {
         let plan = suite.plan(&scenario, 5, None);
@@ -164,51 +149,33 @@ fn a_plan_survives_a_round_trip_through_json() {
     }
 }
 
-/// Returns the digests that the command reports, by scenario and seed.
-fn digests_from_command(arguments: &[&str]) -> BTreeMap<(String, u64), String> {
-    let file = std::env::temp_dir().join(format!(
-        "shardlab-{}-{}.json",
-        std::process::id(),
-        arguments.join("-")
-    ));
+/// Runs all scenarios with the command. Returns the results by scenario and seed.
+fn runs_of_command(seeds: &str) -> BTreeMap<(String, u64), RunSummary> {
+    let file = crate::commands::unused_path("digests.json");
     let ended = Command::new(env!("CARGO_BIN_EXE_shardlab"))
-        .args(["run", "--quiet", "--json"])
+        .args(["run", "--quiet", "--seeds", seeds, "--jobs", "2", "--json"])
         .arg(&file)
-        .args(arguments)
         .output()
         .expect("the program starts");
     assert!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stdout));
     let text = std::fs::read_to_string(&file).expect("the command writes its results");
-    std::fs::remove_file(&file).expect("the file exists");
     let runs = text.lines().map(|line| serde_json::from_str(line).expect("each line is a result"));
-    runs.map(|run: sim::runner::RunSummary| ((run.scenario, run.seed), run.digest)).collect()
+    runs.map(|run: RunSummary| ((run.scenario.clone(), run.seed), run)).collect()
 }
 
+/// One repetition changes the process, the order and the recording at once. If it differs,
+/// `run --check-determinism` shows whether the process is the cause.
 #[test]
-fn digests_are_equal_in_other_processes_and_in_any_order() {
-    let theirs = digests_from_command(&["--seeds", "3..5", "--jobs", "2"]);
+fn a_digest_depends_on_the_seed_but_not_on_the_process_the_order_or_a_recording() {
+    let theirs = runs_of_command("3..5");
     assert_eq!(theirs.len(), scenarios().len() * 2);
     for (suite, scenario) in scenarios().into_iter().rev() {
-        for seed in [4, 3] {
-            let report =
-                run_plan(&suite.system, &suite.plan(&scenario, seed, None), Record::Nothing);
-            let digest = format!("{:016x}", report.digest);
-            assert_eq!(
-                Some(&digest),
-                theirs.get(&(scenario.name.into(), seed)),
-                "{} {seed}",
-                scenario.name
-            );
-        }
-    }
-}
-
-#[test]
-fn different_seeds_produce_different_runs() {
-    for (suite, scenario) in scenarios() {
-        let digest = |seed| {
-            run_plan(&suite.system, &suite.plan(&scenario, seed, None), Record::Nothing).digest
-        };
-        assert_ne!(digest(1), digest(2), "{}", scenario.name);
+        let name = scenario.name;
+        let [other, same] = [3, 4].map(|seed| &theirs[&(name.into(), seed)]);
+        assert_ne!(other.digest, same.digest, "{name}");
+        let ours = run_plan(&suite.system, &suite.plan(&scenario, 4, None), Record::Everything);
+        let (digest, run) = (format!("{:016x}", ours.digest), ours.timeline());
+        assert_eq!((&digest, ours.events), (&same.digest, same.events), "{name}");
+        assert_eq!(run.skipped + run.events.len() as u64, ours.events, "{name}");
     }
 }
