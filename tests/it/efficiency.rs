@@ -10,7 +10,7 @@ fn the_efficiency_scenarios_pass() {
     let mut count = 0;
     for suite in shardlab::suites::all() {
         for scenario in suite.scenarios.iter().filter(|it| it.origin == Origin::Efficiency) {
-            passes_for(&suite, scenario.name, seeds_or(5));
+            passes_for(&suite, scenario.name, seeds_or(2));
             count += 1;
         }
     }

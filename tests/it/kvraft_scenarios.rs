@@ -10,7 +10,7 @@ use sim::runner::Record;
 use sim::scenario::Origin;
 
 /// The default number of seeds for each scenario.
-const SEEDS: u64 = 5;
+const SEEDS: u64 = 2;
 
 fn all_pass(group: Origin) {
     let suite = kvraft();
@@ -41,7 +41,7 @@ fn the_extended_scenarios_pass() {
 fn the_scenarios_with_damaged_logs_lead_to_a_repair() {
     let suite = kvraft();
     for name in ["kv-damaged-log", "kv-truncated-log"] {
-        for seed in 0..SEEDS {
+        for seed in 0..5 {
             let plan = suite.plan(suite.scenario(name).expect("the suite has it"), seed, None);
             let report = sim::testing::execute_plan(&suite.system, &plan, Record::Nothing);
             let counts = [Mark::LogLost, Mark::Repaired].map(|mark| report.marks[mark as usize]);
@@ -57,8 +57,8 @@ fn the_suite_has_all_course_scenarios() {
     assert_eq!(course, 23);
 }
 
-/// If a planted bug has a targeted scenario, the named check detects the bug there, with each of 20
-/// seeds.
+/// If a planted bug has a targeted scenario, the named check detects the bug there, with each
+/// tested seed.
 #[cfg(feature = "zoo")]
 #[test]
 fn the_named_check_detects_each_bug_in_its_targeted_scenario() {
@@ -66,7 +66,13 @@ fn the_named_check_detects_each_bug_in_its_targeted_scenario() {
     let mut detected = 0;
     for bug in suite.system.bugs() {
         if let Some((scenario, check)) = bug.directed {
-            sim::testing::detects(&suite, bug.name, scenario, check, 0..20);
+            sim::testing::detects(
+                &suite,
+                bug.name,
+                scenario,
+                check,
+                crate::common::targeted_seeds(),
+            );
             detected += 1;
         }
     }

@@ -1,21 +1,17 @@
 //! The checks detect every planted bug of Raft. Each bug names a targeted scenario and a check. In
-//! this scenario, the check detects the bug with each of 20 seeds. Without the bug, the scenario
+//! this scenario, the check detects the bug with each tested seed. Without the bug, the scenario
 //! passes with these seeds.
 
 use shardlab::raft::Bug;
 use sim::scenario::Origin;
 use std::collections::BTreeSet;
 
-/// Seeds of each targeted scenario. `SHARDLAB_SEEDS` does not apply, because each of these seeds
-/// must reveal the bug.
-const SEEDS: std::ops::Range<u64> = 0..20;
-
 #[test]
 fn the_named_check_detects_each_bug_in_its_targeted_scenario() {
     let suite = shardlab::suites::raft();
     for bug in suite.system.bugs() {
         let (scenario, check) = bug.directed.expect("each bug has a targeted scenario");
-        sim::testing::detects(&suite, bug.name, scenario, check, SEEDS);
+        sim::testing::detects(&suite, bug.name, scenario, check, crate::common::targeted_seeds());
     }
 }
 

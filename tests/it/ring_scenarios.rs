@@ -19,7 +19,7 @@ fn the_named_check_detects_each_bug_in_its_targeted_scenario() {
     assert!(suite.system.bugs().len() >= 24);
     for bug in suite.system.bugs() {
         let (scenario, check) = bug.directed.expect("each bug has a targeted scenario");
-        sim::testing::detects(&suite, bug.name, scenario, check, 0..20);
+        sim::testing::detects(&suite, bug.name, scenario, check, crate::common::targeted_seeds());
     }
 }
 

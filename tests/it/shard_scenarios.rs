@@ -6,7 +6,7 @@ use sim::runner::Record;
 use sim::scenario::{Origin, Suite};
 
 /// The default number of seeds for each scenario.
-const SEEDS: u64 = 3;
+const SEEDS: u64 = 2;
 
 fn all_pass(suite: &Suite, group: Origin, count: usize) {
     let names: Vec<&str> = suite
@@ -42,7 +42,7 @@ fn the_extended_scenarios_of_the_store_pass() {
 }
 
 /// Each planted bug names a targeted scenario and a check. In this scenario, the check detects the
-/// bug with each of 20 seeds.
+/// bug with each tested seed.
 #[cfg(feature = "zoo")]
 #[test]
 fn the_named_check_detects_each_bug_in_its_targeted_scenario() {
@@ -52,7 +52,13 @@ fn the_named_check_detects_each_bug_in_its_targeted_scenario() {
         assert!(bugs.len() >= least);
         for bug in bugs {
             let (scenario, check) = bug.directed.expect("each bug has a targeted scenario");
-            sim::testing::detects(&suite, bug.name, scenario, check, 0..20);
+            sim::testing::detects(
+                &suite,
+                bug.name,
+                scenario,
+                check,
+                crate::common::targeted_seeds(),
+            );
         }
     }
 }

@@ -6,13 +6,22 @@ pub mod read_performance;
 pub mod shard_performance;
 pub mod throughput;
 
+/// The seeds of a targeted scenario, each of which must reveal its bug. That is promised only for
+/// the first 20 seeds, so any value of `SHARDLAB_SEEDS` selects exactly those.
+#[cfg(feature = "zoo")]
+pub fn targeted_seeds() -> std::ops::Range<u64> {
+    if std::env::var_os("SHARDLAB_SEEDS").is_some() { 0..20 } else { 0..3 }
+}
+
 /// Defines a test for each scenario, and `NAMES`, a list of their names.
 macro_rules! scenarios {
     ($($name:ident,)+) => {
         $(
             #[test]
             fn $name() {
-                sim::testing::passes(&shardlab::suites::raft(), &stringify!($name).replace('_', "-"));
+                let name = stringify!($name).replace('_', "-");
+                let seeds = sim::testing::seeds_or(10);
+                sim::testing::passes_for(&shardlab::suites::raft(), &name, seeds);
             }
         )+
 

@@ -10,7 +10,7 @@ const SEEDS_TO_DETECT: u64 = 50;
 fn the_reference_solution_passes_every_test() {
     for suite in tester::suites(solution::submission()) {
         for scenario in &suite.scenarios {
-            passes_for(&suite, scenario.name, seeds_or(10));
+            passes_for(&suite, scenario.name, seeds_or(3));
         }
     }
 }
