@@ -11,6 +11,7 @@ mod http;
 mod http_client;
 mod inspect;
 mod load_test;
+mod machine;
 mod members;
 mod metrics;
 mod operator_errors;

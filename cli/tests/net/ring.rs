@@ -1,9 +1,10 @@
 //! A ring of real processes, as the commands, `curl`, Prometheus and a browser use it.
 //!
-//! A write fails after one second, so these tests do not share the machine with other clusters.
+//! A write fails after one second, so these tests share the machine only with each other.
 
 use crate::browser::Browser;
-use crate::sandbox::{Sandbox, args, free_http_ports, has_tool, wait_until};
+use crate::compat::fixture::Fixture;
+use crate::sandbox::{Sandbox, args, free_http_ports, has_tool, text, wait_until};
 use serde_json::Value;
 use std::path::Path;
 
@@ -35,7 +36,7 @@ fn await_copies(sandbox: &Sandbox, count: u64) {
 
 #[test]
 fn a_ring_keeps_siblings_and_serves_without_a_majority() {
-    let mut sandbox = Sandbox::exclusive("ring-keys");
+    let mut sandbox = Sandbox::for_ring("ring-keys");
     fails(&sandbox, "ring get k", 2, "create a ring with `ring up`");
     fails(&sandbox, "ring up --nodes 2 --n 3", 2, "N is 3: use 1 to 2");
     let (up, _) = start(&mut sandbox, "--nodes 5 --zones 3 --n 3 --r 2 --w 2");
@@ -71,7 +72,7 @@ fn a_ring_keeps_siblings_and_serves_without_a_majority() {
 
 #[test]
 fn keys_stay_when_all_nodes_are_exchanged() {
-    let mut sandbox = Sandbox::exclusive("ring-members");
+    let mut sandbox = Sandbox::for_ring("ring-members");
     let (up, _) = start(&mut sandbox, "--nodes 2 --n 2 --r 1 --w 2 --strict");
     sandbox.run_ok(&args("bench --dir r --keys 300 --clients 4 --warm-up 0s --for 200ms"));
     fails(&sandbox, "bench --prefix k", 2, "would add a sibling");
@@ -101,7 +102,7 @@ fn curl_reads_siblings_and_replaces_them() {
     if !has_tool("curl", "curl") || !has_tool("promtool", "prometheus") {
         return;
     }
-    let mut sandbox = Sandbox::exclusive("ring-http");
+    let mut sandbox = Sandbox::for_ring("ring-http");
     let (_, url) = start(&mut sandbox, "--nodes 3");
     sandbox.run_script(&format!(
         r#"set -x; key={url}/v1/ring/a%20b
@@ -132,7 +133,7 @@ fn curl_reads_siblings_and_replaces_them() {
 #[test]
 fn the_dashboard_draws_the_ring_its_hot_range_and_a_dead_node() {
     let Some(browser) = Browser::start() else { return };
-    let mut sandbox = Sandbox::exclusive("ring-dashboard");
+    let mut sandbox = Sandbox::for_ring("ring-dashboard");
     let (_, url) = start(&mut sandbox, "--nodes 6 --zones 3 --virtual-nodes 16");
     sandbox.spawn(&args("bench --dir r --keys 500 --zipf --rate 300 --for 5m"), "bench");
     browser.resize(1200, 690);
@@ -149,5 +150,23 @@ fn the_dashboard_draws_the_ring_its_hot_range_and_a_dead_node() {
     assert_eq!(browser.errors(), [] as [Value; 0]);
     if let Some(file) = std::env::var_os("SHARDLAB_RING_PICTURE") {
         browser.save_picture(Path::new(&file));
+    }
+}
+
+#[test]
+fn the_ring_of_each_release_serves_its_values_and_siblings() {
+    let rings: Vec<_> = Fixture::all(".tar.gz").into_iter().filter(Fixture::is_ring).collect();
+    assert!(!rings.is_empty());
+    for fixture in rings {
+        let mut sandbox = Sandbox::for_ring("compat-ring");
+        fixture.unpack(&sandbox, "ring");
+        sandbox.start_cluster(&args("ring up --dir ring"), "up");
+        for (key, values) in fixture.expected().lines().map(|it| it.split_once('\t').unwrap()) {
+            let output = sandbox.run(&["ring", "get", key, "--dir", "ring"]);
+            assert_eq!(output.status.code(), Some(values.is_empty().into()), "{output:?}");
+            let mut found: Vec<String> = text(&output.stdout).lines().map(String::from).collect();
+            found.sort();
+            assert_eq!(found.join("\t"), values, "{key} in {fixture:?}");
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! A directory for the real cluster of each test. The `shardlab` command starts, uses and stops the
 //! cluster.
 
+use crate::machine::{Company, MachineLock, lock_machine};
 use std::fs::{self, File};
 use std::io::Write;
 use std::net::TcpListener;
@@ -8,26 +9,11 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 pub use testkit::tool::has_tool;
 
 /// Timeout for each condition that a test waits for. Long, because the machine can be busy.
 pub const TIMEOUT: Duration = Duration::from_secs(90);
-
-/// Most tests run in parallel. A torture test starts a dozen processes, so no other test with a
-/// sandbox may run at that time.
-static MACHINE: RwLock<()> = RwLock::new(());
-
-enum MachineLock {
-    Shared { _guard: RwLockReadGuard<'static, ()> },
-    Exclusive { _guard: RwLockWriteGuard<'static, ()> },
-}
-
-/// Waits until no other test has a sandbox, and prevents new sandboxes.
-pub fn lock_machine() -> RwLockWriteGuard<'static, ()> {
-    MACHINE.write().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// Splits a command at its spaces.
 pub fn args(command: &str) -> Vec<&str> {
@@ -65,16 +51,21 @@ pub struct Sandbox {
 
 impl Sandbox {
     pub fn new(test: &str) -> Sandbox {
-        let guard = MACHINE.read().unwrap_or_else(PoisonError::into_inner);
-        Sandbox::with_lock(test, MachineLock::Shared { _guard: guard })
+        Sandbox::beside(Company::Clusters, test)
     }
 
-    /// Creates a sandbox while there is no other one: see [`lock_machine`].
+    /// Creates a sandbox while there is no other one.
     pub fn exclusive(test: &str) -> Sandbox {
-        Sandbox::with_lock(test, MachineLock::Exclusive { _guard: lock_machine() })
+        Sandbox::beside(Company::Nobody, test)
     }
 
-    fn with_lock(test: &str, lock: MachineLock) -> Sandbox {
+    /// Creates a sandbox while only rings run.
+    pub fn for_ring(test: &str) -> Sandbox {
+        Sandbox::beside(Company::Rings, test)
+    }
+
+    fn beside(company: Company, test: &str) -> Sandbox {
+        let lock = lock_machine(company);
         let root = Path::new(env!("CARGO_TARGET_TMPDIR"))
             .join(format!("net-{test}-{}", std::process::id()));
         let _ = fs::remove_dir_all(&root);

@@ -1,6 +1,6 @@
 //! The clusters, backups and rings in `tests/compat`, which the releases have written.
 
-mod fixture;
+pub mod fixture;
 mod interrupted;
 mod newer;
 mod releases;

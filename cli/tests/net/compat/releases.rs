@@ -1,7 +1,8 @@
-//! Everything that any release has stored opens with the same content.
+//! Everything that any release has stored opens with the same content. Rings are tested in
+//! `ring`, because they cannot run beside these tests.
 
 use super::fixture::{Fixture, served, wait_until_settled};
-use crate::sandbox::{Sandbox, args, text};
+use crate::sandbox::{Sandbox, args};
 
 #[test]
 fn each_cluster_serves_its_keys_and_versions_and_continues() {
@@ -47,23 +48,5 @@ fn each_backup_restores_its_keys() {
         let columns = expected.lines().map(|line| line.splitn(3, '\t').collect::<Vec<_>>());
         let expected: String = columns.map(|it| format!("{}\t{}\n", it[0], it[2])).collect();
         assert_eq!(sandbox.run_ok(&args("kv scan --dir data")), expected, "{fixture:?}");
-    }
-}
-
-#[test]
-fn each_ring_serves_its_values_and_siblings() {
-    let rings: Vec<_> = Fixture::all(".tar.gz").into_iter().filter(Fixture::is_ring).collect();
-    assert!(!rings.is_empty());
-    for fixture in rings {
-        let mut sandbox = Sandbox::exclusive("compat-ring");
-        fixture.unpack(&sandbox, "ring");
-        sandbox.start_cluster(&args("ring up --dir ring"), "up");
-        for (key, values) in fixture.expected().lines().map(|it| it.split_once('\t').unwrap()) {
-            let output = sandbox.run(&["ring", "get", key, "--dir", "ring"]);
-            assert_eq!(output.status.code(), Some(values.is_empty().into()), "{output:?}");
-            let mut found: Vec<String> = text(&output.stdout).lines().map(String::from).collect();
-            found.sort();
-            assert_eq!(found.join("\t"), values, "{key} in {fixture:?}");
-        }
     }
 }

@@ -10,7 +10,8 @@ use super::links::{check_support, in_new_network};
 use super::plan::ROUND;
 use super::run::{Torture, run};
 use super::small_disk::SmallDisk;
-use crate::sandbox::{Sandbox, lock_machine};
+use crate::machine::{Company, lock_machine};
+use crate::sandbox::Sandbox;
 use std::time::{Duration, SystemTime};
 
 pub fn read_variable<T: std::str::FromStr>(name: &str) -> Option<T> {
@@ -68,7 +69,7 @@ fn a_cluster_is_linearizable_under_network_faults() {
 
 /// Runs a test again, in a process with its own network. Fails if the machine has no namespaces.
 pub fn run_in_own_network(test: &str) -> Result<(), String> {
-    let _lock = lock_machine();
+    let _lock = lock_machine(Company::Nobody);
     check_support()?;
     let mut inside = in_new_network(&std::env::current_exe().unwrap());
     let status = inside.args(["--exact", test, "--nocapture"]).env(IN_OWN_NETWORK, "1").status();
