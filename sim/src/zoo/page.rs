@@ -291,7 +291,7 @@ measured in the targeted scenario of the bug, with seed 0 and 1,000 forks.
 {tables}
 ## The bugs
 
-Each bug has a scenario that targets it. `cargo test` runs this scenario with twenty seeds. With the
+Each bug has a scenario that targets it. `cargo test` runs this scenario with a few seeds. With the
 bug, the first check that fails must be the one in the last column below. Without the bug, the
 scenario must pass.
 
