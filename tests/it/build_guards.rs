@@ -8,7 +8,7 @@ use std::process::Command;
 
 /// The compiler's errors for one of our crates with these settings.
 fn compile_errors(package: &str, settings: &[&str]) -> String {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(package).join("src/lib.rs");
+    let root = crate::repository().join(package).join("src/lib.rs");
     let compiler = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
     let mut command = Command::new(compiler);
     command
@@ -107,7 +107,7 @@ fn a_build_without_a_backend_names_the_features_to_enable() {
 fn builds_madsim(features: &str, flags: &str) -> bool {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .current_dir(crate::repository())
         .env("RUSTFLAGS", flags)
         .args(["tree", "-e", "normal,build", "--locked", "--offline", "--prefix", "none"])
         .args(["-p", "shardlab-cli", "--no-default-features", "--features", features])

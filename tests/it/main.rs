@@ -40,3 +40,7 @@ mod swarms;
 mod tidy;
 mod triggers;
 mod world;
+
+fn repository() -> &'static std::path::Path {
+    std::path::Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap()
+}

@@ -25,7 +25,7 @@ fn missing<'a>(list: &'a str, page: &str) -> Vec<&'a str> {
 #[test]
 fn the_upgrade_page_names_every_lost_path() {
     let read = |file: &str| {
-        let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
+        let path = crate::repository().join(file);
         std::fs::read_to_string(path).unwrap_or_else(|why| panic!("{file}: {why}"))
     };
     assert_eq!(missing(&read(LIST), &read(PAGE)), [""; 0], "{PAGE} lacks these keys of {LIST}");

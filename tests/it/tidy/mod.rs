@@ -19,7 +19,6 @@ mod source;
 mod type_names;
 
 use source::Source;
-use std::path::Path;
 
 /// The number of exceptions in the repository. Lower it when you remove one. Raise it only if the
 /// code cannot follow the rule.
@@ -48,7 +47,7 @@ fn examine(source: &Source) -> (Vec<Finding>, usize) {
 fn the_tree_is_tidy() {
     let mut exceptions = 0;
     let mut report = String::new();
-    for source in source::tree(Path::new(env!("CARGO_MANIFEST_DIR"))) {
+    for source in source::tree(crate::repository()) {
         let (findings, allowed) = examine(&source);
         exceptions += allowed;
         for Finding { path, line, rule, message } in findings {
@@ -65,7 +64,7 @@ fn the_tree_is_tidy() {
 /// If the walk missed files, the rules would pass without checking them.
 #[test]
 fn the_walk_covers_the_repository() {
-    let tree = source::tree(Path::new(env!("CARGO_MANIFEST_DIR")));
+    let tree = source::tree(crate::repository());
     let has = |path: &str| tree.iter().any(|source| source.path == path);
     for path in [
         "labgob/src/lib.rs",

@@ -6,7 +6,6 @@
 
 use crate::tidy::source::{self, Source};
 use std::collections::BTreeMap;
-use std::path::Path;
 use syn::Item;
 use syn::visit::{self, Visit};
 
@@ -58,7 +57,7 @@ fn repeated_names(tree: &[Source]) -> Vec<String> {
 
 #[test]
 fn no_type_name_is_defined_more_than_twice() {
-    let messages = repeated_names(&source::tree(Path::new(env!("CARGO_MANIFEST_DIR"))));
+    let messages = repeated_names(&source::tree(crate::repository()));
     assert!(
         messages.is_empty(),
         "these names break `docs/internals/style.md`:\n{}",

@@ -34,8 +34,8 @@ pub const NET_SOURCES: [&str; 3] =
 /// The feature `zoo` is disabled, so there are no tests of planted bugs: a mutant that hides a
 /// planted bug may be correct.
 const TESTS: &str = "test --no-run --release --lib --test it -p labrpc -p shardlab \
-                     -p shardlab-cli --no-default-features --features sim,labrpc/net \
-                     --message-format=json";
+                     -p shardlab-cli -p shardlab-tests --no-default-features \
+                     --features sim,labrpc/net --message-format=json";
 
 /// Cargo adds these settings to those of the copy. Mutants cause warnings. Overflow checks turn
 /// many endless loops and huge allocations into panics.

@@ -9,7 +9,6 @@ use super::length::without_link_targets;
 use super::{Report, caught, each_attribute};
 use crate::tidy::source::{Code, Source, literals};
 use proc_macro2::{Ident, TokenStream, TokenTree};
-use std::path::Path;
 use syn::visit::Visit;
 
 const NAME_THE_ROLE: &str = "name the role, such as client, node or leader";
@@ -83,7 +82,7 @@ fn check_page(source: &Source, report: Report<'_>) {
     }
     report_phrases(DIARY, &text, report);
     let describes_formats = FORMAT_PAGES.iter().any(|end| source.path.ends_with(end));
-    let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat");
+    let releases = crate::repository().join("tests/compat");
     for (line, id) in text.iter().filter(|(_, word)| is_commit_id(word)) {
         if !(describes_formats && releases.join(id).is_dir()) {
             report(*line, format!("`{id}`: state the present, or link to the table of formats"));
