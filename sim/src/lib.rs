@@ -38,8 +38,6 @@ pub use labrpc;
 pub use sim_check::{levels, serializability};
 #[doc(inline)]
 pub use sim_model::system;
-#[doc(inline)]
-pub use sim_runner::runner;
 pub use timeline;
 
 #[doc(hidden)]
@@ -67,6 +65,11 @@ pub mod plan {
 
     #[doc(hidden)]
     pub use crate::compat::api::items::plan::*;
+}
+
+/// Runs one plan: see [`sim_runner`].
+pub mod runner {
+    pub use sim_runner::*;
 }
 
 /// The interface of a shard controller, and the checks of configurations and shards.

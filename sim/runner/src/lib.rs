@@ -1,14 +1,194 @@
-//! Runs one plan. Use this package as `sim::runner`.
+//! Runs one plan: a cluster in a simulated world, a script, clients, faults, and checks at every
+//! event.
+//!
+//! A run has two parts. The first executes the script, under load and with faults. The final phase
+//! follows in every scenario, unless the plan omits parts of it: the faults end, and the system
+//! must recover.
+//!
+//! Each folder imports only those before it:
+//!
+//! 1. `reports`: what clients and services tell the monitor;
+//! 2. `recording`: the events of a run, and their texts;
+//! 3. `monitor`: the path of each event to the checks;
+//! 4. `execution`: the script, faults and clients, and the interface `Protocol`;
+//! 5. `protocols`: its implementations for Raft, the ring and black boxes.
 
 #![warn(missing_docs)]
 
-pub mod runner;
+mod execution;
+mod monitor;
+mod protocols;
+mod recording;
+mod report;
+mod reports;
 
-use sim_check::{history, lin};
-use sim_model::{plan, system};
-use sim_oracle as oracle;
+pub use recording::{Record, Recording, StateSample};
+pub use report::{RunOutcome, RunReport, RunSummary};
 
-mod shard {
-    pub use sim_model::system::controller::*;
-    pub use sim_oracle::shard::*;
+use self::protocols::protocol_of;
+use execution::{Notes, PlanRunner, Shared};
+use history::History;
+use labrpc::Time;
+use labrpc::sim::{Ending, EventTime, Finished, Fork, Setup, run};
+use monitor::{Monitor, RunLedger};
+use sim_model::plan::Plan;
+use sim_model::system::SystemUnderTest;
+use sim_oracle::{Violation, runner_violation};
+use std::sync::Arc;
+
+/// A panic whose message begins with this text marks code that a student has not written yet.
+const NOT_WRITTEN: &str = "not written yet: ";
+
+/// How a run leaves the run of its plan. The default changes nothing.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct RunFork {
+    /// The event, and the draws after it.
+    pub fork: Fork,
+    /// Whether new draws also change the rest of the plan. Its timed faults get new times, its
+    /// selectors and triggers choose again, and its script ends after the current step.
+    pub redraws_plan: bool,
+}
+
+/// Runs a plan on this thread. The thread must not have run anything else: see
+/// [`labrpc::sim::run`].
+///
+/// # Panics
+/// If the task that executes the script panics.
+pub fn run_here(system: &Arc<dyn SystemUnderTest>, plan: &Plan, record: Record) -> RunReport {
+    run_fork_here(system, Arc::new(plan.clone()), record, None)
+}
+
+/// Like [`run_here`], for a fork of the plan's run.
+pub fn run_fork_here(
+    system: &Arc<dyn SystemUnderTest>,
+    plan: Arc<Plan>,
+    record: Record,
+    fork: Option<RunFork>,
+) -> RunReport {
+    let mut omitted = system.inapplicable_checks();
+    omitted.retain(|check| !plan.disables(check));
+    let mut restricted = plan.clone();
+    for check in &omitted {
+        Arc::make_mut(&mut restricted).disabled_checks.push(check.to_string());
+    }
+    report(&plan, omitted, simulate(system.clone(), restricted, record, fork))
+}
+
+fn simulate(
+    system: Arc<dyn SystemUnderTest>,
+    plan: Arc<Plan>,
+    record: Record,
+    fork: Option<RunFork>,
+) -> Finished<Notes> {
+    let monitor = {
+        let protocol = protocol_of(&*system);
+        protocol.monitor(RunLedger::new(system.clone(), plan.clone(), record, protocol.narrator()))
+    };
+    let setup = Setup {
+        seed: plan.seed,
+        schedule: plan.schedule,
+        net: plan.net.clone(),
+        limits: plan.limits,
+        observer: Box::new(Monitor(monitor)),
+    };
+    run(setup, move |lab| async move {
+        let redraw = fork.and_then(|it| Some(lab.fork(it.fork)).filter(|_| it.redraws_plan));
+        let shared = Arc::new(Shared::new(system, plan, redraw));
+        let protocol = protocol_of(&*shared.system).begin(lab.clone(), shared.clone());
+        PlanRunner::new(lab, shared, protocol).run().await
+    })
+}
+
+/// Runs a plan on a new thread.
+///
+/// # Panics
+/// If the task that executes the script panics, or if no thread can be started. A panic of the
+/// system under test is a violation.
+pub fn run_plan(system: &Arc<dyn SystemUnderTest>, plan: &Plan, record: Record) -> RunReport {
+    // tidy: allow(pure): the thread surrounds the simulation and is not part of it.
+    std::thread::scope(|scope| {
+        // tidy: allow(pure): the same.
+        let run = std::thread::Builder::new()
+            .name(format!("{} {}", plan.scenario, plan.seed))
+            .spawn_scoped(scope, || run_here(system, plan, record))
+            .expect("a thread can be started");
+        run.join().unwrap_or_else(|payload| std::panic::resume_unwind(payload))
+    })
+}
+
+/// What [`RunReport::commits`] counts for this system, in words. `None`: it counts nothing.
+pub fn commit_unit(system: &dyn SystemUnderTest) -> Option<&'static str> {
+    protocol_of(system).narrator().commit_unit()
+}
+
+/// Why a run of this system has no history that a checker could read. `None`: it has one.
+pub fn missing_history(system: &dyn SystemUnderTest, history: &History) -> Option<&'static str> {
+    protocol_of(system).narrator().missing_history(history)
+}
+
+/// `omitted` are the checks that do not apply to the system.
+fn report(plan: &Plan, omitted: Vec<&'static str>, finished: Finished<Notes>) -> RunReport {
+    let Finished { outcome, observer: hook, digest, counters, elapsed } = finished;
+    let hook: Box<dyn std::any::Any> = hook;
+    let Monitor(mut monitor) =
+        *hook.downcast().expect("the run returns the observer that it was given");
+    let nanos = u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX);
+    let stamp = EventTime { at: Time::from_nanos(nanos), nth: counters.events };
+    let found = monitor.ledger().violation.take();
+    let is_complete = outcome.is_ok() && found.is_none();
+    let (violation, notes) = match outcome {
+        Ok(notes) => {
+            let found = found.or_else(|| monitor.at_end(stamp, counters.messages_sent));
+            let own = || monitor.ledger().ask_checkers(stamp, &|it, failures| it.at_end(failures));
+            (found.or_else(own), notes)
+        }
+        Err(ending) => (violation_of_ending(ending, stamp).or(found), Notes::default()),
+    };
+    let (summary, ledger) = (monitor.summary(), monitor.ledger());
+    RunReport {
+        suite: plan.suite.clone(),
+        scenario: plan.scenario.clone(),
+        seed: plan.seed,
+        schedule: plan.schedule,
+        bug: plan.bug.clone(),
+        sampled: plan.sampled.clone(),
+        outcome: violation
+            .map_or(RunOutcome::Ok, |violation| RunOutcome::Violated(Box::new(violation))),
+        is_complete,
+        skipped: notes.skipped,
+        unreached: notes.unreached,
+        digest,
+        events: counters.events,
+        messages: counters.messages_delivered,
+        bytes: counters.bytes_sent,
+        virtual_nanos: stamp.at.nanos(),
+        commits: summary.commits,
+        marks: summary.marks,
+        waived: [plan.waived.clone(), summary.waived].concat(),
+        disabled_checks: plan.disabled_checks.clone(),
+        not_checked: [summary.not_checked, ledger.not_checked(), omitted].concat(),
+        servers: plan.server_count(),
+        shards: summary.shards,
+        recording: ledger.recording.take(),
+        history: ledger.take_history(),
+        linearizability: ledger.linearizability.take(),
+    }
+}
+
+/// Why a run ended early. `None`: the monitor ended it, and knows why.
+fn violation_of_ending(ending: Ending, stamp: EventTime) -> Option<Violation> {
+    let (check, detail) = match ending {
+        Ending::Observer => return None,
+        Ending::Panic { message, .. } if message.starts_with(NOT_WRITTEN) => {
+            ("not-written", message)
+        }
+        Ending::Panic { node, message } => {
+            let node = if node.0 == 0 { "the runner".into() } else { node.to_string() };
+            ("panic", format!("{node} panicked: {message}"))
+        }
+        Ending::Budget(budget) => {
+            ("budget-exceeded", format!("the run exceeded a limit: {budget}"))
+        }
+    };
+    Some(runner_violation(check, detail, stamp))
 }

@@ -1,0 +1,248 @@
+//! What the monitor keeps for every protocol: the verdict so far, the history, and the recording.
+
+use super::disk_faults::DiskFaults;
+use super::history::HistoryRecorder;
+use super::second_process;
+use super::traffic::TrafficCounter;
+use super::triggers::Triggers;
+use super::waiters::Waiters;
+use crate::recording::{Insight, Narrator, Record, Recording};
+use crate::reports::display::describe_window;
+use history::History;
+use labrpc::sim::{Digest, EventTime, Observed, Packet, SendOutcome, SimCommand, View};
+use labrpc::{NodeId, Time};
+use sim_check::lin;
+use sim_model::plan::Plan;
+use sim_model::system::{CheckFailures, MessageSummary, RunChecker, SystemUnderTest};
+use sim_oracle::{Violation, runner_violation};
+use std::sync::Arc;
+
+const RECENT: usize = 64;
+
+/// The state of a monitor that does not depend on the protocol.
+pub struct RunLedger {
+    pub system: Arc<dyn SystemUnderTest>,
+    pub plan: Arc<Plan>,
+    /// The time of the latest event that was checked.
+    pub stamp: EventTime,
+    /// The first violation of an enabled check.
+    pub violation: Option<Violation>,
+    /// The verdict on the history, once it is checked.
+    pub linearizability: Option<lin::Verdict>,
+    pub history: HistoryRecorder,
+    pub disk_faults: DiskFaults,
+    pub waiters: Waiters,
+    pub triggers: Triggers,
+    pub recording: Option<Recording>,
+    /// See [`Record::WithSamples`].
+    pub sample_one_in: Option<u64>,
+    /// See [`SystemUnderTest::decodes_messages`].
+    pub decodes_messages: bool,
+    /// The system's own checks.
+    checkers: Vec<Box<dyn RunChecker>>,
+    /// The numbers and summaries of recent messages, so that most are decoded only once.
+    recently_sent: [(u64, Option<MessageSummary>); RECENT],
+    /// The node that runs the second process of [`Action::Clone`](sim_model::plan::Action::Clone).
+    second_process: NodeId,
+    /// `None` until the plan starts to count. Most plans never do.
+    traffic: Option<TrafficCounter>,
+}
+
+impl RunLedger {
+    pub fn new(
+        system: Arc<dyn SystemUnderTest>,
+        plan: Arc<Plan>,
+        record: Record,
+        narrator: &'static dyn Narrator,
+    ) -> RunLedger {
+        RunLedger {
+            stamp: EventTime { at: Time::ZERO, nth: 0 },
+            violation: None,
+            linearizability: None,
+            history: HistoryRecorder::default(),
+            disk_faults: DiskFaults::default(),
+            waiters: Waiters::default(),
+            triggers: Triggers::new(&plan, &*system),
+            recording: (record != Record::Nothing)
+                .then(|| Recording::new(system.clone(), plan.clone(), narrator)),
+            sample_one_in: if let Record::WithSamples(n) = record { Some(n) } else { None },
+            decodes_messages: system.decodes_messages(),
+            checkers: system.checkers(&plan),
+            recently_sent: [(0, None); RECENT],
+            second_process: plan.spare_node(),
+            traffic: None,
+            system,
+            plan,
+        }
+    }
+
+    // --- events
+
+    /// Shows an event to the triggers. Returns whether the checks may see it.
+    #[inline]
+    pub(super) fn admit(&mut self, stamp: EventTime, seen: &Observed<'_>) -> bool {
+        self.stamp = stamp;
+        if second_process::is_involved(self.second_process, seen) {
+            return false;
+        }
+        if !self.triggers.is_empty() {
+            self.triggers.observe(stamp, seen);
+        }
+        true
+    }
+
+    /// Shows an event to the system's own checks, and ends the run if any check has failed.
+    #[inline]
+    pub(super) fn conclude(
+        &mut self,
+        seen: &Observed<'_>,
+        world: &View<'_>,
+        commands: &mut Vec<SimCommand>,
+    ) {
+        if !self.checkers.is_empty() {
+            let stamp = self.stamp;
+            let found = self
+                .ask_checkers(stamp, &|it, failures| it.observe(stamp.at, seen, world, failures));
+            self.violate_if(found);
+        }
+        if self.violation.is_some() {
+            commands.push(SimCommand::End);
+        }
+    }
+
+    /// Adds to the current event, if the run is recorded.
+    pub fn record_insight(&mut self, insight: impl FnOnce() -> Insight) {
+        if let Some(recording) = &mut self.recording {
+            recording.add_insight(self.stamp.nth, insight());
+        }
+    }
+
+    pub(super) fn is_sampled(&self, stamp: EventTime) -> bool {
+        self.sample_one_in
+            .is_some_and(|n| Digest::of(&(stamp.nth, stamp.at.nanos())).is_multiple_of(n))
+    }
+
+    // --- messages
+
+    /// The messages since the first call of this function.
+    pub fn traffic(&mut self) -> TrafficCounter {
+        self.traffic.get_or_insert_default().clone()
+    }
+
+    /// Counts a message, and wakes the tasks that may wait for a rule to hold it back.
+    #[inline]
+    pub fn count_sent(&mut self, packet: &Packet, sending: SendOutcome) {
+        if let Some(traffic) = &mut self.traffic {
+            traffic.sent(packet);
+        }
+        if sending == SendOutcome::Held {
+            self.waiters.wake_all();
+        }
+    }
+
+    /// Decodes a message that is sent, and keeps the result for its delivery and the recording.
+    #[inline]
+    pub fn decode_sent(&mut self, packet: &Packet) -> Option<MessageSummary> {
+        let wire = self.decode(packet);
+        self.recently_sent[packet.number as usize % RECENT] = (packet.number, wire);
+        wire
+    }
+
+    #[inline]
+    pub fn decode_delivered(&self, packet: &Packet) -> Option<MessageSummary> {
+        self.remembered(packet).unwrap_or_else(|| self.decode(packet))
+    }
+
+    #[inline]
+    pub(super) fn remembered(&self, packet: &Packet) -> Option<Option<MessageSummary>> {
+        let (number, wire) = self.recently_sent[packet.number as usize % RECENT];
+        (number == packet.number).then_some(wire)
+    }
+
+    #[inline]
+    fn decode(&self, packet: &Packet) -> Option<MessageSummary> {
+        if !self.decodes_messages {
+            return None;
+        }
+        self.system.decode(packet.kind, packet.direction, &packet.body)
+    }
+
+    // --- violations
+
+    /// Reports a violation. The run keeps the first one whose check is enabled.
+    pub fn violate(&mut self, violation: Violation) {
+        if !self.plan.disables(&violation.check) {
+            self.violation.get_or_insert(violation);
+        }
+    }
+
+    #[inline]
+    pub fn violate_if(&mut self, violation: Option<Violation>) {
+        if let Some(violation) = violation {
+            self.violate(violation);
+        }
+    }
+
+    /// A server refuses to start from its disk. Without a disk fault that is a violation. Returns
+    /// whether the run ends.
+    pub fn report_refusal(&mut self, node: NodeId, why: &str) -> bool {
+        if self.disk_faults.record_refusal(node) {
+            return false;
+        }
+        let detail = format!("{node} refuses to start: {why}");
+        self.violate(runner_violation("recovery-refused", detail, self.stamp));
+        // If the check is disabled, the server stays down and the run continues.
+        self.violation.is_some()
+    }
+
+    /// The first violation of an enabled check that the system's own checkers report.
+    pub fn ask_checkers(
+        &mut self,
+        stamp: EventTime,
+        ask: &dyn Fn(&mut dyn RunChecker, &mut CheckFailures),
+    ) -> Option<Violation> {
+        let mut failures = CheckFailures::new();
+        self.checkers.iter_mut().for_each(|checker| ask(&mut **checker, &mut failures));
+        let (check, detail) = failures.into_iter().find(|(it, _)| !self.plan.disables(it.id))?;
+        Some(Violation::of(check, detail, stamp))
+    }
+
+    /// The system's own checks that are enabled, but had nothing to examine.
+    pub fn not_checked(&self) -> Vec<&'static str> {
+        let checks = self.checkers.iter().flat_map(|checker| checker.not_checked());
+        checks.map(|check| check.id).filter(|id| !self.plan.disables(id)).collect()
+    }
+
+    // --- the history
+
+    pub fn take_history(&mut self) -> History {
+        std::mem::take(&mut self.history.history)
+    }
+
+    /// Decides whether the history is linearizable, unless the plan disables this check. `hints`
+    /// are the executed writes without a reply, if they are known.
+    pub fn check_history(
+        &mut self,
+        stamp: EventTime,
+        hints: Option<Vec<lin::Execution<'_>>>,
+    ) -> Option<Violation> {
+        if self.plan.disables("linearizability") {
+            return None;
+        }
+        let (history, limits) = (&self.history.history, lin::Limits::default());
+        let verdict = self.linearizability.insert(match hints {
+            Some(executions) => lin::check_with_hints(history, executions, limits),
+            None => lin::check(history, &lin::Kv, limits),
+        });
+        let (check, detail, stamp) = match verdict {
+            lin::Verdict::Ok => return None,
+            lin::Verdict::Violated(window) => {
+                let seen = EventTime { at: Time::from_nanos(window.to.nanos), nth: window.to.nth };
+                ("linearizability", describe_window(history, window), seen)
+            }
+            lin::Verdict::Unknown(why) => ("checker-inconclusive", why.clone(), stamp),
+        };
+
+        (!self.plan.disables(check)).then(|| runner_violation(check, detail, stamp))
+    }
+}

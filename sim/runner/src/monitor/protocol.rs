@@ -1,0 +1,159 @@
+//! What the monitor asks of a protocol: its checks, and what they know.
+
+use super::ledger::RunLedger;
+use crate::recording::{Insight, StateSample};
+use labrpc::sim::{EventTime, Observed, SimCommand, View};
+use labrpc::{Event, Index, NodeId, Term, Time};
+use sim_oracle::{Configuration, MARKS, MarkSet, Violation};
+use std::any::Any;
+
+/// The part of a protocol's run that judges it. The simulated world owns this part, so an event
+/// reaches it without a lock.
+pub trait ProtocolMonitor: Any + Send {
+    fn ledger(&mut self) -> &mut RunLedger;
+
+    /// Sees each event first, even one of a second process.
+    fn notice(&mut self, _stamp: EventTime, _seen: &Observed<'_>) {}
+
+    /// Checks an event, and reports violations to the ledger.
+    fn observe(
+        &mut self,
+        stamp: EventTime,
+        seen: &Observed<'_>,
+        world: &View<'_>,
+        commands: &mut Vec<SimCommand>,
+    );
+
+    /// A server told the runner that it leads.
+    fn leadership_claimed(&mut self, _node: NodeId, _term: Term) {}
+
+    /// Checks a complete run, in which this many messages were sent.
+    fn at_end(&mut self, _stamp: EventTime, _messages: u64) -> Option<Violation> {
+        None
+    }
+
+    /// What the protocol adds to the report. Called once, after the run.
+    fn summary(&mut self) -> ProtocolSummary {
+        ProtocolSummary::default()
+    }
+
+    // --- what plans ask about logs. By default, all logs are empty and the members are fixed.
+
+    fn progress(&self, _node: NodeId) -> LogProgress {
+        LogProgress::default()
+    }
+
+    /// The hash of a committed entry in the group of a server.
+    fn committed_hash(&self, _node: NodeId, _index: Index) -> Option<u64> {
+        None
+    }
+
+    /// The hash of an entry on the disk of a server.
+    fn durable_hash(&self, _node: NodeId, _index: Index) -> Option<u64> {
+        None
+    }
+
+    /// The committed configuration of a server's group.
+    fn configuration(&mut self, node: NodeId) -> Configuration {
+        let plan = &self.ledger().plan;
+        let group = plan.group_of(node).expect("the node is a server");
+        let voters = plan.voter_ids(group).into_iter().collect();
+        Configuration { voters, members: voters }
+    }
+
+    // --- for recordings
+
+    /// The configuration that a server uses, even if it is not committed.
+    fn configuration_in_use(&mut self, node: NodeId) -> Configuration {
+        self.configuration(node)
+    }
+
+    /// The coverage marks that the run has reached since the last call.
+    fn take_new_marks(&mut self) -> MarkSet {
+        MarkSet::default()
+    }
+
+    /// The states of the servers after this event.
+    fn sample(&self, _seen: &Observed<'_>) -> Vec<(NodeId, StateSample)> {
+        Vec::new()
+    }
+
+    /// The path of each event. No protocol replaces this method. It is part of the trait so that
+    /// the calls in it are static.
+    fn on_event(
+        &mut self,
+        stamp: EventTime,
+        seen: &Observed<'_>,
+        world: &View<'_>,
+        commands: &mut Vec<SimCommand>,
+    ) {
+        if self.ledger().violation.is_none() {
+            self.notice(stamp, seen);
+            if self.ledger().admit(stamp, seen) {
+                self.observe(stamp, seen, world, commands);
+                self.ledger().conclude(seen, world, commands);
+            }
+        }
+        if self.ledger().recording.is_some() {
+            record(self, stamp, seen, world);
+        }
+    }
+}
+
+/// Adds an event to the recording, after the checks have seen it.
+fn record(
+    monitor: &mut (impl ProtocolMonitor + ?Sized),
+    stamp: EventTime,
+    seen: &Observed<'_>,
+    world: &View<'_>,
+) {
+    let (mut wire, mut members) = (None, None);
+    match *seen {
+        Observed::Sent { packet, .. } => wire = monitor.ledger().remembered(packet).flatten(),
+        Observed::Emitted {
+            node,
+            event: Event::Recovered { .. } | Event::Truncated { .. } | Event::Installed { .. },
+        } if monitor.ledger().plan.group_of(node).is_some() => {
+            members = Some(Insight::Members(monitor.configuration_in_use(node)));
+        }
+        _ => {}
+    }
+    let marks = Some(monitor.take_new_marks()).filter(|it| !it.is_empty()).map(Insight::Marks);
+    let samples =
+        if monitor.ledger().is_sampled(stamp) { monitor.sample(seen) } else { Vec::new() };
+    let Some(recording) = &mut monitor.ledger().recording else { return };
+    recording.add(stamp.at, seen, world.source(), wire);
+    members.into_iter().chain(marks).for_each(|it| recording.add_insight(stamp.nth, it));
+    recording.samples.extend(samples.into_iter().map(|(node, state)| (stamp.nth, node, state)));
+}
+
+/// How far the log of a server has come.
+#[derive(Clone, Copy, Default)]
+pub struct LogProgress {
+    /// The last entry that its durable snapshot covers.
+    pub base: Index,
+    /// Its last durable entry.
+    pub last: Index,
+    pub last_term: Term,
+    /// The last entry that its service has applied since the last boot.
+    pub applied: Index,
+    /// The commit index of its group.
+    pub commit: Index,
+}
+
+/// The fields of a report that depend on the protocol.
+pub struct ProtocolSummary {
+    pub commits: u64,
+    pub marks: Vec<u32>,
+    /// Besides the waivers of the plan.
+    pub waived: Vec<String>,
+    pub not_checked: Vec<&'static str>,
+    pub shards: Vec<(Time, Event)>,
+}
+
+impl Default for ProtocolSummary {
+    fn default() -> ProtocolSummary {
+        let (waived, not_checked, shards) = Default::default();
+        ProtocolSummary { commits: 0, marks: vec![0; MARKS.len()], waived, not_checked, shards }
+    }
+}

@@ -1,0 +1,69 @@
+//! Passes the reports of a black box to the run.
+
+use crate::execution::Shared;
+use crate::monitor::Monitored;
+use crate::reports::ClientReport;
+use history::{Call, Reply};
+use labrpc::sim::{SimCommand, SimHandle};
+use labrpc::{Env, NodeId, Time};
+use sim_model::system::LogStep;
+use sim_model::system::black_box::Referee;
+use sim_model::system::kv::{CallError, ClerkReply};
+use sim_oracle::{CheckInfo, Violation};
+use std::sync::Weak;
+
+pub struct RunReferee {
+    pub lab: SimHandle,
+    /// Weak, because the shared state owns the probes of servers, which own the referee.
+    pub shared: Weak<Shared>,
+}
+
+impl Referee for RunReferee {
+    fn now(&self) -> Time {
+        self.lab.now()
+    }
+
+    fn violate(&self, check: &'static CheckInfo, detail: String) {
+        // An event is one line. The report has the whole text.
+        self.lab.note(None, detail.lines().next().unwrap_or_default());
+        let ends = self.lab.with_ledger(|ledger| {
+            ledger.violate(Violation::of(check, detail, ledger.stamp));
+            ledger.violation.is_some()
+        });
+        if ends {
+            self.lab.execute(SimCommand::End);
+        }
+    }
+
+    fn note(&self, node: Option<NodeId>, text: &str) {
+        self.lab.note(node, text);
+    }
+
+    fn unreached(&self, what: String) {
+        self.lab.note(None, &what);
+        if let Some(shared) = self.shared.upgrade() {
+            shared.add_unreached(what);
+        }
+    }
+
+    fn invoked(&self, client: u32, call: Call) {
+        self.lab.report(&ClientReport::Invoked { process: client, call });
+    }
+
+    fn returned(&self, client: u32, result: Result<Reply, CallError>) {
+        let result = Some(result.map(|reply| ClerkReply { reply, positions: Vec::new() }));
+        self.lab.report(&ClientReport::Returned { process: client, result });
+    }
+
+    fn log_step(&self, env: &Env, step: LogStep) {
+        self.lab.report_from(env, &step);
+    }
+
+    fn began(&self, client: u32, operation: String) {
+        self.lab.report(&ClientReport::Began { client, operation });
+    }
+
+    fn ended(&self, client: u32, result: String) {
+        self.lab.report(&ClientReport::Ended { client, result });
+    }
+}

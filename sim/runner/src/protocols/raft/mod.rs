@@ -1,0 +1,121 @@
+//! A Raft, or a service on top of one: the protocol of a plain
+//! [`SystemUnderTest`](sim_model::system::SystemUnderTest).
+
+mod client;
+mod digest_service;
+mod final_phase;
+mod kv_client;
+mod monitor;
+mod narrator;
+mod truncation;
+
+use crate::execution::{PlanRunner, Protocol, ProtocolRun, Shared, Started, Stop, with_deadline};
+use crate::monitor::{Monitored, ProtocolMonitor, RunLedger};
+use crate::recording::Narrator;
+use bytes::Bytes;
+use client::{RaftClient, read_index};
+use futures::future::{BoxFuture, LocalBoxFuture};
+use labrpc::sim::{NodeSet, SimHandle};
+use labrpc::{Env, Index, NodeId, Time};
+use monitor::RaftMonitor;
+use sim_model::plan::Client;
+use sim_model::system::RaftPeer;
+use sim_oracle::GhostState;
+use std::sync::Arc;
+
+pub struct RaftProtocol;
+
+impl Protocol for RaftProtocol {
+    fn narrator(&self) -> &'static dyn Narrator {
+        &narrator::RaftNarrator
+    }
+
+    fn monitor(&self, ledger: RunLedger) -> Box<dyn ProtocolMonitor> {
+        Box::new(RaftMonitor::new(ledger))
+    }
+
+    fn begin(&self, lab: SimHandle, shared: Arc<Shared>) -> Arc<dyn ProtocolRun> {
+        Arc::new(RaftRun { peers: Started::new(shared.plan.server_count()), lab, shared })
+    }
+}
+
+struct RaftRun {
+    lab: SimHandle,
+    shared: Arc<Shared>,
+    peers: Started<Arc<dyn RaftPeer>>,
+}
+
+impl RaftRun {
+    fn register(&self, env: &Env, peer: Arc<dyn RaftPeer>) {
+        self.peers.register(env, peer.clone());
+        self.shared.roles.register(env, Arc::new(move || peer.state()));
+    }
+
+    fn peer(&self, node: NodeId) -> Option<Arc<dyn RaftPeer>> {
+        self.peers.get(&self.lab, node)
+    }
+}
+
+impl ProtocolRun for RaftRun {
+    fn boot(self: Arc<Self>, env: Env) -> BoxFuture<'static, ()> {
+        Box::pin(digest_service::boot(self, env))
+    }
+
+    fn start_client(self: Arc<Self>, runner: &mut PlanRunner, client: &Client, number: u32) {
+        if client.is_kv() {
+            return runner.start_client_node(client, number, |node| Box::pin(kv_client::run(node)));
+        }
+        let servers = runner.resolve(&client.talks_to);
+        let rng = self.shared.rng(&format!("client {number}"));
+        runner.lab.spawn(RaftClient { raft: self, servers, number, rng }.run(client.clone()));
+    }
+
+    fn final_phase(
+        self: Arc<Self>,
+        runner: &mut PlanRunner,
+    ) -> LocalBoxFuture<'_, Result<(), Stop>> {
+        Box::pin(runner.final_phase_of_raft())
+    }
+
+    fn propose(
+        &self,
+        node: NodeId,
+        command: Bytes,
+        deadline: Time,
+    ) -> BoxFuture<'_, Option<Index>> {
+        Box::pin(async move {
+            let peer = self.peer(node).filter(|peer| peer.state().1)?;
+            let (index, _) = with_deadline(&self.lab, deadline, peer.start(command)).await??;
+            Some(index)
+        })
+    }
+
+    fn read(&self, node: NodeId, deadline: Time) -> BoxFuture<'_, ()> {
+        Box::pin(read_index(self, node, deadline))
+    }
+
+    fn transfer(&self, leader: NodeId, to: NodeId) {
+        if let Some(peer) = self.peer(leader) {
+            peer.transfer(to);
+        }
+    }
+
+    fn reconfigure(&self, node: NodeId, voters: NodeSet, deadline: Time) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let Some(peer) = self.peer(node) else { return false };
+            let answer = peer.reconcile_membership(voters.iter().collect());
+            with_deadline(&self.lab, deadline, answer).await.flatten() == Some(true)
+        })
+    }
+
+    fn survives_truncation(&self, runner: &PlanRunner, node: NodeId, log: &str, len: u64) -> bool {
+        runner.last_lost_entry(node, log, len).is_some_and(|last| runner.others_have(node, last))
+    }
+}
+
+impl PlanRunner {
+    /// Reads the oracle's ghost state of a server's group.
+    fn with_ghost_state<T>(&self, of: NodeId, look: impl FnOnce(&GhostState) -> T) -> T {
+        self.lab.with_monitor_as(|it: &mut RaftMonitor| look(it.oracles.ghost_state_of_server(of)))
+    }
+}

@@ -1,0 +1,78 @@
+//! Passes the reports of clients to the history and to the checks.
+
+use super::RaftMonitor;
+use crate::reports::ClientReport;
+use crate::reports::display::describe_exchange;
+use labrpc::sim::EventTime;
+use sim_model::system::kv::CallError;
+use sim_oracle::{Fact, Mark, runner_violation};
+
+impl RaftMonitor {
+    pub(super) fn client_reported(&mut self, stamp: EventTime, report: &ClientReport) {
+        match *report {
+            ClientReport::Invoked { process, ref call } => {
+                self.ledger.history.invoked(stamp, process, call);
+                self.oracles.operation_invoked(process, call);
+            }
+            ClientReport::Returned { process, ref result } => {
+                let call = self.ledger.history.returned(stamp, process, result.as_ref());
+                match (call, result) {
+                    (Some(call), Some(Ok(answer))) => {
+                        self.marks.completed(process, call, answer);
+                        let violation =
+                            self.oracles.operation_completed(stamp, process, call, answer);
+                        self.ledger.violate_if(violation);
+                    }
+                    (Some(_), Some(Err(CallError::Unknown))) => self.marks.outcome_unknown(),
+                    _ => {}
+                }
+            }
+            ClientReport::ControllerInvoked { process, ref ask } => {
+                self.controller.invoked(process, ask)
+            }
+            ClientReport::ControllerReturned { process, ref result } => {
+                if let Err(detail) = self.controller.returned(process, result.as_ref()) {
+                    self.ledger.violate(runner_violation("configurations", detail, stamp));
+                }
+            }
+            ClientReport::Acknowledged { node, index, hash } => {
+                self.learn_of(stamp, node, &Fact::Acked { hash, index });
+            }
+            ClientReport::StaleRead { client, ref call, ref reply } => {
+                let marks = &mut self.marks;
+                let violation =
+                    self.oracles.stale_read_completed(stamp, client, call, reply, marks);
+                self.ledger.violate_if(violation);
+            }
+            ClientReport::ChangesRequested { process, .. } => {
+                self.oracles.changes_requested(process)
+            }
+            ClientReport::ChangesReceived { process, ref request, ref reply } => {
+                let violation =
+                    self.oracles.changes_received(process, request, reply, &mut self.marks);
+                self.ledger.violate_if(violation);
+            }
+            ClientReport::Conversed { flaw: None, .. } => self.marks.hit(Mark::ProtocolReply),
+            ClientReport::Conversed { client, ref request, ref output, flaw: Some(ref flaw) } => {
+                let detail = format!("{}, but {flaw}", describe_exchange(client, request, output));
+                self.ledger.violate(runner_violation("protocol", detail, stamp));
+            }
+            ClientReport::GaveUp { is_write: true, .. }
+                if self.marks.counts()[Mark::SessionEvicted as usize] > 0 => {}
+            ClientReport::GaveUp { ref failure, .. } => {
+                let detail = format!("{failure}, although its deadline had not passed");
+                let violation = runner_violation("availability", detail, stamp);
+                if !self.ledger.plan.disables(&violation.check) {
+                    self.early_failure.get_or_insert(violation);
+                }
+            }
+            ClientReport::Began { .. } | ClientReport::Ended { .. } => {}
+            ClientReport::LimitExceeded { ref detail } => {
+                self.ledger.violate(runner_violation("limits", detail.clone(), stamp));
+            }
+            ClientReport::ReadIndex { node, index, floor, applied } => {
+                self.learn_of(stamp, node, &Fact::ReadIndexReceived { index, floor, applied });
+            }
+        }
+    }
+}

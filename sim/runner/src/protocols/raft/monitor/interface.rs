@@ -1,0 +1,94 @@
+//! Answers the questions of the runner from the oracle of Raft.
+
+use super::RaftMonitor;
+use crate::monitor::{LogProgress, ProtocolMonitor, ProtocolSummary, RunLedger};
+use crate::recording::StateSample;
+use labrpc::sim::{EventTime, Observed, SimCommand, View};
+use labrpc::{Index, NodeId, Term};
+use sim_oracle::{Configuration, Fact, MarkSet, Violation};
+use std::mem::take;
+
+impl ProtocolMonitor for RaftMonitor {
+    fn ledger(&mut self) -> &mut RunLedger {
+        &mut self.ledger
+    }
+
+    #[inline]
+    fn notice(&mut self, stamp: EventTime, seen: &Observed<'_>) {
+        self.oracles.stamp = stamp;
+        self.disturbances.observe(stamp.at, seen);
+    }
+
+    #[inline]
+    fn observe(
+        &mut self,
+        stamp: EventTime,
+        seen: &Observed<'_>,
+        world: &View<'_>,
+        commands: &mut Vec<SimCommand>,
+    ) {
+        match *seen {
+            Observed::Sent { packet, sending } => self.sent(stamp, packet, sending),
+            Observed::Delivered { packet } => self.delivered(stamp, packet, commands),
+            _ => self.dispatch(stamp, seen, world),
+        }
+    }
+
+    fn leadership_claimed(&mut self, node: NodeId, term: Term) {
+        self.learn_of(self.ledger.stamp, node, &Fact::AnsweredAsLeader { node, term });
+    }
+
+    fn at_end(&mut self, stamp: EventTime, messages: u64) -> Option<Violation> {
+        (self.oracles.at_end(stamp, messages))
+            .or_else(|| self.ledger.check_history(stamp, self.oracles.unacknowledged()))
+            .or_else(|| self.early_failure.take())
+    }
+
+    fn summary(&mut self) -> ProtocolSummary {
+        let marks = self.oracles.marks().into_iter().zip(self.marks.counts());
+        ProtocolSummary {
+            commits: self.oracles.commits(),
+            marks: marks.map(|(of_groups, of_service)| of_groups + of_service).collect(),
+            waived: Vec::new(),
+            not_checked: self.oracles.not_checked(self.ledger.decodes_messages),
+            shards: take(&mut self.shards.log),
+        }
+    }
+
+    fn progress(&self, node: NodeId) -> LogProgress {
+        let known = self.oracles.ghost_state_of_server(node);
+        let (log, applied) = (&known.server(node).durable.log, known.server(node).applied);
+        let (last, last_term) = (log.last(), log.last_term());
+        LogProgress { base: log.base, last, last_term, applied, commit: known.commit_index() }
+    }
+
+    fn committed_hash(&self, node: NodeId, index: Index) -> Option<u64> {
+        self.oracles.ghost_state_of_server(node).committed(index).map(|entry| entry.hash)
+    }
+
+    fn durable_hash(&self, node: NodeId, index: Index) -> Option<u64> {
+        let log = &self.oracles.ghost_state_of_server(node).server(node).durable.log;
+        log.get(index).map(|entry| entry.hash)
+    }
+
+    fn configuration(&mut self, node: NodeId) -> Configuration {
+        self.oracles.ghost_state_of_server(node).configuration().clone()
+    }
+
+    fn configuration_in_use(&mut self, node: NodeId) -> Configuration {
+        self.oracles.ghost_state_of_server(node).configuration_of(node)
+    }
+
+    fn take_new_marks(&mut self) -> MarkSet {
+        self.oracles.take_new_marks().or(take(&mut self.marks.new))
+    }
+
+    fn sample(&self, _: &Observed<'_>) -> Vec<(NodeId, StateSample)> {
+        let state = |node| {
+            let known = self.oracles.ghost_state_of_server(node);
+            let server = Box::new(known.server(node).clone());
+            (node, StateSample::Raft(server, known.configuration_of(node)))
+        };
+        self.ledger.plan.all_servers().into_iter().map(state).collect()
+    }
+}

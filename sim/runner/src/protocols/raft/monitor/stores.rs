@@ -1,0 +1,60 @@
+//! Passes the commands that a key/value service applies or refuses to the checks.
+
+use super::RaftMonitor;
+use history::Call;
+use labrpc::Index;
+use labrpc::sim::EventTime;
+use sim_model::system::kv::LogPosition;
+use sim_oracle::GroupIndex;
+
+impl RaftMonitor {
+    pub(super) fn command_applied(
+        &mut self,
+        stamp: EventTime,
+        group: GroupIndex,
+        index: Index,
+        command: &[u8],
+        executed: bool,
+    ) {
+        let LogPosition { group: number, .. } = group.log_position(index);
+        let Some(kv) = self.ledger.system.as_kv() else { return };
+        let Some(entry) = kv.decode_command(number, command) else {
+            for tick in kv.decode_ticks(number, command) {
+                let violation = self.oracles.ticked((group, index), tick, &mut self.marks);
+                self.ledger.violate_if(violation);
+            }
+            return;
+        };
+        if executed {
+            let violation = self.oracles.operation_executed(stamp, group, index, &entry);
+            self.ledger.violate_if(violation);
+        } else if self.oracles.has_executed(group, index, &entry) {
+            self.marks.operation_duplicated();
+        }
+    }
+
+    pub(super) fn service_refused(
+        &mut self,
+        stamp: EventTime,
+        group: GroupIndex,
+        index: Index,
+        request: &[u8],
+        is_query: bool,
+    ) {
+        let LogPosition { group: number, .. } = group.log_position(index);
+        let Some(kv) = self.ledger.system.as_kv() else { return };
+        let call = if is_query {
+            kv.decode_query(number, request)
+        } else {
+            kv.decode_command(number, request).map(|entry| entry.call)
+        };
+        let violation = match call {
+            // A scan reads several shards. The report does not say which of them the server refused
+            // to read.
+            Some(Call::Scan { .. }) => return self.marks.scan_refused(),
+            Some(call) => self.oracles.operation_refused(stamp, group, index, &call),
+            None => None,
+        };
+        self.ledger.violate_if(violation);
+    }
+}

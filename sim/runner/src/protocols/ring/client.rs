@@ -1,0 +1,88 @@
+//! A client of a ring. It runs its operations one after another, and reports them to the oracle.
+
+use super::RingRun;
+use crate::execution::{ClientNode, ClientWorker, bytes};
+use labrpc::{NodeId, Time};
+use sim_model::plan::KvOp;
+use sim_model::system::ring::{RingClient, RingQuorums, WriteOutcome};
+use sim_oracle::ring::RingClientStep;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// The task of a client's node.
+pub(super) async fn run(ring: Arc<RingRun>, client: ClientNode) {
+    let mut worker = RingWorker::new(ring, client.clone());
+    client.run_planned(&mut worker).await;
+    client.serve_script(&mut worker).await;
+}
+
+pub(super) struct RingWorker {
+    ring: Arc<RingRun>,
+    client: ClientNode,
+    clerk: Box<dyn RingClient>,
+    quorums: RingQuorums,
+    puts: u32,
+}
+
+impl ClientWorker for RingWorker {
+    async fn execute(&mut self, op: &KvOp) {
+        self.attempt(op).await;
+    }
+}
+
+impl RingWorker {
+    pub fn new(ring: Arc<RingRun>, client: ClientNode) -> RingWorker {
+        let clerk = ring.system.client(client.env.clone(), client.servers.clone());
+        RingWorker { ring, clerk, quorums: client.shared.plan.knobs.ring.quorums, puts: 0, client }
+    }
+
+    /// Returns whether the operation has succeeded.
+    pub async fn attempt(&mut self, op: &KvOp) -> bool {
+        let deadline = self.client.deadline();
+        self.ring.running_operations.fetch_add(1, Ordering::Relaxed);
+        let outcome = match op {
+            KvOp::Get { key } => self.get(key, deadline).await,
+            KvOp::Put { key, value } => {
+                // The oracle recognizes a write by its value.
+                self.puts += 1;
+                let unique = format!("{value}@{}.{}", self.client.number, self.puts);
+                self.write(key, Some(&unique), deadline).await
+            }
+            KvOp::Delete { key } => self.write(key, None, deadline).await,
+            KvOp::UseQuorums(quorums) => {
+                self.quorums = *quorums;
+                WriteOutcome::Acknowledged
+            }
+            KvOp::SetVirtualNodes { server, count, range } => {
+                self.clerk.set_virtual_nodes(NodeId(*server), *count, *range, deadline).await
+            }
+            _ => unreachable!("the plan fits the system under test"),
+        };
+        self.ring.running_operations.fetch_sub(1, Ordering::Relaxed);
+        if outcome != WriteOutcome::Acknowledged {
+            let (number, op) = (self.client.number, serde_json::json!(op));
+            self.client.shared.operation_failed(format!("client {number} gave up `{op}`"));
+        }
+        outcome == WriteOutcome::Acknowledged
+    }
+
+    async fn get(&mut self, key: &str, deadline: Time) -> WriteOutcome {
+        self.report(RingClientStep::Get { key: bytes(key), quorums: self.quorums });
+        let values = self.clerk.get(bytes(key), self.quorums, deadline).await;
+        let outcome = values.as_ref().map_or(WriteOutcome::Refused, |_| WriteOutcome::Acknowledged);
+        self.report(RingClientStep::Got(values));
+        outcome
+    }
+
+    async fn write(&mut self, key: &str, value: Option<&str>, deadline: Time) -> WriteOutcome {
+        let (key, value, quorums) = (bytes(key), value.map(bytes), self.quorums);
+        self.report(RingClientStep::Write { key: key.clone(), value: value.clone(), quorums });
+        let outcome = self.clerk.write(key, value, quorums, deadline).await;
+        self.report(RingClientStep::Written(outcome));
+        outcome
+    }
+
+    fn report(&self, step: RingClientStep) {
+        self.client.lab.report(&(self.client.number, step));
+    }
+}

@@ -1,0 +1,101 @@
+//! The final phase of a ring.
+//!
+//! 1. **Converge.** All faults end and all clients stop. The servers must reach the same state
+//!    without a client. Then the oracle accounts for each acknowledged write.
+//! 2. **Verify.** A new client must be able to write and to read.
+
+use super::RingRun;
+use super::client::RingWorker;
+use super::monitor::RingMonitor;
+use crate::execution::{ClientNode, PlanRunner, Stop};
+use crate::monitor::{Monitored, ProtocolMonitor};
+use futures::future::BoxFuture;
+use labrpc::sim::SimCommand;
+use labrpc::{Env, NodeId};
+use sim_model::plan::KvOp;
+use sim_oracle::ring::{RingStates, find_divergence, find_misplaced_key};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// The interval at which the final phase compares the servers.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+impl PlanRunner {
+    pub(super) async fn final_phase_of_ring(&mut self, ring: Arc<RingRun>) -> Result<(), Stop> {
+        self.shared.stop_clients();
+        self.lab.note(None, "PHASE converge: all faults end, all clients stop");
+        self.remove_rules();
+        self.heal();
+        // An operator gives a server with a damaged disk an empty one.
+        let damaged = self.lab.with_ledger(|ledger| ledger.disk_faults.corrupted());
+        for node in damaged.minus(self.up()).iter() {
+            self.lab.execute(SimCommand::Wipe { node });
+        }
+        self.restore_servers(self.all());
+        if self.plan.final_phase.converge {
+            self.expect_ring_convergence(&ring).await?;
+        }
+        if self.plan.final_phase.serve && !self.run_last_client(move |env| verify(&ring, env)).await
+        {
+            self.violate("availability", "after all faults, a new client is not served".into())?;
+        }
+        Ok(())
+    }
+
+    /// The states of all servers if they have converged, or else the reason why they have not.
+    fn converged_states(&self, ring: &RingRun) -> Result<RingStates, String> {
+        if ring.running_operations.load(Ordering::Relaxed) > 0 {
+            return Err("a client still waits for a reply".into());
+        }
+        let state = |node: NodeId| {
+            let probe = ring.probes.get(&self.lab, node);
+            probe.map(|probe| (node, probe())).ok_or_else(|| format!("{node} is down"))
+        };
+        let states: RingStates = self.all().iter().map(state).collect::<Result<_, _>>()?;
+        find_divergence(&states).map_or(Ok(states), Err)
+    }
+
+    async fn expect_ring_convergence(&mut self, ring: &RingRun) -> Result<(), Stop> {
+        let timeout = self.plan.final_phase.within;
+        let deadline = self.lab.now() + timeout.0;
+        let states = loop {
+            self.lab.sleep(POLL_INTERVAL).await;
+            match self.converged_states(ring) {
+                Ok(states) => break states,
+                Err(why) if self.lab.now() >= deadline => {
+                    let detail = format!("{timeout} after all faults ended, {why}");
+                    return self.violate("replica-convergence", detail);
+                }
+                Err(_) if self.up() == self.all() => {}
+                // A disk that failed just before the end of the faults stops its server only now.
+                Err(_) => self.restore_servers(self.all().minus(self.up())),
+            }
+        };
+        self.lab.note(None, "the servers have converged, and their keys are checked");
+        if let Some(detail) = find_misplaced_key(&states, &self.plan.knobs.ring) {
+            self.violate("placement", detail)?;
+        }
+        let is_violated = self.lab.with_monitor_as(|monitor: &mut RingMonitor| {
+            monitor.with_oracle(|oracle| oracle.check_final_states(&states));
+            monitor.ledger().violation.is_some()
+        });
+        if is_violated { Err(Stop::Violated) } else { Ok(()) }
+    }
+}
+
+/// Writes and reads a key, as a new client.
+fn verify(ring: &Arc<RingRun>, env: Env) -> BoxFuture<'static, ()> {
+    let (lab, shared) = (ring.lab.clone(), ring.shared.clone());
+    let (servers, number) = (shared.plan.all_servers(), shared.plan.clients.len() as u32 + 1);
+    let client = ClientNode { env, lab: lab.clone(), shared, servers, number };
+    let mut worker = RingWorker::new(ring.clone(), client);
+    Box::pin(async move {
+        let put = KvOp::Put { key: "verify".into(), value: "v".into() };
+        let get = KvOp::Get { key: "verify".into() };
+        // A disk may still be stalled, so the client tries again, like those of Raft.
+        while !(worker.attempt(&put).await && worker.attempt(&get).await) {
+            lab.sleep(POLL_INTERVAL).await;
+        }
+    })
+}

@@ -1,0 +1,241 @@
+//! The recording of a run. During the run, it only copies events. They become text afterwards.
+
+mod faults;
+mod narrator;
+mod text;
+mod translate;
+
+pub(super) use narrator::Narrator;
+pub(super) use text::describe_fault;
+
+use super::reports::{ClientReport, ServiceReport};
+use bytes::Bytes;
+use labrpc::sim::{AnyReport, DiskAct, DropReason, Observed, Packet, SendOutcome, SimCommand};
+use labrpc::{Direction, Event, Index, Kind, NodeId, SourceLine, Time};
+use sim_model::plan::Plan;
+use sim_model::system::ring::{RingState, RingStep};
+use sim_model::system::{DurableChange, LogStep, MessageSummary, SystemUnderTest};
+use sim_oracle::ring::RingClientStep;
+use sim_oracle::{Configuration, GhostServer, MarkSet};
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::Arc;
+
+/// A recording grows by this many events at a time, so that it never moves them.
+const CHUNK: usize = 500;
+/// A longer run loses its first events.
+const MAX_EVENTS: usize = 2_000_000;
+/// Of a larger message that the checks do not decode, only the size is kept. In bytes.
+const MAX_BODY: usize = 4_096;
+
+/// What a run keeps besides its verdict.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Record {
+    /// No events, and no faults in the history.
+    Nothing,
+    /// The events, and the faults in the history. Recording does not change the run.
+    Everything,
+    /// Everything, and [the state of all servers](Recording::samples) at one in this many events.
+    /// Tests compare these states with those that a page derives from the events.
+    WithSamples(u64),
+}
+
+/// All events of a run: see [`RunReport::timeline`](super::RunReport::timeline).
+#[derive(Clone)]
+pub struct Recording {
+    system: Arc<dyn SystemUnderTest>,
+    plan: Arc<Plan>,
+    pub(super) narrator: &'static dyn Narrator,
+    chunks: VecDeque<Vec<RecordedEvent>>,
+    skipped: u64,
+    /// With the numbers of their events, in order.
+    insights: VecDeque<(u64, Insight)>,
+    files: Vec<String>,
+    /// See [`Record::WithSamples`]. By event number and server.
+    pub samples: Vec<(u64, NodeId, StateSample)>,
+}
+
+/// The state of a server after an event, from another source than the recorded events.
+#[derive(Clone, Debug)]
+pub enum StateSample {
+    /// What the oracle knows about a server of Raft, and the configuration that the server uses.
+    Raft(Box<GhostServer>, Configuration),
+    /// What a server of a ring stores.
+    Ring(RingState),
+}
+
+#[derive(Clone)]
+struct RecordedEvent {
+    at: Time,
+    /// Node 0 is the laboratory.
+    node: NodeId,
+    source: Option<SourceLine>,
+    what: Occurrence,
+}
+
+/// An [`Observed`] that owns its data.
+#[derive(Clone)]
+enum Occurrence {
+    Sent(SentMessage),
+    Arrived { number: u64, from: NodeId, dropped: Option<DropReason>, is_copy: bool },
+    Emitted(Event),
+    Timer,
+    Idle,
+    Disk { act: DiskAct, file: usize, bytes: u64 },
+    Booting(u32),
+    Crashed { power: bool, pending: bool },
+    Paused,
+    Resumed,
+    Executed(Box<SimCommand>),
+    Applied(Index),
+    Service(Box<ServiceReport>),
+    Client(Box<ClientReport>),
+    Ring(Box<RingStep>),
+    RingClient(Box<(u32, RingClientStep)>),
+    Log(Box<LogStep>),
+    Note(String),
+}
+
+#[derive(Clone)]
+struct SentMessage {
+    number: u64,
+    to: NodeId,
+    kind: Kind,
+    direction: Direction,
+    dropped: Option<DropReason>,
+    is_held: bool,
+    content: MessageContent,
+}
+
+#[derive(Clone)]
+enum MessageContent {
+    Decoded(MessageSummary),
+    Encoded(Bytes),
+    Size(usize),
+}
+
+/// What the laboratory knows at an event, but the event does not say.
+#[derive(Clone)]
+pub enum Insight {
+    /// The durable state of the event's server changed.
+    Durable(Vec<DurableChange>),
+    /// The server's disk lost data. The changes lead from an empty disk to the rest.
+    DataLost(Vec<DurableChange>),
+    /// The server uses this configuration now.
+    Members(Configuration),
+    /// A server of a ring has recovered this state.
+    RingRecovered(NodeId, RingState),
+    Marks(MarkSet),
+}
+
+impl Recording {
+    pub(super) fn new(
+        system: Arc<dyn SystemUnderTest>,
+        plan: Arc<Plan>,
+        narrator: &'static dyn Narrator,
+    ) -> Recording {
+        let (chunks, insights, files, samples) = Default::default();
+        Recording { system, plan, narrator, chunks, skipped: 0, insights, files, samples }
+    }
+
+    pub(super) fn add_insight(&mut self, event: u64, insight: Insight) {
+        self.insights.push_back((event, insight));
+    }
+
+    /// Adds the next event. `wire` is the decoded content of a message that is sent.
+    pub(super) fn add(
+        &mut self,
+        at: Time,
+        seen: &Observed<'_>,
+        source: Option<SourceLine>,
+        wire: Option<MessageSummary>,
+    ) {
+        let arrived = |packet: &Packet, dropped| {
+            let Packet { number, from, to, copy: is_copy, .. } = *packet;
+            (to, Occurrence::Arrived { number, from, dropped, is_copy })
+        };
+        let lab = NodeId(0);
+        let (node, what) = match *seen {
+            Observed::Sent { packet, sending } => (packet.from, sent(packet, sending, wire)),
+            Observed::Delivered { packet } => arrived(packet, None),
+            Observed::Lost { packet, why } => arrived(packet, Some(why)),
+            Observed::NodeIdle { node } => (node, Occurrence::Idle),
+            Observed::Emitted { node, event } => (node, Occurrence::Emitted(event.clone())),
+            Observed::Timer { node } => (node, Occurrence::Timer),
+            Observed::Disk { node, act, file, bytes } => {
+                (node, Occurrence::Disk { act, file: self.file_number(file), bytes })
+            }
+            Observed::Booting { node, boot } => (node, Occurrence::Booting(boot)),
+            Observed::Crashed { node, power, pending } => {
+                (node, Occurrence::Crashed { power, pending })
+            }
+            Observed::Paused { node } => (node, Occurrence::Paused),
+            Observed::Resumed { node } => (node, Occurrence::Resumed),
+            Observed::Executed { command } => {
+                (lab, Occurrence::Executed(Box::new(command.clone())))
+            }
+            Observed::Reported { node, report } => (node.unwrap_or(lab), reported(report)),
+            Observed::Note { node, text } => {
+                (node.unwrap_or(lab), Occurrence::Note(text.text.to_string()))
+            }
+        };
+        if self.chunks.back().is_none_or(|chunk| chunk.len() == CHUNK) {
+            self.add_chunk();
+        }
+        let chunk = self.chunks.back_mut().expect("a chunk has room");
+        chunk.push(RecordedEvent { at, node, source, what });
+    }
+
+    fn add_chunk(&mut self) {
+        if self.chunks.len() * CHUNK == MAX_EVENTS {
+            self.chunks.pop_front();
+            self.skipped += CHUNK as u64;
+            self.insights.drain(..self.insights.partition_point(|it| it.0 <= self.skipped));
+        }
+        self.chunks.push_back(Vec::with_capacity(CHUNK));
+    }
+
+    /// Searches only recent names, because a long run has thousands of files.
+    fn file_number(&mut self, file: &str) -> usize {
+        let mut recent = (0..self.files.len()).rev().take(8);
+        recent.find(|at| self.files[*at] == file).unwrap_or_else(|| {
+            self.files.push(file.into());
+            self.files.len() - 1
+        })
+    }
+}
+
+fn sent(packet: &Packet, sending: SendOutcome, wire: Option<MessageSummary>) -> Occurrence {
+    let Packet { number, to, kind, direction, ref body, .. } = *packet;
+    let content = match wire {
+        Some(wire) => MessageContent::Decoded(wire),
+        None if body.len() <= MAX_BODY => MessageContent::Encoded(body.clone()),
+        None => MessageContent::Size(body.len()),
+    };
+    let dropped = if let SendOutcome::Lost(why) = sending { Some(why) } else { None };
+    let is_held = sending == SendOutcome::Held;
+    Occurrence::Sent(SentMessage { number, to, kind, direction, dropped, is_held, content })
+}
+
+fn reported(report: AnyReport<'_>) -> Occurrence {
+    fn copy<T: Clone + 'static>(report: AnyReport<'_>) -> Option<Box<T>> {
+        report.downcast_ref().cloned().map(Box::new)
+    }
+    match report.downcast_ref() {
+        Some(
+            ServiceReport::Applied { index, .. } | ServiceReport::StateMachineApplied { index, .. },
+        ) => Occurrence::Applied(*index),
+        Some(report) => Occurrence::Service(Box::new(report.clone())),
+        None => (copy(report).map(Occurrence::Client))
+            .or_else(|| copy(report).map(Occurrence::Ring))
+            .or_else(|| copy(report).map(Occurrence::RingClient))
+            .or_else(|| copy(report).map(Occurrence::Log))
+            .expect("only the runner makes reports"),
+    }
+}
+
+impl fmt::Debug for Recording {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Recording").finish_non_exhaustive()
+    }
+}
