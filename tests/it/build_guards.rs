@@ -103,18 +103,35 @@ fn a_build_without_a_backend_names_the_features_to_enable() {
     }
 }
 
-/// Whether cargo builds madsim for the command, with these features and compiler flags.
-fn builds_madsim(features: &str, flags: &str) -> bool {
+/// Whether cargo builds a dependency for a package, with these features and compiler flags.
+fn builds(dependency: &str, package: &str, features: &str, flags: &str) -> bool {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
         .current_dir(crate::repository())
         .env("RUSTFLAGS", flags)
         .args(["tree", "-e", "normal,build", "--locked", "--offline", "--prefix", "none"])
-        .args(["-p", "shardlab-cli", "--no-default-features", "--features", features])
+        .args(["-p", package, "--no-default-features", "--features", features])
         .output()
         .expect("cargo runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8_lossy(&output.stdout).lines().any(|line| line.starts_with("madsim v"))
+    let tree = String::from_utf8_lossy(&output.stdout);
+    tree.lines().any(|line| line.split(' ').next() == Some(dependency))
+}
+
+fn builds_madsim(features: &str, flags: &str) -> bool {
+    builds("madsim", "shardlab-cli", features, flags)
+}
+
+#[test]
+fn students_checkers_and_labs_do_not_compile_what_only_the_command_needs() {
+    for (dependency, package, features) in [
+        ("protocols", "tester", ""),
+        ("labrpc", "sim-check", ""),
+        ("sim-oracle", "shardlab", "sim"),
+    ] {
+        assert!(!builds(dependency, package, features, "--cfg madsim"), "{package}");
+        assert!(builds(dependency, "shardlab-cli", "sim", "--cfg madsim"), "{dependency}");
+    }
 }
 
 #[test]

@@ -98,6 +98,7 @@ pub(super) enum ClientReport {
     /// A watcher received changes.
     ChangesReceived { process: u32, request: ChangesRequest, reply: ChangesReply },
     /// A client sent a command of Redis or memcached, and received the output of the connection.
+    #[cfg_attr(not(feature = "protocols"), allow(dead_code))]
     Conversed {
         /// The number of the client, from 1.
         client: u32,

@@ -3,7 +3,9 @@
 //! Each client has its own node and runs operations sequentially. Its operations and their
 //! results become the history that the checks judge.
 
+#[cfg(feature = "protocols")]
 mod commands;
+#[cfg(feature = "protocols")]
 mod connection;
 mod limits;
 mod transactions;
@@ -43,6 +45,7 @@ pub(super) async fn run(client: ClientNode) {
         controller: system.as_controller().map(|it| it.controller(client.env.clone(), setup)),
         last_seen: LastSeen::default(),
         process: client.number,
+        #[cfg_attr(not(feature = "protocols"), allow(dead_code))]
         splits: Rng::new(plan.seed, &format!("commands of client {}", client.number)),
         client: client.clone(),
     };
@@ -93,6 +96,7 @@ struct Worker {
     /// The process id of the next operation in the history.
     process: u32,
     /// Decides where a command of Redis or memcached is split into pieces.
+    #[cfg_attr(not(feature = "protocols"), allow(dead_code))]
     splits: Rng,
 }
 
@@ -103,7 +107,15 @@ impl ClientWorker for Worker {
     async fn execute(&mut self, op: &KvOp) {
         let is_known = match self.last_seen.request(op) {
             ResolvedOp::Call(call, route) => is_known(&self.call(call, route).await),
+            #[cfg(feature = "protocols")]
             ResolvedOp::Command(protocol, txn) => self.call_via(protocol, txn).await,
+            #[cfg(not(feature = "protocols"))]
+            ResolvedOp::Command(protocol, txn) => {
+                let what =
+                    format!("no command of {protocol:?}: `sim` lacks its feature `protocols`");
+                self.client.shared.add_unreached(what);
+                is_known(&self.call(Call::Txn(txn), Route::Leader).await)
+            }
             ResolvedOp::Watch { prefix, store_of, from_now } => {
                 self.watch(prefix, &store_of, from_now).await
             }
