@@ -11,6 +11,7 @@
 
 mod allow;
 mod area;
+mod layout;
 mod lost_paths;
 mod one_protocol;
 mod path;
@@ -43,17 +44,22 @@ fn examine(source: &Source) -> (Vec<Finding>, usize) {
     allow::apply(source, findings)
 }
 
+/// One test applies all rules, because parsing the tree takes most of the time.
 #[test]
 fn the_tree_is_tidy() {
+    let tree = source::tree(crate::repository());
+    assert_complete(&tree);
+    one_protocol::assert_one_caller(&tree);
     let mut exceptions = 0;
     let mut report = String::new();
-    for source in source::tree(crate::repository()) {
-        let (findings, allowed) = examine(&source);
+    for source in &tree {
+        let (findings, allowed) = examine(source);
         exceptions += allowed;
         for Finding { path, line, rule, message } in findings {
             report.push_str(&format!("{path}:{line}: [{rule}] {message}\n"));
         }
     }
+    report += &[type_names::repeated_names(&tree), layout::problems(&tree)].concat().join("\n");
     assert!(report.is_empty(), "these lines break the rules of `tests/it/tidy`:\n{report}");
     assert_eq!(
         exceptions, EXCEPTIONS,
@@ -62,9 +68,7 @@ fn the_tree_is_tidy() {
 }
 
 /// If the walk missed files, the rules would pass without checking them.
-#[test]
-fn the_walk_covers_the_repository() {
-    let tree = source::tree(crate::repository());
+fn assert_complete(tree: &[Source]) {
     let has = |path: &str| tree.iter().any(|source| source.path == path);
     for path in [
         "labgob/src/lib.rs",

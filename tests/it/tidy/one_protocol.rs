@@ -1,8 +1,7 @@
 //! Checks that one function asks which kind of system runs.
 
-use super::source::{self, Source};
+use super::source::Source;
 use proc_macro2::{TokenStream, TokenTree};
-use std::path::Path;
 
 /// Each method that reveals the kind of a system, and the file with its only use.
 const SINGLE_USES: [(&str, &str); 4] = [
@@ -33,15 +32,13 @@ fn uses<'a>(tree: &'a [Source], name: &str) -> Vec<&'a str> {
     sources.flat_map(|source| vec![source.path.as_str(); count(source)]).collect()
 }
 
-#[test]
-fn one_function_asks_which_kind_of_system_runs() {
+pub fn assert_one_caller(tree: &[Source]) {
     const FIX: &str = "add a method to `FrontEnd` or `Protocol` instead";
-    let tree = source::tree(Path::new(env!("CARGO_MANIFEST_DIR")));
     for (name, file) in SINGLE_USES {
-        assert_eq!(uses(&tree, name), [file], "`{name}` must have one caller: {FIX}");
+        assert_eq!(uses(tree, name), [file], "`{name}` must have one caller: {FIX}");
     }
     for flag in ["is_raft", "is_ring", "is_black_box"] {
-        let file = uses(&tree, flag).into_iter().find(|file| file.starts_with("sim/"));
+        let file = uses(tree, flag).into_iter().find(|file| file.starts_with("sim/"));
         assert_eq!(file, None, "`{flag}` is a flag for a kind of system: {FIX}");
     }
 }

@@ -4,7 +4,7 @@
 //! reads syntax, so it does not see definitions inside macros. Types in `compat` modules do not
 //! count: earlier releases chose their names.
 
-use crate::tidy::source::{self, Source};
+use crate::tidy::source::Source;
 use std::collections::BTreeMap;
 use syn::Item;
 use syn::visit::{self, Visit};
@@ -31,7 +31,7 @@ impl<'ast> Visit<'ast> for TypeDefinitions<'ast> {
 }
 
 /// Returns a message for each name that is defined too often.
-fn repeated_names(tree: &[Source]) -> Vec<String> {
+pub fn repeated_names(tree: &[Source]) -> Vec<String> {
     let mut places: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for source in tree.iter().filter(|source| !source.is_compat()) {
         let Some(code) = &source.code else { continue };
@@ -53,16 +53,6 @@ fn repeated_names(tree: &[Source]) -> Vec<String> {
         )
     };
     places.into_iter().map(message).collect()
-}
-
-#[test]
-fn no_type_name_is_defined_more_than_twice() {
-    let messages = repeated_names(&source::tree(crate::repository()));
-    assert!(
-        messages.is_empty(),
-        "these names break `docs/internals/style.md`:\n{}",
-        messages.join("\n")
-    );
 }
 
 #[test]
