@@ -12,7 +12,7 @@ pub enum Company {
     /// A write to a ring fails after one second, and small rings cause little load.
     Rings,
     /// A torture test starts a dozen processes.
-    Nobody,
+    Alone,
 }
 
 /// Held by the test that is next.
@@ -27,7 +27,7 @@ pub struct MachineLock(());
 /// Waits until only tests of this company run.
 pub fn lock_machine(company: Company) -> MachineLock {
     let _next = lock(&ENTRANCE);
-    let disturbs = |other: &Company| *other != company || company == Company::Nobody;
+    let disturbs = |other: &Company| *other != company || company == Company::Alone;
     let running = HAS_LEFT.wait_while(lock(&RUNNING), |running| running.iter().any(disturbs));
     running.unwrap().push(company);
     MachineLock(())

@@ -56,7 +56,7 @@ impl Sandbox {
 
     /// Creates a sandbox while there is no other one.
     pub fn exclusive(test: &str) -> Sandbox {
-        Sandbox::beside(Company::Nobody, test)
+        Sandbox::beside(Company::Alone, test)
     }
 
     /// Creates a sandbox while only rings run.

@@ -69,7 +69,7 @@ fn a_cluster_is_linearizable_under_network_faults() {
 
 /// Runs a test again, in a process with its own network. Fails if the machine has no namespaces.
 pub fn run_in_own_network(test: &str) -> Result<(), String> {
-    let _lock = lock_machine(Company::Nobody);
+    let _lock = lock_machine(Company::Alone);
     check_support()?;
     let mut inside = in_new_network(&std::env::current_exe().unwrap());
     let status = inside.args(["--exact", test, "--nocapture"]).env(IN_OWN_NETWORK, "1").status();
