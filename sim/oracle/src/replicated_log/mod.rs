@@ -26,11 +26,11 @@ pub trait ReplicatedLog: Send {
     /// Why the server could not start from the disk. The disk then counts as empty.
     fn stored(&self, node: NodeId, disk: &dyn Directory) -> Result<StoredSlots, String>;
 
-    /// Whether copies on `holders` make the value of a slot durable. `group` has all servers that
-    /// share the log. The default demands a majority of them.
-    fn is_quorum(&self, slot: Index, holders: NodeSet, group: NodeSet) -> bool {
+    /// Whether copies on `holders` make the value of a slot durable. `voters` are the initial
+    /// voters of the group. The default demands a majority of them.
+    fn is_quorum(&self, slot: Index, holders: NodeSet, voters: NodeSet) -> bool {
         let _ = slot;
-        2 * holders.len() > group.len()
+        2 * holders.and(voters).len() > voters.len()
     }
 }
 
@@ -54,13 +54,28 @@ struct LogServer {
     /// The last slot that this boot has applied.
     applied: Index,
     disk: Result<StoredSlots, String>,
-    /// The content of the disk before each loss that the plan has caused. These copies still count,
-    /// because the server has kept its promise.
+    /// The copies that the plan has destroyed. They still count, because the server has kept its
+    /// promise.
     lost: Vec<StoredSlots>,
+}
+
+impl LogServer {
+    /// Takes the content of the disk after the plan has damaged it.
+    fn damaged(&mut self, disk: Result<StoredSlots, String>) {
+        let Ok(mut lost) = std::mem::replace(&mut self.disk, disk) else { return };
+        if let Ok(left) = &self.disk {
+            lost.values.retain(|slot, value| !left.holds(*slot, value));
+            if left.compacted >= lost.compacted {
+                lost.compacted = Index(0);
+            }
+        }
+        self.lost.push(lost);
+    }
 }
 
 /// The servers that share a log.
 struct LogGroup {
+    voters: NodeSet,
     servers: BTreeMap<NodeId, LogServer>,
     /// For each slot: the first server that applied it, and the value.
     chosen: BTreeMap<Index, (NodeId, Bytes)>,
@@ -76,7 +91,7 @@ pub struct LogChecker {
 impl LogChecker {
     /// The checker for one run.
     pub fn new(plan: &Plan, log: impl ReplicatedLog + 'static) -> LogChecker {
-        let groups = plan.all_groups().into_iter().map(LogGroup::new).collect();
+        let groups = (1..=plan.groups).map(|group| LogGroup::new(plan, group)).collect();
         LogChecker { log: Box::new(log), groups }
     }
 }
@@ -105,10 +120,7 @@ impl RunChecker for LogChecker {
                 }
             }
             Observed::Booting { .. } => group.server(node).applied = Index(0),
-            Observed::Executed { .. } => {
-                let server = group.server(node);
-                server.lost.extend(std::mem::replace(&mut server.disk, read()));
-            }
+            Observed::Executed { .. } => group.server(node).damaged(read()),
             _ => group.disk_changed(log, node, read(), failures),
         }
     }
@@ -132,11 +144,12 @@ fn affected_node(seen: &Observed<'_>) -> Option<NodeId> {
 }
 
 impl LogGroup {
-    fn new(servers: Vec<NodeId>) -> LogGroup {
+    fn new(plan: &Plan, group: u32) -> LogGroup {
         let fresh =
             || LogServer { applied: Index(0), disk: Ok(StoredSlots::default()), lost: Vec::new() };
-        let servers = servers.into_iter().map(|node| (node, fresh())).collect();
-        LogGroup { servers, chosen: BTreeMap::new() }
+        let servers = plan.group_servers(group).into_iter().map(|node| (node, fresh())).collect();
+        let voters = plan.voter_ids(group).into_iter().collect();
+        LogGroup { voters, servers, chosen: BTreeMap::new() }
     }
 
     fn server(&mut self, node: NodeId) -> &mut LogServer {
@@ -210,7 +223,7 @@ impl LogGroup {
         let holds = |it: &LogServer| it.disk.iter().chain(&it.lost).any(|it| it.holds(slot, value));
         let holders = self.servers.iter().filter_map(|(node, it)| holds(it).then_some(*node));
         let holders: NodeSet = holders.collect();
-        if log.is_quorum(slot, holders, self.servers.keys().copied().collect()) {
+        if log.is_quorum(slot, holders, self.voters) {
             return None;
         }
         let mut text = format!("the value is durable on {holders}, which is no quorum");

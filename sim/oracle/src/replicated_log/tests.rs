@@ -165,3 +165,41 @@ fn a_log_that_reports_nothing_is_not_checked() {
     assert_eq!(run(&CHOSEN[..2], 2).0.not_checked().len(), 3);
     assert!(run(&CHOSEN, 2).0.not_checked().is_empty());
 }
+
+struct MajorityLog;
+
+impl ReplicatedLog for MajorityLog {
+    fn stored(&self, _: NodeId, _: &dyn Directory) -> Result<StoredSlots, String> {
+        Err("the tests set the disks".into())
+    }
+}
+
+fn slots_up_to(last: u64) -> Result<StoredSlots, String> {
+    let values = (1..=last).map(|slot| (Index(slot), Bytes::new())).collect();
+    Ok(StoredSlots { compacted: Index(0), values })
+}
+
+/// Three voters and two spares, of which these store two slots.
+fn stored_on(holders: &[u32]) -> LogGroup {
+    let mut group = LogGroup::new(&Plan { servers: 5, voters: Some(3), ..Plan::default() }, 1);
+    holders.iter().for_each(|node| group.server(NodeId(*node)).disk = slots_up_to(2));
+    group
+}
+
+fn is_durable(group: &LogGroup, slot: u64) -> bool {
+    group.missing_quorum(&MajorityLog, Index(slot), &Bytes::new()).is_none()
+}
+
+#[test]
+fn spares_are_no_part_of_a_majority() {
+    assert!(is_durable(&stored_on(&[1, 2]), 1));
+    assert!(!is_durable(&stored_on(&[1, 4, 5]), 1));
+}
+
+#[test]
+fn damage_excuses_only_the_copies_that_it_destroys() {
+    let mut group = stored_on(&[1, 2]);
+    group.server(NodeId(2)).damaged(slots_up_to(1));
+    group.server(NodeId(2)).disk = slots_up_to(0);
+    assert_eq!((is_durable(&group, 1), is_durable(&group, 2)), (false, true));
+}
