@@ -1,4 +1,4 @@
-//! Measures the linearizability checker. Run it with `cargo bench -p sim --bench lin`.
+//! Measures the linearizability checker. Run it with `cargo bench -p sim-check --bench lin`.
 //!
 //! Half of the operations append a unique token, and half read. Each client has at most one
 //! operation in progress. Replies have no versions. Partitioning the history by key is part of the

@@ -32,7 +32,9 @@ pub fn page(build: &Build, results: &BTreeMap<u32, Tested>, proofs: &Proofs) -> 
     let mut page = format!(
         "# Mutants\n\n`cargo xtask mutants report` writes this page, and [Test the tests]\
          (mutation-testing.md) has the method.\nOnly the sources in the table have mutants: \
-         `src/ring` and `src/engine` have none.\n\n{} of {} mutants are tested, in {:.1} hours of \
+         `src/ring` and `src/engine` have none.\n\
+         The totals do not cover code that is newer than this page.\n\n\
+         {} of {} mutants are tested, in {:.1} hours of \
          CPU time.\nA kill takes {:.1} seconds on average.\n\
          Kills that `--update` has kept without repeating them: {}.\n\n\
          | source | tested | equivalent | killed by the laboratory | killed in total |\n\
