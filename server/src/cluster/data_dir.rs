@@ -14,12 +14,11 @@
 
 use super::config::{ClusterConfig, NodeConfig, NodeRole};
 use crate::files::format::{FORMAT, UPGRADE_PAGE, describe_newer, format_of};
-use crate::files::{DISK, DataDirError, PID, lock_pid, write_atomically};
+use crate::files::{DISK, DataDirError, PID, PidLock, lock_pid, write_atomically};
 use labrpc::NodeId;
 use labrpc::net::create_dir_durably;
-use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
@@ -89,16 +88,7 @@ pub struct DataDir {
     path: PathBuf,
     identity: NodeIdentity,
     is_new: bool,
-    /// Holds the lock.
-    pid: File,
-}
-
-impl Drop for DataDir {
-    /// Closing the file is not enough: a child process that is just starting has a copy of the
-    /// descriptor, which keeps the lock.
-    fn drop(&mut self) {
-        let _ = flock(&self.pid, FlockOperation::Unlock);
-    }
+    _lock: PidLock,
 }
 
 impl DataDir {
@@ -112,12 +102,12 @@ impl DataDir {
         // Check before writing: a directory with other files must stay unchanged.
         check(path, identity)?;
         create_dir_durably(path).map_err(failed)?;
-        let pid = lock_pid(path)?;
+        let _lock = lock_pid(path)?;
         // Another node may have used the directory between the check and the lock.
         let found = check(path, identity)?;
         let is_new = found.is_none();
         let identity = found.unwrap_or_else(|| identity.clone());
-        Ok(DataDir { path: path.into(), identity, is_new, pid })
+        Ok(DataDir { path: path.into(), identity, is_new, _lock })
     }
 
     /// Records at the first start that the directory belongs to this node. Call this after the host

@@ -64,8 +64,19 @@ pub(crate) fn running_pid(path: &Path) -> io::Result<Option<i32>> {
     }
 }
 
-/// Marks the node of a data directory as running, until the file is closed.
-pub(crate) fn lock_pid(path: &Path) -> Result<File, DataDirError> {
+#[derive(Debug)]
+pub(crate) struct PidLock(File);
+
+impl Drop for PidLock {
+    /// Closing the file is not enough: a child process that is just starting has a copy of the
+    /// descriptor, which keeps the lock.
+    fn drop(&mut self) {
+        let _ = flock(&self.0, FlockOperation::Unlock);
+    }
+}
+
+/// Marks the node of a data directory as running, until the lock is dropped.
+pub(crate) fn lock_pid(path: &Path) -> Result<PidLock, DataDirError> {
     let file_path = path.join(PID);
     let failed = |error| DataDirError::Io { path: file_path.clone(), error };
     let file =
@@ -87,5 +98,15 @@ pub(crate) fn lock_pid(path: &Path) -> Result<File, DataDirError> {
         }
     }
     file.set_len(0).and_then(|()| writeln!(file, "{}", std::process::id())).map_err(failed)?;
-    Ok(file)
+    Ok(PidLock(file))
+}
+
+#[test]
+fn a_copy_of_the_descriptor_does_not_keep_the_lock() {
+    let dir = tempfile::tempdir().unwrap();
+    let lock = lock_pid(dir.path()).unwrap();
+    let _of_a_child = lock.0.try_clone().unwrap();
+    assert!(running_pid(dir.path()).unwrap().is_some());
+    drop(lock);
+    assert_eq!(running_pid(dir.path()).unwrap(), None);
 }

@@ -7,4 +7,4 @@ mod lock;
 pub use config::ConfigError;
 pub(crate) use config::{parse_toml, read_secret, read_tls, write_atomically};
 pub use lock::DataDirError;
-pub(crate) use lock::{DISK, PID, lock_pid, running_pid};
+pub(crate) use lock::{DISK, PID, PidLock, lock_pid, running_pid};

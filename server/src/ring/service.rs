@@ -4,7 +4,7 @@
 use super::file::{RING_FILE, RingFile, RingNodeEntry};
 use super::http::{RingContext, router};
 use crate::files::format::{FORMAT, describe_newer, format_of};
-use crate::files::{ConfigError, DataDirError, lock_pid, write_atomically};
+use crate::files::{ConfigError, DataDirError, PidLock, lock_pid, write_atomically};
 use crate::gateway::Gateway;
 use crate::gateway::http::{Access, ClientLimits, Listener};
 use crate::node::shell::{self, NodeError, NodeService, NodeShell, ShellConfig, resolve};
@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use labrpc::NodeId;
 use labrpc::net::{Host, HostConfig, create_dir_durably};
 use shardlab::ring::{RingConfig, RingEvent, RingServer};
-use std::fs::{self, File};
+use std::fs;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
@@ -62,12 +62,12 @@ struct RingService<'a> {
 }
 
 impl NodeService for RingService<'_> {
-    type Lock = File;
+    type Lock = PidLock;
     type Prepared = Option<(Listener, Access)>;
     type Server = ();
 
     /// Creates and locks the data directory of a node. Fails if a newer release has used it.
-    fn lock(&self, dir: &Path) -> Result<File, DataDirError> {
+    fn lock(&self, dir: &Path) -> Result<PidLock, DataDirError> {
         let failed = |error| DataDirError::Io { path: dir.into(), error };
         create_dir_durably(dir).map_err(failed)?;
         let (lock, file) = (lock_pid(dir)?, dir.join(FORMAT_FILE));
@@ -93,7 +93,7 @@ impl NodeService for RingService<'_> {
     async fn boot(
         &self,
         NodeShell { host, listen, gateway }: &mut NodeShell,
-        _: &File,
+        _: &PidLock,
         http: Self::Prepared,
     ) -> Result<(), NodeError> {
         let (id, server) = (self.node.id, start_server(self.file, host).await?);

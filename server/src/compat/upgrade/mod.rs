@@ -24,7 +24,7 @@ pub use report::{GroupFinding, UpgradeReport};
 use crate::cluster::config::{ClusterConfig, NodeRole};
 use crate::cluster::data_dir::{self, RETIRED};
 use crate::files::format::{FORMAT, UPGRADE_PAGE};
-use crate::files::{ConfigError, DataDirError, lock_pid, write_atomically};
+use crate::files::{ConfigError, DataDirError, PidLock, lock_pid, write_atomically};
 use new_state::NewState;
 use node_dir::{NodeDir, Stage};
 use old_state::OldCluster;
@@ -250,9 +250,7 @@ fn keep_config(file: &Path) -> Result<(), UpgradeError> {
 }
 
 /// Keeps nodes of both releases, and other upgrades, out of these directories.
-fn lock<'a>(
-    dirs: impl IntoIterator<Item = &'a NodeDir>,
-) -> Result<Vec<std::fs::File>, UpgradeError> {
+fn lock<'a>(dirs: impl IntoIterator<Item = &'a NodeDir>) -> Result<Vec<PidLock>, UpgradeError> {
     let existing = dirs.into_iter().filter(|dir| dir.path.is_dir());
     existing.map(|dir| Ok(lock_pid(&dir.path)?)).collect()
 }
