@@ -1,7 +1,7 @@
 //! Parses the text of a plan. The version comes first, because it decides which keys are known.
 
-use crate::compat::plan_meaning;
 use crate::compat::plan_words::Reworded;
+use crate::compat::{check_name, plan_meaning};
 use crate::plan::check::check_format;
 use crate::plan::{FORMAT, Plan, PlanError};
 use serde::Deserialize;
@@ -36,6 +36,9 @@ impl Plan {
 /// The plan in today's format. It may still be impossible to run.
 fn plan(text: &str) -> Result<Plan, PlanError> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    if let Some(plan) = in_current_words(text) {
+        return Ok(plan);
+    }
     // If the version is unreadable, the whole plan is too, with a better message.
     let version = PlanVersion::deserialize(&mut Deserializer::from_str(text));
     let format = version.ok().and_then(|version| version.format);
@@ -62,4 +65,16 @@ fn plan(text: &str) -> Result<Plan, PlanError> {
         plan_meaning::preserve(&mut plan);
     }
     Ok(plan)
+}
+
+/// Reads a plan in one pass, unless it has an error or an earlier word. No earlier key is known to
+/// today's types.
+fn in_current_words(text: &str) -> Option<Plan> {
+    let mut json = Deserializer::from_str(text);
+    // Another deserializer would compile the parsers of all types again.
+    let plan: Plan = serde_path_to_error::deserialize(&mut json).ok()?;
+    json.end().ok()?;
+    check_format(plan.format.into()).ok()?;
+    let is_current = plan.disabled_checks.iter().all(|check| check_name(check) == check);
+    is_current.then_some(Plan { format: FORMAT, ..plan })
 }
