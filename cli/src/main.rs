@@ -1,16 +1,13 @@
 //! The `shardlab` command: runs the labs in the simulator (feature `sim`) and as real clusters
 //! (feature `net`). Each package adds its commands to one tree, and executes them.
 
-mod allocator;
 #[cfg(feature = "net")]
 mod commands;
 mod features;
 
 use clap::Command;
+use shardlab_allocator as _;
 use std::process::ExitCode;
-
-#[global_allocator]
-static ALLOCATOR: allocator::ChosenAllocator = allocator::ChosenAllocator;
 
 /// All commands of this build: the source of the parser, the help, completions and the man page.
 fn command() -> Command {

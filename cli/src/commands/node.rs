@@ -120,7 +120,7 @@ fn run(start: &Start) -> CliResult {
         check_data_dir(file, config.cluster, this_node)?;
     }
     let name = &this_node.name;
-    let allocator = config.storage.budget().map_or(Ok(()), |_| crate::allocator::make_compact());
+    let allocator = config.storage.budget().map_or(Ok(()), |_| shardlab_allocator::make_compact());
     foreground::init_log(start.log_format, start.log.clone());
     if let Err(error) = allocator {
         tracing::warn!("cannot change the allocator, so the node may exceed `memory`: {error}");

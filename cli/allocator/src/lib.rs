@@ -21,7 +21,10 @@ unsafe extern "C" {
 }
 
 /// Passes all calls to the allocator that the environment chooses at the first one.
-pub struct ChosenAllocator;
+struct ChosenAllocator;
+
+#[global_allocator]
+static ALLOCATOR: ChosenAllocator = ChosenAllocator;
 
 #[inline]
 fn uses_system() -> bool {
@@ -70,7 +73,9 @@ unsafe impl GlobalAlloc for ChosenAllocator {
 
 /// Changes to the compact allocator, unless the environment has chosen another. An allocator cannot
 /// change while it has blocks, so this function executes the program again, in the same process.
-#[cfg(feature = "net")]
+///
+/// # Errors
+/// If the program cannot be executed again.
 pub fn make_compact() -> std::io::Result<()> {
     use std::os::unix::process::CommandExt;
     use std::{env, process};
