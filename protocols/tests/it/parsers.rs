@@ -1,4 +1,4 @@
-//! Tests the properties of `tests/fuzz/src/parsers.rs` with random sequences of the fuzzer's tokens.
+//! Tests the properties of `tests/fuzz/src/parsers.rs` with random series of the fuzzer's tokens.
 
 #[path = "../../../tests/fuzz/src/parsers.rs"]
 mod properties;

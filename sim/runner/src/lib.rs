@@ -116,7 +116,7 @@ pub fn run_plan(system: &Arc<dyn SystemUnderTest>, plan: &Plan, record: Record) 
     })
 }
 
-/// What [`RunReport::commits`] counts for this system, in words. `None`: it counts nothing.
+/// What [`RunReport::commits`] counts for this system, as text. `None`: it counts nothing.
 pub fn commit_unit(system: &dyn SystemUnderTest) -> Option<&'static str> {
     protocol_of(system).narrator().commit_unit()
 }

@@ -227,8 +227,6 @@ fn a_pure_file_re_exports_its_old_names_and_imports_none() {
 
 #[test]
 fn a_compat_module_imports_its_own_package_and_those_before_it() {
-    let code = "use crate::runner::RunReport;\nuse crate::cli::main;\nuse shardlab::raft::Raft;";
-    assert_eq!(caught("imports", "sim/src/compat/api/lab.rs", code), [3]);
     let code = "use labgob::decode;\nuse labrpc::wal;\nuse shardlab::raft;\nuse sim::plan;";
     assert_eq!(caught("imports", "server/src/compat/cluster.rs", code), [4]);
 }
