@@ -374,7 +374,7 @@ mod tests {
         assert_eq!(running_pid(&path).unwrap(), i32::try_from(pid).ok());
         let error = DataDir::lock(&path, &identity(7, 1)).unwrap_err().to_string();
         assert!(error.contains(&format!("process {pid} has locked")), "{error}");
-        let _inherited = data_dir.pid.try_clone().unwrap();
+        let _inherited = data_dir._lock.0.try_clone().unwrap();
         drop(data_dir);
         assert_eq!(running_pid(&path).unwrap(), None);
         fs::remove_dir_all(&path).unwrap();

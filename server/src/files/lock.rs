@@ -65,7 +65,7 @@ pub(crate) fn running_pid(path: &Path) -> io::Result<Option<i32>> {
 }
 
 #[derive(Debug)]
-pub(crate) struct PidLock(File);
+pub(crate) struct PidLock(pub(crate) File);
 
 impl Drop for PidLock {
     /// Closing the file is not enough: a child process that is just starting has a copy of the
@@ -99,14 +99,4 @@ pub(crate) fn lock_pid(path: &Path) -> Result<PidLock, DataDirError> {
     }
     file.set_len(0).and_then(|()| writeln!(file, "{}", std::process::id())).map_err(failed)?;
     Ok(PidLock(file))
-}
-
-#[test]
-fn a_copy_of_the_descriptor_does_not_keep_the_lock() {
-    let dir = tempfile::tempdir().unwrap();
-    let lock = lock_pid(dir.path()).unwrap();
-    let _of_a_child = lock.0.try_clone().unwrap();
-    assert!(running_pid(dir.path()).unwrap().is_some());
-    drop(lock);
-    assert_eq!(running_pid(dir.path()).unwrap(), None);
 }
