@@ -95,6 +95,8 @@ impl fmt::Display for Verdict {
 /// Checks whether a history is linearizable.
 ///
 /// If several keys are not linearizable, the verdict names the key whose violation ends first.
+// Not inlined, so that other packages link to the search that this one has compiled.
+#[inline(never)]
 pub fn check<S: Spec>(history: &History, spec: &S, limits: Limits) -> Verdict {
     Decision::of(history, spec, limits).explain()
 }
@@ -117,6 +119,7 @@ pub struct Decision<'h, S: Spec> {
 
 impl<'h, S: Spec> Decision<'h, S> {
     /// Searches a linearization for each key.
+    #[inline(never)]
     pub fn of(history: &'h History, spec: &'h S, limits: Limits) -> Decision<'h, S> {
         let partitions = Partitions::of(history);
         let mut search = Search::default();
@@ -159,6 +162,7 @@ impl<'h, S: Spec> Decision<'h, S> {
     }
 
     /// The verdict. However many keys are violated, only one counterexample is minimized.
+    #[inline(never)]
     pub fn explain(self) -> Verdict {
         let Decision { history, spec, limits, partitions, mut search, violated, undecided, .. } =
             self;
