@@ -179,3 +179,14 @@ pub struct RunSummary {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_checked: Vec<String>,
 }
+
+impl RunSummary {
+    /// Reads the fields of a line. A report reads millions, and this package is optimized.
+    ///
+    /// # Errors
+    /// The field that is wrong, and why.
+    #[doc(hidden)]
+    pub fn from_value(line: serde_json::Value) -> Result<RunSummary, String> {
+        serde_path_to_error::deserialize(line).map_err(|error| error.to_string())
+    }
+}

@@ -11,8 +11,7 @@ use crate::oracle::MARKS;
 use crate::plan::check_printable;
 use crate::runner::RunSummary;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
-use serde_json::{Map, Value};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{BufRead, BufReader};
@@ -147,11 +146,6 @@ struct FindingLine {
     detail: String,
 }
 
-/// The content of a line as a [`FindingLine`] or as the summary of a run.
-fn typed<T: DeserializeOwned>(line: Map<String, Value>) -> Result<T, String> {
-    serde_path_to_error::deserialize(Value::Object(line)).map_err(|error| error.to_string())
-}
-
 /// The runs of several files, each counted once.
 #[derive(Default)]
 pub struct Merged {
@@ -212,9 +206,14 @@ impl Merged {
     fn line(&mut self, line_ref: LineRef, text: &[u8]) -> Result<Option<bool>, LineError> {
         let (format, line) = result_line::read(text)?;
         if line.get("found").is_none_or(Value::is_null) {
-            return Ok(Some(self.summary(line_ref, format, typed(line)?)?));
+            return Ok(Some(self.summary(
+                line_ref,
+                format,
+                RunSummary::from_value(line.into())?,
+            )?));
         }
-        let FindingLine { found, job, detail } = typed(line)?;
+        let FindingLine { found, job, detail } =
+            serde_path_to_error::deserialize(Value::Object(line)).map_err(|why| why.to_string())?;
         let word = match found.as_str() {
             "hung" => "HUNG",
             "died" => "DIED",

@@ -39,12 +39,13 @@ pub(super) fn write(content: &impl Serialize) -> serde_json::Result<Vec<u8>> {
 /// The format in which a line was written, and its content in today's form.
 pub(super) fn read(text: &[u8]) -> Result<(u64, Map<String, Value>), LineError> {
     let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+    // `parse` is compiled in serde_json, with optimization. `from_slice` names an invalid byte.
+    let parsed = str::from_utf8(text).map_or_else(|_| serde_json::from_slice(text), str::parse);
     // serde reports line 1, since each line is parsed separately.
-    let mut line: Map<String, Value> =
-        serde_json::from_slice(text).map_err(|error| match error.is_eof() {
-            true => "the line is incomplete: its writer was stopped".into(),
-            false => error.to_string().replace(" at line 1 column ", ", column "),
-        })?;
+    let mut line: Map<String, Value> = parsed.map_err(|error| match error.is_eof() {
+        true => "the line is incomplete: its writer was stopped".into(),
+        false => error.to_string().replace(" at line 1 column ", ", column "),
+    })?;
     let format = match line.get("format") {
         None => results::unmarked_format(&line),
         Some(format) => (format.as_u64().filter(|format| *format > 0))

@@ -5,7 +5,7 @@ use crate::history::{
     History, ObjectModel, OpId, Outcome, Reply, Value, describe, quoted, to_timeline,
 };
 use crate::levels::{LevelVerdict, LevelVerdicts, check_levels};
-use crate::lin::{Counterexample, Decision, Kv, Limits, Register, Spec, Verdict};
+use crate::lin::{Counterexample, Limits, Verdict, check_as};
 use clap::ValueEnum;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -63,10 +63,7 @@ pub fn check_history(args: &CheckHistoryArgs) -> Result<u8, Usage> {
             }
         };
         let limits = search_limits(args.memory.saturating_mul(1 << 20), file);
-        let verdict = match args.model {
-            ModelKind::Register => check_and_print(&name, &history, &Register, limits, args),
-            ModelKind::Kv => check_and_print(&name, &history, &Kv, limits, args),
-        };
+        let verdict = check_and_print(&name, &history, limits, args);
         if args.html.is_some() && page.as_ref().is_none_or(|(_, passes)| *passes) {
             page = Some((html(&name, &history, &verdict), verdict.is_ok()));
         }
@@ -89,20 +86,21 @@ pub fn check_history(args: &CheckHistoryArgs) -> Result<u8, Usage> {
 fn check_and_print(
     name: &str,
     history: &History,
-    spec: &impl Spec,
     limits: Limits,
     args: &CheckHistoryArgs,
 ) -> Verdict {
     let start = Instant::now();
-    let decision = Decision::of(history, spec, limits);
-    let (operations, millis) = (history.operations.len(), start.elapsed().as_secs_f64() * 1e3);
-    let headline =
-        |word| show(format_args!("{name}: {word}, {operations} operations, {millis:.3} ms\n"));
-    let is_announced = decision.is_violated() && !args.json;
-    if is_announced {
-        headline(VIOLATED);
-    }
-    let verdict = decision.explain();
+    let (operations, mut millis, mut is_announced) = (history.operations.len(), 0.0, false);
+    let headline = |word, millis: f64| {
+        show(format_args!("{name}: {word}, {operations} operations, {millis:.3} ms\n"))
+    };
+    let verdict = check_as(history, model(args), limits, &mut |is_violated| {
+        millis = start.elapsed().as_secs_f64() * 1e3;
+        is_announced = is_violated && !args.json;
+        if is_announced {
+            headline(VIOLATED, millis);
+        }
+    });
     let (word, details) = (word(&verdict), details(history, &verdict));
     let levels = || args.levels.then(|| check_levels(history, &verdict, limits));
     if args.json {
@@ -116,7 +114,7 @@ fn check_and_print(
         show(format_args!("{result}\n"));
     } else {
         if !is_announced {
-            headline(word);
+            headline(word, millis);
         }
         show(details);
         levels().into_iter().for_each(|levels| show(levels_text(history, word, &levels)));
@@ -133,16 +131,19 @@ fn search_limits(total: usize, file: &Path) -> Limits {
     Limits { memory: (total.saturating_sub(PROGRAM + history) / 3 * 2).max(1 << 20) }
 }
 
+fn model(args: &CheckHistoryArgs) -> ObjectModel {
+    match args.model {
+        ModelKind::Register => ObjectModel::Register,
+        ModelKind::Kv => ObjectModel::Kv,
+    }
+}
+
 fn read(file: &Path, args: &CheckHistoryArgs) -> Result<History, String> {
     let text =
         std::fs::read_to_string(file).map_err(|error| format!("cannot read the file: {error}"))?;
-    let model = match args.model {
-        ModelKind::Register => ObjectModel::Register,
-        ModelKind::Kv => ObjectModel::Kv,
-    };
     let absent = args.absent.clone().map(Value::from);
-    let history =
-        History::parse_with_absent(&text, model, absent).map_err(|error| error.to_string())?;
+    let history = History::parse_with_absent(&text, model(args), absent)
+        .map_err(|error| error.to_string())?;
     let has_reply = history.operations.iter().any(|op| matches!(op.outcome, Outcome::Ok { .. }));
     match history.operations.len() {
         0 => Err("the file has no operations (see docs/reference/history-format.md)".into()),

@@ -42,7 +42,7 @@ pub use register::{RegisterModel, RegisterOp};
 pub use search::{Model, NEVER, Search, SearchResult, Timed, sort};
 pub use spec::{Kv, Register, Spec};
 
-use history::History;
+use history::{History, ObjectModel};
 use std::fmt;
 use txn::{ComponentVerdict, KeyComponent};
 
@@ -99,6 +99,24 @@ impl fmt::Display for Verdict {
 #[inline(never)]
 pub fn check<S: Spec>(history: &History, spec: &S, limits: Limits) -> Verdict {
     Decision::of(history, spec, limits).explain()
+}
+
+/// Like [`check`], for a model that is chosen at run time. `decided` learns whether there is a
+/// violation, before the search for its counterexample.
+pub fn check_as(
+    history: &History,
+    model: ObjectModel,
+    limits: Limits,
+    decided: &mut dyn FnMut(bool),
+) -> Verdict {
+    fn finish(decision: Decision<'_, impl Spec>, decided: &mut dyn FnMut(bool)) -> Verdict {
+        decided(decision.is_violated());
+        decision.explain()
+    }
+    match model {
+        ObjectModel::Register => finish(Decision::of(history, &Register, limits), decided),
+        ObjectModel::Kv => finish(Decision::of(history, &Kv, limits), decided),
+    }
 }
 
 /// The first half of a [`check`]: it is known which keys are not linearizable, but not yet why. The
