@@ -42,7 +42,7 @@ doc=$share/doc/shardlab
 mkdir -p "$stage/$name/bin" "$doc" \
   "$share"/{man/man1,bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}
 install -m 755 "$program" "$stage/$name/bin/shardlab"
-# Debug information is most of the file. Backtraces keep the names of functions.
+# Without debug information, backtraces keep the names of functions.
 strip -S "$stage/$name/bin/shardlab"
 "$program" man > "$share/man/man1/shardlab.1"
 "$program" completions bash > "$share/bash-completion/completions/shardlab"
