@@ -42,7 +42,6 @@
 
 mod compat;
 pub mod frame;
-mod length;
 
 use serde::{Deserialize, Serialize};
 use serde_wincode::wincode::config::{Config, Configuration};
@@ -67,10 +66,7 @@ pub enum Error {
 /// The format of bincode 1 with variable-length integers, little endian. The decoder refuses a
 /// string or blob that claims more than `RESERVE` bytes.
 const fn format<const RESERVE: usize>() -> impl Config {
-    Configuration::default()
-        .with_preallocation_size_limit::<RESERVE>()
-        .with_length_encoding::<length::PresentLength>()
-        .with_varint_encoding()
+    Configuration::default().with_preallocation_size_limit::<RESERVE>().with_varint_encoding()
 }
 
 /// Encodes a value.
@@ -161,10 +157,15 @@ pub fn decode_prefix<'a, T: Deserialize<'a>>(mut bytes: &'a [u8]) -> Result<T, E
 /// that its dependencies have compiled.
 #[inline(never)]
 fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> Result<T, Error> {
-    if bytes.len() as u64 > LIMIT {
-        return Err(Error::TooLarge);
+    // The decoder reserves the claimed length of a string or blob before it looks for the bytes. No
+    // part is longer than the whole, so short input may claim no more than a megabyte.
+    const SHORT: usize = 1 << 20;
+    const LONG: usize = LIMIT as usize;
+    match bytes.len() {
+        0..=SHORT => read(bytes, format::<SHORT>()),
+        length if length <= LONG => read(bytes, format::<LONG>()),
+        _ => Err(Error::TooLarge),
     }
-    read(bytes, format::<{ LIMIT as usize }>())
 }
 
 fn read<'a, T: Deserialize<'a>, C: Config>(bytes: &mut &'a [u8], _: C) -> Result<T, Error> {

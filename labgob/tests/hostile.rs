@@ -86,7 +86,7 @@ proptest! {
         LARGEST.set(0);
         let _ = decode::<Sample>(&bytes);
         let _ = frame::parse(&bytes, LIMIT as usize);
-        // serde reserves up to a megabyte for a claimed length.
+        // serde and wincode reserve up to a megabyte for a claimed length.
         prop_assert!(LARGEST.get() <= 2 << 20, "allocated {} bytes for {} random bytes", LARGEST.get(), bytes.len());
     }
 
