@@ -81,7 +81,9 @@ fn a_hunt_runs_the_swarm_and_stops_at_the_first_failure() {
 pub fn unused_path(name: &str) -> PathBuf {
     let dir = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
     if dir.exists() {
-        std::fs::remove_dir_all(&dir).expect("the test may remove its directory");
+        std::fs::remove_dir_all(&dir)
+            .or_else(|_| std::fs::remove_file(&dir))
+            .expect("the test may remove its files");
     }
     dir
 }
