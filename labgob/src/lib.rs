@@ -1,7 +1,7 @@
 //! `labgob` encodes values as bytes, for the network and for the disk.
 //!
 //! The name comes from the course (MIT 6.824), whose labs use a codec called `labgob`. This codec
-//! is [serde] with [wincode](serde_wincode::wincode) behind a few functions such as [`encode`] and
+//! is [serde] with [wincode] behind a few functions such as [`encode`] and
 //! [`decode`], so that the format can be changed in one place:
 //!
 //! ```
@@ -41,11 +41,15 @@
 //! Use the [`frame`] module where bytes can be cut or damaged. It adds a length and a checksum.
 
 mod compat;
+mod decoder;
+mod encoder;
 pub mod frame;
+mod scalar;
 
+use decoder::Decoder;
+use encoder::Encoder;
+use scalar::Mistake;
 use serde::{Deserialize, Serialize};
-use serde_wincode::wincode::config::{Config, Configuration};
-use serde_wincode::{Deserializer, Serializer};
 
 /// The largest encoded value, in bytes (64 MiB). Send larger data in chunks.
 pub const LIMIT: u64 = 64 << 20;
@@ -61,12 +65,6 @@ pub enum Error {
     /// express the type.
     #[error("malformed bytes: {0}")]
     Malformed(#[source] Box<dyn std::error::Error + Send + Sync>),
-}
-
-/// The format of bincode 1 with variable-length integers, little endian. The decoder refuses a
-/// string or blob that claims more than `RESERVE` bytes.
-const fn format<const RESERVE: usize>() -> impl Config {
-    Configuration::default().with_preallocation_size_limit::<RESERVE>().with_varint_encoding()
 }
 
 /// Encodes a value.
@@ -86,7 +84,17 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, Error> {
 /// As for [`encode`].
 pub fn encode_into<T: Serialize + ?Sized>(bytes: &mut Vec<u8>, value: &T) -> Result<(), Error> {
     let before = bytes.len();
-    let outcome = match write(bytes, value, format::<{ usize::MAX }>()) {
+    let written = value.serialize(Encoder(bytes));
+    finish_encoding(bytes, before, written)
+}
+
+/// Removes all bytes after the first `before`, unless they are a whole value within the limit.
+fn finish_encoding(
+    bytes: &mut Vec<u8>,
+    before: usize,
+    written: Result<(), Mistake>,
+) -> Result<(), Error> {
+    let outcome = match written.map_err(malformed) {
         Ok(()) if (bytes.len() - before) as u64 > LIMIT => Err(Error::TooLarge),
         outcome => outcome,
     };
@@ -112,16 +120,6 @@ pub const fn size_of_number(number: u64) -> u64 {
     }
 }
 
-fn write<T: Serialize + ?Sized, C: Config>(
-    bytes: &mut Vec<u8>,
-    value: &T,
-    _: C,
-) -> Result<(), Error> {
-    value
-        .serialize(Serializer::<_, C>::new(bytes))
-        .map_err(|error| Error::Malformed(Box::new(error)))
-}
-
 /// Decodes a value that takes up all of `bytes`.
 ///
 /// ```
@@ -135,12 +133,8 @@ fn write<T: Serialize + ?Sized, C: Config>(
 /// # Errors
 /// [`Error::Malformed`], or [`Error::TooLarge`] for more than [`LIMIT`] bytes. A false length
 /// inside the bytes never causes an allocation above [`LIMIT`].
-pub fn decode<'a, T: Deserialize<'a>>(mut bytes: &'a [u8]) -> Result<T, Error> {
-    let value = take(&mut bytes)?;
-    if !bytes.is_empty() {
-        return Err(Error::Malformed("bytes follow the value".into()));
-    }
-    Ok(value)
+pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Error> {
+    decode_start(bytes, true)
 }
 
 /// Decodes a value at the start of `bytes` and ignores the rest.
@@ -149,28 +143,27 @@ pub fn decode<'a, T: Deserialize<'a>>(mut bytes: &'a [u8]) -> Result<T, Error> {
 ///
 /// # Errors
 /// As for [`decode`], except that trailing bytes are allowed.
-pub fn decode_prefix<'a, T: Deserialize<'a>>(mut bytes: &'a [u8]) -> Result<T, Error> {
-    take(&mut bytes)
+pub fn decode_prefix<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Error> {
+    decode_start(bytes, false)
 }
 
-/// Removes a value from the start of `bytes`. Not inlined, so that a package links to the decoders
-/// that its dependencies have compiled.
+/// Not inlined, so that a package links to the decoders that its dependencies have compiled.
 #[inline(never)]
-fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> Result<T, Error> {
-    // The decoder reserves the claimed length of a string or blob before it looks for the bytes. No
-    // part is longer than the whole, so short input may claim no more than a megabyte.
-    const SHORT: usize = 1 << 20;
-    const LONG: usize = LIMIT as usize;
-    match bytes.len() {
-        0..=SHORT => read(bytes, format::<SHORT>()),
-        length if length <= LONG => read(bytes, format::<LONG>()),
-        _ => Err(Error::TooLarge),
+fn decode_start<'a, T: Deserialize<'a>>(bytes: &'a [u8], is_whole: bool) -> Result<T, Error> {
+    if bytes.len() as u64 > LIMIT {
+        return Err(Error::TooLarge);
+    }
+    let mut decoder = Decoder(bytes);
+    match T::deserialize(&mut decoder) {
+        Ok(value) if decoder.0.is_empty() || !is_whole => Ok(value),
+        Ok(_) => Err(malformed(Mistake::new(&"bytes follow the value"))),
+        Err(mistake) => Err(malformed(mistake)),
     }
 }
 
-fn read<'a, T: Deserialize<'a>, C: Config>(bytes: &mut &'a [u8], _: C) -> Result<T, Error> {
-    T::deserialize(Deserializer::<_, C>::new(bytes))
-        .map_err(|error| Error::Malformed(Box::new(error)))
+#[cold]
+fn malformed(mistake: Mistake) -> Error {
+    Error::Malformed(Box::new(mistake))
 }
 
 #[cfg(test)]

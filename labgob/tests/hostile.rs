@@ -4,6 +4,7 @@ use bytes::Bytes;
 use labgob::{LIMIT, decode, decode_prefix, encode, frame};
 use proptest::prelude::*;
 use serde::{Deserialize, Serialize};
+use serde_wincode::wincode::config::{Config, Configuration};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -43,6 +44,7 @@ enum Sample {
     Blob(Bytes),
     Many(Vec<Option<(u64, Bytes)>>),
     Table(BTreeMap<u32, String>),
+    Scalars(bool, char, (i8, i16, i64, i128), (u16, u128, ())),
 }
 
 fn samples() -> impl Strategy<Value = Sample> {
@@ -55,7 +57,18 @@ fn samples() -> impl Strategy<Value = Sample> {
         proptest::collection::vec(proptest::option::of((any::<u64>(), blob())), 0..20)
             .prop_map(Sample::Many),
         proptest::collection::btree_map(any::<u32>(), ".{0,9}", 0..9).prop_map(Sample::Table),
+        any::<(_, _, _, _)>().prop_map(|(a, b, c, d)| Sample::Scalars(a, b, c, d)),
     ]
+}
+
+fn decode_with_library<C: Config>(bytes: &[u8], _: C) -> Option<Sample> {
+    Sample::deserialize(serde_wincode::Deserializer::<_, C>::new(bytes)).ok()
+}
+
+fn encode_with_library<C: Config>(value: &Sample, _: C) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    value.serialize(serde_wincode::Serializer::<_, C>::new(&mut bytes)).unwrap();
+    bytes
 }
 
 proptest! {
@@ -65,6 +78,20 @@ proptest! {
     fn an_encoded_value_is_decoded(value in samples()) {
         let bytes = encode(&value).unwrap();
         prop_assert_eq!(decode::<Sample>(&bytes).unwrap(), value);
+    }
+
+    /// Release 6f36aba7 wrote and read with that library.
+    #[test]
+    fn serde_wincode_writes_and_accepts_the_same_bytes(
+        value in samples(),
+        at in any::<prop::sample::Index>(),
+        damage in prop_oneof![0..3u8, 249..=255u8],
+    ) {
+        let format = || Configuration::default().with_varint_encoding();
+        let mut bytes = encode(&value).unwrap();
+        prop_assert_eq!(&bytes, &encode_with_library(&value, format()));
+        *at.get_mut(&mut bytes) = damage;
+        prop_assert_eq!(decode_prefix(&bytes).ok(), decode_with_library(&bytes, format()));
     }
 
     #[test]
@@ -86,7 +113,7 @@ proptest! {
         LARGEST.set(0);
         let _ = decode::<Sample>(&bytes);
         let _ = frame::parse(&bytes, LIMIT as usize);
-        // serde and wincode reserve up to a megabyte for a claimed length.
+        // serde reserves up to a megabyte for a claimed length.
         prop_assert!(LARGEST.get() <= 2 << 20, "allocated {} bytes for {} random bytes", LARGEST.get(), bytes.len());
     }
 

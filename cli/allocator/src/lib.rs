@@ -7,10 +7,12 @@
 
 #![allow(unsafe_code, reason = "a global allocator cannot be written without it")]
 
+use libmimalloc_sys::{mi_free, mi_malloc, mi_realloc, mi_zalloc};
 use mimalloc::MiMalloc;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::ffi::{CStr, c_char};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// With the value `system`, this variable chooses the system's allocator.
 const CHOICE: &CStr = c"SHARDLAB_ALLOCATOR";
@@ -26,49 +28,58 @@ struct ChosenAllocator;
 #[global_allocator]
 static ALLOCATOR: ChosenAllocator = ChosenAllocator;
 
-#[inline]
+/// mimalloc aligns every block to this many bytes, so its faster functions suffice.
+const NATURAL_ALIGNMENT: usize = size_of::<usize>();
+
+/// The largest alignment that takes the short way to mimalloc: 0 until mimalloc is chosen.
+static SHORT_WAY: AtomicUsize = AtomicUsize::new(0);
+
 fn uses_system() -> bool {
     static USES_SYSTEM: OnceLock<bool> = OnceLock::new();
-    // SAFETY: `getenv` returns null or a C string, and this program never changes its environment.
-    *USES_SYSTEM.get_or_init(|| unsafe {
-        let value = getenv(CHOICE.as_ptr());
-        !value.is_null() && CStr::from_ptr(value) == c"system"
+    *USES_SYSTEM.get_or_init(|| {
+        // SAFETY: `getenv` returns null or a C string, and this program never changes its
+        // environment.
+        let uses_system = unsafe {
+            let value = getenv(CHOICE.as_ptr());
+            !value.is_null() && CStr::from_ptr(value) == c"system"
+        };
+        SHORT_WAY.store(if uses_system { 0 } else { NATURAL_ALIGNMENT }, Ordering::Relaxed);
+        uses_system
     })
 }
 
+/// Defines a method of the allocator. The long way is a function of its own, so that the short way
+/// is one comparison and a jump.
 macro_rules! delegate {
-    ($method:ident($($argument:expr),+)) => {
-        // SAFETY: the choice never changes, so each block returns to the allocator that made it.
-        unsafe {
-            if uses_system() {
-                System.$method($($argument),+)
-            } else {
-                MiMalloc.$method($($argument),+)
+    ($method:ident($($name:ident: $type:ty),+) -> $result:ty, $layout:ident, $short_way:expr) => {
+        #[inline]
+        unsafe fn $method(&self, $($name: $type),+) -> $result {
+            #[inline(never)]
+            unsafe fn long_way($($name: $type),+) -> $result {
+                // SAFETY: the choice never changes, so each block returns to its allocator.
+                unsafe {
+                    match uses_system() {
+                        true => System.$method($($name),+),
+                        false => MiMalloc.$method($($name),+),
+                    }
+                }
             }
+            let is_short = $layout.align() <= SHORT_WAY.load(Ordering::Relaxed);
+            // SAFETY: all functions of mimalloc accept each other's blocks.
+            unsafe { if is_short { $short_way } else { long_way($($name),+) } }
         }
     };
 }
 
 unsafe impl GlobalAlloc for ChosenAllocator {
-    #[inline]
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        delegate!(alloc(layout))
-    }
-
-    #[inline]
-    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        delegate!(alloc_zeroed(layout))
-    }
-
-    #[inline]
-    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        delegate!(dealloc(block, layout))
-    }
-
-    #[inline]
-    unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        delegate!(realloc(block, layout, size))
-    }
+    delegate!(alloc(layout: Layout) -> *mut u8, layout, mi_malloc(layout.size()).cast());
+    delegate!(alloc_zeroed(layout: Layout) -> *mut u8, layout, mi_zalloc(layout.size()).cast());
+    delegate!(dealloc(block: *mut u8, layout: Layout) -> (), layout, mi_free(block.cast()));
+    delegate!(
+        realloc(block: *mut u8, layout: Layout, size: usize) -> *mut u8,
+        layout,
+        mi_realloc(block.cast(), size).cast()
+    );
 }
 
 /// Changes to the compact allocator, unless the environment has chosen another. An allocator cannot

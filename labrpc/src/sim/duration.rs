@@ -62,8 +62,22 @@ impl Serialize for SimDuration {
 
 impl<'de> Deserialize<'de> for SimDuration {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<SimDuration, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        humantime::parse_duration(&text).map(SimDuration).map_err(|error| {
+        deserializer.deserialize_str(DurationText)
+    }
+}
+
+/// Parses while the deserializer is at the text, so that an error has the place of the text.
+struct DurationText;
+
+impl serde::de::Visitor<'_> for DurationText {
+    type Value = SimDuration;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a string")
+    }
+
+    fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<SimDuration, E> {
+        humantime::parse_duration(text).map(SimDuration).map_err(|error| {
             serde::de::Error::custom(format!(
                 "`{text}` is not a duration ({error}); write it like \"150ms\" or \"2s 500ms\""
             ))

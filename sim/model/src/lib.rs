@@ -8,6 +8,7 @@
 pub mod checks;
 #[doc(hidden)]
 pub mod compat;
+mod field_path;
 pub mod plan;
 mod plan_file;
 pub mod system;

@@ -2,6 +2,7 @@
 
 use crate::compat::plan_words::Reworded;
 use crate::compat::{check_name, plan_meaning};
+use crate::field_path::field_at;
 use crate::plan::check::check_format;
 use crate::plan::{FORMAT, Plan, PlanError};
 use serde::Deserialize;
@@ -49,8 +50,8 @@ fn plan(text: &str) -> Result<Plan, PlanError> {
     };
     let text = reworded.text();
     let mut json = Deserializer::from_str(&text);
-    let mut plan: Plan = serde_path_to_error::deserialize(&mut json).map_err(|error| {
-        let (field, error) = (error.path().to_string(), error.into_inner());
+    let mut plan = Plan::deserialize(&mut json).map_err(|error| {
+        let field = field_at(&text, error.line(), error.column());
         let (line, column) = place(&error);
         let at = |column| format!(" at line {line} column {column}");
         let why = error.to_string().replace(&at(error.column()), &at(column));
@@ -71,8 +72,7 @@ fn plan(text: &str) -> Result<Plan, PlanError> {
 /// today's types.
 fn in_current_words(text: &str) -> Option<Plan> {
     let mut json = Deserializer::from_str(text);
-    // Another deserializer would compile the parsers of all types again.
-    let plan: Plan = serde_path_to_error::deserialize(&mut json).ok()?;
+    let plan = Plan::deserialize(&mut json).ok()?;
     json.end().ok()?;
     check_format(plan.format.into()).ok()?;
     let is_current = plan.disabled_checks.iter().all(|check| check_name(check) == check);

@@ -48,7 +48,7 @@ pub fn holds(data: &[u8]) {
 
 /// The memory limit for decoding this number of bytes. A pair of empty strings takes two bytes and
 /// becomes 64, in a vector that grows by doubling and exists twice while it is moved. In addition,
-/// serde and wincode reserve up to a megabyte for a claimed length, once for each level of nested
+/// serde reserves up to a megabyte for a claimed length, once for each level of nested
 /// collections.
 pub fn bound(bytes: usize) -> usize {
     128 * bytes + (3 << 20)

@@ -41,7 +41,7 @@ pub const WATCHED: &[&str] = &[
     "rand_chacha",
     "rcgen",
     "rustls",
-    "serde_wincode",
+    "wincode",
     "server",
     "shardlab",
     "sim",
@@ -76,7 +76,7 @@ const AREAS: &[Area] = &[
         ..INSIDE
     },
     // The codec, the only package that may use wincode.
-    Area { places: &["labgob/src/"], may_name: &["labgob", "serde_wincode"], ..INSIDE },
+    Area { places: &["labgob/src/"], may_name: &["labgob", "wincode"], ..INSIDE },
     Area { places: &["labgob/"], may_name: &["labgob"], prints: true, ..AROUND },
     // The environment of a node. Only `sim` uses madsim, only `net` uses tokio, and only `env.rs`
     // knows both backends. `net` runs on real machines, so nothing in it is simulated.

@@ -87,14 +87,9 @@ pub(super) fn all(plan: &Plan) -> Checked {
         bounds.span(&format!("{place}.from"), client.from)?;
         bounds.non_empty(&format!("{place}.talks_to"), &client.talks_to)?;
         for (at, op) in client.ops.iter().enumerate() {
-            let place = format!("{place}.ops[{at}]");
-            let (Op::Write { after, .. } | Op::Read { after } | Op::Kv { after, .. }) = op;
-            bounds.span(&place, *after)?;
-            let size = if let Op::Write { size, .. } = op { *size } else { 0 };
-            command(&place, size)?;
-            if let Op::Kv { op, .. } = op {
-                bounds.service_op(&format!("{place}.op"), op)?;
-            }
+            // A plan has many operations, so only one that fails gets the name of its place.
+            let named = |_| bounds.client_op(&format!("{place}.ops[{at}]"), op);
+            let size = bounds.client_op("", op).or_else(named)?;
             work = work.and(Work { steps: 1, bytes: size.into() });
         }
     }
@@ -343,6 +338,17 @@ impl Bounds<'_> {
             return reject(place, format!("`{who}` never matches a server"));
         }
         Ok(())
+    }
+
+    /// Returns the size of the operation's command.
+    fn client_op(&self, place: &str, op: &Op) -> Result<u32, PlanError> {
+        let (Op::Write { after, .. } | Op::Read { after } | Op::Kv { after, .. }) = op;
+        self.span(place, *after)?;
+        match op {
+            Op::Write { size, .. } => command(place, *size).map(|()| *size),
+            Op::Kv { op, .. } => self.service_op(&[place, ".op"].concat(), op).map(|()| 0),
+            Op::Read { .. } => Ok(0),
+        }
     }
 
     fn service_op(&self, place: &str, op: &KvOp) -> Checked {
