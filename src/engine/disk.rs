@@ -65,6 +65,8 @@ impl Drop for Database {
     /// `redb` would write when it is dropped. But then the file may already belong to a successor.
     fn drop(&mut self) {
         self.pages.close();
+        // This fails at its first access. Otherwise `redb` prepares a whole commit before it notices.
+        _ = self.redb.check_integrity();
     }
 }
 

@@ -35,6 +35,8 @@ pub(crate) mod view;
 
 pub use disk::{DiskEngine, DiskOptions, ReadOnly};
 pub use pages::HEADERS_END;
+#[cfg(feature = "sim")]
+pub(crate) use pages::have_same_commit;
 pub use table::{AnyTable, Changes, RowValue, Table};
 pub use types::{Batch, CacheStats, Checkpoint, EngineError, Label, Malformed, TableId};
 pub use view::ReadView;

@@ -82,6 +82,25 @@ impl Header {
     }
 }
 
+/// Whether the headers of two versions of a file lead to the same commit.
+#[cfg(feature = "sim")]
+pub(crate) fn have_same_commit(first: &[u8], second: &[u8]) -> bool {
+    // The header of `redb` has two slots. Its flags say which is the primary, and whether a commit
+    // in two phases wrote that. Then `redb` ignores the other slot, where the next commit begins.
+    const FLAGS: usize = 9;
+    const SECOND_IS_PRIMARY: u8 = 1;
+    const TWO_PHASES: u8 = 4;
+    let commit = |file: &[u8]| {
+        let mut header = Header::decode(file.get(..HEADER_SIZE)?)?;
+        let flags = header.redb[FLAGS];
+        if flags & TWO_PHASES != 0 {
+            header.redb[if flags & SECOND_IS_PRIMARY == 0 { 192..320 } else { 64..192 }].fill(0);
+        }
+        Some(header)
+    };
+    commit(first).is_some_and(|first| Some(first) == commit(second))
+}
+
 /// The pages of one file. Clones refer to the same file.
 #[derive(Clone)]
 pub(super) struct Pages(Arc<Inner>);

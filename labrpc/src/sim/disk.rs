@@ -188,7 +188,8 @@ impl SimDisk {
         if offset + buffer.len() as u64 > inode.len {
             return Ok(false);
         }
-        buffer.fill(0);
+        let durable = inode.durable.len().saturating_sub(offset as usize).min(buffer.len());
+        buffer[durable..].fill(0);
         copy_overlap((0, &inode.durable), (offset, buffer));
         for patch in &inode.pending {
             match patch {

@@ -6,17 +6,21 @@
 //! log, or ahead of its end.
 
 use crate::engine::stream::Encoder;
-use crate::engine::{Checkpoint, DiskEngine, DiskOptions, Engine, HEADERS_END, ReadOnly};
+use crate::engine::{
+    Checkpoint, DiskEngine, DiskOptions, Engine, HEADERS_END, ReadOnly, have_same_commit,
+};
 use crate::raft::lab::disk_decoder::snapshot_content;
 use crate::raft::lab::{DiskFollower, identity};
 use crate::rsm::storage::engine_file;
 use bytes::Bytes;
 use labrpc::persister::Directory;
 use labrpc::sim::DiskView;
-use labrpc::{Index, NodeId, Term};
+use labrpc::{Index, NodeId, Term, lock};
 use sim_model::system::{
     DiskPart, DiskSummary, DiskTracker, DurableChange, Recovered, append_changes,
 };
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
 
 /// Converts a snapshot to the form that the laboratory compares.
 pub type Comparable = fn(Index, &[u8]) -> Bytes;
@@ -24,13 +28,33 @@ pub type Comparable = fn(Index, &[u8]) -> Bytes;
 /// The index and term of the last entry that a snapshot covers, and its content.
 type Snapshot = (Index, Term, Bytes);
 
+/// The snapshot in the file of an engine, and the bytes that it was read from.
+struct EngineReading {
+    name: String,
+    content: Bytes,
+    /// The parts of `content` after its headers that the engine has read.
+    parts: Vec<Range<usize>>,
+    snapshot: Snapshot,
+}
+
+impl EngineReading {
+    /// Whether an engine would read the same from this file. A commit syncs its file many times,
+    /// and only one of these syncs changes the state.
+    fn holds_for(&self, name: &str, content: &[u8]) -> bool {
+        let is_same =
+            |part: &Range<usize>| content.get(part.clone()) == self.content.get(part.clone());
+        self.name == name
+            && have_same_commit(&self.content, content)
+            && self.parts.iter().all(is_same)
+    }
+}
+
 /// Finds the snapshots of one server. Remembers the last one, because decoding takes time.
 pub struct SnapshotReader {
     owner: String,
     /// `None`: only find out which entries the snapshot covers.
     comparable: Option<Comparable>,
-    /// The name of an engine, its headers, and the snapshot in it.
-    engine: Option<(String, Vec<u8>, Snapshot)>,
+    engine: Option<Arc<EngineReading>>,
     /// The snapshot in a snapshot file.
     file: Option<Snapshot>,
 }
@@ -87,15 +111,20 @@ impl SnapshotReader {
         let names = disk.names();
         let Some(name) = engine_file(&names, base) else { return Ok(None) };
         let content = disk.content(name).unwrap_or_default();
-        let commit = content[..HEADERS_END.min(content.len())].to_vec();
-        if let Some((_, _, snapshot)) =
-            self.engine.as_ref().filter(|it| it.0 == *name && it.1 == commit)
-        {
-            return Ok(Some(snapshot.clone()));
+        if let Some(known) = self.engine.as_ref().filter(|it| it.holds_for(name, &content)) {
+            return Ok(Some(known.snapshot.clone()));
         }
+        let (content, parts) =
+            (Bytes::from(content.into_owned()), Arc::new(Mutex::new(Vec::new())));
+        let (file, read_parts) = (ReadOnly::of(content.clone()), parts.clone());
+        let file = ReadOnly(move |offset: u64, buffer: &mut [u8]| {
+            let part = offset as usize..offset as usize + buffer.len();
+            lock(&read_parts).extend((part.start >= HEADERS_END).then_some(part));
+            file.read_at(offset, buffer)
+        });
         let options = DiskOptions { name, owner: &self.owner, cache_bytes: 1 << 20 };
         let read = || {
-            let engine = DiskEngine::open(ReadOnly::of(content.into_owned()), options)?;
+            let engine = DiskEngine::open(Box::new(file), options)?;
             let Checkpoint { label, head, view } = engine.checkpoint()?;
             let snapshot = self.comparable.map_or_else(Bytes::new, |comparable| {
                 let whole = Encoder::new(head).read((0, u64::MAX), |id, key| view.rows(id, key));
@@ -104,8 +133,9 @@ impl SnapshotReader {
             view.check().map(|()| (label.index, label.term, snapshot))
         };
         let snapshot = read().map_err(|error| error.to_string())?;
-        self.engine = Some((name.clone(), commit, snapshot.clone()));
-        Ok(Some(snapshot))
+        let parts = std::mem::take(&mut *lock(&parts));
+        let reading = EngineReading { name: name.clone(), content, parts, snapshot };
+        Ok(Some(self.engine.insert(Arc::new(reading)).snapshot.clone()))
     }
 }
 
@@ -160,6 +190,7 @@ impl DiskTracker for ServiceDisk {
     fn expected(&self, disk: &DiskView<'_>) -> Result<DiskSummary, String> {
         // A starting server reads no rows, so it need not notice damage to them.
         let mut snapshots = SnapshotReader::new(self.node, None);
+        snapshots.engine = self.snapshots.engine.clone();
         Ok(snapshots.complete(self.log.expected_state(disk)?, disk)?.summary())
     }
 
