@@ -4,6 +4,7 @@
 //! seeds there. Earlier draws keep their effects: a message in transit arrives at the same time,
 //! and a timer that is set keeps its deadline.
 
+use super::limits::Ending;
 use super::observe::{SendOutcome, SimCommand};
 use super::world::World;
 use crate::rng::Reseed;
@@ -24,10 +25,15 @@ pub struct Fork {
     pub reverses_next: bool,
 }
 
+/// Decides at the event of a fork which fork of that event follows. `None` ends the run.
+#[doc(hidden)]
+pub type ForkChoice = Box<dyn FnOnce() -> Option<Fork> + Send>;
+
 /// The fork of a run, and its progress.
 #[derive(Default)]
 pub(crate) struct ForkState {
     fork: Fork,
+    choice: Option<ForkChoice>,
     /// `None` in a run without a fork.
     pub reseed: Option<Reseed>,
     /// The time of the omitted cut. A partition consists of several cuts at one instant.
@@ -35,17 +41,28 @@ pub(crate) struct ForkState {
 }
 
 impl World {
-    pub fn set_fork(&mut self, fork: Fork) -> Reseed {
+    pub fn set_fork(&mut self, fork: Fork, choice: Option<ForkChoice>) -> Reseed {
         let reseed = Reseed::default();
-        self.fork = ForkState { fork, reseed: Some(reseed.clone()), omitted_cut: None };
+        self.fork = ForkState { fork, choice, reseed: Some(reseed.clone()), omitted_cut: None };
         self.fork_if_due();
         reseed
     }
 
     /// Changes the seeds if the last event was the last shared one.
+    #[inline]
     pub fn fork_if_due(&mut self) {
-        let ForkState { fork, reseed: Some(reseed), .. } = &self.fork else { return };
-        if fork.after == self.counters.events {
+        if self.fork.fork.after == self.counters.events {
+            self.change_seeds();
+        }
+    }
+
+    #[cold]
+    fn change_seeds(&mut self) {
+        if let Some(choose) = self.fork.choice.take() {
+            let Some(fork) = choose() else { return self.end(Ending::Observer) };
+            self.fork.fork = fork;
+        }
+        if let ForkState { fork, reseed: Some(reseed), .. } = &self.fork {
             self.outcome_seed ^= fork.draws.wrapping_mul(0x9e37_79b9_7f4a_7c15);
             reseed.set(fork.draws);
             // madsim has no way to change its seed, so skip draws. It rejects some draws, so after

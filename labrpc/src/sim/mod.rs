@@ -55,7 +55,7 @@ pub use digest::Digest;
 pub use disk::{DiskVersion, DiskView};
 pub use duration::{DurationRange, SimDuration};
 pub(crate) use env::{SimEnv, SimSleep};
-pub use fork::Fork;
+pub use fork::{Fork, ForkChoice};
 pub use identity::REFUSED_BY_PEER;
 pub use limits::{Counters, Ending, RunLimits};
 pub use node::BootFn;
@@ -251,7 +251,13 @@ impl SimHandle {
     /// Makes this run a fork of the run with the same setup. Call this before the first event. The
     /// driver's own random streams can [follow](crate::Rng::following) the returned signal.
     pub fn fork(&self, fork: Fork) -> Reseed {
-        self.env.shared.lock().set_fork(fork)
+        self.fork_by(fork, None)
+    }
+
+    /// Like [`fork`](Self::fork). `choice` replaces the fork when its event is reached.
+    #[doc(hidden)]
+    pub fn fork_by(&self, fork: Fork, choice: Option<ForkChoice>) -> Reseed {
+        self.env.shared.lock().set_fork(fork, choice)
     }
 
     /// Executes a command.

@@ -29,7 +29,7 @@ use self::protocols::protocol_of;
 use execution::{Notes, PlanRunner, Shared};
 use history::History;
 use labrpc::Time;
-use labrpc::sim::{Ending, EventTime, Finished, Fork, Setup, run};
+use labrpc::sim::{Ending, EventTime, Finished, Fork, ForkChoice, Setup, run};
 use monitor::{Monitor, RunLedger};
 use sim_model::plan::Plan;
 use sim_model::system::SystemUnderTest;
@@ -65,6 +65,26 @@ pub fn run_fork_here(
     record: Record,
     fork: Option<RunFork>,
 ) -> RunReport {
+    run_and_report(system, plan, record, fork.map(|fork| (fork, None)))
+}
+
+/// Like [`run_fork_here`]. `choice` decides on the future when the fork's event is reached.
+#[doc(hidden)]
+pub fn run_chosen_fork_here(
+    system: &Arc<dyn SystemUnderTest>,
+    plan: Arc<Plan>,
+    fork: RunFork,
+    choice: ForkChoice,
+) -> RunReport {
+    run_and_report(system, plan, Record::Nothing, Some((fork, Some(choice))))
+}
+
+fn run_and_report(
+    system: &Arc<dyn SystemUnderTest>,
+    plan: Arc<Plan>,
+    record: Record,
+    fork: Option<(RunFork, Option<ForkChoice>)>,
+) -> RunReport {
     let mut omitted = system.inapplicable_checks();
     omitted.retain(|check| !plan.disables(check));
     let mut restricted = plan.clone();
@@ -78,7 +98,7 @@ fn simulate(
     system: Arc<dyn SystemUnderTest>,
     plan: Arc<Plan>,
     record: Record,
-    fork: Option<RunFork>,
+    fork: Option<(RunFork, Option<ForkChoice>)>,
 ) -> Finished<Notes> {
     let monitor = {
         let protocol = protocol_of(&*system);
@@ -92,7 +112,9 @@ fn simulate(
         observer: Box::new(Monitor(monitor)),
     };
     run(setup, move |lab| async move {
-        let redraw = fork.and_then(|it| Some(lab.fork(it.fork)).filter(|_| it.redraws_plan));
+        let redraw = fork.and_then(|(it, choice)| {
+            Some(lab.fork_by(it.fork, choice)).filter(|_| it.redraws_plan)
+        });
         let shared = Arc::new(Shared::new(system, plan, redraw));
         let protocol = protocol_of(&*shared.system).begin(lab.clone(), shared.clone());
         PlanRunner::new(lab, shared, protocol).run().await

@@ -1,13 +1,12 @@
 //! Runs forks of one plan on several threads, and counts how they end.
 
-use super::{ExplainError, ExplainOptions};
+use super::{ExplainError, ExplainOptions, shared_prefix};
 use crate::campaign::{parallel_map, run_with_timeout, with_timeout};
 use crate::plan::Plan;
-use crate::runner::{Record, RunFork, run_fork_here};
+use crate::runner::{Record, RunFork, RunReport, run_fork_here};
 use crate::system::SystemUnderTest;
 use labrpc::sim::SimDuration;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use timeline::CurvePoint;
 
@@ -17,6 +16,16 @@ const SLACK: Duration = Duration::from_secs(1);
 
 const OUT_OF_TIME: &str = "budget-exceeded";
 
+/// Copying a process costs about as much as repeating this many events.
+const WORTH_SHARING: u64 = 5_000;
+
+// How a future ends. These are numbers, because an exit code may carry them.
+const PASSES: u8 = 0;
+const VIOLATES_ANOTHER_CHECK: u8 = 1;
+const FAILS: u8 = 2;
+/// It is the original run again, and so it fails too.
+const REPEATS: u8 = 3;
+
 pub struct Futures<'a> {
     system: &'a Arc<dyn SystemUnderTest>,
     /// Its time limit is the horizon.
@@ -24,7 +33,7 @@ pub struct Futures<'a> {
     check: &'a str,
     /// The digest of the original run.
     digest: u64,
-    repeated: AtomicBool,
+    repeated: bool,
     options: ExplainOptions,
     /// The number of forks so far.
     pub count: usize,
@@ -50,20 +59,12 @@ impl<'a> Futures<'a> {
             plan.limits.time = plan.limits.time.min(horizon);
         }
         let (plan, digest) = (Arc::new(plan), run.digest);
-        Ok(Futures {
-            system,
-            plan,
-            check,
-            digest,
-            options,
-            count: 0,
-            repeated: AtomicBool::new(false),
-        })
+        Ok(Futures { system, plan, check, digest, options, count: 0, repeated: false })
     }
 
     /// Whether a fork since the last call was the original run again.
     pub fn take_repeated(&mut self) -> bool {
-        std::mem::take(self.repeated.get_mut())
+        std::mem::take(&mut self.repeated)
     }
 
     pub fn horizon(&self) -> u64 {
@@ -78,26 +79,50 @@ impl<'a> Futures<'a> {
     /// Runs the futures of one event.
     pub fn run(&mut self, event: u64, forks: &[RunFork]) -> Result<CurvePoint, ExplainError> {
         self.count += forks.len();
-        let (mut failing, mut other) = (0, 0);
-        let run = |fork: &RunFork| self.violated_check(*fork);
-        for violated in parallel_map(forks, self.options.jobs, run, Result::is_err) {
-            match violated? {
-                Some(check) if check == self.check => failing += 1,
-                Some(_) => other += 1,
-                None => {}
-            }
-        }
+        let past = |it: &RunFork| (it.fork.after, it.redraws_plan);
+        let is_shared = cfg!(target_os = "linux")
+            && forks.len() > 2
+            && forks.iter().all(|it| it.fork.after >= WORTH_SHARING && past(it) == past(&forks[0]));
+        let ends = self.ends(forks, if is_shared { self.share_past(forks) } else { Vec::new() })?;
+        let count = |wanted| ends.iter().filter(|end| **end == wanted).count();
+        self.repeated |= count(REPEATS) > 0;
+        let (failing, other) = (count(FAILS) + count(REPEATS), count(VIOLATES_ANOTHER_CHECK));
         Ok(CurvePoint { event, futures: forks.len(), failing, other })
     }
 
-    /// Reaching the horizon is not a violation.
-    fn violated_check(&self, fork: RunFork) -> Result<Option<String>, ExplainError> {
-        let (system, plan) = (self.system.clone(), self.plan.clone());
-        let run = move || run_fork_here(&system, plan, Record::Nothing, Some(fork));
-        let report = with_timeout(self.options.hang_after, run).ok_or(ExplainError::Hung)?;
-        self.repeated.fetch_or(report.digest == self.digest, Ordering::Relaxed);
-        let is_cut_short = self.check != OUT_OF_TIME && report.virtual_nanos >= self.horizon();
-        let check = report.violation().map(|violation| violation.check.clone());
-        Ok(check.filter(|check| !(is_cut_short && check == OUT_OF_TIME)))
+    fn share_past(&self, forks: &[RunFork]) -> Vec<Option<u8>> {
+        shared_prefix::run(
+            self.system.clone(),
+            self.plan.clone(),
+            forks,
+            self.options,
+            self.judge(),
+        )
+    }
+
+    /// How each fork ends. One whose end is not `known` runs from the start.
+    fn ends(&self, forks: &[RunFork], mut known: Vec<Option<u8>>) -> Result<Vec<u8>, ExplainError> {
+        known.resize(forks.len(), None);
+        let forks = Vec::from_iter(forks.iter().copied().zip(known));
+        let end = |&(fork, known): &(RunFork, Option<u8>)| {
+            let (system, plan) = (self.system.clone(), self.plan.clone());
+            let run = move || run_fork_here(&system, plan, Record::Nothing, Some(fork));
+            let from_start =
+                || with_timeout(self.options.hang_after, run).as_ref().map(self.judge());
+            known.or_else(from_start).ok_or(ExplainError::Hung)
+        };
+        parallel_map(&forks, self.options.jobs, end, Result::is_err).into_iter().collect()
+    }
+
+    /// Says how a future ends. Reaching the horizon is not a violation.
+    fn judge(&self) -> impl FnOnce(&RunReport) -> u8 + Send + use<> {
+        let (check, digest, horizon) = (self.check.to_string(), self.digest, self.horizon());
+        move |report| match report.violation().map(|violation| &violation.check) {
+            Some(violated) if *violated == check && report.digest == digest => REPEATS,
+            Some(violated) if *violated == check => FAILS,
+            Some(violated) if violated == OUT_OF_TIME && report.virtual_nanos >= horizon => PASSES,
+            Some(_) => VIOLATES_ANOTHER_CHECK,
+            None => PASSES,
+        }
     }
 }

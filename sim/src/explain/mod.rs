@@ -9,9 +9,12 @@ mod counterfactuals;
 mod curve;
 mod futures;
 mod report;
+mod shared_prefix;
 
 #[doc(hidden)]
 pub use report::explanation_text;
+#[doc(hidden)]
+pub use shared_prefix::run as run_with_shared_prefix;
 
 use self::futures::Futures;
 use crate::plan::Plan;
