@@ -18,7 +18,10 @@ impl NodeId {
 
 impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&format!("S{}", self.0))
+        match (f.width(), f.precision()) {
+            (None, None) => write!(f, "S{}", self.0),
+            _ => f.pad(&format!("S{}", self.0)),
+        }
     }
 }
 

@@ -325,31 +325,29 @@ impl Driver {
     // --- work
 
     fn carry_out(&mut self, mut ready: Box<Ready>) {
-        self.env.emit_with_sources(&ready.events, &ready.sources);
-        for chunk in ready.chunks.drain(..) {
-            self.receiving = self.snapshots.receive(chunk);
+        if !ready.events.is_empty() {
+            self.env.emit_with_sources(&ready.events, &ready.sources);
         }
+        drain(&mut ready.chunks, |chunk| self.receiving = self.snapshots.receive(chunk));
         // Send before the write begins: the write may drop a snapshot that `send` still reads.
-        for outgoing in ready.send.drain(..) {
-            self.send(outgoing);
-        }
+        drain(&mut ready.send, |outgoing| self.send(outgoing));
         if let Some(write) = ready.write.take() {
             self.begin_write(write);
         }
         self.deliver(&mut ready.apply);
-        for (id, result) in ready.proposals.drain(..) {
+        drain(&mut ready.proposals, |(id, result)| {
             if matches!(result, Err(ProposeError::Busy | ProposeError::TooLarge(_))) {
                 self.shared.refused.fetch_add(1, Ordering::Relaxed);
             }
             if let Some(caller) = self.calls.proposals.remove(&id) {
                 _ = caller.send(result);
             }
-        }
-        for (id, result) in ready.reads.drain(..) {
+        });
+        drain(&mut ready.reads, |(id, result)| {
             if let Some(caller) = self.calls.reads.remove(&id) {
                 _ = caller.send(result);
             }
-        }
+        });
         self.raft.recycle(ready);
     }
 
@@ -442,6 +440,14 @@ impl Driver {
         let commands = state.entries.iter().map(|entry| entry.payload.size()).sum();
         let records = is_worthwhile(commands).then(|| storage::records_of(&state))?;
         is_worthwhile(records.size()).then_some(records)
+    }
+}
+
+/// Most lists of a [`Ready`] are empty, and then cost one comparison.
+#[inline]
+fn drain<T>(list: &mut Vec<T>, take: impl FnMut(T)) {
+    if !list.is_empty() {
+        list.drain(..).for_each(take);
     }
 }
 

@@ -109,8 +109,14 @@ impl fmt::Display for NodeSet {
         if *self == NodeSet::ALL {
             return f.write_str("all nodes");
         }
-        let names: Vec<String> = self.iter().map(|node| node.to_string()).collect();
-        write!(f, "{{{}}}", names.join(" "))
+        f.write_str("{")?;
+        for (nth, node) in self.iter().enumerate() {
+            if nth > 0 {
+                f.write_str(" ")?;
+            }
+            write!(f, "{node}")?;
+        }
+        f.write_str("}")
     }
 }
 

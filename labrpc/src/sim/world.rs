@@ -262,7 +262,10 @@ impl World {
             let mut commands = Vec::new();
             hook.observe(stamp, seen, &View(self), &mut commands);
             self.hook = Some(hook);
-            if !commands.is_empty() {
+            if commands.capacity() == 0 {
+                // Nearly always. Dropping it would be a call for each event.
+                std::mem::forget(commands);
+            } else {
                 self.commands.extend(commands);
             }
         }
@@ -300,7 +303,15 @@ impl World {
 
     /// Executes the observer's commands, and the commands with which the observer responds to the
     /// resulting events.
+    #[inline]
     pub fn run_commands(&mut self) {
+        if !self.commands.is_empty() {
+            self.execute_queued();
+        }
+    }
+
+    #[cold]
+    fn execute_queued(&mut self) {
         while let Some(command) = self.commands.pop_front() {
             self.execute(command);
         }

@@ -1,7 +1,7 @@
 //! Executes a run in this process, with a time limit.
 
 use crate::plan::Plan;
-use crate::runner::{Record, RunReport, run_plan};
+use crate::runner::{Record, RunReport, run_fork_here};
 use crate::system::SystemUnderTest;
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -11,15 +11,15 @@ use std::time::Duration;
 /// without yielding cannot be stopped from inside its process, so its thread keeps running.
 ///
 /// # Panics
-/// If the runner panics: see [`run_plan`].
+/// If the runner panics: see [`run_plan`](crate::runner::run_plan).
 pub fn run_with_timeout(
     system: &Arc<dyn SystemUnderTest>,
     plan: &Plan,
     record: Record,
     timeout: Duration,
 ) -> Option<RunReport> {
-    let (system, plan) = (system.clone(), plan.clone());
-    with_timeout(timeout, move || run_plan(&system, &plan, record))
+    let (system, plan) = (system.clone(), Arc::new(plan.clone()));
+    with_timeout(timeout, move || run_fork_here(&system, plan, record, None))
 }
 
 /// Like [`run_with_timeout`], for any function that executes a run. It gets a new thread.

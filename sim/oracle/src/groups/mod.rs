@@ -136,6 +136,7 @@ impl Oracles {
     }
 
     /// The group of `first` or, if that is a client, the group of `other`.
+    #[inline]
     fn group_of_ends(&self, first: NodeId, other: NodeId) -> GroupIndex {
         if self.groups.len() == 1 {
             return GroupIndex::FIRST;
@@ -170,6 +171,7 @@ impl Oracles {
     }
 
     /// Counts a sent message, and checks the fact about it.
+    #[inline]
     pub fn sent(
         &mut self,
         stamp: EventTime,
@@ -183,6 +185,7 @@ impl Oracles {
     }
 
     /// Checks the arrival of a message.
+    #[inline]
     pub fn delivered(
         &mut self,
         stamp: EventTime,
@@ -375,6 +378,7 @@ impl Oracles {
 
     /// The marks that any group has reached since the last call.
     #[doc(hidden)]
+    #[inline]
     pub fn take_new_marks(&mut self) -> MarkSet {
         let new = self.groups.iter_mut().map(|oracle| std::mem::take(&mut oracle.marks.new));
         new.fold(MarkSet::default(), MarkSet::or)

@@ -29,14 +29,19 @@ pub struct ElectionSafety {
     leaders: BTreeMap<Term, NodeId>,
     /// For each term and candidate: the servers with a durable vote for it. A vote still counts
     /// after its voter has moved on to a later term.
-    votes: BTreeMap<(Term, NodeId), BTreeSet<NodeId>>,
+    votes: BTreeMap<(Term, NodeId), NodeSet>,
     /// Leaders whose votes were checked. A leader may change the configuration later, so its votes
     /// are checked only once.
     elected: BTreeSet<(Term, NodeId)>,
+    /// The latest of these. Most facts are about it, and need no search.
+    latest: Option<(Term, NodeId)>,
 }
 
 impl ElectionSafety {
     fn check_unique(&mut self, node: NodeId, term: Term) -> CheckResult {
+        if self.latest == Some((term, node)) {
+            return Ok(());
+        }
         let leader = *self.leaders.entry(term).or_insert(node);
         if leader != node {
             return Err(format!(
@@ -48,10 +53,12 @@ impl ElectionSafety {
 
     fn check_elected(&mut self, known: &GhostState, node: NodeId, term: Term) -> CheckResult {
         self.check_unique(node, term)?;
-        if !self.elected.insert((term, node)) {
+        if self.latest.replace((term, node)) == Some((term, node))
+            || !self.elected.insert((term, node))
+        {
             return Ok(());
         }
-        let votes: NodeSet = self.votes.get(&(term, node)).into_iter().flatten().copied().collect();
+        let votes = self.votes.get(&(term, node)).copied().unwrap_or_default();
         // A candidate counts votes by the latest configuration in its own log (thesis 4.1).
         let configuration = known.configuration_of(node);
         if !configuration.has_majority(votes) {

@@ -17,7 +17,7 @@ use sim_model::system::{CheckFailures, MessageSummary, RunChecker, SystemUnderTe
 use sim_oracle::{Violation, runner_violation};
 use std::sync::Arc;
 
-const RECENT: usize = 64;
+const RECENT: usize = 256;
 
 /// The state of a monitor that does not depend on the protocol.
 pub struct RunLedger {
@@ -117,6 +117,25 @@ impl RunLedger {
         }
     }
 
+    pub(super) fn record_insight_at(&mut self, stamp: EventTime, insight: Insight) {
+        if let Some(recording) = &mut self.recording {
+            recording.add_insight(stamp.nth, insight);
+        }
+    }
+
+    #[inline]
+    pub(super) fn record_event(&mut self, stamp: EventTime, seen: &Observed<'_>, world: &View<'_>) {
+        let Some(recording) = &mut self.recording else { return };
+        let wire = match seen {
+            Observed::Sent { packet, .. } => {
+                let (number, wire) = &self.recently_sent[packet.number as usize % RECENT];
+                wire.as_ref().filter(|_| *number == packet.number)
+            }
+            _ => None,
+        };
+        recording.add(stamp.at, seen, world.source(), wire);
+    }
+
     pub(super) fn is_sampled(&self, stamp: EventTime) -> bool {
         self.sample_one_in
             .is_some_and(|n| Digest::of(&(stamp.nth, stamp.at.nanos())).is_multiple_of(n))
@@ -154,7 +173,7 @@ impl RunLedger {
     }
 
     #[inline]
-    pub(super) fn remembered(&self, packet: &Packet) -> Option<Option<MessageSummary>> {
+    fn remembered(&self, packet: &Packet) -> Option<Option<MessageSummary>> {
         let (number, wire) = self.recently_sent[packet.number as usize % RECENT];
         (number == packet.number).then_some(wire)
     }

@@ -107,24 +107,25 @@ fn record(
     seen: &Observed<'_>,
     world: &View<'_>,
 ) {
-    let (mut wire, mut members) = (None, None);
-    match *seen {
-        Observed::Sent { packet, .. } => wire = monitor.ledger().remembered(packet).flatten(),
-        Observed::Emitted {
-            node,
-            event: Event::Recovered { .. } | Event::Truncated { .. } | Event::Installed { .. },
-        } if monitor.ledger().plan.group_of(node).is_some() => {
-            members = Some(Insight::Members(monitor.configuration_in_use(node)));
-        }
-        _ => {}
+    monitor.ledger().record_event(stamp, seen, world);
+    if let Observed::Emitted {
+        node,
+        event: Event::Recovered { .. } | Event::Truncated { .. } | Event::Installed { .. },
+    } = *seen
+        && monitor.ledger().plan.group_of(node).is_some()
+    {
+        let members = monitor.configuration_in_use(node);
+        monitor.ledger().record_insight_at(stamp, Insight::Members(members));
     }
-    let marks = Some(monitor.take_new_marks()).filter(|it| !it.is_empty()).map(Insight::Marks);
-    let samples =
-        if monitor.ledger().is_sampled(stamp) { monitor.sample(seen) } else { Vec::new() };
-    let Some(recording) = &mut monitor.ledger().recording else { return };
-    recording.add(stamp.at, seen, world.source(), wire);
-    members.into_iter().chain(marks).for_each(|it| recording.add_insight(stamp.nth, it));
-    recording.samples.extend(samples.into_iter().map(|(node, state)| (stamp.nth, node, state)));
+    let marks = monitor.take_new_marks();
+    if !marks.is_empty() {
+        monitor.ledger().record_insight_at(stamp, Insight::Marks(marks));
+    }
+    if monitor.ledger().is_sampled(stamp) {
+        let samples = monitor.sample(seen).into_iter();
+        let Some(recording) = &mut monitor.ledger().recording else { return };
+        recording.samples.extend(samples.map(|(node, state)| (stamp.nth, node, state)));
+    }
 }
 
 /// How far the log of a server has come.

@@ -45,8 +45,10 @@ struct Armed {
 /// All triggers of a plan.
 pub struct Triggers {
     armed: Vec<Armed>,
-    /// Whether any trigger is about messages, which are half of all events.
-    watches_messages: bool,
+    /// The kinds whose sending, and those whose delivery, some trigger is about. Messages are half
+    /// of all events.
+    sent: Vec<Kind>,
+    delivered: Vec<Kind>,
     /// Servers whose last role event said that they lead.
     leaders: NodeSet,
     fired: VecDeque<Fired>,
@@ -75,8 +77,14 @@ impl Triggers {
             rests_until: 0,
         });
         let armed: Vec<Armed> = armed.collect();
+        let (mut sent, mut delivered) = (Vec::new(), Vec::new());
+        for trigger in &armed {
+            let is_delivery = matches!(trigger.event, TriggerEvent::Delivered(_));
+            if is_delivery { &mut delivered } else { &mut sent }.extend(&trigger.kinds);
+        }
         Triggers {
-            watches_messages: armed.iter().any(|trigger| !trigger.kinds.is_empty()),
+            sent,
+            delivered,
             armed,
             leaders: NodeSet::NONE,
             fired: VecDeque::new(),
@@ -100,9 +108,14 @@ impl Triggers {
             .collect()
     }
 
+    #[inline]
     pub fn observe(&mut self, stamp: EventTime, seen: &Observed<'_>) {
         let may_match = match seen {
-            Observed::Sent { .. } | Observed::Delivered { .. } => self.watches_messages,
+            Observed::Sent { packet, .. } => self.sent.contains(&packet.kind),
+            Observed::Delivered { packet } => self.delivered.contains(&packet.kind),
+            Observed::Emitted { event: Event::Applied { .. } | Event::Progress { .. }, .. } => {
+                false
+            }
             Observed::Timer { .. } | Observed::Disk { .. } | Observed::Lost { .. } => false,
             Observed::Reported { node, .. } => node.is_none(),
             _ => true,
@@ -112,6 +125,7 @@ impl Triggers {
         }
     }
 
+    #[inline(never)]
     fn fire_matching(&mut self, stamp: EventTime, seen: &Observed<'_>) {
         let before = self.fired.len();
         for (trigger, armed) in self.armed.iter_mut().enumerate() {

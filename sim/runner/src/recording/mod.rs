@@ -46,7 +46,9 @@ pub struct Recording {
     system: Arc<dyn SystemUnderTest>,
     plan: Arc<Plan>,
     pub(super) narrator: &'static dyn Narrator,
+    /// The full chunks.
     chunks: VecDeque<Vec<RecordedEvent>>,
+    latest: Vec<RecordedEvent>,
     skipped: u64,
     /// With the numbers of their events, in order.
     insights: VecDeque<(u64, Insight)>,
@@ -134,8 +136,8 @@ impl Recording {
         plan: Arc<Plan>,
         narrator: &'static dyn Narrator,
     ) -> Recording {
-        let (chunks, insights, files, samples) = Default::default();
-        Recording { system, plan, narrator, chunks, skipped: 0, insights, files, samples }
+        let (chunks, latest, insights, files, samples) = Default::default();
+        Recording { system, plan, narrator, chunks, latest, skipped: 0, insights, files, samples }
     }
 
     pub(super) fn add_insight(&mut self, event: u64, insight: Insight) {
@@ -148,67 +150,77 @@ impl Recording {
         at: Time,
         seen: &Observed<'_>,
         source: Option<SourceLine>,
-        wire: Option<MessageSummary>,
+        wire: Option<&MessageSummary>,
     ) {
-        let arrived = |packet: &Packet, dropped| {
-            let Packet { number, from, to, copy: is_copy, .. } = *packet;
-            (to, Occurrence::Arrived { number, from, dropped, is_copy })
-        };
-        let lab = NodeId(0);
-        let (node, what) = match *seen {
-            Observed::Sent { packet, sending } => (packet.from, sent(packet, sending, wire)),
-            Observed::Delivered { packet } => arrived(packet, None),
-            Observed::Lost { packet, why } => arrived(packet, Some(why)),
-            Observed::NodeIdle { node } => (node, Occurrence::Idle),
-            Observed::Emitted { node, event } => (node, Occurrence::Emitted(event.clone())),
-            Observed::Timer { node } => (node, Occurrence::Timer),
-            Observed::Disk { node, act, file, bytes } => {
-                (node, Occurrence::Disk { act, file: self.file_number(file), bytes })
-            }
-            Observed::Booting { node, boot } => (node, Occurrence::Booting(boot)),
-            Observed::Crashed { node, power, pending } => {
-                (node, Occurrence::Crashed { power, pending })
-            }
-            Observed::Paused { node } => (node, Occurrence::Paused),
-            Observed::Resumed { node } => (node, Occurrence::Resumed),
-            Observed::Executed { command } => {
-                (lab, Occurrence::Executed(Box::new(command.clone())))
-            }
-            Observed::Reported { node, report } => (node.unwrap_or(lab), reported(report)),
-            Observed::Note { node, text } => {
-                (node.unwrap_or(lab), Occurrence::Note(text.text.to_string()))
-            }
-        };
-        if self.chunks.back().is_none_or(|chunk| chunk.len() == CHUNK) {
+        if self.latest.len() == CHUNK {
             self.add_chunk();
         }
-        let chunk = self.chunks.back_mut().expect("a chunk has room");
-        chunk.push(RecordedEvent { at, node, source, what });
+        // Each arm writes only its own fields, in place. A finished event would be copied whole.
+        self.latest.push(RecordedEvent { at, node: NodeId(0), source, what: Occurrence::Timer });
+        let event = self.latest.last_mut().expect("it was just added");
+        let mut set = |node, what| {
+            event.node = node;
+            std::mem::forget(std::mem::replace(&mut event.what, what));
+        };
+        let arrived = |packet: &Packet, dropped| {
+            let Packet { number, from, copy: is_copy, .. } = *packet;
+            Occurrence::Arrived { number, from, dropped, is_copy }
+        };
+        let lab = NodeId(0);
+        match *seen {
+            Observed::Sent { packet, sending } => set(packet.from, sent(packet, sending, wire)),
+            Observed::Delivered { packet } => set(packet.to, arrived(packet, None)),
+            Observed::Lost { packet, why } => set(packet.to, arrived(packet, Some(why))),
+            Observed::NodeIdle { node } => set(node, Occurrence::Idle),
+            Observed::Emitted { node, event } => set(node, Occurrence::Emitted(event.clone())),
+            Observed::Timer { node } => set(node, Occurrence::Timer),
+            Observed::Disk { node, act, file, bytes } => {
+                set(node, Occurrence::Disk { act, file: file_number(&mut self.files, file), bytes })
+            }
+            Observed::Booting { node, boot } => set(node, Occurrence::Booting(boot)),
+            Observed::Crashed { node, power, pending } => {
+                set(node, Occurrence::Crashed { power, pending })
+            }
+            Observed::Paused { node } => set(node, Occurrence::Paused),
+            Observed::Resumed { node } => set(node, Occurrence::Resumed),
+            Observed::Executed { command } => {
+                set(lab, Occurrence::Executed(Box::new(command.clone())))
+            }
+            Observed::Reported { node, report } => set(node.unwrap_or(lab), reported(report)),
+            Observed::Note { node, text } => {
+                set(node.unwrap_or(lab), Occurrence::Note(text.text.to_string()))
+            }
+        }
     }
 
+    #[cold]
     fn add_chunk(&mut self) {
+        self.chunks.push_back(std::mem::replace(&mut self.latest, Vec::with_capacity(CHUNK)));
         if self.chunks.len() * CHUNK == MAX_EVENTS {
             self.chunks.pop_front();
             self.skipped += CHUNK as u64;
             self.insights.drain(..self.insights.partition_point(|it| it.0 <= self.skipped));
         }
-        self.chunks.push_back(Vec::with_capacity(CHUNK));
     }
 
-    /// Searches only recent names, because a long run has thousands of files.
-    fn file_number(&mut self, file: &str) -> usize {
-        let mut recent = (0..self.files.len()).rev().take(8);
-        recent.find(|at| self.files[*at] == file).unwrap_or_else(|| {
-            self.files.push(file.into());
-            self.files.len() - 1
-        })
+    fn events(&self) -> impl Iterator<Item = &RecordedEvent> {
+        self.chunks.iter().flatten().chain(&self.latest)
     }
 }
 
-fn sent(packet: &Packet, sending: SendOutcome, wire: Option<MessageSummary>) -> Occurrence {
+/// Searches only recent names, because a long run has thousands of files.
+fn file_number(files: &mut Vec<String>, file: &str) -> usize {
+    let mut recent = (0..files.len()).rev().take(8);
+    recent.find(|at| files[*at] == file).unwrap_or_else(|| {
+        files.push(file.into());
+        files.len() - 1
+    })
+}
+
+fn sent(packet: &Packet, sending: SendOutcome, wire: Option<&MessageSummary>) -> Occurrence {
     let Packet { number, to, kind, direction, ref body, .. } = *packet;
     let content = match wire {
-        Some(wire) => MessageContent::Decoded(wire),
+        Some(wire) => MessageContent::Decoded(*wire),
         None if body.len() <= MAX_BODY => MessageContent::Encoded(body.clone()),
         None => MessageContent::Size(body.len()),
     };

@@ -25,7 +25,7 @@ impl Recording {
         let plan = &*self.plan;
         let mut timeline =
             Timeline { skipped: self.skipped, is_checked: true, ..Timeline::new("") };
-        let last = self.chunks.iter().flatten().map(|event| event.node.0).max().unwrap_or(0);
+        let last = self.events().map(|event| event.node.0).max().unwrap_or(0);
         timeline.lanes.extend((1..=last.max(plan.spare_node().0 - 1)).map(|id| lane(plan, id)));
         let handlers = self.system.handlers().into_iter();
         let mut builder = TimelineBuilder {
@@ -41,7 +41,7 @@ impl Recording {
             shards: BTreeMap::new(),
         };
         let mut insights = self.insights.iter().peekable();
-        for (recorded, number) in self.chunks.iter().flatten().zip(self.skipped + 1..) {
+        for (recorded, number) in self.events().zip(self.skipped + 1..) {
             let mut event = TimelineEvent { time: recorded.at.nanos(), ..builder.event(recorded) };
             let source = recorded.source.map(|at| format!("{}:{}", at.file(), at.line()).into());
             event.source = event.source.or(source);
