@@ -36,6 +36,7 @@
 mod bug_macros;
 mod compat;
 pub mod engine;
+mod few;
 #[cfg(feature = "sim")]
 mod handlers;
 pub mod kvraft;

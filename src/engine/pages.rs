@@ -16,6 +16,7 @@
 
 use super::EngineError;
 use super::view::Health;
+use crate::few::inserted;
 use labgob::frame;
 use labrpc::{BlockingFile, DiskError, lock};
 use std::collections::BTreeMap;
@@ -237,7 +238,7 @@ impl Pages {
         // Before the file is read: a checksum that is not new now is already in the file.
         let pages = first..first + content.len() as u64 / BLOCK;
         let new: BTreeMap<u64, Checksum> =
-            lock(&self.0.new_checksums).range(pages).map(|(page, sum)| (*page, *sum)).collect();
+            inserted(lock(&self.0.new_checksums).range(pages).map(|(page, sum)| (*page, *sum)));
         let mut checksums = vec![0; content.len() / GROUP as usize];
         for (offset, buffer) in [(checksums_at, &mut checksums[..]), (content_at, &mut *content)] {
             let problem = match file.read_at(offset, buffer) {

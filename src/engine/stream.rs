@@ -9,6 +9,7 @@
 
 use super::table::Changes;
 use super::types::{Batch, Checkpoint, Label, Malformed, TableId};
+use crate::few::inserted;
 use bytes::Bytes;
 use labgob::size_of_number;
 use serde::{Serialize, Serializer};
@@ -219,7 +220,7 @@ impl Loader {
         let tables = std::mem::take(&mut self.rows).into_iter();
         let rows = tables
             .map(|(table, rows)| (table, Arc::new(BTreeMap::from_iter(rows)) as Arc<dyn Changes>));
-        Batch { label, head: self.head.take(), dropped: Vec::new(), rows: rows.collect() }
+        Batch { label, head: self.head.take(), dropped: Vec::new(), rows: inserted(rows) }
     }
 
     /// # Errors

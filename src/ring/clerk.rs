@@ -5,6 +5,7 @@ use super::driver::encode;
 use super::membership::{MoveTarget, RingView};
 use super::message::{RingError, RingReply, RingRequest, Versions, WriteRequest, kind};
 use super::status::RingStatus;
+use crate::few::sort_few;
 use bytes::Bytes;
 use labrpc::{Env, NodeId, Rng, Time, lock};
 use std::collections::BTreeMap;
@@ -110,7 +111,7 @@ impl RingClerk {
         self.rng.shuffle(&mut self.nodes);
         let (homes, avoided) =
             (self.view.as_ref().map(|view| view.homes(key)), lock(&self.avoided));
-        self.nodes.sort_by_key(|node| {
+        sort_few(&mut self.nodes, |node| {
             let is_avoided = avoided.get(node).is_some_and(|until| self.env.now() < *until);
             (is_avoided, homes.as_ref().is_some_and(|homes| !homes.contains(*node)))
         });

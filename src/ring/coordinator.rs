@@ -11,6 +11,7 @@ use super::membership::Homes;
 use super::message::{RingError, RingMessage, RingReply, StoreReason, Versions, WriteRequest};
 use super::proxy::Requester;
 use super::version::{Actor, Object, Versioning};
+use crate::few::{inserted, sort_few};
 use bytes::Bytes;
 use labrpc::{NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
@@ -110,10 +111,10 @@ impl RingNode {
     fn start_call(&mut self, mut call: Box<QuorumCall>) {
         let id = self.new_id();
         call.homes = self.view.homes(&call.key);
-        (call.asked, call.answered) = (call.homes.all().into_iter().collect(), BTreeSet::new());
+        (call.asked, call.answered) = (inserted(call.homes.all()), BTreeSet::new());
         if let Some(read) = &mut call.read {
             let known = call.asked.iter().filter_map(|home| self.generations.get_key_value(home));
-            let generations = known.map(|(home, generation)| (*home, *generation)).collect();
+            let generations = inserted(known.map(|(home, generation)| (*home, *generation)));
             *read = ReadReplies { generations, ..ReadReplies::default() };
         }
         let dead = call.asked.iter().filter(|home| self.is_dead(**home)).count();
@@ -140,7 +141,7 @@ impl RingNode {
         if count > 0 && self.is_sloppy(call) {
             let mut fallbacks = self.view.preference_list(&call.key);
             fallbacks.retain(|node| !call.asked.contains(node));
-            fallbacks.sort_by_key(|node| self.is_dead(*node));
+            sort_few(&mut fallbacks, |node| self.is_dead(*node));
             call.asked.extend(fallbacks.into_iter().take(count));
         }
     }

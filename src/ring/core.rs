@@ -17,6 +17,7 @@ use super::repair::RepairBudget;
 use super::store::{ObjectStore, StoreRecord};
 use super::tombstones::Collection;
 use super::version::{Dot, Object, Versioning};
+use crate::few::inserted;
 use bytes::Bytes;
 use labrpc::{NodeId, Rng, Time};
 use std::collections::{BTreeMap, BTreeSet};
@@ -128,8 +129,8 @@ impl RingNode {
             clock: 0,
             handoffs: BTreeMap::new(),
             drained: BTreeSet::new(),
-            generations: BTreeMap::from([(config.me, first_id)]),
-            tombstones: tombstones.map(|(key, _)| key.clone()).collect(),
+            generations: inserted([(config.me, first_id)]),
+            tombstones: inserted(tombstones.map(|(key, _)| key.clone())),
             collection: None,
             loads,
             store,
@@ -385,7 +386,7 @@ impl RingNode {
                 self.trees.entry(peer).or_default().replace(position(key), old_digest, digest);
             }
         } else if digest.is_some() {
-            self.handoffs.insert(key.clone(), homes.into_iter().collect());
+            self.handoffs.insert(key.clone(), inserted(homes));
         }
         is_home
     }
@@ -411,7 +412,7 @@ impl RingNode {
             // Later writes reach the new homes through their quorums.
             let added = self.view.homes(&key).added();
             if !added.is_empty() {
-                self.handoffs.insert(key.clone(), added.into_iter().collect());
+                self.handoffs.insert(key.clone(), inserted(added));
             }
             self.index(&key, None);
         }

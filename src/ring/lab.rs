@@ -7,6 +7,7 @@ use super::{
     CausalContext, Member, MemberStatus, MoveTarget, Quorums, RingClerk, RingConfig, RingError,
     RingEvent, RingNode, RingServer, RingView, WriteRequest,
 };
+use crate::few::inserted;
 use crate::handlers::handler;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -37,7 +38,7 @@ fn config(me: NodeId, knobs: &RingKnobs, servers: u32) -> RingConfig {
         // No check looks at the load, and runs are faster with fewer messages.
         load_fanout: 1,
         rewrite_after: knobs.rewrite_bytes.into(),
-        ..RingConfig::new(me, (1..=servers - knobs.spares).map(NodeId).map(seed).collect())
+        ..RingConfig::new(me, inserted((1..=servers - knobs.spares).map(NodeId).map(seed)))
     }
 }
 
@@ -144,7 +145,7 @@ fn state(node: &RingNode) -> RingState {
         let homes = node.view().homes(key).all();
         (key.clone(), KeyState { values: object.values(), digest: object.digest(key), homes })
     });
-    RingState { members: members.collect(), keys: keys.collect() }
+    RingState { members: inserted(members), keys: inserted(keys) }
 }
 
 struct ClerkWithContexts {

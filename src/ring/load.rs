@@ -2,6 +2,7 @@
 //! each of them can show the whole ring. No decision of a node depends on them.
 
 use super::placement::{RANGES, range_of};
+use crate::few::inserted;
 use labrpc::{NodeId, Rng, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -94,7 +95,7 @@ impl LoadTable {
             let requests = (std::mem::take(&mut own.requests) * 1_000).div_ceil(millis);
             RangeLoad { requests, ..*own }
         });
-        (0..).zip(loads).filter(|(_, load)| *load != RangeLoad::default()).collect()
+        inserted((0..).zip(loads).filter(|(_, load)| *load != RangeLoad::default()))
     }
 
     /// The report of this node, and those of some others.

@@ -8,6 +8,7 @@ use super::core::RingNode;
 use super::merkle::{KeyRange, RangeDigest};
 use super::message::{RingMessage, StoreReason};
 use super::version::CausalContext;
+use crate::few::inserted;
 use bytes::Bytes;
 use labrpc::NodeId;
 use std::collections::BTreeMap;
@@ -77,7 +78,7 @@ impl RingNode {
     }
 
     pub(super) fn on_keys(&mut self, peer: NodeId, range: KeyRange, theirs: Vec<(Bytes, u64)>) {
-        let mut own = BTreeMap::from_iter(self.shared_keys(peer, range));
+        let mut own: BTreeMap<_, _> = inserted(self.shared_keys(peer, range));
         let mut wanted = Vec::new();
         for (key, digest) in theirs {
             if own.remove(&key) != Some(digest) {

@@ -14,6 +14,7 @@ use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply};
 use super::server_config::MIGRATION_KINDS;
 use super::settings::{GroupSettings, MAX_PIECE};
 use super::shard::ShardSource;
+use crate::few::sort_few;
 use crate::rsm::servers::SharedServers;
 use crate::rsm::{Kinds, Reconciler, RetryPolicy, ServiceClerk, StateMachine};
 use crate::shardmaster::{self, ConfigNum, GroupId, ShardConfig, ShardId, ShardMaster};
@@ -198,7 +199,7 @@ impl Migration {
         let buffered = self.buffered_shards();
         let priority =
             |shard: &ShardId| (self.failed_fetches.get(&(*shard, num)), !buffered.contains(shard));
-        incoming.sort_by_key(|(shard, ..)| priority(shard));
+        sort_few(&mut incoming, |(shard, ..)| priority(shard));
         for (shard, source, mut offset) in incoming {
             let total = self.totals.get(&(shard, num)).copied().unwrap_or(0);
             while fetches.admits(source) {

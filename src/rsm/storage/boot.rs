@@ -7,6 +7,7 @@
 use super::files::{Files, Stored, engine_file};
 use super::repair::Repair;
 use crate::engine::{EngineError, Label, MemoryEngine};
+use crate::few::inserted;
 use crate::raft::{self, BootError, EntryId, Incoming, Recovery, SnapshotMeta, storage};
 use crate::rsm::bugs::bug;
 use labrpc::persister::{MissingPart, RecoveryError};
@@ -63,7 +64,7 @@ pub(super) async fn boot(
     files: &Arc<Mutex<Files>>,
     (config, options): (raft::Config, raft::DriverOptions),
 ) -> Result<Booted, BootError> {
-    let peers = config.membership.members().chain(options.peers.iter().copied()).collect();
+    let peers = inserted(config.membership.members().chain(options.peers.iter().copied()));
     let repair = Repair { env, files, peers };
     let attempt = |has_new_log| {
         let (read, repair) = (Recovery::read(env, config.clone(), options.clone()), &repair);
