@@ -57,7 +57,8 @@ fn samples() -> impl Strategy<Value = Sample> {
         proptest::collection::vec(proptest::option::of((any::<u64>(), blob())), 0..20)
             .prop_map(Sample::Many),
         proptest::collection::btree_map(any::<u32>(), ".{0,9}", 0..9).prop_map(Sample::Table),
-        any::<(_, _, _, _)>().prop_map(|(a, b, c, d)| Sample::Scalars(a, b, c, d)),
+        any::<(bool, char, (i8, i16, i64, i128), (u16, u128, ()))>()
+            .prop_map(|(a, b, c, d)| Sample::Scalars(a, b, c, d)),
     ]
 }
 

@@ -6,7 +6,8 @@
 
 pub use crate::sandbox::MEMORY_LIMIT;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::RawValue;
 use shardlab_labs::Submission;
 use sim::campaign::{Finding, Job, RunCommands, failure_report};
 use sim::plan::Plan;
@@ -29,10 +30,16 @@ const MAX_DETAIL_CHARS: usize = 2_000;
 #[derive(Debug, Serialize, Deserialize)]
 pub enum GraderRequest {
     /// Run the plan. The reply is [`WorkerReply::Verdict`].
-    Run(Plan),
+    Run(#[serde(deserialize_with = "plan_from_text")] Plan),
     /// Shrink a failing plan with at most this many runs, and describe the result. The reply is
     /// [`WorkerReply::Explained`].
-    Explain(Plan, u64),
+    Explain(#[serde(deserialize_with = "plan_from_text")] Plan, u64),
+}
+
+/// Calls the compiled parser of plans. Another copy of it would be two fifths of this package.
+fn plan_from_text<'de, D: Deserializer<'de>>(json: D) -> Result<Plan, D::Error> {
+    let text = Box::<RawValue>::deserialize(json)?;
+    Plan::from_json_unchecked(text.get()).map_err(serde::de::Error::custom)
 }
 
 /// What a worker sends to the grader.

@@ -32,6 +32,15 @@ impl Plan {
         plan.check_with(own_checks)?;
         Ok(plan)
     }
+
+    /// Like [`from_json`](Self::from_json), for a plan that is known to be possible.
+    ///
+    /// # Errors
+    /// If the text is not a plan.
+    #[doc(hidden)]
+    pub fn from_json_unchecked(text: &str) -> Result<Plan, PlanError> {
+        plan(text)
+    }
 }
 
 /// The plan in today's format. It may still be impossible to run.
