@@ -1,7 +1,7 @@
 //! Sorts and collects a few items with little code.
 //!
-//! The stable sort of std is large, and is compiled again for each call. `collect` into a `BTreeMap`
-//! or a `BTreeSet` calls it too.
+//! The stable sort of std is large, and is compiled again for each call. `collect` into a
+//! `BTreeMap` or a `BTreeSet` calls it too.
 
 /// Like `collect`, but inserts the items one by one.
 pub fn inserted<T, C: Default + Extend<T>>(items: impl IntoIterator<Item = T>) -> C {

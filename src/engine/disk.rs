@@ -65,7 +65,7 @@ impl Drop for Database {
     /// `redb` would write when it is dropped. But then the file may already belong to a successor.
     fn drop(&mut self) {
         self.pages.close();
-        // This fails at its first access. Otherwise `redb` prepares a whole commit before it notices.
+        // This fails at its first access. Otherwise `redb` would prepare a whole commit first.
         _ = self.redb.check_integrity();
     }
 }

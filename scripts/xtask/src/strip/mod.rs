@@ -31,7 +31,8 @@ const LABS: [&str; 7] = ["raft", "engine", "rsm", "kvraft", "shardmaster", "shar
 
 /// Writes the source of all labs without their planted bugs to `out/src`, formatted.
 pub fn labs(root: &Path, out: &Path) -> Result<()> {
-    let mut library = "//! The labs without their planted bugs.\n\n".to_string();
+    let mut library = "//! The labs without their planted bugs.\n\nmod few;\n".to_string();
+    write(&out.join("src/few.rs"), &source(&read(&root.join("src/few.rs"))?)?)?;
     for lab in LABS {
         library += &format!("pub mod {lab};\n");
         for file in WalkDir::new(root.join("src").join(lab)) {
