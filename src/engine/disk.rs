@@ -7,13 +7,13 @@
 use super::pages::Pages;
 use super::view::{Health, RowSource, Rows};
 use super::{Batch, CacheStats, Checkpoint, Engine, EngineError, Label, ReadView, TableId};
+use crate::few::QueueMap;
 use bytes::Bytes;
 use labrpc::{BlockingFile, DiskError, lock};
 use redb::{
     ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition, TableHandle,
     WriteTransaction,
 };
-use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::{Arc, Mutex};
 
@@ -66,7 +66,10 @@ impl Drop for Database {
     fn drop(&mut self) {
         self.pages.close();
         // This fails at its first access. Otherwise `redb` would prepare a whole commit first.
-        _ = self.redb.check_integrity();
+        // tidy: allow(pure): a panic ends the run, and a second one would abort the process.
+        if !std::thread::panicking() {
+            _ = self.redb.check_integrity();
+        }
     }
 }
 
@@ -190,10 +193,10 @@ fn read_head(txn: &ReadTransaction) -> Result<Bytes, redb::Error> {
     Ok(head.into())
 }
 
-type OpenTables = BTreeMap<TableId, ReadOnlyTable<&'static [u8], &'static [u8]>>;
+type OpenTables = QueueMap<TableId, ReadOnlyTable<&'static [u8], &'static [u8]>>;
 
 fn open_tables(txn: &ReadTransaction) -> Result<OpenTables, redb::Error> {
-    let mut tables = BTreeMap::new();
+    let mut tables = QueueMap::new();
     for table in txn.list_tables()? {
         if let Some(id) = parse_table_name(table.name()) {
             tables.insert(id, txn.open_table(Definition::new(table.name()))?);

@@ -15,6 +15,7 @@ use super::ready::{Apply, Outgoing, ProposeError, Ready, Write};
 use super::snapshot_store::{PersistSteps, SnapshotStore};
 use super::storage;
 use super::types::{EntryId, Index, Role};
+use crate::few::QueueMap;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::channel::oneshot;
@@ -22,7 +23,6 @@ use futures::future::BoxFuture;
 use labrpc::persister::Persister;
 use labrpc::wal::Records;
 use labrpc::{DiskError, Env, NodeId, Sleep, Time};
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -39,8 +39,8 @@ const REWRITE_ABOVE: u64 = 8 << 10;
 #[derive(Default)]
 struct PendingCalls {
     last_id: u64,
-    proposals: BTreeMap<u64, oneshot::Sender<Result<EntryId, ProposeError>>>,
-    reads: BTreeMap<u64, oneshot::Sender<Result<Index, ProposeError>>>,
+    proposals: QueueMap<u64, oneshot::Sender<Result<EntryId, ProposeError>>>,
+    reads: QueueMap<u64, oneshot::Sender<Result<Index, ProposeError>>>,
 }
 
 /// What a write returns: the persister, for the next write, and the result.
@@ -63,7 +63,7 @@ pub(super) struct Driver {
     disk: DiskState,
     snapshots: Box<dyn SnapshotStore>,
     /// For each follower, the chunk that the store is reading, with its request.
-    reading: BTreeMap<NodeId, (InstallSnapshot, BoxFuture<'static, (Bytes, bool)>)>,
+    reading: QueueMap<NodeId, (InstallSnapshot, BoxFuture<'static, (Bytes, bool)>)>,
     /// Completes when the store has room for another chunk from the leader.
     receiving: Option<BoxFuture<'static, ()>>,
     /// The latest chunk that has arrived while the store had no room.
@@ -104,7 +104,7 @@ impl Driver {
             options,
             disk: DiskState::Idle(Box::new(persister)),
             snapshots,
-            reading: BTreeMap::new(),
+            reading: QueueMap::new(),
             receiving: None,
             waiting_chunk: None,
             calls: PendingCalls::default(),

@@ -8,11 +8,11 @@ use super::config::Config;
 use super::ready::{ReceivedChunk, SnapshotSource, SnapshotWrite};
 use super::storage;
 use super::types::{EntryId, Index};
+use crate::few::QueueMap;
 use bytes::Bytes;
 use futures::future::{self, BoxFuture};
 use labrpc::DiskError;
 use labrpc::persister::Snapshots;
-use std::collections::BTreeMap;
 
 /// Keeps the content of a server's snapshots, each under the id of its last entry. No method may
 /// block.
@@ -55,18 +55,18 @@ pub(super) struct WholeSnapshots {
     config: Config,
     files: Snapshots,
     /// All snapshots that the core may still need.
-    contents: BTreeMap<EntryId, Bytes>,
+    contents: QueueMap<EntryId, Bytes>,
     /// Snapshots of the service that are not written yet.
-    offered: BTreeMap<Index, Bytes>,
+    offered: QueueMap<Index, Bytes>,
     /// The chunks of the snapshot that is being received.
     staged: Vec<u8>,
     /// Snapshots that are received completely, but not written yet.
-    received: BTreeMap<EntryId, Bytes>,
+    received: QueueMap<EntryId, Bytes>,
 }
 
 impl WholeSnapshots {
     /// `contents` has the snapshot on the disk, if there is one.
-    pub fn new(config: Config, files: Snapshots, contents: BTreeMap<EntryId, Bytes>) -> Self {
+    pub fn new(config: Config, files: Snapshots, contents: QueueMap<EntryId, Bytes>) -> Self {
         let (offered, staged, received) = Default::default();
         WholeSnapshots { config, files, contents, offered, staged, received }
     }

@@ -5,10 +5,9 @@ use super::driver::encode;
 use super::membership::{MoveTarget, RingView};
 use super::message::{RingError, RingReply, RingRequest, Versions, WriteRequest, kind};
 use super::status::RingStatus;
-use crate::few::sort_few;
+use crate::few::{QueueMap, sort_few};
 use bytes::Bytes;
 use labrpc::{Env, NodeId, Rng, Time, lock};
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -27,7 +26,7 @@ pub struct RingClerk {
     nodes: Vec<NodeId>,
     view: Option<Arc<RingView>>,
     /// Until when the clerk avoids each node that was silent.
-    avoided: Arc<Mutex<BTreeMap<NodeId, Time>>>,
+    avoided: Arc<Mutex<QueueMap<NodeId, Time>>>,
     rng: Rng,
 }
 

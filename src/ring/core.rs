@@ -17,7 +17,7 @@ use super::repair::RepairBudget;
 use super::store::{ObjectStore, StoreRecord};
 use super::tombstones::Collection;
 use super::version::{Dot, Object, Versioning};
-use crate::few::inserted;
+use crate::few::{QueueMap, inserted};
 use bytes::Bytes;
 use labrpc::{NodeId, Rng, Time};
 use std::collections::{BTreeMap, BTreeSet};
@@ -72,14 +72,14 @@ pub struct RingNode {
     pub(super) detector: FailureDetector,
     pub(super) store: ObjectStore,
     /// For each other node, the objects of which both nodes are homes.
-    pub(super) trees: BTreeMap<NodeId, MerkleTree>,
+    pub(super) trees: QueueMap<NodeId, MerkleTree>,
     pub(super) repair_budget: RepairBudget,
     pub(super) loads: LoadTable,
 
-    pub(super) calls: BTreeMap<u64, Box<QuorumCall>>,
-    pub(super) forwarded: BTreeMap<u64, ForwardedWrite>,
+    pub(super) calls: QueueMap<u64, Box<QuorumCall>>,
+    pub(super) forwarded: QueueMap<u64, ForwardedWrite>,
     /// The unused tickets, and when they expire.
-    pub(super) tickets: BTreeMap<u64, Time>,
+    pub(super) tickets: QueueMap<u64, Time>,
     /// The latest physical time in a timestamp, in nanoseconds.
     pub(super) clock: u64,
 
@@ -121,11 +121,11 @@ impl RingNode {
             next_retry: Time::NEVER,
             view: RingView::new(&config, table),
             detector: FailureDetector::new(config.clone()),
-            trees: BTreeMap::new(),
+            trees: QueueMap::new(),
             repair_budget: RepairBudget::new(config.round_bytes),
-            calls: BTreeMap::new(),
-            forwarded: BTreeMap::new(),
-            tickets: BTreeMap::new(),
+            calls: QueueMap::new(),
+            forwarded: QueueMap::new(),
+            tickets: QueueMap::new(),
             clock: 0,
             handoffs: BTreeMap::new(),
             drained: BTreeSet::new(),
@@ -383,7 +383,8 @@ impl RingNode {
         let is_home = homes.contains(&self.config.me);
         if is_home {
             for peer in homes.into_iter().filter(|node| *node != self.config.me) {
-                self.trees.entry(peer).or_default().replace(position(key), old_digest, digest);
+                let tree = self.trees.get_or_insert_with(peer, MerkleTree::default);
+                tree.replace(position(key), old_digest, digest);
             }
         } else if digest.is_some() {
             self.handoffs.insert(key.clone(), inserted(homes));

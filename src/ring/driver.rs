@@ -4,11 +4,11 @@ use super::config::RingConfig;
 use super::core::{RingEvent, RingInput, RingNode};
 use super::outbox::{Output, RingReady};
 use super::store::StoreRecord;
+use crate::few::QueueMap;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use labrpc::persister::Persister;
 use labrpc::{DiskError, Env, Request, Sleep, lock};
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
@@ -43,7 +43,7 @@ impl RingServer {
         let log = ObjectLog { rewrite_after: config.rewrite_after, rewritten: 0, persister };
         let node = RingNode::new(config, records, env.now(), env.rng("ring"));
         let (alarm, node) = (env.sleep_until(node.deadline()), Arc::new(Mutex::new(node)));
-        let (log, writing, requests) = (Some(log), None, BTreeMap::new());
+        let (log, writing, requests) = (Some(log), None, QueueMap::new());
         let server = RingServer(node.clone());
         env.spawn(
             RingDriver { env: env.clone(), node, observer, alarm, log, writing, requests }.run(),
@@ -96,7 +96,7 @@ struct RingDriver {
     log: Option<ObjectLog>,
     writing: Option<BoxFuture<'static, Result<ObjectLog, DiskError>>>,
     /// The requests that wait for their replies, by number.
-    requests: BTreeMap<u64, Request>,
+    requests: QueueMap<u64, Request>,
 }
 
 impl RingDriver {

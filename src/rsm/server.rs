@@ -29,12 +29,13 @@ use super::replica::{LogCommand, Replica};
 use super::sessions::ApplyOutcome;
 use super::storage::Storage;
 use crate::engine::EngineError;
+use crate::few::QueueMap;
 use crate::raft::{
     self, Delivery, Entry, EntryId, Index, Node, Payload, ProposeError, ReplyFuture, Term,
 };
 use bytes::Bytes;
 use labrpc::{Env, NodeId, Sleep};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -89,7 +90,7 @@ impl Server {
             checkpoints: Checkpoints::new(storage.clone(), &initial, knows_members, chunk),
             pending_replies: PendingReplies::default(),
             proposals: VecDeque::new(),
-            waiters: BTreeMap::new(),
+            waiters: QueueMap::new(),
             reads: IndexedReads::new(),
             follower_reads: IndexedReads::new(),
             queued_barrier_reads: Vec::new(),
@@ -146,7 +147,7 @@ struct Driver<M: StateMachine> {
     pending_replies: PendingReplies<labrpc::Request>,
     /// The proposals without an answer. Raft answers them in this order.
     proposals: VecDeque<Proposal<M>>,
-    waiters: BTreeMap<(Index, Term), Waiter<M>>,
+    waiters: QueueMap<(Index, Term), Waiter<M>>,
     /// Queries that only a leader answers.
     reads: IndexedReads<M>,
     /// Queries that this server also answers as a follower.
@@ -434,10 +435,7 @@ impl<M: StateMachine> Driver<M> {
         has_term: impl Fn(Term) -> bool,
         outcome: &ApplyOutcome<M::Reply>,
     ) {
-        while let Some(first) = self.waiters.first_entry()
-            && first.key().0 <= index
-        {
-            let ((at, term), waiter) = first.remove_entry();
+        while let Some(((at, term), waiter)) = self.waiters.pop_first_if(|key| key.0 <= index) {
             if at < index || !(has_term(term) || bug!(self, ReplyByIndexOnly)) {
                 self.abandon(waiter);
                 continue;
@@ -464,7 +462,7 @@ impl<M: StateMachine> Driver<M> {
         {
             return;
         }
-        let (kept, lost): (BTreeMap<_, _>, BTreeMap<_, _>) = std::mem::take(&mut self.waiters)
+        let (kept, lost): (QueueMap<_, _>, QueueMap<_, _>) = std::mem::take(&mut self.waiters)
             .into_iter()
             .partition(|((_, term), _)| Some(*term) == leader_term);
         self.waiters = kept;

@@ -8,6 +8,7 @@ use super::machine::ShardKv;
 use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply, GroupStatus};
 use super::server_config::KINDS;
 use super::shard::Executed;
+use crate::few::QueueMap;
 use crate::kvraft;
 use crate::rsm::clerk::MAX_BACKOFF_FACTOR;
 use crate::rsm::{
@@ -73,7 +74,7 @@ pub struct Clerk {
     /// that no longer serves the shard, so the next one first reads the configuration.
     config_is_doubtful: bool,
     /// A clerk for each contacted group, with the servers that it was created for.
-    groups: BTreeMap<GroupId, (Vec<NodeId>, rsm::ServiceClerk<ShardKv>)>,
+    groups: QueueMap<GroupId, (Vec<NodeId>, rsm::ServiceClerk<ShardKv>)>,
     session: Option<SessionId>,
     /// Serial number of the last command, in any group.
     seq: u64,
@@ -101,7 +102,7 @@ impl Clerk {
             config: None,
             older: None,
             config_is_doubtful: false,
-            groups: BTreeMap::new(),
+            groups: QueueMap::new(),
             session: None,
             seq: 0,
         }
@@ -525,7 +526,7 @@ impl Clerk {
         let servers = config.groups.get(&group)?;
         let clerk =
             || rsm::ServiceClerk::new(self.env.clone(), servers.clone(), KINDS, self.retry_policy);
-        let known = self.groups.entry(group).or_insert_with(|| (servers.clone(), clerk()));
+        let known = self.groups.get_or_insert_with(group, || (servers.clone(), clerk()));
         if known.0 != *servers {
             *known = (servers.clone(), clerk());
         }

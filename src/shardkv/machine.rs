@@ -33,6 +33,7 @@ use super::receipts::MAX_TOKEN;
 use super::settings::GroupSettings;
 use super::shard::{Shard, ShardSource};
 use crate::engine::table::AnyTable;
+use crate::few::QueueMap;
 use crate::kvraft::machine::ClockStatus;
 use crate::kvraft::operation as kv;
 use crate::rsm::digest;
@@ -62,7 +63,7 @@ pub struct ShardKv {
     /// configuration in which the source lost the shard.
     awaiting_delete: DigestTable<(ShardId, ConfigNum), ShardSource>,
     /// The owned shards in which some key has a time to live. Derived from `owned`.
-    expiring: BTreeMap<ShardId, ClockStatus>,
+    expiring: QueueMap<ShardId, ClockStatus>,
     /// Events for observers; not replicated state.
     events: Vec<Event>,
 }
@@ -360,7 +361,7 @@ impl StateMachine for ShardKv {
             frozen: DigestTable::new(),
             unassigned: DigestTable::new(),
             awaiting_delete: DigestTable::new(),
-            expiring: BTreeMap::new(),
+            expiring: QueueMap::new(),
             events: Vec::new(),
         }
     }

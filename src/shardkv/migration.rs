@@ -14,7 +14,7 @@ use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply};
 use super::server_config::MIGRATION_KINDS;
 use super::settings::{GroupSettings, MAX_PIECE};
 use super::shard::ShardSource;
-use crate::few::sort_few;
+use crate::few::{QueueMap, sort_few};
 use crate::rsm::servers::SharedServers;
 use crate::rsm::{Kinds, Reconciler, RetryPolicy, ServiceClerk, StateMachine};
 use crate::shardmaster::{self, ConfigNum, GroupId, ShardConfig, ShardId, ShardMaster};
@@ -23,7 +23,7 @@ use futures::StreamExt;
 use futures::future::{AbortHandle, Abortable, BoxFuture};
 use futures::stream::FuturesUnordered;
 use labrpc::{Env, Event, NodeId, Term};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -108,18 +108,18 @@ enum Stage {
 /// Limits the number of tasks per source group.
 struct GroupLimit {
     limit: usize,
-    counts: BTreeMap<GroupId, usize>,
+    counts: QueueMap<GroupId, usize>,
 }
 
 impl GroupLimit {
     fn new(limit: usize) -> GroupLimit {
-        GroupLimit { limit, counts: BTreeMap::new() }
+        GroupLimit { limit, counts: QueueMap::new() }
     }
 
     /// Counts one more task for the source's group. Returns false if the group then exceeds the
     /// limit.
     fn admits(&mut self, source: &ShardSource) -> bool {
-        let count = self.counts.entry(source.group).or_default();
+        let count = self.counts.get_or_insert_with(source.group, || 0);
         *count += 1;
         *count <= self.limit
     }
@@ -145,17 +145,17 @@ pub(super) struct Migration {
     /// This server's term if it is the leader.
     term: Option<Term>,
     running: FuturesUnordered<Abortable<BoxFuture<'static, Completed>>>,
-    stages: BTreeMap<Task, Stage>,
+    stages: QueueMap<Task, Stage>,
     /// [`ShardKv::work_fingerprint`] when `stages` was last compared with the state.
     aligned: Option<[u64; 3]>,
     /// The sizes of the encoded shards, known after the first piece.
-    totals: BTreeMap<(ShardId, ConfigNum), u64>,
+    totals: QueueMap<(ShardId, ConfigNum), u64>,
     /// The last known leader of each group and of the shard controller (`None`). Kept across terms.
-    leaders: BTreeMap<Option<GroupId>, NodeId>,
+    leaders: QueueMap<Option<GroupId>, NodeId>,
     /// How many times this leader fetched a whole shard without success, most likely because the
     /// shard could not be decoded. Such shards are fetched last, and with increasing back-off: a
     /// frozen shard never changes.
-    failed_fetches: BTreeMap<(ShardId, ConfigNum), u32>,
+    failed_fetches: QueueMap<(ShardId, ConfigNum), u32>,
 }
 
 impl Migration {
@@ -173,11 +173,11 @@ impl Migration {
             masters,
             term: None,
             running: FuturesUnordered::new(),
-            stages: BTreeMap::new(),
+            stages: QueueMap::new(),
             aligned: None,
-            totals: BTreeMap::new(),
-            leaders: BTreeMap::new(),
-            failed_fetches: BTreeMap::new(),
+            totals: QueueMap::new(),
+            leaders: QueueMap::new(),
+            failed_fetches: QueueMap::new(),
         }
     }
 
@@ -249,7 +249,7 @@ impl Migration {
                 _ => false,
             };
             if self.stages.iter().any(is_last_piece) {
-                *self.failed_fetches.entry((shard, num)).or_default() += 1;
+                *self.failed_fetches.get_or_insert_with((shard, num), || 0) += 1;
             }
         }
         self.stages.retain(|_, stage| !matches!(stage, Stage::InLog));
@@ -298,7 +298,7 @@ impl Migration {
     fn take_ready(&mut self) -> Vec<GroupCommand> {
         let mut commands = Vec::new();
         let mut blocked = None;
-        for (task, stage) in &mut self.stages {
+        for (task, stage) in self.stages.iter_mut() {
             match (task, &stage) {
                 (Task::FetchPiece(shard, ..), _) if blocked == Some(*shard) => {}
                 (_, Stage::Ready(_)) => {

@@ -5,6 +5,7 @@
 
 use super::Driver;
 use crate::engine::EngineError;
+use crate::few::QueueMap;
 use crate::raft::{EntryId, Index, Payload, SnapshotMeta};
 use crate::rsm::bugs::bug;
 use crate::rsm::config::EngineKind;
@@ -16,7 +17,6 @@ use crate::rsm::storage::{Storage, Stored};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use labrpc::Time;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -44,7 +44,7 @@ pub(super) struct Checkpoints {
     /// An export waits for the next checkpoint.
     is_requested: bool,
     /// The checkpoints that are being exported, with the time of the last request.
-    exports: BTreeMap<Index, (SnapshotMeta, Arc<Stored>, Time)>,
+    exports: QueueMap<Index, (SnapshotMeta, Arc<Stored>, Time)>,
     /// The size of an exported chunk, in bytes.
     chunk: u64,
 }
@@ -60,7 +60,7 @@ impl Checkpoints {
             buffered_bytes: 0,
             knows_members,
             is_requested: false,
-            exports: BTreeMap::new(),
+            exports: QueueMap::new(),
             chunk,
         }
     }

@@ -22,6 +22,7 @@ pub use scrub::ScrubReport;
 use super::bugs::bug;
 use super::config::ServiceConfig;
 use crate::engine::{Batch, CacheStats, EngineError};
+use crate::few::{QueueMap, inserted};
 use crate::raft::{
     self, BootError, EntryId, Index, Node, PersistSteps, ReceivedChunk, SnapshotMeta,
     SnapshotSource, SnapshotStore, SnapshotWrite,
@@ -34,7 +35,7 @@ use futures::future::{self, BoxFuture};
 use futures::{FutureExt, StreamExt};
 use labrpc::persister::Snapshots;
 use labrpc::{Env, Time, lock};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -52,7 +53,7 @@ pub struct Storage {
 #[derive(Default)]
 struct KeptCheckpoints {
     /// The checkpoints that Raft needs, and newer ones.
-    stored: BTreeMap<EntryId, Arc<Stored>>,
+    stored: QueueMap<EntryId, Arc<Stored>>,
     /// The checkpoint at which the durable log begins.
     recorded: Option<(SnapshotMeta, Arc<Stored>)>,
     /// The checkpoints that Raft has delivered, until the service restores them.
@@ -102,7 +103,7 @@ impl Storage {
             boot::boot(env, &files, (raft, options)).await?;
         let stored = Arc::new(stored);
         let shared = KeptCheckpoints {
-            stored: BTreeMap::from([(stored.last(), stored.clone())]),
+            stored: inserted([(stored.last(), stored.clone())]),
             recorded: recovery.saved().snapshot.clone().map(|meta| (meta, stored.clone())),
             ..KeptCheckpoints::default()
         };
