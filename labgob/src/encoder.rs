@@ -3,8 +3,6 @@
 use crate::scalar::{Mistake, Scalar};
 use serde::ser::{self, Serialize, Serializer};
 
-type Written = Result<(), Mistake>;
-
 pub struct Encoder<'b>(pub &'b mut Vec<u8>);
 
 impl Encoder<'_> {
@@ -69,12 +67,16 @@ impl Serializer for Encoder<'_> {
     }
 
     #[inline]
-    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Written {
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Mistake> {
         value.serialize(self.after(true))
     }
 
     #[inline]
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Written {
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(
+        self,
+        _: &str,
+        value: &T,
+    ) -> Result<(), Mistake> {
         value.serialize(self)
     }
 
@@ -85,7 +87,7 @@ impl Serializer for Encoder<'_> {
         nth: u32,
         _: &str,
         value: &T,
-    ) -> Written {
+    ) -> Result<(), Mistake> {
         value.serialize(self.after(nth))
     }
 
@@ -115,11 +117,11 @@ macro_rules! compounds {
             type Error = Mistake;
 
             $(#[inline]
-            fn $name<T: Serialize + ?Sized>(&mut self, $(_: $field,)? value: &T) -> Written {
+            fn $name<T: Serialize + ?Sized>(&mut self, $(_: $field,)? value: &T) -> Result<(), Mistake> {
                 value.serialize(Encoder(self.0))
             })+
 
-            fn end(self) -> Written {
+            fn end(self) -> Result<(), Mistake> {
                 Ok(())
             }
         }

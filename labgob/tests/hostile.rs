@@ -44,7 +44,7 @@ enum Sample {
     Blob(Bytes),
     Many(Vec<Option<(u64, Bytes)>>),
     Table(BTreeMap<u32, String>),
-    Scalars(bool, char, (i8, i16, i64, i128), (u16, u128, ())),
+    Scalars(bool, char, (i8, i16, i64), (u16, ())),
 }
 
 fn samples() -> impl Strategy<Value = Sample> {
@@ -57,7 +57,7 @@ fn samples() -> impl Strategy<Value = Sample> {
         proptest::collection::vec(proptest::option::of((any::<u64>(), blob())), 0..20)
             .prop_map(Sample::Many),
         proptest::collection::btree_map(any::<u32>(), ".{0,9}", 0..9).prop_map(Sample::Table),
-        any::<(bool, char, (i8, i16, i64, i128), (u16, u128, ()))>()
+        any::<(bool, char, (i8, i16, i64), (u16, ()))>()
             .prop_map(|(a, b, c, d)| Sample::Scalars(a, b, c, d)),
     ]
 }

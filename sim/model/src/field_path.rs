@@ -2,7 +2,7 @@
 //!
 //! A parser that tracks the path itself is much slower to compile, and slower for valid text.
 
-enum Part<'t> {
+enum PathSegment<'t> {
     /// The position in a list.
     Element(usize),
     /// The key in an object, once it has been read.
@@ -19,17 +19,17 @@ pub fn field_at(text: &str, line: usize, column: usize) -> String {
         match (byte, string, parts.last_mut()) {
             (b'\\', Some(_), _) => _ = bytes.next(),
             (b'"', Some(start), part) => {
-                if let Some(Part::Field(key @ None)) = part {
+                if let Some(PathSegment::Field(key @ None)) = part {
                     *key = Some(&text.as_bytes()[start..at]);
                 }
                 string = None;
             }
             (b'"', None, _) => string = Some(at + 1),
-            (b'[', None, _) => parts.push(Part::Element(0)),
-            (b'{', None, _) => parts.push(Part::Field(None)),
+            (b'[', None, _) => parts.push(PathSegment::Element(0)),
+            (b'{', None, _) => parts.push(PathSegment::Field(None)),
             (b']' | b'}', None, _) => _ = parts.pop(),
-            (b',', None, Some(Part::Element(nth))) => *nth += 1,
-            (b',', None, Some(Part::Field(key))) => *key = None,
+            (b',', None, Some(PathSegment::Element(nth))) => *nth += 1,
+            (b',', None, Some(PathSegment::Field(key))) => *key = None,
             _ => {}
         }
     }
@@ -37,9 +37,11 @@ pub fn field_at(text: &str, line: usize, column: usize) -> String {
     for part in parts {
         let dot = if path.is_empty() { "" } else { "." };
         match part {
-            Part::Element(nth) => path += &format!("[{nth}]"),
-            Part::Field(Some(key)) => path += &format!("{dot}{}", String::from_utf8_lossy(key)),
-            Part::Field(None) => {}
+            PathSegment::Element(nth) => path += &format!("[{nth}]"),
+            PathSegment::Field(Some(key)) => {
+                path += &format!("{dot}{}", String::from_utf8_lossy(key))
+            }
+            PathSegment::Field(None) => {}
         }
     }
     if path.is_empty() { ".".into() } else { path }
@@ -59,6 +61,7 @@ mod tests {
             (r#""knobs": {"reads": "never"}"#, "knobs.reads"),
             (r#""faults": [{"at": "1s", "action": "heal"}, {"at": "1s"}]"#, "faults[1]"),
             (r#""script": [{"do": {"crash": {"power": 3}}}]"#, "script[0].do.crash.power"),
+            (r#""final_phase": {"core": "some("}"#, "final_phase.core"),
             (r#""clocks": [[1, 5], [2, {}]]"#, "clocks[1][1]"),
             (r#""seed": 1"#, "."),
         ] {

@@ -86,7 +86,7 @@ pub fn replay(suites: &[Suite], args: &ReplayArgs) -> Result<u8, Usage> {
     let run = args.source.choose(suites, &args.what)?;
     args.html.iter().chain(&args.history).try_for_each(|out| protect(&args.what, out))?;
     let Some(report) = run.record() else { return Ok(run.report_hang()) };
-    // The process ends with this command. Freeing the events one by one would only take time.
+    // A program ends after its command. Freeing the events one by one would only take time.
     let report = std::mem::ManuallyDrop::new(report);
     if args.trace == Some(Level::Json) {
         print(&lines::write(&report.timeline()));

@@ -79,7 +79,8 @@ impl Accesses {
         let changed: BTreeSet<&Key> =
             others().filter(|it| !it.is_read()).flat_map(Call::keys).collect();
         let (mut sessions, mut keys) = (BTreeMap::new(), BTreeMap::new());
-        let mut values = BTreeMap::from([(history.absent.as_ref(), 0)]);
+        let mut values = BTreeMap::new();
+        values.insert(history.absent.as_ref(), 0);
         let mut list: Vec<RegisterAccess> = Vec::new();
         for (at, operation) in operations().filter(|(_, it)| !changed.contains(it.call.key())) {
             let Some((reads, writes)) = effects(operation) else { continue };

@@ -267,7 +267,22 @@ impl Serialize for Selector {
 
 impl<'de> Deserialize<'de> for Selector {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Selector, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+        deserializer.deserialize_str(SelectorText)
+    }
+}
+
+/// Parses while the deserializer is at the text, so that an error has the place of the text.
+struct SelectorText;
+
+impl serde::de::Visitor<'_> for SelectorText {
+    type Value = Selector;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a string")
+    }
+
+    fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<Selector, E> {
+        text.parse().map_err(E::custom)
     }
 }
 
