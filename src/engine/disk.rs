@@ -7,7 +7,7 @@
 use super::pages::Pages;
 use super::view::{Health, RowSource, Rows};
 use super::{Batch, CacheStats, Checkpoint, Engine, EngineError, Label, ReadView, TableId};
-use crate::few::QueueMap;
+use crate::few::map::QueueMap;
 use bytes::Bytes;
 use labrpc::{BlockingFile, DiskError, lock};
 use redb::{

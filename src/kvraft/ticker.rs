@@ -13,7 +13,7 @@
 
 use super::machine::{ClockStatus, Kv};
 use super::operation::KvCommand;
-use crate::few::QueueMap;
+use crate::few::map::QueueMap;
 use crate::rsm::bugs::bug;
 use crate::rsm::{Reconciler, ServiceConfig};
 use kvapi::{ClockTick, MAX_TICK, MIN_TICK, TICK_INTERVAL};

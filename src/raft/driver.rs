@@ -15,7 +15,7 @@ use super::ready::{Apply, Outgoing, ProposeError, Ready, Write};
 use super::snapshot_store::{PersistSteps, SnapshotStore};
 use super::storage;
 use super::types::{EntryId, Index, Role};
-use crate::few::QueueMap;
+use crate::few::map::QueueMap;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::channel::oneshot;

@@ -16,7 +16,7 @@ use super::snapshot::Incoming;
 use super::snapshot_store::{SnapshotStore, WholeSnapshots};
 use super::storage;
 use super::types::{Entry, EntryId, Index, Membership, Role, SnapshotMeta, Term};
-use crate::few::QueueMap;
+use crate::few::map::QueueMap;
 use bytes::Bytes;
 use futures::channel::oneshot;
 use labrpc::persister::RecoveryError;

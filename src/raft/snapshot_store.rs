@@ -8,7 +8,7 @@ use super::config::Config;
 use super::ready::{ReceivedChunk, SnapshotSource, SnapshotWrite};
 use super::storage;
 use super::types::{EntryId, Index};
-use crate::few::QueueMap;
+use crate::few::map::QueueMap;
 use bytes::Bytes;
 use futures::future::{self, BoxFuture};
 use labrpc::DiskError;

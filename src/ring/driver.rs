@@ -4,7 +4,7 @@ use super::config::RingConfig;
 use super::core::{RingEvent, RingInput, RingNode};
 use super::outbox::{Output, RingReady};
 use super::store::StoreRecord;
-use crate::few::QueueMap;
+use crate::few::map::QueueMap;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use labrpc::persister::Persister;

@@ -9,7 +9,7 @@
 
 use super::bugs::bug;
 use super::config::RingConfig;
-use crate::few::QueueMap;
+use crate::few::map::QueueMap;
 use labrpc::{NodeId, Rng};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -29,7 +29,7 @@ use super::replica::{LogCommand, Replica};
 use super::sessions::ApplyOutcome;
 use super::storage::Storage;
 use crate::engine::EngineError;
-use crate::few::QueueMap;
+use crate::few::map::QueueMap;
 use crate::raft::{
     self, Delivery, Entry, EntryId, Index, Node, Payload, ProposeError, ReplyFuture, Term,
 };

@@ -8,7 +8,7 @@ use super::machine::ShardKv;
 use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply, GroupStatus};
 use super::server_config::KINDS;
 use super::shard::Executed;
-use crate::few::QueueMap;
+use crate::few::map::QueueMap;
 use crate::kvraft;
 use crate::rsm::clerk::MAX_BACKOFF_FACTOR;
 use crate::rsm::{

@@ -33,7 +33,7 @@ use super::receipts::MAX_TOKEN;
 use super::settings::GroupSettings;
 use super::shard::{Shard, ShardSource};
 use crate::engine::table::AnyTable;
-use crate::few::QueueMap;
+use crate::few::map::QueueMap;
 use crate::kvraft::machine::ClockStatus;
 use crate::kvraft::operation as kv;
 use crate::rsm::digest;

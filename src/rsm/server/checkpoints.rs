@@ -5,7 +5,7 @@
 
 use super::Driver;
 use crate::engine::EngineError;
-use crate::few::QueueMap;
+use crate::few::map::QueueMap;
 use crate::raft::{EntryId, Index, Payload, SnapshotMeta};
 use crate::rsm::bugs::bug;
 use crate::rsm::config::EngineKind;

@@ -22,7 +22,8 @@ pub use scrub::ScrubReport;
 use super::bugs::bug;
 use super::config::ServiceConfig;
 use crate::engine::{Batch, CacheStats, EngineError};
-use crate::few::{QueueMap, inserted};
+use crate::few::inserted;
+use crate::few::map::QueueMap;
 use crate::raft::{
     self, BootError, EntryId, Index, Node, PersistSteps, ReceivedChunk, SnapshotMeta,
     SnapshotSource, SnapshotStore, SnapshotWrite,

@@ -26,13 +26,13 @@ use std::path::Path;
 use std::process::Command;
 use walkdir::WalkDir;
 
-/// The labs and the state engines that they use, each a directory of `src`.
-const LABS: [&str; 7] = ["raft", "engine", "rsm", "kvraft", "shardmaster", "shardkv", "ring"];
+/// The labs, and the collections and state engines that they use, each a directory of `src`.
+const LABS: [&str; 8] =
+    ["few", "raft", "engine", "rsm", "kvraft", "shardmaster", "shardkv", "ring"];
 
 /// Writes the source of all labs without their planted bugs to `out/src`, formatted.
 pub fn labs(root: &Path, out: &Path) -> Result<()> {
-    let mut library = "//! The labs without their planted bugs.\n\nmod few;\n".to_string();
-    write(&out.join("src/few.rs"), &source(&read(&root.join("src/few.rs"))?)?)?;
+    let mut library = "//! The labs without their planted bugs.\n\n".to_string();
     for lab in LABS {
         library += &format!("pub mod {lab};\n");
         for file in WalkDir::new(root.join("src").join(lab)) {
