@@ -69,9 +69,13 @@ macro_rules! bugs {
             }
         }
 
-        /// True if the configuration of `owner` plants this bug. Without a name: any bug.
-        #[allow(unused_macro_rules, reason = "not every lab needs the second form")]
+        /// True if the configuration of `owner` plants this bug. Without a name: any bug. With a
+        /// path: see [`crate::bugs`].
+        #[allow(unused_macro_rules, reason = "not every lab needs each form")]
         macro_rules! bug {
+            ($d tuning:expr, $d kind:ident :: $d bug:ident) => {
+                $crate::bugs::bug!($d tuning, $d kind :: $d bug)
+            };
             ($d owner:expr, $d bug:ident) => {
                 cfg!(feature = "zoo")
                     && $d owner.config.bug == Some($crate::$lab::bugs::Bug::$d bug)

@@ -34,6 +34,7 @@
 //! planted bug. `own_state_machine` replicates a bank account.
 
 mod bug_macros;
+mod bugs;
 mod compat;
 pub mod engine;
 mod few;

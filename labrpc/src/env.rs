@@ -14,6 +14,7 @@ use crate::rng::Rng;
 #[cfg(feature = "sim")]
 use crate::sim::{SimBlockingDisk, SimEnv, SimSleep};
 use crate::time::Time;
+use crate::tuning::Tuning;
 use bytes::Bytes;
 use std::future::{Future, poll_fn};
 use std::panic::Location;
@@ -107,6 +108,16 @@ impl Env {
             Backend::Sim(env) => env.plant_boot_number_bug(),
             #[cfg(feature = "net")]
             Backend::Net(_) => {}
+        }
+    }
+
+    /// The limits that a simulation has lowered. A real node has none.
+    pub fn tuning(&self) -> Tuning {
+        match &self.backend {
+            #[cfg(feature = "sim")]
+            Backend::Sim(env) => env.shared.lock().tuning.clone(),
+            #[cfg(feature = "net")]
+            Backend::Net(_) => Tuning::default(),
         }
     }
 

@@ -74,6 +74,7 @@ mod rng;
 #[cfg(feature = "sim")]
 pub mod sim;
 mod time;
+mod tuning;
 pub mod wal;
 
 pub use blocking::{BlockingDisk, BlockingFile};
@@ -88,6 +89,7 @@ pub use locks::lock;
 pub use message::{CallError, Direction, Kind, OneWayMessage, Request};
 pub use rng::{Reseed, Rng};
 pub use time::Time;
+pub use tuning::Tuning;
 
 #[doc(hidden)]
 pub use compat::api::items::root::*;

@@ -115,7 +115,7 @@ impl RingSystem for ShardlabRing {
     }
 
     fn bugs(&self) -> Vec<BugInfo> {
-        Bug::cards(Bug::ALL)
+        [Bug::cards(Bug::ALL), crate::bugs::cards("ring")].concat()
     }
 }
 

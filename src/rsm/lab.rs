@@ -149,7 +149,7 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
     }
 
     fn bugs(&self) -> Vec<BugInfo> {
-        S::bugs()
+        [S::bugs(), crate::bugs::cards(S::NAME)].concat()
     }
 }
 

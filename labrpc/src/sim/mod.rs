@@ -70,6 +70,7 @@ use crate::env::Env;
 use crate::id::NodeId;
 use crate::rng::Reseed;
 use crate::time::Time;
+use crate::tuning::Tuning;
 use futures::future::{BoxFuture, LocalBoxFuture};
 use madsim::runtime::{Handle, Runtime};
 use panic_guard::end_run_on_panic;
@@ -246,6 +247,11 @@ impl SimHandle {
         world.grow(node);
         world.nodes[node.slot()].boot_fn = Some(boot_fn);
         world.nodes[node.slot()].disk_conditions = disk;
+    }
+
+    /// Gives settings to the world and to all nodes. Call this before the first node starts.
+    pub fn tune(&self, tuning: Tuning) {
+        self.env.shared.lock().tuning = tuning;
     }
 
     /// Makes this run a fork of the run with the same setup. Call this before the first event. The

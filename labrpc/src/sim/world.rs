@@ -23,6 +23,7 @@ use crate::event::SourceLine;
 use crate::id::NodeId;
 use crate::locks::lock;
 use crate::time::Time;
+use crate::tuning::Tuning;
 use madsim::runtime::NodeHandle;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
@@ -113,6 +114,7 @@ pub(crate) struct World {
     /// Seeds the outcomes of messages and disk operations. A fork changes it.
     pub outcome_seed: u64,
     pub fork: ForkState,
+    pub tuning: Tuning,
     /// The line of code that causes the next event. It is not part of the digest.
     pub source: Option<SourceLine>,
     /// Virtual time in nanoseconds since the start, updated when the world is locked.
@@ -155,6 +157,7 @@ impl World {
             seed,
             outcome_seed: seed,
             fork: ForkState::default(),
+            tuning: Tuning::default(),
             source: None,
             now: 0,
             timer,

@@ -112,6 +112,7 @@ fn simulate(
         observer: Box::new(Monitor(monitor)),
     };
     run(setup, move |lab| async move {
+        lab.tune(plan.tuning());
         let redraw = fork.and_then(|(it, choice)| {
             Some(lab.fork_by(it.fork, choice)).filter(|_| it.redraws_plan)
         });
@@ -173,7 +174,7 @@ fn report(plan: &Plan, omitted: Vec<&'static str>, finished: Finished<Notes>) ->
         seed: plan.seed,
         schedule: plan.schedule,
         bug: plan.bug.clone(),
-        sampled: plan.sampled.clone(),
+        sampled: plan.choices(),
         outcome: violation
             .map_or(RunOutcome::Ok, |violation| RunOutcome::Violated(Box::new(violation))),
         is_complete,
@@ -186,7 +187,7 @@ fn report(plan: &Plan, omitted: Vec<&'static str>, finished: Finished<Notes>) ->
         virtual_nanos: stamp.at.nanos(),
         commits: summary.commits,
         marks: summary.marks,
-        waived: [plan.waived.clone(), summary.waived].concat(),
+        waived: [plan.waivers(), summary.waived].concat(),
         disabled_checks: plan.disabled_checks.clone(),
         not_checked: [summary.not_checked, ledger.not_checked(), omitted].concat(),
         servers: plan.server_count(),

@@ -8,6 +8,7 @@ mod base;
 pub mod comparison;
 mod compat;
 mod digests;
+mod focus;
 pub mod kv;
 mod nemesis;
 mod older_parts;

@@ -2,13 +2,13 @@
 //! phase.
 
 use super::search::Edit;
-use crate::plan::Knobs;
+use crate::plan::{Knobs, SETTINGS};
 use labrpc::sim::{DiskConditions, NetConditions};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// Edits that reset all knobs, then individual ones.
+/// Edits that reset all knobs, then individual ones, and likewise the settings.
 pub(super) fn knobs() -> Vec<Edit> {
     let mut edits: Vec<Edit> = vec![Box::new(|plan| plan.knobs = Knobs::default())];
     let names = fields(&Knobs::default());
@@ -17,6 +17,8 @@ pub(super) fn knobs() -> Vec<Edit> {
             .into_iter()
             .map(|name| -> Edit { Box::new(move |plan| reset_field(&mut plan.knobs, &name)) }),
     );
+    edits.push(Box::new(|plan| plan.waived = plan.waivers()));
+    edits.extend(SETTINGS.iter().map(|it| -> Edit { Box::new(|plan| plan.unset(it.name)) }));
     edits
 }
 

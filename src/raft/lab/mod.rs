@@ -166,7 +166,7 @@ impl SystemUnderTest for ShardlabRaft {
     }
 
     fn bugs(&self) -> Vec<BugInfo> {
-        Bug::cards(&bugs())
+        [Bug::cards(&bugs()), crate::bugs::cards("raft")].concat()
     }
 }
 

@@ -6,11 +6,14 @@
 
 pub(crate) mod check;
 mod dsl;
+mod keys;
 mod knobs;
 mod kv;
 mod message_class;
 pub(crate) mod ring;
 mod selector;
+mod setting_table;
+mod settings;
 mod step;
 pub(crate) mod trigger;
 mod txn;
@@ -24,6 +27,7 @@ pub use knobs::{Engines, Knobs, ReadMode};
 pub use kv::KvOp;
 pub use message_class::MessageClass;
 pub use selector::Selector;
+pub use setting_table::{SETTINGS, SettingInfo};
 pub use step::{Action, Condition, OnTimeout, RuleAction, Step};
 pub use trigger::{DelayedAction, Trigger, TriggerEvent};
 pub use txn::{ClientProtocol, PlannedCondition, PlannedOp, PlannedTtl, PlannedTxn, Verb};
@@ -34,13 +38,14 @@ use serde::{Deserialize, Serialize};
 
 /// Version of the plan format. [`Plan::from_json`] converts older plans, and rejects newer ones.
 pub const FORMAT: u32 = 2;
+/// The version in the JSON of a plan that has [settings](Plan::settings). Nothing else differs.
+pub const FORMAT_WITH_SETTINGS: u32 = 3;
 
 /// A run as data.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(from = "keys::PlanKeys", into = "keys::PlanKeys")]
 pub struct Plan {
     /// At most [`FORMAT`].
-    #[serde(default = "one")]
     pub format: u32,
     /// Name of the suite: it identifies the system under test.
     pub suite: String,
@@ -52,67 +57,43 @@ pub struct Plan {
     /// Seed of the scheduler: the order in which ready tasks run.
     pub schedule: u64,
     /// The planted bug, if any.
-    #[serde(default)]
     pub bug: Option<String>,
     /// Human-readable summary of the sampled choices. Informational only.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sampled: Vec<String>,
     /// Ids of the checks that are disabled.
-    #[serde(default)]
     pub disabled_checks: Vec<String>,
     /// Number of servers in each group.
     pub servers: u32,
     /// Number of groups. Each group is a separate Raft cluster of `servers` servers. The nodes of
     /// clients are numbered after all servers.
-    #[serde(default = "one", skip_serializing_if = "is_one")]
     pub groups: u32,
     /// Number of initial members of each group: its first `voters` servers. The others run as
     /// spares until an [`Action::Reconfigure`] adds them. `None`: every server is a member, and the
     /// membership never changes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub voters: Option<u32>,
     /// Settings of the system under test.
-    #[serde(default)]
     pub knobs: Knobs,
     /// Network model.
-    #[serde(default)]
     pub net: NetConditions,
     /// Disk model.
-    #[serde(default)]
     pub disk: DiskConditions,
     /// Rates of clocks that run fast or slow, in parts per million. 1,000,000 is a correct clock.
-    #[serde(default)]
     pub clocks: Vec<(NodeId, u32)>,
     /// Actions at fixed times after the start of the run, in parallel with the script.
-    #[serde(default)]
     pub faults: Vec<Fault>,
     /// Actions that follow an event.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub triggers: Vec<Trigger>,
     /// Clients that use the system during the run.
-    #[serde(default)]
     pub clients: Vec<Client>,
     /// Actions and expectations, step by step.
-    #[serde(default)]
     pub script: Vec<Step>,
     /// What happens after the script.
-    #[serde(default)]
     pub final_phase: FinalPhase,
     /// Bounds at which a run is aborted.
-    #[serde(default)]
     pub limits: RunLimits,
     /// The scenario's expectations that this plan drops, with reasons. See `scenario::waivers`.
-    #[serde(default)]
+    /// The list also holds the [settings](Plan::settings); [`Plan::waivers`] omits them.
     pub waived: Vec<String>,
-}
-
-fn one() -> u32 {
-    1
-}
-
-// serde passes the field by reference.
-fn is_one(groups: &u32) -> bool {
-    *groups == 1
 }
 
 /// An action at a fixed time.

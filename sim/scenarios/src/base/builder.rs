@@ -19,7 +19,7 @@ const CLIENT_PAUSE: SimDuration = SimDuration::millis(60);
 pub struct PlanBuilder {
     /// Name of the scenario.
     name: &'static str,
-    seed: u64,
+    pub(crate) seed: u64,
     /// Random number generator of this scenario and seed.
     pub rng: Rng,
     /// What the system under test supports.
@@ -31,6 +31,19 @@ pub struct PlanBuilder {
     /// The system, if it is a ring. Its scenarios need to know the homes of a key.
     pub ring: Option<Arc<dyn RingSystem>>,
     pub(crate) ring_abilities: RingCapabilities,
+    /// Whether the system is a key/value store on Raft, with or without shards.
+    pub(crate) is_store: bool,
+    pub(crate) focus: FocusChoice,
+    /// A focus has completed the plan, so the plan gets no other faults.
+    pub(crate) is_focused: bool,
+}
+
+/// How a swarm chooses its focus.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FocusChoice {
+    BySeed,
+    /// The focus with this name. None at all, if the name is that of another nemesis.
+    Only(&'static str),
 }
 
 impl PlanBuilder {
@@ -46,6 +59,9 @@ impl PlanBuilder {
             knows_requests: Requirement::RequestKinds.is_met(system),
             ring: front_end.key_placement(),
             ring_abilities: front_end.ring_capabilities(),
+            is_store: system.as_kv().is_some(),
+            focus: FocusChoice::BySeed,
+            is_focused: false,
         }
     }
 

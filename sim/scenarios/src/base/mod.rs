@@ -261,9 +261,17 @@ impl Suite {
 
     /// Builds the plan of a scenario for a seed, optionally with a planted bug.
     pub fn plan(&self, scenario: &Scenario, seed: u64, bug: Option<&str>) -> Plan {
-        let mut builder = PlanBuilder::new(scenario.name, seed, &*self.system);
+        self.plan_by(PlanBuilder::new(scenario.name, seed, &*self.system), scenario, bug)
+    }
+
+    pub(crate) fn plan_by(
+        &self,
+        mut builder: PlanBuilder,
+        scenario: &Scenario,
+        bug: Option<&str>,
+    ) -> Plan {
         let mut plan = (scenario.build)(&mut builder);
-        if scenario.origin == Origin::Swarm {
+        if scenario.origin == Origin::Swarm && !builder.is_focused {
             faults::lose_disk(&builder, &mut plan);
             faults::truncate_logs(&builder, &mut plan);
             faults::damage_logs(&builder, &mut plan);

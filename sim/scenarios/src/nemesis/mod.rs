@@ -83,30 +83,32 @@ pub fn all() -> impl Iterator<Item = &'static Nemesis> {
 }
 
 /// Selects the server that the event of a trigger concerns.
-fn it() -> Selector {
+pub(crate) fn it() -> Selector {
     Selector::bound("it")
 }
 
 /// Selects the second server of the event.
-fn other() -> Selector {
+pub(crate) fn other() -> Selector {
     Selector::bound("other")
 }
 
 /// No delay.
-const NOW: DurationRange = DurationRange::ZERO;
+pub(crate) const NOW: DurationRange = DurationRange::ZERO;
 /// Up to two round trips on the default network.
-const TWO_ROUND_TRIPS: DurationRange = DurationRange::of(SimDuration::ZERO, SimDuration::millis(8));
+pub(crate) const TWO_ROUND_TRIPS: DurationRange =
+    DurationRange::of(SimDuration::ZERO, SimDuration::millis(8));
 /// Shorter than any election timeout.
-const BEFORE_TIMEOUT: DurationRange = DurationRange::of(SimDuration::ZERO, SimDuration::millis(20));
+pub(crate) const BEFORE_TIMEOUT: DurationRange =
+    DurationRange::of(SimDuration::ZERO, SimDuration::millis(20));
 /// Usually longer than an election.
-const AFTER_ELECTION: DurationRange = DurationRange::millis(300, 1_500);
+pub(crate) const AFTER_ELECTION: DurationRange = DurationRange::millis(300, 1_500);
 
-fn crash(who: Selector, power: bool) -> Action {
+pub(crate) fn crash(who: Selector, power: bool) -> Action {
     Action::Crash { who, power }
 }
 
 /// Adds a rule for messages of one class.
-fn rule(
+pub(crate) fn rule(
     name: &str,
     class: MessageClass,
     from: Selector,
@@ -125,24 +127,28 @@ fn rule(
     }
 }
 
-fn remove_rule(name: &str) -> Action {
+pub(crate) fn remove_rule(name: &str) -> Action {
     Action::RemoveRule(name.into())
 }
 
-fn release(name: &str) -> Action {
+pub(crate) fn release(name: &str) -> Action {
     Action::Release(name.into())
 }
 
 /// Transfers the leadership from time to time. Without this, a stable cluster has few elections,
 /// and triggers on elections seldom fire.
-fn transfer_leadership(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
+pub(crate) fn transfer_leadership(
+    builder: &mut PlanBuilder,
+    plan: &mut Plan,
+    duration: SimDuration,
+) {
     for at in builder.times(duration, DurationRange::millis(1_500, 5_000)) {
         plan.at(at, Action::Transfer { to: Selector::Followers.any(1) });
     }
 }
 
 /// Makes the service take snapshots, in most plans frequently.
-fn frequent_snapshots(builder: &mut PlanBuilder, plan: &mut Plan) {
+pub(crate) fn frequent_snapshots(builder: &mut PlanBuilder, plan: &mut Plan) {
     if builder.abilities.own_state {
         plan.knobs.snapshot_bytes = Some(*builder.rng.pick(&[200, 500, 1_000]));
     } else {
@@ -152,7 +158,11 @@ fn frequent_snapshots(builder: &mut PlanBuilder, plan: &mut Plan) {
 
 impl PlanBuilder {
     /// Draws times within the duration, separated by pauses from this range.
-    fn times(&mut self, duration: SimDuration, pause: DurationRange) -> Vec<SimDuration> {
+    pub(crate) fn times(
+        &mut self,
+        duration: SimDuration,
+        pause: DurationRange,
+    ) -> Vec<SimDuration> {
         let end = duration.0.as_micros() as u64;
         let (least, most) = (pause.min.0.as_micros() as u64, pause.max.0.as_micros() as u64);
         let mut at = self.rng.below(most.max(1));
@@ -165,7 +175,7 @@ impl PlanBuilder {
     }
 }
 
-trait NemesisSteps {
+pub(crate) trait NemesisSteps {
     /// Schedules an action.
     fn at(&mut self, at: SimDuration, action: Action);
 
@@ -196,6 +206,6 @@ impl NemesisSteps for Plan {
     }
 }
 
-fn later(at: SimDuration, by: SimDuration) -> SimDuration {
+pub(crate) fn later(at: SimDuration, by: SimDuration) -> SimDuration {
     SimDuration(at.0 + by.0)
 }

@@ -131,6 +131,9 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
     let mut plan = sample_ring(builder);
     let abilities = builder.ring_abilities;
     sample_clients(&mut builder.rng, &mut plan, abilities);
+    if crate::focus::install(builder, &mut plan, DURATION) {
+        return plan;
+    }
     if builder.rng.chance(100_000) && abilities.sloppy_quorums {
         return available_on_both_sides(&mut builder.rng, plan);
     }

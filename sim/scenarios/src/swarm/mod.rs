@@ -9,9 +9,10 @@
 
 mod replacements;
 
-use crate::base::builder::PlanBuilder;
+use crate::base::builder::{FocusChoice, PlanBuilder};
 use crate::base::dsl::idle_client;
 use crate::base::{Origin, Scenario, Suite, faults};
+use crate::focus::{self, FOCUSES};
 use crate::kv::large_state::add_large_state;
 use crate::kv::load::{Load, Mix};
 use crate::kv::transaction_load::{add_long_clock_jumps, add_transactions};
@@ -70,6 +71,9 @@ fn raft(builder: &mut PlanBuilder) -> Plan {
     plan.clients.extend(builder.clients_with_pause(1, OPS, PAUSE, Selector::s(1), true));
     let clients = plan.clients.len();
     summarize(&mut plan, format!("{servers} servers, {clients} clients"));
+    if focus::install(builder, &mut plan, FAULT_DURATION) {
+        return plan;
+    }
     let mut plan = add_faults(builder, plan, &[AppliesTo::Raft]);
     if builder.abilities.membership && builder.rng.chance(200_000) {
         membership::add_changes(builder, &mut plan, FAULT_DURATION);
@@ -88,6 +92,9 @@ fn kv(builder: &mut PlanBuilder) -> Plan {
     add_store_clients(builder, &mut plan, 0);
     limit_sessions(builder, &mut plan);
     choose_engines(builder, &mut plan);
+    if focus::install(builder, &mut plan, FAULT_DURATION) {
+        return plan;
+    }
     let plan = add_faults(builder, plan, &[AppliesTo::Raft, AppliesTo::Service]);
     replace_servers(builder, plan)
 }
@@ -112,6 +119,9 @@ fn shards(builder: &mut PlanBuilder) -> Plan {
     add_store_clients(builder, &mut plan, 1);
     limit_sessions(builder, &mut plan);
     choose_engines(builder, &mut plan);
+    if focus::install(builder, &mut plan, FAULT_DURATION) {
+        return plan;
+    }
     let systems = [AppliesTo::Raft, AppliesTo::Service, AppliesTo::Shards];
     let plan = add_faults(builder, plan, &systems);
     replace_servers(builder, plan)
@@ -123,6 +133,9 @@ fn master(builder: &mut PlanBuilder) -> Plan {
     let clients = plan.clients.len();
     summarize(&mut plan, format!("5 servers, {clients} clients"));
     limit_sessions(builder, &mut plan);
+    if focus::install(builder, &mut plan, FAULT_DURATION) {
+        return plan;
+    }
     let plan = add_faults(builder, plan, &[AppliesTo::Raft]);
     replace_servers(builder, plan)
 }
@@ -407,8 +420,15 @@ fn busy_servers(builder: &mut PlanBuilder, plan: &mut Plan) {
 /// not apply to the suite, or if the suite has no swarm scenario.
 pub fn single_nemesis(suite: &Suite, nemesis: &str, seed: u64) -> Option<Plan> {
     let swarm = suite.scenarios.iter().find(|scenario| scenario.origin == Origin::Swarm)?;
-    let nemesis = nemesis::all().find(|one| one.name == nemesis)?;
-    let mut plan = suite.plan(swarm, seed, None);
+    let (name, _) = nemesis_descriptions().find(|(name, _)| *name == nemesis)?;
+    let mut builder = PlanBuilder::new(swarm.name, seed, &*suite.system);
+    builder.focus = FocusChoice::Only(name);
+    let is_focus = focus::choose(&builder).is_some();
+    let mut plan = suite.plan_by(builder, swarm, None);
+    if is_focus {
+        return Some(plan);
+    }
+    let nemesis = nemesis::all().find(|one| one.name == name)?;
     let fits = match nemesis.applies_to {
         AppliesTo::Raft => true,
         AppliesTo::Service => suite.system.as_kv().is_some() && plan.groups == 1,
@@ -434,5 +454,6 @@ pub fn single_nemesis(suite: &Suite, nemesis: &str, seed: u64) -> Option<Plan> {
 
 /// The name and description of each nemesis.
 pub fn nemesis_descriptions() -> impl Iterator<Item = (&'static str, &'static str)> {
-    nemesis::all().map(|one| (one.name, one.about))
+    let focuses = FOCUSES.iter().map(|one| (one.name, one.about));
+    nemesis::all().map(|one| (one.name, one.about)).chain(focuses)
 }

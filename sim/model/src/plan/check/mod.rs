@@ -7,7 +7,7 @@ mod selector_size;
 #[cfg(test)]
 mod tests;
 
-use super::{FORMAT, Plan};
+use super::{FORMAT_WITH_SETTINGS as NEWEST, Plan};
 use crate::checks::{ALWAYS_ENABLED, CHECK_NAMES};
 use labrpc::sim::NodeSet;
 use names::Names;
@@ -69,9 +69,9 @@ fn reject<T>(place: &str, why: String) -> Result<T, PlanError> {
 /// Rejects a version of the plan format that this program does not know.
 pub(crate) fn check_format(format: u64) -> Result<(), PlanError> {
     let why = match format {
-        0 => format!("; must be 1 to {FORMAT}"),
-        _ if format <= FORMAT.into() => return Ok(()),
-        _ => format!(", which is newer than this version reads (up to {FORMAT}); upgrade shardlab"),
+        0 => format!("; must be 1 to {NEWEST}"),
+        _ if format <= NEWEST.into() => return Ok(()),
+        _ => format!(", which is newer than this version reads (up to {NEWEST}); upgrade shardlab"),
     };
     reject("format", format!("unsupported plan format {format}{why}"))
 }
@@ -154,6 +154,7 @@ impl Plan {
                 );
             }
         }
+        self.check_settings().or_else(|why| reject("settings", why))?;
         Names::new(self).all()?;
         bounds::all(self)
     }

@@ -1,0 +1,92 @@
+//! The keys of a plan in JSON: its fields, and its settings.
+
+use super::{Client, FORMAT, FORMAT_WITH_SETTINGS, Fault, FinalPhase, Knobs, Plan, Step, Trigger};
+use labrpc::NodeId;
+use labrpc::sim::{DiskConditions, NetConditions, RunLimits};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename = "Plan", expecting = "struct Plan", deny_unknown_fields)]
+pub(super) struct PlanKeys {
+    #[serde(default = "one")]
+    format: u32,
+    suite: String,
+    scenario: String,
+    seed: u64,
+    schedule: u64,
+    #[serde(default)]
+    bug: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    sampled: Vec<String>,
+    #[serde(default)]
+    disabled_checks: Vec<String>,
+    servers: u32,
+    #[serde(default = "one", skip_serializing_if = "is_one")]
+    groups: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    voters: Option<u32>,
+    #[serde(default)]
+    knobs: Knobs,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    settings: BTreeMap<String, u64>,
+    #[serde(default)]
+    net: NetConditions,
+    #[serde(default)]
+    disk: DiskConditions,
+    #[serde(default)]
+    clocks: Vec<(NodeId, u32)>,
+    #[serde(default)]
+    faults: Vec<Fault>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    triggers: Vec<Trigger>,
+    #[serde(default)]
+    clients: Vec<Client>,
+    #[serde(default)]
+    script: Vec<Step>,
+    #[serde(default)]
+    final_phase: FinalPhase,
+    #[serde(default)]
+    limits: RunLimits,
+    #[serde(default)]
+    waived: Vec<String>,
+}
+
+fn one() -> u32 {
+    1
+}
+
+// serde passes the field by reference.
+fn is_one(groups: &u32) -> bool {
+    *groups == 1
+}
+
+/// Converts in both directions. The arguments are the fields that stay as they are.
+macro_rules! conversions {
+    ($($field:ident)+) => {
+        impl From<Plan> for PlanKeys {
+            fn from(plan: Plan) -> PlanKeys {
+                let mut settings = BTreeMap::new();
+                settings.extend(plan.settings().into_iter().map(|(name, it)| (name.into(), it)));
+                let format = if settings.is_empty() { plan.format } else { FORMAT_WITH_SETTINGS };
+                PlanKeys { format, settings, waived: plan.waivers(), $($field: plan.$field),+ }
+            }
+        }
+
+        impl From<PlanKeys> for Plan {
+            fn from(keys: PlanKeys) -> Plan {
+                let format = if keys.format == FORMAT_WITH_SETTINGS { FORMAT } else { keys.format };
+                let mut plan = Plan { format, waived: keys.waived, $($field: keys.$field),+ };
+                for (name, value) in keys.settings {
+                    plan.set(&name, value);
+                }
+                plan
+            }
+        }
+    };
+}
+
+conversions! {
+    suite scenario seed schedule bug sampled disabled_checks servers groups voters knobs net
+    disk clocks faults triggers clients script final_phase limits
+}

@@ -1,0 +1,3 @@
+//! Bugs that need a size that crosses a limit.
+
+named_bugs! {}

@@ -1,0 +1,3 @@
+//! Bugs that need a narrow link.
+
+named_bugs! {}

@@ -1,0 +1,3 @@
+//! Bugs that need a message that arrives after the event that makes it stale.
+
+named_bugs! {}

@@ -1,0 +1,3 @@
+//! Bugs that need a failed sync whose data stays readable.
+
+named_bugs! {}

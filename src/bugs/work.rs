@@ -1,0 +1,3 @@
+//! Bugs that need a run in which the system gets much work done.
+
+named_bugs! {}
