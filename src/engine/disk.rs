@@ -9,7 +9,7 @@ use super::view::{Health, RowSource, Rows};
 use super::{Batch, CacheStats, Checkpoint, Engine, EngineError, Label, ReadView, TableId};
 use crate::few::map::QueueMap;
 use bytes::Bytes;
-use labrpc::{BlockingFile, DiskError, lock};
+use labrpc::{BlockingFile, DiskError, Tuning, lock};
 use redb::{
     ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition, TableHandle,
     WriteTransaction,
@@ -56,6 +56,7 @@ struct Database {
     redb: redb::Database,
     pages: Pages,
     owner: String,
+    tuning: Tuning,
     health: Arc<Health>,
     /// The head of the latest commit, once it is known. It can be larger than the cache.
     head: Mutex<Option<Bytes>>,
@@ -82,8 +83,17 @@ impl DiskEngine {
         file: Box<dyn BlockingFile>,
         options: DiskOptions<'_>,
     ) -> Result<DiskEngine, EngineError> {
+        DiskEngine::create_tuned(file, options, &Tuning::default())
+    }
+
+    pub(crate) fn create_tuned(
+        file: Box<dyn BlockingFile>,
+        options: DiskOptions<'_>,
+        tuning: &Tuning,
+    ) -> Result<DiskEngine, EngineError> {
         let health = Arc::<Health>::default();
-        DiskEngine::on(Pages::create(file, options.name, health.clone()), health, options)
+        let pages = Pages::create(file, options.name, health.clone());
+        DiskEngine::on(pages, health, options, tuning.clone())
     }
 
     /// Opens an existing file. Everything in it is durable on return. Damage to rows shows only
@@ -95,20 +105,30 @@ impl DiskEngine {
         file: Box<dyn BlockingFile>,
         options: DiskOptions<'_>,
     ) -> Result<DiskEngine, EngineError> {
+        DiskEngine::open_tuned(file, options, &Tuning::default())
+    }
+
+    pub(crate) fn open_tuned(
+        file: Box<dyn BlockingFile>,
+        options: DiskOptions<'_>,
+        tuning: &Tuning,
+    ) -> Result<DiskEngine, EngineError> {
         let health = Arc::<Health>::default();
-        DiskEngine::on(Pages::open(file, options.name, health.clone())?, health, options)
+        let pages = Pages::open(file, options.name, health.clone(), tuning)?;
+        DiskEngine::on(pages, health, options, tuning.clone())
     }
 
     fn on(
         pages: Pages,
         health: Arc<Health>,
         options: DiskOptions<'_>,
+        tuning: Tuning,
     ) -> Result<DiskEngine, EngineError> {
         let mut builder = redb::Builder::new();
         builder.set_cache_size(usize::try_from(options.cache_bytes).unwrap_or(usize::MAX));
         let redb = builder.create_with_backend(pages.clone()).map_err(|why| pages.damaged(why))?;
         let (owner, head) = (options.owner.into(), Mutex::default());
-        Ok(DiskEngine(Arc::new(Database { redb, pages, owner, health, head })))
+        Ok(DiskEngine(Arc::new(Database { redb, pages, owner, tuning, health, head })))
     }
 
     fn write(&self, batch: &Batch) -> Result<(), redb::Error> {
@@ -128,7 +148,7 @@ impl DiskEngine {
             }
         }
         if let Some(head) = &batch.head {
-            write_head(&txn, head)?;
+            write_head(&txn, head, &self.0.tuning)?;
         }
         let label = labgob::encode(&(&self.0.owner, batch.label)).expect("a label is small");
         txn.open_table(LABEL)?.insert((), &*label)?;
@@ -176,10 +196,10 @@ impl Engine for DiskEngine {
     }
 }
 
-fn write_head(txn: &WriteTransaction, head: &[u8]) -> Result<(), redb::Error> {
+fn write_head(txn: &WriteTransaction, head: &[u8], tuning: &Tuning) -> Result<(), redb::Error> {
     txn.delete_table(HEAD)?;
     let mut table = txn.open_table(HEAD)?;
-    for (number, piece) in (0..).zip(head.chunks(HEAD_PIECE)) {
+    for (number, piece) in (0..).zip(head.chunks(tuning.limit("head_piece_bytes", HEAD_PIECE))) {
         table.insert(number, piece)?;
     }
     Ok(())

@@ -18,7 +18,7 @@ use super::EngineError;
 use super::view::Health;
 use crate::few::inserted;
 use labgob::frame;
-use labrpc::{BlockingFile, DiskError, lock};
+use labrpc::{BlockingFile, DiskError, Tuning, lock};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
@@ -145,6 +145,7 @@ impl Pages {
         file: Box<dyn BlockingFile>,
         name: &str,
         health: Arc<Health>,
+        tuning: &Tuning,
     ) -> Result<Pages, EngineError> {
         let mut copies = [None, None];
         for (copy, offset) in copies.iter_mut().zip(HEADERS) {
@@ -164,7 +165,7 @@ impl Pages {
                 file.sync()?;
             }
         }
-        Ok(Pages::with(header, SYNC_AFTER, file, name, health))
+        Ok(Pages::with(header, tuning.limit("engine_sync_bytes", SYNC_AFTER), file, name, health))
     }
 
     fn with(

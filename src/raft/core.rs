@@ -21,7 +21,7 @@ use super::types::{
 };
 use super::writes::Writes;
 use bytes::Bytes;
-use labrpc::{EntryPayload, Event, NodeId, Rng, Time};
+use labrpc::{EntryPayload, Event, NodeId, Rng, Time, Tuning};
 
 /// Something that happened to a server.
 #[derive(Clone, Debug)]
@@ -121,6 +121,7 @@ pub struct View {
 #[derive(Debug)]
 pub struct Raft {
     pub(super) config: Config,
+    pub(super) tuning: Tuning,
     pub(super) rng: Rng,
     /// The time of the current input, by this server's clock.
     pub(super) now: Time,
@@ -156,6 +157,7 @@ impl Raft {
         let mut raft = Raft {
             now,
             volatile: VolatileState::new(now, &snapshot, &log, &rng),
+            tuning: Tuning::default(),
             rng,
             candidate: CandidateState::new(),
             leader: LeaderState::new(),

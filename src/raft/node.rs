@@ -157,6 +157,7 @@ impl Node {
         incoming: Option<Incoming>,
     ) -> Node {
         let mut raft = Raft::new(config.clone(), saved, env.now(), env.rng("raft"));
+        raft.tuning = env.tuning();
         raft.volatile.incoming = incoming;
         // A peer that has forgotten its vote or its log must not take part (thesis 3.8).
         if !bug!(raft, OutdatedPeersHeard) {

@@ -20,7 +20,7 @@ use super::version::{Dot, Object, Versioning};
 use crate::few::inserted;
 use crate::few::map::QueueMap;
 use bytes::Bytes;
-use labrpc::{NodeId, Rng, Time};
+use labrpc::{NodeId, Rng, Time, Tuning};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -60,6 +60,7 @@ pub enum RingEvent {
 /// One node of the ring.
 pub struct RingNode {
     pub(super) config: Arc<RingConfig>,
+    pub(super) tuning: Tuning,
     pub(super) now: Time,
     pub(super) rng: Rng,
     pub(super) outbox: RingOutbox,
@@ -98,7 +99,17 @@ pub struct RingNode {
 
 impl RingNode {
     /// Starts a node from the records of its log. `rng` must differ at each start.
-    pub fn new(config: RingConfig, log: Vec<StoreRecord>, now: Time, mut rng: Rng) -> RingNode {
+    pub fn new(config: RingConfig, log: Vec<StoreRecord>, now: Time, rng: Rng) -> RingNode {
+        RingNode::tuned(config, Tuning::default(), log, now, rng)
+    }
+
+    pub(super) fn tuned(
+        config: RingConfig,
+        tuning: Tuning,
+        log: Vec<StoreRecord>,
+        now: Time,
+        mut rng: Rng,
+    ) -> RingNode {
         let (mut store, mut table) = (ObjectStore::default(), config.seeds.clone());
         for record in log {
             match record {
@@ -136,6 +147,7 @@ impl RingNode {
             loads,
             store,
             rng,
+            tuning,
             config,
         };
         node.adapt_to_view();

@@ -41,7 +41,7 @@ impl RingServer {
         let records: Result<Vec<StoreRecord>, _> = records.iter().map(labgob::decode).collect();
         let records = records.map_err(|why| format!("the log is from another version: {why}"))?;
         let log = ObjectLog { rewrite_after: config.rewrite_after, rewritten: 0, persister };
-        let node = RingNode::new(config, records, env.now(), env.rng("ring"));
+        let node = RingNode::tuned(config, env.tuning(), records, env.now(), env.rng("ring"));
         let (alarm, node) = (env.sleep_until(node.deadline()), Arc::new(Mutex::new(node)));
         let (log, writing, requests) = (Some(log), None, QueueMap::new());
         let server = RingServer(node.clone());

@@ -16,11 +16,13 @@ use crate::rsm::bugs::bug;
 use crate::rsm::config::{EngineConfig, EngineKind, ServiceConfig};
 use bytes::Bytes;
 use labrpc::persister::{SnapshotId, Snapshots};
-use labrpc::{BlockingDisk, DiskError, lock};
+use labrpc::{BlockingDisk, DiskError, Env, Tuning, lock};
 use std::sync::{Arc, Mutex};
 
 const INCOMING: &str = "state.incoming";
 const DAMAGED: &str = ".damaged";
+/// A checkpoint goes from one engine to the other in chunks of this many bytes.
+const COPY_CHUNK: u64 = 1 << 20;
 
 fn engine_name(first: Index) -> String {
     format!("state-{:08x}", first.0)
@@ -92,17 +94,21 @@ pub(super) struct Files {
     snapshots: Snapshots,
     pub owner: String,
     pub config: ServiceConfig,
+    pub tuning: Tuning,
     receiving: Option<Receiving>,
 }
 
 impl Files {
-    pub fn new(
-        disk: BlockingDisk,
-        snapshots: Snapshots,
-        owner: &str,
-        config: ServiceConfig,
-    ) -> Self {
-        Files { disk, snapshots, owner: owner.into(), config, receiving: None }
+    pub fn new(env: &Env, owner: &str, config: ServiceConfig) -> Self {
+        let (disk, snapshots) = (env.blocking_disk(), Snapshots::new(env.disk(), owner));
+        Files {
+            disk,
+            snapshots,
+            owner: owner.into(),
+            config,
+            tuning: env.tuning(),
+            receiving: None,
+        }
     }
 
     pub fn options<'a>(&'a self, name: &'a str) -> DiskOptions<'a> {
@@ -122,7 +128,8 @@ impl Files {
                 return Err(EngineError::Damaged { file: name.into(), detail });
             }
         }
-        let engine = DiskEngine::open(self.disk.open(name)?, self.options(name))?;
+        let engine =
+            DiskEngine::open_tuned(self.disk.open(name)?, self.options(name), &self.tuning)?;
         Stored::latest(engine, Some(name.into()))
     }
 
@@ -230,7 +237,7 @@ impl Files {
                 let file = self.disk.create(INCOMING)?;
                 // Otherwise a power failure could take the name, and with it all that is received.
                 self.disk.sync_dir()?;
-                Arc::new(DiskEngine::create(file, self.options(INCOMING))?)
+                Arc::new(DiskEngine::create_tuned(file, self.options(INCOMING), &self.tuning)?)
             }
         })
     }
@@ -265,7 +272,8 @@ impl Files {
         }
         let mut offset = 0;
         loop {
-            let (data, done) = stored.read(offset, 1 << 20)?;
+            let (data, done) =
+                stored.read(offset, self.tuning.limit("copy_chunk_bytes", COPY_CHUNK))?;
             let chunk = ReceivedChunk { snapshot: stored.last(), offset, done, data };
             offset += chunk.data.len() as u64;
             if let Some(copy) = self.receive(&chunk)? {

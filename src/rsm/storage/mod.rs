@@ -34,7 +34,6 @@ use files::Files;
 use futures::channel::{mpsc, oneshot};
 use futures::future::{self, BoxFuture};
 use futures::{FutureExt, StreamExt};
-use labrpc::persister::Snapshots;
 use labrpc::{Env, Time, lock};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -96,10 +95,7 @@ impl Storage {
         (raft, options): (raft::Config, raft::DriverOptions),
         config: ServiceConfig,
     ) -> Result<(Node, Storage, Arc<Stored>), BootError> {
-        let owner = &options.identity;
-        let files =
-            Files::new(env.blocking_disk(), Snapshots::new(env.disk(), owner), owner, config);
-        let files = Arc::new(Mutex::new(files));
+        let files = Arc::new(Mutex::new(Files::new(env, &options.identity, config)));
         let Booted { recovery, stored, incoming } =
             boot::boot(env, &files, (raft, options)).await?;
         let stored = Arc::new(stored);

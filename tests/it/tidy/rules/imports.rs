@@ -28,6 +28,7 @@ const PURE: &[&str] = &[
     "labrpc::SourceLine",
     "labrpc::Term",
     "labrpc::Time",
+    "labrpc::Tuning",
     "labrpc::persister::Directory",
     "labrpc::persister::PersisterBug",
     "labrpc::persister::SnapshotId",
