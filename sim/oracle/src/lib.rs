@@ -24,7 +24,7 @@ mod store;
 pub use catalog::{RUNNER_CHECKS, all_checks, runner_check, runner_violation};
 pub use ghost::*;
 pub use groups::Oracles;
-pub use marks::{MARKS, Mark, MarkCounts, MarkSet, ServiceMarks};
+pub use marks::{MARKS, Mark, MarkCounts, MarkSet, ServiceMarks, pairs};
 pub use raft::{Oracle, recovery_violation};
 pub use sim_model::checks::{ALWAYS_ENABLED, CheckInfo, FactKind, Needs, Violation, When};
 pub use sim_model::system::ServiceSnapshot;

@@ -186,7 +186,7 @@ fn report(plan: &Plan, omitted: Vec<&'static str>, finished: Finished<Notes>) ->
         bytes: counters.bytes_sent,
         virtual_nanos: stamp.at.nanos(),
         commits: summary.commits,
-        marks: summary.marks,
+        marks: ledger.coverage.add_to(summary.marks, is_complete),
         waived: [plan.waivers(), summary.waived].concat(),
         disabled_checks: plan.disabled_checks.clone(),
         not_checked: [summary.not_checked, ledger.not_checked(), omitted].concat(),

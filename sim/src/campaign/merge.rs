@@ -331,10 +331,13 @@ impl Merged {
         self.runs.values().map(|runs| runs.len() as u64).sum()
     }
 
-    /// The number of runs that have a digest in an older format.
-    pub(crate) fn older_runs(&self) -> u64 {
-        let runs = self.runs.values().flat_map(BTreeMap::values);
-        runs.filter(|run| run.digests.iter().any(|it| it.format < FORMAT)).count() as u64
+    /// The older formats, each with the number of runs that have a digest in it, if there are any.
+    pub(crate) fn older_runs(&self) -> impl Iterator<Item = (u64, u64)> {
+        let count = |format| {
+            let runs = self.runs.values().flat_map(BTreeMap::values);
+            runs.filter(|run| run.digests.iter().any(|it| it.format == format)).count() as u64
+        };
+        (1..FORMAT).map(move |format| (format, count(format))).filter(|(_, runs)| *runs > 0)
     }
 
     /// Whether there are no runs.

@@ -29,6 +29,7 @@ pub use finding::{Divergence, Finding};
 pub use interrupt::handle_interrupts;
 pub use pool::{Options, run};
 pub use seeds::{Partition, Seeds};
+pub(crate) use summary::idle_note;
 pub use summary::{CampaignSummary, CutShort};
 pub use timeout::run_with_timeout;
 pub use worker::{WORKER, run_worker};

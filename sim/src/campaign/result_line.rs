@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 /// The version of the lines that this program writes. A new coverage mark needs a new version.
-pub(super) const FORMAT: u64 = 2;
+pub(super) const FORMAT: u64 = 3;
 
 /// Why a line cannot be read.
 pub(super) enum LineError {
@@ -52,7 +52,7 @@ pub(super) fn read(text: &[u8]) -> Result<(u64, Map<String, Value>), LineError> 
             .ok_or_else(|| format!("`format` is {format}; in results, it is a number from 1"))?,
     };
     match format {
-        1 => results::upgrade(&mut line),
+        1 | 2 => results::upgrade(&mut line, format),
         FORMAT => {}
         _ => return Err(LineError::Newer(format)),
     }

@@ -5,6 +5,7 @@ use super::finding::Finding;
 use super::result_line;
 use super::statistics::{conclusion, format_count};
 use crate::oracle::MARKS;
+use crate::oracle::pairs::{ACTIVITIES, IDLE_RUN, STRIKES, mark_of_pair};
 use crate::runner::RunSummary;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -182,6 +183,7 @@ impl CampaignSummary {
             );
         }
         text.push_str(&coverage_notes(self.skipped, &self.waived, &self.not_checked));
+        text.push_str(&idle_note(&self.marks, self.runs));
         text.push_str(&self.early_end());
         let _ = writeln!(text, "{}", self.conclusion());
         text
@@ -296,8 +298,32 @@ pub fn coverage_notes(
 /// Returns a table of how many times each mark was reached, and in how many runs.
 pub fn marks_text(marks: &[(u64, u64)]) -> String {
     let mut text = String::from("     runs      times  mark\n");
-    for (label, (runs, times)) in MARKS.iter().zip(marks) {
+    for (label, (runs, times)) in MARKS[..=IDLE_RUN].iter().zip(marks) {
         let _ = writeln!(text, "{runs:>9} {times:>10}  {label}");
     }
+    text + &pairs_text(marks)
+}
+
+/// A table with a row for each activity and a column for each fault.
+fn pairs_text(marks: &[(u64, u64)]) -> String {
+    let row = |title: &str, cell: &dyn Fn(usize) -> String| {
+        let cells = String::from_iter((0..STRIKES.len()).map(|at| format!(" {:>7}", cell(at))));
+        format!("{title:<22}{cells}\n")
+    };
+    let mut text = String::from("\n");
+    for (word, title) in ["runs with this fault", "during"].into_iter().enumerate() {
+        text += &row(title, &|at| STRIKES[at].split(' ').nth(word).unwrap_or_default().into());
+    }
+    for (activity, title) in ACTIVITIES.iter().enumerate() {
+        let runs = |strike| marks.get(mark_of_pair(activity, strike)).map_or(0, |(runs, _)| *runs);
+        text += &row(title, &|strike| runs(strike).to_string());
+    }
     text
+}
+
+/// The share of the runs that did no real work, as a line. Empty if there are none.
+pub(crate) fn idle_note(marks: &[(u64, u64)], runs: u64) -> String {
+    let Some(&(idle @ 1.., _)) = marks.get(IDLE_RUN) else { return String::new() };
+    let (share, runs) = (100.0 * idle as f64 / runs as f64, format_count(runs, "run"));
+    format!("no real work in {idle} of {runs} ({share:.1} %): almost no operation succeeded\n")
 }

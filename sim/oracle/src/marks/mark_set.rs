@@ -1,13 +1,13 @@
 //! A set of coverage marks, with which a recording learns at which event each mark is reached.
 
-use super::{MARKS, Mark};
+use super::{Mark, OF_EVENTS};
 
 /// A set of marks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[doc(hidden)]
 pub struct MarkSet(u128);
 
-const _: () = assert!(MARKS.len() <= u128::BITS as usize);
+const _: () = assert!(OF_EVENTS.len() <= u128::BITS as usize);
 
 impl MarkSet {
     pub(crate) fn insert(&mut self, mark: Mark) {
@@ -26,6 +26,6 @@ impl MarkSet {
 
     #[doc(hidden)]
     pub fn labels(self) -> impl Iterator<Item = &'static str> {
-        (0..MARKS.len()).filter(move |mark| self.0 >> mark & 1 == 1).map(|mark| MARKS[mark])
+        (0..OF_EVENTS.len()).filter(move |mark| self.0 >> mark & 1 == 1).map(|mark| OF_EVENTS[mark])
     }
 }

@@ -4,9 +4,11 @@
 //! such situation, and reports say how many times it was reached, and in how many runs.
 
 mod mark_set;
+pub mod pairs;
 mod service_marks;
 
 pub use mark_set::MarkSet;
+pub use pairs::MARKS;
 pub use service_marks::ServiceMarks;
 
 use crate::ghost::{Fact, GhostState};
@@ -23,8 +25,8 @@ macro_rules! marks {
         #[allow(missing_docs)] // see the labels in `MARKS`
         pub enum Mark { $($name,)+ }
 
-        /// The descriptions of all marks, in the order of [`Mark`].
-        pub const MARKS: &[&str] = &[$($label,)+];
+        /// The descriptions in the order of [`Mark`].
+        const OF_EVENTS: &[&str] = &[$($label,)+];
     };
 }
 

@@ -1,5 +1,6 @@
 //! What the monitor keeps for every protocol: the verdict so far, the history, and the recording.
 
+use super::coverage::RunCoverage;
 use super::disk_faults::DiskFaults;
 use super::history::HistoryRecorder;
 use super::second_process;
@@ -30,6 +31,7 @@ pub struct RunLedger {
     /// The verdict on the history, once it is checked.
     pub linearizability: Option<lin::Verdict>,
     pub history: HistoryRecorder,
+    pub coverage: RunCoverage,
     pub disk_faults: DiskFaults,
     pub waiters: Waiters,
     pub triggers: Triggers,
@@ -60,6 +62,7 @@ impl RunLedger {
             violation: None,
             linearizability: None,
             history: HistoryRecorder::default(),
+            coverage: RunCoverage::new(&plan, &*system),
             disk_faults: DiskFaults::default(),
             waiters: Waiters::default(),
             triggers: Triggers::new(&plan, &*system),
@@ -85,6 +88,7 @@ impl RunLedger {
         if second_process::is_involved(self.second_process, seen) {
             return false;
         }
+        self.coverage.observe(stamp.at, seen);
         if !self.triggers.is_empty() {
             self.triggers.observe(stamp, seen);
         }

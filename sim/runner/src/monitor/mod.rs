@@ -3,6 +3,7 @@
 //! Each event goes to the triggers, to the checks of the protocol, to the system's own checks and,
 //! on request, to the recording. The first violation of an enabled check ends the run.
 
+mod coverage;
 mod disk_faults;
 mod history;
 mod ledger;

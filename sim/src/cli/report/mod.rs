@@ -8,6 +8,7 @@ use super::{INCONCLUSIVE, OK, Usage, VIOLATION, one_line, program, show};
 use crate::campaign::{self, FileSummary, Merged, Run, RunCommands, Seeds, Series, format_count};
 use crate::compat::files::results;
 use crate::oracle::MARKS;
+use crate::oracle::pairs::IDLE_RUN;
 use crate::scenario::Suite;
 use fix::Rate;
 use std::collections::{BTreeMap, BTreeSet};
@@ -234,8 +235,9 @@ fn remarks(merged: &Merged) -> String {
     let mut text =
         format!("{runs}: {seconds:.0} simulated seconds, {} messages\n", merged.messages);
     text.push_str(&campaign::coverage_notes(merged.skipped, &merged.waived, &merged.not_checked));
-    if merged.older_runs() > 0 {
-        text.push_str(&results::remark(&format_count(merged.older_runs(), "run")));
+    text.push_str(&campaign::idle_note(&merged.marks, merged.len()));
+    for (format, runs) in merged.older_runs() {
+        text.push_str(&results::remark(format, &format_count(runs, "run")));
     }
     text
 }
@@ -244,7 +246,7 @@ fn remarks(merged: &Merged) -> String {
 /// are always listed.
 fn marks(merged: &Merged, all: bool) -> String {
     let mut text = if all { campaign::marks_text(&merged.marks) } else { String::new() };
-    let never = MARKS.iter().zip(&merged.marks).filter(|(_, (runs, _))| *runs == 0);
+    let never = MARKS[..IDLE_RUN].iter().zip(&merged.marks).filter(|(_, (runs, _))| *runs == 0);
     let never: Vec<&str> = never.map(|(label, _)| *label).collect();
     if !never.is_empty() {
         let _ = writeln!(text, "never reached, so not tested:");

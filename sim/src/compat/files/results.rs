@@ -1,4 +1,4 @@
-//! Lines of results in format 1, and the keys of that format that programs still read.
+//! Lines of results in formats 1 and 2, and the keys of format 1 that programs still read.
 
 use super::check_name;
 use crate::oracle::MARKS;
@@ -7,26 +7,39 @@ use serde_json::{Map, Value};
 /// The keys that have another name today, each with that name.
 const KEYS: [(&str, &str); 2] = [("mute", "disabled_checks"), ("unmet", "unreached")];
 
-/// Format 1 counts this many coverage marks. They are the first ones of today.
-const OLD_MARKS: usize = 42;
+/// How many coverage marks an older format counts. They are the first ones of today.
+fn marks_of(format: u64) -> usize {
+    if format == 1 { 42 } else { 84 }
+}
 
 /// The format of a line without the key `format`, which neither 220e376 nor 6f36aba7 wrote.
 pub(crate) fn unmarked_format(line: &Map<String, Value>) -> u64 {
     let marks = line.get("marks").and_then(Value::as_array).map(Vec::len);
-    if marks == Some(OLD_MARKS) || line.contains_key("mute") { 1 } else { 2 }
+    match marks {
+        // A program has serialized a `RunSummary` itself.
+        Some(marks) if marks == MARKS.len() => 3,
+        _ if marks == Some(marks_of(1)) || line.contains_key("mute") => 1,
+        _ => 2,
+    }
 }
 
-/// Converts a line of format 1.
-pub(crate) fn upgrade(line: &mut Map<String, Value>) {
+/// Converts a line of an older format.
+pub(crate) fn upgrade(line: &mut Map<String, Value>, format: u64) {
+    if let Some(Value::Array(marks)) = line.get_mut("marks")
+        && marks.len() == marks_of(format)
+    {
+        marks.resize(MARKS.len(), 0.into());
+    }
+    if format == 1 {
+        reword(line);
+    }
+}
+
+fn reword(line: &mut Map<String, Value>) {
     for (old, new) in KEYS {
         if let Some(value) = line.remove(old) {
             line.insert(new.into(), value);
         }
-    }
-    if let Some(Value::Array(marks)) = line.get_mut("marks")
-        && marks.len() == OLD_MARKS
-    {
-        marks.resize(MARKS.len(), 0.into());
     }
     for (key, value) in line {
         match (key.as_str(), value) {
@@ -52,10 +65,11 @@ pub(crate) fn earlier_keys(line: &Value) -> Map<String, Value> {
     KEYS.iter().filter_map(|(old, new)| Some((old.to_string(), line.get(new)?.clone()))).collect()
 }
 
-/// What a reader of a report must know if `runs` of its runs are in format 1.
-pub(crate) fn remark(runs: &str) -> String {
+/// What a reader of a report must know if `runs` of its runs are in an older format.
+pub(crate) fn remark(format: u64, runs: &str) -> String {
+    let marks = marks_of(format);
     format!(
-        "in format 1: {runs}; they count only the first {OLD_MARKS} marks, and their seeds may \
+        "in format {format}: {runs}; they count only the first {marks} marks, and their seeds may \
          give other runs today\n"
     )
 }

@@ -38,6 +38,11 @@ impl ProtocolMonitor for RingMonitor {
                 } else if let Some((client, step)) = report.downcast_ref::<(u32, RingClientStep)>()
                 {
                     self.with_oracle(|oracle| oracle.client_step(*client, step));
+                    if let RingClientStep::Got(Some(_))
+                    | RingClientStep::Written(WriteOutcome::Acknowledged) = step
+                    {
+                        self.ledger.coverage.count_work();
+                    }
                     self.record_step(stamp, *client, step);
                 }
             }
