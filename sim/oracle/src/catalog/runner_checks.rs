@@ -111,7 +111,8 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
     },
     CheckInfo {
         id: "read-age",
-        property: "The age that a stale read states is in the range that the plan expects",
+        property: "A stale read states no lower age than the messages to its server justify. The \
+                   age is in the range that the plan expects",
         source: "this program: what a stale read promises",
         lesson: "A client uses the age to decide whether it can trust the value. A heartbeat \
                  proves that the state is current only after the server has applied the commit \

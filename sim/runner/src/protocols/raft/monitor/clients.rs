@@ -3,9 +3,10 @@
 use super::RaftMonitor;
 use crate::reports::ClientReport;
 use crate::reports::display::describe_exchange;
+use labrpc::NodeId;
 use labrpc::sim::EventTime;
-use sim_model::system::kv::CallError;
-use sim_oracle::{Fact, Mark, runner_violation};
+use sim_model::system::kv::{CallError, ReplicaReply};
+use sim_oracle::{Fact, Mark, Violation, runner_violation};
 
 impl RaftMonitor {
     pub(super) fn client_reported(&mut self, stamp: EventTime, report: &ClientReport) {
@@ -42,7 +43,7 @@ impl RaftMonitor {
                 let marks = &mut self.marks;
                 let violation =
                     self.oracles.stale_read_completed(stamp, client, call, reply, marks);
-                self.ledger.violate_if(violation);
+                self.ledger.violate_if(violation.or_else(|| self.check_age(stamp, client, reply)));
             }
             ClientReport::ChangesRequested { process, .. } => {
                 self.oracles.changes_requested(process)
@@ -74,5 +75,15 @@ impl RaftMonitor {
                 self.learn_of(stamp, node, &Fact::ReadIndexReceived { index, floor, applied });
             }
         }
+    }
+
+    fn check_age(&self, stamp: EventTime, client: u32, reply: &ReplicaReply) -> Option<Violation> {
+        let (ages, server, age) = (self.ages.as_ref()?, reply.stale_from?, reply.age?);
+        let plan = &self.ledger.plan;
+        let place = (plan.group_of(server)?, reply.answer.positions.first()?.index);
+        let configuration = self.oracles.ghost_state_of_server(server).configuration_of(server);
+        let nodes = (NodeId(plan.server_count() + client), server);
+        let detail = ages.check(nodes, place, age, &configuration).err()?;
+        Some(runner_violation("read-age", detail, stamp))
     }
 }

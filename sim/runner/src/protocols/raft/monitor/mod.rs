@@ -6,6 +6,7 @@ mod controller;
 mod disks;
 mod disturbances;
 mod interface;
+mod read_ages;
 mod shards;
 mod stores;
 
@@ -19,6 +20,7 @@ use disks::{Disks, Expected};
 use disturbances::Disturbances;
 use labrpc::sim::{DiskAct, EventTime, Observed, Packet, SendOutcome, SimCommand, View};
 use labrpc::{EntryPayload, Event, Index, Members, NodeId, Role, Term};
+use read_ages::ReadAges;
 use shards::ShardTracker;
 use sim_model::system::{DiskPart, DurableChange, MessageClass};
 use sim_oracle::{
@@ -39,6 +41,7 @@ pub struct RaftMonitor {
     disturbances: Disturbances,
     pub controller: ControllerHistory,
     marks: ServiceMarks,
+    ages: Option<ReadAges>,
 }
 
 impl RaftMonitor {
@@ -54,6 +57,7 @@ impl RaftMonitor {
             disturbances: Disturbances::new(system.kinds(MessageClass::ServiceRequest).to_vec()),
             controller: ControllerHistory::default(),
             marks: ServiceMarks::default(),
+            ages: ReadAges::of(plan).filter(|_| ledger.decodes_messages),
             ledger,
         }
     }
@@ -105,6 +109,9 @@ impl RaftMonitor {
         let violation =
             self.oracles.delivered(stamp, packet, &Fact::Delivered { packet, wire: wire.as_ref() });
         self.ledger.violate_if(violation);
+        if let Some(ages) = &mut self.ages {
+            ages.delivered(stamp.at, packet, wire.as_ref());
+        }
         // The oracle checks that a server adopts a newer term once it has handled the message. The
         // simulator reports that moment only on request, and such messages are rare.
         let term = wire.and_then(|wire| wire.term());
@@ -330,6 +337,9 @@ impl RaftMonitor {
         }
         // All servers of a group apply the same entries. The oracle needs each effect once.
         if self.applied.record_state(group, index) {
+            if let Some(ages) = &mut self.ages {
+                ages.first_applied(stamp.at, group.log_position(index).group, index);
+            }
             for event in events {
                 self.marks.shard_event_reported(&event);
                 if let Event::Shard { shard, config, change, .. } = &event {
@@ -352,6 +362,9 @@ impl RaftMonitor {
             && let Some((what, detail)) = describe_fault(seen)
         {
             self.ledger.history.annotate(stamp, what, detail);
+        }
+        if let Some(ages) = &mut self.ages {
+            ages.observe(stamp.at, seen);
         }
         let is_server = |node: NodeId| self.oracles.group_of(node).is_some();
         match *seen {
