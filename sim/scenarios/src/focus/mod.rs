@@ -4,6 +4,7 @@
 //! make a loss of data unsafe. So for some seeds, a swarm draws its cluster and its load as usual,
 //! and then one focus instead of all its faults.
 
+mod activities;
 mod damage;
 mod failed_syncs;
 mod lasting_faults;
@@ -12,6 +13,7 @@ mod narrow_links;
 mod pairs;
 mod sizes;
 mod stale_messages;
+mod steady_work;
 
 use crate::base::builder::{FocusChoice, PlanBuilder};
 use labrpc::sim::SimDuration;
@@ -35,6 +37,7 @@ pub(crate) const FOCUSES: &[Focus] = &[
     stale_messages::FOCUS,
     pairs::FOCUS,
     lasting_faults::FOCUS,
+    steady_work::FOCUS,
     failed_syncs::FOCUS,
     narrow_links::FOCUS,
 ];

@@ -1,6 +1,135 @@
-//! The focus `pairs`.
+//! Chooses some activities, makes them frequent, and lets each kind of fault strike each of them.
+//!
+//! Targets mistakes that need two features at once. The marks count these pairs.
 
 use super::Focus;
+use super::activities::{
+    allow_replacements, busy_client, data_move, replacement, rule_for_all, snapshots_in_chunks,
+};
+use crate::base::builder::PlanBuilder;
+use crate::nemesis::{NemesisSteps, crash, it, later, other, remove_rule};
+use labrpc::sim::{DiskConditions, DurationRange, SimDuration};
+use sim_model::plan::{Action, MessageClass, Plan, RuleAction, Selector, Trigger, TriggerEvent};
 
-pub(super) const FOCUS: Focus =
-    Focus { name: "pairs", about: "", weight: |_| 2, install: |_, _, _| {} };
+pub(super) const FOCUS: Focus = Focus {
+    name: "pairs",
+    about: "each kind of fault strikes servers in the middle of some of their activities",
+    weight: |_| 3,
+    install: |builder, plan, duration| {
+        snapshots_in_chunks(builder, plan);
+        busy_client(builder, plan, Selector::s(1), duration);
+        // A fault can then strike between a write and its sync.
+        plan.disk.sync.max = SimDuration::millis(*builder.rng.pick(&[1, 20]));
+        let mut signs = signs(builder, plan);
+        builder.rng.shuffle(&mut signs);
+        signs.into_iter().take(3).for_each(|sign| strike_at_events(builder, plan, sign));
+        if builder.rng.chance(400_000) && allow_replacements(builder, plan) {
+            strike_after_requests(builder, plan, duration, 200_000, replacement);
+        } else if builder.abilities.transfer && builder.rng.chance(700_000) {
+            let transfer = |_: &mut _, _: &_| Action::Transfer { to: Selector::Followers.any(1) };
+            strike_after_requests(builder, plan, duration, 3_000, transfer);
+        }
+        // A server that returns causes elections, transfers, handoffs and repairs.
+        for at in builder.times(duration, DurationRange::millis(1_500, 3_000)) {
+            let who = builder.rng.pick(&[Selector::s(1), Selector::All.any(1)]).clone();
+            plan.at(at, Action::DisconnectFromServers(who));
+            plan.at(
+                later(at, SimDuration::millis(builder.rng.in_range(500..=1_400))),
+                Action::Heal,
+            );
+            data_move(builder, plan).into_iter().for_each(|action| plan.at(at, action));
+        }
+    },
+};
+
+/// The events that show the activities of this system, each with about its number in a run.
+fn signs(builder: &PlanBuilder, plan: &Plan) -> Vec<(TriggerEvent, u64)> {
+    use MessageClass::*;
+    use TriggerEvent::{Appended, Compacted, Delivered, Started};
+    let (is_ring, abilities) = (builder.ring.is_some(), builder.abilities);
+    let all = [
+        (true, Started, 10),
+        (plan.clients.iter().any(|client| client.is_kv()), Delivered(ClientRequest), 300),
+        (!is_ring, Delivered(VoteRequest), 30),
+        (!is_ring, Appended, 150),
+        (abilities.snapshots, Compacted, 40),
+        (abilities.snapshots, Delivered(Install), 20),
+        (abilities.follower_reads && builder.is_store, Delivered(ReadIndex), 30),
+        (plan.groups > 1, Delivered(ServiceRequest), 20),
+        (is_ring, Delivered(Replicate), 100),
+        (is_ring, Delivered(ReadRepair), 4),
+        (is_ring, Delivered(Handoff), 15),
+        (is_ring, Delivered(AntiEntropy), 80),
+        (is_ring, Delivered(Collection), 30),
+    ];
+    all.into_iter().filter(|sign| sign.0).map(|(_, event, count)| (event, count)).collect()
+}
+
+fn strike_at_events(
+    builder: &mut PlanBuilder,
+    plan: &mut Plan,
+    (event, count): (TriggerEvent, u64),
+) {
+    // The first starts of all nodes are no restarts.
+    let first = if event == TriggerEvent::Started { plan.spare_node().0 } else { 0 };
+    let both = it().or(other()).and(Selector::All);
+    for kind in 0..FAULTS {
+        let victims = [it(), both.clone().any(1), both.clone(), Selector::bound("group")];
+        let who = builder.rng.pick(&victims).clone();
+        let delays =
+            [DurationRange::millis(0, 4), DurationRange::ZERO, DurationRange::millis(5, 600)];
+        let delays = delays.into_iter().chain([DurationRange::ZERO]);
+        let skip = first + builder.rng.below(count) as u32;
+        let trigger = Trigger::on(event, delays.zip(fault(builder, plan, kind, who)));
+        plan.triggers.push(Trigger { skip, take: Some(1), ..trigger });
+    }
+}
+
+/// Each fault strikes the leaders at most `within` microseconds after a request to them.
+fn strike_after_requests(
+    builder: &mut PlanBuilder,
+    plan: &mut Plan,
+    duration: SimDuration,
+    within: u64,
+    request: fn(&mut PlanBuilder, &Plan) -> Action,
+) {
+    let first = builder.rng.below(FAULTS);
+    for (mut at, nth) in
+        builder.times(duration, DurationRange::millis(1_000, 2_000)).into_iter().zip(first..)
+    {
+        plan.at(at, request(builder, plan));
+        let delays = [0, 1 + builder.rng.below(within), builder.rng.in_range(5_000..=600_000), 0];
+        for (delay, action) in
+            delays.into_iter().zip(fault(builder, plan, nth % FAULTS, Selector::Leader))
+        {
+            at = later(at, SimDuration::micros(delay));
+            plan.at(at, action);
+        }
+    }
+}
+
+/// The number of kinds in [`fault`].
+const FAULTS: u64 = 9;
+
+/// The choice of the victims, the fault, and the actions that end it.
+fn fault(builder: &mut PlanBuilder, plan: &Plan, kind: u64, who: Selector) -> Vec<Action> {
+    let victims = || Selector::bound("victims");
+    let span = SimDuration::millis(builder.rng.in_range(100..=1_000));
+    let disk = |conditions| Action::Disk { who: victims(), conditions };
+    let failing = DiskConditions { write_error: 300_000, sync_error: 700_000, ..plan.disk.clone() };
+    let name = format!("pair {}", plan.triggers.len() + plan.faults.len());
+    let links = builder.rng.pick(&[(victims(), Selector::All), (Selector::All, victims())]).clone();
+    let rule = |action| vec![rule_for_all(&name, links, 900_000, action), remove_rule(&name)];
+    let mut actions = match kind {
+        0 | 1 => vec![crash(victims(), kind == 1), Action::Restart(victims())],
+        2 => vec![Action::Pause(victims()), Action::Resume(victims())],
+        3 => vec![Action::ClockJump { who: victims(), by: span }],
+        4 => vec![Action::StallDisk { who: victims(), span }],
+        5 => vec![disk(failing), disk(plan.disk.clone()), Action::Restart(victims())],
+        6 => vec![Action::DisconnectFromServers(victims()), Action::Connect(victims())],
+        7 => rule(RuleAction::Drop),
+        _ => rule(RuleAction::Delay(DurationRange::millis(100, 2_000))),
+    };
+    actions.insert(0, Action::Bind { name: "victims".into(), who });
+    actions
+}

@@ -1,6 +1,112 @@
-//! The focus `stale-messages`.
+//! Holds messages of any kind across the event that makes them stale: a restart of their sender or
+//! receiver, later writes, another leader, other members. Then the stale messages overtake the
+//! fresh ones, so that they arrive while their receiver waits for a message of the same kind.
+//!
+//! Targets receivers that do not compare a term, a number, a version or a boot.
 
 use super::Focus;
+use super::activities::{
+    allow_replacements, busy_client, data_move, replacement, rule_for_all, snapshots_in_chunks,
+};
+use crate::base::bounds::BoundSteps;
+use crate::base::builder::PlanBuilder;
+use crate::nemesis::{crash, release, rule};
+use sim_model::plan::{Action, MessageClass, Plan, RuleAction, Selector, Step};
 
-pub(super) const FOCUS: Focus =
-    Focus { name: "stale-messages", about: "", weight: |_| 2, install: |_, _, _| {} };
+pub(super) const FOCUS: Focus = Focus {
+    name: "stale-messages",
+    about: "messages of any kind are held across a restart, later writes, or a change of the leader or the members",
+    weight: |builder| match builder.ring {
+        Some(_) if !builder.ring_abilities.safe_collection => 0,
+        _ => 3,
+    },
+    install: |builder, plan, duration| {
+        snapshots_in_chunks(builder, plan);
+        if builder.rng.chance(300_000) {
+            allow_replacements(builder, plan);
+        }
+        let watched = Selector::s(builder.rng.in_range(1..=3) as u32);
+        busy_client(builder, plan, watched.clone(), duration);
+        plan.sleep_millis(1_000);
+        for _ in 0..duration.0.as_secs() / 2 {
+            let is_any = plan.groups > 1 || builder.rng.chance(200_000);
+            plan.bind(
+                "stale",
+                if is_any { Selector::All.any(plan.groups) } else { watched.clone() },
+            );
+            episode(builder, plan);
+        }
+    },
+};
+
+fn it() -> Selector {
+    Selector::bound("stale")
+}
+
+fn episode(builder: &mut PlanBuilder, plan: &mut Plan) {
+    let event = builder.rng.below(6);
+    let restart = |builder: &mut PlanBuilder, plan: &mut Plan, who| {
+        plan.act(crash(who, builder.rng.chance(500_000))).restart(Selector::All);
+    };
+    if event < 2 {
+        // What a server counts from its start then has the same numbers after the next start.
+        restart(builder, plan, it());
+    } else if builder.rng.chance(500_000) {
+        // A server that returns gets snapshots, hints and repairs.
+        plan.crash(it()).sleep_millis(builder.rng.in_range(300..=900)).restart(it());
+    }
+    let links = hold(builder, plan);
+    plan.sleep_millis(builder.rng.in_range(0..=1_200));
+    let may_lead = builder.abilities.transfer && plan.voters.is_none();
+    match event {
+        0 | 1 => restart(builder, plan, it()),
+        2 => restart(builder, plan, it().not()),
+        3 if may_lead => return disturb_new_leader(plan),
+        3 | 4 => {
+            let change = plan.voters.map(|_| replacement(builder, plan));
+            plan.script.extend(change.into_iter().chain(data_move(builder, plan)).map(Step::Do));
+            plan.sleep_millis(500);
+        }
+        // Only later writes make the messages stale. The server falls behind again.
+        _ => _ = plan.crash(it()).sleep_millis(builder.rng.in_range(0..=700)).restart(it()),
+    }
+    plan.sleep_millis(builder.rng.in_range(0..=150));
+    plan.act(rule_for_all(
+        "fresh",
+        links,
+        *builder.rng.pick(&[600_000, 900_000]),
+        RuleAction::Hold,
+    ));
+    plan.sleep_millis(builder.rng.in_range(50..=300)).act(release("stale"));
+    plan.sleep_millis(5).release("fresh");
+}
+
+/// Holds some messages for a while. Returns the senders and the receivers.
+fn hold(builder: &mut PlanBuilder, plan: &mut Plan) -> (Selector, Selector) {
+    let all = || Selector::All;
+    let links = [(all(), it()), (all(), it()), (all(), it()), (it(), all()), (all(), all())];
+    let links = builder.rng.pick(&links).clone();
+    let share = *builder.rng.pick(&[300_000, 500_000, 700_000]);
+    plan.act(rule_for_all("stale", links.clone(), share, RuleAction::Hold));
+    plan.sleep_millis(builder.rng.in_range(200..=600));
+    if builder.abilities.transfer && builder.rng.chance(300_000) {
+        plan.act(Action::Transfer { to: it() }).sleep_millis(20).remove_rule("stale");
+        // This ends the term, even if the message of the transfer is held.
+        plan.crash(Selector::Leader).restart(all());
+    } else {
+        plan.remove_rule("stale");
+    }
+    if plan.clients.iter().any(|client| client.is_kv()) && builder.rng.chance(300_000) {
+        let class = *builder.rng.pick(&[MessageClass::ClientRequest, MessageClass::ClientReply]);
+        plan.act(rule("stale", class, all(), all(), RuleAction::Hold));
+        plan.sleep_millis(100).remove_rule("stale");
+    }
+    links
+}
+
+/// The server becomes the leader. No stale message may then cause an election.
+fn disturb_new_leader(plan: &mut Plan) {
+    plan.agree(Selector::All).act(Action::Transfer { to: it() });
+    plan.sleep(plan.knobs.election.max).agree(Selector::All).act(release("stale"));
+    plan.then(Step::ExpectStableTerm { span: plan.knobs.election.max });
+}

@@ -1,0 +1,41 @@
+//! Leaders change, servers restart and shards move, one at a time. Every operation must succeed.
+//!
+//! Targets mistakes after which a service stops to serve. A run without work violates no check of
+//! safety, and under heavy faults its failed operations are no surprise.
+
+use super::Focus;
+use super::activities::data_move;
+use crate::base::bounds::BoundSteps;
+use crate::base::dsl::ScriptSteps;
+use labrpc::sim::SimDuration;
+use sim_model::plan::{Action, Knobs, Plan, ReadMode, Selector, Step};
+
+pub(super) const FOCUS: Focus = Focus {
+    name: "steady-work",
+    about: "leaders change, servers restart and shards move, one at a time; every operation must succeed",
+    weight: |builder| if builder.is_store && builder.ring.is_none() { 2 } else { 0 },
+    install: |builder, plan, duration| {
+        make_clients_patient(plan);
+        plan.knobs.reads = *builder.rng.pick(&[ReadMode::Index, ReadMode::Log]);
+        plan.knobs.max_pending = Some(builder.rng.in_range(8..=16) as u32);
+        for _ in 0..duration.0.as_secs() / 2 {
+            plan.sleep_millis(builder.rng.in_range(500..=1_500));
+            plan.script.extend(data_move(builder, plan).map(Step::Do));
+            plan.act(match builder.rng.below(6) {
+                0 => Action::Crash { who: Selector::All.any(1), power: true },
+                1 => Action::Transfer { to: Selector::Followers },
+                _ => Action::DisconnectFromServers(Selector::Leader),
+            });
+            plan.sleep_millis(1_000).act(Action::Heal).restart(Selector::All);
+        }
+        plan.await_clients().expect_failures(0);
+    },
+};
+
+/// Removes the reasons for which an operation may fail in a healthy cluster.
+fn make_clients_patient(plan: &mut Plan) {
+    let usual = Knobs::default();
+    plan.knobs.operation_timeout = SimDuration::secs(30);
+    plan.knobs.max_sessions = usual.max_sessions;
+    plan.clients.iter_mut().for_each(|client| client.talks_to = Selector::All);
+}
