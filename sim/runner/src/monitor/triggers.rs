@@ -58,6 +58,7 @@ pub struct Triggers {
 
 impl Triggers {
     pub fn new(plan: &Plan, system: &dyn SystemUnderTest) -> Triggers {
+        let from_millis = plan.tuning().get("triggers_from_millis").unwrap_or(0);
         let armed = plan.triggers.iter().zip(0u32..).map(|(trigger, number)| Armed {
             event: trigger.on,
             kinds: match trigger.on {
@@ -74,7 +75,7 @@ impl Triggers {
             rng: Rng::new(plan.seed, &format!("trigger {number}")),
             seen: 0,
             fired: 0,
-            rests_until: 0,
+            rests_until: from_millis.saturating_mul(1_000_000),
         });
         let armed: Vec<Armed> = armed.collect();
         let (mut sent, mut delivered) = (Vec::new(), Vec::new());

@@ -11,6 +11,7 @@ use super::activities::{
 use crate::base::bounds::BoundSteps;
 use crate::base::builder::PlanBuilder;
 use crate::nemesis::{crash, release, rule};
+use labrpc::sim::DurationRange;
 use sim_model::plan::{Action, MessageClass, Plan, RuleAction, Selector, Step};
 
 pub(super) const FOCUS: Focus = Focus {
@@ -27,6 +28,10 @@ pub(super) const FOCUS: Focus = Focus {
         }
         let watched = Selector::s(builder.rng.in_range(1..=3) as u32);
         busy_client(builder, plan, watched.clone(), duration);
+        if builder.rng.chance(500_000) {
+            let much_later = RuleAction::Duplicate(DurationRange::millis(1_000, 8_000));
+            plan.act(rule_for_all("echo", (Selector::All, Selector::All), 300_000, much_later));
+        }
         plan.sleep_millis(1_000);
         for _ in 0..duration.0.as_secs() / 2 {
             let is_any = plan.groups > 1 || builder.rng.chance(200_000);
@@ -34,7 +39,11 @@ pub(super) const FOCUS: Focus = Focus {
                 "stale",
                 if is_any { Selector::All.any(plan.groups) } else { watched.clone() },
             );
-            episode(builder, plan);
+            if builder.rng.chance(300_000) {
+                repeat_exchange(builder, plan)
+            } else {
+                episode(builder, plan)
+            }
         }
     },
 };
@@ -44,14 +53,11 @@ fn it() -> Selector {
 }
 
 fn episode(builder: &mut PlanBuilder, plan: &mut Plan) {
-    let event = builder.rng.below(6);
+    let event = builder.rng.in_range(1..=5);
     let restart = |builder: &mut PlanBuilder, plan: &mut Plan, who| {
         plan.act(crash(who, builder.rng.chance(500_000))).restart(Selector::All);
     };
-    if event < 2 {
-        // What a server counts from its start then has the same numbers after the next start.
-        restart(builder, plan, it());
-    } else if builder.rng.chance(500_000) {
+    if builder.rng.chance(500_000) {
         // A server that returns gets snapshots, hints and repairs.
         plan.crash(it()).sleep_millis(builder.rng.in_range(300..=900)).restart(it());
     }
@@ -59,7 +65,7 @@ fn episode(builder: &mut PlanBuilder, plan: &mut Plan) {
     plan.sleep_millis(builder.rng.in_range(0..=1_200));
     let may_lead = builder.abilities.transfer && plan.voters.is_none();
     match event {
-        0 | 1 => restart(builder, plan, it()),
+        1 => restart(builder, plan, it()),
         2 => restart(builder, plan, it().not()),
         3 if may_lead => return disturb_new_leader(plan),
         3 | 4 => {
@@ -79,6 +85,23 @@ fn episode(builder: &mut PlanBuilder, plan: &mut Plan) {
     ));
     plan.sleep_millis(builder.rng.in_range(50..=300)).act(release("stale"));
     plan.sleep_millis(5).release("fresh");
+}
+
+/// The server starts twice, and both times its messages are held from the same position on. What it
+/// counts from its start, such as requests or chunks, then has the same numbers in both boots.
+fn repeat_exchange(builder: &mut PlanBuilder, plan: &mut Plan) {
+    use MessageClass::{AppendReply, Install, ReadIndexReply, ServiceRequest, VoteReply};
+    let mut classes = vec![AppendReply, Install, ReadIndexReply, ServiceRequest, VoteReply];
+    classes.retain(|_| builder.knows_messages() && builder.rng.chance(700_000));
+    let skip = builder.rng.below(3) as u32;
+    for (name, down) in [("stale", it()), ("fresh", it().or(Selector::Leader))] {
+        plan.crash(down).restart(it().not()).sleep_millis(builder.rng.in_range(300..=1_200));
+        let (from, to, action) = (Selector::All, it(), RuleAction::Hold);
+        let (classes, chance, take) = (classes.clone(), None, None);
+        plan.act(Action::Rule { name: name.into(), from, to, classes, chance, skip, take, action });
+        plan.restart(it()).sleep_millis(builder.rng.in_range(200..=500)).remove_rule(name);
+    }
+    plan.act(release("stale")).sleep_millis(5).act(release("fresh")).sleep_millis(300);
 }
 
 /// Holds some messages for a while. Returns the senders and the receivers.

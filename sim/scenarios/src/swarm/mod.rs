@@ -108,7 +108,10 @@ fn shards(builder: &mut PlanBuilder) -> Plan {
     plan.clients = vec![idle_client(Selector::All)];
     let groups: Vec<u32> = (2..=plan.groups).collect();
     let (first, rest) = groups.split_at(builder.rng.in_range(1..=groups.len() as u64) as usize);
-    plan.invoke_at(SimDuration::ZERO, KvOp::Join { groups: first.to_vec() });
+    // A request may time out, and without a group the run would test nothing.
+    for second in 0..4 {
+        plan.invoke_at(SimDuration::secs(second), KvOp::Join { groups: first.to_vec() });
+    }
     if !rest.is_empty() {
         let at = SimDuration::micros(builder.rng.below(10_000_000));
         plan.invoke_at(at, KvOp::Join { groups: rest.to_vec() });
@@ -248,6 +251,7 @@ fn summarize(plan: &mut Plan, what: String) {
 
 /// Adds sampled networks, disks, clocks, nemeses, and families of faults.
 fn add_faults(builder: &mut PlanBuilder, mut plan: Plan, systems: &[AppliesTo]) -> Plan {
+    let earlier_faults = plan.faults.len();
     if builder.rng.chance(600_000) {
         plan.net = faults::network(builder);
         let NetConditions { delay, drop, duplicate, ref tails, bandwidth, .. } = plan.net;
@@ -307,9 +311,26 @@ fn add_faults(builder: &mut PlanBuilder, mut plan: Plan, systems: &[AppliesTo]) 
         slow_services(builder, &mut plan);
         summarize(&mut plan, "faults: slow services".into());
     }
+    if plan.clients.iter().any(|client| client.is_kv()) {
+        start_calmly(&mut plan, earlier_faults);
+    }
     plan.sleep(FAULT_DURATION);
     plan.final_phase.core = plan.default_core_servers();
     plan
+}
+
+/// Delays the triggers, and the faults from this position on. Some nemeses let no leader live long
+/// enough to open sessions and to assign shards.
+fn start_calmly(plan: &mut Plan, first_fault: usize) {
+    let millis = if plan.groups > 1 { 3_000 } else { 2_000 };
+    plan.set("triggers_from_millis", millis);
+    for fault in &mut plan.faults[first_fault..] {
+        fault.at.0 += Duration::from_millis(millis);
+    }
+    for op in plan.clients.iter_mut().filter_map(|client| client.ops.first_mut()) {
+        let (Op::Write { after, .. } | Op::Read { after } | Op::Kv { after, .. }) = op;
+        *after = PAUSE.min(*after);
+    }
 }
 
 /// Adds sampled nemeses that apply to these systems.
@@ -439,6 +460,7 @@ pub fn single_nemesis(suite: &Suite, nemesis: &str, seed: u64) -> Option<Plan> {
     }
     let calm = Plan::default();
     plan.voters = None;
+    plan.waived = plan.waivers();
     plan.final_phase.core = plan.default_core_servers();
     (plan.net, plan.disk, plan.clocks, plan.triggers) =
         (calm.net, calm.disk, calm.clocks, calm.triggers);
