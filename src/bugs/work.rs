@@ -1,3 +1,20 @@
-//! Bugs that need a run in which the system gets much work done.
+//! Bugs that stop the work of a service, and violate no check of safety.
 
-named_bugs! {}
+named_bugs! {
+    /// A leader is deposed while its read barrier is in the log, and waits for this barrier
+    /// forever. When the server leads again, it answers no read.
+    LOST_BARRIER_BLOCKS_READS = "lost-barrier-blocks-reads" {
+        suite: "shardkv",
+        layer: Service,
+        difficulty: (Medium, because "only a run that demands its work sees that reads stop"),
+        rule: "this program: a healthy majority serves its clients",
+    }
+    /// A read that fails keeps its place among the waiting reads. After enough failures, the server
+    /// refuses all reads as busy.
+    REFUSED_READS_KEEP_PLACES = "refused-reads-keep-places" {
+        suite: "kvraft",
+        layer: Service,
+        difficulty: (Medium, because "only a run that demands its work sees that reads stop"),
+        rule: "this program: a healthy majority serves its clients",
+    }
+}

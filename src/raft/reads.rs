@@ -303,7 +303,8 @@ impl Raft {
         };
         let (now, requests) = (self.now, &mut self.volatile.read_requests);
         requests.last += 1;
-        let number = requests.last;
+        let number =
+            if bug!(self.tuning, stale::READ_NUMBERS_RESTART) { id } else { requests.last };
         requests.unanswered.push(ReadRequest { number, id, began: now, sent: now });
         self.request_read_index(leader, number);
     }

@@ -15,6 +15,7 @@
 //! * the time for which a deposed leader still sends heartbeats. Check quorum limits that time to
 //!   two election timeouts.
 
+use super::bugs::bug;
 use super::core::Raft;
 use super::types::{Index, Term};
 use labrpc::Time;
@@ -33,6 +34,11 @@ impl Raft {
     pub(super) fn learn_leader_commit(&mut self, index: Index) {
         // A late message has an old commit index. During the transfer of a snapshot, it is 0.
         if index >= self.volatile.commit_index.max(Index(1)) {
+            let index = if bug!(self.tuning, pairs::AGE_FROM_OWN_COMMIT_INDEX) {
+                self.volatile.commit_index
+            } else {
+                index
+            };
             self.learn_commit_index(index, self.now);
         }
     }

@@ -109,7 +109,11 @@ impl RingNode {
 
     /// Begins a call without any answers, under a new id.
     fn start_call(&mut self, mut call: Box<QuorumCall>) {
-        let id = self.new_id();
+        let id = if bug!(self.tuning, stale::CALL_IDS_RESTART) {
+            self.new_id() - self.first_id
+        } else {
+            self.new_id()
+        };
         call.homes = self.view.homes(&call.key);
         (call.asked, call.answered) = (inserted(call.homes.all()), BTreeSet::new());
         if let Some(read) = &mut call.read {

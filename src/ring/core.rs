@@ -331,6 +331,9 @@ impl RingNode {
                 self.loads.count_request(&key);
                 self.send_when_durable(from, RingMessage::Stored { id });
             }
+            StoreReason::Handoff if bug!(self.tuning, pairs::HANDOFF_ACKED_FROM_MEMORY) => {
+                self.send(from, RingMessage::HandedOff { digest: object.digest(&key), key });
+            }
             StoreReason::Handoff => {
                 let digest = object.digest(&key);
                 self.send_when_durable(from, RingMessage::HandedOff { key, digest });

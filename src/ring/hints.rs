@@ -34,7 +34,11 @@ impl RingNode {
                     sent += self.send_object(home, &key, StoreReason::Handoff);
                 }
             }
-            if self.handoffs[&key].is_empty() || bug!(self, HintDroppedAfterOneTry) {
+            if self.handoffs[&key].is_empty()
+                || bug!(self, HintDroppedAfterOneTry)
+                || (bug!(self.tuning, pairs::HINT_SKIPS_DEAD_HOMES)
+                    && self.handoffs[&key].iter().all(|home| self.is_dead(*home)))
+            {
                 self.end_handoff(&key);
             }
         }
@@ -42,7 +46,9 @@ impl RingNode {
 
     pub(super) fn on_handed_off(&mut self, from: NodeId, key: &Bytes, digest: u64) {
         // A home sends only the writes from before the move. A hint must arrive as it is now.
-        if (self.view.homes(key).contains(self.config.me) || self.store.digest(key) == Some(digest))
+        if (self.view.homes(key).contains(self.config.me)
+            || self.store.digest(key) == Some(digest)
+            || bug!(self.tuning, stale::LATE_ACK_ENDS_HANDOFF))
             && let Some(waiting) = self.handoffs.get_mut(key)
         {
             waiting.remove(&from);

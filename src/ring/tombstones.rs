@@ -156,7 +156,9 @@ impl RingNode {
     /// If this message is lost, the tombstone spreads again, and a later collection removes it.
     pub(super) fn on_reap(&mut self, tombstones: Vec<(Bytes, u64)>) {
         for (key, digest) in tombstones {
-            if self.store.digest(&key) == Some(digest) && self.forget(&key) {
+            let is_unchanged = self.store.digest(&key) == Some(digest)
+                || bug!(self.tuning, stale::LATE_REAP_REMOVES_WRITE);
+            if is_unchanged && self.forget(&key) {
                 self.emit(RingEvent::Collected { key });
             }
         }

@@ -496,7 +496,9 @@ impl<M: StateMachine> Driver<M> {
                 self.reconciler_backoff = Some(self.env.sleep(ERROR_BACKOFF));
             }
             Waiter::Readers(readers) => {
-                self.barrier_in_flight = false;
+                if !bug!(self.env.tuning(), work::LOST_BARRIER_BLOCKS_READS) {
+                    self.barrier_in_flight = false;
+                }
                 self.reject_readers(&readers, error);
             }
         }

@@ -134,6 +134,10 @@ impl<M: StateMachine> Driver<M> {
                     self.answer_queries(readers);
                 }
                 Err(ProposeError::NoEntryOfTerm) => self.queued_barrier_reads.extend(readers),
+                Err(error) if bug!(self.env.tuning(), work::REFUSED_READS_KEEP_PLACES) => {
+                    self.reads.count += readers.len();
+                    self.reject_readers(&readers, error);
+                }
                 Err(error) => self.reject_readers(&readers, error),
             }
         }
@@ -171,7 +175,11 @@ impl<M: StateMachine> Driver<M> {
     }
 
     fn answer_stale_query(&mut self, request: &labrpc::Request, query: &M::Query) {
-        let age = self.env.now().since(self.node.view().current_at);
+        let age = if bug!(self.env.tuning(), pairs::LEADER_STATES_NO_AGE) && self.node.state().1 {
+            std::time::Duration::ZERO
+        } else {
+            self.env.now().since(self.node.view().current_at)
+        };
         // Round up: the state must not seem newer than it is.
         let age_millis = age.as_nanos().div_ceil(1_000_000) as u64;
         let (server, index) = (self.env.id(), self.replica.applied());

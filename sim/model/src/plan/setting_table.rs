@@ -23,8 +23,11 @@ const fn setting(
 }
 
 /// All settings. A system ignores those that it does not have.
-pub const SETTINGS: &[SettingInfo] = &[setting(
-    "failed_sync_keeps_cache",
-    0..=1,
-    "1: after a failed sync, reads still return the data that the disk has lost, as on Linux",
-)];
+pub const SETTINGS: &[SettingInfo] = &[
+    setting("triggers_from_millis", 0..=86_400_000, "triggers ignore events before this time"),
+    setting(
+        "failed_sync_keeps_cache",
+        0..=1,
+        "1: after a failed sync, reads still return the data that the disk has lost, as on Linux",
+    ),
+];

@@ -19,11 +19,11 @@ pub(super) fn snapshots_in_chunks(builder: &mut PlanBuilder, plan: &mut Plan) {
 
 /// Adds a client that is always busy with the keys of the others. In a ring, it repeats their
 /// operations. In another store, it reads at any server. Unless there are several groups, it
-/// contacts only `server`.
+/// contacts only `server`. Stale reads need their own client, because other reads wait for a leader.
 pub(super) fn busy_client(
     builder: &mut PlanBuilder,
     plan: &mut Plan,
-    server: Selector,
+    (server, stale): (Selector, bool),
     duration: SimDuration,
 ) {
     const OPS: u64 = 200;
@@ -32,14 +32,15 @@ pub(super) fn busy_client(
     let copy = |op: &KvOp| match op {
         KvOp::Get { .. } | KvOp::Put { .. } | KvOp::Delete { .. } if is_ring => Some(op.clone()),
         KvOp::Get { key } | KvOp::Append { key, .. } if reads_anywhere => {
-            Some(KvOp::GetAnywhere { key: key.clone(), stale: builder.rng.chance(400_000) })
+            Some(KvOp::GetAnywhere { key: key.clone(), stale })
         }
         _ => None,
     };
-    let copies = Vec::from_iter(plan.service_ops().into_iter().filter_map(copy));
+    let mut copies = Vec::from_iter(plan.service_ops().into_iter().filter_map(copy));
     if copies.is_empty() {
         return;
     }
+    builder.rng.shuffle(&mut copies);
     let longest = 2 * duration.0.as_micros() as u64 / OPS;
     let timed = |op| Op::Kv { after: SimDuration::micros(builder.rng.below(longest)), op };
     let ops = copies.into_iter().cycle().take(OPS as usize).map(timed).collect();

@@ -11,6 +11,7 @@ mod lasting_faults;
 mod lost_data;
 mod narrow_links;
 mod pairs;
+mod single_copies;
 mod sizes;
 mod stale_messages;
 mod steady_work;
@@ -36,6 +37,7 @@ pub(crate) const FOCUSES: &[Focus] = &[
     lost_data::FOCUS,
     stale_messages::FOCUS,
     pairs::FOCUS,
+    single_copies::FOCUS,
     lasting_faults::FOCUS,
     steady_work::FOCUS,
     failed_syncs::FOCUS,

@@ -17,7 +17,9 @@ pub(super) const FOCUS: Focus = Focus {
     weight: |_| 3,
     install: |builder, plan, duration| {
         snapshots_in_chunks(builder, plan);
-        busy_client(builder, plan, Selector::s(1), duration);
+        for stale in [false, true] {
+            busy_client(builder, plan, (Selector::s(1), stale), duration);
+        }
         // A fault can then strike between a write and its sync.
         plan.disk.sync.max = SimDuration::millis(*builder.rng.pick(&[1, 20]));
         let mut signs = signs(builder, plan);
@@ -29,18 +31,34 @@ pub(super) const FOCUS: Focus = Focus {
             let transfer = |_: &mut _, _: &_| Action::Transfer { to: Selector::Followers.any(1) };
             strike_after_requests(builder, plan, duration, 3_000, transfer);
         }
-        // A server that returns causes elections, transfers, handoffs and repairs.
-        for at in builder.times(duration, DurationRange::millis(1_500, 3_000)) {
-            let who = builder.rng.pick(&[Selector::s(1), Selector::All.any(1)]).clone();
-            plan.at(at, Action::DisconnectFromServers(who));
-            plan.at(
-                later(at, SimDuration::millis(builder.rng.in_range(500..=1_400))),
-                Action::Heal,
-            );
-            data_move(builder, plan).into_iter().for_each(|action| plan.at(at, action));
-        }
+        add_absences(builder, plan, duration);
     },
 };
+
+/// A server that leaves and returns causes elections, transfers, handoffs and repairs. Most often it
+/// is the server of the busy client, which may lead before, and catches up slowly.
+fn add_absences(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
+    let absent = || Selector::bound("absent");
+    let slowly = RuleAction::Delay(DurationRange::millis(20, 150));
+    for at in builder.times(duration, DurationRange::millis(2_000, 3_000)) {
+        let after = |millis| later(at, SimDuration::millis(millis));
+        let who = if builder.rng.chance(700_000) && plan.groups == 1 {
+            Selector::s(1)
+        } else {
+            Selector::All.any(plan.groups)
+        };
+        plan.at(at, Action::Bind { name: "absent".into(), who });
+        data_move(builder, plan).into_iter().for_each(|action| plan.at(at, action));
+        if builder.abilities.transfer && builder.rng.chance(400_000) {
+            plan.at(at, Action::Transfer { to: absent() });
+        }
+        let back = builder.rng.in_range(500..=1_400);
+        plan.at(after(100), Action::DisconnectFromServers(absent()));
+        plan.at(after(back), Action::Heal);
+        plan.at(after(back), rule_for_all("slow", (absent(), Selector::All), 1_000_000, slowly));
+        plan.at(after(back + 500), remove_rule("slow"));
+    }
+}
 
 /// The events that show the activities of this system, each with about its number in a run.
 fn signs(builder: &PlanBuilder, plan: &Plan) -> Vec<(TriggerEvent, u64)> {

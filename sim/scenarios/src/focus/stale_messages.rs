@@ -11,7 +11,7 @@ use super::activities::{
 use crate::base::bounds::BoundSteps;
 use crate::base::builder::PlanBuilder;
 use crate::nemesis::{crash, release, rule};
-use labrpc::sim::DurationRange;
+use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, MessageClass, Plan, RuleAction, Selector, Step};
 
 pub(super) const FOCUS: Focus = Focus {
@@ -27,7 +27,14 @@ pub(super) const FOCUS: Focus = Focus {
             allow_replacements(builder, plan);
         }
         let watched = Selector::s(builder.rng.in_range(1..=3) as u32);
-        busy_client(builder, plan, watched.clone(), duration);
+        for _ in 0..2 {
+            busy_client(builder, plan, (watched.clone(), false), duration);
+        }
+        // Clients that wait long for a crashed server would miss its next boot.
+        plan.knobs.attempt_timeout = SimDuration::millis(800);
+        if builder.ring.is_some() {
+            plan.knobs.operation_timeout = SimDuration::millis(300);
+        }
         if builder.rng.chance(500_000) {
             let much_later = RuleAction::Duplicate(DurationRange::millis(1_000, 8_000));
             plan.act(rule_for_all("echo", (Selector::All, Selector::All), 300_000, much_later));
@@ -39,10 +46,12 @@ pub(super) const FOCUS: Focus = Focus {
                 "stale",
                 if is_any { Selector::All.any(plan.groups) } else { watched.clone() },
             );
-            if builder.rng.chance(300_000) {
-                repeat_exchange(builder, plan)
-            } else {
-                episode(builder, plan)
+            match builder.rng.below(10) {
+                0..4 => repeat_boot(builder, plan),
+                4 if builder.abilities.snapshots && builder.knows_messages() => {
+                    repeat_transfer(builder, plan)
+                }
+                _ => episode(builder, plan),
             }
         }
     },
@@ -87,19 +96,33 @@ fn episode(builder: &mut PlanBuilder, plan: &mut Plan) {
     plan.sleep_millis(5).release("fresh");
 }
 
-/// The server starts twice, and both times its messages are held from the same position on. What it
-/// counts from its start, such as requests or chunks, then has the same numbers in both boots.
-fn repeat_exchange(builder: &mut PlanBuilder, plan: &mut Plan) {
-    use MessageClass::{AppendReply, Install, ReadIndexReply, ServiceRequest, VoteReply};
-    let mut classes = vec![AppendReply, Install, ReadIndexReply, ServiceRequest, VoteReply];
-    classes.retain(|_| builder.knows_messages() && builder.rng.chance(700_000));
-    let skip = builder.rng.below(3) as u32;
-    for (name, down) in [("stale", it()), ("fresh", it().or(Selector::Leader))] {
-        plan.crash(down).restart(it().not()).sleep_millis(builder.rng.in_range(300..=1_200));
+/// The server gets the messages of its previous boot. What it counts from its start has the same
+/// numbers in both boots.
+fn repeat_boot(builder: &mut PlanBuilder, plan: &mut Plan) {
+    let hold = |name, share| rule_for_all(name, (Selector::All, it()), share, RuleAction::Hold);
+    // Each release is one chance, so the messages are held in several lots.
+    let lots = ["stale 1", "stale 2", "stale 3"];
+    plan.crash(it()).restart(it());
+    lots.iter().for_each(|lot| _ = plan.act(hold(lot, 250_000)));
+    plan.sleep_millis(1_200).crash(it()).restart(it());
+    lots.iter().for_each(|lot| _ = plan.remove_rule(lot));
+    for lot in lots {
+        plan.sleep_millis(builder.rng.in_range(20..=150)).act(hold("fresh", 1_000_000));
+        plan.sleep_millis(builder.rng.in_range(100..=200)).act(release(lot));
+        plan.sleep_millis(5).remove_rule("fresh").act(release("fresh"));
+    }
+}
+
+/// Two transfers of different snapshots stop at the same chunk.
+fn repeat_transfer(builder: &mut PlanBuilder, plan: &mut Plan) {
+    let skip = builder.rng.in_range(1..=2) as u32;
+    // During the longer absence, the leader gives up the first snapshot.
+    for (name, absence) in [("stale", 700), ("fresh", 2_500)] {
         let (from, to, action) = (Selector::All, it(), RuleAction::Hold);
-        let (classes, chance, take) = (classes.clone(), None, None);
+        let (classes, chance, take) = (vec![MessageClass::Install], None, None);
+        plan.crash(it()).sleep_millis(absence);
         plan.act(Action::Rule { name: name.into(), from, to, classes, chance, skip, take, action });
-        plan.restart(it()).sleep_millis(builder.rng.in_range(200..=500)).remove_rule(name);
+        plan.restart(it()).sleep_millis(300).remove_rule(name);
     }
     plan.act(release("stale")).sleep_millis(5).act(release("fresh")).sleep_millis(300);
 }

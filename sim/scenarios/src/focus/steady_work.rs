@@ -16,8 +16,9 @@ pub(super) const FOCUS: Focus = Focus {
     weight: |builder| if builder.is_store && builder.ring.is_none() { 2 } else { 0 },
     install: |builder, plan, duration| {
         make_clients_patient(plan);
+        plan.knobs.noop = builder.abilities.noop;
         plan.knobs.reads = *builder.rng.pick(&[ReadMode::Index, ReadMode::Log]);
-        plan.knobs.max_pending = Some(builder.rng.in_range(8..=16) as u32);
+        plan.knobs.max_pending = Some(builder.rng.in_range(2..=8) as u32);
         for _ in 0..duration.0.as_secs() / 2 {
             plan.sleep_millis(builder.rng.in_range(500..=1_500));
             plan.script.extend(data_move(builder, plan).map(Step::Do));
