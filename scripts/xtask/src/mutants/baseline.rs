@@ -19,7 +19,7 @@ const OPTIONS: &str = "--jobs 1 --max-failures 1 --hang-after 20 --quiet --no-sa
 const LONGEST: u64 = 30;
 
 /// The beginnings of the names of tests that only run scenarios, as the earlier stages do.
-const SCENARIO_TESTS: [&str; 8] = [
+const SCENARIO_TESTS: [&str; 9] = [
     "commands::",
     "determinism::",
     "efficiency::the_efficiency_scenarios_pass",
@@ -27,6 +27,7 @@ const SCENARIO_TESTS: [&str; 8] = [
     "nemeses::",
     "raft_course::",
     "raft_faults::",
+    "ring_scenarios::",
     "shard_scenarios::",
 ];
 

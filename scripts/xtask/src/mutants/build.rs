@@ -14,16 +14,18 @@ use std::process::{Command, Stdio};
 use walkdir::WalkDir;
 
 /// The files and directories that get mutants, and that run in the simulator.
-pub const SOURCES: [&str; 9] = [
+pub const SOURCES: [&str; 11] = [
     "labrpc/src/boots.rs",
     "labrpc/src/message.rs",
     "labrpc/src/persister",
     "labrpc/src/wal.rs",
     "src/raft",
+    "src/engine",
     "src/rsm",
     "src/kvraft",
     "src/shardmaster",
     "src/shardkv",
+    "src/ring",
 ];
 
 /// The files of the real backend that get mutants. Only tests can kill these mutants.

@@ -31,8 +31,7 @@ pub fn page(build: &Build, results: &BTreeMap<u32, Tested>, proofs: &Proofs) -> 
     let seconds_of_killed: Vec<f64> = killed.map(|tested| tested.cpu_seconds).collect();
     let mut page = format!(
         "# Mutants\n\n`cargo xtask mutants report` writes this page, and [Test the tests]\
-         (mutation-testing.md) has the method.\nOnly the sources in the table have mutants: \
-         `src/ring` and `src/engine` have none.\n\
+         (mutation-testing.md) has the method.\nOnly the sources in the table have mutants.\n\
          The totals do not cover code that is newer than this page.\n\n\
          {} of {} mutants are tested, in {:.1} hours of \
          CPU time.\nA kill takes {:.1} seconds on average.\n\
