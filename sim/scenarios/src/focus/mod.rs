@@ -18,7 +18,7 @@ mod steady_work;
 
 use crate::base::builder::{FocusChoice, PlanBuilder};
 use labrpc::sim::SimDuration;
-use sim_model::plan::Plan;
+use sim_model::plan::{Action, Plan};
 
 pub(crate) struct Focus {
     pub name: &'static str,
@@ -71,6 +71,8 @@ pub(crate) fn choose(builder: &PlanBuilder) -> Option<&'static Focus> {
 pub(crate) fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) -> bool {
     let Some(focus) = choose(builder) else { return false };
     builder.is_focused = true;
+    // Some loads come with faults of their own.
+    plan.faults.retain(|fault| matches!(fault.action, Action::Invoke { .. }));
     plan.sampled.push(format!("focus {}: {}", focus.name, focus.about));
     (focus.install)(builder, plan, duration);
     if plan.script.is_empty() {

@@ -10,6 +10,7 @@ use super::activities::{
 };
 use crate::base::bounds::BoundSteps;
 use crate::base::builder::PlanBuilder;
+use crate::kv::load::{Load, Mix};
 use crate::nemesis::{crash, release, rule};
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, MessageClass, Plan, RuleAction, Selector, Step};
@@ -29,6 +30,12 @@ pub(super) const FOCUS: Focus = Focus {
         let watched = Selector::s(builder.rng.in_range(1..=3) as u32);
         for _ in 0..2 {
             busy_client(builder, plan, (watched.clone(), false), duration);
+        }
+        if builder.is_store {
+            // A steady writer soon outdates each reply.
+            let mix = Mix { append: 0, put: 1_000, ..Mix::COURSE };
+            let load = Load { mix, pause: SimDuration::millis(160), ..Load::of(1, 250) };
+            plan.clients.extend(load.clients(builder, plan.clients.len() + 1));
         }
         // Clients that wait long for a crashed server would miss its next boot.
         plan.knobs.attempt_timeout = SimDuration::millis(800);

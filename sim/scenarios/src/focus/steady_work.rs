@@ -13,7 +13,7 @@ use sim_model::plan::{Action, Knobs, Plan, ReadMode, Selector, Step};
 pub(super) const FOCUS: Focus = Focus {
     name: "steady-work",
     about: "leaders change, servers restart and shards move, one at a time; every operation must succeed",
-    weight: |builder| if builder.is_store && builder.ring.is_none() { 2 } else { 0 },
+    weight: |builder| if builder.is_store { 2 } else { 0 },
     install: |builder, plan, duration| {
         make_clients_patient(plan);
         plan.knobs.noop = builder.abilities.noop;
