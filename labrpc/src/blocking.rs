@@ -25,7 +25,7 @@ pub(crate) trait BlockingBackend: Send + Sync {
 
 /// An open file. Do not use it after its name was changed or removed.
 ///
-/// All methods return [`DiskError::Failed`] if the device fails. The node must then stop.
+/// Methods return [`DiskError::Failed`] if the device fails. The node must then stop.
 pub trait BlockingFile: Send + Sync {
     /// The length of the file in bytes.
     fn size(&self) -> Result<u64, DiskError>;
@@ -35,6 +35,12 @@ pub trait BlockingFile: Send + Sync {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), DiskError>;
     /// Makes durable everything that was written before this call.
     fn sync(&self) -> Result<(), DiskError>;
+    /// Whether the device itself has these bytes at this offset, whatever the cache has. Call this
+    /// after a sync, for data that an earlier boot may have failed to sync (see [`crate::Disk`]).
+    /// False also if that is unknown: the caller must then write the data again.
+    fn is_on_device(&self, _offset: u64, _bytes: &[u8]) -> bool {
+        false
+    }
 }
 
 impl BlockingDisk {

@@ -18,13 +18,16 @@ use bytes::Bytes;
 /// * A failed sync can lose pending data, and the next sync can succeed without that data. The
 ///   first failed write or sync must therefore stop the node ([`Env::halt`]). A real disk enforces
 ///   this: after such a failure, every operation on files returns the same error.
+/// * Reads can still return the data that a failed sync has lost, even in a later boot. So a node
+///   must write its last data again when it recovers, unless
+///   [`is_on_device`](crate::BlockingFile::is_on_device) confirms that data.
 ///
 /// Operations that are awaited in sequence take effect in that order. A real disk returns
 /// [`DiskError::BadName`] for a reserved or invalid name. If a real node has no data directory, all
 /// operations return [`DiskError::NoDirectory`].
 #[derive(Clone)]
 pub struct Disk {
-    env: Env,
+    pub(crate) env: Env,
 }
 
 impl Env {

@@ -1,3 +1,23 @@
 //! Bugs that need a failed sync whose data stays readable.
 
-named_bugs! {}
+named_bugs! {
+    /// A starting server syncs its log, and takes all that it has read for durable. But after a
+    /// failed sync, the last records are only in the cache.
+    CACHED_LOG_TRUSTED = "cached-log-trusted" {
+        suite: "raft",
+        layer: Persistence,
+        difficulty: (Hard, because "a sync must fail, and the cache must survive the restart"),
+        rule: "Figure 2: persistent state is on stable storage before a server responds",
+    }
+    /// An engine syncs its file when it opens it, and takes both copies of its header for durable.
+    /// But after a failed sync, the device still has the header of an earlier commit.
+    CACHED_HEADER_TRUSTED = "cached-header-trusted" {
+        suite: "kvraft",
+        layer: Persistence,
+        difficulty: (Hard, because "the sync of a header must fail, and the cache must survive"),
+        rule: "§7: a snapshot is durable before it replaces a part of the log",
+    }
+}
+
+// The persister plants this bug by its name: `labrpc` cannot see this crate.
+const _: &str = CACHED_LOG_TRUSTED;

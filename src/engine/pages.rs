@@ -16,6 +16,7 @@
 
 use super::EngineError;
 use super::view::Health;
+use crate::bugs::bug;
 use crate::few::inserted;
 use labgob::frame;
 use labrpc::{BlockingFile, DiskError, Tuning, lock};
@@ -159,9 +160,14 @@ impl Pages {
         };
         // An earlier process may have left writes pending.
         file.sync()?;
+        // If its last sync has failed, a copy may be only in the cache. The pages of that header
+        // are durable: a header is written only after their sync has succeeded.
+        let bytes = header.encode();
+        let is_durable =
+            |at| file.is_on_device(at, &bytes) || bug!(tuning, syncs::CACHED_HEADER_TRUSTED);
         for (copy, offset) in copies.iter().zip(HEADERS) {
-            if copy.as_ref() != Some(&header) {
-                file.write_at(offset, &header.encode())?;
+            if copy.as_ref() != Some(&header) || !is_durable(offset) {
+                file.write_at(offset, &bytes)?;
                 file.sync()?;
             }
         }

@@ -123,6 +123,24 @@ impl NetFile {
     }
 }
 
+/// Reads past the page cache. `None` if the file ends too early, if the device fails, or if the
+/// file system has no direct I/O.
+#[cfg(target_os = "linux")]
+fn read_direct(path: &Path, offset: u64, len: usize) -> Option<Vec<u8>> {
+    use rustix::fs::{Mode, OFlags};
+    /// The offset, the length and the address of a direct read are multiples of the block size.
+    const BLOCK: usize = 4 << 10;
+    let flags = OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC;
+    let file = File::from(rustix::fs::open(path, flags, Mode::empty()).ok()?);
+    let skipped = (offset % BLOCK as u64) as usize;
+    let size = (skipped + len).next_multiple_of(BLOCK);
+    let mut buffer = vec![0_u8; size + BLOCK];
+    let start = buffer.as_ptr().align_offset(BLOCK);
+    let blocks = &mut buffer[start..start + size];
+    let read = file.read_at(blocks, offset - skipped as u64).ok()?;
+    blocks[..read].get(skipped..skipped + len).map(<[u8]>::to_vec)
+}
+
 impl BlockingFile for NetFile {
     fn size(&self) -> Result<u64, DiskError> {
         self.disk.run(&self.name, |_| Ok(self.file.metadata()?.len()))
@@ -145,10 +163,36 @@ impl BlockingFile for NetFile {
         Ok(())
     }
 
+    #[cfg(target_os = "linux")]
+    fn is_on_device(&self, offset: u64, bytes: &[u8]) -> bool {
+        self.disk.0.disk.counts.reads.fetch_add(1, Ordering::Relaxed);
+        let read = |path: &Path| Ok(read_direct(&path.join(&self.name), offset, bytes.len()));
+        matches!(self.disk.run(&self.name, read), Ok(Some(found)) if found == bytes)
+    }
+
     fn sync(&self) -> Result<(), DiskError> {
         let start = Instant::now();
         self.disk.run(&self.name, |_| self.file.sync_data())?;
         self.disk.0.disk.counts.record_sync(&self.name, start.elapsed());
         Ok(())
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+    use rustix::fs::{Mode, OFlags};
+
+    #[test]
+    fn a_direct_read_returns_any_part_of_a_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("f");
+        let content = Vec::from_iter((0..10_000).map(|at| (at % 251) as u8));
+        fs::write(&path, &content).unwrap();
+        let is_supported = rustix::fs::open(&path, OFlags::DIRECT, Mode::empty()).is_ok();
+        for part in [0..512, 4_000..4_200, 4_096..8_192, 1..10_000, 9_999..10_001] {
+            let found = read_direct(&path, part.start as u64, part.len());
+            assert_eq!(found.as_deref(), content.get(part).filter(|_| is_supported));
+        }
     }
 }

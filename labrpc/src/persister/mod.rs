@@ -291,7 +291,7 @@ impl Persister {
     /// empty disk.
     ///
     /// When this function returns, everything that it read is durable, even if a previous process
-    /// left it pending.
+    /// left it pending or failed to sync it.
     ///
     /// # Errors
     /// [`RecoveryError`]: the node must not start.
@@ -331,7 +331,21 @@ impl Persister {
             persister.disk.remove(name).await?;
         }
         persister.write_identity(&image).await?;
+        if !persister.has_last_batch(&image[&persister.file], log.tail)? {
+            // A new file depends on nothing that the failure has left in the file system.
+            persister.rewrite(log.records.iter()).await?;
+        }
         Ok((persister, log.records))
+    }
+
+    /// Whether the device has the records after the last mark. If an earlier boot has failed to
+    /// sync them, they may be only in the cache, and no sync writes them any more.
+    fn has_last_batch(&self, log: &[u8], Tail { mark, end, .. }: Tail) -> Result<bool, DiskError> {
+        let (env, batch) = (&self.disk.env, &log[mark as usize..end as usize]);
+        // Only sealed records have the mark 0. They were durable before the log got its name.
+        Ok(mark == 0
+            || env.blocking_disk().open(&self.file)?.is_on_device(mark, batch)
+            || env.tuning().plants("cached-log-trusted"))
     }
 
     /// Durably replaces a [lost log](RecoveryError::is_lost_log) with these records. They must keep

@@ -76,6 +76,10 @@ impl BlockingFile for SimFile {
         self.disk.execute(DiskOp::WriteAt { file, offset, bytes })
     }
 
+    fn is_on_device(&self, offset: u64, bytes: &[u8]) -> bool {
+        self.disk.read(&self.name, |disk| disk.is_on_device(&self.name, offset, bytes)) == Ok(true)
+    }
+
     fn sync(&self) -> Result<(), DiskError> {
         self.disk.execute(DiskOp::Sync { file: self.name.as_str().into() })
     }

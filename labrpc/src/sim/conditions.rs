@@ -70,7 +70,8 @@ pub struct DiskConditions {
     pub tear: u32,
     /// Writes that fail, in ppm.
     pub write_error: u32,
-    /// Syncs that fail, in ppm. A failed sync of a file loses its pending data.
+    /// Syncs that fail, in ppm. A failed sync of a file loses its pending data. With the
+    /// setting `failed_sync_keeps_cache`, reads still return that data until the power fails.
     pub sync_error: u32,
     /// Disk capacity in bytes. If `None`, unlimited.
     pub capacity: Option<u64>,

@@ -75,6 +75,8 @@ impl NameChange {
 #[derive(Default)]
 struct Inode {
     durable: Vec<u8>,
+    /// What reads see instead of `durable`, if a failed sync has left lost writes in the cache.
+    cached: Option<Vec<u8>>,
     pending: VecDeque<Patch>,
     /// File length including the pending changes.
     len: u64,
@@ -98,18 +100,43 @@ impl Inode {
             self.settled += 1;
             if keep {
                 patch.apply(&mut self.durable);
+                self.cached.iter_mut().for_each(|cached| patch.apply(cached));
             }
         }
+        self.cached.take_if(|cached| *cached == self.durable);
         if !keep {
             self.len = self.current().len() as u64;
         }
     }
 
+    fn settle_in_cache(&mut self, up_to: u64) {
+        let cached = self.cached.get_or_insert_with(|| self.durable.clone());
+        while self.settled < up_to {
+            let Some(patch) = self.pending.pop_front() else { break };
+            self.settled += 1;
+            patch.apply(cached);
+            // A truncation is in the journal of the file system, not in a page of the file.
+            if matches!(patch, Patch::Truncate { .. }) {
+                patch.apply(&mut self.durable);
+            }
+        }
+    }
+
+    /// Call this only when no change is pending.
+    fn drop_cache(&mut self) {
+        (self.cached, self.len) = (None, self.durable.len() as u64);
+    }
+
+    /// What reads see, apart from the pending changes.
+    fn clean(&self) -> &[u8] {
+        self.cached.as_ref().unwrap_or(&self.durable)
+    }
+
     fn current(&self) -> Cow<'_, [u8]> {
         if self.pending.is_empty() {
-            return Cow::Borrowed(&self.durable);
+            return Cow::Borrowed(self.clean());
         }
-        let mut content = self.durable.clone();
+        let mut content = self.clean().to_vec();
         self.pending.iter().for_each(|patch| patch.apply(&mut content));
         Cow::Owned(content)
     }
@@ -188,9 +215,9 @@ impl SimDisk {
         if offset + buffer.len() as u64 > inode.len {
             return Ok(false);
         }
-        let durable = inode.durable.len().saturating_sub(offset as usize).min(buffer.len());
-        buffer[durable..].fill(0);
-        copy_overlap((0, &inode.durable), (offset, buffer));
+        let clean = inode.clean().len().saturating_sub(offset as usize).min(buffer.len());
+        buffer[clean..].fill(0);
+        copy_overlap((0, inode.clean()), (offset, buffer));
         for patch in &inode.pending {
             match patch {
                 Patch::Write { offset: at, bytes } => copy_overlap((*at, bytes), (offset, buffer)),
@@ -201,6 +228,12 @@ impl SimDisk {
             }
         }
         Ok(true)
+    }
+
+    /// Whether these bytes are durable at this offset.
+    pub fn is_on_device(&self, file: &str, offset: u64, bytes: &[u8]) -> Result<bool, DiskError> {
+        let rest = self.inode(file)?.1.durable.get(offset as usize..);
+        Ok(rest.unwrap_or_default().starts_with(bytes))
     }
 
     pub fn append(&mut self, file: &str, bytes: Bytes) {
@@ -247,6 +280,14 @@ impl SimDisk {
         }
     }
 
+    /// Fails a sync as Linux does. The covered writes stay readable until the power fails, but no
+    /// later sync makes them durable.
+    pub fn fail_sync_in_cache(&mut self, point: SyncPoint) {
+        if let Some(inode) = self.inodes.get_mut(&point.inode) {
+            inode.settle_in_cache(point.up_to);
+        }
+    }
+
     pub fn sync_dir(&mut self) {
         for change in self.pending.drain(..) {
             change.apply(&mut self.durable);
@@ -262,7 +303,8 @@ impl SimDisk {
 
     /// Whether a power failure that keeps no pending change would lose anything.
     pub fn has_unsynced_changes(&self) -> bool {
-        !self.pending.is_empty() || self.inodes.values().any(|inode| !inode.pending.is_empty())
+        let is_unsynced = |inode: &Inode| !inode.pending.is_empty() || inode.cached.is_some();
+        !self.pending.is_empty() || self.inodes.values().any(is_unsynced)
     }
 
     /// Simulates a power failure. Each pending change is kept, torn or lost independently.
@@ -284,7 +326,7 @@ impl SimDisk {
                     tear_write(&mut inode.durable, offset, &bytes, &mut rng);
                 }
             }
-            inode.len = inode.durable.len() as u64;
+            inode.drop_cache();
         }
         self.current = self.durable.clone();
         self.forget_nameless();
@@ -293,7 +335,10 @@ impl SimDisk {
     /// Makes all pending changes durable, as an operating system does after a process has crashed.
     fn write_back(&mut self) {
         self.sync_dir();
-        self.inodes.values_mut().for_each(|inode| inode.settle(u64::MAX, true));
+        for inode in self.inodes.values_mut() {
+            inode.settle(u64::MAX, true);
+            inode.drop_cache();
+        }
     }
 
     /// Makes all pending changes durable, and then flips a bit in the first file whose name starts

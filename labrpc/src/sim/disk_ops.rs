@@ -205,7 +205,11 @@ impl World {
             DiskOp::Remove { file } => disk.remove(file).map(|()| (DiskAct::Remove, 0)),
             DiskOp::Sync { file } => {
                 let success = !rng.chance(conditions.sync_error);
-                point.into_iter().for_each(|point| disk.sync(point, success));
+                if !success && self.tuning.get("failed_sync_keeps_cache") == Some(1) {
+                    point.into_iter().for_each(|point| disk.fail_sync_in_cache(point));
+                } else {
+                    point.into_iter().for_each(|point| disk.sync(point, success));
+                }
                 if success {
                     Ok((DiskAct::Sync, 0))
                 } else {

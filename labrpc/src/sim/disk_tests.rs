@@ -120,6 +120,24 @@ fn a_failed_sync_loses_pending_data_and_the_next_sync_succeeds() {
 }
 
 #[test]
+fn data_that_a_failed_sync_leaves_in_the_cache_is_durable_only_if_it_is_written_again() {
+    let mut disk = with_old();
+    disk.append("f", Bytes::from_static(b"12"));
+    disk.fail_sync_in_cache(disk.sync_point("f").unwrap());
+    disk.write_at("f", 4, Bytes::from_static(b"2"));
+    disk.append("f", Bytes::from_static(b"3"));
+    sync(&mut disk, "f");
+    assert_eq!(read(&disk, "f").unwrap(), b"old123");
+    let mut part = [0; 2];
+    assert!(disk.read_at("f", 3, &mut part).unwrap() && part == *b"12");
+    assert_eq!(disk.is_on_device("f", 3, b"12"), Ok(false));
+    assert_eq!(disk.is_on_device("f", 4, b"23"), Ok(true));
+    assert!(disk.has_unsynced_changes());
+    fail(&mut disk, 1_000_000, 0);
+    assert_eq!(read(&disk, "f").unwrap(), b"old\x0023");
+}
+
+#[test]
 fn a_torn_write_leaves_only_bytes_of_its_own_sectors() {
     let (mut whole, mut partial) = (0, 0);
     for seed in 0..200 {

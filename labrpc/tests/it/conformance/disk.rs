@@ -39,6 +39,7 @@ pub async fn blocking_operations_reach_the_same_files<W: TestWorld>(world: W) {
         let (file, mut part) = (disk.create("f")?, [9; 4]);
         file.write_at(2, b"he")?;
         file.sync()?;
+        assert!(!file.is_on_device(2, b"ha") && !file.is_on_device(2, b"he\0"));
         file.write_at(5, b"!")?;
         assert_eq!((file.read_at(2, &mut part)?, &part), (true, b"he\0!"));
         assert_eq!((file.read_at(3, &mut part)?, file.size()?), (false, 6));
