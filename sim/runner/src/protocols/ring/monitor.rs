@@ -49,7 +49,11 @@ impl ProtocolMonitor for RingMonitor {
             Observed::Executed { command } => {
                 if let Some(node) = command.node_losing_data() {
                     let is_emptied = matches!(command, SimCommand::Wipe { .. });
-                    self.with_oracle(|oracle| oracle.disk_lost(!is_emptied));
+                    let faults = &self.ledger.disk_faults;
+                    // A damaged disk that its server has refused already counts as lost.
+                    if !(is_emptied && faults.corrupted().and(faults.refused()).contains(node)) {
+                        self.with_oracle(|oracle| oracle.disk_lost(!is_emptied));
+                    }
                     let is_damaged = matches!(command, SimCommand::Corrupt { .. });
                     self.ledger.disk_faults.set_corrupted(node, is_damaged);
                 }

@@ -176,6 +176,8 @@ impl RaftMonitor {
     ) {
         let mut changes = Vec::new();
         let outcome = self.disks.changed(node, part, view, &self.ledger.disk_faults, &mut changes);
+        let is_set_back = self.ledger.disk_faults.corrupted().contains(node)
+            && self.remove_older_snapshot(node, &mut changes);
         let mut snapshot = None;
         for change in &changes {
             if let DurableChange::Snapshot { index, content, .. } = change {
@@ -192,10 +194,23 @@ impl RaftMonitor {
                 self.oracles.snapshot_persisted(stamp, (group, node), index, [bytes, all]);
             self.ledger.violate_if(violation);
         }
+        if is_set_back {
+            self.data_lost(stamp, node, view);
+        }
         if let Err(why) = outcome {
             let detail = format!("if the power failed now, {node} could not use its disk: {why}");
             self.ledger.violate(recovery_violation(detail, stamp));
         }
+    }
+
+    /// A damaged engine may have been ahead of the start of its log. Its replacement may be older,
+    /// because the log still has the entries between them. Returns whether that has happened.
+    #[cold]
+    fn remove_older_snapshot(&self, node: NodeId, changes: &mut Vec<DurableChange>) -> bool {
+        let (known, _) = self.oracles.ghost_state_of_server(node).summary(node).snapshot;
+        let count = changes.len();
+        changes.retain(|it| !matches!(it, DurableChange::Snapshot { index, .. } if *index < known));
+        changes.len() < count
     }
 
     /// The plan has removed or damaged durable data of a server.
