@@ -183,14 +183,14 @@ impl Storage {
     ) -> BoxFuture<'static, (Bytes, bool)> {
         let turn = self.config.engine.transfer_rate.map(|rate| {
             let next = &mut lock(&self.shared).next_chunk_at;
-            let turn = self.env.now().max(*next);
-            *next = turn + transfer_time(length, rate);
-            turn
+            let (at, unused) = (self.env.now().max(*next), transfer_time(length, rate));
+            *next = at + unused;
+            ChunkTurn { shared: self.shared.clone(), at, unused }
         });
         let (storage, stored) = (self.clone(), stored.clone());
         Box::pin(async move {
-            if let Some(turn) = turn.filter(|turn| *turn > storage.env.now()) {
-                storage.env.sleep_until(turn).await;
+            if let Some(turn) = turn {
+                turn.wait(&storage.env).await;
             }
             let chunk = match stored.file {
                 Some(_) => storage.env.run_blocking(move || stored.read(offset, length)).await,
@@ -201,6 +201,31 @@ impl Storage {
                 Err(error) => storage.run(|_| Err(error)).await,
             }
         })
+    }
+}
+
+/// The share of the rate limit that a chunk has reserved.
+struct ChunkTurn {
+    shared: Arc<Mutex<KeptCheckpoints>>,
+    at: Time,
+    unused: Duration,
+}
+
+impl ChunkTurn {
+    async fn wait(mut self, env: &Env) {
+        if self.at > env.now() {
+            env.sleep_until(self.at).await;
+        }
+        self.unused = Duration::ZERO;
+    }
+}
+
+impl Drop for ChunkTurn {
+    /// Raft gives up a chunk that waits too long, and asks for one of a newer snapshot. If the old
+    /// chunk kept its share, each new one would wait longer, and none would be sent.
+    fn drop(&mut self) {
+        let next = &mut lock(&self.shared).next_chunk_at;
+        *next = Time::ZERO + next.since(Time::ZERO).saturating_sub(self.unused);
     }
 }
 
