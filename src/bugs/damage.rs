@@ -1,3 +1,20 @@
 //! Bugs that need damage to a leader, during a transfer or a repair, or while peers lag.
 
-named_bugs! {}
+named_bugs! {
+    /// A server replaces its damaged state with any checkpoint of its group, even with one that
+    /// ends before its own log begins.
+    REPAIR_FROM_LAGGING_PEER = "repair-from-lagging-peer" {
+        suite: "kvraft",
+        layer: Service,
+        difficulty: (Medium, because "the peer that answers must lag behind the damaged server"),
+        rule: "§7: a snapshot covers all entries before the log",
+    }
+    /// A server takes a damaged page for the end of a table while it sends a snapshot. The receiver
+    /// gets a state without the remaining rows.
+    DAMAGED_SNAPSHOT_SENT = "damaged-snapshot-sent" {
+        suite: "kvraft",
+        layer: Service,
+        difficulty: (Hard, because "a leader must first meet the damage when a follower lags"),
+        rule: "§7: a snapshot is the state after its last entry",
+    }
+}

@@ -74,9 +74,14 @@ impl Stored {
 
     /// A part of the stream of the checkpoint, and whether the stream ends with it.
     pub fn read(&self, offset: u64, length: u64) -> Result<(Bytes, bool), EngineError> {
+        let chunk = self.encode(offset, length);
+        self.checkpoint.view.check().map(|()| chunk)
+    }
+
+    /// A table seems to end at a damaged page. Only the view knows the difference.
+    pub(super) fn encode(&self, offset: u64, length: u64) -> (Bytes, bool) {
         let view = &self.checkpoint.view;
-        let chunk = lock(&self.encoder).read((offset, length), |table, key| view.rows(table, key));
-        view.check().map(|()| chunk)
+        lock(&self.encoder).read((offset, length), |table, key| view.rows(table, key))
     }
 }
 

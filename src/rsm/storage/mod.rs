@@ -193,6 +193,9 @@ impl Storage {
                 turn.wait(&storage.env).await;
             }
             let chunk = match stored.file {
+                Some(_) if bug!(storage.env.tuning(), damage::DAMAGED_SNAPSHOT_SENT) => {
+                    Ok(stored.encode(offset, length))
+                }
                 Some(_) => storage.env.run_blocking(move || stored.read(offset, length)).await,
                 None => stored.read(offset, length),
             };

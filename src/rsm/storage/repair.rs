@@ -59,7 +59,12 @@ impl Repair<'_> {
         }
         let memberships = [last, base].map(|id| log.membership_at(id));
         let members = memberships.into_iter().flatten().flat_map(|it| it.members());
-        self.receive(why, self.download(members, base.index)).await
+        let covers = if bug!(self.env.tuning(), damage::REPAIR_FROM_LAGGING_PEER) {
+            Index(1)
+        } else {
+            base.index
+        };
+        self.receive(why, self.download(members, covers)).await
     }
 
     /// Replaces a lost log, and the state with it. The old log stays until the last step, so after
