@@ -44,6 +44,13 @@ const KEPT: &[(&str, Proof)] = &[
     ("waiting-chunk-is-no-sign-of-a-leader", Proof::Mark(Mark::SnapshotSent)),
     ("old-log-kept-beside-an-engine", Proof::Mark(Mark::SnapshotSent)),
     ("ticks-race-with-removals", Proof::Mark(Mark::TickAfterRemoval)),
+    ("log-only-in-the-cache-after-a-failed-sync", Proof::Bug("cached-log-trusted", "recovery")),
+    (
+        "header-only-in-the-cache-after-a-failed-sync",
+        Proof::Bug("cached-header-trusted", "recovery"),
+    ),
+    ("repair-older-than-the-damaged-engine", Proof::Mark(Mark::Repaired)),
+    ("abandoned-chunks-use-up-the-transfer-rate", Proof::Mark(Mark::SnapshotSent)),
     ("history-with-many-unknown-outcomes", Proof::HardHistory),
     ("burst-after-disk-stall", Proof::Mark(Mark::ApplyBurst)),
     (
