@@ -9,6 +9,7 @@ use serde::de::{self, DeserializeSeed, Deserializer, IntoDeserializer, Visitor};
 pub struct Decoder<'a>(pub &'a [u8]);
 
 impl<'a> Decoder<'a> {
+    #[inline]
     fn length(&mut self) -> Result<usize, Mistake> {
         u64::read(&mut self.0)?.try_into().map_err(|error| Mistake::new(&error))
     }

@@ -113,9 +113,9 @@ pub fn header(parts: &[&[u8]]) -> [u8; HEADER] {
 ///
 /// # Errors
 /// See [`FrameError`].
+#[inline]
 pub fn parse(bytes: &[u8], limit: usize) -> Result<Frame<'_>, FrameError> {
-    let magic = bytes.len().min(2);
-    if bytes[..magic] != MAGIC[..magic] {
+    if bytes.first_chunk().map_or_else(|| !MAGIC.starts_with(bytes), |magic| *magic != MAGIC) {
         return Err(FrameError::NotAFrame);
     }
     match *bytes {

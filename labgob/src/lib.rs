@@ -85,6 +85,9 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, Error> {
 pub fn encode_into<T: Serialize + ?Sized>(bytes: &mut Vec<u8>, value: &T) -> Result<(), Error> {
     let before = bytes.len();
     let written = value.serialize(Encoder(bytes));
+    if written.is_ok() && bytes.len() as u64 <= LIMIT {
+        return Ok(());
+    }
     finish_encoding(bytes, before, written)
 }
 

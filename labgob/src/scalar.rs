@@ -1,6 +1,6 @@
 //! Numbers and characters in the format of bincode 1: little endian, of variable length.
 //!
-//! wincode reads and writes them. Nothing here is generic, so other packages compile only calls.
+//! wincode reads and writes them. Other packages compile only calls, and the reading of one byte.
 
 use std::fmt;
 use wincode::config::{Config, Configuration};
@@ -61,6 +61,7 @@ const fn format() -> impl Config {
 macro_rules! scalars {
     ($($type:ty),+: $from_byte:expr, $to_byte:expr) => {$(
         impl Scalar for $type {
+            #[inline]
             fn read(bytes: &mut &[u8]) -> Result<$type, Mistake> {
                 let from_byte: fn(u8) -> Option<$type> = $from_byte;
                 if let [byte @ ..=MAX_IN_ONE_BYTE, rest @ ..] = *bytes
@@ -86,4 +87,6 @@ macro_rules! scalars {
 }
 
 scalars!(u16, u32, u64, u128: |byte| Some(byte.into()), |value| value.try_into().ok());
-scalars!(bool, char, u8, i8, i16, i32, i64, i128, f32, f64: |_| None, |_| None);
+scalars!(bool: |byte| (byte < 2).then_some(byte == 1), |value| Some(value.into()));
+scalars!(u8: Some, Some);
+scalars!(char, i8, i16, i32, i64, i128, f32, f64: |_| None, |_| None);

@@ -125,6 +125,7 @@ impl Env {
 
     /// The current time of the node's monotonic clock. Times of different nodes or boots cannot be
     /// compared.
+    #[inline]
     pub fn now(&self) -> Time {
         match &self.backend {
             #[cfg(feature = "sim")]
@@ -209,6 +210,7 @@ impl Env {
     }
 
     /// Polls for the next one-way message, for callers that wait for several events.
+    #[inline]
     pub fn poll_recv(&self, context: &mut Context<'_>) -> Poll<OneWayMessage> {
         match &self.backend {
             #[cfg(feature = "sim")]
@@ -253,6 +255,7 @@ impl Env {
     }
 
     /// Polls for the next request, for callers that wait for several events.
+    #[inline]
     pub fn poll_accept(&self, context: &mut Context<'_>) -> Poll<Request> {
         match &self.backend {
             #[cfg(feature = "sim")]
@@ -300,6 +303,7 @@ impl Env {
 
     /// Reports several events, in this order.
     #[track_caller]
+    #[inline]
     pub fn emit_all(&self, events: &[Event]) {
         self.emit_with_sources(events, &[]);
     }
@@ -308,6 +312,7 @@ impl Env {
     /// it. Recordings of simulated runs show these lines.
     #[track_caller]
     #[cfg_attr(not(feature = "sim"), allow(unused_variables))]
+    #[inline]
     pub fn emit_with_sources(&self, events: &[Event], sources: &[SourceLine]) {
         match &self.backend {
             #[cfg(feature = "sim")]
@@ -444,6 +449,7 @@ enum SleepBackend {
 
 impl Sleep {
     /// Changes the wake-up time to `until`. Takes effect when the future is polled again.
+    #[inline]
     pub fn reset(&mut self, until: Time) {
         match &mut self.0 {
             #[cfg(feature = "sim")]
@@ -454,6 +460,7 @@ impl Sleep {
     }
 
     /// The wake-up time.
+    #[inline]
     pub fn deadline(&self) -> Time {
         match &self.0 {
             #[cfg(feature = "sim")]
@@ -467,6 +474,7 @@ impl Sleep {
 impl Future for Sleep {
     type Output = ();
 
+    #[inline]
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         match &mut self.0 {
             #[cfg(feature = "sim")]

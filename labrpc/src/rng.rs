@@ -70,10 +70,9 @@ impl Rng {
         assert!(n > 0, "`n` must be positive");
         // Lemire's method: take the high half of the product, and reject the few products that
         // would cause a bias.
-        let unfair = n.wrapping_neg() % n;
         loop {
             let product = u128::from(self.stream().next_u64()) * u128::from(n);
-            if product as u64 >= unfair {
+            if product as u64 >= n || product as u64 >= n.wrapping_neg() % n {
                 return (product >> 64) as u64;
             }
         }

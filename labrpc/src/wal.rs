@@ -227,7 +227,7 @@ pub struct Corruption {
 /// [`Corruption`] if the damage is before a mark: the log must not be used.
 pub fn scan(bytes: &[u8], salt: u32) -> Result<Scan, Corruption> {
     let mut tail = Tail::new(salt);
-    let mut records = Vec::new();
+    let mut records = Vec::with_capacity((bytes.len() / framed(0)).min(256));
     loop {
         if tail.end as usize == bytes.len() {
             return Ok(Scan { records, tail, torn: None });

@@ -36,8 +36,10 @@ impl NodeClock {
         if self.rate == TRUE_RATE {
             return self.since.saturating_add(ahead).max(now);
         }
-        let passed = (u128::from(ahead) * u128::from(TRUE_RATE)).div_ceil(u128::from(self.rate));
-        self.since.saturating_add(u64::try_from(passed).unwrap_or(u64::MAX)).max(now)
+        let (rate, per) = (u64::from(self.rate), u64::from(TRUE_RATE));
+        let (whole, rest) =
+            ((ahead / rate).saturating_mul(per), (ahead % rate * per).div_ceil(rate));
+        self.since.saturating_add(whole).saturating_add(rest).max(now)
     }
 
     /// Changes the rate from `now` on.
@@ -53,8 +55,14 @@ impl NodeClock {
     }
 }
 
+#[inline(always)]
 fn scale(n: u64, by: u32, per: u32) -> u64 {
-    if by == per { n } else { (u128::from(n) * u128::from(by) / u128::from(per)) as u64 }
+    if by == per {
+        return n;
+    }
+    // In two parts, because a division of 128 bits is slow.
+    let (by, per) = (u64::from(by), u64::from(per));
+    (n / per).wrapping_mul(by).wrapping_add(n % per * by / per)
 }
 
 #[cfg(test)]

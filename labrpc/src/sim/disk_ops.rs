@@ -244,9 +244,10 @@ impl World {
 
 /// Removes an operation. `swap_remove` changes the order of the list, so callers that need the
 /// order must sort the list.
+#[inline(always)]
 fn take_flight(flights: &mut Vec<InFlight>, nth: u64) -> Option<InFlight> {
     let at = flights.iter().position(|flight| flight.nth == nth)?;
-    Some(flights.swap_remove(at))
+    if at + 1 == flights.len() { flights.pop() } else { Some(flights.swap_remove(at)) }
 }
 
 /// The duration of an operation in nanoseconds.

@@ -7,7 +7,7 @@
 use super::disk_ops::Issued;
 use super::observe::{Effect, Observed};
 use super::panic_guard::end_run_on_panic;
-use super::world::{BootId, SharedWorld};
+use super::world::{BootId, SharedWorld, World};
 use crate::disk_op::{DiskError, DiskOp};
 use crate::event::{Event, SourceLine};
 use crate::id::NodeId;
@@ -111,9 +111,7 @@ impl SimEnv {
         }
         node.inbox.wait(context);
         if std::mem::take(&mut node.report_when_idle) {
-            world.now = world.timer.now();
-            world.record(&Observed::NodeIdle { node: self.boot_id.node });
-            world.run_commands();
+            world.report_idle(self.boot_id.node);
         }
         Poll::Pending
     }
@@ -167,15 +165,19 @@ impl SimEnv {
     }
 
     /// `otherwise` is the source of the events for which `sources` has none.
+    #[inline]
     pub fn emit_all(
         &self,
         events: &[Event],
         sources: &[SourceLine],
         otherwise: Option<SourceLine>,
     ) {
-        if events.is_empty() {
-            return;
+        if !events.is_empty() {
+            self.emit_each(events, sources, otherwise);
         }
+    }
+
+    fn emit_each(&self, events: &[Event], sources: &[SourceLine], otherwise: Option<SourceLine>) {
         let mut world = self.shared.lock();
         for (at, event) in events.iter().enumerate() {
             if world.before_effect(self.boot_id, Effect::Emit, event.name()) {
@@ -222,6 +224,15 @@ impl SimEnv {
             Some(outcome) => outcome,
             None => std::future::pending().await,
         }
+    }
+}
+
+impl World {
+    #[cold]
+    fn report_idle(&mut self, node: NodeId) {
+        self.now = self.timer.now();
+        self.record(&Observed::NodeIdle { node });
+        self.run_commands();
     }
 }
 

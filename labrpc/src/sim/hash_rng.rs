@@ -35,6 +35,13 @@ impl HashRng {
         ((u128::from(self.next()) * u128::from(n)) >> 64) as u64
     }
 
+    /// Advances the stream as [`HashRng::duration_in`] does.
+    pub fn skip_duration_in(&mut self, spread: DurationRange) {
+        if spread.max.0 > spread.min.0 {
+            self.next();
+        }
+    }
+
     /// A duration in the range, in nanoseconds.
     pub fn duration_in(&mut self, spread: DurationRange) -> u64 {
         let (min, max) = (spread.min.nanos(), spread.max.nanos());

@@ -75,9 +75,6 @@ impl World {
     /// Checks that the disk of a peer contains the latest boot that a node knows, and remembers the
     /// current boot of the peer. Returns whether the node refuses the peer.
     fn refuses(&mut self, node: NodeId, peer: NodeId) -> bool {
-        if self.knows_latest_boot(node, peer) {
-            return false;
-        }
         let id = self.identity(peer);
         // If two processes share the id, the boot of one replaces that of the other.
         if self.nodes.iter().any(|process| process.runs_as == Some(id)) {
@@ -116,14 +113,16 @@ impl World {
         if self.identity(from) == self.identity(to) || self.net.is_cut(from, to) {
             return Handshake::Accepted;
         }
-        if self.knows_latest_boot(from, to) && self.knows_latest_boot(to, from) {
+        let (knows, is_known) =
+            (self.knows_latest_boot(from, to), self.knows_latest_boot(to, from));
+        if knows && is_known {
             self.net.remember_handshake(from, to);
             return Handshake::Accepted;
         }
         let replies = self.nodes[to.slot()].state == NodeState::Up && !self.net.is_cut(to, from);
-        if self.refuses(to, from) {
+        if !is_known && self.refuses(to, from) {
             Handshake::Refused { told: replies }
-        } else if replies && self.refuses(from, to) {
+        } else if replies && !knows && self.refuses(from, to) {
             Handshake::Refused { told: false }
         } else {
             Handshake::Accepted

@@ -60,6 +60,7 @@ impl Timer {
     }
 
     /// The virtual time since the start of the run, in nanoseconds.
+    #[inline]
     pub fn now(&self) -> u64 {
         let elapsed = self.clock.elapsed();
         elapsed.as_secs() * 1_000_000_000 + u64::from(elapsed.subsec_nanos())

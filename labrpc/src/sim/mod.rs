@@ -350,7 +350,7 @@ impl SimHandle {
     /// # Panics
     /// If the observer is not an `H`.
     pub fn with_observer<H: Observer, T>(&self, talk: impl FnOnce(&mut H) -> T) -> T {
-        let mut world = self.env.shared.lock();
+        let mut world = self.env.shared.lock_without_time();
         let hook: &mut dyn Any = world.hook_mut();
         talk(hook.downcast_mut().expect("the observer has the requested type"))
     }

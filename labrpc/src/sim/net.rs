@@ -208,18 +208,20 @@ impl Network {
 }
 
 /// Draws the latency of a message, in nanoseconds.
+#[inline(always)]
 fn travel(conditions: &NetConditions, direction: Direction, rng: &mut HashRng) -> u64 {
     let base = rng.duration_in(conditions.delay);
-    let tails = conditions.tails.iter();
-    let tails =
-        tails.chain(conditions.reply_tails.iter().filter(|_| direction == Direction::Reply));
     let mut extra = 0;
-    for tail in tails {
-        // Draw for all tails, so that the stream advances by the same amount whether or not an
-        // earlier tail applies.
-        let (applies, delay) = (rng.chance(tail.ppm), rng.duration_in(tail.delay));
-        if applies && extra == 0 {
-            extra = delay;
+    // Draw for all tails, so that the stream advances by the same amount whether or not an earlier
+    // tail applies.
+    let for_replies = if direction == Direction::Reply { &conditions.reply_tails[..] } else { &[] };
+    for tails in [&conditions.tails[..], for_replies] {
+        for tail in tails {
+            if rng.chance(tail.ppm) && extra == 0 {
+                extra = rng.duration_in(tail.delay);
+            } else {
+                rng.skip_duration_in(tail.delay);
+            }
         }
     }
     base + extra
@@ -279,6 +281,7 @@ impl World {
 
     /// Handles the arrival of a message at its node. If the node has a service time, the message is
     /// delivered when this time has passed for all earlier messages and for this one.
+    #[inline(always)]
     pub fn arrive(&mut self, packet: Packet) {
         let node = &mut self.nodes[packet.to.slot()];
         if node.service_time.each == 0

@@ -11,7 +11,7 @@ use crate::message::{Kind, OneWayMessage, Request};
 use crate::time::Time;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
@@ -150,12 +150,14 @@ impl<T> Inbox<T> {
         self.items.pop_front()
     }
 
+    #[inline(always)]
     pub fn wait(&mut self, context: &Context<'_>) {
         store_waker(&mut self.reader, context);
     }
 }
 
 /// Stores the waker of the current task, unless it is already stored.
+#[inline(always)]
 pub(crate) fn store_waker(slot: &mut Option<Waker>, context: &Context<'_>) {
     match slot {
         Some(waker) if waker.will_wake(context.waker()) => {}
@@ -167,25 +169,36 @@ pub(crate) fn store_waker(slot: &mut Option<Waker>, context: &Context<'_>) {
 #[derive(Default)]
 pub(crate) struct Calls {
     last: u64,
-    waiting: BTreeMap<u64, (Option<Bytes>, Option<Waker>)>,
+    /// In the order of their numbers.
+    waiting: VecDeque<(u64, Option<Bytes>, Option<Waker>)>,
 }
 
 impl Calls {
     /// A new call number, unique among all boots of the node.
     pub fn open(&mut self, boot: u32) -> u64 {
         self.last = self.last.max(u64::from(boot) << 32) + 1;
-        self.waiting.insert(self.last, (None, None));
+        self.waiting.push_back((self.last, None, None));
         self.last
     }
 
     /// Whether the caller still waits for the reply.
     pub fn is_awaited(&self, call: u64) -> bool {
-        self.waiting.contains_key(&call)
+        self.find(call).is_some()
+    }
+
+    /// Most nodes have one call at a time.
+    #[inline(always)]
+    fn find(&self, call: u64) -> Option<usize> {
+        if self.waiting.front()?.0 == call {
+            return Some(0);
+        }
+        self.waiting.binary_search_by_key(&call, |(number, ..)| *number).ok()
     }
 
     /// Stores the reply and wakes the caller.
     pub fn answer(&mut self, call: u64, body: Bytes) {
-        let Some((answer, waker)) = self.waiting.get_mut(&call) else { return };
+        let Some(at) = self.find(call) else { return };
+        let (_, answer, waker) = &mut self.waiting[at];
         // A duplicate reply has no effect.
         answer.get_or_insert(body);
         if let Some(waker) = waker.take() {
@@ -194,7 +207,8 @@ impl Calls {
     }
 
     pub fn take(&mut self, call: u64, context: &Context<'_>) -> Option<Bytes> {
-        let (answer, waker) = self.waiting.get_mut(&call)?;
+        let at = self.find(call)?;
+        let (_, answer, waker) = &mut self.waiting[at];
         let taken = answer.take();
         if taken.is_none() {
             store_waker(waker, context);
@@ -203,7 +217,11 @@ impl Calls {
     }
 
     pub fn close(&mut self, call: u64) {
-        self.waiting.remove(&call);
+        match self.find(call) {
+            Some(0) => drop(self.waiting.pop_front()),
+            Some(at) => drop(self.waiting.remove(at)),
+            None => {}
+        }
     }
 }
 
@@ -221,6 +239,7 @@ pub(crate) struct Sleeps {
 impl Sleeps {
     /// Registers a sleeper until the node's clock shows `until`. `slot` is the return value of the
     /// previous call for the same sleeper.
+    #[inline(always)]
     pub fn wait(&mut self, slot: Option<usize>, until: Time, context: &Context<'_>) -> usize {
         let slot = slot.or_else(|| self.free.pop()).unwrap_or_else(|| {
             self.slots.push(None);
@@ -238,27 +257,20 @@ impl Sleeps {
         self.free.push(slot);
     }
 
-    /// Wakes all sleepers whose deadline has passed, and returns their number. A sleeper keeps its
-    /// slot until it is polled.
-    pub fn wake(&mut self, now: Time) -> usize {
-        let mut woken = 0;
-        for (deadline, waker) in self.slots.iter().flatten() {
+    /// Wakes all sleepers whose deadline has passed. Returns whether there was one, and the next
+    /// deadline. A sleeper keeps its slot until it is polled.
+    pub fn wake(&mut self, now: Time) -> (bool, Time) {
+        let (mut woken, mut next) = (false, Time::NEVER);
+        for slot in &self.slots {
+            let Some((deadline, waker)) = slot else { continue };
             if *deadline <= now {
                 waker.wake_by_ref();
-                woken += 1;
+                woken = true;
+            } else {
+                next = next.min(*deadline);
             }
         }
-        woken
-    }
-
-    /// The next deadline after `now`.
-    pub fn next(&self, now: Time) -> Option<Time> {
-        self.slots
-            .iter()
-            .flatten()
-            .map(|(deadline, _)| *deadline)
-            .filter(|&at| at > now && at != Time::NEVER)
-            .min()
+        (woken, next)
     }
 
     /// Whether a new event is needed for the virtual time `at`. If so, the caller must schedule it.
@@ -272,6 +284,6 @@ impl Sleeps {
 
     /// Removes the scheduled times up to `at`, whose events have occurred.
     pub fn remove_fired(&mut self, at: u64) {
-        self.armed.retain(|&armed| armed > at);
+        while self.armed.pop_if(|armed| *armed <= at).is_some() {}
     }
 }

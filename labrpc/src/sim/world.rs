@@ -21,15 +21,16 @@ use super::queue::{EventQueue, Ticket};
 use super::view::View;
 use crate::event::SourceLine;
 use crate::id::NodeId;
-use crate::locks::lock;
 use crate::time::Time;
 use crate::tuning::Tuning;
 use madsim::runtime::NodeHandle;
+use spin::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Wake, Waker};
 
-/// The world, shared by all tasks of the run.
+/// The world, shared by all tasks of the run. No thread waits for the lock, so a spin lock is
+/// the cheapest.
 pub(crate) struct SharedWorld(Mutex<World>);
 
 impl SharedWorld {
@@ -41,6 +42,7 @@ impl SharedWorld {
     }
 
     /// Locks the world and updates its time.
+    #[inline(always)]
     pub fn lock(&self) -> MutexGuard<'_, World> {
         let mut world = self.lock_without_time();
         world.now = world.timer.now();
@@ -48,8 +50,9 @@ impl SharedWorld {
     }
 
     /// Locks the world for work that needs no time and records no event.
+    #[inline(always)]
     pub fn lock_without_time(&self) -> MutexGuard<'_, World> {
-        lock(&self.0)
+        self.0.lock()
     }
 
     /// A timer fired, so the next event is due. See [`super::madsim_timer`] for the restrictions on
@@ -141,7 +144,7 @@ pub(crate) struct World {
     commands: VecDeque<SimCommand>,
     pub crash_points: Vec<(CrashPoint, u32)>,
     limits: RunLimits,
-    /// The current millisecond, and the number of events in it.
+    /// The end of the current millisecond, and the number of events in it.
     current_ms: (u64, u64),
 }
 
@@ -197,6 +200,7 @@ impl World {
     }
 
     /// Whether this boot is still running and the run has not ended.
+    #[inline]
     pub fn is_running(&self, boot_id: BootId) -> bool {
         let node = &self.nodes[boot_id.node.slot()];
         node.boot == boot_id.boot && node.state != NodeState::Down && self.ended.is_none()
@@ -204,19 +208,24 @@ impl World {
 
     /// Called before an effect of a node. Returns `false` if the effect must not happen, because
     /// the node is down or crashes here.
+    #[inline(always)]
     pub fn before_effect(&mut self, boot_id: BootId, effect: Effect, on: &str) -> bool {
         self.is_running(boot_id) && !self.crashes_at(CrashTiming::Before, boot_id, effect, on)
     }
 
     /// Called after an effect of a node. Returns `false` if the operation must not return, because
     /// the node crashed.
+    #[inline(always)]
     pub fn after_effect(&mut self, boot_id: BootId, effect: Effect, on: &str) -> bool {
         self.run_commands();
         !self.crashes_at(CrashTiming::After, boot_id, effect, on) && self.is_running(boot_id)
     }
 
+    #[inline(always)]
     fn crashes_at(&mut self, edge: CrashTiming, boot_id: BootId, effect: Effect, on: &str) -> bool {
-        !self.crash_points.is_empty() && self.check_crash_points(edge, boot_id, effect, on)
+        let is_near =
+            |(point, _): &(CrashPoint, u32)| point.effect == effect && point.node == boot_id.node;
+        self.crash_points.iter().any(is_near) && self.check_crash_points(edge, boot_id, effect, on)
     }
 
     #[cold]
@@ -264,7 +273,8 @@ impl World {
             let stamp = EventTime { at: Time::from_nanos(self.now), nth: self.counters.events };
             let mut commands = Vec::new();
             hook.observe(stamp, seen, &View(self), &mut commands);
-            self.hook = Some(hook);
+            // The old value is `None`, which an assignment would test.
+            std::mem::forget(self.hook.replace(hook));
             if commands.capacity() == 0 {
                 // Nearly always. Dropping it would be a call for each event.
                 std::mem::forget(commands);
@@ -286,9 +296,8 @@ impl World {
     }
 
     fn check_limits(&mut self, events: u64) {
-        let millisecond = self.now / 1_000_000;
-        if self.current_ms.0 != millisecond {
-            self.current_ms = (millisecond, 0);
+        if self.now >= self.current_ms.0 {
+            self.current_ms = ((self.now / 1_000_000 + 1).saturating_mul(1_000_000), 0);
         }
         self.current_ms.1 += events;
         let counters = &self.counters;
@@ -321,11 +330,11 @@ impl World {
     }
 
     /// Schedules an event for the virtual time `at`.
+    #[inline(always)]
     pub fn schedule(&mut self, at: u64, event: Scheduled) {
-        let ticket = self.queue.push(at, event);
-        if !self.is_running_due && self.timer.set(at) {
-            self.queue.mark_has_timer(ticket);
-        } else {
+        let has_timer = !self.is_running_due && self.timer.set(at);
+        let ticket = self.queue.push(at, event, has_timer);
+        if !has_timer {
             self.without_timer.push(ticket);
             self.timer.wake_pump();
         }
@@ -343,14 +352,20 @@ impl World {
     }
 
     /// Runs all due events.
+    #[inline(always)]
     fn run_due(&mut self) {
+        while let Some(slot) = self.queue.pop_due(self.now) {
+            self.run(slot);
+        }
+    }
+
+    fn run(&mut self, slot: u32) {
         self.is_running_due = true;
-        while let Some((event, timed)) = self.queue.pop_due(self.now) {
-            self.stale_timers += u64::from(timed);
-            if self.ended.is_none() {
-                self.handle(event);
-                self.run_commands();
-            }
+        self.stale_timers += u64::from(self.queue.has_timer(slot));
+        let event = self.queue.take(slot);
+        if self.ended.is_none() {
+            self.handle(event);
+            self.run_commands();
         }
         self.is_running_due = false;
     }
@@ -359,21 +374,19 @@ impl World {
     /// be done outside the lock.
     pub fn pump(&mut self) -> Vec<Deferred> {
         self.run_due();
-        let mut tickets = std::mem::take(&mut self.without_timer);
-        for ticket in tickets.drain(..) {
-            if self.queue.is_queued(ticket) {
-                if self.timer.set(ticket.at) {
-                    self.queue.mark_has_timer(ticket);
-                } else {
-                    self.without_timer.push(ticket);
-                    self.timer.wake_pump();
-                }
+        let World { without_timer, queue, timer, .. } = self;
+        without_timer.retain(|&ticket| {
+            if !queue.is_queued(ticket) {
+                return false;
             }
-        }
-        if self.without_timer.is_empty() {
-            // Reuse the allocation.
-            self.without_timer = tickets;
-        }
+            let is_set = timer.set(ticket.at);
+            if is_set {
+                queue.mark_has_timer(ticket)
+            } else {
+                timer.wake_pump()
+            }
+            !is_set
+        });
         std::mem::take(&mut self.deferred)
     }
 
@@ -397,22 +410,18 @@ impl World {
     /// wake-up.
     pub fn wake_sleepers(&mut self, id: NodeId) {
         let node = &mut self.nodes[id.slot()];
-        let woken = node.sleeps.wake(node.clock.local(self.now));
+        let (woken, next) = node.sleeps.wake(node.clock.local(self.now));
         // The driver's own timers are not events of the run.
-        if woken > 0 && id.0 != 0 {
+        if woken && id.0 != 0 {
             self.record(&Observed::Timer { node: id });
         }
-        self.schedule_next_wakeup(id);
-    }
-
-    fn schedule_next_wakeup(&mut self, id: NodeId) {
-        let node = &self.nodes[id.slot()];
-        if let Some(next) = node.sleeps.next(node.clock.local(self.now)) {
+        if next != Time::NEVER {
             self.schedule_wakeup(id, next);
         }
     }
 
     /// Schedules a wake-up for the moment when the node's clock shows `until`.
+    #[inline(always)]
     pub fn schedule_wakeup(&mut self, id: NodeId, until: Time) {
         let node = &mut self.nodes[id.slot()];
         let at = node.clock.virtual_time_of(until, self.now);
