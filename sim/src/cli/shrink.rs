@@ -49,7 +49,8 @@ fn time(text: &str) -> Result<Duration, String> {
 }
 
 pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
-    let ChosenRun { suite, mut plan, timeout, .. } = args.source.choose(suites, &args.what)?;
+    let ChosenRun { suite, plan, timeout, .. } = args.source.choose(suites, &args.what)?;
+    let mut plan = std::sync::Arc::unwrap_or_clone(plan);
     plan.schedule = args.schedule_seed.unwrap_or(plan.schedule);
     let out = args.out.clone().unwrap_or_else(|| default_output(args, &plan));
     if out.exists() {

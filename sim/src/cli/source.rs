@@ -2,11 +2,12 @@
 
 use super::failures::PLAN_FILE;
 use super::{INCONCLUSIVE, Usage, program, show, suggest};
-use crate::campaign::{Finding, Job, RunCommands, failure_report, run_with_timeout};
+use crate::campaign::{Finding, Job, RunCommands, failure_report, with_timeout};
 use crate::plan::Plan;
-use crate::runner::{Record, RunReport};
+use crate::runner::{Record, RunReport, run_fork_here};
 use crate::scenario::Suite;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 use timeline::text::Screen;
 
@@ -30,7 +31,7 @@ pub struct SourceArgs {
 /// A valid plan with its suite.
 pub struct ChosenRun<'a> {
     pub suite: &'a Suite,
-    pub plan: Plan,
+    pub plan: Arc<Plan>,
     pub commands: RunCommands,
     pub timeout: Duration,
 }
@@ -40,8 +41,12 @@ impl SourceArgs {
         let (suite, mut plan) = find(suites, what, self.seed, self.bug.as_deref())?;
         self.disabled_checks.iter().try_for_each(|name| suggest::require_check(suites, name))?;
         plan.disabled_checks.extend(self.disabled_checks.clone());
-        plan.check_with(&suggest::check_names(suites)).map_err(|error| Usage(error.to_string()))?;
         let seed = plan_file(what).is_none().then_some(plan.seed);
+        // A file was checked when it was read.
+        if seed.is_some() || self.bug.is_some() || !self.disabled_checks.is_empty() {
+            plan.check_with(&suggest::check_names(suites))
+                .map_err(|error| Usage(error.to_string()))?;
+        }
         let commands = RunCommands::new(&program(), what).with_options(
             seed,
             self.bug.as_deref(),
@@ -49,7 +54,7 @@ impl SourceArgs {
         );
         Ok(ChosenRun {
             suite,
-            plan,
+            plan: Arc::new(plan),
             commands,
             timeout: Duration::from_secs(self.hang_after.max(1)),
         })
@@ -69,7 +74,8 @@ impl SourceArgs {
 impl ChosenRun<'_> {
     /// Executes and records the run. Returns `None` if it hangs.
     pub fn record(&self) -> Option<RunReport> {
-        run_with_timeout(&self.suite.system, &self.plan, Record::Everything, self.timeout)
+        let (system, plan) = (self.suite.system.clone(), self.plan.clone());
+        with_timeout(self.timeout, move || run_fork_here(&system, plan, Record::Everything, None))
     }
 
     /// Reports that the run hangs. Returns the exit code.

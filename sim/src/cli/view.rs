@@ -119,7 +119,7 @@ fn second_input<'a>(
         }
         Some(None) => match input(suites, &args.what, &args.source)? {
             ViewInput::Run(mut run) if run.plan.bug.is_some() => {
-                run.plan.bug = None;
+                std::sync::Arc::make_mut(&mut run.plan).bug = None;
                 Ok(Some(ViewInput::Run(run)))
             }
             _ => {

@@ -205,10 +205,13 @@ pub fn append_changes(old: &Recovered, new: &Recovered, changes: &mut Vec<Durabl
             content: content.clone(),
         });
     }
-    let kept: Vec<_> = old.entries.iter().filter(|(index, _, _)| *index > covered).collect();
-    let same = kept.iter().zip(&new.entries).take_while(|(old, new)| **old == *new).count();
-    if same < kept.len() {
-        changes.push(DurableChange::Truncated { from: kept[same].0 });
+    let mut same = 0;
+    for kept in old.entries.iter().filter(|(index, _, _)| *index > covered) {
+        if new.entries.get(same) != Some(kept) {
+            changes.push(DurableChange::Truncated { from: kept.0 });
+            break;
+        }
+        same += 1;
     }
     for (index, term, content) in &new.entries[same..] {
         changes.push(DurableChange::Entry { index: *index, term: *term, content: content.clone() });

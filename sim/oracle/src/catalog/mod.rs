@@ -4,7 +4,7 @@ mod runner_checks;
 
 pub use runner_checks::RUNNER_CHECKS;
 
-use crate::raft::invariants;
+use crate::raft::Invariants;
 use crate::ring;
 use crate::store::{expiry, reply_matches_log, stale_read, watch};
 use labrpc::sim::EventTime;
@@ -18,10 +18,9 @@ static CROSS_GROUP_CHECKS: [&CheckInfo; 4] =
 /// All checks: the invariants, the checks across groups, and those of the runner.
 pub fn all_checks() -> Vec<&'static CheckInfo> {
     let plan = Plan::default();
-    let invariants = invariants(&plan, Box::new(|_| false));
-    invariants
-        .iter()
-        .map(|invariant| invariant.info())
+    Invariants::new(&plan, Box::new(|_| false))
+        .infos()
+        .into_iter()
         .chain(CROSS_GROUP_CHECKS)
         .chain(RUNNER_CHECKS)
         .chain(ring::RING_CHECKS)

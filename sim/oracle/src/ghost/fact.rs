@@ -133,6 +133,7 @@ pub enum Fact<'a> {
 
 impl Fact<'_> {
     /// The kind of this fact.
+    #[inline(always)]
     pub fn kind(&self) -> FactKind {
         match self {
             Fact::Emitted { event, .. } => match event {

@@ -242,6 +242,9 @@ impl GhostState {
     pub fn min_elapsed(&self, node: NodeId, since: Time) -> Duration {
         let server = self.server(node);
         let span = self.stamp.at.since(since.max(server.steady_since));
+        if server.clock_rate == labrpc::sim::TRUE_RATE {
+            return span;
+        }
         let nanos = span.as_nanos() * u128::from(server.clock_rate) / 1_000_000;
         Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
@@ -318,9 +321,10 @@ impl GhostState {
 
     /// Adds a fact. The oracle calls this after the checks with `When::Before` and before those
     /// with `When::After`.
+    #[inline(always)]
     pub fn learn(&mut self, fact: &Fact<'_>) {
-        let now = self.stamp.at;
         match *fact {
+            Fact::Emitted { event: Event::Applied { .. }, .. } => self.emits = true,
             Fact::Emitted { node, event } => self.learn_event(node, event),
             Fact::Durable { node, change } => self.learn_durable(node, change),
             Fact::Sent {
@@ -341,6 +345,14 @@ impl GhostState {
                 let server = self.server_mut(node);
                 (server.applied, server.applied_any) = (index, true);
             }
+            Fact::Sent { .. } | Fact::Delivered { .. } => {}
+            _ => self.learn_other(fact),
+        }
+    }
+
+    fn learn_other(&mut self, fact: &Fact<'_>) {
+        let now = self.stamp.at;
+        match *fact {
             Fact::StateDigest { index, digest, .. } => {
                 _ = self.states.entry(index).or_insert(digest)
             }

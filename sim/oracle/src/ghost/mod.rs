@@ -5,6 +5,7 @@ pub(crate) mod ghost_state;
 mod invariant;
 mod log;
 mod membership_history;
+mod node_map;
 mod position;
 
 #[cfg(test)]
@@ -16,4 +17,5 @@ pub use ghost_state::{INITIAL_STATE_DIGEST, extend_state_digest};
 pub use invariant::{CheckResult, GroupLoad, Invariant};
 pub use log::{EntryDigest, LogView, hash_of_command, hash_of_payload};
 pub use membership_history::Configuration;
+pub(crate) use node_map::NodeMap;
 pub use position::{GroupIndex, event_at};

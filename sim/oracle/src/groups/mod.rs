@@ -48,6 +48,7 @@ impl Traffic {
         (at < self.groups.len()).then_some(GroupIndex(at))
     }
 
+    #[inline]
     fn sent(&mut self, packet: &Packet) {
         match (self.group_of(packet.from), self.group_of(packet.to)) {
             (Some(from), Some(to)) if from != to => self.groups[from.0].across += 1,
@@ -58,6 +59,7 @@ impl Traffic {
         }
     }
 
+    #[inline]
     fn with_client(&mut self, group: GroupIndex, client: NodeId) {
         let count = &mut self.groups[group.0];
         count.own += 1;
@@ -76,6 +78,8 @@ impl Traffic {
 pub struct Oracles {
     groups: Vec<Oracle>,
     traffic: Traffic,
+    /// False if no group has reached a mark since [`Oracles::take_new_marks`].
+    has_new_marks: bool,
     /// The number of clients of a key/value service.
     clients: u32,
     /// Compares replies with the logs of all groups. `None`: the service does not expose its log.
@@ -117,6 +121,7 @@ impl Oracles {
                 Vec::new()
             },
             groups: (1..=plan.groups).map(|group| Oracle::new(plan, group, system)).collect(),
+            has_new_marks: false,
             traffic: Traffic {
                 servers: plan.servers,
                 groups: vec![GroupTraffic::default(); plan.groups as usize],
@@ -158,7 +163,7 @@ impl Oracles {
     }
 
     /// Checks a fact about a group. Returns the first violation.
-    #[inline]
+    #[inline(always)]
     pub fn learn(
         &mut self,
         group: GroupIndex,
@@ -166,12 +171,14 @@ impl Oracles {
         fact: &Fact<'_>,
     ) -> Option<Violation> {
         self.stamp = stamp;
-        let violation = self.groups[group.0].learn(stamp, fact)?;
-        Some(self.with_group(group.0, violation))
+        let oracle = &mut self.groups[group.0];
+        let violation = oracle.learn(stamp, fact);
+        self.has_new_marks |= !oracle.marks.new.is_empty();
+        Some(self.with_group(group.0, violation?))
     }
 
     /// Counts a sent message, and checks the fact about it.
-    #[inline]
+    #[inline(always)]
     pub fn sent(
         &mut self,
         stamp: EventTime,
@@ -185,7 +192,7 @@ impl Oracles {
     }
 
     /// Checks the arrival of a message.
-    #[inline]
+    #[inline(always)]
     pub fn delivered(
         &mut self,
         stamp: EventTime,
@@ -378,8 +385,11 @@ impl Oracles {
 
     /// The marks that any group has reached since the last call.
     #[doc(hidden)]
-    #[inline]
+    #[inline(always)]
     pub fn take_new_marks(&mut self) -> MarkSet {
+        if !std::mem::take(&mut self.has_new_marks) {
+            return MarkSet::default();
+        }
         let new = self.groups.iter_mut().map(|oracle| std::mem::take(&mut oracle.marks.new));
         new.fold(MarkSet::default(), MarkSet::or)
     }

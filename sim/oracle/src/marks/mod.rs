@@ -218,6 +218,7 @@ impl MarkCounts {
     }
 
     /// Counts the marks that a fact reaches, before `known` includes the fact.
+    #[inline(always)]
     pub fn before(&mut self, known: &GhostState, fact: &Fact<'_>) {
         match fact {
             Fact::Emitted { node, event } => self.event(known, *node, event),
@@ -467,6 +468,7 @@ impl MarkCounts {
         }
     }
 
+    #[inline(always)]
     fn delivered(
         &mut self,
         known: &GhostState,

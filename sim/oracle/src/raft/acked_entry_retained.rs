@@ -7,7 +7,7 @@ use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::system::DurableChange;
 use std::collections::BTreeMap;
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "acked-entry-retained",
     property: "A follower never removes an entry that it acknowledged to the leader of the current \
                term, nor an entry that was committed in this term or an earlier one",

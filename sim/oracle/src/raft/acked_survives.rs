@@ -3,7 +3,7 @@
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "acked-survives",
     property: "A command that was acknowledged as committed is in the committed log, at the index \
                that the client received",

@@ -3,7 +3,7 @@
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "apply-order",
     property: "A service applies entry i directly after entry i - 1, or after a snapshot that \
                covers the log up to i - 1",

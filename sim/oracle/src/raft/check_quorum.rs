@@ -13,16 +13,15 @@
 //! - If the voters have changed, the time starts again.
 
 use crate::ghost::ghost_state::HANDLED_WITHIN;
-use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
+use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap};
 use labrpc::sim::NodeSet;
 use labrpc::{Event, NodeId, Role, Time};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::plan::Plan;
 use sim_model::system::MessageSummary;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "check-quorum",
     property: "With check quorum, a leader steps down within two election timeouts after a \
                majority of the voters last answered it",
@@ -38,14 +37,14 @@ static INFO: CheckInfo = CheckInfo {
 pub struct CheckQuorum {
     /// The time within which a leader must step down. `None`: leaders do not check their quorum.
     limit: Option<Duration>,
-    leaders: BTreeMap<NodeId, Leadership>,
+    leaders: NodeMap<Leadership>,
 }
 
 /// The contact of a leader with its voters.
 struct Leadership {
     voters: NodeSet,
     /// When each follower last answered.
-    answered: BTreeMap<NodeId, Time>,
+    answered: NodeMap<Time>,
     /// The limit counts from this time. A majority has answered at this time or later, or the
     /// leader was elected then, or this check noticed then that the voters had changed.
     confirmed: Time,
@@ -68,7 +67,7 @@ impl Leadership {
 impl CheckQuorum {
     pub fn new(plan: &Plan) -> CheckQuorum {
         let limit = plan.knobs.election.max.0 * 2 + HANDLED_WITHIN;
-        CheckQuorum { limit: plan.knobs.check_quorum.then_some(limit), leaders: BTreeMap::new() }
+        CheckQuorum { limit: plan.knobs.check_quorum.then_some(limit), leaders: NodeMap::default() }
     }
 
     /// Checks a server that sends a message as leader.
@@ -101,13 +100,14 @@ impl Invariant for CheckQuorum {
         &INFO
     }
 
+    #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         let Some(limit) = self.limit else { return Ok(()) };
         let now = known.stamp.at;
         match fact {
             Fact::Emitted { node, event: Event::Role { role: Role::Leader, .. } } => {
                 let voters = known.configuration_of(*node).voters;
-                let leader = Leadership { voters, answered: BTreeMap::new(), confirmed: now };
+                let leader = Leadership { voters, answered: NodeMap::default(), confirmed: now };
                 self.leaders.insert(*node, leader);
             }
             Fact::Emitted { node, event: Event::Role { .. } } => _ = self.leaders.remove(node),

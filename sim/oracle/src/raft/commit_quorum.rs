@@ -6,7 +6,7 @@ use labrpc::sim::NodeSet;
 use labrpc::{Event, Index, NodeId, Role};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "commit-quorum",
     property: "A leader advances its commit index only to an entry of its current term that is \
                durable on a majority of the voters; this also commits all earlier entries",

@@ -4,7 +4,7 @@ use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
 use labrpc::{Event, Index, NodeId};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "committed-immutable",
     property: "State Machine Safety: if a server has applied a log entry at a given index, no \
                other server will ever apply a different log entry for the same index",

@@ -12,15 +12,14 @@
 //!   not outdated when the server handled it.
 
 use crate::ghost::ghost_state::HANDLED_WITHIN;
-use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
+use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap};
 use labrpc::{Event, NodeId, Role, Term, Time};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::plan::Plan;
 use sim_model::system::MessageSummary;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "disruptive-server",
     property: "A server that heard from its leader within the shortest election timeout does not \
                campaign, unless this leader asks it to, and does not grant a pre-vote",
@@ -36,7 +35,7 @@ static INFO: CheckInfo = CheckInfo {
 pub struct DisruptiveServer {
     /// The shortest election timeout.
     timeout: Duration,
-    servers: BTreeMap<NodeId, LeaderContact>,
+    servers: NodeMap<LeaderContact>,
 }
 
 /// The messages that a server has received from the leader of its term.
@@ -60,17 +59,19 @@ impl LeaderContact {
 
 impl DisruptiveServer {
     pub fn new(plan: &Plan) -> DisruptiveServer {
-        DisruptiveServer { timeout: plan.knobs.election.min.0, servers: BTreeMap::new() }
+        DisruptiveServer { timeout: plan.knobs.election.min.0, servers: NodeMap::default() }
     }
 
     /// A message has arrived.
+    #[inline(always)]
     fn delivered(&mut self, known: &GhostState, to: NodeId, wire: &MessageSummary) {
         let Some(memory) = known.memory(to) else { return };
         match wire {
             MessageSummary::Append { term, .. } | MessageSummary::Install { term, .. }
                 if *term >= memory.term =>
             {
-                let (now, contact) = (known.stamp.at, self.servers.entry(to).or_default());
+                let (now, contact) =
+                    (known.stamp.at, self.servers.slot(to).get_or_insert_default());
                 contact.update_handled(now);
                 if contact.waiting.is_none_or(|(waiting, _)| waiting < *term) {
                     contact.waiting = Some((*term, now));
@@ -78,7 +79,7 @@ impl DisruptiveServer {
             }
             // A TimeoutNow request has this summary. Other messages may have it too.
             MessageSummary::Other { term } => {
-                let asked_in = &mut self.servers.entry(to).or_default().asked_in;
+                let asked_in = &mut self.servers.slot(to).get_or_insert_default().asked_in;
                 *asked_in = Some(*term).max(*asked_in);
             }
             _ => {}
@@ -109,6 +110,7 @@ impl Invariant for DisruptiveServer {
         &INFO
     }
 
+    #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
             Fact::Delivered { packet, wire: Some(wire) } => {

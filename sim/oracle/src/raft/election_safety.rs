@@ -7,7 +7,7 @@ use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::system::{DurableChange, MessageSummary};
 use std::collections::{BTreeMap, BTreeSet};
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "election-safety",
     property: "Election Safety: at most one leader can be elected in a given term",
     source: "Figure 3, §5.2, §5.4.3",
@@ -81,6 +81,7 @@ impl Invariant for ElectionSafety {
         &INFO
     }
 
+    #[inline(always)]
     fn after(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
             Fact::Durable { node, change: DurableChange::HardState { term, vote: Some(vote) } } => {

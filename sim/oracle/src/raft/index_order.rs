@@ -4,7 +4,7 @@ use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
 use labrpc::{Event, NodeId, Role};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "index-order",
     property: "snapshot <= commit <= last entry, and applied <= commit; on a leader, match < next \
                and match <= last entry",

@@ -4,7 +4,7 @@ use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
 use labrpc::{Event, Role};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "leader-append-only",
     property: "Leader Append-Only: a leader never overwrites or deletes entries in its log; it \
                only appends new entries",

@@ -4,7 +4,7 @@ use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
 use labrpc::{Event, Role};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "leader-completeness",
     property: "Leader Completeness: if a log entry is committed in a given term, it will be \
                present in the logs of the leaders for all higher-numbered terms",

@@ -23,7 +23,7 @@ use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::plan::Plan;
 use std::time::Duration;
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "learner-caught-up",
     property: "A learner that becomes a voter has durably stored every entry that was committed \
                more than two election timeouts earlier",

@@ -5,7 +5,7 @@ use labrpc::{Event, Index, NodeId, Term};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::system::DurableChange;
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "log-well-formed",
     property: "The indexes of a log are consecutive, the terms along it never decrease, and no \
                entry has a later term than its server",

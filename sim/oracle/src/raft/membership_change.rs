@@ -5,7 +5,7 @@ use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
 use labrpc::{EntryPayload, Event, Role};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "membership-change",
     property: "A leader adds or removes at most one voter per change, after the previous change \
                and an entry of its own term are committed",

@@ -3,7 +3,7 @@
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "message-immutable",
     property: "A message arrives with the bytes that its sender sent",
     source: "the simulator passes messages without copying or changing them",
@@ -22,6 +22,7 @@ impl Invariant for MessageImmutable {
         &INFO
     }
 
+    #[inline(always)]
     fn before(&mut self, _: &GhostState, fact: &Fact<'_>) -> CheckResult {
         let Fact::Delivered { packet, .. } = fact else { return Ok(()) };
         if xxhash_rust::xxh3::xxh3_64(&packet.body) != packet.hash {

@@ -32,49 +32,102 @@ mod vote_once;
 use crate::ghost::{Fact, GhostState, GroupLoad, Invariant};
 use crate::marks::MarkCounts;
 use labrpc::sim::EventTime;
-use sim_model::checks::{FactKind, Needs, Violation, When};
+use sim_model::checks::{CheckInfo, FactKind, Needs, Violation, When};
 use sim_model::plan::Plan;
 use sim_model::system::SystemUnderTest;
 use std::sync::Arc;
 
-/// The invariants that the plan does not disable.
-pub(crate) fn invariants(
-    plan: &Plan,
-    is_operation: retry_storm::IsOperation,
-) -> Vec<Box<dyn Invariant>> {
-    let all: Vec<Box<dyn Invariant>> = vec![
-        Box::new(election_safety::ElectionSafety::default()),
-        Box::new(vote_once::VoteOnce::default()),
-        Box::new(monotonic::Monotonic),
-        Box::new(term_catch_up::TermCatchUp::default()),
-        Box::new(persist_before_send::PersistBeforeSend::default()),
-        Box::new(index_order::IndexOrder),
-        Box::new(log_well_formed::LogWellFormed),
-        Box::new(unique_entry::UniqueEntry::default()),
-        Box::new(leader_append_only::LeaderAppendOnly),
-        Box::new(acked_entry_retained::FollowerAckRetained::default()),
-        Box::new(replication_match::ReplicationMatch),
-        Box::new(commit_quorum::CommitQuorum),
-        Box::new(membership_change::MembershipChange),
-        Box::new(committed_immutable::CommittedImmutable),
-        Box::new(leader_completeness::LeaderCompleteness),
-        Box::new(apply_order::ApplyOrder),
-        Box::new(snapshot_matches_log::SnapshotMatchesLog),
-        Box::new(state_digest::StateDigest),
-        Box::new(recovery::Recovery::default()),
-        Box::new(acked_survives::ClientAckCommitted),
-        Box::new(read_index::ReadIndex),
-        Box::new(message_immutable::MessageImmutable),
-        Box::new(resources::ResourceBounds::new(plan)),
-        Box::new(retry_storm::RetryStorm::new(is_operation)),
-        Box::new(transfer_ends::TransferEnds::new(plan)),
-        Box::new(check_quorum::CheckQuorum::new(plan)),
-        Box::new(disruptive_server::DisruptiveServer::new(plan)),
-        Box::new(learner_caught_up::LearnerCaughtUp::new(plan)),
-    ];
-    all.into_iter()
-        .filter(|invariant| !plan.disabled_checks.iter().any(|id| id == invariant.info().id))
-        .collect()
+/// Defines [`Invariants`] from the module, the type and the first value of each invariant.
+macro_rules! invariants {
+    ($plan:ident, $is_operation:ident; $($module:ident: $type:ident = $new:expr,)+) => {
+        /// The invariants that the plan does not disable.
+        pub(crate) struct Invariants {
+            $($module: Option<$module::$type>,)+
+        }
+
+        impl Invariants {
+            pub fn new($plan: &Plan, $is_operation: retry_storm::IsOperation) -> Invariants {
+                $(use $module::$type;)+
+                $(let $module = Some($new).filter(|_| !$plan.disables($module::INFO.id));)+
+                Invariants { $($module,)+ }
+            }
+
+            pub fn infos(&self) -> Vec<&'static CheckInfo> {
+                [$(self.$module.as_ref().map(Invariant::info),)+].into_iter().flatten().collect()
+            }
+
+            fn all(&mut self) -> impl Iterator<Item = &mut dyn Invariant> {
+                let all = [$(self.$module.as_mut().map(|it| it as &mut dyn Invariant),)+];
+                all.into_iter().flatten()
+            }
+
+            /// Shows a fact to the invariants that watch its kind. The compiler selects them.
+            #[inline(always)]
+            fn check<const KIND: usize, const AFTER: bool>(
+                &mut self,
+                known: &GhostState,
+                fact: &Fact<'_>,
+            ) -> Result<(), Breach> {
+                $(if const { watches(&$module::INFO, KIND, AFTER) }
+                    && let Some(it) = &mut self.$module
+                    && let Err(detail) =
+                        if AFTER { it.after(known, fact) } else { it.before(known, fact) }
+                {
+                    return Err(breach(&$module::INFO, detail, known));
+                })+
+                Ok(())
+            }
+        }
+    };
+}
+
+invariants! { plan, is_operation;
+    election_safety: ElectionSafety = ElectionSafety::default(),
+    vote_once: VoteOnce = VoteOnce::default(),
+    monotonic: Monotonic = Monotonic,
+    term_catch_up: TermCatchUp = TermCatchUp::default(),
+    persist_before_send: PersistBeforeSend = PersistBeforeSend::default(),
+    index_order: IndexOrder = IndexOrder,
+    log_well_formed: LogWellFormed = LogWellFormed,
+    unique_entry: UniqueEntry = UniqueEntry::default(),
+    leader_append_only: LeaderAppendOnly = LeaderAppendOnly,
+    acked_entry_retained: FollowerAckRetained = FollowerAckRetained::default(),
+    replication_match: ReplicationMatch = ReplicationMatch,
+    commit_quorum: CommitQuorum = CommitQuorum,
+    membership_change: MembershipChange = MembershipChange,
+    committed_immutable: CommittedImmutable = CommittedImmutable,
+    leader_completeness: LeaderCompleteness = LeaderCompleteness,
+    apply_order: ApplyOrder = ApplyOrder,
+    snapshot_matches_log: SnapshotMatchesLog = SnapshotMatchesLog,
+    state_digest: StateDigest = StateDigest,
+    recovery: Recovery = Recovery::default(),
+    acked_survives: ClientAckCommitted = ClientAckCommitted,
+    read_index: ReadIndex = ReadIndex,
+    message_immutable: MessageImmutable = MessageImmutable,
+    resources: ResourceBounds = ResourceBounds::new(plan),
+    retry_storm: RetryStorm = RetryStorm::new(is_operation),
+    transfer_ends: TransferEnds = TransferEnds::new(plan),
+    check_quorum: CheckQuorum = CheckQuorum::new(plan),
+    disruptive_server: DisruptiveServer = DisruptiveServer::new(plan),
+    learner_caught_up: LearnerCaughtUp = LearnerCaughtUp::new(plan),
+}
+
+/// A violation that fits into a register.
+type Breach = Box<Violation>;
+
+#[cold]
+#[inline(never)]
+fn breach(check: &'static CheckInfo, detail: String, known: &GhostState) -> Breach {
+    Box::new(Violation::of(check, detail, known.stamp))
+}
+
+/// Whether a check looks at this kind of fact, before or after the ghost state changes.
+const fn watches(check: &CheckInfo, kind: usize, after: bool) -> bool {
+    let mut at = 0;
+    while at < check.watches.len() && check.watches[at] as usize != kind {
+        at += 1;
+    }
+    at < check.watches.len() && matches!(check.when, When::After) == after
 }
 
 /// The ghost state of one group, and the invariants that check it.
@@ -84,11 +137,7 @@ pub struct Oracle {
     pub known: GhostState,
     /// How many times the run reached each coverage mark.
     pub marks: MarkCounts,
-    invariants: Vec<Box<dyn Invariant>>,
-    /// For each kind of fact: the invariants that look at it before and after the ghost state
-    /// changes.
-    before: [Vec<usize>; FactKind::COUNT],
-    after: [Vec<usize>; FactKind::COUNT],
+    invariants: Invariants,
 }
 
 impl Oracle {
@@ -98,52 +147,55 @@ impl Oracle {
         let service = system.clone();
         let is_operation =
             move |command: &[u8]| service.as_kv()?.decode_command(group, command).map(drop);
-        let invariants = invariants(plan, Box::new(move |command| is_operation(command).is_some()));
-        let (mut before, mut after): (
-            [Vec<usize>; FactKind::COUNT],
-            [Vec<usize>; FactKind::COUNT],
-        ) = Default::default();
-        for (at, invariant) in invariants.iter().enumerate() {
-            for kind in invariant.info().watches {
-                match invariant.info().when {
-                    When::Before => before[*kind as usize].push(at),
-                    When::After => after[*kind as usize].push(at),
-                }
-            }
-        }
+        let invariants =
+            Invariants::new(plan, Box::new(move |command| is_operation(command).is_some()));
         let voters = plan.voter_ids(group).into_iter().collect();
         let mut known = GhostState::with_voters(plan.group_servers(group)[0], plan.servers, voters);
         known.own_state = system.capabilities().own_state;
-        Oracle { known, marks: MarkCounts::new(plan.server_count()), invariants, before, after }
+        Oracle { known, marks: MarkCounts::new(plan.server_count()), invariants }
     }
 
     /// Checks a fact and adds the fact to the ghost state. Returns the first violation.
+    #[inline]
     pub fn learn(&mut self, stamp: EventTime, fact: &Fact<'_>) -> Option<Violation> {
         self.known.stamp = stamp;
-        let kind = fact.kind() as usize;
-        for &at in &self.before[kind] {
-            if let Err(detail) = self.invariants[at].before(&self.known, fact) {
-                return Some(Violation::of(self.invariants[at].info(), detail, stamp));
-            }
+        self.learn_any(fact).err().map(|violation| *violation)
+    }
+
+    /// Each kind has its own copy of the path, without the branches for other kinds.
+    fn learn_any(&mut self, fact: &Fact<'_>) -> Result<(), Breach> {
+        macro_rules! by_kind {
+            ($($kind:ident)+) => {
+                match fact.kind() {
+                    $(FactKind::$kind => self.learn_kind::<{ FactKind::$kind as usize }>(fact),)+
+                }
+            };
         }
+        by_kind! {
+            RecoveredEvent TermEvent RoleEvent AppendedEvent TruncatedEvent ProgressEvent
+            CommittedEvent SnapshotEvent IgnoredEvent OtherEvent DurableHardState DurableEntry
+            DurableTruncation DurableSnapshot VoteMessage LeaderMessage OtherMessage OpaqueMessage
+            Delivered Idle Applied Restored State Acked Read Booting AnsweredAsLeader Crashed
+            DataLost TimersDisturbed
+        }
+    }
+
+    #[inline]
+    fn learn_kind<const KIND: usize>(&mut self, fact: &Fact<'_>) -> Result<(), Breach> {
+        self.invariants.check::<KIND, false>(&self.known, fact)?;
         self.marks.before(&self.known, fact);
         self.known.learn(fact);
-        for &at in &self.after[kind] {
-            if let Err(detail) = self.invariants[at].after(&self.known, fact) {
-                return Some(Violation::of(self.invariants[at].info(), detail, stamp));
-            }
-        }
-        None
+        self.invariants.check::<KIND, true>(&self.known, fact)
     }
 
     /// Checks the whole run at its end.
     pub fn at_end(&mut self, stamp: EventTime, load: &GroupLoad) -> Option<Violation> {
         let seconds = stamp.at.nanos() as f64 / 1e9;
-        let violation = |invariant: &mut Box<dyn Invariant>| {
+        let violation = |invariant: &mut dyn Invariant| {
             let detail = invariant.at_end(&self.known, seconds, load).err()?;
             Some(Violation::of(invariant.info(), detail, stamp))
         };
-        self.invariants.iter_mut().find_map(violation)
+        self.invariants.all().find_map(violation)
     }
 
     /// The names of checks that the implementation does not report enough for.
@@ -156,7 +208,7 @@ impl Oracle {
             // `Oracles` reports these checks, for all groups together.
             Needs::Log => false,
         };
-        let checks = self.invariants.iter().map(|invariant| invariant.info());
+        let checks = self.invariants.infos().into_iter();
         checks.filter(|check| is_missing(check.needs)).map(|check| check.id).collect()
     }
 }

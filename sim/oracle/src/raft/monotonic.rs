@@ -5,7 +5,7 @@ use labrpc::{Event, NodeId, Role};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::system::DurableChange;
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "monotonic",
     property: "While a server runs, its term, commit index and snapshot index never decrease. \
                While it leads, its match indexes never decrease. On its disk, the term and the \

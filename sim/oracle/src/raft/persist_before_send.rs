@@ -1,12 +1,11 @@
 //! A server makes state durable before it sends a message that depends on this state.
 
-use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
+use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap};
 use labrpc::{Event, Index, NodeId, Term};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::system::MessageSummary;
-use std::collections::BTreeMap;
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "persist-before-send",
     property: "The term, vote, entries and snapshot that a message promises are durable before the \
                server sends the message",
@@ -28,7 +27,7 @@ static INFO: CheckInfo = CheckInfo {
 #[derive(Default)]
 pub struct PersistBeforeSend {
     /// For each server: the term and the first removed index of its truncations since it started.
-    cuts: BTreeMap<NodeId, Vec<(Term, Index)>>,
+    cuts: NodeMap<Vec<(Term, Index)>>,
 }
 
 impl Invariant for PersistBeforeSend {
@@ -36,12 +35,13 @@ impl Invariant for PersistBeforeSend {
         &INFO
     }
 
+    #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
             Fact::Booting { node, .. } => _ = self.cuts.remove(node),
             Fact::Emitted { node, event: Event::Truncated { from } } => {
                 let term = known.memory(*node).map_or(Term(0), |memory| memory.term);
-                self.cuts.entry(*node).or_default().push((term, *from));
+                self.cuts.slot(*node).get_or_insert_default().push((term, *from));
             }
             _ => {}
         }

@@ -23,7 +23,7 @@ use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
 use labrpc::Event;
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "read-index",
     property: "A linearizable read returns the state at an index that its service has applied. No \
                service had applied a later index when the read began. When a leader reads under \

@@ -5,7 +5,7 @@ use crate::ghost::{CheckResult, Fact, GhostServer, GhostState, Invariant};
 use labrpc::{Event, Index, NodeId, Role};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "replication-match",
     property: "Up to the leader's match index, the log on the follower's disk equals the leader's \
                log",

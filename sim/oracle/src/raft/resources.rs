@@ -8,7 +8,7 @@ use sim_model::system::DurableChange;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "resources",
     property: "Snapshots keep the log within a small multiple of the snapshot threshold, and the \
                number of messages stays in proportion to time and committed entries",

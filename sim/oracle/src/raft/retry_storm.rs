@@ -4,7 +4,7 @@ use crate::ghost::{CheckResult, Fact, GhostState, Invariant, hash_of_payload};
 use labrpc::{EntryPayload, Event, Index, Role};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "retry-storm",
     property: "A leader does not append a client's operation again and again while earlier copies \
                still wait to be committed",

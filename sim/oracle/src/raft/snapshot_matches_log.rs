@@ -5,7 +5,7 @@ use labrpc::{Index, NodeId};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::system::{DurableChange, ServiceSnapshot};
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "snapshot-matches-log",
     property: "A snapshot with last included index i contains the service's state directly after \
                entry i",

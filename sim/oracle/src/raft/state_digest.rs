@@ -3,7 +3,7 @@
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "state-digest",
     property: "Two servers that have applied the log up to the same entry have the same state, \
                including client sessions",

@@ -1,11 +1,10 @@
 //! A server that receives a message with a later term enters this term.
 
-use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
+use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap};
 use labrpc::{Event, NodeId, Term};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
-use std::collections::BTreeMap;
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "term-catch-up",
     property: "After a server has handled a message with a later term, it is in that term or a \
                later one, unless it ignored a vote request because it had a leader",
@@ -23,7 +22,7 @@ static INFO: CheckInfo = CheckInfo {
 #[derive(Default)]
 pub struct TermCatchUp {
     /// Only the servers with such messages: usually none.
-    servers: BTreeMap<NodeId, Heard>,
+    servers: NodeMap<Heard>,
 }
 
 /// Messages that had a later term than their receiver when they arrived.
@@ -41,6 +40,7 @@ impl Invariant for TermCatchUp {
         &INFO
     }
 
+    #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
             Fact::Delivered { packet, wire } => {
@@ -59,7 +59,11 @@ impl Invariant for TermCatchUp {
                 if let Some(term) = wire.and_then(|wire| wire.term())
                     && term > own
                 {
-                    self.servers.entry(node).or_default().waiting.push((packet.from, term));
+                    self.servers
+                        .slot(node)
+                        .get_or_insert_default()
+                        .waiting
+                        .push((packet.from, term));
                 }
                 Ok(())
             }

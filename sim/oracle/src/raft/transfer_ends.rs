@@ -8,14 +8,13 @@
 //! only from then on, by the leader's own clock.
 
 use crate::ghost::ghost_state::HANDLED_WITHIN;
-use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
+use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap};
 use labrpc::{Event, NodeId, Time};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::plan::Plan;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "transfer-ends",
     property: "A leader that starts a transfer of its leadership steps down or gives up the \
                transfer within an election timeout",
@@ -32,12 +31,12 @@ pub struct TransferEnds {
     /// The longest election timeout.
     timeout: Duration,
     /// The transfers in progress, by leader: the successor, and when the transfer started.
-    transfers: BTreeMap<NodeId, (NodeId, Time)>,
+    transfers: NodeMap<(NodeId, Time)>,
 }
 
 impl TransferEnds {
     pub fn new(plan: &Plan) -> TransferEnds {
-        TransferEnds { timeout: plan.knobs.election.max.0, transfers: BTreeMap::new() }
+        TransferEnds { timeout: plan.knobs.election.max.0, transfers: NodeMap::default() }
     }
 }
 
@@ -46,6 +45,7 @@ impl Invariant for TransferEnds {
         &INFO
     }
 
+    #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
             Fact::Emitted { node, event: Event::Transfer { to } } => {

@@ -5,7 +5,7 @@ use labrpc::{Event, Index, NodeId, Term};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::system::DurableChange;
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "unique-entry",
     property: "Log Matching, first part: if two entries in different logs have the same index and \
                term, they store the same command",

@@ -6,7 +6,7 @@ use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::system::{DurableChange, MessageSummary};
 use std::collections::BTreeMap;
 
-static INFO: CheckInfo = CheckInfo {
+pub(super) static INFO: CheckInfo = CheckInfo {
     id: "vote-once",
     property: "A server votes for at most one candidate in a given term, even if it restarts",
     source: "§5.2; Figure 2, RequestVote rule 2: grant the vote if votedFor is null or candidateId",
@@ -45,6 +45,7 @@ impl Invariant for VoteOnce {
         &INFO
     }
 
+    #[inline(always)]
     fn after(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
             // A vote that is only in memory is lost in a crash. The vote is binding once it is

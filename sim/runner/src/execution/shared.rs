@@ -134,8 +134,11 @@ impl Shared {
     /// Returns the server that claims to lead the latest term among these servers of one group,
     /// with that term. Also shows all claims to the oracle.
     pub fn leader(&self, lab: &SimHandle, of: NodeSet) -> Option<(NodeId, Term)> {
-        let boots: Vec<(NodeId, u32)> = lab.view(|view| {
-            of.iter().filter(|node| view.is_up(*node)).map(|node| (node, view.boot(node))).collect()
+        let mut boots = Vec::with_capacity(16);
+        lab.view(|view| {
+            boots.extend(
+                of.iter().filter(|node| view.is_up(*node)).map(|node| (node, view.boot(node))),
+            );
         });
         let roles = lock(&self.roles.0);
         let claims = boots.into_iter().filter_map(|(node, boot)| {

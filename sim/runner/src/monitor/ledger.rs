@@ -82,7 +82,7 @@ impl RunLedger {
     // --- events
 
     /// Shows an event to the triggers. Returns whether the checks may see it.
-    #[inline]
+    #[inline(always)]
     pub(super) fn admit(&mut self, stamp: EventTime, seen: &Observed<'_>) -> bool {
         self.stamp = stamp;
         if second_process::is_involved(self.second_process, seen) {
@@ -96,7 +96,7 @@ impl RunLedger {
     }
 
     /// Shows an event to the system's own checks, and ends the run if any check has failed.
-    #[inline]
+    #[inline(always)]
     pub(super) fn conclude(
         &mut self,
         seen: &Observed<'_>,
@@ -104,14 +104,19 @@ impl RunLedger {
         commands: &mut Vec<SimCommand>,
     ) {
         if !self.checkers.is_empty() {
-            let stamp = self.stamp;
-            let found = self
-                .ask_checkers(stamp, &|it, failures| it.observe(stamp.at, seen, world, failures));
-            self.violate_if(found);
+            self.show_checkers(seen, world);
         }
         if self.violation.is_some() {
             commands.push(SimCommand::End);
         }
+    }
+
+    #[inline(never)]
+    fn show_checkers(&mut self, seen: &Observed<'_>, world: &View<'_>) {
+        let stamp = self.stamp;
+        let found =
+            self.ask_checkers(stamp, &|it, failures| it.observe(stamp.at, seen, world, failures));
+        self.violate_if(found);
     }
 
     /// Adds to the current event, if the run is recorded.
@@ -127,7 +132,7 @@ impl RunLedger {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn record_event(&mut self, stamp: EventTime, seen: &Observed<'_>, world: &View<'_>) {
         let Some(recording) = &mut self.recording else { return };
         let wire = match seen {
@@ -163,31 +168,15 @@ impl RunLedger {
         }
     }
 
-    /// Decodes a message that is sent, and keeps the result for its delivery and the recording.
-    #[inline]
-    pub fn decode_sent(&mut self, packet: &Packet) -> Option<MessageSummary> {
-        let wire = self.decode(packet);
-        self.recently_sent[packet.number as usize % RECENT] = (packet.number, wire);
-        wire
-    }
-
-    #[inline]
-    pub fn decode_delivered(&self, packet: &Packet) -> Option<MessageSummary> {
-        self.remembered(packet).unwrap_or_else(|| self.decode(packet))
-    }
-
-    #[inline]
-    fn remembered(&self, packet: &Packet) -> Option<Option<MessageSummary>> {
-        let (number, wire) = self.recently_sent[packet.number as usize % RECENT];
-        (number == packet.number).then_some(wire)
-    }
-
-    #[inline]
-    fn decode(&self, packet: &Packet) -> Option<MessageSummary> {
-        if !self.decodes_messages {
-            return None;
+    /// Decodes a message, and keeps the result for its delivery and the recording.
+    #[inline(always)]
+    pub fn decode(&mut self, packet: &Packet) -> Option<&MessageSummary> {
+        let (number, wire) = &mut self.recently_sent[packet.number as usize % RECENT];
+        if *number != packet.number && self.decodes_messages {
+            *number = packet.number;
+            *wire = self.system.decode(packet.kind, packet.direction, &packet.body);
         }
-        self.system.decode(packet.kind, packet.direction, &packet.body)
+        wire.as_ref()
     }
 
     // --- violations
@@ -199,7 +188,7 @@ impl RunLedger {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn violate_if(&mut self, violation: Option<Violation>) {
         if let Some(violation) = violation {
             self.violate(violation);

@@ -87,20 +87,40 @@ pub trait ProtocolMonitor: Any + Send {
         world: &View<'_>,
         commands: &mut Vec<SimCommand>,
     ) {
-        if self.ledger().violation.is_none() {
-            self.notice(stamp, seen);
-            if self.ledger().admit(stamp, seen) {
-                self.observe(stamp, seen, world, commands);
-                self.ledger().conclude(seen, world, commands);
-            }
-        }
-        if self.ledger().recording.is_some() {
-            record(self, stamp, seen, world);
+        // Each frequent kind has its own copy of the path, without the branches for other kinds.
+        match seen {
+            Observed::Sent { .. } => pass(self, stamp, seen, world, commands),
+            Observed::Delivered { .. } => pass(self, stamp, seen, world, commands),
+            Observed::Emitted { .. } => pass(self, stamp, seen, world, commands),
+            Observed::Timer { .. } => pass(self, stamp, seen, world, commands),
+            Observed::Disk { .. } => pass(self, stamp, seen, world, commands),
+            _ => pass(self, stamp, seen, world, commands),
         }
     }
 }
 
+#[inline(always)]
+fn pass(
+    monitor: &mut (impl ProtocolMonitor + ?Sized),
+    stamp: EventTime,
+    seen: &Observed<'_>,
+    world: &View<'_>,
+    commands: &mut Vec<SimCommand>,
+) {
+    if monitor.ledger().violation.is_none() {
+        monitor.notice(stamp, seen);
+        if monitor.ledger().admit(stamp, seen) {
+            monitor.observe(stamp, seen, world, commands);
+            monitor.ledger().conclude(seen, world, commands);
+        }
+    }
+    if monitor.ledger().recording.is_some() {
+        record(monitor, stamp, seen, world);
+    }
+}
+
 /// Adds an event to the recording, after the checks have seen it.
+#[inline(always)]
 fn record(
     monitor: &mut (impl ProtocolMonitor + ?Sized),
     stamp: EventTime,
@@ -121,6 +141,13 @@ fn record(
     if !marks.is_empty() {
         monitor.ledger().record_insight_at(stamp, Insight::Marks(marks));
     }
+    if monitor.ledger().sample_one_in.is_some() {
+        sample(monitor, stamp, seen);
+    }
+}
+
+#[cold]
+fn sample(monitor: &mut (impl ProtocolMonitor + ?Sized), stamp: EventTime, seen: &Observed<'_>) {
     if monitor.ledger().is_sampled(stamp) {
         let samples = monitor.sample(seen).into_iter();
         let Some(recording) = &mut monitor.ledger().recording else { return };

@@ -8,6 +8,7 @@ use labrpc::NodeId;
 use labrpc::sim::Observed;
 
 /// Whether an event happens on the node `process`, or concerns a message from or to this node.
+#[inline(always)]
 pub fn is_involved(process: NodeId, seen: &Observed<'_>) -> bool {
     match *seen {
         Observed::Sent { packet, .. }

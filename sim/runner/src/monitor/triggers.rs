@@ -109,7 +109,7 @@ impl Triggers {
             .collect()
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn observe(&mut self, stamp: EventTime, seen: &Observed<'_>) {
         let may_match = match seen {
             Observed::Sent { packet, .. } => self.sent.contains(&packet.kind),
@@ -117,6 +117,10 @@ impl Triggers {
             Observed::Emitted { event: Event::Applied { .. } | Event::Progress { .. }, .. } => {
                 false
             }
+            Observed::Emitted { node, event: Event::Appended { .. } | Event::Committed { .. } } => {
+                self.leaders.contains(*node)
+            }
+            Observed::Note { .. } | Observed::Executed { .. } | Observed::NodeIdle { .. } => false,
             Observed::Timer { .. } | Observed::Disk { .. } | Observed::Lost { .. } => false,
             Observed::Reported { node, .. } => node.is_none(),
             _ => true,

@@ -27,6 +27,8 @@ const CHUNK: usize = 500;
 const MAX_EVENTS: usize = 2_000_000;
 /// Of a larger message that the checks do not decode, only the size is kept. In bytes.
 const MAX_BODY: usize = 4_096;
+/// More nodes than this share the slots of [`Recording::last_files`].
+const LAST_FILES: usize = 16;
 
 /// What a run keeps besides its verdict.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -53,6 +55,8 @@ pub struct Recording {
     /// With the numbers of their events, in order.
     insights: VecDeque<(u64, Insight)>,
     files: Vec<String>,
+    /// By node: the position in `files` of the name that it used last.
+    last_files: [usize; LAST_FILES],
     /// See [`Record::WithSamples`]. By event number and server.
     pub samples: Vec<(u64, NodeId, StateSample)>,
 }
@@ -136,8 +140,20 @@ impl Recording {
         plan: Arc<Plan>,
         narrator: &'static dyn Narrator,
     ) -> Recording {
-        let (chunks, latest, insights, files, samples) = Default::default();
-        Recording { system, plan, narrator, chunks, latest, skipped: 0, insights, files, samples }
+        let (chunks, files, last_files, samples) = Default::default();
+        let (latest, insights) = (Vec::with_capacity(CHUNK), VecDeque::with_capacity(8 * CHUNK));
+        Recording {
+            system,
+            plan,
+            narrator,
+            chunks,
+            latest,
+            skipped: 0,
+            insights,
+            files,
+            last_files,
+            samples,
+        }
     }
 
     pub(super) fn add_insight(&mut self, event: u64, insight: Insight) {
@@ -145,6 +161,7 @@ impl Recording {
     }
 
     /// Adds the next event. `wire` is the decoded content of a message that is sent.
+    #[inline(always)]
     pub(super) fn add(
         &mut self,
         at: Time,
@@ -152,45 +169,83 @@ impl Recording {
         source: Option<SourceLine>,
         wire: Option<&MessageSummary>,
     ) {
+        match *seen {
+            Observed::Sent { packet, sending } => {
+                self.push(at, packet.from, source, || sent(packet, sending, wire))
+            }
+            Observed::Delivered { packet } => {
+                self.push(at, packet.to, source, || arrived(packet, None))
+            }
+            Observed::Emitted { node, event } => {
+                self.push(at, node, source, || Occurrence::Emitted(event.clone()))
+            }
+            Observed::Timer { node } => self.push(at, node, source, || Occurrence::Timer),
+            Observed::Disk { node, act, file, bytes } => {
+                let file = self.file_number(node, file);
+                self.push(at, node, source, || Occurrence::Disk { act, file, bytes });
+            }
+            _ => self.add_other(at, seen, source),
+        }
+    }
+
+    fn add_other(&mut self, at: Time, seen: &Observed<'_>, source: Option<SourceLine>) {
+        let lab = NodeId(0);
+        let (node, what) = match *seen {
+            Observed::Lost { packet, why } => (packet.to, arrived(packet, Some(why))),
+            Observed::NodeIdle { node } => (node, Occurrence::Idle),
+            Observed::Booting { node, boot } => (node, Occurrence::Booting(boot)),
+            Observed::Crashed { node, power, pending } => {
+                (node, Occurrence::Crashed { power, pending })
+            }
+            Observed::Paused { node } => (node, Occurrence::Paused),
+            Observed::Resumed { node } => (node, Occurrence::Resumed),
+            Observed::Executed { command } => {
+                (lab, Occurrence::Executed(Box::new(command.clone())))
+            }
+            Observed::Reported { node, report } => (node.unwrap_or(lab), reported(report)),
+            Observed::Note { node, text } => {
+                (node.unwrap_or(lab), Occurrence::Note(text::line(text.text)))
+            }
+            Observed::Sent { .. }
+            | Observed::Delivered { .. }
+            | Observed::Emitted { .. }
+            | Observed::Timer { .. }
+            | Observed::Disk { .. } => unreachable!("`add` handles the frequent events"),
+        };
+        self.push(at, node, source, || what);
+    }
+
+    /// Builds the event in its place. A finished event would be copied whole.
+    #[inline(always)]
+    fn push(
+        &mut self,
+        at: Time,
+        node: NodeId,
+        source: Option<SourceLine>,
+        what: impl FnOnce() -> Occurrence,
+    ) {
         if self.latest.len() == CHUNK {
             self.add_chunk();
         }
-        // Each arm writes only its own fields, in place. A finished event would be copied whole.
-        self.latest.push(RecordedEvent { at, node: NodeId(0), source, what: Occurrence::Timer });
-        let event = self.latest.last_mut().expect("it was just added");
-        let mut set = |node, what| {
-            event.node = node;
-            std::mem::forget(std::mem::replace(&mut event.what, what));
-        };
-        let arrived = |packet: &Packet, dropped| {
-            let Packet { number, from, copy: is_copy, .. } = *packet;
-            Occurrence::Arrived { number, from, dropped, is_copy }
-        };
-        let lab = NodeId(0);
-        match *seen {
-            Observed::Sent { packet, sending } => set(packet.from, sent(packet, sending, wire)),
-            Observed::Delivered { packet } => set(packet.to, arrived(packet, None)),
-            Observed::Lost { packet, why } => set(packet.to, arrived(packet, Some(why))),
-            Observed::NodeIdle { node } => set(node, Occurrence::Idle),
-            Observed::Emitted { node, event } => set(node, Occurrence::Emitted(event.clone())),
-            Observed::Timer { node } => set(node, Occurrence::Timer),
-            Observed::Disk { node, act, file, bytes } => {
-                set(node, Occurrence::Disk { act, file: file_number(&mut self.files, file), bytes })
-            }
-            Observed::Booting { node, boot } => set(node, Occurrence::Booting(boot)),
-            Observed::Crashed { node, power, pending } => {
-                set(node, Occurrence::Crashed { power, pending })
-            }
-            Observed::Paused { node } => set(node, Occurrence::Paused),
-            Observed::Resumed { node } => set(node, Occurrence::Resumed),
-            Observed::Executed { command } => {
-                set(lab, Occurrence::Executed(Box::new(command.clone())))
-            }
-            Observed::Reported { node, report } => set(node.unwrap_or(lab), reported(report)),
-            Observed::Note { node, text } => {
-                set(node.unwrap_or(lab), Occurrence::Note(text.text.to_string()))
-            }
+        self.latest.extend(std::iter::once_with(|| RecordedEvent {
+            at,
+            node,
+            source,
+            what: what(),
+        }));
+    }
+
+    /// Searches only the node's last name and recent ones, because a long run has thousands.
+    fn file_number(&mut self, node: NodeId, file: &str) -> usize {
+        let (files, last) = (&mut self.files, &mut self.last_files[node.slot() % LAST_FILES]);
+        if files.get(*last).is_none_or(|name| name != file) {
+            let mut recent = (0..files.len()).rev().take(8);
+            *last = recent.find(|at| files[*at] == file).unwrap_or_else(|| {
+                files.push(file.into());
+                files.len() - 1
+            });
         }
+        *last
     }
 
     #[cold]
@@ -208,15 +263,12 @@ impl Recording {
     }
 }
 
-/// Searches only recent names, because a long run has thousands of files.
-fn file_number(files: &mut Vec<String>, file: &str) -> usize {
-    let mut recent = (0..files.len()).rev().take(8);
-    recent.find(|at| files[*at] == file).unwrap_or_else(|| {
-        files.push(file.into());
-        files.len() - 1
-    })
+fn arrived(packet: &Packet, dropped: Option<DropReason>) -> Occurrence {
+    let Packet { number, from, copy: is_copy, .. } = *packet;
+    Occurrence::Arrived { number, from, dropped, is_copy }
 }
 
+#[inline(always)]
 fn sent(packet: &Packet, sending: SendOutcome, wire: Option<&MessageSummary>) -> Occurrence {
     let Packet { number, to, kind, direction, ref body, .. } = *packet;
     let content = match wire {

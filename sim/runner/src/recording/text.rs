@@ -62,13 +62,20 @@ pub fn describe_fault(seen: &Observed<'_>) -> Option<(String, String)> {
                 return None;
             }
             command => {
-                let words = command.to_string();
+                let words = line(command);
                 let (command, detail) = words.split_once(' ').unwrap_or((&words, ""));
                 (command.into(), detail.into())
             }
         },
         _ => return None,
     })
+}
+
+/// Like `to_string`, with a buffer that seldom has to grow.
+pub(super) fn line(text: &dyn std::fmt::Display) -> String {
+    let mut line = String::with_capacity(80);
+    std::fmt::write(&mut line, format_args!("{text}")).expect("a string accepts any text");
+    line
 }
 
 pub(super) fn loss(why: DropReason) -> &'static str {

@@ -22,9 +22,13 @@ const OPTIONS: [(&[&str], &str, &str); 7] = [
 const WITHOUT_EFFECT: [(&str, &str, ArgAction); 2] =
     [("hunt", "guided", ArgAction::Set), ("zoo", "guidance", ArgAction::SetTrue)];
 
-/// Lets the commands of the laboratory accept the earlier options and names of checks.
+/// Lets the command that this process executes accept the earlier options and names of checks.
 pub(crate) fn accept(laboratory: Command) -> Command {
+    let words = Vec::from_iter(std::env::args_os());
     laboratory.mut_subcommands(|command| {
+        if words.iter().all(|word| word != command.get_name()) {
+            return command;
+        }
         let name = command.get_name().to_owned();
         let ignored = WITHOUT_EFFECT.into_iter().filter(|(command, ..)| *command == name);
         let ignored = ignored.map(|(_, long, action)| Arg::new(long).long(long).action(action));

@@ -36,7 +36,7 @@ impl ProtocolMonitor for BlackBoxMonitor {
             (Observed::Sent { packet, sending }, _) => {
                 self.ledger.count_sent(packet, *sending);
                 if self.ledger.recording.is_some() {
-                    self.ledger.decode_sent(packet);
+                    self.ledger.decode(packet);
                 }
             }
             (Observed::Emitted { event: Event::Role { .. }, .. }, _) => {

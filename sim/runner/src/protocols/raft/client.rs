@@ -77,8 +77,8 @@ impl RaftClient {
         match self.raft.shared.leader(&self.raft.lab, servers) {
             Some((node, _)) => Some(node),
             None => {
-                let servers: Vec<NodeId> = servers.iter().collect();
-                (!servers.is_empty()).then(|| *self.rng.pick(&servers))
+                let nth = (!servers.is_empty()).then(|| self.rng.below(servers.len() as u64))?;
+                servers.iter().nth(nth as usize)
             }
         }
     }

@@ -2,12 +2,12 @@
 
 use labrpc::{Index, NodeId};
 use sim_oracle::GroupIndex;
-use std::collections::BTreeMap;
 
 /// The entries that each service has applied, and how far each group has come.
 pub struct AppliedEntries {
     /// For each server, the hashes of the entries that its service has applied since the last boot.
-    hashes: Vec<BTreeMap<Index, u64>>,
+    /// In the order of their indexes.
+    hashes: Vec<Vec<(Index, u64)>>,
     /// For each group, the highest index that any of its services has applied. Clients may have
     /// seen the effects of all entries up to it.
     highest: Vec<Index>,
@@ -20,7 +20,7 @@ impl AppliedEntries {
     pub fn new(servers: u32, groups: u32) -> AppliedEntries {
         let none = vec![Index(0); groups as usize];
         AppliedEntries {
-            hashes: vec![BTreeMap::new(); servers as usize + 1],
+            hashes: vec![Vec::new(); servers as usize + 1],
             highest: none.clone(),
             highest_state: none,
         }
@@ -34,7 +34,14 @@ impl AppliedEntries {
     pub fn applied(&mut self, group: GroupIndex, node: NodeId, index: Index, hash: u64) {
         let highest = &mut self.highest[group.slot()];
         *highest = index.max(*highest);
-        self.hashes[node.slot()].insert(index, hash);
+        let hashes = &mut self.hashes[node.slot()];
+        if hashes.last().is_none_or(|(last, _)| *last < index) {
+            return hashes.push((index, hash));
+        }
+        match hashes.binary_search_by_key(&index, |(at, _)| *at) {
+            Ok(at) => hashes[at].1 = hash,
+            Err(at) => hashes.insert(at, (index, hash)),
+        }
     }
 
     /// Records that a server of the group reported its state at `index`. Returns whether this is
@@ -48,7 +55,8 @@ impl AppliedEntries {
 
     /// The hash of the entry that the service of a server applied at `index` since the last boot.
     pub fn hash(&self, node: NodeId, index: Index) -> Option<u64> {
-        self.hashes[node.slot()].get(&index).copied()
+        let hashes = &self.hashes[node.slot()];
+        Some(hashes[hashes.binary_search_by_key(&index, |(at, _)| *at).ok()?].1)
     }
 
     /// The highest index that any service of the group has applied.

@@ -31,6 +31,7 @@ impl Disturbances {
     }
 
     /// Each fault counts, and so does its end: a server may still be waiting for its next retry.
+    #[inline(always)]
     pub fn observe(&mut self, now: Time, seen: &Observed<'_>) {
         let until = match seen {
             Observed::Crashed { .. } | Observed::Booting { .. } => now,

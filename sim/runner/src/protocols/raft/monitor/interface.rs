@@ -13,13 +13,13 @@ impl ProtocolMonitor for RaftMonitor {
         &mut self.ledger
     }
 
-    #[inline]
+    #[inline(always)]
     fn notice(&mut self, stamp: EventTime, seen: &Observed<'_>) {
         self.oracles.stamp = stamp;
         self.disturbances.observe(stamp.at, seen);
     }
 
-    #[inline]
+    #[inline(always)]
     fn observe(
         &mut self,
         stamp: EventTime,
@@ -30,7 +30,10 @@ impl ProtocolMonitor for RaftMonitor {
         match *seen {
             Observed::Sent { packet, sending } => self.sent(stamp, packet, sending),
             Observed::Delivered { packet } => self.delivered(stamp, packet, commands),
-            _ => self.dispatch(stamp, seen, world),
+            _ => {
+                self.check_old_copies(stamp, world);
+                self.dispatch(stamp, seen, world);
+            }
         }
     }
 
@@ -79,6 +82,7 @@ impl ProtocolMonitor for RaftMonitor {
         self.oracles.ghost_state_of_server(node).configuration_of(node)
     }
 
+    #[inline(always)]
     fn take_new_marks(&mut self) -> MarkSet {
         self.oracles.take_new_marks().or(take(&mut self.marks.new))
     }

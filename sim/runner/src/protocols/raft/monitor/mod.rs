@@ -96,29 +96,30 @@ impl RaftMonitor {
 
     // --- messages
 
+    #[inline(always)]
     fn sent(&mut self, stamp: EventTime, packet: &Packet, sending: SendOutcome) {
         self.ledger.count_sent(packet, sending);
-        let wire = self.ledger.decode_sent(packet);
-        let violation =
-            self.oracles.sent(stamp, packet, &Fact::Sent { packet, wire: wire.as_ref() });
+        let wire = self.ledger.decode(packet);
+        let violation = self.oracles.sent(stamp, packet, &Fact::Sent { packet, wire });
         self.ledger.violate_if(violation);
     }
 
+    #[inline(always)]
     fn delivered(&mut self, stamp: EventTime, packet: &Packet, commands: &mut Vec<SimCommand>) {
-        let wire = self.ledger.decode_delivered(packet);
-        let violation =
-            self.oracles.delivered(stamp, packet, &Fact::Delivered { packet, wire: wire.as_ref() });
+        let wire = self.ledger.decode(packet);
+        let term = wire.and_then(|wire| wire.term());
+        let violation = self.oracles.delivered(stamp, packet, &Fact::Delivered { packet, wire });
         self.ledger.violate_if(violation);
         if let Some(ages) = &mut self.ages {
             ages.delivered(stamp.at, packet, wire.as_ref());
         }
         // The oracle checks that a server adopts a newer term once it has handled the message. The
         // simulator reports that moment only on request, and such messages are rare.
-        let term = wire.and_then(|wire| wire.term());
+        let Some(term) = term else { return };
         let group = self.oracles.group_of(packet.to);
         let memory =
             group.and_then(|group| self.oracles.ghost_state_of_group(group).memory(packet.to));
-        if term.zip(memory).is_some_and(|(term, memory)| term > memory.term) {
+        if memory.is_some_and(|memory| term > memory.term) {
             commands.push(SimCommand::ReportWhenIdle { node: packet.to });
         }
     }
@@ -126,13 +127,15 @@ impl RaftMonitor {
     // --- servers and their disks
 
     /// A server reports an event of its protocol.
+    #[inline(always)]
     fn emitted(&mut self, stamp: EventTime, node: NodeId, event: &Event) {
         if let Event::Appended { content: EntryPayload::Membership(members), .. } = event {
             self.membership_changed(node, members);
         }
-        self.learn_of(stamp, node, &Fact::Emitted { node, event });
         self.marks.session_reported(event);
         if let Some(group) = self.oracles.group_of(node) {
+            let violation = self.oracles.learn(group, stamp, &Fact::Emitted { node, event });
+            self.ledger.violate_if(violation);
             self.marks.event_emitted(group, event);
         }
         if let Err(detail) = self.shards.emitted(node, event) {
@@ -154,6 +157,7 @@ impl RaftMonitor {
     }
 
     /// Checks that no group keeps the old copy of a shard for too long.
+    #[inline(always)]
     fn check_old_copies(&mut self, stamp: EventTime, view: &View<'_>) {
         let Some(detail) =
             self.shards.ownership.find_overdue_copy(stamp.at, self.disturbances.last())
@@ -371,8 +375,20 @@ impl RaftMonitor {
     // --- dispatch
 
     /// Dispatches every event except sent and delivered messages.
+    #[inline(always)]
     fn dispatch(&mut self, stamp: EventTime, seen: &Observed<'_>, view: &View<'_>) {
-        self.check_old_copies(stamp, view);
+        match *seen {
+            Observed::Emitted { node, event: Event::Repaired { .. } } => {
+                self.repaired(stamp, node, view);
+            }
+            Observed::Emitted { node, event: Event::LogLost { .. } } => self.log_lost(stamp, node),
+            Observed::Emitted { node, event } => self.emitted(stamp, node, event),
+            Observed::Timer { .. } | Observed::Disk { act: DiskAct::Write, .. } => {}
+            _ => self.dispatch_other(stamp, seen, view),
+        }
+    }
+
+    fn dispatch_other(&mut self, stamp: EventTime, seen: &Observed<'_>, view: &View<'_>) {
         if self.ledger.recording.is_some()
             && let Some((what, detail)) = describe_fault(seen)
         {
@@ -383,11 +399,6 @@ impl RaftMonitor {
         }
         let is_server = |node: NodeId| self.oracles.group_of(node).is_some();
         match *seen {
-            Observed::Emitted { node, event: Event::Repaired { .. } } => {
-                self.repaired(stamp, node, view);
-            }
-            Observed::Emitted { node, event: Event::LogLost { .. } } => self.log_lost(stamp, node),
-            Observed::Emitted { node, event } => self.emitted(stamp, node, event),
             Observed::NodeIdle { node } => self.learn_of(stamp, node, &Fact::Idle { node }),
             Observed::Disk { node, act: DiskAct::Truncate, .. } => self.disks.truncated(node),
             Observed::Disk { node, act: DiskAct::Sync, file, .. } if is_server(node) => {
