@@ -46,6 +46,10 @@ impl<K: Ord, V> QueueMap<K, V> {
     }
 
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
+        if self.0.back().is_none_or(|(last, _)| *last < key) {
+            self.0.push_back((key, value));
+            return None;
+        }
         match self.find(&key) {
             Ok(at) => return Some(std::mem::replace(&mut self.0[at].1, value)),
             Err(at) => self.0.insert(at, (key, value)),
@@ -54,6 +58,9 @@ impl<K: Ord, V> QueueMap<K, V> {
     }
 
     pub fn remove(&mut self, key: &K) -> Option<V> {
+        if self.0.front()?.0 == *key {
+            return Some(self.0.pop_front()?.1);
+        }
         Some(self.0.remove(self.find(key).ok()?)?.1)
     }
 

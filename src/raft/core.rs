@@ -190,6 +190,7 @@ impl Raft {
     /// # Panics
     /// If a message shows that a safety property of Raft is violated, for example by a second
     /// leader in the same term.
+    #[inline(always)]
     pub fn step(&mut self, now: Time, input: Input) {
         self.now = self.now.max(now);
         match input {

@@ -80,6 +80,8 @@ pub(super) struct Driver {
     source: usize,
     /// Whether no message and no call was waiting a moment ago. A new one will wake this task.
     is_drained: bool,
+    /// Whether the write in progress has not been polled yet.
+    is_write_new: bool,
     /// The latest reading of the clock.
     now: Time,
     /// The buffer in which messages are encoded.
@@ -114,6 +116,7 @@ impl Driver {
             timer_deadline: None,
             source: 0,
             is_drained: false,
+            is_write_new: false,
             now: Time::ZERO,
             scratch: Vec::new(),
             config,
@@ -152,7 +155,7 @@ impl Driver {
         }
         let led_term = |view: &View| (view.role == Role::Leader).then_some(view.term);
         if led_term(&before) != led_term(&view) {
-            lock(&self.shared.deliveries).wake();
+            self.shared.deliveries.wake();
         }
     }
 
@@ -175,25 +178,42 @@ impl Driver {
             self.raft.step(self.now, Input::Applied { index: applied });
             count += 1;
         }
-        self.poll_outgoing_chunks(context);
+        if !self.reading.is_empty() {
+            self.poll_outgoing_chunks(context);
+        }
         if let Some(chunk) = self.poll_waiting_chunk(context) {
             self.step(chunk);
             count += 1;
         }
+        if self.is_drained && count == 0 && !self.is_write_new && self.is_timer_set() {
+            self.is_drained = false;
+            return Poll::Pending;
+        }
+        // The sources take turns, so that none starves.
+        let mut empty_sources = 0;
         while count < limit {
-            match self.poll_input(context) {
-                Poll::Ready(Ok(input)) => input.into_iter().for_each(|input| self.step(input)),
-                Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
-                Poll::Pending => {
-                    self.is_drained = count > 0;
-                    return if count > 0 { Poll::Ready(Ok(())) } else { Poll::Pending };
-                }
+            self.source = (self.source + 1) % 4;
+            let has_input = match self.source {
+                0 => self.poll_disk(context)?,
+                1 => self.poll_timer(context),
+                // The work since the last poll can only have affected the disk and the timer.
+                _ if self.is_drained => false,
+                2 => self.poll_message(context),
+                _ => !self.shared.calls.is_idle() && self.poll_call(context),
+            };
+            if has_input {
+                (count, empty_sources) = (count + 1, 0);
+            } else if empty_sources == 3 {
+                self.is_drained = count > 0;
+                return if count > 0 { Poll::Ready(Ok(())) } else { Poll::Pending };
+            } else {
+                empty_sources += 1;
             }
-            count += 1;
         }
         Poll::Ready(Ok(()))
     }
 
+    #[inline(always)]
     fn step(&mut self, input: Input) {
         if needs_clock(&self.config, &input) {
             self.now = self.env.now();
@@ -201,71 +221,64 @@ impl Driver {
         self.raft.step(self.now, input);
     }
 
-    /// Polls the sources for one input. Begins with the source after the last one, so that none
-    /// starves.
-    fn poll_input(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Input>, DiskError>> {
-        for _ in 0..4 {
-            self.source = (self.source + 1) % 4;
-            let input = match self.source {
-                0 => self.poll_disk(context)?,
-                1 => self.poll_timer(context),
-                // The work since the last poll can only have affected the disk and the timer.
-                _ if self.is_drained => Poll::Pending,
-                2 => self.poll_message(context),
-                _ => self.poll_call(context),
-            };
-            if let Poll::Ready(input) = input {
-                return Poll::Ready(Ok(input));
-            }
-        }
-        Poll::Pending
-    }
-
-    fn poll_disk(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Input>, DiskError>> {
-        let DiskState::Busy(seq, write) = &mut self.disk else { return Poll::Pending };
+    /// Like the other sources, steps the core with one input, and returns whether there was one.
+    fn poll_disk(&mut self, context: &mut Context<'_>) -> Result<bool, DiskError> {
+        let DiskState::Busy(seq, write) = &mut self.disk else { return Ok(false) };
         let seq = *seq;
+        self.is_write_new = false;
         let Poll::Ready((persister, result)) = write.as_mut().poll(context) else {
-            return Poll::Pending;
+            return Ok(false);
         };
         self.disk = DiskState::Idle(persister);
-        Poll::Ready(result.map(|()| Some(Input::Durable { seq })))
+        result?;
+        self.step(Input::Durable { seq });
+        Ok(true)
     }
 
-    /// Polls the timer. If the deadline has moved later, the timer keeps its old, earlier deadline:
-    /// each heartbeat moves the deadline, and an extra wake-up costs less than a reset each time.
-    fn poll_timer(&mut self, context: &mut Context<'_>) -> Poll<Option<Input>> {
-        let (now, deadline) = (self.now, self.raft.deadline());
-        if now < deadline && self.timer_deadline.is_some_and(|at| now < at && at <= deadline) {
-            return Poll::Pending;
+    /// If the deadline has moved later, the timer keeps its old, earlier deadline: each heartbeat
+    /// moves the deadline, and an extra wake-up costs less than a reset each time.
+    #[inline(always)]
+    fn is_timer_set(&self) -> bool {
+        self.timer_deadline.is_some_and(|at| self.now < at && at <= self.raft.deadline())
+    }
+
+    fn poll_timer(&mut self, context: &mut Context<'_>) -> bool {
+        if self.is_timer_set() {
+            return false;
         }
+        let deadline = self.raft.deadline();
         self.timer.reset(deadline);
         self.timer_deadline = Some(deadline);
-        if now >= deadline {
-            return Poll::Ready(Some(Input::Timeout));
+        if self.now < deadline && Pin::new(&mut self.timer).poll(context).is_pending() {
+            return false;
         }
-        Pin::new(&mut self.timer).poll(context).map(|()| {
-            // The clock has passed the deadline since the last reading. With that reading, the
-            // timeout would have no effect, and no other would follow.
-            self.now = self.now.max(deadline);
-            Some(Input::Timeout)
-        })
+        // The clock may have passed the deadline since the last reading. With that reading, the
+        // timeout would have no effect, and no other would follow.
+        self.now = self.now.max(deadline);
+        self.step(Input::Timeout);
+        true
     }
 
-    fn poll_message(&mut self, context: &mut Context<'_>) -> Poll<Option<Input>> {
-        self.env.poll_recv(context).map(|incoming| {
-            // Ignore a message that does not decode: its sender runs another version.
-            let message = labgob::decode(&incoming.body).ok()?;
-            // The reply to a chunk asks for the next one. So a chunk that waits slows the leader to
-            // the speed of the disk.
-            let waits = self.receiving.is_some()
-                && matches!(&message, Message::InstallSnapshot(it) if it.term == self.raft.term());
-            let input = Input::Message { from: incoming.from, message };
-            if waits {
-                self.waiting_chunk = Some(input);
-                return Some(Input::LeaderIsAlive { leader: incoming.from });
-            }
-            Some(input)
-        })
+    fn poll_message(&mut self, context: &mut Context<'_>) -> bool {
+        let Poll::Ready(incoming) = &self.env.poll_recv(context) else { return false };
+        self.receive(incoming.from, &incoming.body);
+        true
+    }
+
+    #[inline(never)]
+    fn receive(&mut self, from: NodeId, body: &[u8]) {
+        // Ignore a message that does not decode: its sender runs another version.
+        let Ok(message) = labgob::decode(body) else { return };
+        // The reply to a chunk asks for the next one. So a chunk that waits slows the leader to the
+        // speed of the disk.
+        let waits = self.receiving.is_some()
+            && matches!(&message, Message::InstallSnapshot(it) if it.term == self.raft.term());
+        if waits {
+            self.waiting_chunk = Some(Input::Message { from, message });
+            self.step(Input::LeaderIsAlive { leader: from });
+        } else {
+            self.step(Input::Message { from, message });
+        }
     }
 
     fn poll_waiting_chunk(&mut self, context: &mut Context<'_>) -> Option<Input> {
@@ -274,10 +287,8 @@ impl Driver {
     }
 
     /// Sends the chunks that the store has read, unless their leadership has ended meanwhile.
+    #[inline(never)]
     fn poll_outgoing_chunks(&mut self, context: &mut Context<'_>) {
-        if self.reading.is_empty() {
-            return;
-        }
         let View { role, term, .. } = self.raft.view();
         for (to, (request, mut read)) in std::mem::take(&mut self.reading) {
             if (role, term) != (Role::Leader, request.term) {
@@ -290,14 +301,12 @@ impl Driver {
         }
     }
 
-    fn poll_call(&mut self, context: &mut Context<'_>) -> Poll<Option<Input>> {
-        let call = match lock(&self.shared.calls).poll(context) {
-            Poll::Ready(call) => call,
-            Poll::Pending => return Poll::Pending,
-        };
+    #[inline(never)]
+    fn poll_call(&mut self, context: &mut Context<'_>) -> bool {
+        let Poll::Ready(call) = self.shared.calls.poll(context) else { return false };
         self.calls.last_id += 1;
         let id = self.calls.last_id;
-        Poll::Ready(Some(match call {
+        let input = match call {
             Call::Start(command, caller) => {
                 self.calls.proposals.insert(id, caller);
                 Input::Propose { id, command }
@@ -319,7 +328,9 @@ impl Driver {
                 Input::ChangeMembership { id, change }
             }
             Call::Transfer(to) => Input::Transfer { to },
-        }))
+        };
+        self.step(input);
+        true
     }
 
     // --- work
@@ -330,8 +341,8 @@ impl Driver {
         }
         drain(&mut ready.chunks, |chunk| self.receiving = self.snapshots.receive(chunk));
         // Send before the write begins: the write may drop a snapshot that `send` still reads.
-        drain(&mut ready.send, |outgoing| self.send(outgoing));
-        if let Some(write) = ready.write.take() {
+        ready.send.iter().for_each(|outgoing| self.send(outgoing));
+        if let Some(write) = &ready.write {
             self.begin_write(write);
         }
         self.deliver(&mut ready.apply);
@@ -351,11 +362,11 @@ impl Driver {
         self.raft.recycle(ready);
     }
 
-    fn send(&mut self, outgoing: Outgoing) {
-        match outgoing {
-            Outgoing::Message { to, message } => self.send_message(to, &message),
-            Outgoing::Chunk { to, term, snapshot, offset, length } => {
-                let (last, data) = (snapshot.last, Bytes::new());
+    fn send(&mut self, outgoing: &Outgoing) {
+        match *outgoing {
+            Outgoing::Message { to, ref message } => self.send_message(to, message),
+            Outgoing::Chunk { to, term, ref snapshot, offset, length } => {
+                let (last, snapshot, data) = (snapshot.last, snapshot.clone(), Bytes::new());
                 let request = InstallSnapshot { term, snapshot, offset, done: false, data };
                 // The core repeats a chunk with each heartbeat, even while the store reads it.
                 if self.reading.get(&to).is_some_and(|(reading, _)| *reading == request) {
@@ -386,26 +397,27 @@ impl Driver {
         if apply.is_empty() {
             return;
         }
-        let mut deliveries = lock(&self.shared.deliveries);
-        for item in apply.drain(..) {
-            let delivery = match item {
-                Apply::Entry(entry) => Delivery::Entry(entry),
-                Apply::Snapshot(meta) => {
-                    let content = self.snapshots.deliver(meta.last);
-                    Delivery::Snapshot { meta, content }
+        self.shared.deliveries.change(|deliveries| {
+            for item in apply.drain(..) {
+                let delivery = match item {
+                    Apply::Entry(entry) => Delivery::Entry(entry),
+                    Apply::Snapshot(meta) => {
+                        let content = self.snapshots.deliver(meta.last);
+                        Delivery::Snapshot { meta, content }
+                    }
+                };
+                if matches!(delivery, Delivery::Snapshot { .. }) && bug!(self, ApplyRacesInstall) {
+                    deliveries.push_front(delivery);
+                } else {
+                    deliveries.push_back(delivery);
                 }
-            };
-            if matches!(delivery, Delivery::Snapshot { .. }) && bug!(self, ApplyRacesInstall) {
-                deliveries.items.push_front(delivery);
-            } else {
-                deliveries.items.push_back(delivery);
             }
-        }
-        deliveries.wake();
+        });
     }
 
     /// Starts a write. The core returns no other write before this one is durable.
-    fn begin_write(&mut self, write: Write) {
+    #[inline(never)]
+    fn begin_write(&mut self, write: &Write) {
         let DiskState::Idle(persister) = std::mem::replace(&mut self.disk, DiskState::Changing)
         else {
             unreachable!("the core returns one write at a time");
@@ -416,7 +428,7 @@ impl Driver {
         });
         let state = snapshot.as_ref().and_then(|_| self.shorter_log(persister.log_size()));
         let rewrites = state.is_some();
-        let records = state.unwrap_or_else(|| storage::records(&write));
+        let records = state.unwrap_or_else(|| storage::records(write));
         let job: BoxFuture<'static, Written> = if bug!(self, SnapLogNotAtomic) {
             Box::pin(async move {
                 let (persister, result) = store(persister, None, records, rewrites).await;
@@ -429,6 +441,7 @@ impl Driver {
             Box::pin(store(persister, snapshot, records, rewrites))
         };
         self.disk = DiskState::Busy(write.seq, job);
+        self.is_write_new = true;
     }
 
     /// The records of the whole persistent state, if they should replace a log file of this size.

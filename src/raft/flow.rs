@@ -20,9 +20,13 @@ impl Raft {
         let is_behind = |progress: &Progress| {
             progress.next_index <= last || self.needs_snapshot(progress.next_index)
         };
-        let behind =
-            self.leader.progress.iter().filter(|(_, it)| it.can_send(window) && is_behind(it));
-        for peer in behind.map(|(peer, _)| *peer).collect::<Vec<_>>() {
+        let mut behind = Vec::new();
+        for (peer, progress) in &self.leader.progress {
+            if is_behind(progress) && progress.can_send(window) {
+                behind.push(*peer);
+            }
+        }
+        for peer in behind {
             self.replicate_to(peer);
         }
     }

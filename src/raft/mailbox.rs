@@ -5,6 +5,7 @@ use futures::channel::oneshot;
 use std::collections::VecDeque;
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
@@ -25,38 +26,46 @@ impl<T> Future for ReplyFuture<T> {
 
 /// A queue with one reader.
 pub struct Mailbox<T> {
-    pub items: VecDeque<T>,
-    reader: Option<Waker>,
+    queue: Mutex<(VecDeque<T>, Option<Waker>)>,
+    /// Whether the queue is empty and has the reader's waker. Changes only under the lock.
+    is_idle: AtomicBool,
 }
 
 impl<T> Mailbox<T> {
-    pub fn new() -> Mutex<Mailbox<T>> {
-        Mutex::new(Mailbox { items: VecDeque::new(), reader: None })
+    pub fn new() -> Mailbox<T> {
+        Mailbox { queue: Mutex::default(), is_idle: AtomicBool::new(false) }
     }
 
-    pub fn push(&mut self, item: T) {
-        self.items.push_back(item);
-        self.wake();
-    }
-
-    /// Wakes the reader, if it is waiting.
-    pub fn wake(&mut self) {
-        if let Some(reader) = self.reader.take() {
+    /// Changes the items, and wakes the reader if it is waiting.
+    pub fn change(&self, change: impl FnOnce(&mut VecDeque<T>)) {
+        let (items, reader) = &mut *lock(&self.queue);
+        change(items);
+        self.is_idle.store(false, Ordering::Release);
+        if let Some(reader) = reader.take() {
             reader.wake();
         }
     }
 
-    pub fn poll(&mut self, context: &Context<'_>) -> Poll<T> {
-        match self.items.pop_front() {
-            Some(item) => Poll::Ready(item),
-            None => {
-                // A clone and a drop of a waker each cost an atomic operation.
-                if !self.reader.as_ref().is_some_and(|reader| reader.will_wake(context.waker())) {
-                    self.reader = Some(context.waker().clone());
-                }
-                Poll::Pending
-            }
+    pub fn wake(&self) {
+        self.change(|_| {});
+    }
+
+    /// Whether the task that polled last need not poll again, because the next item will wake it.
+    pub fn is_idle(&self) -> bool {
+        self.is_idle.load(Ordering::Acquire)
+    }
+
+    pub fn poll(&self, context: &Context<'_>) -> Poll<T> {
+        let (items, reader) = &mut *lock(&self.queue);
+        if let Some(item) = items.pop_front() {
+            return Poll::Ready(item);
         }
+        // A clone and a drop of a waker each cost an atomic operation.
+        if !reader.as_ref().is_some_and(|reader| reader.will_wake(context.waker())) {
+            *reader = Some(context.waker().clone());
+        }
+        self.is_idle.store(true, Ordering::Release);
+        Poll::Pending
     }
 }
 

@@ -110,8 +110,8 @@ pub(super) struct Shared {
     /// Whether to wake the driver when `applied` increases. If not, the driver reads `applied` when
     /// it wakes for another reason.
     pub wants_applied: AtomicBool,
-    pub calls: Mutex<Mailbox<Call>>,
-    pub deliveries: Mutex<Mailbox<Delivery>>,
+    pub calls: Mailbox<Call>,
+    pub deliveries: Mailbox<Delivery>,
     /// The commit index with which this server started.
     pub first_commit: Index,
     /// [`Totals::refused`].
@@ -265,7 +265,7 @@ impl Node {
         // so at least one side sees the other's change.
         self.shared.applied.fetch_max(index.0, Ordering::SeqCst);
         if self.shared.wants_applied.swap(false, Ordering::SeqCst) {
-            lock(&self.shared.calls).wake();
+            self.shared.calls.wake();
         }
     }
 
@@ -322,10 +322,15 @@ impl Node {
     /// Polls [`Node::deliver`]. The task also wakes when this server gains or loses leadership,
     /// which [`Node::state`] shows.
     pub fn poll_deliver(&self, context: &mut Context<'_>) -> Poll<Delivery> {
-        lock(&self.shared.deliveries).poll(context)
+        self.shared.deliveries.poll(context)
+    }
+
+    /// Whether the task that polled [`Node::poll_deliver`] last need not poll again.
+    pub(crate) fn has_no_delivery(&self) -> bool {
+        self.shared.deliveries.is_idle()
     }
 
     fn call(&self, call: Call) {
-        lock(&self.shared.calls).push(call);
+        self.shared.calls.change(|calls| calls.push_back(call));
     }
 }

@@ -38,9 +38,10 @@ impl<'a> Quorum<'a> {
 
 /// The highest value that at least `count` of these values have reached. `count` is at least 1.
 pub fn reached_by<T: Ord>(count: usize, values: impl Iterator<Item = T>) -> Option<T> {
-    let mut values: Vec<T> = values.collect();
-    values.sort_unstable();
-    values.into_iter().rev().nth(count - 1)
+    let mut sorted = Vec::with_capacity(8);
+    values.for_each(|value| sorted.push(value));
+    sorted.sort_unstable();
+    sorted.into_iter().nth_back(count - 1)
 }
 
 #[cfg(test)]

@@ -337,6 +337,11 @@ impl Raft {
     /// shortest election timeout: the leader may be unable to hear this server, or to send it the
     /// missing entries.
     pub(super) fn repeat_read_requests(&mut self, leader: NodeId) {
+        if self.volatile.read_requests.unanswered.is_empty()
+            && !self.leader.reads.wait_for_service()
+        {
+            return;
+        }
         self.fail_read_requests(self.config.election_timeout.0);
         let (now, interval) = (self.now, self.config.heartbeat);
         let mut repeated = Vec::new();

@@ -109,6 +109,7 @@ impl Ready {
     /// Adds an event. Helpers with `#[track_caller]` attribute their events to the rule that calls
     /// them.
     #[track_caller]
+    #[inline(always)]
     pub(super) fn emit(&mut self, event: Event) {
         self.events.push(event);
         self.sources.push(std::panic::Location::caller());
@@ -117,14 +118,24 @@ impl Ready {
     /// Empties all lists and keeps their memory for the next use.
     pub(super) fn clear(&mut self) {
         let Ready { events, sources, write, send, apply, reads, proposals, chunks } = self;
-        *write = None;
-        events.clear();
+        if write.is_some() {
+            *write = None;
+        }
+        clear(events);
         sources.clear();
-        send.clear();
-        apply.clear();
+        clear(send);
+        clear(apply);
         reads.clear();
         proposals.clear();
-        chunks.clear();
+        clear(chunks);
+    }
+}
+
+/// Most lists are empty, and then cost one comparison.
+#[inline(always)]
+fn clear<T>(list: &mut Vec<T>) {
+    if !list.is_empty() {
+        list.clear();
     }
 }
 
@@ -284,6 +295,7 @@ impl Outbox {
 
     /// Sends a message at once. Only for messages that promise nothing: the compiler does not check
     /// that, but the laboratory does (`persist-before-send`).
+    #[inline(always)]
     pub fn send_now(&mut self, to: NodeId, message: Message) {
         self.released.push(Outgoing::Message { to, message });
     }
@@ -336,13 +348,16 @@ impl Outbox {
         }
     }
 
+    /// Whether [`Outbox::release`] would release a message.
+    #[inline(always)]
+    pub fn can_release(&self, log: Index) -> bool {
+        self.waiting.iter().any(|(promise, ..)| promise.is_durable(self.durable, log))
+    }
+
     /// Releases the messages whose promises are durable. `log` is the last durable index of the
     /// log. Returns the messages from this server to itself, such as a candidate's own vote.
     pub fn release(&mut self, me: NodeId, log: Index) -> Vec<Message> {
         let mut to_self = Vec::new();
-        if self.waiting.is_empty() {
-            return to_self;
-        }
         let durable = self.durable;
         let is_durable =
             |(promise, _, _): &mut (Promise, NodeId, Message)| promise.is_durable(durable, log);

@@ -65,12 +65,14 @@ pub fn snapshot_id(last: EntryId) -> SnapshotId {
 
 fn encode<S: Serialize, E: Serialize>(all: impl IntoIterator<Item = Record<S, E>>) -> Records {
     let mut records = Records::default();
-    for record in all {
-        records.push_with(|bytes| {
-            labgob::encode_into(bytes, &record).expect("`MAX_COMMAND` bounds the size of a record");
-        });
-    }
+    all.into_iter().for_each(|record| push(&mut records, &record));
     records
+}
+
+fn push(records: &mut Records, record: &impl Serialize) {
+    records.push_with(|bytes| {
+        labgob::encode_into(bytes, record).expect("`MAX_COMMAND` bounds the size of a record");
+    });
 }
 
 /// The records of a write.
@@ -79,15 +81,23 @@ fn encode<S: Serialize, E: Serialize>(all: impl IntoIterator<Item = Record<S, E>
 /// entries and snapshots that may belong to it. Otherwise a server could restart in an older term
 /// than that of its last entry.
 pub fn records(write: &Write) -> Records {
-    let hard_state = write.hard_state.iter().map(|hard_state| RecordRef::HardState(*hard_state));
-    let snapshot = write.snapshot.iter().map(|snapshot| Record::Snapshot(&snapshot.meta));
-    let log = write.log.iter().flat_map(|log| {
+    let mut records = Records::default();
+    let mut add = |record: RecordRef<'_>| push(&mut records, &record);
+    if let Some(hard_state) = write.hard_state {
+        add(Record::HardState(hard_state));
+    }
+    if let Some(snapshot) = &write.snapshot {
+        add(Record::Snapshot(&snapshot.meta));
+    }
+    if let Some(log) = &write.log {
         // The record of an entry also truncates what follows. Without entries, the truncation needs
         // its own record.
-        let cut = log.entries.is_empty().then_some(Record::Truncate(log.after));
-        cut.into_iter().chain(log.entries.iter().map(Record::Entry))
-    });
-    encode(hard_state.chain(snapshot).chain(log))
+        if log.entries.is_empty() {
+            add(Record::Truncate(log.after));
+        }
+        log.entries.iter().map(Record::Entry).for_each(add);
+    }
+    records
 }
 
 /// The records that describe a whole state, in the same order as those of a write.
@@ -101,6 +111,7 @@ pub fn records_of(saved: &Saved) -> Records {
 ///
 /// # Errors
 /// [`Unreadable::UnknownFormat`], if the bytes are not a record of this version.
+#[inline(always)]
 pub fn decode(bytes: &[u8]) -> Result<Record, Unreadable> {
     labgob::decode(bytes).map_err(|_| Unreadable::UnknownFormat)
 }
@@ -116,14 +127,19 @@ impl Saved {
         self.snapshot.as_ref().map_or(EntryId::ZERO, |meta| meta.last)
     }
 
+    #[inline(always)]
     fn truncate(&mut self, after: Index) {
-        self.entries.truncate(after.0.saturating_sub(self.base().index.0) as usize);
+        let kept = after.0.saturating_sub(self.base().index.0) as usize;
+        if kept < self.entries.len() {
+            self.entries.truncate(kept);
+        }
     }
 
     /// Applies one record to this state.
     ///
     /// # Errors
     /// [`LogGap`], if the record is an entry and the one before it is missing.
+    #[inline(always)]
     pub fn replay(&mut self, record: Record) -> Result<(), LogGap> {
         match record {
             Record::HardState(hard_state) => self.hard_state = hard_state,

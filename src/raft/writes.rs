@@ -86,7 +86,14 @@ impl Raft {
     }
 
     /// Sends the messages whose promises are durable by now.
+    #[inline(always)]
     pub(super) fn release_messages(&mut self) {
+        if self.outbox.can_release(self.persistent.log.durable()) {
+            self.release_durable();
+        }
+    }
+
+    fn release_durable(&mut self) {
         let me = self.config.me;
         for message in self.outbox.release(me, self.persistent.log.durable()) {
             self.on_message(me, message);

@@ -348,7 +348,9 @@ impl<M: StateMachine> Driver<M> {
         }
         let (machine, in_log) = (self.replica.machine(), self.reconciler_in_log);
         let commands = reconciler.poll(context, machine, self.leader_term, in_log);
-        let progress = !commands.is_empty();
+        if commands.is_empty() {
+            return false;
+        }
         for command in commands.into_iter().map(LogCommand::Sessionless) {
             if bug!(self, ReconcilerNotInLog) || bug!(self, LocalClockExpiry) {
                 let command = labgob::encode(&command).expect("it is far below the limit");
@@ -358,14 +360,15 @@ impl<M: StateMachine> Driver<M> {
             self.reconciler_in_log += 1;
             self.propose(command, Waiter::Reconciler);
         }
-        progress
+        true
     }
 
     // --- the log
 
     fn poll_deliveries(&mut self, context: &mut Context<'_>) -> Result<bool, EngineError> {
         let before = self.replica.applied();
-        while self.has_room_for_changes()
+        while !self.node.has_no_delivery()
+            && self.has_room_for_changes()
             && let Poll::Ready(delivery) = self.node.poll_deliver(context)
         {
             match delivery {

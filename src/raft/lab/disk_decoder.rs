@@ -25,7 +25,7 @@ const MAGIC: [u8; 4] = *b"SL\x01\0";
 const HEAD: usize = 32;
 
 /// The content of a disk, decoded up to a position in its newest log.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct DecodedDisk {
     /// The state after all records so far.
     pub state: Recovered,
@@ -40,6 +40,9 @@ pub struct DecodedDisk {
     /// The length of the log when it was sealed.
     sealed: usize,
     position: Position,
+    /// The log up to `position`. Shorter, if a record was wrong.
+    decoded_bytes: Vec<u8>,
+    has_records: bool,
 }
 
 impl DecodedDisk {
@@ -48,11 +51,13 @@ impl DecodedDisk {
     /// # Errors
     /// What is damaged, missing or wrong on this disk.
     pub fn read(disk: &dyn Directory, owner: &str) -> Result<DecodedDisk, String> {
-        DecodedDisk::read_with(disk, owner, false)
+        DecodedDisk::default().read_again(disk, owner, false)
     }
 
     /// Like [`DecodedDisk::read`]. With `skips_content`, the content of snapshots stays empty.
-    pub(super) fn read_with(
+    /// If the log still begins with the bytes that are decoded here, continues after them.
+    pub(super) fn read_again(
+        &self,
         disk: &dyn Directory,
         owner: &str,
         skips_content: bool,
@@ -73,6 +78,10 @@ impl DecodedDisk {
         (decoded.log, decoded.position.chain) = (log, salt);
         let file = disk.content(&decoded.log).unwrap_or_default();
         decoded.sealed = decoded.position.seal(&decoded.log, &file, owner)?;
+        let is_complete = self.decoded_bytes.len() == self.position.offset;
+        if self.log == decoded.log && is_complete && file.starts_with(&self.decoded_bytes) {
+            decoded = self.clone();
+        }
         let mut changes = Vec::new();
         while let Some(frame) = decoded.position.next(&file) {
             decoded.apply(frame.record, &mut changes, None)?;
@@ -87,7 +96,10 @@ impl DecodedDisk {
         {
             *content = snapshot_content(disk, owner, *index, *term)?;
         }
-        if !changes.is_empty() {
+        decoded
+            .decoded_bytes
+            .extend_from_slice(&file[decoded.decoded_bytes.len()..decoded.position.offset]);
+        if decoded.has_records {
             expect_identity(disk)?;
         }
         Ok(decoded)
@@ -109,6 +121,10 @@ impl DecodedDisk {
         while let Some(frame) = self.position.next(&file) {
             wrong_mark = wrong_mark.or((frame.mark != synced as u64).then_some(frame.mark));
             self.apply(frame.record, changes, Some(disk))?;
+        }
+        if self.decoded_bytes.len() == synced {
+            self.decoded_bytes
+                .extend_from_slice(file.get(synced..self.position.offset).unwrap_or_default());
         }
         if let Some(mark) = wrong_mark {
             return Err(format!(
@@ -137,6 +153,7 @@ impl DecodedDisk {
     ) -> Result<(), String> {
         let (mut change, members) =
             decode(record).ok_or_else(|| format!("`{}` has an unknown record", self.log))?;
+        self.has_records = true;
         let mut outcome = Ok(());
         match &mut change {
             // An entry truncates the log from its index on.
@@ -184,7 +201,7 @@ impl DecodedDisk {
 
     /// Whether the newest log on the disk is the one that is decoded here.
     pub fn has_newest_log(&self, disk: &dyn Directory) -> bool {
-        newest_log(disk).is_some_and(|(name, _)| name == self.log)
+        newest_generation(disk).is_some_and(|newest| Some(newest) == generation(&self.log))
     }
 
     /// Whether the newest log on the disk ends where this decoder has stopped.
@@ -214,9 +231,15 @@ impl DecodedDisk {
 
 /// The name and the salt of the log with the highest generation.
 fn newest_log(disk: &dyn Directory) -> Option<(String, u32)> {
-    let generation = |name: String| u64::from_str_radix(name.strip_prefix("log-")?, 16).ok();
-    let newest = disk.names().into_iter().filter_map(generation).max()?;
-    Some((format!("log-{newest:08x}"), newest as u32))
+    newest_generation(disk).map(|newest| (format!("log-{newest:08x}"), newest as u32))
+}
+
+fn newest_generation(disk: &dyn Directory) -> Option<u64> {
+    disk.names().iter().filter_map(|name| generation(name)).max()
+}
+
+fn generation(log: &str) -> Option<u64> {
+    u64::from_str_radix(log.strip_prefix("log-")?, 16).ok()
 }
 
 /// Without the identity file, a server that lost its log could start as a new server.
@@ -288,7 +311,7 @@ impl<'f> Frame<'f> {
 }
 
 /// A position between two frames of a file.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Position {
     offset: usize,
     /// The checksum of the frame before this position, or the salt of the file.

@@ -283,7 +283,7 @@ impl DiskFollower {
     }
 
     fn read(&self, disk: &DiskView<'_>) -> Result<DecodedDisk, String> {
-        DecodedDisk::read_with(disk, &identity(self.node), self.skips_content)
+        self.decoded.read_again(disk, &identity(self.node), self.skips_content)
     }
 
     /// The state that the server must recover, if its own code finds the same.

@@ -59,6 +59,9 @@ impl<M: StateMachine> IndexedReads<M> {
         context: &mut Context<'_>,
         answered: &mut Vec<(Result<Index, ProposeError>, Readers<M>)>,
     ) {
+        if self.requested.is_empty() {
+            return;
+        }
         let count = &mut self.count;
         self.requested.retain_mut(|read| match Pin::new(&mut read.answer).poll(context) {
             Poll::Ready(answer) => {

@@ -152,6 +152,9 @@ impl ShardKv {
 
     /// The shards that need ticks, in order.
     pub(crate) fn clocks(&self) -> Vec<(ShardId, ClockStatus)> {
+        if self.expiring.is_empty() {
+            return Vec::new();
+        }
         self.expiring.iter().map(|(shard, status)| (*shard, *status)).collect()
     }
 }
