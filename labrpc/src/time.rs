@@ -34,6 +34,7 @@ impl Time {
 }
 
 /// Converts a duration to whole nanoseconds. Saturates at 584 years.
+#[inline]
 pub(crate) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
@@ -41,6 +42,7 @@ pub(crate) fn nanos(duration: Duration) -> u64 {
 /// Saturates at [`Time::NEVER`].
 impl Add<Duration> for Time {
     type Output = Time;
+    #[inline]
     fn add(self, duration: Duration) -> Time {
         Time(self.0.saturating_add(nanos(duration)))
     }

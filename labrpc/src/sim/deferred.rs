@@ -2,7 +2,7 @@
 //! or inside a timer callback.
 
 use super::env::SimEnv;
-use super::panic_guard::end_run_on_panic;
+use super::tasks;
 use super::world::{Deferred, SharedWorld};
 use crate::env::Env;
 use crate::id::NodeId;
@@ -18,11 +18,12 @@ pub(crate) async fn pump(shared: Arc<SharedWorld>, handle: Handle) {
             let deferred = {
                 let mut world = shared.lock();
                 world.timer.set_pump_waker(context.waker());
-                world.pump()
+                world.pump();
+                if world.deferred.is_empty() {
+                    return Poll::Pending;
+                }
+                std::mem::take(&mut world.deferred)
             };
-            if deferred.is_empty() {
-                return Poll::Pending;
-            }
             for what in deferred {
                 execute(what, &shared, &handle);
             }
@@ -34,6 +35,9 @@ pub(crate) async fn pump(shared: Arc<SharedWorld>, handle: Handle) {
 /// Executes deferred work. This can run the nodes' code, so the caller must not hold the world's
 /// lock.
 fn execute(what: Deferred, shared: &Arc<SharedWorld>, handle: &Handle) {
+    if let Deferred::Kill(machine) | Deferred::Pause(machine) | Deferred::Resume(machine) = &what {
+        shared.ready.machine_changed(machine.id(), matches!(what, Deferred::Pause(_)));
+    }
     match what {
         Deferred::Kill(machine) => handle.kill(machine.id()),
         Deferred::Pause(machine) => handle.pause(machine.id()),
@@ -64,5 +68,5 @@ fn start(node: NodeId, shared: &Arc<SharedWorld>, handle: &Handle) {
     });
     // The task also calls `boot_fn`, so a panic before the first await is caught as well.
     let boot = async move { boot_fn(env).await };
-    drop(machine.spawn(end_run_on_panic(shared.clone(), node, boot)));
+    tasks::spawn(shared, &machine, Some(node), Box::pin(boot));
 }

@@ -22,6 +22,7 @@ impl Digest {
         digest.value()
     }
 
+    #[inline(always)]
     pub(crate) fn add(&mut self, item: &impl Hash) {
         item.hash(self);
     }

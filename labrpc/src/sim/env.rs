@@ -6,7 +6,7 @@
 
 use super::disk_ops::Issued;
 use super::observe::{Effect, Observed};
-use super::panic_guard::end_run_on_panic;
+use super::tasks;
 use super::world::{BootId, SharedWorld, World};
 use crate::disk_op::{DiskError, DiskOp};
 use crate::event::{Event, SourceLine};
@@ -49,6 +49,7 @@ impl SimEnv {
         self.shared.lock().nodes[self.boot_id.node.slot()].trusts_boot_numbers = true;
     }
 
+    #[inline]
     pub fn now(&self) -> Time {
         let world = self.shared.lock();
         world.nodes[self.boot_id.node.slot()].clock.local(world.now)
@@ -64,11 +65,7 @@ impl SimEnv {
     pub fn spawn(&self, task: BoxFuture<'static, ()>) {
         let is_running = self.shared.lock().is_running(self.boot_id);
         if is_running {
-            drop(self.machine.spawn(end_run_on_panic(
-                self.shared.clone(),
-                self.boot_id.node,
-                task,
-            )));
+            tasks::spawn(&self.shared, &self.machine, Some(self.boot_id.node), task);
         }
     }
 
@@ -182,7 +179,7 @@ impl SimEnv {
         for (at, event) in events.iter().enumerate() {
             if world.before_effect(self.boot_id, Effect::Emit, event.name()) {
                 world.source = sources.get(at).copied().or(otherwise);
-                world.record(&Observed::Emitted { node: self.boot_id.node, event });
+                world.record_inline(&Observed::Emitted { node: self.boot_id.node, event });
                 world.after_effect(self.boot_id, Effect::Emit, event.name());
             }
         }
@@ -230,7 +227,7 @@ impl SimEnv {
 impl World {
     #[cold]
     fn report_idle(&mut self, node: NodeId) {
-        self.now = self.timer.now();
+        self.update_time();
         self.record(&Observed::NodeIdle { node });
         self.run_commands();
     }

@@ -44,6 +44,7 @@ mod observe;
 mod panic_guard;
 mod queue;
 mod rule;
+mod tasks;
 mod view;
 mod world;
 
@@ -71,16 +72,15 @@ use crate::id::NodeId;
 use crate::rng::Reseed;
 use crate::time::Time;
 use crate::tuning::Tuning;
-use futures::future::{BoxFuture, LocalBoxFuture};
+use futures::future::LocalBoxFuture;
 use madsim::runtime::{Handle, Runtime};
-use panic_guard::end_run_on_panic;
 use std::any::Any;
 use std::fmt;
 use std::future::{Future, poll_fn};
 use std::hash::Hash;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Context, Poll};
 use std::time::Duration;
 pub(crate) use world::BootId;
 use world::{SharedWorld, World};
@@ -174,7 +174,7 @@ async fn run_world(setup: Setup, main: Main<'_>) -> Finished<()> {
         world.nodes[0].state = node::NodeState::Up;
         BootId { node: NodeId(0), boot: 0 }
     };
-    drop(machine.spawn(deferred::pump(shared.clone(), handle.clone())));
+    tasks::spawn(&shared, &machine, None, Box::pin(deferred::pump(shared.clone(), handle.clone())));
     let sim = SimHandle {
         env: Arc::new(SimEnv {
             shared: shared.clone(),
@@ -186,7 +186,8 @@ async fn run_world(setup: Setup, main: Main<'_>) -> Finished<()> {
     };
     let outcome = {
         let mut main = main(sim);
-        poll_fn(|context| {
+        let task = tasks::CountedTask::new(shared.clone(), None);
+        let mut poll = |context: &mut Context<'_>| {
             {
                 let mut world = shared.lock();
                 if let Some(ending) = &world.ended {
@@ -195,8 +196,8 @@ async fn run_world(setup: Setup, main: Main<'_>) -> Finished<()> {
                 node::store_waker(&mut world.end_waiter, context);
             }
             main.as_mut().poll(context).map(Ok)
-        })
-        .await
+        };
+        poll_fn(|context| task.poll(context, &mut poll)).await
     };
     finish(&shared, &handle, &machine, outcome).await
 }
@@ -294,8 +295,7 @@ impl SimHandle {
     /// Spawns a task alongside the main one. If the task panics, the run ends with
     /// [`Ending::Panic`] for node 0, which stands for the driver.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let task: BoxFuture<'static, ()> = Box::pin(task);
-        drop(self.env.machine.spawn(end_run_on_panic(self.env.shared.clone(), NodeId(0), task)));
+        tasks::spawn(&self.env.shared, &self.env.machine, Some(NodeId(0)), Box::pin(task));
     }
 
     /// Adds a note to the trace.

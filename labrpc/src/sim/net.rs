@@ -252,7 +252,7 @@ impl World {
             Some(Handshake::Refused { .. }) => SendOutcome::Lost(DropReason::Refused),
             None => SendOutcome::Lost(DropReason::Down),
         };
-        self.record(&Observed::Sent { packet: &packet, sending });
+        self.record_inline(&Observed::Sent { packet: &packet, sending });
         if matches!(handshake, Some(Handshake::Refused { told: true })) {
             self.stop_refused(from);
         }
@@ -313,7 +313,7 @@ impl World {
             return self.lose(&packet, why);
         }
         self.counters.messages_delivered += 1;
-        self.record(&Observed::Delivered { packet: &packet });
+        self.record_inline(&Observed::Delivered { packet: &packet });
         let Packet { from, to, kind, call, body, direction, .. } = packet;
         let from = self.identity(from);
         let node = &mut self.nodes[to.slot()];

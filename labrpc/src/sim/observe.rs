@@ -55,6 +55,7 @@ pub struct Packet {
 }
 
 impl Hash for Packet {
+    #[inline(always)]
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write_u64(self.number);
         state.write_u64(u64::from(self.from.0) << 32 | u64::from(self.to.0));
@@ -119,7 +120,7 @@ pub enum DiskAct {
 }
 
 /// An event of the simulation.
-#[derive(Debug, Hash)]
+#[derive(Debug)]
 #[allow(missing_docs)] // the field names are self-explanatory
 pub enum Observed<'a> {
     /// A node sent a message.
@@ -154,6 +155,33 @@ pub enum Observed<'a> {
     Reported { node: Option<NodeId>, report: AnyReport<'a> },
     /// A note for the trace.
     Note { node: Option<NodeId>, text: LazyText<'a> },
+}
+
+/// As a derived hash, but always inlined, so that a caller compiles only its own variant.
+impl Hash for Observed<'_> {
+    #[inline(always)]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        std::mem::discriminant(self).hash(state);
+        match *self {
+            Observed::Sent { packet, sending } => {
+                packet.hash(state);
+                sending.hash(state);
+            }
+            Observed::Delivered { packet } => packet.hash(state),
+            Observed::Lost { packet, why } => (packet, why).hash(state),
+            Observed::NodeIdle { node } => node.hash(state),
+            Observed::Emitted { node, event } => (node, event).hash(state),
+            Observed::Timer { node } => node.hash(state),
+            Observed::Disk { node, act, file, bytes } => (node, act, file, bytes).hash(state),
+            Observed::Booting { node, boot } => (node, boot).hash(state),
+            Observed::Crashed { node, power, pending } => (node, power, pending).hash(state),
+            Observed::Paused { node } => node.hash(state),
+            Observed::Resumed { node } => node.hash(state),
+            Observed::Executed { command } => command.hash(state),
+            Observed::Reported { node, report } => (node, report).hash(state),
+            Observed::Note { node, text } => (node, text).hash(state),
+        }
+    }
 }
 
 /// Text that is formatted only if a trace is written. The digest contains only the hash of the

@@ -7,12 +7,11 @@
 use super::limits::Ending;
 use super::world::SharedWorld;
 use crate::id::NodeId;
-use futures::FutureExt;
 use std::any::Any;
 use std::cell::RefCell;
-use std::future::Future;
-use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Once};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Once;
+use std::task::Poll;
 
 // tidy: allow(pure): the panic hook needs static data; each run has its own thread.
 thread_local! {
@@ -62,14 +61,18 @@ pub(crate) fn describe(payload: &(dyn Any + Send)) -> String {
     }
 }
 
-/// Runs a task, and ends the run if the task panics.
-pub(crate) async fn end_run_on_panic(
-    shared: Arc<SharedWorld>,
-    node: NodeId,
-    task: impl Future<Output = ()>,
-) {
-    if let Err(payload) = AssertUnwindSafe(task).catch_unwind().await {
+/// Polls a task, and ends the run if the task panics. A task without a node belongs to the
+/// simulator, and its panic continues.
+#[inline(always)]
+pub(crate) fn end_run_on_panic(
+    shared: &SharedWorld,
+    node: Option<NodeId>,
+    poll: impl FnOnce() -> Poll<()>,
+) -> Poll<()> {
+    catch_unwind(AssertUnwindSafe(poll)).unwrap_or_else(|payload| {
+        let Some(node) = node else { resume_unwind(payload) };
         let message = describe(&*payload);
         shared.lock().end(Ending::Panic { node, message });
-    }
+        Poll::Ready(())
+    })
 }

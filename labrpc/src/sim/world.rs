@@ -17,13 +17,15 @@ use super::node::{Node, NodeState};
 use super::observe::{
     CrashPoint, CrashTiming, Effect, EventTime, Observed, Observer, Packet, SimCommand,
 };
-use super::queue::{EventQueue, Ticket};
+use super::queue::{EventQueue, Ticket, Timing};
+use super::tasks::ReadyTasks;
 use super::view::View;
 use crate::event::SourceLine;
 use crate::id::NodeId;
 use crate::time::Time;
 use crate::tuning::Tuning;
 use madsim::runtime::NodeHandle;
+use madsim::time::TimeHandle;
 use spin::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
@@ -31,11 +33,19 @@ use std::task::{Wake, Waker};
 
 /// The world, shared by all tasks of the run. No thread waits for the lock, so a spin lock is
 /// the cheapest.
-pub(crate) struct SharedWorld(Mutex<World>);
+pub(crate) struct SharedWorld {
+    world: Mutex<World>,
+    pub ready: Arc<ReadyTasks>,
+    pub clock: TimeHandle,
+}
 
 impl SharedWorld {
     pub fn new(world: World) -> Arc<SharedWorld> {
-        let shared = Arc::new(SharedWorld(Mutex::new(world)));
+        let shared = Arc::new(SharedWorld {
+            world: Mutex::new(world),
+            ready: Arc::default(),
+            clock: TimeHandle::current(),
+        });
         let timer_waker = Waker::from(Arc::new(TimerWaker(Arc::downgrade(&shared))));
         shared.lock().timer.set_timer_waker(timer_waker);
         shared
@@ -45,28 +55,14 @@ impl SharedWorld {
     #[inline(always)]
     pub fn lock(&self) -> MutexGuard<'_, World> {
         let mut world = self.lock_without_time();
-        world.now = world.timer.now();
+        world.update_time();
         world
     }
 
     /// Locks the world for work that needs no time and records no event.
     #[inline(always)]
     pub fn lock_without_time(&self) -> MutexGuard<'_, World> {
-        self.0.lock()
-    }
-
-    /// A timer fired, so the next event is due. See [`super::madsim_timer`] for the restrictions on
-    /// this callback.
-    fn on_timer(&self) {
-        let mut world = self.lock();
-        if world.stale_timers > 0 {
-            world.stale_timers -= 1;
-            return;
-        }
-        let Some(due) = world.queue.next_at() else { return };
-        world.now = world.now.max(due);
-        world.run_due();
-        world.stale_timers = world.stale_timers.saturating_sub(1);
+        self.world.lock()
     }
 }
 
@@ -133,12 +129,12 @@ pub(crate) struct World {
     /// Copies of disks, by node and name.
     pub images: BTreeMap<(NodeId, String), (Image, HostFiles)>,
     pub second_process: Option<SecondProcess>,
-    queue: EventQueue<Scheduled>,
-    /// No timers can be set while due events run. The events in `without_timer` still need a timer.
+    pub queue: EventQueue<Scheduled>,
+    /// An event that another event schedules waits in `for_pump`, as does one that is due at once.
     is_running_due: bool,
-    without_timer: Vec<Ticket>,
+    for_pump: Vec<Ticket>,
     /// The number of pending timers whose events have already run.
-    stale_timers: u64,
+    pub stale_timers: u64,
     digest: Digest,
     hook: Option<Box<dyn Observer>>,
     commands: VecDeque<SimCommand>,
@@ -175,7 +171,7 @@ impl World {
             second_process: None,
             queue: EventQueue::new(),
             is_running_due: false,
-            without_timer: Vec::new(),
+            for_pump: Vec::new(),
             stale_timers: 0,
             digest: Digest::new(),
             hook: Some(hook),
@@ -263,12 +259,20 @@ impl World {
     }
 
     /// Adds an event to the digest and shows it to the observer.
+    #[inline(never)]
     pub fn record(&mut self, seen: &Observed<'_>) {
+        self.record_inline(seen);
+    }
+
+    /// [`World::record`] for frequent events: the copy has no branches for other kinds.
+    #[inline(always)]
+    pub fn record_inline(&mut self, seen: &Observed<'_>) {
         if self.ended.is_some() {
             return;
         }
         self.counters.events += 1;
-        self.digest.add(&(self.now, seen));
+        self.digest.add(&self.now);
+        self.digest.add(seen);
         if let Some(mut hook) = self.hook.take() {
             let stamp = EventTime { at: Time::from_nanos(self.now), nth: self.counters.events };
             let mut commands = Vec::new();
@@ -295,20 +299,28 @@ impl World {
         self.check_limits(u64::from(counts));
     }
 
+    #[inline(always)]
     fn check_limits(&mut self, events: u64) {
         if self.now >= self.current_ms.0 {
             self.current_ms = ((self.now / 1_000_000 + 1).saturating_mul(1_000_000), 0);
         }
         self.current_ms.1 += events;
-        let counters = &self.counters;
+        if self.current_ms.1 > self.limits.events_per_ms
+            || self.counters.events > self.limits.events
+            || self.counters.bytes_sent > self.limits.bytes
+        {
+            self.end_at_limit();
+        }
+    }
+
+    #[cold]
+    fn end_at_limit(&mut self) {
         let spent = if self.current_ms.1 > self.limits.events_per_ms {
             format!("more than {} events within one millisecond", self.limits.events_per_ms)
-        } else if counters.events > self.limits.events {
+        } else if self.counters.events > self.limits.events {
             format!("more than {} events", self.limits.events)
-        } else if counters.bytes_sent > self.limits.bytes {
-            format!("more than {} bytes sent", self.limits.bytes)
         } else {
-            return;
+            format!("more than {} bytes sent", self.limits.bytes)
         };
         self.end(Ending::Budget(spent));
     }
@@ -332,10 +344,11 @@ impl World {
     /// Schedules an event for the virtual time `at`.
     #[inline(always)]
     pub fn schedule(&mut self, at: u64, event: Scheduled) {
-        let has_timer = !self.is_running_due && self.timer.set(at);
-        let ticket = self.queue.push(at, event, has_timer);
-        if !has_timer {
-            self.without_timer.push(ticket);
+        let needs_pump = self.is_running_due || at <= self.now;
+        let ticket =
+            self.queue.push(at, event, if needs_pump { Timing::Pump } else { Timing::Clock });
+        if needs_pump {
+            self.for_pump.push(ticket);
             self.timer.wake_pump();
         }
     }
@@ -353,7 +366,7 @@ impl World {
 
     /// Runs all due events.
     #[inline(always)]
-    fn run_due(&mut self) {
+    pub fn run_due(&mut self) {
         while let Some(slot) = self.queue.pop_due(self.now) {
             self.run(slot);
         }
@@ -361,7 +374,7 @@ impl World {
 
     fn run(&mut self, slot: u32) {
         self.is_running_due = true;
-        self.stale_timers += u64::from(self.queue.has_timer(slot));
+        self.stale_timers += u64::from(self.queue.timing(slot) == Timing::Timer);
         let event = self.queue.take(slot);
         if self.ended.is_none() {
             self.handle(event);
@@ -370,24 +383,12 @@ impl World {
         self.is_running_due = false;
     }
 
-    /// Runs all due events, and sets the missing timers of the others. Returns the work that must
-    /// be done outside the lock.
-    pub fn pump(&mut self) -> Vec<Deferred> {
+    /// Runs all due events, and leaves the others to the clock.
+    pub fn pump(&mut self) {
         self.run_due();
-        let World { without_timer, queue, timer, .. } = self;
-        without_timer.retain(|&ticket| {
-            if !queue.is_queued(ticket) {
-                return false;
-            }
-            let is_set = timer.set(ticket.at);
-            if is_set {
-                queue.mark_has_timer(ticket)
-            } else {
-                timer.wake_pump()
-            }
-            !is_set
-        });
-        std::mem::take(&mut self.deferred)
+        while let Some(ticket) = self.for_pump.pop() {
+            self.queue.leave_to_clock(ticket);
+        }
     }
 
     fn handle(&mut self, event: Scheduled) {
@@ -413,7 +414,7 @@ impl World {
         let (woken, next) = node.sleeps.wake(node.clock.local(self.now));
         // The driver's own timers are not events of the run.
         if woken && id.0 != 0 {
-            self.record(&Observed::Timer { node: id });
+            self.record_inline(&Observed::Timer { node: id });
         }
         if next != Time::NEVER {
             self.schedule_wakeup(id, next);
@@ -498,7 +499,7 @@ impl World {
     pub fn shut_down(&mut self) -> (Vec<NodeHandle>, Vec<Node>) {
         self.end(Ending::Observer);
         self.queue.clear();
-        self.without_timer.clear();
+        self.for_pump.clear();
         self.commands.clear();
         self.deferred.clear();
         let machines = self.machines.iter_mut().filter_map(Option::take).collect();
