@@ -10,7 +10,7 @@
 use libmimalloc_sys::{mi_free, mi_malloc, mi_realloc, mi_zalloc};
 use mimalloc::MiMalloc;
 use std::alloc::{GlobalAlloc, Layout, System};
-use std::ffi::{CStr, c_char};
+use std::ffi::{CStr, c_char, c_void};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -20,6 +20,38 @@ const CHOICE: &CStr = c"SHARDLAB_ALLOCATOR";
 unsafe extern "C" {
     /// Unlike the functions of `std::env`, this one does not allocate.
     fn getenv(name: *const c_char) -> *const c_char;
+
+    /// A faster `mi_malloc`, for at most [`SMALL`] bytes.
+    fn mi_malloc_small(size: usize) -> *mut c_void;
+}
+
+/// `MI_SMALL_SIZE_MAX`, in bytes.
+const SMALL: usize = 128 * size_of::<usize>();
+
+#[inline(always)]
+fn allocate(size: usize) -> *mut u8 {
+    // SAFETY: each function gets a size that it accepts.
+    unsafe { if size <= SMALL { mi_malloc_small(size) } else { mi_malloc(size) }.cast() }
+}
+
+/// Moves a small block without asking mimalloc for its size.
+///
+/// # Safety
+/// `block` is a block of mimalloc with at least `old` bytes.
+#[inline(always)]
+unsafe fn resize(block: *mut u8, old: usize, new: usize) -> *mut u8 {
+    // SAFETY: the blocks are distinct, and both contain the copied bytes.
+    unsafe {
+        if new > SMALL {
+            return mi_realloc(block.cast(), new).cast();
+        }
+        let moved = allocate(new);
+        if !moved.is_null() {
+            moved.copy_from_nonoverlapping(block, old.min(new));
+            mi_free(block.cast());
+        }
+        moved
+    }
 }
 
 /// Passes all calls to the allocator that the environment chooses at the first one.
@@ -72,13 +104,13 @@ macro_rules! delegate {
 }
 
 unsafe impl GlobalAlloc for ChosenAllocator {
-    delegate!(alloc(layout: Layout) -> *mut u8, layout, mi_malloc(layout.size()).cast());
+    delegate!(alloc(layout: Layout) -> *mut u8, layout, allocate(layout.size()));
     delegate!(alloc_zeroed(layout: Layout) -> *mut u8, layout, mi_zalloc(layout.size()).cast());
     delegate!(dealloc(block: *mut u8, layout: Layout) -> (), layout, mi_free(block.cast()));
     delegate!(
         realloc(block: *mut u8, layout: Layout, size: usize) -> *mut u8,
         layout,
-        mi_realloc(block.cast(), size).cast()
+        resize(block, layout.size(), size)
     );
 }
 
