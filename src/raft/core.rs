@@ -209,6 +209,7 @@ impl Raft {
     }
 
     /// Returns the work for the driver. Each piece of work is returned once.
+    #[inline]
     pub fn ready(&mut self) -> Box<Ready> {
         self.release_messages();
         self.replicate();
@@ -221,6 +222,7 @@ impl Raft {
     }
 
     /// Takes back a [`Ready`] whose work is done, to reuse its memory.
+    #[inline]
     pub fn recycle(&mut self, mut done: Box<Ready>) {
         done.clear();
         self.spare = Some(done);

@@ -142,6 +142,7 @@ impl Driver {
     }
 
     /// Updates the state that the service sees, and wakes the service if leadership has changed.
+    #[inline(always)]
     fn publish_view(&mut self) {
         let view = self.raft.view();
         let before = std::mem::replace(&mut *lock(&self.shared.view), view);
@@ -163,15 +164,19 @@ impl Driver {
 
     /// Steps the core with the available inputs, up to the limit. Completes after at least one
     /// input, or when the disk has failed.
+    #[inline(always)]
     fn poll_inputs(&mut self, context: &mut Context<'_>) -> Poll<Result<(), DiskError>> {
-        let limit = self.options.inputs_per_ready.map_or(usize::MAX, |most| most.max(1));
         // Right after a batch of inputs, the reading of the clock for that batch is still good
         // enough.
         if !self.is_drained {
             self.now = self.env.now();
         }
         let mut count = 0;
-        self.shared.wants_applied.store(self.raft.waits_for_service(), Ordering::SeqCst);
+        let waits = self.raft.waits_for_service();
+        // The store is a fence, which costs far more than the load.
+        if self.shared.wants_applied.load(Ordering::SeqCst) != waits {
+            self.shared.wants_applied.store(waits, Ordering::SeqCst);
+        }
         let applied = Index(self.shared.applied.load(Ordering::SeqCst));
         if applied > self.applied {
             self.applied = applied;
@@ -189,7 +194,16 @@ impl Driver {
             self.is_drained = false;
             return Poll::Pending;
         }
-        // The sources take turns, so that none starves.
+        self.poll_sources(context, count)
+    }
+
+    /// Continues a batch of `count` inputs. The sources take turns, so that none starves.
+    fn poll_sources(
+        &mut self,
+        context: &mut Context<'_>,
+        mut count: usize,
+    ) -> Poll<Result<(), DiskError>> {
+        let limit = self.options.inputs_per_ready.map_or(usize::MAX, |most| most.max(1));
         let mut empty_sources = 0;
         while count < limit {
             self.source = (self.source + 1) % 4;
@@ -335,6 +349,7 @@ impl Driver {
 
     // --- work
 
+    #[inline(always)]
     fn carry_out(&mut self, mut ready: Box<Ready>) {
         if !ready.events.is_empty() {
             self.env.emit_with_sources(&ready.events, &ready.sources);

@@ -219,7 +219,8 @@ impl Log {
 
     /// Whether [`Log::take_write`] would return a write.
     pub fn needs_write(&self) -> bool {
-        self.next_to_write <= self.last().index || self.next_to_write <= self.last_written
+        self.next_to_write.0 <= self.start.index.0 + self.entries.len() as u64
+            || self.next_to_write <= self.last_written
     }
 
     /// A write that ended with the entry `id` is durable. If the entry has been truncated since

@@ -54,6 +54,7 @@ impl<M: StateMachine> IndexedReads<M> {
     }
 
     /// Adds the queries whose index Raft has determined, or failed to determine, to `answered`.
+    #[inline(always)]
     fn poll(
         &mut self,
         context: &mut Context<'_>,

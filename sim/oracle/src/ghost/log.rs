@@ -37,8 +37,13 @@ pub fn hash_of_payload(content: &EntryPayload) -> u64 {
     match content {
         EntryPayload::Noop => 1,
         EntryPayload::Command(command) => hash_of_command(command),
-        EntryPayload::Membership(members) => hash_of_command(members.to_string().as_bytes()) ^ 2,
+        EntryPayload::Membership(members) => hash_of_members(members),
     }
+}
+
+#[cold]
+fn hash_of_members(members: &Members) -> u64 {
+    hash_of_command(members.to_string().as_bytes()) ^ 2
 }
 
 /// The hash that identifies a command.

@@ -48,7 +48,7 @@ impl Traffic {
         (at < self.groups.len()).then_some(GroupIndex(at))
     }
 
-    #[inline]
+    #[inline(always)]
     fn sent(&mut self, packet: &Packet) {
         match (self.group_of(packet.from), self.group_of(packet.to)) {
             (Some(from), Some(to)) if from != to => self.groups[from.0].across += 1,
@@ -132,7 +132,7 @@ impl Oracles {
     }
 
     /// The group of a server, or `None` for any other node.
-    #[inline]
+    #[inline(always)]
     pub fn group_of(&self, node: NodeId) -> Option<GroupIndex> {
         if self.groups.len() == 1 {
             return self.groups[0].known.is_server(node).then_some(GroupIndex::FIRST);

@@ -27,6 +27,7 @@ impl Invariant for CommitQuorum {
         &INFO
     }
 
+    #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
             Fact::Emitted { node, event: Event::Committed { index } } => {
@@ -51,8 +52,8 @@ fn committed(known: &GhostState, node: NodeId, index: Index) -> CheckResult {
     if memory.role != Role::Leader {
         // A follower learns the commit index from a leader, which reported the commit first.
         // Without such a report, the entry must at least be durable on a majority.
-        let copies = known.durable_copies(index, item.term, item.hash);
         return if index > known.commit_index() {
+            let copies = known.durable_copies(index, item.term, item.hash);
             majority(known, node, "commits", index, copies)
         } else {
             Ok(())

@@ -23,6 +23,7 @@ impl Invariant for CommittedImmutable {
         &INFO
     }
 
+    #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
             Fact::Emitted { node, event: Event::Committed { index } } => {

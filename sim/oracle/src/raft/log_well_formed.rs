@@ -30,6 +30,7 @@ impl Invariant for LogWellFormed {
         &INFO
     }
 
+    #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
             Fact::Emitted { node, event: Event::Appended { index, term, .. } } => {

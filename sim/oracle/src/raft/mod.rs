@@ -156,7 +156,7 @@ impl Oracle {
     }
 
     /// Checks a fact and adds the fact to the ghost state. Returns the first violation.
-    #[inline]
+    #[inline(always)]
     pub fn learn(&mut self, stamp: EventTime, fact: &Fact<'_>) -> Option<Violation> {
         self.known.stamp = stamp;
         self.learn_any(fact).err().map(|violation| *violation)

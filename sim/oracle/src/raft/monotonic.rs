@@ -32,6 +32,7 @@ impl Invariant for Monotonic {
         &INFO
     }
 
+    #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
             Fact::Emitted { node, event } => in_memory(known, *node, event),

@@ -45,6 +45,7 @@ impl Invariant for ReadIndex {
         &INFO
     }
 
+    #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
             Fact::Emitted { node, event: Event::LeaseRead { index, left } } => {

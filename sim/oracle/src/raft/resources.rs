@@ -169,6 +169,7 @@ impl Invariant for ResourceBounds {
         &INFO
     }
 
+    #[inline(always)]
     fn after(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         if self.threshold.is_none() && self.threshold_bytes.is_none() {
             return Ok(());

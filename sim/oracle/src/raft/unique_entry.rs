@@ -48,6 +48,7 @@ impl Invariant for UniqueEntry {
         &INFO
     }
 
+    #[inline(always)]
     fn before(&mut self, _: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
             Fact::Emitted { node, event: Event::Appended { index, term, content } }

@@ -1,6 +1,6 @@
 //! A server votes for at most one candidate in a term.
 
-use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
+use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap};
 use labrpc::{Event, NodeId, Term};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::system::{DurableChange, MessageSummary};
@@ -25,11 +25,17 @@ pub(super) static INFO: CheckInfo = CheckInfo {
 #[derive(Default)]
 pub struct VoteOnce {
     votes: BTreeMap<(NodeId, Term), NodeId>,
+    /// One of these for each voter. Most facts repeat it, and need no search.
+    latest: NodeMap<(Term, NodeId)>,
 }
 
 impl VoteOnce {
     fn votes(&mut self, voter: NodeId, term: Term, candidate: NodeId, how: &str) -> CheckResult {
+        if self.latest.get(&voter) == Some(&(term, candidate)) {
+            return Ok(());
+        }
         let first = *self.votes.entry((voter, term)).or_insert(candidate);
+        self.latest.insert(voter, (term, first));
         if first != candidate {
             return Err(format!(
                 "{voter} {how} {candidate} in {term}, but has already voted for {first} in that \
@@ -63,6 +69,7 @@ impl Invariant for VoteOnce {
             } => self.votes(packet.from, *term, packet.from, "campaigns and thereby votes for"),
             // Only the vote that is left on the disk still binds the server.
             Fact::DataLost { node, .. } => {
+                self.latest.remove(node);
                 self.votes.retain(|(voter, _), _| voter != node);
                 let durable = &known.server(*node).durable;
                 if let Some(vote) = durable.vote {

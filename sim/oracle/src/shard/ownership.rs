@@ -210,6 +210,7 @@ impl Ownership {
 
     /// Describes a frozen copy that its group has kept for too long, if there is one. `since` is
     /// the time of the last event that could have delayed the deletion, such as a fault.
+    #[inline]
     pub fn find_overdue_copy(&self, now: Time, since: Time) -> Option<String> {
         let oldest = self.oldest?;
         if now.since(oldest.max(since)) > MAX_COPY_AGE {

@@ -59,7 +59,7 @@ impl RunCoverage {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn observe(&mut self, at: Time, seen: &Observed<'_>) {
         let now = at.nanos();
         match *seen {
@@ -92,7 +92,7 @@ impl RunCoverage {
         marks
     }
 
-    #[inline]
+    #[inline(always)]
     fn sent(&mut self, now: u64, packet: &Packet, sending: SendOutcome) {
         if self.sign_bits & bit(packet.kind) != 0
             && let Some(&(_, activity)) = self.signs.iter().find(|(kind, _)| *kind == packet.kind)
@@ -110,7 +110,7 @@ impl RunCoverage {
         self.strike(now, packet.to, strike);
     }
 
-    #[inline]
+    #[inline(always)]
     fn emitted(&mut self, now: u64, node: NodeId, event: &Event) {
         let (activity, lasts) = match event {
             Event::Appended { content: EntryPayload::Membership(_), .. } => {

@@ -37,6 +37,8 @@ impl Waiters {
             Interest::Applied(on, wanted) => on.contains(node) && *wanted <= index,
             Interest::Change => false,
         };
-        self.0.extract_if(.., is_met).for_each(|(_, waker)| waker.wake());
+        if self.0.iter_mut().any(is_met) {
+            self.0.extract_if(.., is_met).for_each(|(_, waker)| waker.wake());
+        }
     }
 }

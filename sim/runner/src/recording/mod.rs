@@ -171,7 +171,12 @@ impl Recording {
     ) {
         match *seen {
             Observed::Sent { packet, sending } => {
-                self.push(at, packet.from, source, || sent(packet, sending, wire))
+                let message = |content| sent(packet, sending, content);
+                match wire {
+                    Some(wire) => self
+                        .push(at, packet.from, source, || message(MessageContent::Decoded(*wire))),
+                    None => self.push(at, packet.from, source, || message(undecoded(&packet.body))),
+                }
             }
             Observed::Delivered { packet } => {
                 self.push(at, packet.to, source, || arrived(packet, None))
@@ -268,14 +273,17 @@ fn arrived(packet: &Packet, dropped: Option<DropReason>) -> Occurrence {
     Occurrence::Arrived { number, from, dropped, is_copy }
 }
 
+fn undecoded(body: &Bytes) -> MessageContent {
+    if body.len() <= MAX_BODY {
+        MessageContent::Encoded(body.clone())
+    } else {
+        MessageContent::Size(body.len())
+    }
+}
+
 #[inline(always)]
-fn sent(packet: &Packet, sending: SendOutcome, wire: Option<&MessageSummary>) -> Occurrence {
-    let Packet { number, to, kind, direction, ref body, .. } = *packet;
-    let content = match wire {
-        Some(wire) => MessageContent::Decoded(*wire),
-        None if body.len() <= MAX_BODY => MessageContent::Encoded(body.clone()),
-        None => MessageContent::Size(body.len()),
-    };
+fn sent(packet: &Packet, sending: SendOutcome, content: MessageContent) -> Occurrence {
+    let Packet { number, to, kind, direction, .. } = *packet;
     let dropped = if let SendOutcome::Lost(why) = sending { Some(why) } else { None };
     let is_held = sending == SendOutcome::Held;
     Occurrence::Sent(SentMessage { number, to, kind, direction, dropped, is_held, content })

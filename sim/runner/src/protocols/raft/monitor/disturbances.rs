@@ -50,7 +50,7 @@ impl Disturbances {
                 now
             }
             Observed::Delivered { packet } | Observed::Lost { packet, why: DropReason::Late }
-                if now.since(packet.sent) > PROMPT && self.is_between_groups(packet) =>
+                if now > packet.sent + PROMPT && self.is_between_groups(packet) =>
             {
                 now
             }

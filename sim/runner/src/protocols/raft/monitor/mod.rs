@@ -109,10 +109,10 @@ impl RaftMonitor {
         let wire = self.ledger.decode(packet);
         let term = wire.and_then(|wire| wire.term());
         let violation = self.oracles.delivered(stamp, packet, &Fact::Delivered { packet, wire });
-        self.ledger.violate_if(violation);
         if let Some(ages) = &mut self.ages {
-            ages.delivered(stamp.at, packet, wire.as_ref());
+            ages.delivered(stamp.at, packet, wire);
         }
+        self.ledger.violate_if(violation);
         // The oracle checks that a server adopts a newer term once it has handled the message. The
         // simulator reports that moment only on request, and such messages are rare.
         let Some(term) = term else { return };

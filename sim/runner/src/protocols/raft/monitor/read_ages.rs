@@ -63,7 +63,7 @@ impl ReadAges {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn observe(&mut self, now: Time, seen: &Observed<'_>) {
         match *seen {
             Observed::Resumed { node }

@@ -28,6 +28,7 @@ impl ShardTracker {
 
     /// Stores an event about a shard or a configuration for the next state report of the server.
     /// Returns an error if the group cannot adopt a configuration: no log entry causes that event.
+    #[inline(always)]
     pub fn emitted(&mut self, node: NodeId, event: &Event) -> Result<(), String> {
         match event {
             Event::ConfigAdopted { .. } | Event::Shard { .. } => {
