@@ -56,8 +56,8 @@ pub struct Config {
     /// The maximum number of entries that the service has received and not yet applied.
     pub max_unapplied: u64,
     /// The maximum number of uncommitted entries of a leader. At this number, the leader rejects
-    /// proposals as busy. It also keeps no more entries than this for a follower that needs a
-    /// snapshot.
+    /// proposals as busy, except the first of its term. It also keeps no more entries than this for
+    /// a follower that needs a snapshot.
     pub max_uncommitted: u64,
     /// How many bytes of its latest entries a server keeps in memory even if a snapshot covers
     /// them. A follower that lags by less needs no snapshot. Worthwhile if the state is large.

@@ -31,8 +31,8 @@ impl Raft {
         let last = self.last_log().index;
         let uncommitted = last.0 - self.volatile.commit_index.0;
         // Without a no-op, only a new entry can commit those of earlier terms (§5.4.2).
-        let is_full = uncommitted >= self.config.max_uncommitted
-            || (self.has_backlog_up_to(last) && self.last_log().term == self.term());
+        let is_full = (uncommitted >= self.config.max_uncommitted || self.has_backlog_up_to(last))
+            && self.last_log().term == self.term();
         if self.leader.transfer.is_some() || is_full {
             return Err(ProposeError::Busy);
         }

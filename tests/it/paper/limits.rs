@@ -78,6 +78,16 @@ fn a_leader_accepts_at_most_max_uncommitted_commands() {
     assert_eq!(server.proposals(), [Ok(1), Err(ProposeError::Busy), Ok(2)]);
 }
 
+/// Without a no-op, only that command can commit the entries of earlier terms (§5.4.2).
+#[test]
+fn a_leader_with_a_full_log_accepts_the_first_command_of_its_term() {
+    let mut server = one_of(3).log(&[1, 1]).with(|config| config.max_uncommitted = 2).start(None);
+    server.lead();
+    server.propose();
+    server.propose();
+    assert_eq!(server.proposals(), [Ok(3), Err(ProposeError::Busy)]);
+}
+
 /// Committed entries count too: the log must keep them until the service has applied them.
 #[test]
 fn a_leader_accepts_no_command_while_its_backlog_exceeds_max_backlog_bytes() {
