@@ -20,6 +20,7 @@ use super::types::{
     Entry, EntryId, HardState, Index, Membership, Payload, Role, Saved, SnapshotMeta, Term,
 };
 use super::writes::Writes;
+use crate::few::map::QueueMap;
 use bytes::Bytes;
 use labrpc::{EntryPayload, Event, NodeId, Rng, Time, Tuning};
 
@@ -131,6 +132,8 @@ pub struct Raft {
     pub(super) volatile: VolatileState,
     pub(super) candidate: CandidateState,
     pub(super) leader: LeaderState,
+    /// For each follower, the time before which no heartbeat repeats a chunk of a snapshot.
+    pub(super) next_chunk_repeat: QueueMap<NodeId, Time>,
 
     // The work for the driver.
     pub(super) outbox: Outbox,
@@ -161,6 +164,7 @@ impl Raft {
             rng,
             candidate: CandidateState::new(),
             leader: LeaderState::new(),
+            next_chunk_repeat: QueueMap::new(),
             outbox: Outbox::new(hard_state),
             writes: Writes::new(hard_state),
             output: Box::default(),

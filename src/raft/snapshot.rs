@@ -155,6 +155,12 @@ impl Raft {
             match_term: Term(0),
         };
         self.outbox.send_now(peer, Message::AppendEntries(heartbeat));
+        // Each round of reads sends heartbeats too. Their chunks would fill the link, and they
+        // would use up the patience before any reply can arrive.
+        if self.next_chunk_repeat.get(&peer).is_some_and(|due| self.now < *due) {
+            return;
+        }
+        self.next_chunk_repeat.insert(peer, self.now + self.config.heartbeat);
         let latest = self.persistent.durable_snapshot.last;
         let Some(progress) = self.leader.progress.get_mut(&peer) else { return };
         let Mode::Snapshot { snapshot, offset, unanswered } = &mut progress.mode else { return };
