@@ -42,7 +42,8 @@ pub struct RingConfig {
     pub retry: Duration,
     /// A coordinator gives up after this time.
     pub timeout: Duration,
-    /// Bytes that handoff and anti-entropy may each send in a round, plus one message.
+    /// Bytes that handoff and anti-entropy may each send in a round, plus one message. Anti-entropy
+    /// may add one more for each level of its Merkle tree.
     pub round_bytes: u64,
     /// The number of members to which a node sends each report of its load.
     pub load_fanout: usize,

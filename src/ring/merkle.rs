@@ -23,6 +23,10 @@ impl KeyRange {
     /// The whole circle.
     pub const ROOT: KeyRange = KeyRange { depth: 0, prefix: 0 };
 
+    pub(super) fn depth(self) -> u32 {
+        self.depth.min(DEPTH)
+    }
+
     pub fn is_leaf(self) -> bool {
         self.depth >= DEPTH
     }

@@ -23,11 +23,21 @@ const DIGEST_SIZE: u64 = 12;
 pub(super) struct RepairBudget {
     digests: u64,
     objects: u64,
+    /// The greatest depth of a range that this node has answered in this round.
+    depth: u32,
 }
 
 impl RepairBudget {
     pub fn new(bytes: u64) -> RepairBudget {
-        RepairBudget { digests: bytes / 4, objects: bytes - bytes / 4 }
+        RepairBudget { digests: bytes / 4, objects: bytes - bytes / 4, depth: 0 }
+    }
+
+    /// Whether the node may answer a range that differs. One descent may always continue: each
+    /// round begins at the root, so a small budget would never reach the keys of a deep tree.
+    fn admits(&mut self, range: KeyRange) -> bool {
+        let is_deeper = range.depth() > self.depth;
+        self.depth = self.depth.max(range.depth());
+        self.digests > 0 || is_deeper
     }
 }
 
@@ -59,7 +69,7 @@ impl RingNode {
     pub(super) fn on_compare(&mut self, peer: NodeId, ranges: Vec<(KeyRange, RangeDigest)>) {
         for (range, theirs) in ranges {
             let own = self.range_digest(peer, range);
-            if own == theirs || self.repair_budget.digests == 0 {
+            if own == theirs || !self.repair_budget.admits(range) {
                 continue;
             }
             if range.is_leaf() || own.keys.max(theirs.keys) <= FEW_KEYS {
