@@ -252,7 +252,9 @@ impl SimHandle {
 
     /// Gives settings to the world and to all nodes. Call this before the first node starts.
     pub fn tune(&self, tuning: Tuning) {
-        self.env.shared.lock().tuning = tuning;
+        let mut world = self.env.shared.lock();
+        world.net.queue_bytes = tuning.get("link_queue_bytes");
+        world.tuning = tuning;
     }
 
     /// Makes this run a fork of the run with the same setup. Call this before the first event. The

@@ -16,6 +16,8 @@ use bytes::Bytes;
 pub(crate) struct Network {
     pub conditions: NetConditions,
     pub rules: Rules,
+    /// A link with a limited bandwidth drops new packets while this many bytes wait (tail drop).
+    pub queue_bytes: Option<u64>,
     /// For each sender, the receivers to which its links are cut.
     cut: Vec<NodeSet>,
     /// Packets held by rules, with the name of the rule.
@@ -55,6 +57,7 @@ impl Network {
         Network {
             conditions,
             rules: Rules::default(),
+            queue_bytes: None,
             cut: Vec::new(),
             held: Vec::new(),
             links: Vec::new(),
@@ -157,11 +160,24 @@ impl Network {
         ((!lost).then_some(arrives), copy)
     }
 
+    /// The size of the packet does not count. Otherwise a heartbeat before each large packet could
+    /// keep that packet out forever.
+    fn is_queue_full(&self, packet: &Packet, now: u64) -> bool {
+        let (Some(limit), Some(rate)) = (self.queue_bytes, self.conditions.bandwidth) else {
+            return false;
+        };
+        let nanos = self.links[packet.from.slot()][packet.to.slot()].busy_until.saturating_sub(now);
+        nanos.saturating_mul(rate) / 1_000_000_000 >= limit
+    }
+
     /// Determines the outcome of a packet.
     fn send(&mut self, seed: u64, packet: &Packet, now: u64) -> SendOutcome {
         // Count the message in any case, so that a cut does not change the outcomes of later
         // messages.
         let words = self.count(packet);
+        if self.is_queue_full(packet, now) {
+            return SendOutcome::Lost(DropReason::Overflow);
+        }
         let (arrives, copy) = self.arrival_times(HashRng::new(seed, words), packet, now);
         if self.is_cut(packet.from, packet.to) {
             return SendOutcome::Lost(DropReason::Cut);

@@ -75,7 +75,7 @@ pub enum DropReason {
     Cut,
     /// The receiver is down or does not exist.
     Down,
-    /// The receiver's queue is full.
+    /// The queue of the link or of the receiver is full.
     Overflow,
     /// The call has ended, or its caller was restarted.
     Late,

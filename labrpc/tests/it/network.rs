@@ -5,7 +5,7 @@ use labrpc::sim::{
     DurationRange, LatencyTail, MessageAction, NetConditions, NodeSet, Rule, SimCommand,
     SimDuration,
 };
-use labrpc::{CallError, Env, Kind, NodeId, Time};
+use labrpc::{CallError, Env, Kind, NodeId, Time, Tuning};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -21,9 +21,21 @@ fn pings(
     before: Vec<SimCommand>,
     after: Vec<SimCommand>,
 ) -> Vec<(u8, Time)> {
+    tuned_pings(Tuning::default(), seed, n, net, before, after)
+}
+
+fn tuned_pings(
+    tuning: Tuning,
+    seed: u64,
+    n: u8,
+    net: NetConditions,
+    before: Vec<SimCommand>,
+    after: Vec<SimCommand>,
+) -> Vec<(u8, Time)> {
     let received = Arc::new(Mutex::new(Vec::new()));
     let sink = received.clone();
     world(seed, net, move |sim| async move {
+        sim.tune(tuning);
         let listen = boot_fn(move |env| {
             let sink = sink.clone();
             async move {
@@ -139,6 +151,14 @@ fn bandwidth_makes_large_messages_slow() {
     let received = pings(1, 10, narrow, vec![], vec![]);
     let spread = received[9].1.since(received[0].1);
     assert!(spread >= Duration::from_millis(9), "1 byte each at 1,000 bytes a second: {spread:?}");
+}
+
+#[test]
+fn a_link_drops_new_messages_until_its_queue_has_room_again() {
+    let narrow = NetConditions { bandwidth: Some(10), ..constant() };
+    let tuning = Tuning::new(vec![("link_queue_bytes", 3)], None);
+    let received = numbers(&tuned_pings(tuning, 1, 150, narrow, vec![], vec![]));
+    assert!(matches!(received[..], [0, 1, 2, 3, 90..=101]), "a byte takes 100 ms: {received:?}");
 }
 
 #[test]
