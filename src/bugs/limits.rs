@@ -1,3 +1,34 @@
 //! Bugs that need a size that crosses a limit.
 
-named_bugs! {}
+named_bugs! {
+    /// The disk engine overwrites the pieces of the head, and keeps the last pieces of a longer
+    /// head.
+    OLD_HEAD_PIECES_STAY = "old-head-pieces-stay" {
+        suite: "kvraft",
+        layer: Snapshot,
+        difficulty: (Medium, because "the head must shrink by a whole piece"),
+        rule: "a checkpoint replaces the whole head",
+    }
+    /// A full page of changes claims to include the first change that did not fit.
+    FULL_PAGE_SKIPS_CHANGE = "full-page-skips-change" {
+        suite: "kvraft",
+        layer: Service,
+        difficulty: (Medium, because "a watcher must lag by more than a page"),
+        rule: "a watcher receives each change once",
+    }
+    /// A scan merges the pages of all shards, even after the last key of a page that ended at its
+    /// limit of bytes.
+    SHORT_PAGE_MERGED = "short-page-merged" {
+        suite: "shardkv",
+        layer: Shards,
+        difficulty: (Medium, because "the bytes of one shard must fill its page"),
+        rule: "a page of a scan has no gap",
+    }
+    /// Anti-entropy leaves out the first child when it descends into a range with many keys.
+    MERKLE_CHILD_SKIPPED = "merkle-child-skipped" {
+        suite: "ring",
+        layer: Ring,
+        difficulty: (Medium, because "two homes must share more keys than fit into a list"),
+        rule: "anti-entropy finds each key in which two homes differ",
+    }
+}

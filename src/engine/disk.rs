@@ -7,6 +7,7 @@
 use super::pages::Pages;
 use super::view::{Health, RowSource, Rows};
 use super::{Batch, CacheStats, Checkpoint, Engine, EngineError, Label, ReadView, TableId};
+use crate::bugs::bug;
 use crate::few::map::QueueMap;
 use bytes::Bytes;
 use labrpc::{BlockingFile, DiskError, Tuning, lock};
@@ -197,7 +198,9 @@ impl Engine for DiskEngine {
 }
 
 fn write_head(txn: &WriteTransaction, head: &[u8], tuning: &Tuning) -> Result<(), redb::Error> {
-    txn.delete_table(HEAD)?;
+    if !bug!(tuning, limits::OLD_HEAD_PIECES_STAY) {
+        txn.delete_table(HEAD)?;
+    }
     let mut table = txn.open_table(HEAD)?;
     for (number, piece) in (0..).zip(head.chunks(tuning.limit("head_piece_bytes", HEAD_PIECE))) {
         table.insert(number, piece)?;

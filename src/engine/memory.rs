@@ -3,10 +3,11 @@
 //! Its maps are persistent data structures: a checkpoint shares all unchanged rows with the
 //! previous one. So a server can write or send a checkpoint slowly, without a copy of its state.
 
-use super::stream::Loader;
+use super::stream::{Loader, copy_chunk_size};
 use super::types::{Batch, Checkpoint, Label, Malformed, TableId};
 use super::view::{Health, ReadView, RowSource, Rows};
 use bytes::Bytes;
+use labrpc::Tuning;
 use rpds::RedBlackTreeMapSync;
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -25,13 +26,13 @@ pub(super) struct MemoryState {
 
 /// The checkpoint in a [stream](super::stream).
 pub(crate) fn decode(label: Label, stream: &[u8]) -> Result<Checkpoint, Malformed> {
-    MemoryState::load(label, stream).map(|state| state.latest)
+    MemoryState::load(label, stream, &Tuning::default()).map(|state| state.latest)
 }
 
 impl MemoryState {
-    pub fn load(label: Label, stream: &[u8]) -> Result<MemoryState, Malformed> {
+    pub fn load(label: Label, stream: &[u8], tuning: &Tuning) -> Result<MemoryState, Malformed> {
         let (mut state, mut loader) = (MemoryState::default(), Loader::default());
-        for chunk in stream.chunks(1 << 20) {
+        for chunk in stream.chunks(copy_chunk_size(tuning)) {
             loader.push(chunk)?;
             state.apply(&loader.take_batch(label));
         }

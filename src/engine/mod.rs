@@ -41,7 +41,7 @@ pub use table::{AnyTable, Changes, RowValue, Table};
 pub use types::{Batch, CacheStats, Checkpoint, EngineError, Label, Malformed, TableId};
 pub use view::ReadView;
 
-use labrpc::lock;
+use labrpc::{Tuning, lock};
 use memory::MemoryState;
 use std::sync::Mutex;
 
@@ -76,7 +76,15 @@ impl MemoryEngine {
     /// # Errors
     /// [`EngineError::Malformed`].
     pub fn load(label: Label, stream: &[u8]) -> Result<MemoryEngine, EngineError> {
-        Ok(MemoryEngine(Mutex::new(MemoryState::load(label, stream)?)))
+        MemoryEngine::load_tuned(label, stream, &Tuning::default())
+    }
+
+    pub(crate) fn load_tuned(
+        label: Label,
+        stream: &[u8],
+        tuning: &Tuning,
+    ) -> Result<MemoryEngine, EngineError> {
+        Ok(MemoryEngine(Mutex::new(MemoryState::load(label, stream, tuning)?)))
     }
 }
 

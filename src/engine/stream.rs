@@ -12,12 +12,18 @@ use super::types::{Batch, Checkpoint, Label, Malformed, TableId};
 use crate::few::inserted;
 use bytes::Bytes;
 use labgob::size_of_number;
+use labrpc::Tuning;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// An [`Encoder`] remembers one position for about this many bytes.
 const MARK_DISTANCE: u64 = 1 << 20;
+
+/// The size of the chunks in which a server copies a stream of its own into an engine.
+pub(crate) fn copy_chunk_size(tuning: &Tuning) -> usize {
+    tuning.limit("copy_chunk_bytes", 1 << 20)
+}
 
 /// Serializes a byte string as a whole. For a slice, serde gives the same result more slowly, byte
 /// by byte.
@@ -48,13 +54,19 @@ pub struct Encoder {
     head: Bytes,
     /// The rows that begin at some offsets. A read continues from the nearest one.
     marks: BTreeMap<u64, (TableId, Bytes)>,
+    mark_distance: u64,
 }
 
 impl Encoder {
     pub fn new(head: Bytes) -> Encoder {
-        let mut encoder = Encoder { head, marks: BTreeMap::new() };
+        let mut encoder = Encoder { head, marks: BTreeMap::new(), mark_distance: MARK_DISTANCE };
         encoder.marks.insert(encoder.head_size(), Default::default());
         encoder
+    }
+
+    pub(crate) fn tune(&mut self, tuning: &Tuning) -> &mut Encoder {
+        self.mark_distance = tuning.limit("stream_mark_bytes", MARK_DISTANCE);
+        self
     }
 
     /// The size of the stream before its first row.
@@ -110,7 +122,7 @@ impl Encoder {
     fn mark(&mut self, offset: u64, row: (TableId, Bytes)) {
         let mut earlier = self.marks.range(..offset).rev().map(|(offset, _)| *offset);
         if let (Some(last), Some(before)) = (earlier.next(), earlier.next())
-            && last - before < MARK_DISTANCE
+            && last - before < self.mark_distance
         {
             self.marks.remove(&last);
         }

@@ -3,12 +3,14 @@
 //! The changes are replicated state. So every server gives a watcher the same changes, also after
 //! it has installed a snapshot or received the shard from another group.
 
-use super::operation::{MAX_SCAN, MAX_SCAN_BYTES};
+use super::operation::page_limits;
+use crate::rsm::bugs::bug;
 use crate::rsm::digest;
 use crate::rsm::machine::Malformed;
 use crate::rsm::snapshot_codec as codec;
 use bytes::Bytes;
 use kvapi::{ChangeKind, ChangePage, KeyChange};
+use labrpc::Tuning;
 use std::collections::VecDeque;
 
 /// The bytes that a change counts for, besides its key and its value.
@@ -56,7 +58,8 @@ impl ChangeLog {
 
     /// The changes after the revision `after` to keys with this prefix. A page has the same limits
     /// as a scan.
-    pub fn page(&self, prefix: &[u8], after: u64) -> ChangePage {
+    pub fn page(&self, prefix: &[u8], after: u64, tuning: &Tuning) -> ChangePage {
+        let (max_items, max_bytes) = page_limits(tuning);
         let (latest, oldest) = (self.revision, self.revision - self.kept.len() as u64);
         let Some(skipped) = after.min(latest).checked_sub(oldest) else {
             return ChangePage::Compacted { oldest };
@@ -64,8 +67,13 @@ impl ChangeLog {
         let (mut changes, mut bytes) = (Vec::new(), 0);
         let later = self.kept.range(skipped as usize..).map(|(change, _)| change);
         for change in later.filter(|change| change.key.starts_with(prefix)) {
-            if changes.len() as u64 >= MAX_SCAN || bytes >= MAX_SCAN_BYTES as u64 {
-                return ChangePage::Changes { changes, until: change.revision - 1, latest };
+            if changes.len() as u64 >= max_items || bytes >= max_bytes as u64 {
+                let until = if bug!(tuning, limits::FULL_PAGE_SKIPS_CHANGE) {
+                    change.revision
+                } else {
+                    change.revision - 1
+                };
+                return ChangePage::Changes { changes, until, latest };
             }
             bytes += size(change);
             changes.push(change.clone());

@@ -5,9 +5,7 @@ use super::operation::{self, KvAnswer, KvCommand, KvQuery};
 use super::server_config::{KINDS, KvConfig, digest_of_snapshot};
 use crate::raft::{BootError, Node};
 use crate::rsm::lab::{self as adapter, LabService};
-use crate::rsm::{
-    Bug, Failure, LogCommand, Malformed, Observer, ReplicaAnswer, RetryPolicy, Server,
-};
+use crate::rsm::{Bug, Failure, LogCommand, Malformed, Observer, ReplicaAnswer, RetryPolicy};
 use futures::future::BoxFuture;
 use kvapi::{ClockTick, TxnReply};
 use labrpc::{Env, Index, Kind, NodeId, Time};
@@ -33,7 +31,7 @@ impl LabService for ShardlabKv {
         let (raft, options, service) = adapter::config(&env, &setup);
         let mut config = KvConfig { raft, options, service };
         config.plant(setup.bug.as_deref().and_then(Bug::of_name));
-        Box::pin(async move { Ok(Server::boot(env, config, Some(observer)).await?.node().clone()) })
+        Box::pin(adapter::boot(env, config, observer))
     }
 
     fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed> {

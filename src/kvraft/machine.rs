@@ -10,9 +10,7 @@ mod txn;
 pub(crate) use expiry::ClockStatus;
 
 use super::change_log::ChangeLog;
-use super::operation::{
-    Expect, KvAnswer, KvCommand, KvQuery, KvReply, MAX_SCAN, MAX_SCAN_BYTES, MAX_VALUE,
-};
+use super::operation::{Expect, KvAnswer, KvCommand, KvQuery, KvReply, MAX_VALUE, page_limits};
 use crate::engine::stream;
 use crate::engine::table::{AnyTable, RowValue, Table};
 use crate::engine::types::TableId;
@@ -24,7 +22,7 @@ use crate::rsm::snapshot_codec as codec;
 use bytes::Bytes;
 use expiry::{Deadline, Deadlines};
 use kvapi::{ChangeKind, Ttl};
-use labrpc::Index;
+use labrpc::{Index, Tuning};
 use serde::{Deserialize, Serialize};
 use slot::Slot;
 use std::borrow::Cow;
@@ -56,6 +54,7 @@ impl Totals {
 #[derive(Clone, Debug)]
 pub struct Kv {
     config: ServiceConfig,
+    tuning: Tuning,
     map: Table<Slot>,
     totals: Totals,
     /// In microseconds. Only ticks in the log advance it.
@@ -85,9 +84,9 @@ impl Kv {
     /// same engine.
     pub(crate) fn numbered(first: u32, second: u64) -> Kv {
         let table = |part| TableId(2 * u64::from(first) + part, second);
-        let (config, totals, changes) = Default::default();
+        let (config, tuning, totals, changes) = Default::default();
         let (map, deadlines) = (Table::new(table(0)), Deadlines::new(table(1)));
-        Kv { config, map, totals, clock: 0, deadlines, changes }
+        Kv { config, tuning, map, totals, clock: 0, deadlines, changes }
     }
 
     /// Replaces the settings, for a shard that arrives in a group.
@@ -223,7 +222,8 @@ impl Kv {
 
     /// The first entries whose keys have this prefix and, if `after` is given, come after that key.
     fn scan(&self, prefix: &Bytes, after: Option<&Bytes>, limit: u64) -> KvAnswer {
-        let limit = limit.min(MAX_SCAN) as usize;
+        let (max_items, max_bytes) = page_limits(&self.tuning);
+        let limit = limit.min(max_items) as usize;
         let (mut items, mut size) = (Vec::new(), 0);
         let start = match after {
             Some(after) if after >= prefix && bug!(self, ScanRepeatsLastKey) => {
@@ -244,7 +244,7 @@ impl Kv {
         });
         for (key, slot) in matching {
             let room = if bug!(self, ScanExceedsLimit) { limit + 1 } else { limit };
-            if items.len() >= room || size >= MAX_SCAN_BYTES {
+            if items.len() >= room || size >= max_bytes {
                 return KvAnswer::Entries { items, more: true };
             }
             size += key.len() + slot.value().len();
@@ -339,6 +339,10 @@ impl StateMachine for Kv {
         Kv { config: *config, ..Kv::default() }
     }
 
+    fn tune(&mut self, tuning: &Tuning) {
+        self.tuning = tuning.clone();
+    }
+
     fn apply(&mut self, _: Index, command: &KvCommand) -> KvReply {
         match command {
             KvCommand::Put { key, value } => self.put(key, value),
@@ -372,7 +376,7 @@ impl StateMachine for Kv {
             KvQuery::ScanAfter { prefix, after, limit } => self.scan(prefix, Some(after), *limit),
             KvQuery::Batch(batch) => KvAnswer::Batch(self.read_batch(batch)),
             KvQuery::Changes { prefix, after } => {
-                KvAnswer::Changes(self.changes.page(prefix, *after))
+                KvAnswer::Changes(self.changes.page(prefix, *after, &self.tuning))
             }
         }
     }

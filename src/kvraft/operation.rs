@@ -6,6 +6,7 @@
 use crate::rsm::machine::TooLarge;
 use bytes::Bytes;
 use kvapi::{ChangePage, ClockTick, MAX_BATCH_BYTES, MAX_BATCH_OPS, Txn, TxnReply};
+use labrpc::Tuning;
 use serde::{Deserialize, Serialize};
 
 pub use kvapi::{MAX_KEY, MAX_VALUE};
@@ -14,6 +15,11 @@ pub use kvapi::{MAX_KEY, MAX_VALUE};
 pub const MAX_SCAN: u64 = 1 << 10;
 /// A scan stops when its result has reached this size, in bytes.
 pub const MAX_SCAN_BYTES: usize = 4 << 20;
+
+/// A page of keys or of changes ends at this many items, or at this many bytes.
+pub(crate) fn page_limits(tuning: &Tuning) -> (u64, usize) {
+    (tuning.limit("page_items", MAX_SCAN), tuning.limit("page_bytes", MAX_SCAN_BYTES))
+}
 
 /// A write.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]

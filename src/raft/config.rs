@@ -3,7 +3,7 @@
 use super::bugs::Bug;
 use super::snapshot::MAX_UNANSWERED;
 use super::types::Membership;
-use labrpc::NodeId;
+use labrpc::{NodeId, Tuning};
 use std::time::Duration;
 
 /// The largest command, in bytes: half of the largest message or record. The other half is more
@@ -118,6 +118,16 @@ impl Config {
             chunk: self.chunk.clamp(1, MAX_COMMAND as u64),
             max_unapplied: self.max_unapplied.max(1),
             max_uncommitted: self.max_uncommitted.max(1),
+            ..self
+        }
+    }
+
+    /// Lowers the limits that a simulation has set.
+    pub(super) fn tuned(self, tuning: &Tuning) -> Config {
+        Config {
+            max_bytes: tuning.limit("append_bytes", self.max_bytes),
+            max_backlog_bytes: tuning.limit("backlog_bytes", self.max_backlog_bytes),
+            snapshot_patience: tuning.limit("snapshot_patience", self.snapshot_patience),
             ..self
         }
     }

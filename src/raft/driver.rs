@@ -461,8 +461,8 @@ impl Driver {
 
     /// The records of the whole persistent state, if they should replace a log file of this size.
     fn shorter_log(&self, log_size: u64) -> Option<Records> {
-        let is_worthwhile =
-            |size: usize| log_size > REWRITE_ABOVE.max(REWRITE_FACTOR * size as u64);
+        let least = self.raft.tuning.limit("log_rewrite_bytes", REWRITE_ABOVE);
+        let is_worthwhile = |size: usize| log_size > least.max(REWRITE_FACTOR * size as u64);
         let state = self.raft.persistent_state();
         // The commands alone often decide it. That saves a copy of them, which can be large.
         let commands = state.entries.iter().map(|entry| entry.payload.size()).sum();

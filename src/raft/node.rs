@@ -156,6 +156,7 @@ impl Node {
         store: Box<dyn SnapshotStore>,
         incoming: Option<Incoming>,
     ) -> Node {
+        let config = config.tuned(&env.tuning());
         let mut raft = Raft::new(config.clone(), saved, env.now(), env.rng("raft"));
         raft.tuning = env.tuning();
         raft.volatile.incoming = incoming;

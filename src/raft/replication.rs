@@ -63,7 +63,12 @@ impl Raft {
         let next_index = self.leader.progress[&peer].next_index;
         let prev_log =
             log.id_at(next_index.prev()).expect("compacted entries are sent as a snapshot");
-        let entries = log.slice(next_index, count, self.config.max_bytes);
+        let bytes = if bug!(self.tuning, links::BACKLOG_IN_ONE_MESSAGE) {
+            MAX_COMMAND
+        } else {
+            self.config.max_bytes
+        };
+        let entries = log.slice(next_index, count, bytes);
         if let Some(last) = entries.last() {
             let progress = self.leader.progress.get_mut(&peer).expect("the follower is known");
             progress.record_sent(last.id.index);

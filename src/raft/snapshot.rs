@@ -68,7 +68,7 @@ impl Raft {
     /// the follower would need the next snapshot, again and again.
     pub(super) fn compact_log(&mut self) {
         let (leads, last) = (self.volatile.role == Role::Leader, self.last_log().index);
-        let patience = self.config.heartbeat * MAX_UNANSWERED;
+        let patience = self.config.heartbeat * self.max_unanswered();
         let is_alive = |progress: &&Progress| leads && self.now < progress.last_contact + patience;
         // A follower that falls too far behind will need a newer snapshot anyway.
         let log = &self.persistent.log;
@@ -108,6 +108,10 @@ impl Raft {
     }
 
     // --- the leader
+
+    fn max_unanswered(&self) -> u32 {
+        self.tuning.limit("snapshot_patience", MAX_UNANSWERED)
+    }
 
     /// Whether the entry at `next_index` is compacted, so that a follower needs a snapshot instead.
     pub(super) fn needs_snapshot(&self, next_index: Index) -> bool {
@@ -161,11 +165,11 @@ impl Raft {
             return;
         }
         self.next_chunk_repeat.insert(peer, self.now + self.config.heartbeat);
-        let latest = self.persistent.durable_snapshot.last;
+        let (latest, at_first) = (self.persistent.durable_snapshot.last, self.max_unanswered());
         let Some(progress) = self.leader.progress.get_mut(&peer) else { return };
         let Mode::Snapshot { snapshot, offset, unanswered } = &mut progress.mode else { return };
         *unanswered = unanswered.saturating_add(1);
-        let patience = if *offset > 0 { self.config.snapshot_patience } else { MAX_UNANSWERED };
+        let patience = if *offset > 0 { self.config.snapshot_patience } else { at_first };
         if *unanswered < patience || snapshot.last == latest {
             return self.send_chunk(peer);
         }
@@ -186,7 +190,9 @@ impl Raft {
         if snapshot.last != reply.snapshot {
             return;
         }
-        *unanswered = 0;
+        if !bug!(self.tuning, links::TRANSFER_TIMED_FROM_START) {
+            *unanswered = 0;
+        }
         if reply.done {
             progress.mode = Mode::Probe { is_waiting: false };
             progress.next_index = progress.next_index.max(reply.snapshot.index.next());

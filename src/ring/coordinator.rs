@@ -17,7 +17,7 @@ use labrpc::{NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A coordinator refuses a write that would make a key and its object larger than this, in bytes.
-pub(super) const MAX_OBJECT: u64 = 1 << 20;
+const MAX_OBJECT: u64 = 1 << 20;
 
 /// A read or a write that waits for replicas.
 pub(super) struct QuorumCall {
@@ -49,6 +49,10 @@ impl QuorumCall {
 }
 
 impl RingNode {
+    pub(super) fn max_object(&self) -> u64 {
+        self.tuning.limit("ring_object_bytes", MAX_OBJECT)
+    }
+
     pub(super) fn coordinate_read(&mut self, requester: Requester, key: Bytes, quorums: Quorums) {
         let mut call = self.new_call(requester, key, quorums);
         call.read = Some(ReadReplies::default());
@@ -70,7 +74,7 @@ impl RingNode {
         let timestamp = if self.config.is_lww(&key) { self.next_timestamp(seen) } else { 0 };
         let versioning = Versioning { config: &self.config, key: &key };
         let dot = versioning.update(&mut object, &context, (actor, timestamp), value.clone());
-        if key.len() as u64 + object.size() > MAX_OBJECT {
+        if key.len() as u64 + object.size() > self.max_object() {
             return self.reply(requester, RingReply::Failed(RingError::TooLarge));
         }
         self.emit(RingEvent::Minted { key: key.clone(), dot, value });

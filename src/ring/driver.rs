@@ -45,9 +45,10 @@ impl RingServer {
         let (alarm, node) = (env.sleep_until(node.deadline()), Arc::new(Mutex::new(node)));
         let (log, writing, requests) = (Some(log), None, QueueMap::new());
         let server = RingServer(node.clone());
-        env.spawn(
-            RingDriver { env: env.clone(), node, observer, alarm, log, writing, requests }.run(),
-        );
+        let batch = env.tuning().limit("ring_inputs", BATCH);
+        let driver =
+            RingDriver { env: env.clone(), node, observer, alarm, batch, log, writing, requests };
+        env.spawn(driver.run());
         Ok(server)
     }
 
@@ -92,6 +93,8 @@ struct RingDriver {
     node: Arc<Mutex<RingNode>>,
     observer: RingObserver,
     alarm: Sleep,
+    /// [`BATCH`], unless a simulation lowers it.
+    batch: usize,
     /// `writing` has the log during a write.
     log: Option<ObjectLog>,
     writing: Option<BoxFuture<'static, Result<ObjectLog, DiskError>>>,
@@ -123,13 +126,13 @@ impl RingDriver {
             inputs.push(RingInput::Durable);
         }
         let mut has_received = false;
-        for _ in 0..BATCH {
+        for _ in 0..self.batch {
             let Poll::Ready(message) = self.env.poll_recv(context) else { break };
             has_received = true;
             let envelope = labgob::decode(&message.body).ok();
             inputs.extend(envelope.map(|envelope| RingInput::Message(message.from, envelope)));
         }
-        for _ in 0..BATCH {
+        for _ in 0..self.batch {
             let Poll::Ready(request) = self.env.poll_accept(context) else { break };
             has_received = true;
             if let Ok(decoded) = labgob::decode(&request.body) {

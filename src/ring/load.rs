@@ -3,7 +3,7 @@
 
 use super::placement::{RANGES, range_of};
 use crate::few::inserted;
-use labrpc::{NodeId, Rng, Time};
+use labrpc::{NodeId, Rng, Time, Tuning};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -99,10 +99,11 @@ impl LoadTable {
     }
 
     /// The report of this node, and those of some others.
-    pub fn sample(&self, me: NodeId, rng: &mut Rng) -> Vec<(NodeId, NodeLoad)> {
+    pub fn sample(&self, me: NodeId, rng: &mut Rng, tuning: &Tuning) -> Vec<(NodeId, NodeLoad)> {
         let mut nodes = Vec::from_iter(self.reports.keys().copied().filter(|node| *node != me));
         rng.shuffle(&mut nodes);
-        let nodes = nodes.into_iter().take(OTHERS_PER_MESSAGE).chain([me]);
+        let others = tuning.limit("ring_load_reports", OTHERS_PER_MESSAGE);
+        let nodes = nodes.into_iter().take(others).chain([me]);
         nodes.filter_map(|node| Some((node, self.reports.get(&node)?.clone()))).collect()
     }
 

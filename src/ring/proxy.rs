@@ -9,7 +9,6 @@
 
 use super::bugs::bug;
 use super::config::Quorums;
-use super::coordinator::MAX_OBJECT;
 use super::core::RingNode;
 use super::message::{RingError, RingMessage, RingReply, RingRequest, WriteRequest};
 use super::outbox::Output;
@@ -81,7 +80,7 @@ impl RingNode {
 
     fn on_write(&mut self, number: u64, write: WriteRequest) {
         let value = write.value.as_ref().map_or(0, |value| value.len() as u64);
-        if write.key.len() > MAX_KEY || value + write.context.size() > MAX_OBJECT {
+        if write.key.len() > MAX_KEY || value + write.context.size() > self.max_object() {
             return self.reply(Requester::Client(number), RingReply::Failed(RingError::TooLarge));
         }
         if let Err(error) = self.admit(write.quorums) {

@@ -4,6 +4,7 @@
 //! the ranges that differ. For a small range they compare the keys. The exchange has no state: if a
 //! message is lost or the budget is spent, a later round finds the rest.
 
+use super::bugs::bug;
 use super::core::RingNode;
 use super::merkle::{KeyRange, RangeDigest};
 use super::message::{RingMessage, StoreReason};
@@ -67,12 +68,13 @@ impl RingNode {
     }
 
     pub(super) fn on_compare(&mut self, peer: NodeId, ranges: Vec<(KeyRange, RangeDigest)>) {
+        let few_keys = self.tuning.limit("ring_listed_keys", FEW_KEYS);
         for (range, theirs) in ranges {
             let own = self.range_digest(peer, range);
             if own == theirs || !self.repair_budget.admits(range) {
                 continue;
             }
-            if range.is_leaf() || own.keys.max(theirs.keys) <= FEW_KEYS {
+            if range.is_leaf() || own.keys.max(theirs.keys) <= few_keys {
                 let keys = self.shared_keys(peer, range);
                 self.spend_on_digests(
                     keys.iter().map(|(key, _)| key.len() as u64 + DIGEST_SIZE).sum(),
@@ -80,7 +82,11 @@ impl RingNode {
                 self.send(peer, RingMessage::Keys(range, keys));
             } else {
                 let children = range.children().map(|it| (it, self.range_digest(peer, it)));
-                let children: Vec<_> = children.collect();
+                let children: Vec<_> = if bug!(self.tuning, limits::MERKLE_CHILD_SKIPPED) {
+                    children.skip(1).collect()
+                } else {
+                    children.collect()
+                };
                 self.spend_on_digests(children.len() as u64 * DIGEST_SIZE);
                 self.send(peer, RingMessage::Compare(children));
             }

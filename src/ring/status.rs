@@ -95,7 +95,7 @@ impl RingNode {
         let (hints, tombstones) = (self.handoffs.len() as u64, self.tombstones.len() as u64);
         let own = NodeLoad { age: 0, ranges: self.loads.measure(self.now), hints, tombstones };
         self.loads.reports.insert(self.config.me, own);
-        let reports = self.loads.sample(self.config.me, &mut self.rng);
+        let reports = self.loads.sample(self.config.me, &mut self.rng, &self.tuning);
         for _ in 0..self.config.load_fanout.min(others.len()) {
             let to = others.swap_remove(self.rng.below(others.len() as u64) as usize);
             self.send(to, RingMessage::Load(reports.clone()));

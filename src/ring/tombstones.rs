@@ -63,7 +63,7 @@ impl RingNode {
             let tombstone = self.store.object(key);
             bytes += key.len() as u64 + tombstone.size();
             tombstones.push((key.clone(), tombstone));
-            if bytes >= BATCH_BYTES {
+            if bytes >= self.tuning.limit("ring_collection_bytes", BATCH_BYTES) {
                 break;
             }
         }

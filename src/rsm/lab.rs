@@ -10,7 +10,7 @@ use self::disk::{ServiceDisk, SnapshotReader};
 use super::message::EXPORT;
 use super::{
     Consistency, EngineConfig, EngineKind, Failure, Kinds, Malformed, Observation, Observer, Reads,
-    RetryPolicy, ServiceConfig, Staleness,
+    RetryPolicy, Server, ServerConfig, ServiceConfig, Staleness,
 };
 use crate::handlers::handler;
 use crate::raft::lab::{self as raft_lab, ShardlabRaft};
@@ -29,6 +29,7 @@ use sim_model::system::{
     Recovered, ServiceEvent, ServiceObserver, SystemUnderTest,
 };
 use std::sync::Arc;
+use std::time::Duration;
 
 #[doc(hidden)]
 pub use crate::compat::api::items::rsm_lab::*;
@@ -176,7 +177,6 @@ pub fn config(env: &Env, setup: &PeerSetup) -> (raft::Config, DriverOptions, Ser
         buffer_bytes: knobs.buffer_bytes.into(),
         transfer_rate: knobs.transfer_rate.map(u64::from),
     };
-    raft.retained_bytes = knobs.retained_log_bytes.into();
     raft.transfer_log_bytes = (raft.retained_bytes > 0).then_some(2 * raft.retained_bytes);
     if is_on_disk {
         raft.max_backlog_bytes = MAX_BACKLOG_BYTES;
@@ -195,6 +195,30 @@ pub fn config(env: &Env, setup: &PeerSetup) -> (raft::Config, DriverOptions, Ser
         ..defaults
     };
     (raft, raft_lab::options(setup), service)
+}
+
+/// In bytes per second: so slow that checkpoints and snapshots overtake a scrub.
+const SCRUB_RATE: u64 = 4_000;
+
+/// Starts a server, and its scrubs if the plan asks for them.
+pub(crate) async fn boot(
+    env: Env,
+    config: impl ServerConfig,
+    observer: Observer,
+) -> Result<Node, BootError> {
+    let server = Server::boot(env.clone(), config, Some(observer)).await?;
+    if let Some(pause) = env.tuning().get("scrub_pause_millis").map(Duration::from_millis) {
+        env.spawn(scrub_intact_files(env.clone(), server.clone(), pause));
+    }
+    Ok(server.node().clone())
+}
+
+async fn scrub_intact_files(env: Env, server: Server, pause: Duration) {
+    loop {
+        env.sleep(pause).await;
+        let problems = server.storage().scrub(SCRUB_RATE, |_| {}).await.problems;
+        assert!(problems.is_empty(), "a scrub of intact files reports {problems:?}");
+    }
 }
 
 /// The retry policy of clients in a plan.

@@ -3,7 +3,7 @@
 use super::sessions::{ApplyOutcome, SessionId};
 use crate::engine::table::AnyTable;
 pub use crate::engine::types::Malformed;
-use labrpc::{Event, Index};
+use labrpc::{Event, Index, Tuning};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
@@ -46,6 +46,10 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
 
     /// The state before the first log entry.
     fn new(settings: &Self::Settings) -> Self;
+
+    /// Lowers the limits that a simulation has set, which are equal on all servers. A server calls
+    /// this on each new or restored state, before any command or query.
+    fn tune(&mut self, _tuning: &Tuning) {}
 
     /// Executes the command of the log entry at `index`.
     fn apply(&mut self, index: Index, command: &Self::Command) -> Self::Reply;

@@ -5,7 +5,7 @@
 //! a slow cluster would become slower with every client that retries, and would not recover.
 
 use super::sessions::SessionId;
-use labrpc::NodeId;
+use labrpc::{NodeId, Tuning};
 use std::collections::BTreeMap;
 
 /// Identifies an operation across its retries.
@@ -26,20 +26,22 @@ const MAX_REQUESTS: usize = 4;
 
 /// The waiting requests, by operation. `T` is what the server needs to reply to a request.
 #[derive(Debug)]
-pub struct PendingReplies<T>(BTreeMap<OperationKey, Vec<T>>);
-
-impl<T> Default for PendingReplies<T> {
-    fn default() -> PendingReplies<T> {
-        PendingReplies(BTreeMap::new())
-    }
+pub struct PendingReplies<T> {
+    waiting: BTreeMap<OperationKey, Vec<T>>,
+    max_requests: usize,
 }
 
 impl<T> PendingReplies<T> {
+    pub fn new(tuning: &Tuning) -> PendingReplies<T> {
+        let max_requests = tuning.limit("waiting_retries", MAX_REQUESTS);
+        PendingReplies { waiting: BTreeMap::new(), max_requests }
+    }
+
     /// Adds a request. Returns true if it is the first for this operation.
     pub fn add(&mut self, key: OperationKey, request: T) -> bool {
-        let requests = self.0.entry(key).or_default();
+        let requests = self.waiting.entry(key).or_default();
         let is_first = requests.is_empty();
-        if requests.len() == MAX_REQUESTS {
+        if requests.len() == self.max_requests {
             requests.remove(0);
         }
         requests.push(request);
@@ -48,7 +50,7 @@ impl<T> PendingReplies<T> {
 
     /// Removes and returns all requests for this operation.
     pub fn take(&mut self, key: OperationKey) -> Vec<T> {
-        self.0.remove(&key).unwrap_or_default()
+        self.waiting.remove(&key).unwrap_or_default()
     }
 }
 
@@ -58,7 +60,7 @@ mod tests {
 
     #[test]
     fn all_tries_of_an_operation_wait_together() {
-        let mut pending = PendingReplies::default();
+        let mut pending = PendingReplies::new(&Tuning::default());
         let [first, second] = [1, 2].map(|seq| OperationKey::Operate(SessionId(7), seq));
         assert!(pending.add(first, "try 1"));
         assert!(!pending.add(first, "try 2"));
@@ -70,7 +72,7 @@ mod tests {
 
     #[test]
     fn only_the_latest_tries_get_a_reply() {
-        let mut pending = PendingReplies::default();
+        let mut pending = PendingReplies::new(&Tuning::default());
         let key = OperationKey::Register(NodeId(9), 1);
         (0..10).for_each(|attempt| _ = pending.add(key, attempt));
         assert_eq!(pending.take(key), [6, 7, 8, 9]);

@@ -10,7 +10,7 @@ use crate::engine::stream::Encoder;
 use crate::engine::types::{Batch, Checkpoint, Label};
 use crate::engine::view::ReadView;
 use bytes::Bytes;
-use labrpc::{Event, Index, Term};
+use labrpc::{Event, Index, Term, Tuning};
 use serde::{Deserialize, Serialize};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -67,6 +67,11 @@ impl<M: StateMachine> Replica<M> {
             applied: Index(0),
             view: ReadView::default(),
         }
+    }
+
+    pub(super) fn tuned(mut self, tuning: &Tuning) -> Replica<M> {
+        self.machine.tune(tuning);
+        self
     }
 
     pub fn settings(&self) -> &M::Settings {

@@ -4,6 +4,7 @@
 //! A command keeps its serial number on every try, in every group. It is executed at most once,
 //! because the sessions of a shard move with the shard.
 
+use super::bugs::bug;
 use super::machine::ShardKv;
 use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply, GroupStatus};
 use super::server_config::KINDS;
@@ -276,10 +277,12 @@ impl Clerk {
             all.extend(items);
         }
         all.sort();
-        if let Some(until) = complete_until {
+        if let Some(until) = complete_until
+            && !bug!(self.env.tuning(), limits::SHORT_PAGE_MERGED)
+        {
             all.retain(|(key, _)| *key <= until);
         }
-        let limit = usize::try_from(limit).unwrap_or(usize::MAX).min(kvraft::MAX_SCAN as usize);
+        let limit = limit.min(kvraft::operation::page_limits(&self.env.tuning()).0) as usize;
         more |= all.len() > limit;
         all.truncate(limit);
         Ok(Scanned { items: all, more, positions })

@@ -12,7 +12,7 @@ use crate::kvraft::operation::KvCommand;
 use crate::raft::{BootError, Node};
 use crate::rsm::digest;
 use crate::rsm::lab::{self as adapter, LabService};
-use crate::rsm::{Failure, LogCommand, Malformed, Observer, RetryPolicy, Server};
+use crate::rsm::{Failure, LogCommand, Malformed, Observer, RetryPolicy};
 use crate::shardmaster::lab::{ControllerClerk, ShardlabMaster};
 use crate::shardmaster::{self, GroupId, ShardId, shard_of};
 use bytes::Bytes;
@@ -48,7 +48,8 @@ fn config(env: &Env, setup: &PeerSetup) -> GroupConfig {
     let masters = setup.groups[MASTER as usize - 1].clone();
     let retry_policy =
         RetryPolicy { deadline: Duration::from_secs(1), ..adapter::retry_policy(&setup.knobs) };
-    let timing = Timing { retry_policy, ..Timing::default() };
+    let window = env.tuning().limit("shard_window", Timing::default().window);
+    let timing = Timing { retry_policy, window, ..Timing::default() };
     let mut config =
         GroupConfig { raft, options, service, settings, masters: masters.into(), timing };
     config.plant(setup.bug.as_deref().and_then(Bug::of_name));
@@ -80,7 +81,7 @@ impl LabService for ShardlabShards {
             return ShardlabMaster::boot(env, PeerSetup { knobs, ..setup }, observer);
         }
         let config = config(&env, &setup);
-        Box::pin(async move { Ok(Server::boot(env, config, Some(observer)).await?.node().clone()) })
+        Box::pin(adapter::boot(env, config, observer))
     }
 
     /// The tag of a snapshot tells whether it belongs to a group or to the controller.

@@ -41,13 +41,14 @@ use crate::rsm::machine::{Malformed, StateMachine, TooLarge};
 use crate::rsm::sessions::{ApplyOutcome, SessionId};
 use crate::rsm::snapshot_codec as codec;
 use crate::shardmaster::types::{ConfigNum, GroupId, ShardConfig, ShardId, shard_of};
-use labrpc::{Event, Index, ShardChange};
+use labrpc::{Event, Index, ShardChange, Tuning};
 use std::collections::BTreeMap;
 
 /// The state of a group.
 #[derive(Clone, Debug)]
 pub struct ShardKv {
     config: GroupSettings,
+    tuning: Tuning,
     /// The last adopted configuration.
     current: ShardConfig,
     /// The digest of `current`.
@@ -326,13 +327,15 @@ impl ShardKv {
             && config > current
             && let Some(owned) = self.owned.rows().get(&shard)
         {
-            return Frozen::new(None, owned.clone()).piece(offset, max_bytes).unwrap_or(not_ready);
+            return Frozen::new(None, owned.clone())
+                .piece(offset, max_bytes, &self.tuning)
+                .unwrap_or(not_ready);
         }
         if config > current || bug!(self, MutualPullDeadlock) && !self.incoming.rows().is_empty() {
             return not_ready;
         }
         match self.frozen.rows().get(&(shard, config)) {
-            Some(frozen) => frozen.piece(offset, max_bytes).unwrap_or(not_ready),
+            Some(frozen) => frozen.piece(offset, max_bytes, &self.tuning).unwrap_or(not_ready),
             None => GroupAnswer::Gone,
         }
     }
@@ -354,6 +357,7 @@ impl StateMachine for ShardKv {
         let current = ShardConfig::first(settings.shards);
         ShardKv {
             config: *settings,
+            tuning: Tuning::default(),
             current_digest: digest::of(&current),
             current,
             owned: DigestTable::new(),
@@ -364,6 +368,11 @@ impl StateMachine for ShardKv {
             expiring: QueueMap::new(),
             events: Vec::new(),
         }
+    }
+
+    fn tune(&mut self, tuning: &Tuning) {
+        self.tuning = tuning.clone();
+        self.owned.values_mut().for_each(|shard| shard.tune(tuning));
     }
 
     fn apply(&mut self, _: Index, command: &GroupCommand) -> GroupReply {

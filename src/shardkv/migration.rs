@@ -186,7 +186,8 @@ impl Migration {
     fn required_tasks(&self, machine: &ShardKv) -> BTreeSet<Task> {
         let num = machine.current().num;
         let mut tasks = BTreeSet::new();
-        let mut deletions = GroupLimit::new(MAX_DELETIONS);
+        let mut deletions =
+            GroupLimit::new(self.env.tuning().limit("shard_deletions", MAX_DELETIONS));
         for (shard, source) in
             machine.awaiting_delete().filter(|(_, source)| deletions.admits(source))
         {

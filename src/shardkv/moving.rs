@@ -13,6 +13,7 @@ use crate::rsm::digest;
 use crate::rsm::machine::Malformed;
 use crate::rsm::snapshot_codec as codec;
 use crate::shardmaster::types::{ConfigNum, GroupId, ShardId};
+use labrpc::Tuning;
 // tidy: allow(imports): a cache of positions. A piece is the same with it and without it.
 use std::cell::RefCell;
 use xxhash_rust::xxh3::xxh3_64;
@@ -38,11 +39,16 @@ impl Frozen {
 
     /// A piece of the encoded shard. `None`: ask again, because this server has not yet found the
     /// row at that offset. That happens if another server has sent the earlier pieces.
-    pub fn piece(&self, offset: u64, max_bytes: u64) -> Option<GroupAnswer> {
+    pub fn piece(&self, offset: u64, max_bytes: u64, tuning: &Tuning) -> Option<GroupAnswer> {
         let mut encoder = self.encoder.borrow_mut();
-        let encoder = encoder.get_or_insert_with(|| self.content.encoder());
-        let reach = encoder.known_before(offset).saturating_add(MAX_SEARCH);
-        if reach < offset && reach < self.content.read(encoder, reach, 0).1 {
+        let encoder = encoder.get_or_insert_with(|| self.content.encoder()).tune(tuning);
+        let known = encoder.known_before(offset);
+        let reach = known.saturating_add(tuning.limit("shard_search_bytes", MAX_SEARCH));
+        // A row that is larger than the limit must not stop the search forever.
+        if reach < offset
+            && reach < self.content.read(encoder, reach, 0).1
+            && encoder.known_before(offset) > known
+        {
             return None;
         }
         let (piece, total) = self.content.read(encoder, offset, max_bytes.clamp(1, MAX_PIECE));
@@ -140,7 +146,8 @@ mod tests {
             shard.kv.apply(Index(1), &KvCommand::Put { key, value });
         }
         let (whole, frozen, offset) = (shard.save(), Frozen::new(None, shard), 13 << 20);
-        let answers: Vec<_> = (0..6).map(|_| frozen.piece(offset as u64, 100)).collect();
+        let answers: Vec<_> =
+            (0..6).map(|_| frozen.piece(offset as u64, 100, &Tuning::default())).collect();
         let (total, piece) = (whole.len() as u64, whole[offset..offset + 100].to_vec().into());
         assert_eq!(answers[..2], [None, None]);
         assert_eq!(answers[5], Some(GroupAnswer::Chunk { total, piece }));

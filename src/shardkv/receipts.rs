@@ -15,7 +15,7 @@ use crate::rsm::machine::Malformed;
 use crate::rsm::snapshot_codec as codec;
 use bytes::Bytes;
 use kvapi::TxnReply;
-use labrpc::Index;
+use labrpc::{Index, Tuning};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -47,6 +47,7 @@ pub struct Receipts {
     order: VecDeque<ReceiptId>,
     /// The sum of the digests of all receipts.
     sum: u64,
+    pub(super) tuning: Tuning,
 }
 
 impl Receipts {
@@ -86,7 +87,7 @@ impl Receipts {
         let (nth, command_digest) = (self.next(), digest::of(command));
         let receipt = Receipt { nth, command: command_digest, index, executed };
         self.insert(id(token, command), receipt);
-        while self.order.len() > MAX_RECEIPTS
+        while self.order.len() > self.tuning.limit("receipts", MAX_RECEIPTS)
             && let Some(oldest) = self.order.pop_front()
             && let Some(receipt) = self.table.remove(&oldest)
         {

@@ -25,7 +25,7 @@ use crate::rsm::sessions::{ApplyOutcome, DedupResult, SessionId, Sessions};
 use crate::rsm::snapshot_codec as codec;
 use crate::shardmaster::types::{ConfigNum, GroupId, ShardId};
 use bytes::Bytes;
-use labrpc::{Event, Index, NodeId};
+use labrpc::{Event, Index, NodeId, Tuning};
 use serde::{Deserialize, Serialize};
 use std::hash::Hash;
 
@@ -57,6 +57,11 @@ impl Shard {
     /// A shard without keys or sessions that belongs to no group.
     pub fn empty() -> Shard {
         Shard::new(ShardId(0), ConfigNum(0))
+    }
+
+    pub(super) fn tune(&mut self, tuning: &Tuning) {
+        self.kv.tune(tuning);
+        self.receipts.tuning = tuning.clone();
     }
 
     /// Executes a command unless its session has already executed this command or a later one, or

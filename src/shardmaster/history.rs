@@ -15,7 +15,7 @@ use super::types::{ConfigNum, GroupId, ShardConfig, ShardId};
 use crate::rsm::digest;
 use crate::rsm::machine::Malformed;
 use crate::rsm::snapshot_codec as codec;
-use labrpc::NodeId;
+use labrpc::{NodeId, Tuning};
 use serde::{Deserialize, Serialize};
 
 /// Every configuration whose number is a multiple of this is stored in full.
@@ -69,8 +69,9 @@ pub struct History {
     latest: ShardConfig,
     /// `deltas[n]` leads from configuration `n` to `n + 1`.
     deltas: Vec<ConfigDelta>,
-    /// `checkpoints[n]` is configuration `n * CHECKPOINT_INTERVAL`.
+    /// `checkpoints[n]` is configuration `n * interval`.
     checkpoints: Vec<ShardConfig>,
+    interval: usize,
     /// The digest of the number of shards and of all deltas.
     digest: u64,
 }
@@ -91,9 +92,21 @@ impl History {
         History {
             config,
             checkpoints: vec![first.clone()],
+            interval: CHECKPOINT_INTERVAL,
             latest: first,
             deltas: Vec::new(),
             digest,
+        }
+    }
+
+    /// Computes the checkpoints again, if a simulation has set another interval.
+    pub fn tune(&mut self, tuning: &Tuning) {
+        let interval = tuning.limit("config_interval", CHECKPOINT_INTERVAL);
+        if interval != self.interval {
+            let empty = History { interval, ..History::new(self.config) };
+            for delta in std::mem::replace(self, empty).deltas {
+                self.push_delta(delta).expect("all configurations have the same shards");
+            }
         }
     }
 
@@ -107,9 +120,9 @@ impl History {
             return self.latest.clone();
         };
         let num = num.0 as usize;
-        let checkpoint = num / CHECKPOINT_INTERVAL;
+        let checkpoint = num / self.interval;
         let mut config = self.checkpoints[checkpoint].clone();
-        for delta in &self.deltas[checkpoint * CHECKPOINT_INTERVAL..num] {
+        for delta in &self.deltas[checkpoint * self.interval..num] {
             delta.apply_to(&mut config).expect("all configurations have the same shards");
         }
         config
@@ -132,7 +145,7 @@ impl History {
         delta.apply_to(&mut self.latest)?;
         self.digest = digest::mix(self.digest, digest::of(&delta));
         self.deltas.push(delta);
-        if self.deltas.len().is_multiple_of(CHECKPOINT_INTERVAL) {
+        if self.deltas.len().is_multiple_of(self.interval) {
             self.checkpoints.push(self.latest.clone());
         }
         Ok(())

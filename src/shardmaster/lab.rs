@@ -9,7 +9,7 @@ use super::types::{ConfigNum, GroupId, ShardConfig, ShardId};
 use crate::few::inserted;
 use crate::raft::{BootError, Node};
 use crate::rsm::lab::{self as adapter, LabService};
-use crate::rsm::{Failure, Malformed, Observer, RetryPolicy, Server};
+use crate::rsm::{Failure, Malformed, Observer, RetryPolicy};
 use futures::future::BoxFuture;
 use labrpc::{Env, Kind, NodeId, Time};
 use sim_model::plan::Knobs;
@@ -35,7 +35,7 @@ impl LabService for ShardlabMaster {
         let settings = MasterSettings { shards: setup.knobs.shards, ..MasterSettings::default() };
         let mut config = MasterConfig { raft, options, service, settings };
         config.plant(setup.bug.as_deref().and_then(Bug::of_name));
-        Box::pin(async move { Ok(Server::boot(env, config, Some(observer)).await?.node().clone()) })
+        Box::pin(adapter::boot(env, config, observer))
     }
 
     fn digest_of_snapshot(content: &[u8]) -> Result<u64, Malformed> {

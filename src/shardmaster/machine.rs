@@ -10,7 +10,7 @@ use super::rebalance::{assign, rebalance};
 use super::settings::MasterSettings;
 use super::types::{GroupId, ShardConfig, ShardId};
 use crate::rsm::machine::{Malformed, StateMachine, TooLarge};
-use labrpc::{Index, NodeId};
+use labrpc::{Index, NodeId, Tuning};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of the shard controller: all configurations so far.
@@ -105,6 +105,10 @@ impl StateMachine for ShardMaster {
 
     fn new(settings: &MasterSettings) -> ShardMaster {
         ShardMaster { config: *settings, history: History::new(*settings) }
+    }
+
+    fn tune(&mut self, tuning: &Tuning) {
+        self.history.tune(tuning);
     }
 
     fn apply(&mut self, _: Index, command: &MasterCommand) -> MasterReply {

@@ -103,7 +103,8 @@ impl Saver {
         let record = labgob::encode(&save)
             .map_err(|_| DiskError::Full("a state above labgob's limit".into()))?;
         let records = std::iter::once(&record[..]);
-        let large = REWRITE_ABOVE.max(REWRITE_FACTOR * record.len() as u64);
+        let least = self.persister.disk.env.tuning().limit("log_rewrite_bytes", REWRITE_ABOVE);
+        let large = least.max(REWRITE_FACTOR * record.len() as u64);
         if self.persister.log_size() > large {
             self.persister.rewrite(records).await?;
         } else {

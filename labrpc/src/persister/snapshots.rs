@@ -50,13 +50,17 @@ impl Snapshots {
         Snapshots { disk, identity: identity.into() }
     }
 
+    fn chunk_size(&self) -> usize {
+        self.disk.env.tuning().limit("snapshot_frame_bytes", CHUNK)
+    }
+
     /// Durably writes a snapshot. Call this before appending the record that refers to the
     /// snapshot.
     ///
     /// # Errors
     /// [`DiskError`].
     pub async fn write(&self, id: SnapshotId, content: &[u8]) -> Result<(), DiskError> {
-        let (bytes, _) = Seal::file(id.salt(), &self.identity, content.chunks(CHUNK));
+        let (bytes, _) = Seal::file(id.salt(), &self.identity, content.chunks(self.chunk_size()));
         seal(&self.disk, &id.file(), bytes).await
     }
 
@@ -74,7 +78,8 @@ impl Snapshots {
         (id, size): (SnapshotId, u64),
         mut read: impl FnMut(u64, u64) -> B,
     ) -> Result<(), DiskError> {
-        let chunks = (0..size).step_by(CHUNK).map(|at| (at, (size - at).min(CHUNK as u64)));
+        let most = self.chunk_size();
+        let chunks = (0..size).step_by(most).map(|at| (at, (size - at).min(most as u64)));
         let framed = chunks.clone().map(|(_, length)| wal::framed(length as usize)).sum();
         let (name, mut tail, mut frames) = (id.file(), Tail::new(id.salt()), Vec::new());
         tail.write_next(&mut frames, &Seal::record(&self.identity, framed));

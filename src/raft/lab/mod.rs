@@ -68,6 +68,7 @@ pub(crate) fn config(setup: &PeerSetup) -> Config {
         retransmit_votes: knobs.retransmit_votes,
         chunk: knobs.chunk.into(),
         max_unapplied: knobs.max_unapplied.into(),
+        retained_bytes: knobs.retained_log_bytes.into(),
         max_uncommitted: knobs.max_pending.map_or(defaults.max_uncommitted, u64::from),
         bug: setup
             .bug

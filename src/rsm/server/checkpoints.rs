@@ -16,7 +16,7 @@ use crate::rsm::replica::Replica;
 use crate::rsm::storage::{Storage, Stored};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use labrpc::Time;
+use labrpc::{Env, Time};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -26,7 +26,7 @@ const ENTRY_OVERHEAD: u64 = 24;
 /// The maximum number of checkpoints that are being exported.
 const MAX_EXPORTS: usize = 4;
 /// How long an exported checkpoint stays after the last request for it.
-const EXPORT_LEASE: Duration = Duration::from_secs(30);
+const EXPORT_LEASE_MILLIS: u64 = 30_000;
 
 pub(super) struct Checkpoints {
     pub storage: Storage,
@@ -76,8 +76,10 @@ impl Checkpoints {
         self.knows_members |= matches!(payload, Payload::Membership(_));
     }
 
-    fn expire_exports(&mut self, now: Time) {
-        self.exports.retain(|_, (_, _, used)| now.since(*used) < EXPORT_LEASE);
+    fn expire_exports(&mut self, env: &Env) {
+        let lease = env.tuning().limit("export_lease_millis", EXPORT_LEASE_MILLIS);
+        let (now, lease) = (env.now(), Duration::from_millis(lease));
+        self.exports.retain(|_, (_, _, used)| now.since(*used) < lease);
     }
 }
 
@@ -119,7 +121,7 @@ impl<M: StateMachine> Driver<M> {
         self.node.snapshot(stored.last().index, Bytes::new());
         (self.checkpoints.committing, self.checkpoints.latest) = (None, stored);
         if !self.checkpoints.exports.is_empty() {
-            self.checkpoints.expire_exports(self.env.now());
+            self.checkpoints.expire_exports(&self.env);
         }
         self.checkpoint_if_due();
         true
@@ -128,8 +130,10 @@ impl<M: StateMachine> Driver<M> {
     /// Replaces the state with the snapshot that Raft has delivered.
     pub(super) fn restore(&mut self, last: EntryId) -> Result<(), EngineError> {
         let stored = self.checkpoints.storage.take_delivered();
-        let open =
-            || Replica::open(self.config, self.replica.settings().clone(), &stored.checkpoint);
+        let open = || {
+            Replica::open(self.config, self.replica.settings().clone(), &stored.checkpoint)
+                .map(|replica| replica.tuned(&self.env.tuning()))
+        };
         self.replica =
             if bug!(self, CacheKeptOverInstall) && self.checkpoints.applied != EntryId::ZERO {
                 let mut replica = open()?;
@@ -152,7 +156,7 @@ impl<M: StateMachine> Driver<M> {
     /// Answers a request for a chunk of a checkpoint.
     pub(super) fn export(&mut self, request: labrpc::Request, index: Index, offset: u64) {
         let (checkpoints, now) = (&mut self.checkpoints, self.env.now());
-        checkpoints.expire_exports(now);
+        checkpoints.expire_exports(&self.env);
         let mut chosen = index;
         if offset == 0 {
             let recorded = checkpoints.storage.recorded();
@@ -164,7 +168,7 @@ impl<M: StateMachine> Driver<M> {
                 return self.respond(&request, Response::Busy);
             };
             chosen = meta.last.index;
-            if checkpoints.exports.len() < MAX_EXPORTS {
+            if checkpoints.exports.len() < self.env.tuning().limit("exports", MAX_EXPORTS) {
                 checkpoints.exports.insert(chosen, (meta, stored, now));
             }
         }

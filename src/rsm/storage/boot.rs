@@ -140,7 +140,7 @@ impl Boot<'_> {
             None => {
                 let stream = self.recovery.snapshots().read(storage::snapshot_id(base)).await?;
                 let label = Label { index: base.index, term: base.term, received: None };
-                Stored::latest(MemoryEngine::load(label, &stream)?, None)?
+                Stored::latest(MemoryEngine::load_tuned(label, &stream, &self.env.tuning())?, None)?
             }
         };
         let last = stored.last();

@@ -21,8 +21,6 @@ use std::sync::{Arc, Mutex};
 
 const INCOMING: &str = "state.incoming";
 const DAMAGED: &str = ".damaged";
-/// A checkpoint goes from one engine to the other in chunks of this many bytes.
-const COPY_CHUNK: u64 = 1 << 20;
 
 fn engine_name(first: Index) -> String {
     format!("state-{:08x}", first.0)
@@ -73,15 +71,20 @@ impl Stored {
     }
 
     /// A part of the stream of the checkpoint, and whether the stream ends with it.
-    pub fn read(&self, offset: u64, length: u64) -> Result<(Bytes, bool), EngineError> {
-        let chunk = self.encode(offset, length);
+    pub fn read(
+        &self,
+        offset: u64,
+        length: u64,
+        tuning: &Tuning,
+    ) -> Result<(Bytes, bool), EngineError> {
+        let chunk = self.encode(offset, length, tuning);
         self.checkpoint.view.check().map(|()| chunk)
     }
 
     /// A table seems to end at a damaged page. Only the view knows the difference.
-    pub(super) fn encode(&self, offset: u64, length: u64) -> (Bytes, bool) {
+    pub(super) fn encode(&self, offset: u64, length: u64, tuning: &Tuning) -> (Bytes, bool) {
         let view = &self.checkpoint.view;
-        lock(&self.encoder).read((offset, length), |table, key| view.rows(table, key))
+        lock(&self.encoder).tune(tuning).read((offset, length), |table, key| view.rows(table, key))
     }
 }
 
@@ -275,10 +278,9 @@ impl Files {
         if stored.file.is_some() == (self.config.engine.kind == EngineKind::Disk) {
             return Ok(stored);
         }
-        let mut offset = 0;
+        let (mut offset, length) = (0, stream::copy_chunk_size(&self.tuning) as u64);
         loop {
-            let (data, done) =
-                stored.read(offset, self.tuning.limit("copy_chunk_bytes", COPY_CHUNK))?;
+            let (data, done) = stored.read(offset, length, &self.tuning)?;
             let chunk = ReceivedChunk { snapshot: stored.last(), offset, done, data };
             offset += chunk.data.len() as u64;
             if let Some(copy) = self.receive(&chunk)? {

@@ -192,12 +192,15 @@ impl Storage {
             if let Some(turn) = turn {
                 turn.wait(&storage.env).await;
             }
+            let tuning = storage.env.tuning();
             let chunk = match stored.file {
-                Some(_) if bug!(storage.env.tuning(), damage::DAMAGED_SNAPSHOT_SENT) => {
-                    Ok(stored.encode(offset, length))
+                Some(_) if bug!(tuning, damage::DAMAGED_SNAPSHOT_SENT) => {
+                    Ok(stored.encode(offset, length, &tuning))
                 }
-                Some(_) => storage.env.run_blocking(move || stored.read(offset, length)).await,
-                None => stored.read(offset, length),
+                Some(_) => {
+                    storage.env.run_blocking(move || stored.read(offset, length, &tuning)).await
+                }
+                None => stored.read(offset, length, &tuning),
             };
             match chunk {
                 Ok(chunk) => chunk,

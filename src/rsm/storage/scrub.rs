@@ -76,6 +76,7 @@ impl Storage {
         report: &mut ScrubReport,
         progress: &mut impl FnMut(&ScrubReport),
     ) -> Result<(), EngineError> {
+        let step = self.env.tuning().limit("scrub_step_bytes", STEP);
         let mut next = Some(RowKey::default());
         while next.is_some() {
             // While this checkpoint exists, the engine reuses no page of it, or of a later one.
@@ -87,7 +88,8 @@ impl Storage {
             {
                 let (stored, start) = (stored.clone(), self.env.now());
                 let bytes;
-                (bytes, next) = self.env.run_blocking(move || read_rows(&stored, from)).await?;
+                (bytes, next) =
+                    self.env.run_blocking(move || read_rows(&stored, from, step)).await?;
                 report.bytes += bytes;
                 progress(report);
                 self.env.sleep_until(start + transfer_time(bytes, rate)).await;
@@ -97,11 +99,15 @@ impl Storage {
     }
 }
 
-/// Reads about [`STEP`] bytes of rows. Returns their size, and the next row if there is one.
-fn read_rows(stored: &Stored, (table, key): RowKey) -> Result<(u64, Option<RowKey>), EngineError> {
+/// Reads about `step` bytes of rows. Returns their size, and the next row if there is one.
+fn read_rows(
+    stored: &Stored,
+    (table, key): RowKey,
+    step: u64,
+) -> Result<(u64, Option<RowKey>), EngineError> {
     let (view, mut bytes) = (&stored.checkpoint.view, 0);
     let next = view.rows(table, key).find_map(|(table, key, value)| {
-        let is_full = bytes >= STEP;
+        let is_full = bytes >= step;
         bytes += if is_full { 0 } else { (key.len() + value.len()) as u64 };
         is_full.then_some((table, key))
     });

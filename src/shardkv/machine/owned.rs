@@ -47,6 +47,7 @@ impl ShardKv {
     pub(super) fn own(&mut self, shard: ShardId, mut content: Shard) {
         let change_log_bytes = self.config.change_log_bytes;
         content.kv.configure(ServiceConfig { change_log_bytes, ..ServiceConfig::default() });
+        content.tune(&self.tuning);
         self.owned.insert(shard, content);
         self.track_expiry(shard);
     }

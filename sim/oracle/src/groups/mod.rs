@@ -87,6 +87,7 @@ pub struct Oracles {
     stale_reads: StaleReads,
     expiry: ExpiryBounds,
     watchers: Watchers,
+    tuning: labrpc::Tuning,
     /// The size of the log, in bytes, at which a snapshot is due; 0 without a limit in bytes.
     threshold: u64,
     /// Checks that are impossible because the service does not expose its log.
@@ -115,6 +116,7 @@ impl Oracles {
             stale_reads: StaleReads::default(),
             expiry: ExpiryBounds::default(),
             watchers: Watchers::default(),
+            tuning: plan.tuning(),
             undecoded: if has_clients && !exposes_log {
                 checks_of_decoded_logs(plan)
             } else {

@@ -88,7 +88,8 @@ impl Oracles {
                 let known = &self.groups[position.group as usize - 1].known;
                 let term = known.committed(index).and_then(|entry| entry.term);
                 self.watchers.received(client, request, page, (at.tenure, term), marks);
-                watch::check_page(&reference.changes, (at, limit), request, page).map_err(|why| {
+                let (changes, tuning) = (&reference.changes, &self.tuning);
+                watch::check_page(changes, (at, limit), request, page, tuning).map_err(|why| {
                     format!("client {client} asked for {request}; after {index}, {why}")
                 })
             })

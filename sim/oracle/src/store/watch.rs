@@ -10,7 +10,7 @@ use crate::ghost::CheckResult;
 use crate::marks::{Mark, ServiceMarks};
 use history::Key;
 use kvapi::{ChangePage, MAX_BATCH_BYTES};
-use labrpc::Term;
+use labrpc::{Term, Tuning};
 use sim_model::checks::{CheckInfo, Needs, When};
 use sim_model::system::kv::ChangesRequest;
 use std::collections::BTreeMap;
@@ -38,6 +38,7 @@ pub fn check_page(
     (at, limit): (StorePoint, u64),
     request: &ChangesRequest,
     page: &ChangePage,
+    tuning: &Tuning,
 ) -> CheckResult {
     let revision = reference.revision_at(at);
     let (kept, after) = (reference.oldest(revision, limit), request.after.min(revision));
@@ -51,7 +52,10 @@ pub fn check_page(
     if latest != revision {
         return Err(format!("the store is at revision {revision}, but reports {latest}"));
     }
-    let is_full = || until - after >= FULL_PAGE || reference.cost(after, until) >= FULL_PAGE_BYTES;
+    let is_full = || {
+        until - after >= tuning.limit("page_items", FULL_PAGE)
+            || reference.cost(after, until) >= tuning.limit("page_bytes", FULL_PAGE_BYTES)
+    };
     if !(after..=latest).contains(&until) || until < latest && !is_full() {
         return Err(format!("the store is at revision {latest}, but the page ends at {until}"));
     }
@@ -120,7 +124,7 @@ mod tests {
         let mut reference = ReferenceChanges::default();
         (1..=6).for_each(|revision| reference.push(at(revision), change(revision)));
         let request = ChangesRequest { shard: None, prefix: "a".into(), after };
-        check_page(&reference, (at(5), limit), &request, &page)
+        check_page(&reference, (at(5), limit), &request, &page, &Tuning::default())
     }
 
     fn page(revisions: &[u64], until: u64, latest: u64) -> ChangePage {
