@@ -5,6 +5,7 @@ pub(crate) mod builder;
 pub mod dsl;
 pub(crate) mod faults;
 #[doc(hidden)]
+pub(crate) mod small_limits;
 pub mod waivers;
 
 use builder::PlanBuilder;

@@ -5,6 +5,7 @@
 //! and then one focus instead of all its faults.
 
 mod activities;
+mod bulk;
 mod damage;
 mod failed_syncs;
 mod lasting_faults;

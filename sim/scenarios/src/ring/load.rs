@@ -4,7 +4,7 @@ use super::story::{SLOPPY, ring_plan};
 use crate::base::builder::{PlanBuilder, unreliable_network};
 use crate::base::dsl::{ScriptSteps, idle_client};
 use crate::base::faults::{self, Family};
-use crate::base::{Requirement, Scenario};
+use crate::base::{Requirement, Scenario, small_limits};
 use labrpc::Rng;
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
 use sim_model::plan::{Action, Client, Fault, KvOp, Op, Plan, RuleAction, Selector};
@@ -164,6 +164,7 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
     if rng.chance(150_000) {
         lose_disk(rng, &mut plan);
     }
+    small_limits::add_to_some(builder, &mut plan);
     plan.sleep(DURATION);
     plan
 }

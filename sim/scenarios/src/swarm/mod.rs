@@ -11,7 +11,7 @@ mod replacements;
 
 use crate::base::builder::{FocusChoice, PlanBuilder};
 use crate::base::dsl::idle_client;
-use crate::base::{Origin, Scenario, Suite, faults};
+use crate::base::{Origin, Scenario, Suite, faults, small_limits};
 use crate::focus::{self, FOCUSES};
 use crate::kv::large_state::add_large_state;
 use crate::kv::load::{Load, Mix};
@@ -314,6 +314,7 @@ fn add_faults(builder: &mut PlanBuilder, mut plan: Plan, systems: &[AppliesTo]) 
     if plan.clients.iter().any(|client| client.is_kv()) {
         start_calmly(&mut plan, earlier_faults);
     }
+    small_limits::add_to_some(builder, &mut plan);
     plan.sleep(FAULT_DURATION);
     plan.final_phase.core = plan.default_core_servers();
     plan

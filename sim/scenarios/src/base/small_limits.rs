@@ -1,0 +1,89 @@
+//! Lowers the limits of pages, pieces, batches and queues, so that the little data of a run crosses
+//! them. A system ignores the settings that it does not have.
+
+use super::builder::{FocusChoice, PlanBuilder};
+use labrpc::Rng;
+use labrpc::sim::SimDuration;
+use sim_model::plan::Plan;
+
+/// Settings, each with the least and the greatest value that a swarm draws.
+type LimitRanges = &'static [(&'static str, u64, u64)];
+
+const OF_RAFT: LimitRanges = &[
+    ("append_bytes", 16, 1_000),
+    ("backlog_bytes", 500, 4_000),
+    ("snapshot_patience", 3, 10),
+    ("log_rewrite_bytes", 64, 2_000),
+];
+/// Each of these multiplies the syncs of a checkpoint. A slow disk would not keep the log short.
+const OF_FAST_DISKS: LimitRanges =
+    &[("snapshot_frame_bytes", 100, 2_000), ("engine_sync_bytes", 4_000, 40_000)];
+const OF_SERVICES: LimitRanges = &[
+    ("head_piece_bytes", 16, 256),
+    ("stream_mark_bytes", 16, 1_000),
+    ("copy_chunk_bytes", 4, 500),
+    ("waiting_retries", 1, 2),
+    ("page_items", 1, 8),
+    ("page_bytes", 8, 400),
+    ("config_interval", 1, 8),
+];
+const OF_SHARDS: LimitRanges =
+    &[("shard_window", 1, 3), ("shard_deletions", 1, 2), ("shard_search_bytes", 64, 1_000)];
+const OF_RINGS: LimitRanges = &[
+    ("ring_inputs", 1, 3),
+    ("ring_listed_keys", 1, 4),
+    ("ring_collection_bytes", 30, 300),
+    ("ring_load_reports", 1, 2),
+    ("ring_object_bytes", 200, 600),
+];
+
+/// The seeds before this one keep the limits of real nodes.
+const FIRST_SEED: u64 = 7;
+
+/// Draws a size. Each power of two is about equally likely.
+pub(crate) fn size_between(rng: &mut Rng, least: u64, most: u64) -> u64 {
+    let from = least << rng.below(u64::from((most / least).ilog2()) + 1);
+    rng.in_range(from..=most.min(2 * from))
+}
+
+/// Lowers most limits. Some stay, because one small limit can keep data away from another. Call
+/// this function after the choice of the disk.
+pub(crate) fn lower(builder: &PlanBuilder, plan: &mut Plan) {
+    let mut rng = builder.separate_rng("small limits");
+    let is_raft = builder.ring.is_none();
+    let parts = [
+        (OF_RAFT, is_raft),
+        (OF_FAST_DISKS, is_raft && plan.disk.sync.max <= SimDuration::millis(5)),
+        (OF_SERVICES, builder.abilities.own_state),
+        (OF_SHARDS, plan.groups > 1),
+        (OF_RINGS, !is_raft),
+    ];
+    for &(name, least, most) in parts.iter().filter(|part| part.1).flat_map(|part| part.0) {
+        if rng.chance(if builder.is_focused { 900_000 } else { 700_000 }) {
+            plan.set(name, size_between(&mut rng, least, most));
+        }
+    }
+    if builder.abilities.engines && rng.chance(500_000) {
+        // A repair waits until the export for an earlier one has expired.
+        plan.set("exports", 1).set("export_lease_millis", rng.in_range(1_500..=4_000));
+    }
+    if is_raft && rng.chance(400_000) {
+        plan.knobs.max_pending = Some(size_between(&mut rng, 1, 16) as u32);
+    }
+}
+
+/// For some seeds, lowers the limits or narrows the links of a plan that has all its other faults.
+pub(crate) fn add_to_some(builder: &PlanBuilder, plan: &mut Plan) {
+    if builder.seed < FIRST_SEED || builder.focus != FocusChoice::BySeed {
+        return;
+    }
+    let mut rng = builder.separate_rng("limits and links");
+    if rng.chance(500_000) {
+        lower(builder, plan);
+    }
+    if rng.chance(250_000) {
+        let rate = *plan.net.bandwidth.get_or_insert(size_between(&mut rng, 250_000, 2_500_000));
+        plan.set("link_queue_bytes", size_between(&mut rng, 200, 16_000));
+        plan.sampled.push(format!("links of {rate} bytes/s with short queues"));
+    }
+}
