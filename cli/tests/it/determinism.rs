@@ -25,6 +25,12 @@ enum Proof {
 /// a plan would always pass and test nothing, so each one has a proof.
 const KEPT: &[(&str, Proof)] = &[
     ("log-compacted-while-follower-catches-up", Proof::Mark(Mark::SnapshotSent)),
+    ("full-log-refuses-the-first-command-of-a-term", Proof::Mark(Mark::OldTermCommittedIndirectly)),
+    ("reads-repeat-the-chunks-of-a-snapshot", Proof::Mark(Mark::SnapshotSent)),
+    (
+        "budget-ends-each-descent-of-anti-entropy",
+        Proof::Bug("merkle-child-skipped", "replica-convergence"),
+    ),
     ("truncation-across-many-terms", Proof::Mark(Mark::ConflictTruncated)),
     ("truncation-durable-after-new-commit", Proof::Mark(Mark::ConflictTruncated)),
     ("ack-of-earlier-term-after-truncation", Proof::Mark(Mark::ConflictTruncated)),
