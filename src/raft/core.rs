@@ -134,6 +134,8 @@ pub struct Raft {
     pub(super) leader: LeaderState,
     /// For each follower, the time before which no heartbeat repeats a chunk of a snapshot.
     pub(super) next_chunk_repeat: QueueMap<NodeId, Time>,
+    /// A follower gets one AppendEntries at a time until it has the entry at this index.
+    pub(super) resending_until: QueueMap<NodeId, Index>,
 
     // The work for the driver.
     pub(super) outbox: Outbox,
@@ -165,6 +167,7 @@ impl Raft {
             candidate: CandidateState::new(),
             leader: LeaderState::new(),
             next_chunk_repeat: QueueMap::new(),
+            resending_until: QueueMap::new(),
             outbox: Outbox::new(hard_state),
             writes: Writes::new(hard_state),
             output: Box::default(),
@@ -339,6 +342,7 @@ impl Raft {
         }
         if self.volatile.role == Role::Leader {
             self.leader.transfer = None;
+            self.resending_until = QueueMap::new();
             self.fail_reads(leader);
             self.reset_election_timer();
         }

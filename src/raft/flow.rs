@@ -31,9 +31,27 @@ impl Raft {
         }
     }
 
+    fn can_send(&self, peer: NodeId, progress: &Progress) -> bool {
+        let is_resending =
+            self.resending_until.get(&peer).is_some_and(|until| progress.match_index < *until);
+        progress.can_send(if is_resending { 1 } else { self.config.max_inflight })
+    }
+
+    /// The leader is about to send the entries after `after`, up to `until`, again. Their first
+    /// copies may still wait on a narrow link. If each rejection added a whole window of large
+    /// messages, the link would soon carry only copies.
+    pub(super) fn pace_resending(&mut self, peer: NodeId, after: Index, until: Index) {
+        let log = &self.persistent.log;
+        let bytes = log.bytes_after(after).saturating_sub(log.bytes_after(until));
+        if bytes > self.config.max_bytes as u64 {
+            let known = self.resending_until.get_or_insert_with(peer, || until);
+            *known = until.max(*known);
+        }
+    }
+
     fn replicate_to(&mut self, peer: NodeId) {
         while let Some(progress) = self.leader.progress.get(&peer)
-            && progress.can_send(self.config.max_inflight)
+            && self.can_send(peer, progress)
         {
             if self.needs_snapshot(progress.next_index) {
                 return self.start_snapshot(peer);
@@ -53,8 +71,7 @@ impl Raft {
         if matches!(progress.mode, Mode::Snapshot { .. }) {
             return self.send_heartbeat_during_snapshot(peer);
         }
-        let with_entries =
-            !self.config.empty_heartbeats && progress.can_send(self.config.max_inflight);
+        let with_entries = !self.config.empty_heartbeats && self.can_send(peer, progress);
         let count = if with_entries { self.config.max_entries } else { 0 };
         // The entry at `next_index` may have been compacted since the last AppendEntries.
         if self.needs_snapshot(progress.next_index) {

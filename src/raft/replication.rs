@@ -4,7 +4,7 @@ use super::bugs::bug;
 use super::config::MAX_COMMAND;
 use super::core::Raft;
 use super::message::{AppendEntries, AppendEntriesReply, AppendOutcome, Message};
-use super::progress::Progress;
+use super::progress::{Mode, Progress};
 use super::ready::{Promise, ProposeError};
 use super::types::{Entry, EntryId, Index, Payload, Role, Term};
 use bytes::Bytes;
@@ -140,7 +140,12 @@ impl Raft {
     /// logs may differ.
     fn on_rejected(&mut self, from: NodeId, prev: Index, conflict: Index) {
         let Some(progress) = self.leader.progress.get_mut(&from) else { return };
+        let in_flight = matches!(progress.mode, Mode::Replicate { .. })
+            .then(|| (progress.match_index, progress.next_index.prev()));
         if progress.reject(prev, conflict) {
+            if let Some((after, until)) = in_flight {
+                self.pace_resending(from, after, until);
+            }
             self.report_progress(from);
         }
     }
