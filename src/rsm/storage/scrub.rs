@@ -87,9 +87,14 @@ impl Storage {
                 && let Some(from) = next.take()
             {
                 let (stored, start) = (stored.clone(), self.env.now());
+                let read = self.env.run_blocking(move || read_rows(&stored, from, step)).await;
+                // A snapshot has replaced the engine, and the old file may be gone.
+                if self.newest().file != pinned.file {
+                    next = Some(RowKey::default());
+                    break;
+                }
                 let bytes;
-                (bytes, next) =
-                    self.env.run_blocking(move || read_rows(&stored, from, step)).await?;
+                (bytes, next) = read?;
                 report.bytes += bytes;
                 progress(report);
                 self.env.sleep_until(start + transfer_time(bytes, rate)).await;
