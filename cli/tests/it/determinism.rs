@@ -31,6 +31,8 @@ const KEPT: &[(&str, Proof)] = &[
         "budget-ends-each-descent-of-anti-entropy",
         Proof::Bug("merkle-child-skipped", "replica-convergence"),
     ),
+    ("rejections-fill-a-narrow-link-with-copies", Proof::Mark(Mark::ReadConfirmed)),
+    ("scrub-reads-a-replaced-engine", Proof::Mark(Mark::SnapshotSent)),
     ("truncation-across-many-terms", Proof::Mark(Mark::ConflictTruncated)),
     ("truncation-durable-after-new-commit", Proof::Mark(Mark::ConflictTruncated)),
     ("ack-of-earlier-term-after-truncation", Proof::Mark(Mark::ConflictTruncated)),
