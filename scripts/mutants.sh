@@ -2,10 +2,11 @@
 # Tests the tests: changes the labs in one small place at a time. Writes the changes that no test
 # detects to docs/internals/mutants.md.
 #
-#   scripts/mutants.sh [--new | --update] [--sample N] [--shard i/n] [--jobs N]
+#   scripts/mutants.sh [--new | --update] [--source DIR] [--sample N] [--shard i/n] [--jobs N]
 #
 #   --new        delete all results, and start again with the current commit
 #   --update     continue with the current commit: try its new scenarios and tests
+#   --source DIR test only the mutants in this directory or file, such as src/ring
 #   --sample N   test only N mutants, chosen at random
 #   --shard i/n  test only one of n parts of the mutants
 #   --jobs N     test N mutants at the same time (default: the number of cores)

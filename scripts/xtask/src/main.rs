@@ -17,6 +17,7 @@ Commands:
   check-stripped             Compile the labs without their planted bugs, and run the golden scripts
   mutants build              Build all mutants of the last commit
   mutants run [OPTIONS]      Test the mutants with the scenarios and tests that are new to them
+    --source PATH            Test only the mutants in this file or directory
     --sample N               Test only N mutants, chosen at random
     --shard i/n              Test only one of n parts of the mutants
     --jobs N                 Test N mutants at the same time [default: the number of cores]

@@ -33,7 +33,8 @@ const SCENARIO_TESTS: [&str; 9] = [
 
 /// The beginnings of the names of tests that assert coverage marks, or that a plan reaches its
 /// situation. A correct mutant can make these tests fail.
-const COVERAGE_TESTS: [&str; 4] = ["independent_groups::", "report::", "swarms::", "triggers::"];
+const COVERAGE_TESTS: [&str; 5] =
+    ["coverage::", "independent_groups::", "report::", "swarms::", "triggers::"];
 
 /// A compiled program with tests.
 pub struct TestProgram {

@@ -1,6 +1,6 @@
 //! Tests each mutant: first in the laboratory, then with the unit and integration tests.
 
-use super::build::Build;
+use super::build::{Build, NET_SOURCES, SOURCES};
 use super::detector::{Detector, Execution, NO_RESULT, Stage, cores, in_parallel};
 use super::rewrite::Mutant;
 use super::{directory, lock};
@@ -49,6 +49,8 @@ impl Tested {
 
 /// Which mutants to test.
 pub struct Choice {
+    /// Only the mutants in files whose paths begin like this.
+    pub source: String,
     /// Only this many mutants, chosen at random.
     pub sample: usize,
     /// Only the part `.0` of `.1` parts.
@@ -59,20 +61,24 @@ pub struct Choice {
 
 impl Choice {
     pub fn parse(arguments: &[&str]) -> Result<Choice> {
-        let mut choice = Choice { sample: usize::MAX, shard: (1, 1), jobs: cores() };
+        let mut choice =
+            Choice { source: String::new(), sample: usize::MAX, shard: (1, 1), jobs: cores() };
         let number = |text: &str| text.parse::<usize>().ok().filter(|number| *number > 0);
         for option in arguments.chunks(2) {
             let value = option.get(1).copied().unwrap_or_default();
             let shard = value.split_once('/').map(|(part, of)| (number(part), number(of)));
             match (option[0], number(value), shard) {
                 ("--sample", Some(sample), _) => choice.sample = sample,
+                ("--source", ..) if has_mutants(value) => choice.source = value.into(),
                 ("--jobs", Some(jobs), _) => choice.jobs = jobs,
                 ("--shard", _, Some((Some(part), Some(of)))) if part <= of => {
                     choice.shard = (part, of);
                 }
                 _ => {
                     let given = option.join(" ");
-                    return Err(format!("`{given}`: use --sample N, --shard i/n or --jobs N"));
+                    return Err(format!(
+                        "`{given}`: use --source PATH with mutants, --sample N, --shard i/n or --jobs N"
+                    ));
                 }
             }
         }
@@ -83,11 +89,16 @@ impl Choice {
     /// the smaller ones, and an interrupted measurement is a random sample too.
     pub fn of<'a>(&self, mutants: &'a [Mutant]) -> Vec<&'a Mutant> {
         let mut mutants: Vec<&Mutant> = mutants.iter().collect();
+        mutants.retain(|mutant| mutant.file.starts_with(&self.source));
         mutants.sort_by_key(|mutant| random(mutant.number));
         mutants.truncate(self.sample);
         let (part, of) = self.shard;
         mutants.into_iter().skip(part - 1).step_by(of).collect()
     }
+}
+
+fn has_mutants(path: &str) -> bool {
+    SOURCES.iter().chain(&NET_SOURCES).any(|source| path.starts_with(source))
 }
 
 /// Returns a pseudorandom number for each number, with the function SplitMix64.
