@@ -21,6 +21,9 @@ pub struct ZooArgs {
     /// Measure only the distance between each bug and the point of no return that `explain` finds.
     #[arg(long, conflicts_with_all = ["quick", "out"])]
     only_distances: bool,
+    /// Measure only how well `hunt` detects each bug.
+    #[arg(long, conflicts_with = "only_distances")]
+    only_hunt: bool,
     /// Execute this many runs in parallel [default: the number of cores].
     #[arg(long)]
     jobs: Option<usize>,
@@ -54,7 +57,11 @@ pub fn zoo(suites: &[Suite], args: &ZooArgs) -> Result<u8, Usage> {
         show(format_args!("{} of {all}: {} in {}\n", at + 1, bug.name, suite.name));
         let mut cells = Vec::new();
         // The course has no ring.
-        let applies = |column: &Method| !args.only_distances && !column.scenarios(suite).is_empty();
+        let applies = |column: &Method| {
+            !args.only_distances
+                && (!args.only_hunt || *column == Method::Hunt)
+                && !column.scenarios(suite).is_empty()
+        };
         for column in Method::ALL.into_iter().filter(applies) {
             cells
                 .push(measure(suite, &bug, column, &limits, &options, &mut cache).map_err(failed)?);
@@ -64,8 +71,11 @@ pub fn zoo(suites: &[Suite], args: &ZooArgs) -> Result<u8, Usage> {
             jobs: options.jobs,
             hang_after: options.hang_after,
         };
-        let distance =
-            if args.quick { JumpDistance::NotMeasured } else { jump_distance(suite, &bug, effort) };
+        let distance = if args.quick || args.only_hunt {
+            JumpDistance::NotMeasured
+        } else {
+            jump_distance(suite, &bug, effort)
+        };
         rows.push(Row { suite: suite.name, bug, cells, distance });
     }
     show(table(&rows));
@@ -80,9 +90,10 @@ pub fn zoo(suites: &[Suite], args: &ZooArgs) -> Result<u8, Usage> {
 fn command(args: &ZooArgs) -> String {
     let bugs = args.bugs.iter().map(|bug| format!(" {bug}"));
     let quick = if args.quick { " --quick" } else { "" };
+    let hunt = if args.only_hunt { " --only-hunt" } else { "" };
     let out =
         args.out.as_ref().map(|path| format!(" --out {}", path.display())).unwrap_or_default();
-    format!("shardlab zoo{}{quick}{out}", bugs.collect::<String>())
+    format!("shardlab zoo{}{quick}{hunt}{out}", bugs.collect::<String>())
 }
 
 /// The chosen bugs with their suites. If two systems have a bug of the same name, the name selects

@@ -291,9 +291,9 @@ measured in the targeted scenario of the bug, with seed 0 and 1,000 forks.
 {tables}
 ## The bugs
 
-Each bug has a scenario that targets it. `cargo test` runs this scenario with a few seeds. With the
-bug, the first check that fails must be the one in the last column below. Without the bug, the
-scenario must pass.
+Most bugs have a scenario that targets them. `cargo test` runs this scenario with a few seeds. With
+the bug, the first check that fails must be the one in the last column below. Without the bug, the
+scenario must pass. A hunt of 150 seeds must detect each bug without a scenario.
 
 | bug | what is wrong | where | rule | difficulty | scenario | check |
 |-----|---------------|-------|------|------------|----------|-------|
