@@ -87,7 +87,7 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
     SecondaryCheck {
         check: "read-age",
         detects: None,
-        reason: "no planted bug changes the age of a read; mutants of `stale_reads.rs` violate it",
+        reason: "the bugs that change the age of a read have no scenario; the swarm detects them",
     },
     SecondaryCheck {
         check: "complete-digest",

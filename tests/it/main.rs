@@ -5,6 +5,7 @@ mod build_guards;
 #[cfg(feature = "zoo")]
 mod check_sensitivity;
 mod common;
+mod coverage;
 mod efficiency;
 mod harness_mistakes;
 mod hostile_messages;

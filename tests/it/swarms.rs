@@ -97,3 +97,47 @@ fn the_swarms_of_the_stores_expire_keys_abort_transactions_and_watch() {
     let all = [&both[..], &[Mark::KeyExpiredAfterMove, Mark::WatchAcrossMove]].concat();
     assert_reached(&shardlab::suites::shardkv(), choice, 5, &all);
 }
+
+/// The first of these seeds with which the swarm detects a bug. It must pass without the bug.
+#[cfg(feature = "zoo")]
+fn first_detection(suite: &Suite, bug: &str, seeds: usize) -> Option<u64> {
+    let fails =
+        |plan: &Plan| execute_plan(&suite.system, plan, Record::Nothing).violation().is_some();
+    // Most of these bugs need a focus, so those seeds go first.
+    let is_focused = |plan: &Plan| plan.sampled.iter().any(|choice| choice.starts_with("focus"));
+    let plans = |focus| {
+        plans_with(suite, "", Some(bug)).take(seeds).filter(move |it| is_focused(it) == focus)
+    };
+    let plan = plans(true).chain(plans(false)).find(fails)?;
+    assert!(!fails(&Plan { bug: None, ..plan.clone() }), "{bug}, seed {}", plan.seed);
+    Some(plan.seed)
+}
+
+#[cfg(feature = "zoo")]
+#[test]
+fn a_hunt_of_150_seeds_detects_each_bug_without_a_targeted_scenario() {
+    let mut missed = Vec::new();
+    for suite in shardlab::suites::all() {
+        let bugs = suite.system.bugs().into_iter().filter(|bug| bug.directed.is_none());
+        missed.extend(
+            bugs.map(|bug| bug.name).filter(|bug| first_detection(&suite, bug, 150).is_none()),
+        );
+    }
+    assert_eq!(missed, [""; 0]);
+}
+
+#[cfg(feature = "zoo")]
+#[test]
+fn a_hunt_detects_the_bugs_that_need_a_lasting_fault_a_stale_chunk_or_lost_data() {
+    for bug in [
+        "timer-reset-by-stale-rpc",
+        "stale-chunk-accepted",
+        "vote-forgets-lost-entries",
+        "campaign-without-lost-entries",
+        "loss-forgotten-too-early",
+        "boot-number-trusted",
+        "unreachable-voters-accepted",
+    ] {
+        assert!(first_detection(&shardlab::suites::raft(), bug, 1_000).is_some(), "{bug}");
+    }
+}

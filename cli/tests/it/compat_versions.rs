@@ -196,13 +196,13 @@ fn results_state_their_version_and_keep_their_earlier_keys() {
     let text = read(path.as_ref());
     assert_eq!(text.lines().count(), 2);
     for line in text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()) {
-        assert_eq!((&line["format"], &line["mute"]), (&json!(2), &json!(["progress"])));
+        assert_eq!((&line["format"], &line["mute"]), (&json!(3), &json!(["progress"])));
         assert_eq!(line["disabled_checks"], line["mute"]);
     }
     let report = run(&["report", &file("results-bom.json", &format!("\u{feff}{text}"))], 0);
     assert!(report.contains("2 runs:") && !report.contains("format 1"), "{report}");
-    let newer = file("newer-results.json", &format!("{text}{{\"format\":3}}\n"));
-    let says = ["newer-results.json", "line 3", "format 3", "is newer than"];
+    let newer = file("newer-results.json", &format!("{text}{{\"format\":4}}\n"));
+    let says = ["newer-results.json", "line 3", "format 4", "is newer than"];
     refused(&["report", &newer], &says);
     refused(&["report", &path, "--before", &newer], &says);
 }
@@ -215,9 +215,10 @@ fn only_digests_of_the_same_format_can_diverge() {
             "commits": 1, "marks": vec![1; marks] });
         format!("{line}\n")
     };
-    let mixed = line(42, "a") + &line(sim::oracle::MARKS.len(), "b");
+    let mixed = line(42, "a") + &line(84, "b") + &line(sim::oracle::MARKS.len(), "d");
     let report = run(&["report", &file("mixed.json", &mixed)], 0);
     assert!(report.contains("in format 1: 1 run;"), "{report}");
+    assert!(report.contains("in format 2: 1 run;"), "{report}");
     let report = run(&["report", &file("diverged.json", &(mixed + &line(42, "c")))], 1);
     let digests = ["a", "b", "c"].map(|digit| report.contains(&format!("{digit:0>16}")));
     assert_eq!(digests, [true, false, true], "{report}");
@@ -248,4 +249,24 @@ fn a_failure_that_an_earlier_release_saved_is_not_saved_again() {
     std::fs::write(&plan, older).unwrap();
     run(&campaign, 1);
     assert_eq!(saved(), before);
+}
+
+#[test]
+fn only_a_plan_with_settings_has_format_3() {
+    let mut plan = Plan::default();
+    plan.waived.push("a reason".into());
+    assert_eq!((&json!(plan)["format"], json!(plan).get("settings")), (&json!(2), None));
+    plan.set("triggers_from_millis", 1).set("page_items", 2).set("triggers_from_millis", 3);
+    let written = json!(plan);
+    assert_eq!((&written["format"], &written["waived"]), (&json!(3), &json!(["a reason"])));
+    assert_eq!(written["settings"], json!({ "page_items": 2, "triggers_from_millis": 3 }));
+    assert_eq!(Plan::from_json(&plan.to_json()), Ok(plan));
+}
+
+#[test]
+fn a_wrong_setting_is_refused_by_name() {
+    for (name, says) in [("page_itmes", "unknown setting"), ("page_items", "is 0; must be 1 to")] {
+        let path = file(&format!("{name}.json"), &Plan::default().set(name, 0).to_json());
+        refused(&["replay", &path], &["settings", name, says]);
+    }
 }

@@ -1,6 +1,7 @@
 //! Checks that the generated pages in `docs/reference` are current. With the variable
 //! `UPDATE_PAGES`, these tests write the pages.
 
+use sim::oracle::pairs::{ACTIVITIES, IDLE_RUN, STRIKES};
 use sim::oracle::{MARKS, Needs};
 use sim::scenario::{Origin, checks_of};
 use std::fmt::Write as _;
@@ -95,10 +96,41 @@ fn the_page_of_marks_is_current() {
         "# Coverage marks\n\nA mark counts how many times a rare situation occurs in a campaign. `shardlab run --marks`\n\
          prints the counts. A campaign has not tested a situation that never occurred in it.\n\n",
     );
-    for mark in MARKS {
+    for mark in &MARKS[..=IDLE_RUN] {
         let _ = writeln!(text, "{}", wrap(&format!("- {mark}"), "  "));
     }
+    let (activities, faults) = (ACTIVITIES.join(", "), STRIKES.join(", "));
+    let paragraphs = [
+        "A run does real work if ten operations of its clients succeed, or a tenth of the planned \
+         ones. A campaign always reports the share of runs that did not.",
+        "## Pairs",
+        "Each pair of an activity and a fault has a mark too. `--marks` prints them as a table. A \
+         pair counts if the fault strikes a server within 10 ms after a message or an event of the \
+         activity, or within 100 ms after a step of a membership change. A message is late after \
+         100 ms.",
+        &format!("The activities: {activities}."),
+        &format!("The faults: {faults}."),
+    ];
+    paragraphs.iter().for_each(|paragraph| _ = writeln!(text, "\n{}", wrap(paragraph, "")));
     page("marks.md", &text);
+}
+
+#[test]
+fn the_page_of_swarms_is_current() {
+    let mut text = String::from(
+        "# Nemeses and settings\n\nA [swarm](../explanation/runs.md#swarm) draws both from the seed.\n\n\
+         ## Nemeses and focuses\n\n| name | what happens |\n|---|---|\n",
+    );
+    for (name, about) in sim::scenario::swarm::nemesis_descriptions() {
+        let _ = writeln!(text, "| `{name}` | {about} |");
+    }
+    text += "\n## Settings\n\nThese are the keys of `settings` in a [plan](plan-format.md). A setting can lower a limit of real\n\
+             nodes, but not raise it. Your own system can read the settings with `Env::tuning`.\n\n\
+             | setting | least | most | meaning |\n|---|---:|---:|---|\n";
+    for sim::plan::SettingInfo { name, range, about, .. } in sim::plan::SETTINGS {
+        let _ = writeln!(text, "| `{name}` | {} | {} | {about} |", range.start(), range.end());
+    }
+    page("swarms.md", &text);
 }
 
 /// The measurements take minutes, so only the catalogue of bugs is compared.

@@ -327,3 +327,19 @@ pub(crate) fn idle_note(marks: &[(u64, u64)], runs: u64) -> String {
     let (share, runs) = (100.0 * idle as f64 / runs as f64, format_count(runs, "run"));
     format!("no real work in {idle} of {runs} ({share:.1} %): almost no operation succeeded\n")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_text_has_the_share_of_idle_runs_and_the_runs_of_each_pair() {
+        let mut summary = CampaignSummary::new(40, None).unwrap();
+        summary.runs = 40;
+        assert!(!summary.text().contains("no real work"));
+        (summary.marks[IDLE_RUN], summary.marks[mark_of_pair(2, 1)]) = ((5, 5), (7, 9));
+        assert!(summary.text().contains("no real work in 5 of 40 runs (12.5 %)"));
+        let words = Vec::from_iter(summary.marks_text().split_whitespace().map(String::from));
+        assert!(words.join(" ").contains("an election 0 7 0 0"), "{words:?}");
+    }
+}
