@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
 /// This package, and all of ours that it depends on.
-const PACKAGES: [&str; 17] = [
+const PACKAGES: [&str; 18] = [
     "course/labs",
     "course/solution",
     "course/std",
@@ -21,6 +21,7 @@ const PACKAGES: [&str; 17] = [
     "protocols",
     "sim",
     "sim/check",
+    "sim/kit",
     "sim/model",
     "sim/oracle",
     "sim/runner",

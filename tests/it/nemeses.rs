@@ -37,6 +37,16 @@ const TARGETS: &[Target] = &[
     ("lease-race", shardlab::suites::kvraft, "lease-ignores-drift", 40),
     ("lease-race", shardlab::suites::kvraft, "restarted-voter-votes", 40),
     ("lease-race", shardlab::suites::kvraft, "lease-after-transfer", 40),
+    ("sizes", shardlab::suites::ring, "merkle-child-skipped", 20),
+    ("damage", shardlab::suites::kvraft, "repair-from-lagging-peer", 20),
+    ("lost-data", shardlab::suites::raft, "vote-forgets-lost-entries", 20),
+    ("stale-messages", shardlab::suites::raft, "stale-chunk-accepted", 20),
+    ("pairs", shardlab::suites::kvraft, "leader-states-no-age", 20),
+    ("single-copies", shardlab::suites::ring, "handoff-acked-from-memory", 20),
+    ("lasting-faults", shardlab::suites::raft, "vote-for-members-only", 20),
+    ("steady-work", shardlab::suites::shardkv, "lost-barrier-blocks-reads", 20),
+    ("failed-syncs", shardlab::suites::raft, "cached-log-trusted", 20),
+    ("narrow-links", shardlab::suites::raft, "transfer-timed-from-start", 20),
 ];
 
 #[test]

@@ -3,10 +3,10 @@
 //! Both have nine servers in three zones. The sharded store has a controller and two groups, each
 //! with one server in each zone. In the ring, each key has one home in each zone.
 
-use crate::base::Suite;
-use crate::base::dsl::idle_client;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, NetConditions, SimDuration};
+use sim_kit::Suite;
+use sim_kit::dsl::idle_client;
 use sim_model::plan::{Action, Client, Fault, KvOp, Op, Plan, Selector};
 use sim_model::system::ring::{LWW_PREFIX, RingKnobs, RingQuorums};
 

@@ -1,12 +1,12 @@
 //! Scenarios for the check `complete-digest`. Each gives a service every kind of state, and then
 //! writes until a snapshot contains that state.
 
-use crate::base::Requirement::{GroupMessageKinds, SnapshotDigests, Transactions};
-use crate::base::Scenario;
-use crate::base::bounds::{BoundSteps, Filter};
-use crate::base::builder::PlanBuilder;
-use crate::base::dsl::idle_client;
 use crate::shard::two_groups::{AssignSteps, G2, G3, WRITER, key_of, put_in, two_groups};
+use sim_kit::Requirement::{GroupMessageKinds, SnapshotDigests, Transactions};
+use sim_kit::Scenario;
+use sim_kit::bounds::{BoundSteps, Filter};
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::idle_client;
 use sim_model::plan::{KvOp, Plan, PlannedOp, PlannedTtl, RuleAction, Selector, Step, Verb};
 use sim_model::system::MessageClass;
 

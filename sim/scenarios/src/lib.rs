@@ -4,9 +4,7 @@
 
 #![warn(missing_docs)]
 
-mod base;
 pub mod comparison;
-mod compat;
 mod digests;
 mod focus;
 pub mod kv;
@@ -18,6 +16,11 @@ pub mod shard;
 pub mod suites;
 pub mod swarm;
 
-pub use base::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
-pub use base::{Origin, Scenario, Suite, dsl, waivers};
 pub use older_parts::older_parts;
+pub use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
+pub use sim_kit::{Origin, Scenario, Suite, waivers};
+
+/// Short forms for scripts.
+pub mod dsl {
+    pub use sim_kit::dsl::{idle_client, s};
+}

@@ -3,8 +3,8 @@
 //! Since 2024, Raft is lab 3 and the services are labs 4 and 5. Where an older number means another
 //! part today, its name here begins with `old-`.
 
-use crate::base::{Origin, Scenario};
 use crate::{kv, raft, shard};
+use sim_kit::{Origin, Scenario};
 
 /// The older parts, each with the names of its scenarios.
 pub fn older_parts() -> Vec<(&'static str, Vec<&'static str>)> {

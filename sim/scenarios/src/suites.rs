@@ -2,8 +2,8 @@
 
 pub use crate::ring::suite as ring;
 
-use crate::base::{Scenario, Suite};
 use crate::{digests, kv, raft, shard, swarm};
+use sim_kit::{Scenario, Suite};
 use sim_model::system::SystemUnderTest;
 use std::sync::Arc;
 

@@ -177,6 +177,7 @@ const AREAS: &[Area] = &[
     Area {
         places: &[
             "sim/check/src/",
+            "sim/kit/src/",
             "sim/model/src/",
             "sim/oracle/src/",
             "sim/runner/src/",

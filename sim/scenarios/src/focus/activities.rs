@@ -1,9 +1,9 @@
 //! Gives the system something to do, for the focuses whose faults need that.
 
-use crate::base::builder::PlanBuilder;
 use crate::nemesis::frequent_snapshots;
 use crate::raft::membership::enable_requirements;
 use labrpc::sim::SimDuration;
+use sim_kit::builder::PlanBuilder;
 use sim_model::plan::{Action, Client, KvOp, Op, Plan, ReadMode, RuleAction, Selector};
 
 /// Makes snapshots frequent, and longer than one chunk.

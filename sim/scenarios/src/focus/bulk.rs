@@ -1,8 +1,8 @@
 //! What the focuses with much data share: their clients, and the faults that make data travel.
 
-use crate::base::builder::PlanBuilder;
 use crate::nemesis::{NemesisSteps, crash, later};
 use labrpc::sim::{DurationRange, SimDuration};
+use sim_kit::builder::PlanBuilder;
 use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector};
 
 pub(super) fn add_client(plan: &mut Plan, from: SimDuration, ops: Vec<Op>) {

@@ -8,12 +8,12 @@
 
 use super::Focus;
 use super::lost_data::{ahead, behind, divide_group, victim};
-use crate::base::bounds::BoundSteps;
-use crate::base::builder::PlanBuilder;
-use crate::base::dsl::idle_client;
 use crate::nemesis::{NemesisSteps, crash, frequent_snapshots, it};
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
+use sim_kit::bounds::BoundSteps;
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::idle_client;
 use sim_model::plan::{Action, Engines, KvOp, Plan, Selector, Step, TriggerEvent};
 
 pub(super) const FOCUS: Focus = Focus {

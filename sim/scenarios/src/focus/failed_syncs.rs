@@ -4,10 +4,10 @@
 //! Targets a recovery that trusts what it reads, or that does not survive a failure of its own.
 
 use super::Focus;
-use crate::base::builder::PlanBuilder;
-use crate::base::faults;
 use crate::nemesis::{NemesisSteps, crash, frequent_snapshots, it};
 use labrpc::sim::{DiskConditions, DurationRange, SimDuration};
+use sim_kit::builder::PlanBuilder;
+use sim_kit::faults;
 use sim_model::plan::{Action, Engines, Plan, Selector, TriggerEvent};
 
 pub(super) const FOCUS: Focus = Focus {

@@ -4,10 +4,10 @@
 
 use super::Focus;
 use super::activities::{allow_replacements, rule_for_all};
-use crate::base::bounds::BoundSteps;
-use crate::base::builder::PlanBuilder;
-use crate::base::dsl::ScriptSteps;
 use labrpc::sim::SimDuration;
+use sim_kit::bounds::BoundSteps;
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::ScriptSteps;
 use sim_model::plan::{Action, Plan, RuleAction, Selector};
 
 pub(super) const FOCUS: Focus = Focus {

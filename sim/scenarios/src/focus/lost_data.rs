@@ -7,11 +7,11 @@
 //! Targets the votes, campaigns and acknowledgements of such a server, and the refusal of its disk.
 
 use super::Focus;
-use crate::base::bounds::BoundSteps;
-use crate::base::builder::PlanBuilder;
 use crate::nemesis::crash;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, SimDuration};
+use sim_kit::bounds::BoundSteps;
+use sim_kit::builder::PlanBuilder;
 use sim_model::plan::{Action, Plan, RuleAction, Selector};
 
 pub(super) const FOCUS: Focus = Focus {

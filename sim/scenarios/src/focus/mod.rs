@@ -17,8 +17,8 @@ mod sizes;
 mod stale_messages;
 mod steady_work;
 
-use crate::base::builder::{FocusChoice, PlanBuilder};
 use labrpc::sim::SimDuration;
+use sim_kit::builder::{FocusChoice, PlanBuilder};
 use sim_model::plan::{Action, Plan};
 
 pub(crate) struct Focus {
@@ -57,9 +57,6 @@ pub(crate) fn choose(builder: &PlanBuilder) -> Option<&'static Focus> {
     let shares = |focus: &'static Focus| (0..(focus.weight)(builder)).map(move |_| focus);
     let shares = Vec::from_iter(FOCUSES.iter().flat_map(shares));
     if let FocusChoice::Only(name) = builder.focus {
-        return shares.into_iter().find(|focus| focus.name == name);
-    }
-    if let Ok(name) = std::env::var("FOCUS") {
         return shares.into_iter().find(|focus| focus.name == name);
     }
     let in_period = (builder.seed % PERIOD).checked_sub(PERIOD - FOCUSED)?;

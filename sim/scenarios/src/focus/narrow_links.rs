@@ -5,10 +5,10 @@
 
 use super::Focus;
 use super::bulk::{add_client, make_data_travel, put};
-use crate::base::builder::PlanBuilder;
-use crate::base::small_limits::size_between;
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
+use sim_kit::builder::PlanBuilder;
+use sim_kit::small_limits::size_between;
 use sim_model::plan::{Condition, Knobs, KvOp, OnTimeout, Op, Plan, Selector, Step};
 
 pub(super) const FOCUS: Focus = Focus {

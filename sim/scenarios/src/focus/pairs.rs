@@ -6,9 +6,9 @@ use super::Focus;
 use super::activities::{
     allow_replacements, busy_client, data_move, replacement, rule_for_all, snapshots_in_chunks,
 };
-use crate::base::builder::PlanBuilder;
 use crate::nemesis::{NemesisSteps, crash, it, later, other, remove_rule};
 use labrpc::sim::{DiskConditions, DurationRange, SimDuration};
+use sim_kit::builder::PlanBuilder;
 use sim_model::plan::{Action, MessageClass, Plan, RuleAction, Selector, Trigger, TriggerEvent};
 
 pub(super) const FOCUS: Focus = Focus {

@@ -5,9 +5,9 @@
 
 use super::Focus;
 use super::activities::data_move;
-use crate::base::bounds::BoundSteps;
-use crate::base::dsl::idle_client;
 use labrpc::sim::SimDuration;
+use sim_kit::bounds::BoundSteps;
+use sim_kit::dsl::idle_client;
 use sim_model::plan::{Action, Client, KvOp, Op, Selector, Step};
 use sim_model::system::ring::RingQuorums;
 

@@ -5,12 +5,12 @@
 
 use super::Focus;
 use super::bulk::{add_steady_client, make_data_travel, put};
-use crate::base::builder::PlanBuilder;
-use crate::base::small_limits::{self, size_between};
 use crate::nemesis::frequent_snapshots;
 use kvapi::{MAX_BATCH_BYTES, MAX_KEY, MAX_VALUE};
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
+use sim_kit::builder::PlanBuilder;
+use sim_kit::small_limits::{self, size_between};
 use sim_model::plan::{Engines, KvOp, Op, Plan, PlannedOp};
 use sim_model::system::ring::RingQuorums;
 

@@ -8,11 +8,11 @@ use super::Focus;
 use super::activities::{
     allow_replacements, busy_client, data_move, replacement, rule_for_all, snapshots_in_chunks,
 };
-use crate::base::bounds::BoundSteps;
-use crate::base::builder::PlanBuilder;
 use crate::kv::load::{Load, Mix};
 use crate::nemesis::{crash, release, rule};
 use labrpc::sim::{DurationRange, SimDuration};
+use sim_kit::bounds::BoundSteps;
+use sim_kit::builder::PlanBuilder;
 use sim_model::plan::{Action, MessageClass, Plan, RuleAction, Selector, Step};
 
 pub(super) const FOCUS: Focus = Focus {

@@ -5,9 +5,9 @@
 
 use super::Focus;
 use super::activities::data_move;
-use crate::base::bounds::BoundSteps;
-use crate::base::dsl::ScriptSteps;
 use labrpc::sim::SimDuration;
+use sim_kit::bounds::BoundSteps;
+use sim_kit::dsl::ScriptSteps;
 use sim_model::plan::{Action, Knobs, Plan, ReadMode, Selector, Step};
 
 pub(super) const FOCUS: Focus = Focus {

@@ -4,10 +4,10 @@
 use super::load::{Load, Mix};
 use super::targeted::cluster;
 use super::{get, idle_clients, put};
-use crate::base::builder::{ELECTION_TIMEOUT, PlanBuilder};
-use crate::base::dsl::{SETTLE, ScriptSteps, controlled_cluster, s};
-use crate::base::{Requirement, Scenario};
 use labrpc::sim::SimDuration;
+use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
+use sim_kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s};
+use sim_kit::{Requirement, Scenario};
 use sim_model::plan::{Action, KvOp, Plan, ReadMode, Selector};
 
 pub const SCENARIOS: &[Scenario] = &[

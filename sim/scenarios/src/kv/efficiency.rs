@@ -1,12 +1,12 @@
-//! The efficiency scenarios of a key/value service. [`crate::base::bounds`] explains their
+//! The efficiency scenarios of a key/value service. [`sim_kit::bounds`] explains their
 //! purpose.
 
 use super::{get, idle_clients, put};
-use crate::base::Scenario;
-use crate::base::bounds::{BoundSteps, Filter, LATENCY, steady_cluster};
-use crate::base::builder::PlanBuilder;
-use crate::base::dsl::{SETTLE, ScriptSteps, s};
 use labrpc::sim::{DurationRange, SimDuration};
+use sim_kit::Scenario;
+use sim_kit::bounds::{BoundSteps, Filter, LATENCY, steady_cluster};
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::{SETTLE, ScriptSteps, s};
 use sim_model::plan::{
     Action, Condition, KvOp, Plan, PlannedOp, PlannedTtl, ReadMode, RuleAction, Selector, Step,
 };

@@ -4,11 +4,11 @@
 use super::load::{Load, Mix};
 use super::targeted::cluster;
 use super::{get, put};
-use crate::base::bounds::BoundSteps;
-use crate::base::builder::PlanBuilder;
-use crate::base::dsl::{ScriptSteps, s};
-use crate::base::{Requirement, Scenario};
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
+use sim_kit::bounds::BoundSteps;
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::{ScriptSteps, s};
+use sim_kit::{Requirement, Scenario};
 use sim_model::plan::{Action, Condition, Engines, KvOp, Plan, Selector};
 use sim_model::system::MessageClass;
 

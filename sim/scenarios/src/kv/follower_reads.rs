@@ -3,10 +3,10 @@
 
 use super::targeted::cluster;
 use super::{idle_clients, put};
-use crate::base::Scenario;
-use crate::base::builder::PlanBuilder;
-use crate::base::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
 use labrpc::sim::SimDuration;
+use sim_kit::Scenario;
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
 use sim_model::plan::{Action, Client, KvOp, Op, Plan, RuleAction, Selector};
 use sim_model::system::MessageClass;
 

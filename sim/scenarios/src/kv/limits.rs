@@ -2,11 +2,11 @@
 //! table of sessions. Random operations never come near these limits.
 
 use super::{get, idle_clients, put};
-use crate::base::bounds::BoundSteps;
-use crate::base::builder::PlanBuilder;
-use crate::base::dsl::ScriptSteps;
-use crate::base::{Requirement, Scenario};
 use kvapi::{MAX_BATCH_BYTES, MAX_KEY, MAX_VALUE};
+use sim_kit::bounds::BoundSteps;
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::ScriptSteps;
+use sim_kit::{Requirement, Scenario};
 use sim_model::plan::{KvOp, Plan, PlannedOp, PlannedTtl, Selector, Verb};
 
 pub const SCENARIOS: &[Scenario] = &[

@@ -1,8 +1,8 @@
 //! Load of key/value clients: a few shared keys, unique values, and pauses between operations.
 
-use crate::base::builder::PlanBuilder;
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
+use sim_kit::builder::PlanBuilder;
 use sim_model::plan::{Client, KvOp, Op, Selector};
 
 /// For half of the seeds, any server may answer this share of the reads of one key. In parts per

@@ -16,9 +16,9 @@ pub(crate) mod transactions;
 
 pub use follower_reads::read_throughput;
 
-use crate::base::builder::{ELECTION_TIMEOUT, PlanBuilder};
-use crate::base::dsl::idle_client;
 use labrpc::sim::SimDuration;
+use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
+use sim_kit::dsl::idle_client;
 use sim_model::plan::{Action, Client, KvOp, Plan, Selector};
 
 fn get(key: &str) -> KvOp {
@@ -32,24 +32,6 @@ fn put(key: &str, value: &str) -> KvOp {
 /// Returns one idle client for each selector. The client contacts only the selected servers.
 fn idle_clients(talks_to: &[Selector]) -> Vec<Client> {
     talks_to.iter().cloned().map(idle_client).collect()
-}
-
-impl PlanBuilder {
-    /// A plan for a key/value cluster with sampled knobs.
-    fn kv_plan(&mut self, servers: u32) -> Plan {
-        let mut plan = self.plan_with_knobs(servers);
-        // The service has its own state, and decides when to take a snapshot.
-        plan.knobs.snapshot_every = None;
-        // With a timeout of one second, clients sometimes give up while their operation is still
-        // pending.
-        plan.knobs.operation_timeout = *self.rng.pick(&[
-            SimDuration::secs(8),
-            SimDuration::secs(8),
-            SimDuration::secs(8),
-            SimDuration::secs(1),
-        ]);
-        plan
-    }
 }
 
 trait ServiceFaultSteps {

@@ -3,9 +3,9 @@
 //! A transaction uses the key `k` of the operation that it replaces, and the keys `{k}.text` and
 //! `{k}.count`, which are in the same shard. So transactions meet the other operations.
 
-use crate::base::builder::PlanBuilder;
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
+use sim_kit::builder::PlanBuilder;
 use sim_model::plan::{
     Action, ClientProtocol, Fault, KvOp, Op, Plan, PlannedCondition, PlannedOp, PlannedTtl,
     PlannedTxn, Selector, Verb,

@@ -2,10 +2,10 @@
 
 use super::targeted::{cluster, drop_next_reply};
 use super::{ServiceFaultSteps, get, put};
-use crate::base::builder::PlanBuilder;
-use crate::base::dsl::{SETTLE, ScriptSteps, s};
-use crate::base::{Requirement, Scenario};
 use labrpc::sim::SimDuration;
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::{SETTLE, ScriptSteps, s};
+use sim_kit::{Requirement, Scenario};
 use sim_model::plan::{
     Action, ClientProtocol, KvOp, Plan, PlannedCondition, PlannedOp, PlannedTtl, PlannedTxn,
     Selector, Verb,

@@ -9,8 +9,8 @@ use super::{
     AFTER_ELECTION, AppliesTo, BEFORE_TIMEOUT, NOW, Nemesis, NemesisSteps, TWO_ROUND_TRIPS, crash,
     it,
 };
-use crate::base::builder::PlanBuilder;
 use labrpc::sim::{DurationRange, SimDuration};
+use sim_kit::builder::PlanBuilder;
 use sim_model::plan::{Action, KvOp, Plan, TriggerEvent};
 
 pub const NEMESIS: Nemesis = Nemesis {

@@ -22,8 +22,8 @@ mod restarted_leader;
 mod snapshot_chunks;
 mod topologies;
 
-use crate::base::builder::PlanBuilder;
 use labrpc::sim::{DurationRange, SimDuration};
+use sim_kit::builder::PlanBuilder;
 use sim_model::plan::{Action, Fault, Plan, RuleAction, Selector, Trigger, TriggerEvent};
 use sim_model::system::MessageClass;
 
@@ -153,25 +153,6 @@ pub(crate) fn frequent_snapshots(builder: &mut PlanBuilder, plan: &mut Plan) {
         plan.knobs.snapshot_bytes = Some(*builder.rng.pick(&[200, 500, 1_000]));
     } else {
         plan.knobs = plan.knobs.clone().sample_snapshots(&mut builder.rng);
-    }
-}
-
-impl PlanBuilder {
-    /// Draws times within the duration, separated by pauses from this range.
-    pub(crate) fn times(
-        &mut self,
-        duration: SimDuration,
-        pause: DurationRange,
-    ) -> Vec<SimDuration> {
-        let end = duration.0.as_micros() as u64;
-        let (least, most) = (pause.min.0.as_micros() as u64, pause.max.0.as_micros() as u64);
-        let mut at = self.rng.below(most.max(1));
-        let mut times = Vec::new();
-        while at < end {
-            times.push(SimDuration::micros(at));
-            at += self.rng.in_range(least..=most).max(1);
-        }
-        times
     }
 }
 

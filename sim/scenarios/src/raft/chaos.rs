@@ -1,10 +1,10 @@
 //! Chaos scenarios: sampled sizes, knobs, networks, disks, and faults, all at once.
 
-use crate::base::builder::PlanBuilder;
-use crate::base::dsl::ScriptSteps;
-use crate::base::{Requirement, Scenario, faults};
 use labrpc::NodeId;
 use labrpc::sim::SimDuration;
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::ScriptSteps;
+use sim_kit::{Requirement, Scenario, faults};
 use sim_model::plan::{Plan, Selector};
 
 pub const SCENARIOS: &[Scenario] = &[

@@ -1,8 +1,8 @@
 //! Part 2A of the course: elections.
 
-use crate::base::Scenario;
-use crate::base::builder::{ELECTION_TIMEOUT, PlanBuilder};
 use labrpc::sim::SimDuration;
+use sim_kit::Scenario;
+use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
 use sim_model::plan::{Plan, Selector, Step};
 
 pub const SCENARIOS: &[Scenario] = &[

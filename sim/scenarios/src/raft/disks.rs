@@ -2,12 +2,12 @@
 //! or emptied disks. One scenario slows down the service, so that snapshots arrive before it has
 //! applied earlier entries.
 
-use crate::base::bounds::{BoundSteps, steady_cluster};
-use crate::base::builder::PlanBuilder;
-use crate::base::dsl::{SETTLE, ScriptSteps, controlled_cluster, s};
-use crate::base::faults::outages;
-use crate::base::{Requirement, Scenario};
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, LatencyTail, SimDuration};
+use sim_kit::bounds::{BoundSteps, steady_cluster};
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s};
+use sim_kit::faults::outages;
+use sim_kit::{Requirement, Scenario};
 use sim_model::plan::{Action, Condition, Fault, FinalPhase, OnTimeout, Plan, Selector, Step};
 use sim_model::system::MessageClass;
 

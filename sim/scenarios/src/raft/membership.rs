@@ -1,10 +1,10 @@
 //! Membership scenarios: failed servers are replaced, learners catch up, and leaders are removed.
 
 use super::chaos;
-use crate::base::builder::PlanBuilder;
-use crate::base::dsl::{ScriptSteps, s};
-use crate::base::{Requirement, Scenario};
 use labrpc::sim::SimDuration;
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::{ScriptSteps, s};
+use sim_kit::{Requirement, Scenario};
 use sim_model::plan::{Action, Fault, Plan, Selector, Step};
 
 const REQUIREMENTS: &[Requirement] = &[Requirement::MembershipChanges];

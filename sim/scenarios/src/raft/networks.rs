@@ -1,13 +1,13 @@
 //! Extended scenarios: partial partitions, unusual cluster sizes, clocks, message delays, and
 //! leaders that are replaced.
 
-use crate::base::builder::PlanBuilder;
-use crate::base::dsl::ScriptSteps;
-use crate::base::faults::outages;
-use crate::base::waivers::{Expectation, WaivableSteps};
-use crate::base::{Requirement, Scenario};
 use labrpc::NodeId;
 use labrpc::sim::{DurationRange, LatencyTail, NetConditions, SimDuration};
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::ScriptSteps;
+use sim_kit::faults::outages;
+use sim_kit::waivers::{Expectation, WaivableSteps};
+use sim_kit::{Requirement, Scenario};
 use sim_model::plan::{Action, Condition, FinalPhase, OnTimeout, Plan, RuleAction, Selector, Step};
 use sim_model::system::MessageClass;
 

@@ -1,12 +1,12 @@
 //! Scenarios of a ring under load: with one kind of fault, and with faults drawn from the seed.
 
 use super::story::{SLOPPY, ring_plan};
-use crate::base::builder::{PlanBuilder, unreliable_network};
-use crate::base::dsl::{ScriptSteps, idle_client};
-use crate::base::faults::{self, Family};
-use crate::base::{Requirement, Scenario, small_limits};
 use labrpc::Rng;
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
+use sim_kit::builder::{PlanBuilder, unreliable_network};
+use sim_kit::dsl::{ScriptSteps, idle_client};
+use sim_kit::faults::{self, Family};
+use sim_kit::{Requirement, Scenario, small_limits};
 use sim_model::plan::{Action, Client, Fault, KvOp, Op, Plan, RuleAction, Selector};
 use sim_model::system::MessageClass;
 use sim_model::system::ring::{LWW_PREFIX, RANGES, RingCapabilities, RingKnobs, RingQuorums};

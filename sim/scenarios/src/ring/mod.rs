@@ -4,7 +4,7 @@ mod load;
 mod story;
 mod targeted;
 
-use crate::base::Suite;
+use sim_kit::Suite;
 use sim_model::system::ring::{RingSystem, RingUnderTest};
 use std::sync::Arc;
 

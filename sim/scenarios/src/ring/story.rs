@@ -4,10 +4,10 @@
 //! 4 and 5 its fallbacks. Client `n` contacts only server `n`. Each operation ends before the next
 //! step begins.
 
-use crate::base::builder::PlanBuilder;
-use crate::base::dsl::{ScriptSteps, idle_client};
 use labrpc::NodeId;
 use labrpc::sim::SimDuration;
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::{ScriptSteps, idle_client};
 use sim_model::plan::{Action, Knobs, KvOp, Plan, RuleAction, Selector};
 use sim_model::system::MessageClass;
 use sim_model::system::ring::{RingKnobs, RingQuorums};

@@ -1,9 +1,9 @@
 //! Short stories about one key, each written for a mistake. See [`Story`] for the numbers.
 
 use super::story::{ALL, SLOPPY, Story};
-use crate::base::builder::PlanBuilder;
-use crate::base::{Origin, Requirement, Scenario};
 use labrpc::sim::{DiskConditions, DurationRange};
+use sim_kit::builder::PlanBuilder;
+use sim_kit::{Origin, Requirement, Scenario};
 use sim_model::plan::{Action, KvOp, Plan, RuleAction, Selector};
 use sim_model::system::MessageClass::{
     AntiEntropy, ClientRequest, Collection, Handoff, ReadRepair, Replicate,

@@ -2,12 +2,12 @@
 
 use super::store::{G2, G3, KEYS, sharded_cluster, sharded_cluster_with};
 use super::{AdministratorSteps, join, leave, move_shard};
-use crate::base::Scenario;
-use crate::base::builder::{ELECTION_TIMEOUT, PlanBuilder};
-use crate::base::dsl::{ScriptSteps, idle_client};
 use crate::kv::availability::EvictionSteps;
 use crate::kv::load::{Load, Mix};
 use labrpc::sim::SimDuration;
+use sim_kit::Scenario;
+use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
+use sim_kit::dsl::{ScriptSteps, idle_client};
 use sim_model::plan::{KvOp, Plan, Selector};
 
 pub const SCENARIOS: &[Scenario] = &[

@@ -1,15 +1,15 @@
-//! The efficiency scenarios of a sharded store. [`crate::base::bounds`] explains their purpose.
+//! The efficiency scenarios of a sharded store. [`sim_kit::bounds`] explains their purpose.
 //!
 //! The leader of a group asks the controller for the next configuration every 100 ms. These
 //! requests count as those of a client.
 
 use super::two_groups::{AssignSteps, G2, G3, READER, WRITER, get_in, put_in, two_groups};
 use super::{AdministratorSteps, join, leave};
-use crate::base::Scenario;
-use crate::base::bounds::{BoundSteps, Filter};
-use crate::base::builder::PlanBuilder;
-use crate::base::dsl::{ScriptSteps, s, servers};
 use labrpc::sim::SimDuration;
+use sim_kit::Scenario;
+use sim_kit::bounds::{BoundSteps, Filter};
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::{ScriptSteps, s, servers};
 use sim_model::plan::{Action, Condition, KvOp, Plan, RuleAction, Selector};
 use sim_model::system::MessageClass::{ClientReply, ClientRequest, ServiceReply, ServiceRequest};
 

@@ -1,11 +1,11 @@
 //! Shard controller: part 4A of the course, and extended scenarios.
 
 use super::{AdministratorSteps, QUERY_LATEST, join, leave, move_shard, query};
-use crate::base::Scenario;
-use crate::base::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
-use crate::base::dsl::idle_client;
 use crate::raft::chaos::chaos;
 use labrpc::sim::SimDuration;
+use sim_kit::Scenario;
+use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
+use sim_kit::dsl::idle_client;
 use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector, Step};
 
 pub const SCENARIOS: &[Scenario] = &[

@@ -2,10 +2,10 @@
 //! another server observes the bug.
 
 use super::{AdministratorSteps, QUERY_LATEST, join, leave, move_shard, query};
-use crate::base::Scenario;
-use crate::base::builder::PlanBuilder;
-use crate::base::dsl::{ScriptSteps, controlled_cluster, idle_client, s, servers};
 use labrpc::sim::SimDuration;
+use sim_kit::Scenario;
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::{ScriptSteps, controlled_cluster, idle_client, s, servers};
 use sim_model::plan::{Plan, Selector};
 
 pub const SCENARIOS: &[Scenario] = &[

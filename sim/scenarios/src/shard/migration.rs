@@ -4,11 +4,11 @@
 use super::store::{FIRST_GROUP, G2, G3, KEYS, Storm, sharded_cluster};
 use super::two_groups::AssignSteps;
 use super::{AdministratorSteps, QUERY_LATEST, join, move_shard, two_groups};
-use crate::base::bounds::BoundSteps;
-use crate::base::builder::{ELECTION_TIMEOUT, PlanBuilder};
-use crate::base::dsl::idle_client;
-use crate::base::{Requirement, Scenario};
 use labrpc::sim::{CrashTiming, DurationRange, Effect, SimDuration};
+use sim_kit::bounds::BoundSteps;
+use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
+use sim_kit::dsl::idle_client;
+use sim_kit::{Requirement, Scenario};
 use sim_model::plan::{Action, Engines, KvOp, Plan, RuleAction, Selector};
 use sim_model::system::MessageClass;
 

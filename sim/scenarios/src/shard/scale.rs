@@ -6,10 +6,10 @@
 
 use super::store::{FIRST_GROUP, G2, G3, Storm};
 use super::{AdministratorSteps, QUERY_LATEST, join, move_shard};
-use crate::base::Scenario;
-use crate::base::builder::PlanBuilder;
-use crate::base::dsl::idle_client;
 use labrpc::sim::{DiskConditions, DurationRange, NetConditions, RunLimits, SimDuration};
+use sim_kit::Scenario;
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::idle_client;
 use sim_model::plan::{Action, Client, Fault, Knobs, KvOp, Op, Plan, Selector};
 use sim_model::system::MessageClass;
 

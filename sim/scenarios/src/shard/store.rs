@@ -3,11 +3,11 @@
 //! The checks include the linearizability of the client history, and the ownership of each shard.
 
 use super::{AdministratorSteps, QUERY_LATEST, join, leave, move_shard};
-use crate::base::Scenario;
-use crate::base::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
-use crate::base::dsl::idle_client;
 use crate::kv::load::{Load, Mix};
 use labrpc::sim::{DurationRange, LatencyTail, SimDuration};
+use sim_kit::Scenario;
+use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder, unreliable_network};
+use sim_kit::dsl::idle_client;
 use sim_model::plan::{Action, Condition, Knobs, KvOp, OnTimeout, Plan, Selector, Step};
 
 pub const SCENARIOS: &[Scenario] = &[

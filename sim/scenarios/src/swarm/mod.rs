@@ -9,9 +9,6 @@
 
 mod replacements;
 
-use crate::base::builder::{FocusChoice, PlanBuilder};
-use crate::base::dsl::idle_client;
-use crate::base::{Origin, Scenario, Suite, faults, small_limits};
 use crate::focus::{self, FOCUSES};
 use crate::kv::large_state::add_large_state;
 use crate::kv::load::{Load, Mix};
@@ -19,6 +16,9 @@ use crate::kv::transaction_load::{add_long_clock_jumps, add_transactions};
 use crate::nemesis::{self, AppliesTo, Nemesis};
 use crate::raft::membership;
 use labrpc::sim::{DiskConditions, DurationRange, NetConditions, SimDuration};
+use sim_kit::builder::{FocusChoice, PlanBuilder};
+use sim_kit::dsl::idle_client;
+use sim_kit::{Origin, Scenario, Suite, faults, small_limits};
 use sim_model::plan::{Action, Engines, Fault, Knobs, KvOp, Op, Plan, ReadMode, Selector};
 use std::time::Duration;
 

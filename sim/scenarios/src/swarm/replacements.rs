@@ -4,10 +4,10 @@
 //! In most of these situations, a server is cut off or down at the moment of the change.
 //! Independent random faults seldom cause that.
 
-use crate::base::builder::PlanBuilder;
 use crate::raft::membership::enable_requirements;
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
+use sim_kit::builder::PlanBuilder;
 use sim_model::plan::{Action, Fault, Plan, Selector};
 
 /// The file that names the owner of a disk. It is sealed, so a server refuses to start if one of

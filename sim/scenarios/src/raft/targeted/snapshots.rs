@@ -1,9 +1,9 @@
 //! Targeted scenarios for bugs in snapshots and in the delivery of entries to the service.
 
-use crate::base::builder::PlanBuilder;
-use crate::base::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
-use crate::base::{Requirement, Scenario};
 use labrpc::sim::{DurationRange, SimDuration};
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::{SETTLE, ScriptSteps, controlled_cluster, s, servers};
+use sim_kit::{Requirement, Scenario};
 use sim_model::plan::{Action, Condition, OnTimeout, Plan, RuleAction, Selector, Step};
 use sim_model::system::MessageClass;
 

@@ -1,7 +1,7 @@
 //! Lowers the limits of pages, pieces, batches and queues, so that the little data of a run crosses
 //! them. A system ignores the settings that it does not have.
 
-use super::builder::{FocusChoice, PlanBuilder};
+use crate::builder::{FocusChoice, PlanBuilder};
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
 use sim_model::plan::Plan;
@@ -41,14 +41,14 @@ const OF_RINGS: LimitRanges = &[
 const FIRST_SEED: u64 = 7;
 
 /// Draws a size. Each power of two is about equally likely.
-pub(crate) fn size_between(rng: &mut Rng, least: u64, most: u64) -> u64 {
+pub fn size_between(rng: &mut Rng, least: u64, most: u64) -> u64 {
     let from = least << rng.below(u64::from((most / least).ilog2()) + 1);
     rng.in_range(from..=most.min(2 * from))
 }
 
 /// Lowers most limits. Some stay, because one small limit can keep data away from another. Call
 /// this function after the choice of the disk.
-pub(crate) fn lower(builder: &PlanBuilder, plan: &mut Plan) {
+pub fn lower(builder: &PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("small limits");
     let is_raft = builder.ring.is_none();
     let parts = [
@@ -73,7 +73,7 @@ pub(crate) fn lower(builder: &PlanBuilder, plan: &mut Plan) {
 }
 
 /// For some seeds, lowers the limits or narrows the links of a plan that has all its other faults.
-pub(crate) fn add_to_some(builder: &PlanBuilder, plan: &mut Plan) {
+pub fn add_to_some(builder: &PlanBuilder, plan: &mut Plan) {
     if builder.seed < FIRST_SEED || builder.focus != FocusChoice::BySeed {
         return;
     }

@@ -5,9 +5,9 @@
 //! script moves the server's clock forward. The seed still decides the delays of messages and
 //! disks.
 
-pub(crate) use sim_model::plan::SETTLE;
+pub use sim_model::plan::SETTLE;
 
-use super::builder::PlanBuilder;
+use crate::builder::PlanBuilder;
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
 use sim_model::plan::{Action, Client, Condition, FinalPhase, OnTimeout, Plan, Selector, Step};
 
@@ -19,7 +19,7 @@ pub fn s(n: u32) -> Selector {
     Selector::s(n)
 }
 
-pub(crate) fn servers<const N: usize>(numbers: [u32; N]) -> Selector {
+pub fn servers<const N: usize>(numbers: [u32; N]) -> Selector {
     let all = numbers.into_iter().map(s);
     all.reduce(Selector::or).unwrap_or(Selector::None)
 }
@@ -31,7 +31,7 @@ pub fn idle_client(talks_to: Selector) -> Client {
 
 /// A cluster with election timeouts of 10 to 20 seconds. A power failure loses every unsynced
 /// write.
-pub(crate) fn controlled_cluster(builder: &mut PlanBuilder, servers: u32) -> Plan {
+pub fn controlled_cluster(builder: &mut PlanBuilder, servers: u32) -> Plan {
     let mut plan = builder.plan(servers);
     plan.knobs.election = DurationRange::of(SimDuration::secs(10), SimDuration::secs(20));
     plan.knobs.heartbeat = SimDuration::millis(200);
@@ -43,7 +43,7 @@ pub(crate) fn controlled_cluster(builder: &mut PlanBuilder, servers: u32) -> Pla
 }
 
 /// Steps for elections, crashes, membership and stored commands.
-pub(crate) trait ScriptSteps {
+pub trait ScriptSteps {
     /// Makes the election timeout of servers expire.
     fn campaign(&mut self, who: Selector) -> &mut Plan;
 

@@ -3,7 +3,7 @@
 // Constants and functions stand in for renamed variants.
 #![allow(non_snake_case, non_upper_case_globals)]
 
-use crate::base::Origin;
+use crate::Origin;
 
 #[doc(hidden)]
 impl Origin {

@@ -1,6 +1,6 @@
 //! Building plans: what the scenarios of all suites share.
 
-use super::Requirement;
+use crate::Requirement;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, NetConditions, SimDuration};
 use sim_model::plan::{Client, Knobs, Op, Plan, Selector};
@@ -19,7 +19,8 @@ const CLIENT_PAUSE: SimDuration = SimDuration::millis(60);
 pub struct PlanBuilder {
     /// Name of the scenario.
     name: &'static str,
-    pub(crate) seed: u64,
+    #[doc(hidden)]
+    pub seed: u64,
     /// Random number generator of this scenario and seed.
     pub rng: Rng,
     /// What the system under test supports.
@@ -30,17 +31,21 @@ pub struct PlanBuilder {
     knows_requests: bool,
     /// The system, if it is a ring. Its scenarios need to know the homes of a key.
     pub ring: Option<Arc<dyn RingSystem>>,
-    pub(crate) ring_abilities: RingCapabilities,
+    #[doc(hidden)]
+    pub ring_abilities: RingCapabilities,
     /// Whether the system is a key/value store on Raft, with or without shards.
-    pub(crate) is_store: bool,
-    pub(crate) focus: FocusChoice,
+    #[doc(hidden)]
+    pub is_store: bool,
+    #[doc(hidden)]
+    pub focus: FocusChoice,
     /// A focus has completed the plan, so the plan gets no other faults.
-    pub(crate) is_focused: bool,
+    #[doc(hidden)]
+    pub is_focused: bool,
 }
 
 /// How a swarm chooses its focus.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum FocusChoice {
+pub enum FocusChoice {
     BySeed,
     /// The focus with this name. None at all, if the name is that of another nemesis.
     Only(&'static str),
@@ -159,6 +164,37 @@ impl PlanBuilder {
             clients.push(Client { talks_to: talks_to.clone(), from: SimDuration::ZERO, ops: list });
         }
         clients
+    }
+
+    /// A plan for a key/value cluster with sampled knobs.
+    #[doc(hidden)]
+    pub fn kv_plan(&mut self, servers: u32) -> Plan {
+        let mut plan = self.plan_with_knobs(servers);
+        // The service has its own state, and decides when to take a snapshot.
+        plan.knobs.snapshot_every = None;
+        // With a timeout of one second, clients sometimes give up while their operation is still
+        // pending.
+        plan.knobs.operation_timeout = *self.rng.pick(&[
+            SimDuration::secs(8),
+            SimDuration::secs(8),
+            SimDuration::secs(8),
+            SimDuration::secs(1),
+        ]);
+        plan
+    }
+
+    /// Draws times within the duration, separated by pauses from this range.
+    #[doc(hidden)]
+    pub fn times(&mut self, duration: SimDuration, pause: DurationRange) -> Vec<SimDuration> {
+        let end = duration.0.as_micros() as u64;
+        let (least, most) = (pause.min.0.as_micros() as u64, pause.max.0.as_micros() as u64);
+        let mut at = self.rng.below(most.max(1));
+        let mut times = Vec::new();
+        while at < end {
+            times.push(SimDuration::micros(at));
+            at += self.rng.in_range(least..=most).max(1);
+        }
+        times
     }
 
     /// A random non-empty selection of the groups from 1 to `most`.

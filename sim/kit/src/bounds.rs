@@ -5,29 +5,29 @@
 //! mechanism, and bounds its cost. Messages take a fixed time there, unless a rule delays them, so
 //! a bound can follow from the protocol and be tight.
 
-use super::builder::PlanBuilder;
-use super::dsl::controlled_cluster;
+use crate::builder::PlanBuilder;
+use crate::dsl::controlled_cluster;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_model::plan::{Action, Condition, OnTimeout, Plan, RuleAction, Selector, Step};
 use sim_model::system::MessageClass;
 use std::ops::RangeInclusive;
 
 /// The latency of every message.
-pub(crate) const LATENCY: DurationRange = DurationRange::millis(1, 1);
+pub const LATENCY: DurationRange = DurationRange::millis(1, 1);
 
 /// The name of the count that the steps in this file use.
 const COUNT: &str = "start";
 
 /// A [`controlled_cluster`] in which every message takes a millisecond. A leader sends heartbeats
 /// every 200 ms.
-pub(crate) fn steady_cluster(builder: &mut PlanBuilder, servers: u32) -> Plan {
+pub fn steady_cluster(builder: &mut PlanBuilder, servers: u32) -> Plan {
     let mut plan = controlled_cluster(builder, servers);
     plan.net.delay = LATENCY;
     plan
 }
 
 /// A rule that applies to all servers.
-pub(crate) struct Filter {
+pub struct Filter {
     pub class: MessageClass,
     /// The number of messages that pass first.
     pub skip: u32,
@@ -54,7 +54,7 @@ impl Filter {
 }
 
 /// Steps that bound messages and latencies.
-pub(crate) trait BoundSteps {
+pub trait BoundSteps {
     fn filter(&mut self, name: &str, filter: Filter) -> &mut Plan;
 
     fn sleep_millis(&mut self, millis: u64) -> &mut Plan;

@@ -1,6 +1,6 @@
 //! Families of random faults, and random networks and disks.
 
-use super::builder::PlanBuilder;
+use crate::builder::PlanBuilder;
 use labrpc::Rng;
 use labrpc::sim::{
     CrashTiming, DiskConditions, DurationRange, Effect, LatencyTail, NetConditions, SimDuration,
@@ -9,10 +9,10 @@ use sim_model::plan::{Action, Fault, Plan, Selector};
 
 /// Samples one fault of a family, and the action that ends the fault. `None` if no action has to
 /// end it.
-pub(crate) type Family = fn(&mut PlanBuilder) -> (Action, Option<Action>);
+pub type Family = fn(&mut PlanBuilder) -> (Action, Option<Action>);
 
 /// The fault families, with their names in [`Plan::sampled`].
-pub(crate) const FAMILIES: &[(&str, Family)] = &[
+pub const FAMILIES: &[(&str, Family)] = &[
     ("partitions", partition),
     ("crashes", crash),
     ("crashes at any effect", crash_at),
@@ -23,7 +23,7 @@ pub(crate) const FAMILIES: &[(&str, Family)] = &[
 ];
 
 /// Adds faults of one family, which begin at sampled times within `duration`.
-pub(crate) fn add_family(
+pub fn add_family(
     builder: &mut PlanBuilder,
     plan: &mut Plan,
     family: Family,
@@ -45,7 +45,7 @@ pub(crate) fn add_family(
 
 /// Returns one outage for each interval of length `every`: the leader, a follower or the most
 /// divergent server is disconnected or crashes. The server returns in less than `every`.
-pub(crate) fn outages(builder: &mut PlanBuilder, rounds: u32, every: SimDuration) -> Vec<Fault> {
+pub fn outages(builder: &mut PlanBuilder, rounds: u32, every: SimDuration) -> Vec<Fault> {
     let mut faults = Vec::new();
     let every = every.nanos() / 1_000;
     for round in 0..rounds {
@@ -71,7 +71,7 @@ pub(crate) fn outages(builder: &mut PlanBuilder, rounds: u32, every: SimDuration
 ///
 /// Call this function last, because the faults depend on the other choices. They have their own
 /// random numbers, so all other choices of a seed stay the same.
-pub(crate) fn lose_disk(builder: &PlanBuilder, plan: &mut Plan) {
+pub fn lose_disk(builder: &PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("lost disk");
     // If the membership changes, the other servers may not be a majority.
     if !rng.chance(40_000) || !builder.abilities.outdated_peers || plan.voters.is_some() {
@@ -117,7 +117,7 @@ fn choose_victim(rng: &mut Rng, plan: &mut Plan) -> (u32, Selector) {
 }
 
 /// Returns a function that adds a fault a number of microseconds after the one that it added last.
-pub(crate) fn in_sequence(faults: &mut Vec<Fault>) -> impl FnMut(u64, Action) {
+pub fn in_sequence(faults: &mut Vec<Fault>) -> impl FnMut(u64, Action) {
     let mut at = 0;
     move |after, action| {
         at += after;
@@ -137,7 +137,7 @@ fn already_removes_data(plan: &Plan) -> bool {
 /// that only a bare majority stores, and cut off the rest of that majority when the server returns.
 /// The runner skips the damage unless the group can spare the server. Nothing is added if the
 /// membership changes, or if the system has no engines and therefore cannot repair a log.
-pub(crate) fn damage_logs(builder: &PlanBuilder, plan: &mut Plan) {
+pub fn damage_logs(builder: &PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("damaged logs");
     if !rng.chance(50_000)
         || !builder.abilities.engines
@@ -171,7 +171,7 @@ pub(crate) fn damage_logs(builder: &PlanBuilder, plan: &mut Plan) {
 /// For 10 % of the seeds, followers restart without the last entries that they have acknowledged.
 /// The runner skips such a fault unless a majority still has the entries. Nothing is added if the
 /// membership changes, or if the system does not repair logs.
-pub(crate) fn truncate_logs(builder: &PlanBuilder, plan: &mut Plan) {
+pub fn truncate_logs(builder: &PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("truncated logs");
     if !rng.chance(100_000)
         || !builder.abilities.log_repair
@@ -193,7 +193,7 @@ pub(crate) fn truncate_logs(builder: &PlanBuilder, plan: &mut Plan) {
     }
 }
 
-pub(crate) fn network(builder: &mut PlanBuilder) -> NetConditions {
+pub fn network(builder: &mut PlanBuilder) -> NetConditions {
     let tail = |ppm, from, to| LatencyTail { ppm, delay: DurationRange::millis(from, to) };
     let mut net = NetConditions {
         delay: DurationRange::of(
@@ -213,7 +213,7 @@ pub(crate) fn network(builder: &mut PlanBuilder) -> NetConditions {
     net
 }
 
-pub(crate) fn disk(builder: &mut PlanBuilder) -> DiskConditions {
+pub fn disk(builder: &mut PlanBuilder) -> DiskConditions {
     DiskConditions {
         write: *builder.rng.pick(&[
             DurationRange::ZERO,

@@ -33,7 +33,7 @@ pub fn waiver(expectation: Expectation, knobs: &Knobs) -> Option<&'static str> {
 }
 
 /// Removes the waived expectations from the final phase of a plan.
-pub(crate) fn waive(plan: &mut Plan) {
+pub fn waive(plan: &mut Plan) {
     if plan.final_phase.converge
         && let Some(why) = waiver(Expectation::ConvergenceInSilence, &plan.knobs)
     {
@@ -43,7 +43,7 @@ pub(crate) fn waive(plan: &mut Plan) {
 }
 
 /// Steps that some knobs waive.
-pub(crate) trait WaivableSteps {
+pub trait WaivableSteps {
     /// Adds a step that checks an expectation, unless the knobs waive it.
     fn expect(&mut self, expectation: Expectation, step: Step) -> &mut Plan;
 }

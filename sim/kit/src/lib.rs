@@ -1,11 +1,14 @@
 //! What a scenario and a suite are, and what all scenarios are written with.
+//!
+//! This package knows no scenario. Only what `sim::scenario` exports is stable.
 
-pub(crate) mod bounds;
-pub(crate) mod builder;
+pub mod bounds;
+pub mod builder;
+mod compat;
 pub mod dsl;
-pub(crate) mod faults;
+pub mod faults;
 #[doc(hidden)]
-pub(crate) mod small_limits;
+pub mod small_limits;
 pub mod waivers;
 
 use builder::PlanBuilder;
@@ -33,7 +36,7 @@ pub enum Origin {
 
 /// A capability that a scenario requires of the system under test.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Requirement {
+pub enum Requirement {
     /// Takes snapshots.
     Snapshots,
     /// Names the message kinds of its Raft requests, so that faults can target them.
@@ -157,12 +160,13 @@ pub struct Scenario {
     pub origin: Origin,
     /// One sentence: what happens to the cluster, and what must hold.
     pub about: &'static str,
-    pub(crate) requirements: &'static [Requirement],
-    pub(crate) build: fn(&mut PlanBuilder) -> Plan,
+    requirements: &'static [Requirement],
+    build: fn(&mut PlanBuilder) -> Plan,
 }
 
 impl Scenario {
-    pub(crate) const fn of(
+    #[doc(hidden)]
+    pub const fn of(
         origin: Origin,
         name: &'static str,
         about: &'static str,
@@ -198,7 +202,8 @@ impl Scenario {
         Scenario::of(Origin::Swarm, name, about, build)
     }
 
-    pub(crate) const fn targeted(
+    #[doc(hidden)]
+    pub const fn targeted(
         name: &'static str,
         about: &'static str,
         build: fn(&mut PlanBuilder) -> Plan,
@@ -206,7 +211,8 @@ impl Scenario {
         Scenario::of(Origin::Targeted, name, about, build).requires(&[Requirement::RequestKinds])
     }
 
-    pub(crate) const fn efficiency(
+    #[doc(hidden)]
+    pub const fn efficiency(
         name: &'static str,
         about: &'static str,
         build: fn(&mut PlanBuilder) -> Plan,
@@ -214,7 +220,8 @@ impl Scenario {
         Scenario::of(Origin::Efficiency, name, about, build).requires(&[Requirement::Efficiency])
     }
 
-    pub(crate) const fn requires(self, requirements: &'static [Requirement]) -> Scenario {
+    #[doc(hidden)]
+    pub const fn requires(self, requirements: &'static [Requirement]) -> Scenario {
         Scenario { requirements, ..self }
     }
 
@@ -265,7 +272,8 @@ impl Suite {
         self.plan_by(PlanBuilder::new(scenario.name, seed, &*self.system), scenario, bug)
     }
 
-    pub(crate) fn plan_by(
+    #[doc(hidden)]
+    pub fn plan_by(
         &self,
         mut builder: PlanBuilder,
         scenario: &Scenario,
