@@ -28,6 +28,8 @@ pub enum DiskError {
 
 /// A change to the disk, or a request to make changes durable.
 #[derive(Clone, Debug)]
+// A plain tag, so that a match needs no arithmetic.
+#[repr(u8)]
 pub(crate) enum DiskOp<'a> {
     Append { file: Cow<'a, str>, bytes: Bytes },
     WriteAt { file: Cow<'a, str>, offset: u64, bytes: Bytes },

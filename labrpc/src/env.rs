@@ -210,7 +210,7 @@ impl Env {
     }
 
     /// Polls for the next one-way message, for callers that wait for several events.
-    #[inline]
+    #[inline(always)]
     pub fn poll_recv(&self, context: &mut Context<'_>) -> Poll<OneWayMessage> {
         match &self.backend {
             #[cfg(feature = "sim")]
@@ -255,7 +255,7 @@ impl Env {
     }
 
     /// Polls for the next request, for callers that wait for several events.
-    #[inline]
+    #[inline(always)]
     pub fn poll_accept(&self, context: &mut Context<'_>) -> Poll<Request> {
         match &self.backend {
             #[cfg(feature = "sim")]

@@ -166,6 +166,8 @@ pub enum ShardChange {
 
 /// An event that a protocol reports about a node.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
+// A plain tag, so that a match needs no arithmetic.
+#[repr(u8)]
 pub enum Event {
     /// The node has read its disk and starts with this state.
     Recovered {

@@ -1,7 +1,7 @@
 //! Node ids and boot numbers.
 
 use serde::{Deserialize, Serialize};
-use std::fmt::{self, Write};
+use std::fmt;
 
 /// The id of a node: a server or a client. Servers are numbered from 1, as in the Raft paper: S1,
 /// S2, ...
@@ -19,15 +19,6 @@ impl NodeId {
 impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (f.width(), f.precision()) {
-            // Recordings name many nodes, and this way is several times faster.
-            (None, None) if self.0 < 100 => {
-                let digit = |value: u32| char::from(b'0' + value as u8);
-                f.write_char('S')?;
-                if self.0 >= 10 {
-                    f.write_char(digit(self.0 / 10))?;
-                }
-                f.write_char(digit(self.0 % 10))
-            }
             (None, None) => write!(f, "S{}", self.0),
             _ => f.pad(&format!("S{}", self.0)),
         }

@@ -70,6 +70,10 @@ impl Drop for Database {
         // This fails at its first access. Otherwise `redb` would prepare a whole commit first.
         // tidy: allow(pure): a panic ends the run, and a second one would abort the process.
         if !std::thread::panicking() {
+            // If a read fails first, the check has nothing to prepare either.
+            if self.redb.cache_stats().used_bytes() == 0 {
+                _ = self.redb.begin_read().map(|txn| txn.open_table(LABEL).is_ok());
+            }
             _ = self.redb.check_integrity();
         }
     }

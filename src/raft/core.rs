@@ -216,7 +216,7 @@ impl Raft {
     }
 
     /// Returns the work for the driver. Each piece of work is returned once.
-    #[inline]
+    #[inline(always)]
     pub fn ready(&mut self) -> Box<Ready> {
         self.release_messages();
         self.replicate();
@@ -229,7 +229,7 @@ impl Raft {
     }
 
     /// Takes back a [`Ready`] whose work is done, to reuse its memory.
-    #[inline]
+    #[inline(always)]
     pub fn recycle(&mut self, mut done: Box<Ready>) {
         done.clear();
         self.spare = Some(done);

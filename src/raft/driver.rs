@@ -198,16 +198,17 @@ impl Driver {
     }
 
     /// Continues a batch of `count` inputs. The sources take turns, so that none starves.
+    #[inline(always)]
     fn poll_sources(
         &mut self,
         context: &mut Context<'_>,
         mut count: usize,
     ) -> Poll<Result<(), DiskError>> {
         let limit = self.options.inputs_per_ready.map_or(usize::MAX, |most| most.max(1));
-        let mut empty_sources = 0;
+        let (mut source, mut last) = (self.source, self.source);
         while count < limit {
-            self.source = (self.source + 1) % 4;
-            let has_input = match self.source {
+            source = (source + 1) % 4;
+            let has_input = match source {
                 0 => self.poll_disk(context)?,
                 1 => self.poll_timer(context),
                 // The work since the last poll can only have affected the disk and the timer.
@@ -216,12 +217,10 @@ impl Driver {
                 _ => !self.shared.calls.is_idle() && self.poll_call(context),
             };
             if has_input {
-                (count, empty_sources) = (count + 1, 0);
-            } else if empty_sources == 3 {
+                (count, last, self.source) = (count + 1, source, source);
+            } else if source == last {
                 self.is_drained = count > 0;
                 return if count > 0 { Poll::Ready(Ok(())) } else { Poll::Pending };
-            } else {
-                empty_sources += 1;
             }
         }
         Poll::Ready(Ok(()))
@@ -236,6 +235,7 @@ impl Driver {
     }
 
     /// Like the other sources, steps the core with one input, and returns whether there was one.
+    #[inline(always)]
     fn poll_disk(&mut self, context: &mut Context<'_>) -> Result<bool, DiskError> {
         let DiskState::Busy(seq, write) = &mut self.disk else { return Ok(false) };
         let seq = *seq;
@@ -256,6 +256,7 @@ impl Driver {
         self.timer_deadline.is_some_and(|at| self.now < at && at <= self.raft.deadline())
     }
 
+    #[inline(always)]
     fn poll_timer(&mut self, context: &mut Context<'_>) -> bool {
         if self.is_timer_set() {
             return false;
@@ -273,6 +274,7 @@ impl Driver {
         true
     }
 
+    #[inline(always)]
     fn poll_message(&mut self, context: &mut Context<'_>) -> bool {
         let Poll::Ready(incoming) = &self.env.poll_recv(context) else { return false };
         self.receive(incoming.from, &incoming.body);
@@ -377,6 +379,7 @@ impl Driver {
         self.raft.recycle(ready);
     }
 
+    #[inline(always)]
     fn send(&mut self, outgoing: &Outgoing) {
         match *outgoing {
             Outgoing::Message { to, ref message } => self.send_message(to, message),
@@ -408,6 +411,7 @@ impl Driver {
         self.env.send(to, message.kind(), Bytes::copy_from_slice(&self.scratch));
     }
 
+    #[inline(always)]
     fn deliver(&mut self, apply: &mut Vec<Apply>) {
         if apply.is_empty() {
             return;

@@ -9,6 +9,7 @@ impl Raft {
     /// Sends each follower the entries that it lacks, or a snapshot if these entries are compacted.
     /// `max_inflight` limits the unacknowledged messages. If reads wait for a round of heartbeats,
     /// starts that round first.
+    #[inline(always)]
     pub(super) fn replicate(&mut self) {
         if self.volatile.role != Role::Leader {
             return;

@@ -17,6 +17,8 @@ pub struct Log {
     /// The disk holds this log up to this index. Lower than `start` until an installed snapshot is
     /// durable.
     durable: Index,
+    /// See [`Log::last`].
+    last: EntryId,
     /// The first entry that the next write must contain.
     next_to_write: Index,
     /// The last entry on the disk when all writes so far are done.
@@ -50,7 +52,8 @@ impl Log {
             totals.push_back(totals[totals.len() - 1] + memory_of(entry));
         }
         let (durable, next_to_write, last_written) = (last, last.next(), last);
-        Log { start, entries: entries.into(), totals, durable, next_to_write, last_written }
+        let last = entries.last().map_or(start, |entry| entry.id);
+        Log { start, last, entries: entries.into(), totals, durable, next_to_write, last_written }
     }
 
     /// The last compacted entry; [`EntryId::ZERO`] if there is none.
@@ -60,12 +63,16 @@ impl Log {
 
     /// The last entry. If no entry is left in memory, [`Log::last_compacted`].
     pub fn last(&self) -> EntryId {
-        self.entries.back().map_or(self.start, |entry| entry.id)
+        self.last
     }
 
     /// The last index up to which this log is durable.
     pub fn durable(&self) -> Index {
         self.durable
+    }
+
+    fn find_last(&mut self) {
+        self.last = self.entries.back().map_or(self.start, |entry| entry.id);
     }
 
     fn slot(&self, index: Index) -> Option<usize> {
@@ -102,6 +109,9 @@ impl Log {
         let Some(slot) = self.slot(from) else { return Vec::new() };
         let mut room = bytes;
         let count = count.min(self.entries.len().saturating_sub(slot));
+        if count == 0 {
+            return Vec::new();
+        }
         let mut slice = Vec::with_capacity(count);
         for entry in (slot..slot + count).map(|slot| &self.entries[slot]) {
             let size = entry.payload.size();
@@ -162,6 +172,7 @@ impl Log {
         assert!(id.term >= last.term, "entry {id} is of an older term than {last}");
         self.totals.push_back(self.totals[self.entries.len()] + memory_of(&entry));
         self.entries.push_back(entry);
+        self.last = id;
     }
 
     /// Removes the entry at `from` and all entries after it.
@@ -171,6 +182,7 @@ impl Log {
     pub fn truncate(&mut self, from: Index) {
         let keep = self.slot(from).expect("entries that a snapshot covers are never truncated");
         self.entries.truncate(keep);
+        self.find_last();
         self.totals.truncate(keep + 1);
         self.durable = self.durable.min(from.prev());
         self.next_to_write = self.next_to_write.min(from);
@@ -189,6 +201,7 @@ impl Log {
         self.entries.drain(..removed);
         self.totals.drain(..removed);
         self.start = to;
+        self.find_last();
         self.next_to_write = self.next_to_write.max(to.index.next());
     }
 
@@ -198,6 +211,7 @@ impl Log {
         self.entries.clear();
         self.totals.truncate(1);
         self.start = to;
+        self.find_last();
         self.durable = self.durable.min(agreed);
         self.next_to_write = to.index.next();
         self.last_written = self.last_written.max(to.index);
@@ -219,8 +233,7 @@ impl Log {
 
     /// Whether [`Log::take_write`] would return a write.
     pub fn needs_write(&self) -> bool {
-        self.next_to_write.0 <= self.start.index.0 + self.entries.len() as u64
-            || self.next_to_write <= self.last_written
+        self.next_to_write <= self.last.index || self.next_to_write <= self.last_written
     }
 
     /// A write that ended with the entry `id` is durable. If the entry has been truncated since

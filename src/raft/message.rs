@@ -189,6 +189,8 @@ pub struct ReadIndexReply {
 
 /// Any message between servers.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+// A plain tag, so that a match needs no arithmetic.
+#[repr(u8)]
 pub enum Message {
     PreVote(PreVote),
     PreVoteReply(PreVoteReply),

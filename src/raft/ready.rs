@@ -116,6 +116,7 @@ impl Ready {
     }
 
     /// Empties all lists and keeps their memory for the next use.
+    #[inline(always)]
     pub(super) fn clear(&mut self) {
         let Ready { events, sources, write, send, apply, reads, proposals, chunks } = self;
         if write.is_some() {

@@ -35,6 +35,7 @@ impl Writes {
 
 impl Raft {
     /// The next write, unless one is still in progress or nothing has changed.
+    #[inline(always)]
     pub(super) fn take_write(&mut self) -> Option<Write> {
         let PersistentState { hard_state, log, .. } = &mut self.persistent;
         let writes = &mut self.writes;

@@ -6,7 +6,7 @@
 mod disk;
 mod message_text;
 
-use self::disk::{ServiceDisk, SnapshotReader};
+use self::disk::{Comparable, ServiceDisk, SnapshotReader};
 use super::message::EXPORT;
 use super::{
     Consistency, EngineConfig, EngineKind, Failure, Kinds, Malformed, Observation, Observer, Reads,
@@ -95,11 +95,19 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
 
     fn recover(&self, node: NodeId, disk: &dyn Directory) -> Result<Recovered, String> {
         let (log, _) = raft_lab::recover(node, disk, true).map_err(|error| error.to_string())?;
-        SnapshotReader::new(node, Some(comparable_snapshot::<S>)).complete(log, disk)
+        SnapshotReader::new(node, Some(Comparable::new(comparable_snapshot::<S>)))
+            .complete(log, disk)
     }
 
     fn follow(self: Arc<Self>, node: NodeId) -> Box<dyn DiskTracker> {
-        Box::new(ServiceDisk::new(node, comparable_snapshot::<S>))
+        Box::new(ServiceDisk::new(node, Comparable::new(comparable_snapshot::<S>)))
+    }
+
+    fn follow_all(self: Arc<Self>, servers: u32) -> Vec<Box<dyn DiskTracker>> {
+        let comparable = Comparable::new(comparable_snapshot::<S>);
+        (1..=servers)
+            .map(|n| Box::new(ServiceDisk::new(NodeId(n), comparable.clone())) as _)
+            .collect()
     }
 
     fn decodes_messages(&self) -> bool {

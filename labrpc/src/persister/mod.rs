@@ -37,6 +37,7 @@ use crate::disk_op::DiskError;
 use crate::wal::{self, Corruption, Records, Scan, Tail};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 #[doc(hidden)]
 pub use crate::compat::api::items::persister::*;
@@ -53,6 +54,12 @@ pub trait Directory {
     fn names(&self) -> Vec<String>;
     /// The content of a file; `None` if there is no such file.
     fn content(&self, file: &str) -> Option<Cow<'_, [u8]>>;
+    /// The same content, for a reader that must own it. A simulated disk makes no copy, unless the
+    /// file changes while the reader has it.
+    #[doc(hidden)]
+    fn shared_content(&self, file: &str) -> Option<Arc<Vec<u8>>> {
+        self.content(file).map(|content| Arc::new(content.into()))
+    }
 }
 
 impl Directory for BTreeMap<String, Vec<u8>> {

@@ -20,6 +20,33 @@ const SECTOR: u64 = 512;
 
 type Name = Arc<str>;
 
+/// The names of a directory with their inodes, in order. A disk has few files, and most names
+/// differ in length, so a linear search is the fastest.
+#[derive(Clone, Default)]
+struct FileNames(Vec<(Name, u32)>);
+
+impl FileNames {
+    #[inline(always)]
+    fn get(&self, file: &str) -> Option<&u32> {
+        self.0.iter().find(|(name, _)| **name == *file).map(|(_, inode)| inode)
+    }
+
+    fn insert(&mut self, file: Name, inode: u32) {
+        match self.0.binary_search_by(|(name, _)| name.cmp(&file)) {
+            Ok(at) => self.0[at].1 = inode,
+            Err(at) => self.0.insert(at, (file, inode)),
+        }
+    }
+
+    fn remove(&mut self, file: &str) {
+        self.0.retain(|(name, _)| **name != *file);
+    }
+
+    fn values(&self) -> impl Iterator<Item = &u32> {
+        self.0.iter().map(|(_, inode)| inode)
+    }
+}
+
 /// A change to a file that is not durable yet.
 #[derive(Clone, Debug)]
 enum Patch {
@@ -55,7 +82,7 @@ enum NameChange {
 }
 
 impl NameChange {
-    fn apply(&self, names: &mut BTreeMap<Name, u32>) {
+    fn apply(&self, names: &mut FileNames) {
         match self {
             NameChange::Create { name, inode } => {
                 names.insert(name.clone(), *inode);
@@ -74,7 +101,8 @@ impl NameChange {
 
 #[derive(Default)]
 struct Inode {
-    durable: Vec<u8>,
+    /// Shared with observers while they read it.
+    durable: Arc<Vec<u8>>,
     /// What reads see instead of `durable`, if a failed sync has left lost writes in the cache.
     cached: Option<Vec<u8>>,
     pending: VecDeque<Patch>,
@@ -99,25 +127,25 @@ impl Inode {
             let Some(patch) = self.pending.pop_front() else { break };
             self.settled += 1;
             if keep {
-                patch.apply(&mut self.durable);
+                patch.apply(Arc::make_mut(&mut self.durable));
                 self.cached.iter_mut().for_each(|cached| patch.apply(cached));
             }
         }
-        self.cached.take_if(|cached| *cached == self.durable);
+        self.cached.take_if(|cached| *cached == *self.durable);
         if !keep {
             self.len = self.current().len() as u64;
         }
     }
 
     fn settle_in_cache(&mut self, up_to: u64) {
-        let cached = self.cached.get_or_insert_with(|| self.durable.clone());
+        let cached = self.cached.get_or_insert_with(|| self.durable.to_vec());
         while self.settled < up_to {
             let Some(patch) = self.pending.pop_front() else { break };
             self.settled += 1;
             patch.apply(cached);
             // A truncation is in the journal of the file system, not in a page of the file.
             if matches!(patch, Patch::Truncate { .. }) {
-                patch.apply(&mut self.durable);
+                patch.apply(Arc::make_mut(&mut self.durable));
             }
         }
     }
@@ -161,13 +189,13 @@ pub enum DiskVersion {
 
 /// A copy of the durable files of a disk.
 #[derive(Clone, Default)]
-pub(crate) struct Image(BTreeMap<Name, Vec<u8>>);
+pub(crate) struct Image(BTreeMap<Name, Arc<Vec<u8>>>);
 
 /// The disk of one node.
 #[derive(Default)]
 pub(crate) struct SimDisk {
-    current: BTreeMap<Name, u32>,
-    durable: BTreeMap<Name, u32>,
+    current: FileNames,
+    durable: FileNames,
     pending: Vec<NameChange>,
     inodes: BTreeMap<u32, Inode>,
     next_inode: u32,
@@ -215,10 +243,16 @@ impl SimDisk {
         if offset + buffer.len() as u64 > inode.len {
             return Ok(false);
         }
-        let clean = inode.clean().len().saturating_sub(offset as usize).min(buffer.len());
-        buffer[clean..].fill(0);
-        copy_overlap((0, inode.clean()), (offset, buffer));
-        for patch in &inode.pending {
+        let end = offset + buffer.len() as u64;
+        let covers = |patch: &Patch| matches!(patch, Patch::Write { offset: at, bytes } if *at <= offset && end <= at + bytes.len() as u64);
+        // A write of the whole part hides everything before it.
+        let first = inode.pending.iter().rposition(covers).unwrap_or_else(|| {
+            let clean = inode.clean().len().saturating_sub(offset as usize).min(buffer.len());
+            buffer[clean..].fill(0);
+            copy_overlap((0, inode.clean()), (offset, buffer));
+            0
+        });
+        for patch in inode.pending.range(first..) {
             match patch {
                 Patch::Write { offset: at, bytes } => copy_overlap((*at, bytes), (offset, buffer)),
                 Patch::Truncate { len } => {
@@ -319,11 +353,11 @@ impl SimDisk {
                 inode.settled += 1;
                 let mut rng = next_rng();
                 if rng.chance(keep) {
-                    patch.apply(&mut inode.durable);
+                    patch.apply(Arc::make_mut(&mut inode.durable));
                 } else if rng.chance(share_of_rest(tear, keep))
                     && let Patch::Write { offset, bytes } = patch
                 {
-                    tear_write(&mut inode.durable, offset, &bytes, &mut rng);
+                    tear_write(Arc::make_mut(&mut inode.durable), offset, &bytes, &mut rng);
                 }
             }
             inode.drop_cache();
@@ -345,8 +379,8 @@ impl SimDisk {
     /// with `prefix`. Returns the name of this file, or `None` if there is no such file or byte.
     pub fn corrupt(&mut self, prefix: &str, offset: u64) -> Option<String> {
         self.write_back();
-        let (name, id) = self.durable.iter().find(|(name, _)| name.starts_with(prefix))?;
-        let byte = self.inodes.get_mut(id)?.durable.get_mut(offset as usize)?;
+        let (name, id) = self.durable.0.iter().find(|(name, _)| name.starts_with(prefix))?;
+        let byte = Arc::make_mut(&mut self.inodes.get_mut(id)?.durable).get_mut(offset as usize)?;
         *byte ^= 0x10;
         Some(name.to_string())
     }
@@ -355,21 +389,21 @@ impl SimDisk {
     pub fn lose_end(&mut self, file: &str, len: u64) {
         self.write_back();
         let Ok(inode) = self.inode_mut(file) else { return };
-        inode.durable.truncate(len as usize);
+        Arc::make_mut(&mut inode.durable).truncate(len as usize);
         inode.len = inode.durable.len() as u64;
     }
 
     /// Copies what is durable.
     pub fn image(&self) -> Image {
-        let file = |(name, id): (&Name, &u32)| (name.clone(), self.inodes[id].durable.clone());
-        Image(self.durable.iter().map(file).collect())
+        let file = |(name, id): &(Name, u32)| (name.clone(), self.inodes[id].durable.clone());
+        Image(self.durable.0.iter().map(file).collect())
     }
 
     /// Replaces all files with those of an image. The new files are durable.
     pub fn restore(&mut self, image: &Image) {
         self.pending.clear();
         self.inodes.clear();
-        self.durable.clear();
+        self.durable.0.clear();
         for (name, content) in &image.0 {
             self.next_inode += 1;
             let (durable, len) = (content.clone(), content.len() as u64);
@@ -433,7 +467,7 @@ pub struct DiskView<'a> {
 impl<'a> DiskView<'a> {
     /// The names of the files, in order.
     pub fn files(&self) -> impl Iterator<Item = &'a str> + use<'a> {
-        self.names().keys().map(|name| &**name)
+        self.names().0.iter().map(|(name, _)| &**name)
     }
 
     /// The content of a file; `None` if this version of the disk has no such file.
@@ -445,7 +479,7 @@ impl<'a> DiskView<'a> {
         })
     }
 
-    fn names(&self) -> &'a BTreeMap<Name, u32> {
+    fn names(&self) -> &'a FileNames {
         match self.face {
             DiskVersion::Durable => &self.disk.durable,
             DiskVersion::Current => &self.disk.current,
@@ -459,6 +493,12 @@ impl Directory for DiskView<'_> {
     }
     fn content(&self, file: &str) -> Option<Cow<'_, [u8]>> {
         self.read(file)
+    }
+    fn shared_content(&self, file: &str) -> Option<Arc<Vec<u8>>> {
+        let inode = &self.disk.inodes[self.names().get(file)?];
+        let is_durable = self.face == DiskVersion::Durable
+            || (inode.pending.is_empty() && inode.cached.is_none());
+        Some(if is_durable { inode.durable.clone() } else { Arc::new(inode.current().into()) })
     }
 }
 

@@ -226,7 +226,7 @@ impl World {
         };
         let (act, bytes) = *outcome.as_ref().unwrap_or(&(DiskAct::Fail, 0));
         self.counters.disk_ops += 1;
-        self.record(&Observed::Disk { node: boot_id.node, act, file: op.file(), bytes });
+        self.record_inline(&Observed::Disk { node: boot_id.node, act, file: op.file(), bytes });
         outcome.map(|_| ())
     }
 

@@ -77,6 +77,10 @@ impl serde::de::Visitor<'_> for DurationText {
     }
 
     fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<SimDuration, E> {
+        // Most operations of a plan have no pause.
+        if text == "0s" {
+            return Ok(SimDuration::ZERO);
+        }
         humantime::parse_duration(text).map(SimDuration).map_err(|error| {
             serde::de::Error::custom(format!(
                 "`{text}` is not a duration ({error}); write it like \"150ms\" or \"2s 500ms\""

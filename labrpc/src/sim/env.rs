@@ -97,6 +97,7 @@ impl SimEnv {
         world.nodes[self.boot_id.node.slot()].inbox.pop()
     }
 
+    #[inline(always)]
     pub fn poll_recv(&self, context: &mut Context<'_>) -> Poll<OneWayMessage> {
         let mut world = self.shared.lock_without_time();
         if !world.is_running(self.boot_id) {
@@ -113,6 +114,7 @@ impl SimEnv {
         Poll::Pending
     }
 
+    #[inline(always)]
     pub fn poll_accept(&self, context: &mut Context<'_>) -> Poll<Request> {
         let mut world = self.shared.lock_without_time();
         if !world.is_running(self.boot_id) {

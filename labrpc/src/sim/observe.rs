@@ -122,6 +122,8 @@ pub enum DiskAct {
 /// An event of the simulation.
 #[derive(Debug)]
 #[allow(missing_docs)] // the field names are self-explanatory
+// A plain tag, so that a match needs no arithmetic.
+#[repr(u8)]
 pub enum Observed<'a> {
     /// A node sent a message.
     Sent { packet: &'a Packet, sending: SendOutcome },

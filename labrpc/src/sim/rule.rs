@@ -109,14 +109,22 @@ impl fmt::Display for NodeSet {
         if *self == NodeSet::ALL {
             return f.write_str("all nodes");
         }
-        f.write_str("{")?;
-        for (nth, node) in self.iter().enumerate() {
-            if nth > 0 {
-                f.write_str(" ")?;
+        // Recordings name many sets, and the formatter is slow for single letters.
+        let mut text = String::with_capacity(64);
+        text.push('{');
+        for NodeId(id) in self.iter() {
+            if text.len() > 1 {
+                text.push(' ');
             }
-            write!(f, "{node}")?;
+            text.push('S');
+            for unit in [100, 10, 1] {
+                if id >= unit || unit == 1 {
+                    text.push(char::from(b'0' + (id / unit % 10) as u8));
+                }
+            }
         }
-        f.write_str("}")
+        text.push('}');
+        f.write_str(&text)
     }
 }
 

@@ -85,6 +85,8 @@ pub(crate) struct BootId {
 }
 
 /// A scheduled event.
+// A plain tag, so that a match needs no arithmetic.
+#[repr(u8)]
 pub(crate) enum Scheduled {
     Arrival(Packet),
     Delivery(Packet),

@@ -19,11 +19,37 @@ use labrpc::{Index, NodeId, Term, lock};
 use sim_model::system::{
     DiskPart, DiskSummary, DiskTracker, DurableChange, Recovered, append_changes,
 };
-use std::ops::Range;
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
-/// Converts a snapshot to the form that the laboratory compares.
-pub type Comparable = fn(Index, &[u8]) -> Bytes;
+/// The number of conversions that [`Comparable`] remembers.
+const REMEMBERED: usize = 16;
+
+/// Converts snapshots to the form that the laboratory compares. The servers of a group often take
+/// equal snapshots, so clones share their latest results.
+#[derive(Clone)]
+pub struct Comparable {
+    convert: fn(Index, &[u8]) -> Bytes,
+    /// The index, the content and the result.
+    latest: Arc<Mutex<VecDeque<(Index, Bytes, Bytes)>>>,
+}
+
+impl Comparable {
+    pub fn new(convert: fn(Index, &[u8]) -> Bytes) -> Comparable {
+        Comparable { convert, latest: Arc::default() }
+    }
+
+    fn of(&self, index: Index, content: Bytes) -> Bytes {
+        let mut latest = lock(&self.latest);
+        if let Some((.., result)) = latest.iter().find(|it| it.0 == index && it.1 == content) {
+            return result.clone();
+        }
+        let result = (self.convert)(index, &content);
+        latest.truncate(REMEMBERED - 1);
+        latest.push_front((index, content, result.clone()));
+        result
+    }
+}
 
 /// The index and term of the last entry that a snapshot covers, and its content.
 type Snapshot = (Index, Term, Bytes);
@@ -31,9 +57,9 @@ type Snapshot = (Index, Term, Bytes);
 /// The snapshot in the file of an engine, and the bytes that it was read from.
 struct EngineReading {
     name: String,
-    content: Bytes,
-    /// The parts of `content` after its headers that the engine has read.
-    parts: Vec<Range<usize>>,
+    headers: Vec<u8>,
+    /// The parts after the headers that the engine has read, with their offsets.
+    parts: Vec<(usize, Vec<u8>)>,
     snapshot: Snapshot,
 }
 
@@ -42,9 +68,9 @@ impl EngineReading {
     /// and only one of these syncs changes the state.
     fn holds_for(&self, name: &str, content: &[u8]) -> bool {
         let is_same =
-            |part: &Range<usize>| content.get(part.clone()) == self.content.get(part.clone());
+            |(at, part): &(usize, Vec<u8>)| content.get(*at..at + part.len()) == Some(part);
         self.name == name
-            && have_same_commit(&self.content, content)
+            && have_same_commit(&self.headers, content)
             && self.parts.iter().all(is_same)
     }
 }
@@ -102,7 +128,8 @@ impl SnapshotReader {
         // Read in any case: the file may be gone or damaged.
         let content = snapshot_content(disk, &self.owner, index, term)?;
         let known = self.file.take().filter(|(at, of, _)| (*at, *of) == (index, term));
-        let convert = || self.comparable.map_or_else(Bytes::new, |it| it(index, &content));
+        let convert =
+            || self.comparable.as_ref().map_or_else(Bytes::new, |it| it.of(index, content));
         let snapshot = known.unwrap_or_else(|| (index, term, convert()));
         Ok(self.file.insert(snapshot).clone())
     }
@@ -110,31 +137,33 @@ impl SnapshotReader {
     fn in_engine(&mut self, disk: &dyn Directory, base: Index) -> Result<Option<Snapshot>, String> {
         let names = disk.names();
         let Some(name) = engine_file(&names, base) else { return Ok(None) };
-        let content = disk.content(name).unwrap_or_default();
+        let content = disk.shared_content(name).unwrap_or_default();
         if let Some(known) = self.engine.as_ref().filter(|it| it.holds_for(name, &content)) {
             return Ok(Some(known.snapshot.clone()));
         }
-        let (content, parts) =
-            (Bytes::from(content.into_owned()), Arc::new(Mutex::new(Vec::new())));
-        let (file, read_parts) = (ReadOnly::of(content.clone()), parts.clone());
+        let headers = content[..HEADERS_END.min(content.len())].to_vec();
+        let parts = Arc::new(Mutex::new(Vec::new()));
+        let read_parts = parts.clone();
         let file = ReadOnly(move |offset: u64, buffer: &mut [u8]| {
-            let part = offset as usize..offset as usize + buffer.len();
-            lock(&read_parts).extend((part.start >= HEADERS_END).then_some(part));
-            file.read_at(offset, buffer)
+            let at = offset as usize;
+            let Some(part) = content.get(at..at + buffer.len()) else { return Ok(false) };
+            lock(&read_parts).extend((at >= HEADERS_END).then(|| (at, part.to_vec())));
+            buffer.copy_from_slice(part);
+            Ok(true)
         });
         let options = DiskOptions { name, owner: &self.owner, cache_bytes: 1 << 20 };
         let read = || {
             let engine = DiskEngine::open(Box::new(file), options)?;
             let Checkpoint { label, head, view } = engine.checkpoint()?;
-            let snapshot = self.comparable.map_or_else(Bytes::new, |comparable| {
+            let snapshot = self.comparable.as_ref().map_or_else(Bytes::new, |comparable| {
                 let whole = Encoder::new(head).read((0, u64::MAX), |id, key| view.rows(id, key));
-                comparable(label.index, &whole.0)
+                comparable.of(label.index, whole.0.into())
             });
             view.check().map(|()| (label.index, label.term, snapshot))
         };
         let snapshot = read().map_err(|error| error.to_string())?;
         let parts = std::mem::take(&mut *lock(&parts));
-        let reading = EngineReading { name: name.clone(), content, parts, snapshot };
+        let reading = EngineReading { name: name.clone(), headers, parts, snapshot };
         Ok(Some(self.engine.insert(Arc::new(reading)).snapshot.clone()))
     }
 }

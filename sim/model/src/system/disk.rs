@@ -87,6 +87,8 @@ impl Recovered {
 
 /// A change to the durable state of a server.
 #[derive(Clone, PartialEq, Eq, Debug)]
+// A plain tag, so that a match needs no arithmetic.
+#[repr(u8)]
 pub enum DurableChange {
     /// The hard state: term and vote.
     HardState {

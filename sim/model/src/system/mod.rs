@@ -62,6 +62,12 @@ pub trait SystemUnderTest: Send + Sync + 'static {
         Box::new(WholeDisk::new(self, node))
     }
 
+    /// [`follow`](Self::follow) for servers 1 to `servers` of a run, whose trackers may share work.
+    #[doc(hidden)]
+    fn follow_all(self: Arc<Self>, servers: u32) -> Vec<Box<dyn DiskTracker>> {
+        (1..=servers).map(|n| self.clone().follow(NodeId(n))).collect()
+    }
+
     /// Whether [`decode`](Self::decode) decodes messages. Without it, the checks that need message
     /// contents are reported as not checked.
     fn decodes_messages(&self) -> bool {

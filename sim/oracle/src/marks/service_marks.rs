@@ -116,7 +116,7 @@ impl ServiceMarks {
 
     /// Counts the marks of client sessions. Every server of a group reports the same evictions, and
     /// reports them again after a restart, so only the first report of an eviction counts.
-    #[inline]
+    #[inline(always)]
     pub fn session_reported(&mut self, event: &Event) {
         match event {
             Event::SessionEvicted { session, shard } => {
@@ -193,7 +193,7 @@ impl ServiceMarks {
 
     /// Counts elections and sent snapshots in a group that is sending or receiving a shard. Counts
     /// restarts in a group that has sent or received a shard whose old copy is not deleted yet.
-    #[inline]
+    #[inline(always)]
     pub fn event_emitted(&mut self, group: GroupIndex, event: &Event) {
         if self.moving.is_empty() && self.installed.is_empty() {
             return;

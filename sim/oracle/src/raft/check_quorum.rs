@@ -71,6 +71,7 @@ impl CheckQuorum {
     }
 
     /// Checks a server that sends a message as leader.
+    #[inline(always)]
     fn still_leads(&mut self, known: &GhostState, node: NodeId, limit: Duration) -> CheckResult {
         let Some(leader) = self.leaders.get_mut(&node) else { return Ok(()) };
         if known.min_elapsed(node, leader.confirmed) <= limit {

@@ -29,6 +29,7 @@ impl Invariant for IndexOrder {
         &INFO
     }
 
+    #[inline(always)]
     fn after(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
             Fact::Emitted { node, event } => after_event(known, *node, event),

@@ -134,6 +134,9 @@ impl ApplyHistory {
         let is_old = |(_, disk_time, at): &(Index, Duration, Time)| {
             *disk_time + RECENT <= self.disk_time || now.since(*at) >= LONG_AGO
         };
+        if !self.applied.front().is_some_and(is_old) {
+            return base;
+        }
         let old = self.applied.partition_point(is_old);
         old.checked_sub(1).map_or(base, |last| self.applied[last].0)
     }

@@ -19,6 +19,7 @@ use sim_oracle::ring::RingClientStep;
 use sim_oracle::{Configuration, GhostServer, MarkSet};
 use std::collections::VecDeque;
 use std::fmt;
+use std::mem::ManuallyDrop;
 use std::sync::Arc;
 
 /// A recording grows by this many events at a time, so that it never moves them.
@@ -81,6 +82,8 @@ struct RecordedEvent {
 
 /// An [`Observed`] that owns its data.
 #[derive(Clone)]
+// A plain tag, so that a match needs no arithmetic.
+#[repr(u8)]
 enum Occurrence {
     Sent(SentMessage),
     Arrived { number: u64, from: NodeId, dropped: Option<DropReason>, is_copy: bool },
@@ -173,21 +176,22 @@ impl Recording {
             Observed::Sent { packet, sending } => {
                 let message = |content| sent(packet, sending, content);
                 match wire {
-                    Some(wire) => self
-                        .push(at, packet.from, source, || message(MessageContent::Decoded(*wire))),
-                    None => self.push(at, packet.from, source, || message(undecoded(&packet.body))),
+                    Some(wire) => {
+                        self.push(at, packet.from, source, message(MessageContent::Decoded(*wire)))
+                    }
+                    None => self.push(at, packet.from, source, message(undecoded(&packet.body))),
                 }
             }
             Observed::Delivered { packet } => {
-                self.push(at, packet.to, source, || arrived(packet, None))
+                self.push(at, packet.to, source, arrived(packet, None))
             }
             Observed::Emitted { node, event } => {
-                self.push(at, node, source, || Occurrence::Emitted(event.clone()))
+                self.push(at, node, source, Occurrence::Emitted(event.clone()))
             }
-            Observed::Timer { node } => self.push(at, node, source, || Occurrence::Timer),
+            Observed::Timer { node } => self.push(at, node, source, Occurrence::Timer),
             Observed::Disk { node, act, file, bytes } => {
                 let file = self.file_number(node, file);
-                self.push(at, node, source, || Occurrence::Disk { act, file, bytes });
+                self.push(at, node, source, Occurrence::Disk { act, file, bytes });
             }
             _ => self.add_other(at, seen, source),
         }
@@ -217,27 +221,18 @@ impl Recording {
             | Observed::Timer { .. }
             | Observed::Disk { .. } => unreachable!("`add` handles the frequent events"),
         };
-        self.push(at, node, source, || what);
+        self.push(at, node, source, what);
     }
 
     /// Builds the event in its place. A finished event would be copied whole.
     #[inline(always)]
-    fn push(
-        &mut self,
-        at: Time,
-        node: NodeId,
-        source: Option<SourceLine>,
-        what: impl FnOnce() -> Occurrence,
-    ) {
-        if self.latest.len() == CHUNK {
+    fn push(&mut self, at: Time, node: NodeId, source: Option<SourceLine>, what: Occurrence) {
+        // Without a drop on any path, and with room for certain, the compiler needs no copy.
+        let event = ManuallyDrop::new(RecordedEvent { at, node, source, what });
+        while self.latest.len() == self.latest.capacity() {
             self.add_chunk();
         }
-        self.latest.extend(std::iter::once_with(|| RecordedEvent {
-            at,
-            node,
-            source,
-            what: what(),
-        }));
+        self.latest.push(ManuallyDrop::into_inner(event));
     }
 
     /// Searches only the node's last name and recent ones, because a long run has thousands.

@@ -74,9 +74,9 @@ pub(super) fn all(plan: &Plan) -> Checked {
     }
     let mut work = Work::default();
     for (at, Fault { at: when, action }) in plan.faults.iter().enumerate() {
-        let place = format!("faults[{at}]");
-        bounds.span(&format!("{place}.at"), *when)?;
-        bounds.act(&place, action)?;
+        // Only a fault that fails gets the name of its place.
+        bounds.span("", *when).or_else(|_| bounds.span(&format!("faults[{at}].at"), *when))?;
+        bounds.act("", action).or_else(|_| bounds.act(&format!("faults[{at}]"), action))?;
         work = work.and(Work::of_act(action));
     }
     for (at, trigger) in plan.triggers.iter().enumerate() {

@@ -30,7 +30,7 @@ pub struct Expected {
 
 impl Disks {
     pub fn new(system: Arc<dyn SystemUnderTest>, servers: u32) -> Disks {
-        let trackers = (1..=servers).map(|n| system.clone().follow(NodeId(n))).collect();
+        let trackers = system.clone().follow_all(servers);
         Disks { system, trackers, unsynced_at_crash: NodeSet::NONE, truncated: NodeSet::NONE }
     }
 
