@@ -50,13 +50,12 @@ pub fn size_between(rng: &mut Rng, least: u64, most: u64) -> u64 {
 /// this function after the choice of the disk.
 pub fn lower(builder: &PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("small limits");
-    let is_raft = builder.ring.is_none();
     let parts = [
-        (OF_RAFT, is_raft),
-        (OF_FAST_DISKS, is_raft && plan.disk.sync.max <= SimDuration::millis(5)),
+        (OF_RAFT, builder.ring.is_none()),
+        (OF_FAST_DISKS, builder.ring.is_none() && plan.disk.sync.max <= SimDuration::millis(5)),
         (OF_SERVICES, builder.abilities.own_state),
         (OF_SHARDS, plan.groups > 1),
-        (OF_RINGS, !is_raft),
+        (OF_RINGS, builder.ring.is_some()),
     ];
     for &(name, least, most) in parts.iter().filter(|part| part.1).flat_map(|part| part.0) {
         if rng.chance(if builder.is_focused { 900_000 } else { 700_000 }) {
@@ -67,7 +66,7 @@ pub fn lower(builder: &PlanBuilder, plan: &mut Plan) {
         // A repair waits until the export for an earlier one has expired.
         plan.set("exports", 1).set("export_lease_millis", rng.in_range(1_500..=4_000));
     }
-    if is_raft && rng.chance(400_000) {
+    if builder.ring.is_none() && rng.chance(400_000) {
         plan.knobs.max_pending = Some(size_between(&mut rng, 1, 16) as u32);
     }
 }
