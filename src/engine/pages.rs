@@ -165,7 +165,9 @@ impl Pages {
         let bytes = header.encode();
         let is_durable =
             |at| file.is_on_device(at, &bytes) || bug!(tuning, syncs::CACHED_HEADER_TRUSTED);
-        for (copy, offset) in copies.iter().zip(HEADERS) {
+        // An invalid copy goes first, so that no write endangers the only valid one.
+        let order = if copies[1].is_none() { [1, 0] } else { [0, 1] };
+        for (copy, offset) in order.map(|nth| (&copies[nth], HEADERS[nth])) {
             if copy.as_ref() != Some(&header) || !is_durable(offset) {
                 file.write_at(offset, &bytes)?;
                 file.sync()?;
