@@ -377,6 +377,9 @@ impl RaftMonitor {
     /// Dispatches every event except sent and delivered messages.
     #[inline(always)]
     fn dispatch(&mut self, stamp: EventTime, seen: &Observed<'_>, view: &View<'_>) {
+        if let Some(ages) = &mut self.ages {
+            ages.observe(stamp.at, seen);
+        }
         match *seen {
             Observed::Emitted { node, event: Event::Repaired { .. } } => {
                 self.repaired(stamp, node, view);
@@ -393,9 +396,6 @@ impl RaftMonitor {
             && let Some((what, detail)) = describe_fault(seen)
         {
             self.ledger.history.annotate(stamp, what, detail);
-        }
-        if let Some(ages) = &mut self.ages {
-            ages.observe(stamp.at, seen);
         }
         let is_server = |node: NodeId| self.oracles.group_of(node).is_some();
         match *seen {
