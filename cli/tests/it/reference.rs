@@ -107,7 +107,7 @@ fn the_page_of_marks_is_current() {
         "Each pair of an activity and a fault has a mark too. `--marks` prints them as a table. A \
          pair counts if the fault strikes a server within 10 ms after a message or an event of the \
          activity, or within 100 ms after a step of a membership change. A message is late after \
-         100 ms.",
+         100 ms. Damage counts for the activities that the crash before it has interrupted.",
         &format!("The activities: {activities}."),
         &format!("The faults: {faults}."),
     ];

@@ -308,7 +308,7 @@ pub fn marks_text(marks: &[(u64, u64)]) -> String {
 fn pairs_text(marks: &[(u64, u64)]) -> String {
     let row = |title: &str, cell: &dyn Fn(usize) -> String| {
         let cells = String::from_iter((0..STRIKES.len()).map(|at| format!(" {:>7}", cell(at))));
-        format!("{title:<22}{cells}\n")
+        format!("{title:<21}{cells}\n")
     };
     let mut text = String::from("\n");
     for (word, title) in ["runs with this fault", "during"].into_iter().enumerate() {

@@ -35,6 +35,8 @@ pub struct RunCoverage {
     sign_bits: u64,
     /// For each server, when each activity ends, in nanoseconds.
     ends: Vec<[u64; ACTIVITIES.len()]>,
+    /// For each server, the activities at its last crash. Damage strikes while it is down.
+    interrupted: Vec<[bool; ACTIVITIES.len()]>,
     /// The count of each pair, and when it last grew. One fault may take several commands.
     counts: [[(u32, u64); STRIKES.len()]; ACTIVITIES.len()],
     /// How many more operations must succeed.
@@ -53,6 +55,7 @@ impl RunCoverage {
             sign_bits: signs.iter().fold(0, |bits, (kind, _)| bits | bit(*kind)),
             signs,
             ends: vec![[0; ACTIVITIES.len()]; plan.server_count() as usize + 1],
+            interrupted: vec![Default::default(); plan.server_count() as usize + 1],
             counts: [[(0, 0); STRIKES.len()]; ACTIVITIES.len()],
             missing_work: ENOUGH_WORK.min(planned / 10),
             has_store: system.as_kv().is_some(),
@@ -117,6 +120,10 @@ impl RunCoverage {
                 (Activity::MembershipChange, LONG)
             }
             Event::Appended { .. } => (Activity::Replication, BRIEFLY),
+            Event::RepairStarted { .. } | Event::LogLost { .. } => {
+                (Activity::Repair, u64::MAX - now)
+            }
+            Event::Repaired { .. } => (Activity::Repair, 0),
             Event::Compacted { .. } => (Activity::Compaction, BRIEFLY),
             Event::Transfer { to } => {
                 self.begin(*to, Activity::LeadershipTransfer, now + BRIEFLY);
@@ -127,6 +134,7 @@ impl RunCoverage {
         self.begin(node, activity, now + lasts);
     }
 
+    /// The result of a system's own operation is only text, so each one that ends counts.
     fn reported(&mut self, seen: &Observed<'_>) {
         if let Some(
             ClientReport::Returned { result: Some(Ok(_)), .. }
@@ -149,11 +157,20 @@ impl RunCoverage {
     fn crashed(&mut self, now: u64, node: NodeId, power: bool) {
         self.strike(now, node, if power { Strike::PowerFailure } else { Strike::Crash });
         if let Some(ends) = self.ends.get_mut(node.slot()) {
-            ends.fill(0);
+            self.interrupted[node.slot()] = std::mem::take(ends).map(|end| now < end);
         }
     }
 
     fn executed(&mut self, now: u64, command: &SimCommand) {
+        if let Some(node) = command.node_losing_data()
+            && let Some(interrupted) = self.interrupted.get_mut(node.slot())
+        {
+            for (was_active, counts) in
+                std::mem::take(interrupted).into_iter().zip(&mut self.counts)
+            {
+                counts[Strike::DiskDamage as usize].0 += u32::from(was_active);
+            }
+        }
         let (nodes, strike): (NodeSet, _) = match command {
             SimCommand::Cut { from, to } => {
                 (if from.len() < to.len() { *from } else { *to }, Strike::CutLink)

@@ -24,12 +24,20 @@ pub(super) const FOCUS: Focus = Focus {
         plan.disk.sync.max = SimDuration::millis(*builder.rng.pick(&[1, 20]));
         let mut signs = signs(builder, plan);
         builder.rng.shuffle(&mut signs);
+        let changes_members = builder.rng.chance(350_000) && allow_replacements(builder, plan);
         signs.into_iter().take(3).for_each(|sign| strike_at_events(builder, plan, sign));
-        if builder.rng.chance(400_000) && allow_replacements(builder, plan) {
-            strike_after_requests(builder, plan, duration, 200_000, replacement);
-        } else if builder.abilities.transfer && builder.rng.chance(700_000) {
-            let transfer = |_: &mut _, _: &_| Action::Transfer { to: Selector::Followers.any(1) };
-            strike_after_requests(builder, plan, duration, 3_000, transfer);
+        if changes_members {
+            strike_after_requests(builder, plan, duration, 200_000, |builder, plan| {
+                (vec![replacement(builder, plan)], Selector::Leader)
+            });
+        } else if builder.abilities.engines && builder.rng.chance(500_000) {
+            strike_after_requests(builder, plan, duration, 4_000, |builder, plan| {
+                (fault(builder, plan, DAMAGE, Selector::All.any(1)), victims())
+            });
+        } else if builder.abilities.transfer {
+            strike_after_requests(builder, plan, duration, 3_000, |_, _| {
+                (vec![Action::Transfer { to: Selector::Followers.any(1) }], Selector::Leader)
+            });
         }
         add_absences(builder, plan, duration);
     },
@@ -103,23 +111,23 @@ fn strike_at_events(
     }
 }
 
-/// Each fault strikes the leaders at most `within` microseconds after a request to them.
+/// Each fault strikes at most `within` microseconds after the actions that start an activity on
+/// some servers.
 fn strike_after_requests(
     builder: &mut PlanBuilder,
     plan: &mut Plan,
     duration: SimDuration,
     within: u64,
-    request: fn(&mut PlanBuilder, &Plan) -> Action,
+    request: fn(&mut PlanBuilder, &Plan) -> (Vec<Action>, Selector),
 ) {
     let first = builder.rng.below(FAULTS);
     for (mut at, nth) in
         builder.times(duration, DurationRange::millis(1_000, 2_000)).into_iter().zip(first..)
     {
-        plan.at(at, request(builder, plan));
+        let (actions, active) = request(builder, plan);
+        actions.into_iter().for_each(|action| plan.at(at, action));
         let delays = [0, 1 + builder.rng.below(within), builder.rng.in_range(5_000..=600_000), 0];
-        for (delay, action) in
-            delays.into_iter().zip(fault(builder, plan, nth % FAULTS, Selector::Leader))
-        {
+        for (delay, action) in delays.into_iter().zip(fault(builder, plan, nth % FAULTS, active)) {
             at = later(at, SimDuration::micros(delay));
             plan.at(at, action);
         }
@@ -127,11 +135,32 @@ fn strike_after_requests(
 }
 
 /// The number of kinds in [`fault`].
-const FAULTS: u64 = 9;
+const FAULTS: u64 = 10;
+const DAMAGE: u64 = 9;
+
+fn victims() -> Selector {
+    Selector::bound("victims")
+}
+
+/// Damage to the disk of one victim, if the system can recover from it.
+fn damage(builder: &mut PlanBuilder, plan: &Plan) -> Option<Action> {
+    let (who, rng) = (victims().any(1), &mut builder.rng);
+    if builder.ring.is_some() {
+        // A ring that loses many disks promises little.
+        return rng.chance(400_000).then_some(Action::Wipe { who, safely: false });
+    }
+    let (file, offset) = ("log-".into(), rng.below(40));
+    // If the members change, the other servers may not be a majority.
+    (builder.abilities.engines && plan.voters.is_none()).then_some(Action::Corrupt {
+        who,
+        file,
+        offset,
+        safely: true,
+    })
+}
 
 /// The choice of the victims, the fault, and the actions that end it.
 fn fault(builder: &mut PlanBuilder, plan: &Plan, kind: u64, who: Selector) -> Vec<Action> {
-    let victims = || Selector::bound("victims");
     let span = SimDuration::millis(builder.rng.in_range(100..=1_000));
     let disk = |conditions| Action::Disk { who: victims(), conditions };
     let failing = DiskConditions { write_error: 300_000, sync_error: 700_000, ..plan.disk.clone() };
@@ -145,6 +174,10 @@ fn fault(builder: &mut PlanBuilder, plan: &Plan, kind: u64, who: Selector) -> Ve
         4 => vec![Action::StallDisk { who: victims(), span }],
         5 => vec![disk(failing), disk(plan.disk.clone()), Action::Restart(victims())],
         6 => vec![Action::DisconnectFromServers(victims()), Action::Connect(victims())],
+        DAMAGE => {
+            let actions = [crash(victims(), true)].into_iter().chain(damage(builder, plan));
+            actions.chain([Action::Restart(victims())]).collect()
+        }
         7 => rule(RuleAction::Drop),
         _ => rule(RuleAction::Delay(DurationRange::millis(100, 2_000))),
     };
