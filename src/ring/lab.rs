@@ -114,6 +114,10 @@ impl RingSystem for ShardlabRing {
         }
     }
 
+    fn supported_settings(&self) -> Vec<&'static str> {
+        sim_model::plan::SETTINGS.iter().map(|setting| setting.name).collect()
+    }
+
     fn bugs(&self) -> Vec<BugInfo> {
         [Bug::cards(Bug::ALL), crate::bugs::cards("ring")].concat()
     }

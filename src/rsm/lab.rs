@@ -157,6 +157,10 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
         self.0.as_controller()
     }
 
+    fn supported_settings(&self) -> Vec<&'static str> {
+        ShardlabRaft.supported_settings()
+    }
+
     fn bugs(&self) -> Vec<BugInfo> {
         [S::bugs(), crate::bugs::cards(S::NAME)].concat()
     }
@@ -185,6 +189,7 @@ pub fn config(env: &Env, setup: &PeerSetup) -> (raft::Config, DriverOptions, Ser
         buffer_bytes: knobs.buffer_bytes.into(),
         transfer_rate: knobs.transfer_rate.map(u64::from),
     };
+    raft.retained_bytes = knobs.retained_log_bytes.into();
     raft.transfer_log_bytes = (raft.retained_bytes > 0).then_some(2 * raft.retained_bytes);
     if is_on_disk {
         raft.max_backlog_bytes = MAX_BACKLOG_BYTES;

@@ -269,4 +269,7 @@ fn a_wrong_setting_is_refused_by_name() {
         let path = file(&format!("{name}.json"), &Plan::default().set(name, 0).to_json());
         refused(&["replay", &path], &["settings", name, says]);
     }
+    let twice = Plan::default().set("exports", 1).set("page_items", 2).to_json();
+    let path = file("twice.json", &twice.replace("exports", "page_items"));
+    refused(&["replay", &path], &["duplicate setting `page_items`"]);
 }

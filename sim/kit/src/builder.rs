@@ -29,6 +29,7 @@ pub struct PlanBuilder {
     pub knows_replies: bool,
     /// Whether the system names the message kinds of its requests.
     knows_requests: bool,
+    settings: Vec<&'static str>,
     /// The system, if it is a ring. Its scenarios need to know the homes of a key.
     pub ring: Option<Arc<dyn RingSystem>>,
     #[doc(hidden)]
@@ -62,6 +63,7 @@ impl PlanBuilder {
             abilities: system.capabilities(),
             knows_replies: Requirement::ReplyKinds.is_met(system),
             knows_requests: Requirement::RequestKinds.is_met(system),
+            settings: system.supported_settings(),
             ring: front_end.key_placement(),
             ring_abilities: front_end.ring_capabilities(),
             is_store: system.as_kv().is_some(),
@@ -74,6 +76,11 @@ impl PlanBuilder {
     /// do not affect those of [`PlanBuilder::rng`].
     pub fn separate_rng(&self, purpose: &str) -> Rng {
         Rng::new(self.seed, &format!("{}, {purpose}", self.name))
+    }
+
+    /// Whether the system obeys or tolerates this setting.
+    pub fn supports(&self, setting: &str) -> bool {
+        self.settings.contains(&setting)
     }
 
     /// Whether faults can target the requests and replies of the system.

@@ -1,5 +1,5 @@
 //! Lowers the limits of pages, pieces, batches and queues, so that the little data of a run crosses
-//! them. A system ignores the settings that it does not have.
+//! them.
 
 use crate::builder::{FocusChoice, PlanBuilder};
 use labrpc::Rng;
@@ -58,15 +58,16 @@ pub fn lower(builder: &PlanBuilder, plan: &mut Plan) {
         (OF_RINGS, builder.ring.is_some()),
     ];
     for &(name, least, most) in parts.iter().filter(|part| part.1).flat_map(|part| part.0) {
-        if rng.chance(if builder.is_focused { 900_000 } else { 700_000 }) {
+        if rng.chance(if builder.is_focused { 900_000 } else { 700_000 }) && builder.supports(name)
+        {
             plan.set(name, size_between(&mut rng, least, most));
         }
     }
-    if builder.abilities.engines && rng.chance(500_000) {
+    if builder.abilities.engines && builder.supports("exports") && rng.chance(500_000) {
         // A repair waits until the export for an earlier one has expired.
         plan.set("exports", 1).set("export_lease_millis", rng.in_range(1_500..=4_000));
     }
-    if builder.ring.is_none() && rng.chance(400_000) {
+    if builder.ring.is_none() && builder.supports("append_bytes") && rng.chance(400_000) {
         plan.knobs.max_pending = Some(size_between(&mut rng, 1, 16) as u32);
     }
 }
@@ -80,7 +81,7 @@ pub fn add_to_some(builder: &PlanBuilder, plan: &mut Plan) {
     if rng.chance(500_000) {
         lower(builder, plan);
     }
-    if rng.chance(250_000) {
+    if rng.chance(250_000) && builder.supports("link_queue_bytes") {
         let rate = *plan.net.bandwidth.get_or_insert(size_between(&mut rng, 250_000, 2_500_000));
         plan.set("link_queue_bytes", size_between(&mut rng, 200, 16_000));
         plan.sampled.push(format!("links of {rate} bytes/s with short queues"));

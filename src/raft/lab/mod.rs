@@ -68,7 +68,6 @@ pub(crate) fn config(setup: &PeerSetup) -> Config {
         retransmit_votes: knobs.retransmit_votes,
         chunk: knobs.chunk.into(),
         max_unapplied: knobs.max_unapplied.into(),
-        retained_bytes: knobs.retained_log_bytes.into(),
         max_uncommitted: knobs.max_pending.map_or(defaults.max_uncommitted, u64::from),
         bug: setup
             .bug
@@ -91,7 +90,10 @@ impl SystemUnderTest for ShardlabRaft {
 
     fn boot(&self, env: Env, setup: PeerSetup) -> BoxFuture<'static, Result<Booted, String>> {
         Box::pin(async move {
-            let node = Node::boot(env, config(&setup), options(&setup))
+            let mut config = config(&setup);
+            config.retained_bytes =
+                env.tuning().get("raft_retained_bytes").unwrap_or(config.retained_bytes);
+            let node = Node::boot(env, config, options(&setup))
                 .await
                 .map_err(|error| error.to_string())?;
             Ok(Booted { peer: Arc::new(node.clone()), applies: Box::pin(Deliveries(node)) })
@@ -164,6 +166,10 @@ impl SystemUnderTest for ShardlabRaft {
             engines: false,
             efficient: true,
         }
+    }
+
+    fn supported_settings(&self) -> Vec<&'static str> {
+        sim_model::plan::SETTINGS.iter().map(|setting| setting.name).collect()
     }
 
     fn bugs(&self) -> Vec<BugInfo> {

@@ -1,9 +1,12 @@
 //! The keys of a plan in JSON: its fields, and its settings.
 
-use super::{Client, FORMAT, FORMAT_WITH_SETTINGS, Fault, FinalPhase, Knobs, Plan, Step, Trigger};
+use super::{
+    Client, FORMAT, FORMAT_WITH_SETTINGS, Fault, FinalPhase, Knobs, Plan, SETTINGS, Step, Trigger,
+};
 use labrpc::NodeId;
 use labrpc::sim::{DiskConditions, NetConditions, RunLimits};
-use serde::{Deserialize, Serialize};
+use serde::de::{Error, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
 
 #[derive(Serialize, Deserialize)]
@@ -28,7 +31,11 @@ pub(super) struct PlanKeys {
     voters: Option<u32>,
     #[serde(default)]
     knobs: Knobs,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(
+        default,
+        skip_serializing_if = "BTreeMap::is_empty",
+        deserialize_with = "unique_settings"
+    )]
     settings: BTreeMap<String, u64>,
     #[serde(default)]
     net: NetConditions,
@@ -59,6 +66,40 @@ fn one() -> u32 {
 // serde passes the field by reference.
 fn is_one(groups: &u32) -> bool {
     *groups == 1
+}
+
+/// A plain map would keep only the last of two values for one name.
+fn unique_settings<'de, D: Deserializer<'de>>(json: D) -> Result<BTreeMap<String, u64>, D::Error> {
+    json.deserialize_map(UniqueSettings)
+}
+
+struct UniqueSettings;
+
+impl<'de> Visitor<'de> for UniqueSettings {
+    type Value = BTreeMap<String, u64>;
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("an object with a number for each setting")
+    }
+
+    fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<Self::Value, M::Error> {
+        let mut settings = BTreeMap::new();
+        while let Some((name, value)) = map.next_entry::<String, u64>()? {
+            if settings.insert(name.clone(), value).is_some() {
+                return Err(M::Error::custom(format!(
+                    "duplicate setting `{}`",
+                    name.escape_debug()
+                )));
+            }
+            if settings.len() > 2 * SETTINGS.len() {
+                return Err(M::Error::custom(format!(
+                    "there are only {} settings",
+                    SETTINGS.len()
+                )));
+            }
+        }
+        Ok(settings)
+    }
 }
 
 /// Converts in both directions. The arguments are the fields that stay as they are.

@@ -102,7 +102,7 @@ pub struct Knobs {
     pub buffer_bytes: u32,
     /// Bytes per second at which a server of a service sends snapshots. `None`: no limit.
     pub transfer_rate: Option<u32>,
-    /// Bytes of its latest entries that a server keeps in memory after a snapshot.
+    /// Bytes of its latest entries that a server of a service keeps in memory after a snapshot.
     pub retained_log_bytes: u32,
     /// The settings of a ring. Of the other knobs, a ring uses only `operation_timeout`.
     #[serde(skip_serializing_if = "RingKnobs::is_default")]

@@ -22,8 +22,13 @@ const fn setting(
     SettingInfo { name, range, about }
 }
 
-/// All settings. A system ignores those that it does not have.
+/// All settings.
 pub const SETTINGS: &[SettingInfo] = &[
+    setting(
+        "raft_retained_bytes",
+        0..=1 << 30,
+        "the knob `retained_log_bytes` for a Raft without a service",
+    ),
     setting("triggers_from_millis", 0..=86_400_000, "triggers ignore events before this time"),
     setting("append_bytes", 1..=1 << 20, "bytes of commands in one AppendEntries"),
     setting("backlog_bytes", 1..=1 << 30, "bytes of entries that may wait for the service"),

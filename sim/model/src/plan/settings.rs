@@ -9,7 +9,8 @@ use super::setting_table::{SETTINGS, SettingInfo};
 use labrpc::Tuning;
 use std::collections::BTreeMap;
 
-const PREFIX: &str = "setting ";
+/// No reason of a person begins like this.
+const PREFIX: &str = "#[setting] ";
 
 fn parse(line: &str) -> Option<(&str, u64)> {
     let (name, value) = line.strip_prefix(PREFIX)?.rsplit_once(" = ")?;

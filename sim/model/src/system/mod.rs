@@ -152,6 +152,12 @@ pub trait SystemUnderTest: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// The [settings](crate::plan::SETTINGS) that the system obeys or tolerates. The swarms draw no
+    /// other limits or faults, and omit the focuses that need them.
+    fn supported_settings(&self) -> Vec<&'static str> {
+        Vec::new()
+    }
+
     /// The checks that demand more than the interface for which the system was written. A run omits
     /// them, and reports them as not checked. Only the adapters of earlier releases name any.
     #[doc(hidden)]

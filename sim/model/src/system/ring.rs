@@ -53,6 +53,11 @@ pub trait RingSystem: Send + Sync + 'static {
     /// The kinds of messages in a class.
     fn kinds(&self, class: MessageClass) -> &'static [Kind];
 
+    /// See [`SystemUnderTest::supported_settings`].
+    fn supported_settings(&self) -> Vec<&'static str> {
+        Vec::new()
+    }
+
     /// See [`SystemUnderTest::checkers`].
     fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
         let _ = plan;
@@ -242,6 +247,10 @@ impl SystemUnderTest for RingUnderTest {
 
     fn as_ring(&self) -> Option<Arc<dyn RingSystem>> {
         Some(self.0.clone())
+    }
+
+    fn supported_settings(&self) -> Vec<&'static str> {
+        self.0.supported_settings()
     }
 
     fn bugs(&self) -> Vec<BugInfo> {

@@ -19,7 +19,9 @@ use sim_model::plan::{Action, Engines, KvOp, Plan, Selector, Step, TriggerEvent}
 pub(super) const FOCUS: Focus = Focus {
     name: "damage",
     about: "files of any server are damaged, also during transfers and repairs, while peers lag",
-    weight: |it| match it.abilities.log_repair || it.ring_abilities.safe_collection {
+    weight: |it| match it.supports("failed_sync_keeps_cache")
+        && (it.abilities.log_repair || it.ring.is_some())
+    {
         // A store has the most kinds of files.
         true => 2 + u64::from(it.is_store),
         false => 0,

@@ -14,7 +14,7 @@ pub(super) const FOCUS: Focus = Focus {
     name: "failed-syncs",
     about: "syncs fail but their data stays readable; servers restart, and later lose power",
     // A system that does not expect its disk to lose data may rely on a sync at its start.
-    weight: |it| 2 * u64::from(it.abilities.log_repair || it.ring_abilities.safe_collection),
+    weight: |it| 2 * u64::from(it.supports("failed_sync_keeps_cache")),
     install,
 };
 

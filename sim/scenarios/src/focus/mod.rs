@@ -19,7 +19,7 @@ mod steady_work;
 
 use labrpc::sim::SimDuration;
 use sim_kit::builder::{FocusChoice, PlanBuilder};
-use sim_model::plan::{Action, Plan};
+use sim_model::plan::{Action, Plan, SETTINGS};
 
 pub(crate) struct Focus {
     pub name: &'static str,
@@ -73,6 +73,7 @@ pub(crate) fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimD
     plan.faults.retain(|fault| matches!(fault.action, Action::Invoke { .. }));
     plan.sampled.push(format!("focus {}: {}", focus.name, focus.about));
     (focus.install)(builder, plan, duration);
+    SETTINGS.iter().filter(|it| !builder.supports(it.name)).for_each(|it| plan.unset(it.name));
     if plan.script.is_empty() {
         plan.sleep(duration);
     }

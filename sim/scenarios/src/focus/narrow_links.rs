@@ -17,7 +17,8 @@ pub(super) const FOCUS: Focus = Focus {
     weight: |builder| {
         // A controller has no large values, and a simple Raft need not limit its messages.
         let has_values = builder.is_store || !builder.abilities.own_state;
-        if builder.ring.is_some() || builder.abilities.efficient && has_values { 2 } else { 0 }
+        let fits = builder.ring.is_some() || builder.supports("append_bytes") && has_values;
+        2 * u64::from(fits && builder.supports("link_queue_bytes"))
     },
     install,
 };
@@ -49,7 +50,7 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
     make_data_travel(builder, plan, calm, end);
 }
 
-/// The limits of an operator who knows the links: each message is far faster than a heartbeat.
+/// Limits that fit the links: each message is far faster than a heartbeat.
 fn choose_knobs(builder: &mut PlanBuilder, plan: &mut Plan, size: u64) {
     let rng = &mut builder.rng;
     // The cost of a run grows with the copies of the data.
@@ -69,9 +70,9 @@ fn choose_knobs(builder: &mut PlanBuilder, plan: &mut Plan, size: u64) {
         knobs.retained_log_bytes = size * if sends_log { 100 } else { 8 };
     } else {
         knobs.snapshot_every = rng.chance(900_000).then_some(15);
-        // Otherwise a follower that lacks one entry may need the next snapshot too.
-        knobs.retained_log_bytes = 12 * size;
         knobs.snapshot_ballast = size * rng.in_range(30..=40) as u32;
+        // Otherwise a follower that lacks one entry may need the next snapshot too.
+        plan.set("raft_retained_bytes", (12 * size).into());
     }
 }
 

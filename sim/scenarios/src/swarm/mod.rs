@@ -406,7 +406,9 @@ fn slow_services(builder: &mut PlanBuilder, plan: &mut Plan) {
 /// Disks fail or fill up from time to time. A server stops at the first error, and restarts when
 /// its disk works again.
 fn failing_disks(builder: &mut PlanBuilder, plan: &mut Plan) {
-    if builder.abilities.log_repair && builder.separate_rng("failed syncs").chance(500_000) {
+    if builder.supports("failed_sync_keeps_cache")
+        && builder.separate_rng("failed syncs").chance(500_000)
+    {
         plan.set("failed_sync_keeps_cache", 1);
     }
     let mut at = builder.rng.in_range(500_000..=4_000_000);
