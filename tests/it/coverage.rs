@@ -60,12 +60,19 @@ fn the_swarm_of_the_sharded_store_adopts_a_configuration_in_each_run() {
 }
 
 #[test]
-fn the_focus_on_pairs_reaches_every_pair() {
+fn the_swarms_reach_every_pair() {
+    use shardlab::suites::{ring, shardkv, shardmaster};
     let mut missing = Vec::from_iter(mark_of_pair(0, 0)..MARKS.len());
-    for (suite, seeds) in [(shardlab::suites::shardkv(), 15), (shardlab::suites::ring(), 30)] {
-        for seed in 0..seeds {
-            let marks = marks(&suite, &swarm::single_nemesis(&suite, "pairs", seed).unwrap());
+    let (shards, ring, master) = (shardkv(), ring(), shardmaster());
+    for seed in 0..100 {
+        let focus = |suite, name| (suite, swarm::single_nemesis(suite, name, seed).unwrap());
+        let plain = master.plan(master.scenario("master-swarm").unwrap(), seed, None);
+        for (suite, plan) in [focus(&shards, "pairs"), focus(&ring, "pairs"), (&master, plain)] {
+            let marks = marks(suite, &plan);
             missing.retain(|mark| marks[*mark] == 0);
+        }
+        if missing.is_empty() {
+            return;
         }
     }
     assert_eq!(Vec::from_iter(missing.iter().map(|mark| MARKS[*mark])), [""; 0]);

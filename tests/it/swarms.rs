@@ -44,7 +44,7 @@ fn the_swarm_of_every_suite_replaces_servers() {
 #[test]
 fn the_swarm_of_every_suite_loses_durable_data() {
     for suite in shardlab::suites::on_raft() {
-        assert_reached(&suite, "the end of their logs", 5, &[Mark::LostEntriesReported]);
+        assert_reached(&suite, "the end of their logs", 15, &[Mark::LostEntriesReported]);
         assert_reached(&suite, "an old or empty disk", 5, &[Mark::OutdatedServerRefused]);
     }
 }

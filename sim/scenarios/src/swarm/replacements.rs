@@ -165,6 +165,8 @@ impl<'a> Replacements<'a> {
     /// its state must be replaced (thesis 3.8).
     fn replace_damaged_server(&mut self, at: u64) -> u64 {
         self.can_lose_disk = false;
+        // The damage strikes in the middle of a change.
+        self.push(at - 100_000, Action::Reconfigure { voters: self.servers.clone() });
         let who = self.leader_or_member();
         let lost = self.bind(at, who);
         self.push(at, Action::Crash { who: lost.clone(), power: true });
