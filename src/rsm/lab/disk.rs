@@ -157,7 +157,7 @@ impl SnapshotReader {
             let Checkpoint { label, head, view } = engine.checkpoint()?;
             let snapshot = self.comparable.as_ref().map_or_else(Bytes::new, |comparable| {
                 let whole = Encoder::new(head).read((0, u64::MAX), |id, key| view.rows(id, key));
-                comparable.of(label.index, whole.0.into())
+                comparable.of(label.index, whole.0)
             });
             view.check().map(|()| (label.index, label.term, snapshot))
         };
