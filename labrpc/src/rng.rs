@@ -48,6 +48,7 @@ impl Rng {
         Rng { reseed, ..self }
     }
 
+    #[inline]
     fn stream(&mut self) -> &mut ChaCha8Rng {
         if let Some(salt) = self.reseed.as_ref().and_then(Reseed::salt) {
             self.stream = ChaCha8Rng::seed_from_u64(self.stream.next_u64() ^ salt);
@@ -66,6 +67,7 @@ impl Rng {
     ///
     /// # Panics
     /// If `n` is zero.
+    #[inline]
     pub fn below(&mut self, n: u64) -> u64 {
         assert!(n > 0, "`n` must be positive");
         // Lemire's method: take the high half of the product, and reject the few products that

@@ -144,8 +144,10 @@ impl Driver {
     /// Updates the state that the service sees, and wakes the service if leadership has changed.
     #[inline(always)]
     fn publish_view(&mut self) {
+        let mut published = lock(&self.shared.view);
         let view = self.raft.view();
-        let before = std::mem::replace(&mut *lock(&self.shared.view), view);
+        let before = std::mem::replace(&mut *published, view);
+        drop(published);
         let memberships = &self.raft.volatile.memberships;
         if self.membership_version != memberships.version {
             self.membership_version = memberships.version;
@@ -206,10 +208,12 @@ impl Driver {
     ) -> Poll<Result<(), DiskError>> {
         let limit = self.options.inputs_per_ready.map_or(usize::MAX, |most| most.max(1));
         let (mut source, mut last) = (self.source, self.source);
+        let mut is_disk_polled = false;
         while count < limit {
             source = (source + 1) % 4;
             let has_input = match source {
-                0 => self.poll_disk(context)?,
+                // No write begins during a batch, and one that ends later wakes this task.
+                0 => !std::mem::replace(&mut is_disk_polled, true) && self.poll_disk(context)?,
                 1 => self.poll_timer(context),
                 // The work since the last poll can only have affected the disk and the timer.
                 _ if self.is_drained => false,

@@ -232,6 +232,7 @@ impl Node {
     }
 
     /// The current term, and whether this server believes that it leads.
+    #[inline(always)]
     pub fn state(&self) -> (Term, bool) {
         let view = self.view();
         (view.term, view.role == Role::Leader)

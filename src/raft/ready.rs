@@ -362,12 +362,18 @@ impl Outbox {
         let durable = self.durable;
         let is_durable =
             |(promise, _, _): &mut (Promise, NodeId, Message)| promise.is_durable(durable, log);
-        for (_, to, message) in self.waiting.extract_if(.., is_durable) {
+        let mut release = |(_, to, message): (Promise, NodeId, Message)| {
             if to == me {
                 to_self.push(message);
             } else {
                 self.released.push(Outgoing::Message { to, message });
             }
+        };
+        // Usually a single message waits.
+        if self.waiting.len() == 1 {
+            self.waiting.pop_if(is_durable).into_iter().for_each(&mut release);
+        } else {
+            self.waiting.extract_if(.., is_durable).for_each(release);
         }
         to_self
     }

@@ -202,6 +202,7 @@ pub(crate) struct SimDisk {
 }
 
 impl SimDisk {
+    #[inline(always)]
     fn inode(&self, file: &str) -> Result<(u32, &Inode), DiskError> {
         let id = *self.current.get(file).ok_or_else(|| DiskError::NotFound(file.to_string()))?;
         Ok((id, &self.inodes[&id]))

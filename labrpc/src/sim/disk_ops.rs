@@ -251,6 +251,7 @@ fn take_flight(flights: &mut Vec<InFlight>, nth: u64) -> Option<InFlight> {
 }
 
 /// The duration of an operation in nanoseconds.
+#[inline(always)]
 fn latency(seed: u64, boot_id: BootId, node: &Node, op: &DiskOp<'_>, nth: u64) -> u64 {
     let conditions = &node.disk_conditions;
     let mut rng = HashRng::new(seed ^ 0xd15c, [boot_id.node.0.into(), nth, 0]);

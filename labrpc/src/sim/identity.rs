@@ -77,7 +77,7 @@ impl World {
     fn refuses(&mut self, node: NodeId, peer: NodeId) -> bool {
         let id = self.identity(peer);
         // If two processes share the id, the boot of one replaces that of the other.
-        if self.nodes.iter().any(|process| process.runs_as == Some(id)) {
+        if self.has_shared_ids && self.nodes.iter().any(|process| process.runs_as == Some(id)) {
             self.net.forget_handshakes(node);
         }
         let known = self.nodes[node.slot()].host.peers.latest(id);
@@ -193,6 +193,7 @@ impl World {
         let SecondProcess { of, slot, near } = second;
         let Some((files, host)) = self.images.get(&(of, image)).cloned() else { return };
         self.grow(slot);
+        self.has_shared_ids = true;
         let Node { boot_fn, disk_conditions, .. } = &self.nodes[of.slot()];
         let (boot_fn, disk_conditions) = (boot_fn.clone(), disk_conditions.clone());
         let process = &mut self.nodes[slot.slot()];

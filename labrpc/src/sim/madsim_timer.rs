@@ -167,8 +167,9 @@ impl World {
         self.timer.jumped_to = due.saturating_add(OVERSHOOT);
         loop {
             self.now = due;
-            self.run_due();
+            self.run_next();
             match self.queue.next_at().filter(|next| *next <= self.timer.jumped_to) {
+                Some(next) if next <= due => {}
                 Some(next) if self.queue.next_timing() != Some(Timing::Pump) => due = next,
                 _ => return true,
             }

@@ -131,6 +131,8 @@ pub(crate) struct World {
     /// Copies of disks, by node and name.
     pub images: BTreeMap<(NodeId, String), (Image, HostFiles)>,
     pub second_process: Option<SecondProcess>,
+    /// Whether a second process has ever started.
+    pub has_shared_ids: bool,
     pub queue: EventQueue<Scheduled>,
     /// An event that another event schedules waits in `for_pump`, as does one that is due at once.
     is_running_due: bool,
@@ -171,6 +173,7 @@ impl World {
             end_waiter: None,
             images: BTreeMap::new(),
             second_process: None,
+            has_shared_ids: false,
             queue: EventQueue::new(),
             is_running_due: false,
             for_pump: Vec::new(),
@@ -370,6 +373,14 @@ impl World {
     #[inline(always)]
     pub fn run_due(&mut self) {
         while let Some(slot) = self.queue.pop_due(self.now) {
+            self.run(slot);
+        }
+    }
+
+    /// Runs the next event, which must be due.
+    #[inline(always)]
+    pub fn run_next(&mut self) {
+        if let Some(slot) = self.queue.pop_due(u64::MAX) {
             self.run(slot);
         }
     }

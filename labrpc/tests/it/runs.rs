@@ -3,7 +3,8 @@
 
 use crate::world::{S1, S2, boot_fn, start, world};
 use labrpc::sim::{
-    Ending, NetConditions, NoObserver, RunLimits, Setup, SimCommand, SimDuration, SimHandle, run,
+    Ending, Fork, NetConditions, NoObserver, RunLimits, Setup, SimCommand, SimDuration, SimHandle,
+    run,
 };
 use labrpc::{Env, Event, Index, Kind, NodeId};
 use std::sync::{Arc, Mutex};
@@ -255,4 +256,28 @@ fn all_tasks_are_dropped_at_the_end_of_a_run() {
         sim.execute(SimCommand::Pause { node: S2 });
     });
     assert_eq!(Arc::strong_count(&alive), 1, "some tasks were not dropped");
+}
+
+/// Before a fork, every event gets a timer of madsim. Otherwise the world advances the time itself.
+#[test]
+fn a_run_is_the_same_with_and_without_timers() {
+    let run = |fork| {
+        world(7, rough(), move |sim: SimHandle| async move {
+            sim.fork(fork);
+            let main = sim.clone();
+            sim.spawn(async move {
+                for node in [S1, S2].into_iter().cycle() {
+                    main.sleep(Duration::from_millis(30)).await;
+                    main.execute(SimCommand::Pause { node });
+                    main.sleep(Duration::from_millis(30)).await;
+                    main.execute(SimCommand::Resume { node });
+                }
+            });
+            chatter(sim).await;
+        })
+    };
+    let (_, events, digest) = run(Fork::default());
+    for after in (100..events.len() as u64).step_by(100) {
+        assert_eq!(run(Fork { after, ..Fork::default() }).2, digest, "timers up to e{after}");
+    }
 }

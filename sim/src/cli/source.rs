@@ -128,8 +128,11 @@ pub(super) fn find<'a>(
 fn read_plan<'a>(suites: &'a [Suite], file: &str) -> Result<(&'a Suite, Plan), Usage> {
     let text = std::fs::read_to_string(file)
         .map_err(|error| Usage(format!("cannot read `{file}`: {error}")))?;
-    let plan = Plan::from_json_with(&text, &suggest::check_names(suites))
-        .map_err(|error| Usage(format!("`{file}`: {error}")))?;
+    let invalid = |error| Usage(format!("`{file}`: {error}"));
+    let plan = Plan::from_json_unchecked(&text).map_err(invalid)?;
+    // Only a plan that disables checks needs their names.
+    let names = (!plan.disabled_checks.is_empty()).then(|| suggest::check_names(suites));
+    plan.check_with(&names.unwrap_or_default()).map_err(invalid)?;
     let suite = suites.iter().find(|suite| suite.name == plan.suite).ok_or_else(|| {
         suggest::unknown_name("suite", &plan.suite, suites.iter().map(|suite| suite.name))
     })?;

@@ -88,25 +88,30 @@ pub trait ProtocolMonitor: Any + Send {
         commands: &mut Vec<SimCommand>,
     ) {
         // Each frequent kind has its own copy of the path, without the branches for other kinds.
-        match seen {
-            Observed::Sent { .. } => pass(self, stamp, seen, world, commands),
-            Observed::Delivered { .. } => pass(self, stamp, seen, world, commands),
-            Observed::Emitted { .. } => pass(self, stamp, seen, world, commands),
-            Observed::Timer { .. } => pass(self, stamp, seen, world, commands),
-            Observed::Disk { .. } => pass(self, stamp, seen, world, commands),
-            _ => pass(self, stamp, seen, world, commands),
+        macro_rules! pass_each {
+            ($($kind:pat),+) => {
+                match seen {
+                    $($kind => pass(self, stamp, seen, world, commands, |it| matches!(it, $kind)),)+
+                    _ => pass(self, stamp, seen, world, commands, |_| true),
+                }
+            };
         }
+        use Observed::{Delivered, Disk, Emitted, Sent, Timer};
+        pass_each!(Sent { .. }, Delivered { .. }, Emitted { .. }, Timer { .. }, Disk { .. });
     }
 }
 
-#[inline(always)]
+/// `is_kind` tells the compiler which events this copy gets. It would merge inlined copies again.
+#[inline(never)]
 fn pass(
     monitor: &mut (impl ProtocolMonitor + ?Sized),
     stamp: EventTime,
     seen: &Observed<'_>,
     world: &View<'_>,
     commands: &mut Vec<SimCommand>,
+    is_kind: impl Fn(&Observed<'_>) -> bool,
 ) {
+    assert!(is_kind(seen));
     if monitor.ledger().violation.is_none() {
         monitor.notice(stamp, seen);
         if monitor.ledger().admit(stamp, seen) {
