@@ -245,7 +245,10 @@ impl SimDisk {
             return Ok(false);
         }
         let end = offset + buffer.len() as u64;
-        let covers = |patch: &Patch| matches!(patch, Patch::Write { offset: at, bytes } if *at <= offset && end <= at + bytes.len() as u64);
+        let covers = |patch: &Patch| match patch {
+            Patch::Write { offset: at, bytes } => *at <= offset && end <= at + bytes.len() as u64,
+            Patch::Truncate { .. } => false,
+        };
         // A write of the whole part hides everything before it.
         let first = inode.pending.iter().rposition(covers).unwrap_or_else(|| {
             let clean = inode.clean().len().saturating_sub(offset as usize).min(buffer.len());

@@ -1,8 +1,8 @@
 //! The link between the world's event queue and madsim's clock.
 //!
 //! madsim advances its clock a little after each poll, and fires the timers that are due. If no
-//! task is ready, it jumps to its next timer. Each event runs as if it had such a timer. But a timer
-//! is expensive, so at the end of each poll the world decides which events need one:
+//! task is ready, it jumps to its next timer. Each event runs as if it had such a timer. But a
+//! timer is expensive, so at the end of each poll the world decides which events need one:
 //!
 //! | after the poll | the world |
 //! |---|---|
@@ -118,7 +118,7 @@ impl SharedWorld {
             Some(1..) if is_near => world.set_timers(now + MAX_STEP),
             Some(1..) => {}
             Some(0) if !is_near => {
-                // A fork draws from madsim's random numbers, which must follow the draw of the step.
+                // A fork draws from madsim's random numbers, and must do so after the step.
                 while !world.is_fork_near() && world.jump() && self.ready.count() == Some(0) {}
                 if self.ready.stop_holding() {
                     world.timer.set(now + 1, Some(&self.ready.clone().into()));

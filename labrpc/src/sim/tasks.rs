@@ -151,7 +151,7 @@ impl CountedTask {
         shared.ready.add(-1);
         let outcome = poll(&mut Context::from_waker(&self.waker));
         if outcome.is_ready() {
-            // The main task continues, to end the run. madsim forgets any other, even if it is woken.
+            // The main task continues, to end the run. madsim forgets any other, even if woken.
             let was_woken = state.is_woken.swap(true, Relaxed);
             shared.ready.add(i32::from(state.machine.is_none()) - i32::from(was_woken));
         }
