@@ -1,8 +1,8 @@
 //! Planted bugs that a run selects by name, through [`labrpc::Tuning`].
 //!
 //! Programs match on the enums `Bug` of the labs, so those cannot gain a variant. The rules of
-//! [`crate::bug_macros`] hold here too. Each file has the bugs that need one kind of situation. They
-//! have no targeted scenario: they measure whether the swarms reach that situation.
+//! [`crate::bug_macros`] hold here too. Each file has the bugs that need one kind of situation.
+//! They have no targeted scenario: they measure whether the swarms reach that situation.
 
 /// Declares a constant with the name of each bug, and the function `cards`. `suite` is the suite
 /// whose swarm finds the bug.
@@ -21,7 +21,9 @@ macro_rules! named_bugs {
                 name: $name,
                 about: concat!($($doc),+).trim(),
                 directed: None,
-                classification: Some($crate::bug_macros::classification!($layer, $difficulty, $rule)),
+                classification: Some(
+                    $crate::bug_macros::classification!($layer, $difficulty, $rule)
+                ),
             })),*]
         }
     };

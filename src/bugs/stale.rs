@@ -6,7 +6,7 @@ named_bugs! {
     READ_NUMBERS_RESTART = "read-numbers-restart" {
         suite: "kvraft",
         layer: Replication,
-        difficulty: (Medium, because "the reply must outlast a restart, and find its number in use"),
+        difficulty: (Medium, because "the reply must outlast a restart and find its number in use"),
         rule: "thesis 6.4, step 2: the index is determined after the read has begun",
     }
     /// A coordinator numbers its reads and writes from the start in each boot. So a reply from
@@ -14,7 +14,7 @@ named_bugs! {
     CALL_IDS_RESTART = "call-ids-restart" {
         suite: "ring",
         layer: Ring,
-        difficulty: (Medium, because "the reply must outlast a restart, and find its number in use"),
+        difficulty: (Medium, because "the reply must outlast a restart and find its number in use"),
         rule: "Dynamo §4.5: R + W > N",
     }
     /// A node forgets a key at the end of a collection without checking that its object is still

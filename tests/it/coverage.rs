@@ -1,5 +1,5 @@
-//! The marks of pairs and of runs without work count what has happened, and the swarms leave neither
-//! to chance.
+//! The marks of pairs and of runs without work count what has happened, and the swarms leave
+//! neither to chance.
 
 use labrpc::sim::{DurationRange, SimDuration};
 use sim::oracle::MARKS;

@@ -118,13 +118,15 @@ fn the_page_of_marks_is_current() {
 #[test]
 fn the_page_of_swarms_is_current() {
     let mut text = String::from(
-        "# Nemeses and settings\n\nA [swarm](../explanation/runs.md#swarm) draws both from the seed.\n\n\
+        "# Nemeses and settings\n\n\
+         A [swarm](../explanation/runs.md#swarm) draws both from the seed.\n\n\
          ## Nemeses and focuses\n\n| name | what happens |\n|---|---|\n",
     );
     for (name, about) in sim::scenario::swarm::nemesis_descriptions() {
         let _ = writeln!(text, "| `{name}` | {about} |");
     }
-    text += "\n## Settings\n\nThese are the keys of `settings` in a [plan](plan-format.md). A setting can lower a limit of real\n\
+    text += "\n## Settings\n\nThese are the keys of `settings` in a [plan](plan-format.md). \
+             A setting can lower a limit of real\n\
              nodes, but not raise it. Your own system can read the settings with `Env::tuning`.\n\n\
              | setting | least | most | meaning |\n|---|---:|---:|---|\n";
     for sim::plan::SettingInfo { name, range, about, .. } in sim::plan::SETTINGS {

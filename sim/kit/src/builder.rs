@@ -3,7 +3,7 @@
 use crate::Requirement;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, NetConditions, SimDuration};
-use sim_model::plan::{Client, Knobs, Op, Plan, Selector};
+use sim_model::plan::{Client, Knobs, MessageClass, Op, Plan, Selector};
 use sim_model::system::front_end::front_end;
 use sim_model::system::ring::{RingCapabilities, RingSystem};
 use sim_model::system::{Capabilities, SystemUnderTest};
@@ -30,6 +30,7 @@ pub struct PlanBuilder {
     /// Whether the system names the message kinds of its requests.
     knows_requests: bool,
     settings: Vec<&'static str>,
+    classes: Vec<MessageClass>,
     /// The system, if it is a ring. Its scenarios need to know the homes of a key.
     pub ring: Option<Arc<dyn RingSystem>>,
     #[doc(hidden)]
@@ -63,6 +64,10 @@ impl PlanBuilder {
             abilities: system.capabilities(),
             knows_replies: Requirement::ReplyKinds.is_met(system),
             knows_requests: Requirement::RequestKinds.is_met(system),
+            classes: MessageClass::ALL
+                .into_iter()
+                .filter(|it| !system.kinds(*it).is_empty())
+                .collect(),
             settings: system.supported_settings(),
             ring: front_end.key_placement(),
             ring_abilities: front_end.ring_capabilities(),
@@ -76,6 +81,11 @@ impl PlanBuilder {
     /// do not affect those of [`PlanBuilder::rng`].
     pub fn separate_rng(&self, purpose: &str) -> Rng {
         Rng::new(self.seed, &format!("{}, {purpose}", self.name))
+    }
+
+    /// Whether the system names messages of this class.
+    pub fn sends(&self, class: MessageClass) -> bool {
+        self.classes.contains(&class)
     }
 
     /// Whether the system obeys or tolerates this setting.

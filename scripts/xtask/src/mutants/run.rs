@@ -77,7 +77,7 @@ impl Choice {
                 _ => {
                     let given = option.join(" ");
                     return Err(format!(
-                        "`{given}`: use --source PATH with mutants, --sample N, --shard i/n or --jobs N"
+                        "`{given}`: use --source PATH, --sample N, --shard i/n or --jobs N"
                     ));
                 }
             }

@@ -44,6 +44,27 @@ pub enum MessageClass {
 }
 
 impl MessageClass {
+    /// All classes.
+    pub const ALL: [MessageClass; 17] = [
+        Self::VoteRequest,
+        Self::VoteReply,
+        Self::Append,
+        Self::AppendReply,
+        Self::Install,
+        Self::InstallReply,
+        Self::ClientRequest,
+        Self::ClientReply,
+        Self::ServiceRequest,
+        Self::ServiceReply,
+        Self::ReadIndex,
+        Self::ReadIndexReply,
+        Self::Replicate,
+        Self::ReadRepair,
+        Self::Handoff,
+        Self::AntiEntropy,
+        Self::Collection,
+    ];
+
     /// The directions that a message of this class can have.
     pub fn directions(self) -> [Direction; 2] {
         match self {

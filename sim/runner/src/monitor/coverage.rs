@@ -10,7 +10,7 @@ use sim_oracle::pairs::{ACTIVITIES, Activity, IDLE_RUN, STRIKES, Strike, mark_of
 
 /// An activity counts for this many nanoseconds after each sign of it: about two round trips.
 const BRIEFLY: u64 = 10_000_000;
-/// A message is late after this many nanoseconds. The steps of a membership change are as far apart.
+/// A message is late after this many nanoseconds. A membership change pauses as long.
 const LONG: u64 = 100_000_000;
 /// A run does real work if this many operations succeed, or a tenth of those in its plan.
 const ENOUGH_WORK: usize = 10;

@@ -4,7 +4,9 @@ use crate::nemesis::frequent_snapshots;
 use crate::raft::membership::enable_requirements;
 use labrpc::sim::SimDuration;
 use sim_kit::builder::PlanBuilder;
-use sim_model::plan::{Action, Client, KvOp, Op, Plan, ReadMode, RuleAction, Selector};
+use sim_model::plan::{
+    Action, Client, KvOp, MessageClass, Op, Plan, ReadMode, RuleAction, Selector,
+};
 
 /// Makes snapshots frequent, and longer than one chunk.
 pub(super) fn snapshots_in_chunks(builder: &mut PlanBuilder, plan: &mut Plan) {
@@ -19,7 +21,7 @@ pub(super) fn snapshots_in_chunks(builder: &mut PlanBuilder, plan: &mut Plan) {
 
 /// Adds a client that is always busy with the keys of the others. In a ring, it repeats their
 /// operations. In another store, it reads at any server. Unless there are several groups, it
-/// contacts only `server`. Stale reads need their own client, because other reads wait for a leader.
+/// contacts only `server`. Stale reads need their own client, since other reads wait for a leader.
 pub(super) fn busy_client(
     builder: &mut PlanBuilder,
     plan: &mut Plan,
@@ -27,10 +29,13 @@ pub(super) fn busy_client(
     duration: SimDuration,
 ) {
     const OPS: u64 = 200;
-    let is_ring = builder.ring.is_some();
     let reads_anywhere = builder.is_store && builder.abilities.follower_reads;
     let copy = |op: &KvOp| match op {
-        KvOp::Get { .. } | KvOp::Put { .. } | KvOp::Delete { .. } if is_ring => Some(op.clone()),
+        KvOp::Get { .. } | KvOp::Put { .. } | KvOp::Delete { .. }
+            if builder.sends(MessageClass::Replicate) =>
+        {
+            Some(op.clone())
+        }
         KvOp::Get { key } | KvOp::Append { key, .. } if reads_anywhere => {
             Some(KvOp::GetAnywhere { key: key.clone(), stale })
         }

@@ -43,7 +43,7 @@ pub(super) const FOCUS: Focus = Focus {
     },
 };
 
-/// A server that leaves and returns causes elections, transfers, handoffs and repairs. Most often it
+/// A server that leaves and returns causes elections, transfers, handoffs and repairs. Often it
 /// is the server of the busy client, which may lead before, and catches up slowly.
 fn add_absences(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
     let absent = || Selector::bound("absent");
@@ -72,21 +72,22 @@ fn add_absences(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuratio
 fn signs(builder: &PlanBuilder, plan: &Plan) -> Vec<(TriggerEvent, u64)> {
     use MessageClass::*;
     use TriggerEvent::{Appended, Compacted, Delivered, Started};
-    let (is_ring, abilities) = (builder.ring.is_some(), builder.abilities);
+    let abilities = builder.abilities;
+    let message = |class, count| (builder.sends(class), Delivered(class), count);
     let all = [
         (true, Started, 10),
         (plan.clients.iter().any(|client| client.is_kv()), Delivered(ClientRequest), 300),
-        (!is_ring, Delivered(VoteRequest), 30),
-        (!is_ring, Appended, 150),
+        message(VoteRequest, 30),
+        (builder.sends(Append), Appended, 150),
         (abilities.snapshots, Compacted, 40),
         (abilities.snapshots, Delivered(Install), 20),
         (abilities.follower_reads && builder.is_store, Delivered(ReadIndex), 30),
         (plan.groups > 1, Delivered(ServiceRequest), 20),
-        (is_ring, Delivered(Replicate), 100),
-        (is_ring, Delivered(ReadRepair), 4),
-        (is_ring, Delivered(Handoff), 15),
-        (is_ring, Delivered(AntiEntropy), 80),
-        (is_ring, Delivered(Collection), 30),
+        message(Replicate, 100),
+        message(ReadRepair, 4),
+        message(Handoff, 15),
+        message(AntiEntropy, 80),
+        message(Collection, 30),
     ];
     all.into_iter().filter(|sign| sign.0).map(|(_, event, count)| (event, count)).collect()
 }
