@@ -62,7 +62,7 @@ impl SharedWorld {
     /// Locks the world for work that needs no time and records no event.
     #[inline(always)]
     pub fn lock_without_time(&self) -> MutexGuard<'_, World> {
-        self.world.lock()
+        self.world.try_lock().expect("an observer or a view must not call the simulation")
     }
 }
 

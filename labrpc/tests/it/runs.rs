@@ -258,7 +258,7 @@ fn all_tasks_are_dropped_at_the_end_of_a_run() {
     assert_eq!(Arc::strong_count(&alive), 1, "some tasks were not dropped");
 }
 
-/// Before a fork, every event gets a timer of madsim. Otherwise the world advances the time itself.
+/// Shortly before a fork, events get timers of madsim. Otherwise the world advances the time.
 #[test]
 fn a_run_is_the_same_with_and_without_timers() {
     let run = |fork| {
