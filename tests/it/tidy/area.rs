@@ -249,7 +249,7 @@ const AREAS: &[Area] = &[
         ..INSIDE
     },
     Area {
-        places: &["src/*/lab.rs", "src/*/lab/", "src/bug_macros.rs"],
+        places: &["src/*/lab.rs", "src/*/lab/", "src/bug_macros.rs", "src/bugs/mod.rs"],
         may_name: &["labgob", "labrpc", "labrpc::sim", "shardlab", "sim_model", "futures"],
         ..INSIDE
     },

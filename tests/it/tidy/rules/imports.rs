@@ -66,6 +66,9 @@ const PRIMITIVES: &[&str] = &[
     "u32", "u64", "u128", "usize",
 ];
 
+/// The files of `src/bugs`. In `bug!`, they look like crates too.
+const KINDS_OF_BUGS: &[&str] = &["damage", "limits", "links", "pairs", "stale", "syncs", "work"];
+
 /// Checks a file.
 pub fn check(source: &Source, code: &Code, report: Report<'_>) {
     let Some(area) = area::of(&source.path) else {
@@ -103,6 +106,7 @@ fn impure(path: &Path) -> Option<&'static str> {
     let is_type = first.starts_with(char::is_uppercase);
     if path.segments.len() == 1
         || is_type
+        || KINDS_OF_BUGS.contains(&first)
         || PRIMITIVES.contains(&first)
         || PURE.iter().any(|pure| path.reaches(pure))
     {

@@ -30,7 +30,7 @@ struct Heard {
     commits: Vec<(Index, Time)>,
     /// The latest reply of each follower.
     replies: Vec<Time>,
-    /// When the server last began to count anew, or handled messages that had waited.
+    /// When the server last began to count again, or handled messages that had waited.
     excused: Time,
     /// For a client: when the latest reply that it has received was sent.
     answered: Time,
