@@ -118,7 +118,9 @@ fn scenarios(directory: &Path, laboratory: &Path) -> Result<Vec<Detector>> {
         Detector { stage, name, program, directory, arguments, cpu_seconds, reached }
     };
     let mut all = Vec::new();
-    for (suite, scenarios) in suites {
+    // The parts of the course have no swarm, and do not run the labs.
+    let is_lab = |(_, names): &(&str, Vec<&str>)| names.iter().any(|name| name.ends_with("swarm"));
+    for (suite, scenarios) in suites.into_iter().filter(is_lab) {
         let seeds = if suite == "raft" { RAFT_SEEDS } else { SCENARIO_SEEDS };
         all.extend(scenarios.iter().map(|name| detector(Stage::Scenarios, "run", name, seeds)));
         all.extend(HUNT_SEEDS.map(|seeds| detector(Stage::Hunt, "hunt", suite, seeds)));
