@@ -46,7 +46,9 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
         source: "the course's tests of RPC counts and bytes; the efficiency scenarios",
         lesson: "Sending every entry again and again hides bugs and does not scale. Check what \
                  triggers a message, and whether entries are sent again before the follower can \
-                 answer.",
+                 answer. \
+                 If the term has changed, check whether a stale message has deposed the leader, \
+                 or whether heartbeats were late.",
         watches: &[],
         when: When::After,
         needs: Needs::Nothing,
