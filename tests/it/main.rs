@@ -26,6 +26,7 @@ mod raft_node;
 mod raft_scripts;
 mod raft_wire;
 mod read_scale;
+mod ring_mechanisms;
 mod ring_scale;
 mod ring_scenarios;
 mod rsm;

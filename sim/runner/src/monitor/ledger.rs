@@ -160,11 +160,16 @@ impl RunLedger {
     /// Counts a message, and wakes the tasks that may wait for a rule to hold it back.
     #[inline]
     pub fn count_sent(&mut self, packet: &Packet, sending: SendOutcome) {
-        if let Some(traffic) = &mut self.traffic {
-            traffic.sent(packet);
-        }
+        self.count_traffic(packet);
         if sending == SendOutcome::Held {
             self.waiters.wake_all();
+        }
+    }
+
+    #[inline(always)]
+    pub fn count_traffic(&mut self, packet: &Packet) {
+        if let Some(traffic) = &mut self.traffic {
+            traffic.sent(packet);
         }
     }
 

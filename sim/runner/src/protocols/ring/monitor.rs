@@ -58,6 +58,7 @@ impl ProtocolMonitor for RingMonitor {
                     self.ledger.disk_faults.set_corrupted(node, is_damaged);
                 }
             }
+            Observed::Sent { packet, .. } => self.ledger.count_traffic(packet),
             Observed::Booting { node, .. } => self.ledger.disk_faults.booting(node),
             Observed::Crashed { node, .. } => _ = self.probes.remove(&node),
             _ => {}
