@@ -127,6 +127,7 @@ impl Raft {
             Message::RequestVoteReply(RequestVoteReply { term, granted: refusal.is_none() });
         if let Some(why) = refusal {
             self.output.emit(Event::VoteRefused { to: from, term: request.term, why });
+            self.wait_for_unknown_candidate(from, request);
             return self.outbox.send_after(self.promise_term(), from, reply);
         }
         self.set_hard_state(HardState { term, vote: Some(from) });

@@ -17,7 +17,7 @@
 
 use super::bugs::bug;
 use super::core::Raft;
-use super::message::{Message, TimeoutNow};
+use super::message::{Message, RequestVote, TimeoutNow};
 use super::progress::{CatchUpRound, Progress};
 use super::quorum::Quorum;
 use super::ready::ProposeError;
@@ -222,6 +222,17 @@ impl Raft {
         let is_leaving = *since > self.volatile.commit_index
             && memberships.at(since.prev()).voters.contains(&me);
         membership.voters.contains(&me) || (is_leaving && !bug!(self, LeavingServerKeepsStill))
+    }
+
+    /// A candidate delays its next election for a rival that has a later log, and that it does not
+    /// know as a voter. The rival gets no requests from this server, so it learns of each term too
+    /// late. Without pre-votes, this server could always have voted for itself by then.
+    pub(super) fn wait_for_unknown_candidate(&mut self, from: NodeId, request: &RequestVote) {
+        let is_rival = self.volatile.role == Role::Candidate && request.term == self.term();
+        let is_ahead = request.last_log != self.last_log() && self.is_up_to_date(request.last_log);
+        if is_rival && is_ahead && !self.membership().voters.contains(&from) {
+            self.volatile.election_deadline = self.now + 2 * self.config.election_timeout.1;
+        }
     }
 
     fn may_change(&self, change: MembershipChange) -> Result<(), ChangeError> {

@@ -24,6 +24,7 @@ enum Proof {
 /// The regression plans. Code changes can alter a run so that its situation no longer occurs. Such
 /// a plan would always pass and test nothing, so each one has a proof.
 const KEPT: &[(&str, Proof)] = &[
+    ("old-member-outruns-an-unknown-candidate", Proof::Bug("vote-for-members-only", "progress")),
     ("log-compacted-while-follower-catches-up", Proof::Mark(Mark::SnapshotSent)),
     ("full-log-refuses-the-first-command-of-a-term", Proof::Mark(Mark::OldTermCommittedIndirectly)),
     ("reads-repeat-the-chunks-of-a-snapshot", Proof::Mark(Mark::SnapshotSent)),
