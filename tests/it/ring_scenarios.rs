@@ -17,8 +17,9 @@ fn all_scenarios_pass() {
 fn the_named_check_detects_each_bug_in_its_targeted_scenario() {
     let suite = ring();
     assert!(suite.system.bugs().len() >= 24);
-    for bug in suite.system.bugs() {
-        let Some((scenario, check)) = bug.directed else { continue };
+    // The bugs after those of the enum measure the swarm.
+    for bug in &suite.system.bugs()[..shardlab::ring::Bug::ALL.len()] {
+        let (scenario, check) = bug.directed.expect("each bug has a targeted scenario");
         sim::testing::detects(&suite, bug.name, scenario, check, crate::common::targeted_seeds());
     }
 }

@@ -46,12 +46,15 @@ fn the_extended_scenarios_of_the_store_pass() {
 #[cfg(feature = "zoo")]
 #[test]
 fn the_named_check_detects_each_bug_in_its_targeted_scenario() {
-    for (suite, least) in [(shardlab::suites::shardmaster(), 6), (shardlab::suites::shardkv(), 19)]
-    {
-        let bugs = suite.system.bugs();
+    // The bugs after those of the enum measure the swarm.
+    for (suite, least, of_enum) in [
+        (shardlab::suites::shardmaster(), 6, shardlab::shardmaster::Bug::ALL.len()),
+        (shardlab::suites::shardkv(), 19, shardlab::shardkv::Bug::ALL.len()),
+    ] {
+        let bugs = &suite.system.bugs()[..of_enum];
         assert!(bugs.len() >= least);
         for bug in bugs {
-            let Some((scenario, check)) = bug.directed else { continue };
+            let (scenario, check) = bug.directed.expect("each bug has a targeted scenario");
             sim::testing::detects(
                 &suite,
                 bug.name,

@@ -5,6 +5,7 @@ use sim::plan::Plan;
 use sim::runner::Record;
 use sim::scenario::{Origin, Suite};
 use sim::testing::execute_plan;
+use sim_kit::builder::{FocusChoice, PlanBuilder};
 
 /// The plans of a suite's swarm that have sampled `choice`.
 fn plans_with(suite: &Suite, choice: &str, bug: Option<&str>) -> impl Iterator<Item = Plan> {
@@ -14,11 +15,30 @@ fn plans_with(suite: &Suite, choice: &str, bug: Option<&str>) -> impl Iterator<I
     (0..1_000).map(move |seed| suite.plan(swarm, seed, bug)).filter(has_choice)
 }
 
+/// The usual faults of each seed, whether or not a focus replaces them in a hunt.
+fn unfocused_plans(suite: &Suite) -> impl Iterator<Item = Plan> {
+    let swarm = suite.scenarios.iter().find(|scenario| scenario.origin == Origin::Swarm).unwrap();
+    (0..1_000).map(|seed| {
+        let mut builder = PlanBuilder::new(swarm.name, seed, &*suite.system);
+        builder.focus = FocusChoice::Only("none");
+        suite.plan_by(builder, swarm, None)
+    })
+}
+
 /// Executes the first plans that have sampled `choice`. At most `runs` of them must together reach
 /// all marks.
 fn assert_reached(suite: &Suite, choice: &str, runs: usize, marks: &[Mark]) {
+    assert_reached_by(suite, choice, plans_with(suite, choice, None).take(runs), marks);
+}
+
+fn assert_reached_by(
+    suite: &Suite,
+    choice: &str,
+    plans: impl Iterator<Item = Plan>,
+    marks: &[Mark],
+) {
     let mut missing = marks.to_vec();
-    for plan in plans_with(suite, choice, None).take(runs) {
+    for plan in plans {
         let report = execute_plan(&suite.system, &plan, Record::Nothing);
         assert_eq!(report.violation(), None, "{}, seed {}", suite.name, plan.seed);
         missing.retain(|mark| report.marks[*mark as usize] == 0);
@@ -44,7 +64,10 @@ fn the_swarm_of_every_suite_replaces_servers() {
 #[test]
 fn the_swarm_of_every_suite_loses_durable_data() {
     for suite in shardlab::suites::on_raft() {
-        assert_reached(&suite, "the end of their logs", 15, &[Mark::LostEntriesReported]);
+        let choice = "the end of their logs";
+        let plans = unfocused_plans(&suite).filter(|plan| plan.sampled.concat().contains(choice));
+        assert_reached_by(&suite, choice, plans.take(5), &[Mark::LostEntriesReported]);
+        assert_reached(&suite, "focus lost-data", 5, &[Mark::LostEntriesReported]);
         assert_reached(&suite, "an old or empty disk", 5, &[Mark::OutdatedServerRefused]);
     }
 }
