@@ -41,6 +41,7 @@ mod few;
 #[cfg(feature = "sim")]
 mod handlers;
 pub mod kvraft;
+mod pacing;
 pub mod raft;
 pub mod ring;
 pub mod rsm;

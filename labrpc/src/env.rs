@@ -121,6 +121,19 @@ impl Env {
         }
     }
 
+    /// Writes a line on a transfer of data to the log of a real node. A simulation does not even
+    /// format the line, because its recording has every message.
+    pub fn log_transfer(&self, _line: std::fmt::Arguments<'_>) {
+        match &self.backend {
+            #[cfg(feature = "sim")]
+            Backend::Sim(_) => {}
+            #[cfg(feature = "net")]
+            Backend::Net(env) => {
+                tracing::info!(target: "shardlab::transfer", node = %env.id, "{_line}");
+            }
+        }
+    }
+
     // --- clock
 
     /// The current time of the node's monotonic clock. Times of different nodes or boots cannot be
