@@ -109,7 +109,8 @@ fn check_commands(sandbox: &Sandbox) {
     let commands = format!("get b\r\nset b 0 0 1\r\n0\r\nincr b {}\r\nquit\r\n", u64::MAX);
     let replies = until_closed(connect(&addresses(sandbox, "g1-1").memcached, &commands));
     assert_eq!(replies, format!("VALUE b 0 2\r\n-2\r\nEND\r\nSTORED\r\n{}\r\n", u64::MAX));
-    assert!(redis(sandbox, "g1-1", "", "mset a 1 b 2").starts_with("CROSSSLOT "));
+    let replies = redis(sandbox, "g1-1", "", "mset a 1 b 2 c 3; mget c a b; del a c d");
+    assert_eq!(replies, "OK 3 1 2 2");
     let replies = redis(sandbox, "m1", "", "multi; set {t}x one; incr {t}y; exec");
     assert_eq!(replies, "OK QUEUED QUEUED OK 1");
     assert_eq!(redis(sandbox, "m1", "", "dbsize; keys *"), "3 b {t}x {t}y");

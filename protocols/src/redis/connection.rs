@@ -4,15 +4,16 @@
 //! waits for the first result. Every other request waits until the window is empty. So the replies
 //! are in order, and such a request sees the effects of all earlier ones.
 
-use super::RedisNode;
 use super::keyspace::KeyspaceQuery;
 use super::multi::{self, MultiQueue, QueuedCommand};
 use super::reply::{ErrorLine, ReplyWriter};
 use super::request::{ParsedRequest, RequestParser, RequestWords, is_option};
-use super::routing::check_keys;
+use super::routing::{check_keys, check_sizes, spans_shards};
 use super::session::{LocalCall, RedisSession};
+use super::split::{SplitCommand, SplitFailure};
 use super::strings::{ReplyForm, Translation};
 use super::table::{self, CommandHandler, CommandSpec};
+use super::{RedisNode, unsupported};
 use crate::{Backend, BackendError, Connection, Flow, Permission, TxnFuture};
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
@@ -38,7 +39,40 @@ pub struct RedisConnection {
     session: Option<RedisSession>,
     is_resp3: bool,
     parser: RequestParser,
-    window: VecDeque<(TxnFuture, AwaitedReply)>,
+    window: VecDeque<SubmittedRequest>,
+}
+
+/// A request in the window.
+enum SubmittedRequest {
+    Whole(TxnFuture, AwaitedReply),
+    Split(SplitCommand, ReplyForm),
+}
+
+impl SubmittedRequest {
+    fn new(txn: Txn, awaited: AwaitedReply, backend: &dyn Backend) -> SubmittedRequest {
+        match awaited {
+            // `admit` has refused the commands that must not be split.
+            AwaitedReply::Command(form) if spans_shards(&txn, backend) => {
+                SubmittedRequest::Split(SplitCommand::submit(txn, backend), form)
+            }
+            _ => SubmittedRequest::Whole(backend.submit(txn), awaited),
+        }
+    }
+
+    /// Waits for the result, and writes the reply.
+    async fn reply(self, call: &mut LocalCall<'_, '_>) -> Flow {
+        match self {
+            SubmittedRequest::Whole(result, awaited) => return finish(result.await, awaited, call),
+            SubmittedRequest::Split(command, form) => match command.results().await {
+                Ok(results) => form.write(&results, call.out),
+                Err(SplitFailure::Partial(error)) => call.out.error(&error),
+                Err(SplitFailure::Whole(error)) => {
+                    return finish(Err(error), AwaitedReply::Command(form), call);
+                }
+            },
+        }
+        Flow::Continue
+    }
 }
 
 /// What the connection does with the result of a transaction.
@@ -103,7 +137,7 @@ impl RedisConnection {
                     let is_command = matches!(awaited, AwaitedReply::Command(_));
                     ops += if is_command { txn.op_count() } else { WINDOW_OPS };
                     bytes += txn.size();
-                    self.window.push_back((backend.submit(txn), awaited));
+                    self.window.push_back(SubmittedRequest::new(txn, awaited, backend));
                 }
                 RequestEffect::Query(query) => {
                     if let Err(error) = query.execute(call.node, backend, call.out).await {
@@ -115,8 +149,8 @@ impl RedisConnection {
             }
         }
         while call.out.output.len() < output_limit {
-            let Some((result, awaited)) = self.window.pop_front() else { return flow };
-            if finish(result.await, awaited, &mut call) == Flow::Close {
+            let Some(request) = self.window.pop_front() else { return flow };
+            if request.reply(&mut call).await == Flow::Close {
                 return Flow::Close;
             }
         }
@@ -199,7 +233,13 @@ fn admit(
             // `watch` checks the keys, because a failure must reach `EXEC`.
             return Ok(());
         }
-        check_keys(command.keys.select(words), call.backend, call.node.options)
+        unsupported::check_arguments(command, words, call)?;
+        let (keys, options) = (command.keys.select(words), call.node.options);
+        // A cluster client splits its commands itself, and `MULTI` asks for atomicity.
+        if command.is_splittable && !options.redirects && call.session.queue.is_none() {
+            return check_sizes(keys);
+        }
+        check_keys(keys, call.backend, options)
     } else if permission == Permission::Nothing {
         Err("NOAUTH Authentication required.".into())
     } else {

@@ -2,7 +2,8 @@
 //! for the differences in `docs/reference/redis.md`.
 //!
 //! * `request` and `reply`: the bytes on the wire;
-//! * `table`: all commands; `routing`: the shard of a command;
+//! * `table`: all commands; `unsupported`: the features of Redis that are missing;
+//! * `routing`: the shard of a command; `split`: a command for several shards;
 //! * `connection`: the checks that all commands pass, and the pipeline;
 //! * the commands: `strings` (those with keys), `multi`, `keyspace` (with `glob`), `session`,
 //!   `info` and `cluster`.
@@ -17,8 +18,10 @@ mod reply;
 mod request;
 mod routing;
 mod session;
+mod split;
 mod strings;
 mod table;
+mod unsupported;
 
 pub use connection::RedisConnection;
 pub use reply::ErrorLine;

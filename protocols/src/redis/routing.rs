@@ -3,7 +3,32 @@
 use super::RedisOptions;
 use super::reply::ErrorLine;
 use crate::Backend;
-use kvapi::{MAX_BATCH_OPS, MAX_KEY, shard_of_slot, slot_of};
+use kvapi::{MAX_BATCH_OPS, MAX_KEY, Txn, shard_of_slot, slot_of};
+
+/// Begins with the error of Redis Cluster, which clients know.
+const CROSSSLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot: only one shard \
+                         executes atomically; use hash tags, as in `{user7}.name` and \
+                         `{user7}.mail`, or create the cluster with `--shards 1`";
+
+pub fn shard_of(key: &[u8], backend: &dyn Backend) -> u32 {
+    shard_of_slot(slot_of(key), backend.shards())
+}
+
+pub fn spans_shards(txn: &Txn, backend: &dyn Backend) -> bool {
+    let mut shards = txn.keys().map(|key| shard_of(key, backend));
+    txn.op_count() > 1 && shards.next().is_some_and(|first| shards.any(|shard| shard != first))
+}
+
+/// Checks the number of the keys, and the size of each.
+pub fn check_sizes<'a>(keys: impl Iterator<Item = &'a [u8]> + Clone) -> Result<(), ErrorLine> {
+    if keys.clone().any(|key| key.len() > MAX_KEY) {
+        return Err(ErrorLine::too_large("key", MAX_KEY, "bytes"));
+    }
+    if keys.count() > MAX_BATCH_OPS {
+        return Err(ErrorLine::too_large("request", MAX_BATCH_OPS, "keys"));
+    }
+    Ok(())
+}
 
 /// Checks that the keys fit into one transaction, and that the client has asked the right node.
 ///
@@ -13,22 +38,17 @@ pub fn check_keys<'a>(
     backend: &dyn Backend,
     options: RedisOptions,
 ) -> Result<(), ErrorLine> {
-    if keys.clone().any(|key| key.len() > MAX_KEY) {
-        return Err(ErrorLine::too_large("key", MAX_KEY, "bytes"));
-    }
-    if keys.clone().count() > MAX_BATCH_OPS {
-        return Err(ErrorLine::too_large("request", MAX_BATCH_OPS, "keys"));
-    }
+    check_sizes(keys.clone())?;
     let Some(first) = keys.next() else { return Ok(()) };
     let mut others = keys.peekable();
     // Most requests have one key, and need no hash.
     if others.peek().is_none() && !options.redirects {
         return Ok(());
     }
-    let (slot, shards) = (slot_of(first), backend.shards());
-    let shard = shard_of_slot(slot, shards);
-    if others.any(|key| shard_of_slot(slot_of(key), shards) != shard) {
-        return Err("CROSSSLOT Keys in request don't hash to the same slot".into());
+    let slot = slot_of(first);
+    let shard = shard_of_slot(slot, backend.shards());
+    if others.any(|key| shard_of(key, backend) != shard) {
+        return Err(CROSSSLOT.into());
     }
     match options.redirects.then(|| backend.redirection(shard)).flatten() {
         Some(owner) => Err(format!("MOVED {slot} {}:{}", owner.host, owner.port).into()),

@@ -211,7 +211,12 @@ fn listed_keys(replies: &[WireReply]) -> Vec<&[u8]> {
 }
 
 /// Compares the replies to each script, and the keys that the script leaves.
-fn compare_scripts(seeds: impl Iterator<Item = u64>, real: &RealRedis, ours: ScriptRunner<'_>) {
+fn compare_scripts(
+    seeds: impl Iterator<Item = u64>,
+    draw: fn(u64) -> RedisScript,
+    real: &RealRedis,
+    ours: ScriptRunner<'_>,
+) {
     let list = for_each_key(&[b"*"], &["KEYS"]);
     ours(&for_each_key(&listed_keys(&WireReply::parse_all(&ours(&list))), &["DEL"]));
     let (mut scripts, mut replies) = (0, 0);
@@ -221,7 +226,7 @@ fn compare_scripts(seeds: impl Iterator<Item = u64>, real: &RealRedis, ours: Scr
             compare(script, [&|script| real.run(script), ours], started)
                 .unwrap_or_else(|difference| panic!("seed {seed}: {difference}"))
         };
-        replies += check(&RedisScript::random(seed)).len();
+        replies += check(&draw(seed)).len();
         check(&for_each_key(&listed_keys(&check(&list)), &["GET", "PTTL", "DEL"]));
         scripts += 1;
     }
@@ -240,10 +245,12 @@ fn random_scripts_get_the_same_replies_as_from_redis() {
     }
     let (seeds, real) = (0..script_count(), RealRedis::start(""));
     if let Ok(address) = std::env::var("SHARDLAB_REDIS_ADDRESS") {
-        return compare_scripts(seeds, &real, &|script| run_at(&address, script));
+        return compare_scripts(seeds, RedisScript::random, &real, &|script| {
+            run_at(&address, script)
+        });
     }
     let backend = MemoryBackend::new(1);
-    compare_scripts(seeds, &real, &|script| run_in_process(&backend, script));
+    compare_scripts(seeds, RedisScript::random, &real, &|script| run_in_process(&backend, script));
 }
 
 #[test]
@@ -253,5 +260,40 @@ fn random_scripts_get_the_same_replies_as_from_redis_with_a_password() {
     }
     let backend = MemoryBackend::new(1).with_passwords("unused", PASSWORD);
     let seeds = (1 << 32..).take(script_count() as usize / 4);
-    compare_scripts(seeds, &RealRedis::start(PASSWORD), &|script| run_in_process(&backend, script));
+    compare_scripts(seeds, RedisScript::random, &RealRedis::start(PASSWORD), &|script| {
+        run_in_process(&backend, script)
+    });
+}
+
+#[test]
+fn several_shards_give_the_same_replies_as_one_redis() {
+    if !has_tool("redis-server", "redis-server") {
+        return;
+    }
+    let (backend, real) = (MemoryBackend::new(5), RealRedis::start(""));
+    let seeds = (2 << 32..).take(script_count() as usize / 2);
+    let ours = |script: &RedisScript| run_in_process(&backend, script);
+    compare_scripts(seeds, RedisScript::for_several_shards, &real, &ours);
+}
+
+#[test]
+fn every_command_of_a_missing_feature_of_redis_says_that_it_is_not_supported() {
+    if !has_tool("redis-server", "redis-server") {
+        return;
+    }
+    let (backend, real) = (MemoryBackend::new(1), RealRedis::start(""));
+    let features =
+        "scripting pubsub blocking hash list set sortedset stream geo bitmap hyperloglog";
+    for feature in features.split(' ') {
+        let mut list = RedisScript::default();
+        list.push(&["ACL", "CAT", feature]);
+        let names = WireReply::parse_all(&real.run(&list)).remove(0).elements;
+        assert!(!names.is_empty(), "{feature}");
+        for name in names {
+            let mut script = RedisScript::default();
+            script.push(&name.string().split(|byte| *byte == b'|').collect::<Vec<_>>());
+            let reply = String::from_utf8(run_in_process(&backend, &script)).unwrap();
+            assert!(reply.contains(" are not supported; "), "{reply}");
+        }
+    }
 }

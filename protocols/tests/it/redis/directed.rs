@@ -13,16 +13,18 @@ use protocols::{
 use std::sync::Arc;
 use testkit::gauge::peak_memory_of;
 
-const CROSSSLOT: &str = "-CROSSSLOT Keys in request don't hash to the same slot";
-const EXECABORT: &str = "-EXECABORT Transaction discarded because of previous errors.";
+const CROSSSLOT: &str = "-CROSSSLOT Keys in request don't hash to the same slot: only one shard \
+    executes atomically; use hash tags, as in `{user7}.name` and `{user7}.mail`, or create the \
+    cluster with `--shards 1`";
+pub const EXECABORT: &str = "-EXECABORT Transaction discarded because of previous errors.";
 
-struct RedisClient<'a> {
+pub struct RedisClient<'a> {
     connection: RedisConnection,
     backend: &'a MemoryBackend,
 }
 
 impl<'a> RedisClient<'a> {
-    fn new(backend: &'a MemoryBackend) -> RedisClient<'a> {
+    pub fn new(backend: &'a MemoryBackend) -> RedisClient<'a> {
         RedisClient::of(&Arc::default(), backend)
     }
 
@@ -31,19 +33,19 @@ impl<'a> RedisClient<'a> {
     }
 
     /// Sends inline commands, separated by `;`, as one pipeline.
-    fn ask(&mut self, commands: &str) -> String {
+    pub fn ask(&mut self, commands: &str) -> String {
         self.send(format!("{}\n", commands.replace(';', "\n")).as_bytes())
     }
 
     /// Returns the lines of the replies, separated by spaces, and `END` if the connection ends.
-    fn send(&mut self, bytes: &[u8]) -> String {
+    pub fn send(&mut self, bytes: &[u8]) -> String {
         let (output, flow) = converse(&mut self.connection, self.backend, [bytes]);
         let end = if flow == Flow::Close { "END" } else { "" };
         (String::from_utf8(output).unwrap().replace("\r\n", " ") + end).trim_end().into()
     }
 }
 
-fn no_leader() -> BackendError {
+pub fn no_leader() -> BackendError {
     BackendError::NotExecuted("no leader".into())
 }
 
@@ -62,12 +64,13 @@ fn redirecting() -> Arc<RedisNode> {
 }
 
 #[test]
-fn keys_of_several_shards_are_refused_and_nothing_is_executed() {
+fn keys_of_several_shards_are_refused_with_redirects_and_in_transactions() {
     let backend = MemoryBackend::new(2);
     let mut client = RedisClient::new(&backend);
     for command in ["mset a 1 b 2", "mget a b", "del a b", "exists a b", "watch a b"] {
-        assert_eq!(client.ask(command), CROSSSLOT);
+        assert_eq!(RedisClient::of(&redirecting(), &backend).ask(command), CROSSSLOT);
     }
+    assert_eq!(client.ask("watch a b"), CROSSSLOT);
     client.ask("unwatch");
     assert_eq!(client.ask("multi;incr a;incr b;exec"), format!("+OK +QUEUED +QUEUED {CROSSSLOT}"));
     assert_eq!(client.ask("multi;del a b;exec"), format!("+OK {CROSSSLOT} {EXECABORT}"));
@@ -204,7 +207,7 @@ fn exec_returns_null_after_a_failed_watch_and_if_it_needs_a_new_watch() {
     let mut client = RedisClient::new(&backend);
     backend.fail_next(no_leader());
     assert!(client.ask("watch a;multi;incr a;exec").ends_with("leader +OK +QUEUED *-1"));
-    assert!(client.ask("watch a b;multi;incr a;exec").ends_with("slot +OK +QUEUED *-1"));
+    assert_eq!(client.ask("watch a b;multi;incr a;exec"), format!("{CROSSSLOT} +OK +QUEUED *-1"));
     client.ask("watch a");
     backend.fail_next(no_leader());
     assert_eq!(client.ask("multi;incr a;exec"), "+OK +QUEUED *-1");

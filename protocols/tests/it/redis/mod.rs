@@ -4,3 +4,5 @@ mod differential;
 mod directed;
 mod hostile;
 mod script;
+mod split;
+mod unsupported;

@@ -26,6 +26,10 @@ const SESSION: &str = "ping|ping V|echo V|select V|hello|hello 2|hello 3|hello 3
 const KEYSPACE: &str = "dbsize|keys P|keys P|scan C count 1000|scan 0 match P count 1000|\
     scan 0 count 1000 type string|scan 0 type list count 1000|scan 0 count 0|scan 0 count x|\
     scan 0 V";
+const SPLIT: &str = "mget K K K K K K K|mset K V K V K V K V K V|del K K K K|unlink K K K K|\
+    exists K K K K K K";
+/// The commands that need all their keys in one shard.
+const ATOMIC: [&str; 3] = ["multi", "msetnx", "rename"];
 /// No damage to one byte turns these into commands with a time to live or a normalized reply.
 const BEFORE_DAMAGE: &str = "set K V|get K|echo V|mget K K|append K V";
 
@@ -64,9 +68,15 @@ pub struct RedisScript {
 
 impl RedisScript {
     pub fn random(seed: u64) -> RedisScript {
-        let script = RedisScript::default();
-        let mut writer =
-            ScriptWriter { seed, draws: 0, script, is_watching: false, may_be_in_multi: false };
+        RedisScript::written_by(ScriptWriter { seed, ..ScriptWriter::default() })
+    }
+
+    /// Row "`CROSSSLOT`": the script asks for no atomicity across keys.
+    pub fn for_several_shards(seed: u64) -> RedisScript {
+        RedisScript::written_by(ScriptWriter { seed, spans_shards: true, ..Default::default() })
+    }
+
+    fn written_by(mut writer: ScriptWriter) -> RedisScript {
         writer.write_all();
         writer.script
     }
@@ -92,12 +102,14 @@ pub fn array(words: &[impl AsRef<[u8]>]) -> Vec<u8> {
     bytes
 }
 
+#[derive(Default)]
 struct ScriptWriter {
     seed: u64,
     draws: u64,
     script: RedisScript,
     is_watching: bool,
     may_be_in_multi: bool,
+    spans_shards: bool,
 }
 
 impl ScriptWriter {
@@ -123,6 +135,7 @@ impl ScriptWriter {
         };
         for _ in 0..=self.below(steps) {
             match self.below(steps) {
+                0..=2 if self.spans_shards => self.command(&[SPLIT]),
                 0..=2 => self.transaction(lists),
                 // Row "`SCAN`, `KEYS` and `DBSIZE` inside `MULTI`".
                 3..=5 if !self.may_be_in_multi => self.command(&[KEYSPACE]),
@@ -154,6 +167,7 @@ impl ScriptWriter {
             }
         }
         self.script.push(&["MULTI"]);
+        self.may_be_in_multi = true;
         for _ in 0..self.below(7) {
             self.command(lists);
         }
@@ -164,7 +178,12 @@ impl ScriptWriter {
 
     fn command(&mut self, lists: &[&'static str]) {
         let list = lists[self.below(lists.len())];
-        let template = self.pick(list);
+        let template = match self.pick(list) {
+            // Row "`SELECT`".
+            "select V" if self.may_be_in_multi => self.pick("select 0|select -1|select x"),
+            atomic if self.spans_shards && ATOMIC.iter().any(|it| atomic.starts_with(it)) => return,
+            template => template,
+        };
         let mut words = self.expand(template);
         match self.below(40) {
             // Without their last word, `scan`, `info` and `command info` have other replies.

@@ -1,0 +1,25 @@
+//! Requests that Redis would execute, and a node cannot.
+
+use super::directed::{EXECABORT, RedisClient};
+use crate::backend::MemoryBackend;
+
+#[test]
+fn a_missing_feature_is_named_and_aborts_its_transaction() {
+    let backend = MemoryBackend::new(1);
+    let mut client = RedisClient::new(&backend);
+    for (command, error) in [
+        ("EVAL x 0", "unknown command 'EVAL': scripts are not supported"),
+        ("blpop a 0", "unknown command 'blpop': blocking commands are not supported"),
+        ("JSON.GET a", "unknown command 'JSON.GET': modules are not supported"),
+        ("set a 1 ex 9 ifne 2", "the option IFNE is not supported"),
+        ("select 1", "DB index is out of range"),
+        ("client reply off", "unknown subcommand 'reply'"),
+    ] {
+        assert!(client.ask(command).starts_with(&format!("-ERR {error}")), "{command}");
+        let replies = client.ask(&format!("multi;incr a;{command};exec"));
+        assert!(replies.starts_with(&format!("+OK +QUEUED -ERR {error}")), "{replies}");
+        assert!(replies.ends_with(EXECABORT), "{replies}");
+    }
+    assert_eq!(backend.submitted(), []);
+    assert_eq!(client.ask("multi;select 0;set ifne ifne;exec"), "+OK +QUEUED +QUEUED *2 +OK +OK");
+}
