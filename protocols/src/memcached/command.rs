@@ -3,6 +3,7 @@
 //! The order of the checks decides which error a malformed line gets. It is the order that
 //! memcached shows, and the differential test compares the two.
 
+use super::binary::BinaryHeader;
 use super::reply::ReplyForm;
 use bytes::Bytes;
 use kvapi::{MAX_VALUE, OpKind, Precondition, Ttl, TxnOp};
@@ -20,6 +21,7 @@ const BAD_FORMAT: &str = "CLIENT_ERROR bad command line format";
 const BAD_DELETE: &str = "CLIENT_ERROR bad command line format.  Usage: delete <key> [noreply]";
 const BAD_EXPTIME: &str = "CLIENT_ERROR invalid exptime argument";
 const BAD_DELTA: &str = "CLIENT_ERROR invalid numeric delta argument";
+const NO_META: &str = "CLIENT_ERROR meta commands are not supported";
 
 /// One unit of work of a connection.
 #[derive(PartialEq, Eq, Debug)]
@@ -47,6 +49,7 @@ pub enum OtherCommand {
     Stats,
     ResetStats,
     Version,
+    RefuseBinary(BinaryHeader),
     /// Send this line, if there is one, and close the connection.
     Close(Option<&'static str>),
 }
@@ -139,6 +142,12 @@ pub(super) fn parse(line: &[u8], now: u64) -> CommandLine {
         _ if words(line).next_back().is_some_and(|word| word.starts_with(b"HTTP/")) => {
             other(OtherCommand::Close(None))
         }
+        // The value must not run as commands. Without its size, the next command cannot be found.
+        (b"ms", _) => match arguments.get(1).and_then(|word| claimed_size(word)) {
+            Some(size) => Ok(CommandLine::Refused(Work::reply(NO_META, false), size)),
+            None => other(OtherCommand::Close(Some(NO_META))),
+        },
+        (b"mg" | b"md" | b"ma" | b"mn" | b"me", _) => other(OtherCommand::Reply(Some(NO_META))),
         _ => other(OtherCommand::Reply(Some("ERROR"))),
     };
     parsed.unwrap_or_else(|error| CommandLine::Complete(Work::reply(error, noreply)))
@@ -169,7 +178,7 @@ fn storage(name: &[u8], arguments: &[&[u8]], noreply: bool, now: u64) -> ParsedL
     check_key(key)?;
     let flags: u64 = number(arguments[1]).ok_or(BAD_FORMAT)?;
     let ttl = time_to_live(arguments[2], now).or(Err(BAD_FORMAT))?;
-    let size = number(arguments[3]).filter(|size| *size <= MAX_CLAIMED_SIZE).ok_or(BAD_FORMAT)?;
+    let size = claimed_size(arguments[3]).ok_or(BAD_FORMAT)?;
     let condition = match name {
         b"set" => Precondition::Always,
         b"add" => Precondition::Absent,
@@ -230,6 +239,10 @@ fn flush(arguments: &[&[u8]], noreply: bool, now: u64) -> ParsedLine {
     // Here, 0 means at once.
     let ttl = if ttl == Ttl::Never { Ttl::Millis(0) } else { ttl };
     other(OtherCommand::Flush(FlushCommand { ttl, after: None, noreply }))
+}
+
+fn claimed_size(word: &[u8]) -> Option<usize> {
+    number(word).filter(|size| *size <= MAX_CLAIMED_SIZE)
 }
 
 fn check_key(key: &[u8]) -> Result<(), &'static str> {

@@ -114,6 +114,7 @@ impl MemcachedConnection {
             QueuedWork::Other(OtherCommand::Version) => {
                 write_line(format_args!("VERSION {VERSION}"), output);
             }
+            QueuedWork::Other(OtherCommand::RefuseBinary(header)) => header.refuse(output),
             QueuedWork::Other(OtherCommand::Close(line)) => {
                 if let Some(line) = line {
                     write_line(line, output);

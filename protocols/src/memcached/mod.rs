@@ -3,6 +3,7 @@
 //! `docs/reference/memcached.md` lists the differences. The protocol has no authentication, so a
 //! connection never asks for a [`crate::Permission`]: the node decides who can connect.
 
+mod binary;
 mod command;
 mod connection;
 mod discovery;
@@ -20,5 +21,6 @@ pub use stats::{MemcachedNode, MemcachedOptions};
 pub const MAX_LINE: usize = 1 << 20;
 
 /// The reply to `version`. Clients choose their behaviour by the number, and some reject a major
-/// version of 0. So the number is that of the protocol, and not that of this package.
-const VERSION: &str = "1.6.18-shardlab";
+/// version of 0. So the number is that of the protocol, and not that of this package. Some also
+/// fail on a suffix.
+const VERSION: &str = "1.6.18";

@@ -4,19 +4,19 @@
 //! the client only claims.
 
 use super::MAX_LINE;
+use super::binary::{self, BinaryHeader};
 use super::command::{CommandLine, KeyCommand, OtherCommand, Retrieval, Work, parse};
 use bytes::{Buf, Bytes, BytesMut};
 use kvapi::OpKind;
 
-/// The first byte of a request in the binary protocol.
-const BINARY_MAGIC: u8 = 0x80;
 const LINE_ENDING: &[u8] = b"\r\n";
 
 /// Finds the commands in the bytes of one client.
 #[derive(Default)]
 pub struct CommandReader {
     expected: ExpectedInput,
-    has_read_a_line: bool,
+    /// The first byte of a connection decides this, as in memcached.
+    is_binary: Option<bool>,
 }
 
 enum ExpectedInput {
@@ -87,9 +87,14 @@ impl CommandReader {
 
     fn line(&mut self, input: &mut BytesMut, searched: usize, now: u64) -> Option<CommandLine> {
         let close = |why| Some(CommandLine::Complete(Work::Other(OtherCommand::Close(Some(why)))));
-        // Otherwise such a client would wait forever, because it sends no line feed.
-        if !self.has_read_a_line && input.first() == Some(&BINARY_MAGIC) {
-            return close("CLIENT_ERROR the binary protocol is not supported");
+        if *self.is_binary.get_or_insert(*input.first()? == binary::REQUEST_MAGIC) {
+            if !BinaryHeader::can_begin(input) {
+                return close(binary::REFUSAL);
+            }
+            let header = BinaryHeader::parse(input)?;
+            input.advance(binary::HEADER_SIZE);
+            self.expected = ExpectedInput::Discarded(header.body_size);
+            return Some(CommandLine::Complete(Work::Other(OtherCommand::RefuseBinary(header))));
         }
         let limit = input.len().min(MAX_LINE);
         let Some(offset) = input[searched..limit].iter().position(|byte| *byte == b'\n') else {
@@ -102,7 +107,6 @@ impl CommandReader {
         let line = &input[..searched + offset];
         let parsed = parse(line.strip_suffix(b"\r").unwrap_or(line), now);
         input.advance(searched + offset + 1);
-        self.has_read_a_line = true;
         Some(parsed)
     }
 }

@@ -85,6 +85,7 @@ impl MemcachedNode {
         for (name, number) in numbers.into_iter().chain(keys.map(|keys| ("curr_items", keys))) {
             write_line(format_args!("STAT {name} {number}"), output);
         }
+        write_line(concat!("STAT shardlab_version ", env!("CARGO_PKG_VERSION")), output);
         write_line(format_args!("STAT version {VERSION}\r\nEND"), output);
     }
 }

@@ -225,6 +225,29 @@ fn other_protocols_end_the_connection_before_they_can_write() {
 }
 
 #[test]
+fn each_binary_request_gets_an_error_that_its_client_can_read() {
+    let backend = ObservedBackend::new();
+    let mut client = LocalClient::new(&backend);
+    let request = b"\x80\x0d\0\x0a\0\0\0\0\0\0\0\x0aabcd\0\0\0\0\0\0\0\0\ndelete a\n";
+    let reply = b"\x81\x0d\0\0\0\0\0\x83\0\0\0\x33abcd\0\0\0\0\0\0\0\0\
+                  CLIENT_ERROR the binary protocol is not supported\r\n";
+    assert_eq!(client.send(&request.repeat(2)), reply.repeat(2));
+    assert_eq!(request.chunks(1).flat_map(|byte| client.send(byte)).collect::<Vec<_>>(), reply);
+    client.say("delete a\r\n");
+    assert_eq!((client.is_closed, backend.take_ops()), (true, vec![]));
+}
+
+#[test]
+fn a_meta_command_is_refused_and_its_value_does_not_run_as_a_command() {
+    let backend = ObservedBackend::new();
+    let mut client = LocalClient::new(&backend);
+    let refusal = "CLIENT_ERROR meta commands are not supported\r\n";
+    assert_eq!(client.say("ms a 8 T0\r\ndelete a\r\nmg a v q\r\nmn\r\n"), refusal.repeat(3));
+    assert_eq!(client.say("ms a S8\r\ndelete a\r\n"), refusal);
+    assert_eq!((client.is_closed, backend.take_ops()), (true, vec![]));
+}
+
+#[test]
 fn flush_all_reaches_every_earlier_key_and_no_later_one() {
     let backend = ObservedBackend::new();
     let mut client = LocalClient::new(&backend);
