@@ -5,7 +5,7 @@ use crate::sandbox::{Sandbox, TIMEOUT, args, free_http_ports, has_tool, text, wa
 use server::{ClusterConfig, ProtocolAddresses};
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpStream};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use testkit::tool::python_with;
@@ -104,6 +104,9 @@ fn every_node_serves_real_clients_of_redis_and_memcached() {
 }
 
 fn check_commands(sandbox: &Sandbox) {
+    // Some libraries fail unless the version is three numbers.
+    let version = until_closed(connect(&addresses(sandbox, "m1").memcached, "version\r\nquit\r\n"));
+    assert_eq!(version, "VERSION 1.6.18\r\n");
     assert_eq!(redis(sandbox, "m1", "", "set b 5; incr b; get b"), "OK 6 6");
     assert_eq!(sandbox.run_ok(&args("kv incr b -8 --dir data")), "-2\n");
     let commands = format!("get b\r\nset b 0 0 1\r\n0\r\nincr b {}\r\nquit\r\n", u64::MAX);
@@ -120,6 +123,33 @@ fn check_commands(sandbox: &Sandbox) {
     let line = format!("connected to {} at", config(sandbox).find("g1-1").unwrap().id);
     assert!(sandbox.read("data/m1/log").contains(&line));
     assert!(!sandbox.read("data/g1-1/log").contains(&line), "a node has connected to itself");
+}
+
+#[test]
+fn a_node_executes_the_commands_of_a_client_that_does_not_wait_for_replies() {
+    let mut sandbox = Sandbox::new("protocols-closing");
+    let command = "cluster up --groups 1 --replicas 1 --any-ports --dir data";
+    let up = sandbox.start_cluster(&args(command), "up");
+    let ProtocolAddresses { redis, memcached, .. } = addresses(&sandbox, "m1");
+    let half_closed = |address, commands: &str| {
+        let stream = connect(address, commands);
+        stream.shutdown(Shutdown::Write).unwrap();
+        until_closed(stream)
+    };
+    for (address, command, replies) in [
+        (&redis, "INCR n\r\n", 1),
+        (&memcached, "incr n 1\r\n", 1),
+        (&memcached, "incr n 1 noreply\r\n", 0),
+        (&memcached, "incr n 1 noreply\r\nversion\r\n", 1),
+    ] {
+        assert_eq!(half_closed(&redis, "SET n 0\r\n"), "+OK\r\n");
+        assert_eq!(half_closed(address, &command.repeat(1_000)).lines().count(), 1_000 * replies);
+        drop(connect(address, &command.repeat(1_000)));
+        wait_until(&format!("each {command:?} is executed"), || {
+            (half_closed(&redis, "GET n\r\n") == "$4\r\n2000\r\n").then_some(())
+        });
+    }
+    assert!(sandbox.stop(up, "-TERM").success());
 }
 
 /// redis-benchmark fails at the first reply that is an error.

@@ -6,6 +6,9 @@
 //! But many clients send a whole pipeline before they read the first reply. If the node only waited
 //! for such a client, both would wait forever. Therefore the node *reads ahead* while it cannot
 //! write: it stores the commands, and executes them later.
+//!
+//! Other clients send commands and close the connection without reading. The node then executes the
+//! commands that have arrived, and discards their replies.
 
 use super::services::PortService;
 use bytes::BytesMut;
@@ -27,6 +30,9 @@ const CHUNK: usize = 16 << 10;
 pub const READ_AHEAD_CHUNKS: usize = (64 << 20) / CHUNK;
 /// A connection that waits for its client keeps no larger buffers than this, in bytes.
 const IDLE_BUFFER: usize = 128 << 10;
+/// How many bytes of replies a client that has left can still cause. Writes have short replies, so
+/// this limit ends only the reads that no longer serve anyone.
+const MAX_DISCARDED: usize = 64 << 20;
 /// How long to discard input before closing. A socket with unread input resets the connection, and
 /// the client may then lose the last reply.
 const LINGER: Duration = Duration::from_millis(250);
@@ -41,11 +47,20 @@ pub struct Conversation<'a, T> {
     unread: Duration,
     /// When the connection ends, unless the client authenticates. `None` if it has.
     auth_deadline: Option<Instant>,
+    /// The bytes of replies since the client has left.
+    discarded: usize,
 }
 
 impl<'a, T: AsyncRead + AsyncWrite + Unpin> Conversation<'a, T> {
     pub fn new(stream: T, budget: &'a Semaphore, unread: Duration) -> Conversation<'a, T> {
-        Conversation { stream, ahead: VecDeque::new(), budget, unread, auth_deadline: None }
+        Conversation {
+            stream,
+            ahead: VecDeque::new(),
+            budget,
+            unread,
+            auth_deadline: None,
+            discarded: 0,
+        }
     }
 
     /// Serves commands until the client leaves or is too slow, or until the node stops.
@@ -75,7 +90,7 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Conversation<'a, T> {
             if had_large_input && input.len() <= CHUNK {
                 input = BytesMut::from(&input[..]);
             }
-            self.send(&output).await?;
+            self.send_or_discard(&output).await?;
             output.clear();
         }
         timeout(LINGER, self.close()).await.unwrap_or(Ok(()))
@@ -108,6 +123,20 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Conversation<'a, T> {
         }
     }
 
+    async fn send_or_discard(&mut self, output: &[u8]) -> io::Result<()> {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset};
+        if self.discarded == 0 {
+            match self.send(output).await {
+                Err(error) if matches!(error.kind(), BrokenPipe | ConnectionReset) => {}
+                sent => return sent,
+            }
+        }
+        self.discarded += output.len();
+        // Commands without keys would otherwise never give way to other connections.
+        tokio::task::yield_now().await;
+        if self.discarded > MAX_DISCARDED { Err(BrokenPipe.into()) } else { Ok(()) }
+    }
+
     async fn send(&mut self, mut output: &[u8]) -> io::Result<()> {
         while !output.is_empty() {
             match self.when_writable(|stream, context| stream.poll_write(context, output)).await? {
@@ -132,19 +161,20 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Conversation<'a, T> {
         let waiting = poll_fn(|context| {
             let written = write(Pin::new(&mut self.stream), context);
             if written.is_pending() && self.auth_deadline.is_none() {
-                self.read_ahead(context)?;
+                self.read_ahead(context);
             }
             written
         });
         timeout_at(deadline, waiting).await?
     }
 
-    /// Stores the input that has arrived, as far as the limits permit.
-    fn read_ahead(&mut self, context: &mut Context<'_>) -> io::Result<()> {
+    /// Stores the input that has arrived, as far as the limits permit. An error only ends the
+    /// input: with TLS, it can mean that the client has closed its side and awaits the replies.
+    fn read_ahead(&mut self, context: &mut Context<'_>) {
         loop {
             if let Some((chunk, _)) = self.ahead.back_mut().filter(|(last, _)| last.len() < CHUNK) {
-                match pin!(self.stream.read_buf(chunk)).poll(context)? {
-                    Poll::Pending | Poll::Ready(0) => return Ok(()),
+                match pin!(self.stream.read_buf(chunk)).poll(context) {
+                    Poll::Pending | Poll::Ready(Ok(0) | Err(_)) => return,
                     Poll::Ready(_) => {}
                 }
             } else if self.ahead.len() < READ_AHEAD_CHUNKS
@@ -152,7 +182,7 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Conversation<'a, T> {
             {
                 self.ahead.push_back((Vec::with_capacity(CHUNK), permit));
             } else {
-                return Ok(());
+                return;
             }
         }
     }
