@@ -109,6 +109,9 @@ check_archive() {
     doc/shardlab/LICENSE{-APACHE,-MIT,S-OF-DEPENDENCIES}; do
     [ -s "$prefix/share/$file" ] || fail "the archive lacks \`share/$file\`"
   done
+  for file in systemd/system/shardlab{,-ring}@.service sysusers.d/shardlab.conf; do
+    [ -s "$prefix/lib/$file" ] || fail "the archive lacks \`lib/$file\`"
+  done
   check_program "$prefix/bin/shardlab"
 }
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Builds an archive with the program, its man page, completions and licences, and prints its path.
+# Builds an archive with the program, its man page, completions, systemd units and licences, and
+# prints its path.
 set -euo pipefail
 
 usage="usage: scripts/package.sh [--program FILE] [--out DIR]
@@ -49,6 +50,10 @@ strip -S "$stage/$name/bin/shardlab"
 "$program" completions zsh > "$share/zsh/site-functions/_shardlab"
 "$program" completions fish > "$share/fish/vendor_completions.d/shardlab.fish"
 install -m 644 "$root"/{README.md,CHANGELOG.md,LICENSE-APACHE,LICENSE-MIT} "$doc"
+lib=$stage/$name/lib
+mkdir -p "$lib"/{systemd/system,sysusers.d}
+install -m 644 "$root"/deploy/*.service "$lib/systemd/system"
+install -m 644 "$root/deploy/sysusers.conf" "$lib/sysusers.d/shardlab.conf"
 
 # The licences of the dependencies require that their notices accompany the program. Only our own
 # packages have a path in the tree.
