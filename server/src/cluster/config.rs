@@ -49,7 +49,7 @@
 //! name = "g1-4"
 //! address = "10.0.0.3:7101"
 //! joins = true                   # not an initial member: add the node with `cluster members`
-//! replaces = "g1-1"              # only `cluster replace` sets this, to resume when run again
+//! replaces = "g1-1"              # `cluster replace g1-1` uses this node
 //!
 //! [[removed]]                    # a node that was removed; its name and id cannot be reused
 //! name = "g1-3"
@@ -389,6 +389,10 @@ impl ClusterConfig {
     /// Removes a node permanently. No other node can use its name or id again.
     pub fn remove(&mut self, id: NodeId) {
         if let Some(NodeConfig { name, role, joins, .. }) = self.nodes.remove(&id) {
+            if self.this_node.as_ref() == Some(&name) {
+                let successor = self.nodes.values().find(|it| it.replaces == self.this_node);
+                self.this_node = successor.map(|node| node.name.clone());
+            }
             self.nodes
                 .values_mut()
                 .for_each(|other| _ = other.replaces.take_if(|replaced| *replaced == name));

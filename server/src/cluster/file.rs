@@ -7,7 +7,7 @@ use super::config::{
 use super::protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
 use super::storage_config::StorageConfig;
 use crate::files::format;
-use crate::files::{ConfigError, parse_toml, write_atomically};
+use crate::files::{ConfigError, TomlLayout, parse_toml};
 use labrpc::NodeId;
 use labrpc::net::TlsFiles;
 use serde::{Deserialize, Serialize};
@@ -176,11 +176,21 @@ impl ClusterConfig {
         Ok(config)
     }
 
-    /// Writes the file atomically and durably.
+    /// Writes the file atomically and durably. An existing file keeps its comments.
     pub fn save(&self, path: &Path) -> std::io::Result<()> {
         let base = path.parent().unwrap_or(Path::new(""));
-        let file = TomlConfig { format: format::to_write(path), ..self.to_toml(base) };
-        write_atomically(path, &toml::to_string(&file).expect("the configuration is valid TOML"))
+        let print = |config: &ClusterConfig, format| {
+            let file = TomlConfig { format, ..config.to_toml(base) };
+            toml::to_string(&file).expect("the configuration is valid TOML")
+        };
+        let layout = TomlLayout {
+            identity: "name",
+            aliases: &[("this_node", "me"), ("removed", "gone"), ("role", "part")],
+            normalize: &|text| {
+                Some(print(&ClusterConfig::parse(text, base).ok()?, format::format_of(text)))
+            },
+        };
+        layout.save(path, &print(self, format::to_write(path)))
     }
 
     /// Omits roles and ids that the names imply. Paths inside `base` become relative to it.

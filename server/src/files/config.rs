@@ -4,6 +4,7 @@ use super::format;
 use labrpc::net::{Secret, Tls, TlsError, TlsFiles};
 use serde::de::DeserializeOwned;
 use std::io::Write;
+use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::Path;
 
 /// Why a configuration cannot be used, in one line.
@@ -43,9 +44,15 @@ pub(crate) fn parse_toml<T: DeserializeOwned>(text: &str, page: &str) -> Result<
     format::check_config(text)?;
     toml::from_str(text).map_err(|error| {
         let line = error.span().map(|span| text[..span.start].matches('\n').count() + 1);
+        // Text from a web page has spaces and quotes that only look like those of TOML.
+        let source = line.and_then(|line| text.lines().nth(line - 1)?.split('#').next());
+        let is_lookalike = |c: &char| !c.is_ascii() && (c.is_whitespace() || "‘’“”".contains(*c));
+        let hint = source.and_then(|it| it.chars().find(is_lookalike)).map_or(String::new(), |c| {
+            format!("; replace the character U+{:04X} by a plain space or quote", u32::from(c))
+        });
         let line = line.map_or(String::new(), |line| format!("line {line}: "));
         let problem = error.message().trim().replace('\n', ", ");
-        format!("{line}{problem} (see {page})")
+        format!("{line}{problem}{hint} (see {page})")
     })
 }
 
@@ -53,6 +60,11 @@ pub(crate) fn parse_toml<T: DeserializeOwned>(text: &str, page: &str) -> Result<
 pub(crate) fn write_atomically(path: &Path, text: &str) -> std::io::Result<()> {
     let draft = path.with_extension("draft");
     let mut out = std::fs::File::create(&draft)?;
+    if let Ok(old) = std::fs::metadata(path) {
+        // A service must still read a file that root has changed. Only root can keep the owner.
+        _ = fchown(&out, Some(old.uid()), Some(old.gid()));
+        _ = out.set_permissions(old.permissions());
+    }
     out.write_all(text.as_bytes())?;
     out.sync_all()?;
     std::fs::rename(&draft, path)?;

@@ -31,6 +31,9 @@ pub(crate) fn check_config(text: &str) -> Result<(), String> {
     match format_of(text) {
         Some(0) => Err(format!("`format` is 0: use {FORMAT}")),
         Some(found) if found > FORMAT => Err(format!("it has {}", describe_newer(found, FORMAT))),
+        None if text.parse::<toml::Table>().is_ok_and(|file| file.contains_key("format")) => {
+            Err(format!("`format` is not a version: use {FORMAT}, without quotes"))
+        }
         _ => Ok(()),
     }
 }

@@ -1,8 +1,9 @@
 //! The file `ring.toml`, which all nodes and clients of a ring share. `docs/reference/ring.md` has
 //! an example.
 
+use crate::cluster::config::is_host_and_port;
 use crate::files::format;
-use crate::files::{ConfigError, parse_toml, read_secret, write_atomically};
+use crate::files::{ConfigError, TomlLayout, parse_toml, read_secret};
 use labrpc::NodeId;
 use labrpc::net::{FIRST_CLIENT, HostConfig};
 use serde::{Deserialize, Serialize};
@@ -73,14 +74,23 @@ impl RingFile {
         Ok(file)
     }
 
-    /// Writes the file atomically and durably.
+    /// Writes the file atomically and durably. An existing file keeps its comments.
     pub fn save(&self) -> std::io::Result<()> {
-        let text = toml::to_string(self).expect("the configuration is valid TOML");
+        let normalize = &|text: &str| {
+            let file: RingFile = toml::from_str(&without_format(text)).ok()?;
+            Some(file.to_text(format::format_of(text)))
+        };
         let path = self.dir.join(RING_FILE);
-        let format = format::to_write(&path).map(|format| format!("format = {format}\n"));
+        let layout = TomlLayout { identity: "id", aliases: &[], normalize };
+        layout.save(&path, &self.to_text(format::to_write(&path)))
+    }
+
+    fn to_text(&self, format: Option<u32>) -> String {
+        let text = toml::to_string(self).expect("the configuration is valid TOML");
+        let format = format.map(|format| format!("format = {format}\n"));
         // The first line has the id, and the top level ends at the first node.
         let (first, rest) = text.split_once('\n').expect("the file has several keys");
-        write_atomically(&path, &format!("{first}\n{}{rest}", format.unwrap_or_default()))
+        format!("{first}\n{}{rest}", format.unwrap_or_default())
     }
 
     /// Returns what is wrong with the configuration, in one line.
@@ -89,7 +99,9 @@ impl RingFile {
         let (seeds, mut ids) = (self.seeds(), BTreeSet::new());
         let is_invalid = |id: NodeId| id.0 == 0 || id.0 >= FIRST_CLIENT;
         let has_weight = |seed: &Member| (1..=MAX_VIRTUAL_NODES).contains(&seed.virtual_nodes);
-        if !(1..=seeds.len()).contains(&n) {
+        if seeds.is_empty() {
+            Err("no node has `initial_virtual_nodes`: set it for the first nodes, to 128".into())
+        } else if !(1..=seeds.len()).contains(&n) {
             Err(format!("N is {n}: use 1 to {}, the number of initial nodes", seeds.len()))
         } else if ![r, w].iter().all(|count| (1..=n).contains(count)) {
             Err(format!("R is {r} and W is {w}: use 1 to N, which is {n}"))
@@ -97,6 +109,8 @@ impl RingFile {
             self.nodes.iter().find(|it| is_invalid(it.id) || !ids.insert(it.id))
         {
             Err(format!("the id {} is invalid or repeated: number the nodes from 1", node.id.0))
+        } else if let Some(node) = self.members().find(|it| !is_host_and_port(&it.address)) {
+            Err(format!("`address` of {} is `{}`: use host:port", node.id, node.address))
         } else if !seeds.values().all(has_weight) {
             Err(format!("a node needs 1 to {MAX_VIRTUAL_NODES} virtual nodes"))
         } else if self.bug.is_some() && !cfg!(feature = "zoo") {
