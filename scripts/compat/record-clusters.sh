@@ -107,8 +107,10 @@ done
 write fourth
 expect
 on cluster kill g3-1 > /dev/null
-on cluster move 0 3 > /dev/null
-on cluster move 2 2 > /dev/null
+no_wait=()
+! has --no-wait cluster move || no_wait=(--no-wait)
+on cluster move 0 3 "${no_wait[@]}" > /dev/null
+on cluster move 2 2 "${no_wait[@]}" > /dev/null
 owns() { on cluster status "$1" | grep -E "$2"; }
 until_ok owns g1-1 '1 (to be fetched|outgoing)'
 until_ok owns g2-1 '1 (coming|incoming)'

@@ -15,6 +15,8 @@
 //! | [`node`] | runs one node in this process |
 //! | [`ring`] | nodes and clients of a ring, the store without a leader |
 //! | [`processes`] | starts, stops and finds node processes on this machine |
+//! | [`hosts`] | which machine an address belongs to |
+//! | [`names`] | puts the operator's names of nodes into logs and errors |
 //! | [`metrics`] | the metrics of a node, for Prometheus |
 //! | [`mod@bench`] | the load test |
 //! | [`backup`] | saves the keys of a running cluster, and restores them |
@@ -42,6 +44,7 @@ mod cluster;
 mod compat;
 mod files;
 pub mod gateway;
+pub mod hosts;
 pub mod inspection;
 pub mod metrics;
 pub mod node;
@@ -53,11 +56,13 @@ pub use cluster::admin::MembershipChangeReply;
 pub use cluster::certificate_authority::{CertificateAuthority, CertificateError};
 pub use cluster::config::{ClusterConfig, HttpConfig, NodeConfig, NodeRole, RemovedNode};
 pub use cluster::data_dir::{DataDir, NodeIdentity};
+pub use cluster::handover::{DrainState, DrainStates};
+pub use cluster::names;
 pub use cluster::protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
 pub use cluster::registry::{NodeInfo, Registry};
 pub use cluster::status::{
     DiskSpace, GroupMembers, LogStatus, NodeCounters, ServiceStatus, Status, format_details,
-    status_to_json, table,
+    status_to_json, status_to_json_with, table, table_with,
 };
 pub use cluster::storage_config::{Engine, StorageConfig};
 pub use compat::upgrade;

@@ -10,6 +10,7 @@ mod kv;
 mod local;
 mod manual;
 mod node;
+mod progress;
 mod ring;
 mod storage_args;
 mod target;
@@ -103,6 +104,14 @@ impl CliError {
         }
     }
 
+    /// Replaces the ids of nodes by their names. Not for messages that contain keys or values.
+    fn with_names(mut self) -> CliError {
+        let (CliError::Failed(message) | CliError::Usage(message) | CliError::Unknown(message)) =
+            &mut self;
+        *message = server::names::in_text(message);
+        self
+    }
+
     /// Removes a message that has already been printed. The exit code stays the same.
     fn without_message(self) -> CliError {
         match self {
@@ -137,8 +146,8 @@ pub fn add_commands(program: clap::Command) -> clap::Command {
 pub fn execute(matches: &ArgMatches, program: fn() -> clap::Command) -> Option<ExitCode> {
     matches.subcommand_name().filter(|name| Command::has_subcommand(name))?;
     let result = match Command::from_arg_matches(matches).unwrap_or_else(|error| error.exit()) {
-        Command::Node(args) => node::node(*args),
-        Command::Cluster(args) => cluster::cluster(args),
+        Command::Node(args) => node::node(*args).map_err(CliError::with_names),
+        Command::Cluster(args) => cluster::cluster(args).map_err(CliError::with_names),
         Command::Kv(args) => kv::kv(args),
         Command::Ring(args) => ring::ring(*args),
         Command::Bench(args) => bench::bench(*args),

@@ -109,6 +109,7 @@ fn run(start: &Start) -> CliResult {
     let mut config = start.cluster_config().map_err(CliError::usage)?;
     config.storage = start.storage.apply(config.storage);
     let mut config = config.validated("the command line").map_err(CliError::usage)?;
+    server::names::learn_from(&config);
     config.tls = start.tls.files()?.or(config.tls);
     let name = start.name.clone().or(config.this_node.clone());
     let name = name

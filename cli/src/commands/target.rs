@@ -125,7 +125,9 @@ impl ClusterArgs {
                 "--dir already selects the certificates: omit --ca-file, --cert-file and --key-file",
             ));
         }
-        Ok(LocalCluster { config: ClusterConfig::load(&file).map_err(CliError::usage)?, file })
+        let config = ClusterConfig::load(&file).map_err(CliError::usage)?;
+        server::names::learn_from(&config);
+        Ok(LocalCluster { config, file })
     }
 }
 

@@ -288,8 +288,8 @@ fn stop_leader(sandbox: &Sandbox) -> Result<String, String> {
     assert!(old_log.contains(&format!("{before} has stopped")), "{old_log}");
     let (after, next) = wait_until("there is another leader", leader);
     let new_log = log(&after);
-    let result = match old_log.lines().find(|line| line.contains("transfers leadership to S10")) {
-        Some(transfer) if transfer.contains(&format!("to S10{}", &after[3..])) && next > term => {
+    let result = match old_log.lines().find(|line| line.contains("transfers leadership to g1-")) {
+        Some(transfer) if transfer.contains(&format!("to {after}")) && next > term => {
             // After an election timeout, a server first becomes a pre-candidate. After a transfer,
             // it does not.
             let since =
@@ -436,7 +436,7 @@ fn exit_codes_distinguish_refusals_usage_errors_and_unknown_outcomes() {
         "2\n"
     );
     let details = sandbox.run_ok(&["cluster", "status", "g1-1", "--endpoint", master]);
-    assert!(details.contains("leader S101, vote in this term S101"), "{details}");
+    assert!(details.contains("leader g1-1, vote in this term g1-1"), "{details}");
     assert!(
         details.contains("log       1..") && !details.contains("including 0 writes"),
         "{details}"
@@ -493,6 +493,7 @@ fn the_json_log_has_one_object_per_line() {
             event["level"].is_string() && event["message"].is_string() && event["node"] == "S1",
             "{line}"
         );
+        assert_eq!(event["node_name"], "m1");
     }
 }
 

@@ -6,7 +6,10 @@
 mod browser;
 mod cluster;
 mod compat;
+mod config_files;
 mod dashboard;
+mod handover;
+mod hosts;
 mod http;
 mod http_client;
 mod inspect;

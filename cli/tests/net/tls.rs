@@ -116,7 +116,7 @@ fn certificates_identify_nodes_across_restarts_and_joins() {
         run_to_exit(&mut sandbox, &with(&start, &files("data/tls/ca.pem", "data/tls/g1-1")));
     assert!(
         code == Some(1)
-            && error.contains("this certificate does not name S102: add node-102.cluster-"),
+            && error.contains("this certificate does not name g1-2: add node-102.cluster-"),
         "{error}"
     );
     let key = sandbox.root.join("data/tls/g1-2.key");

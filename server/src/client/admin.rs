@@ -6,6 +6,7 @@ use crate::cluster::config::{ClusterConfig, NodeRole};
 use crate::cluster::load::LoadReport;
 use crate::cluster::registry::NodeInfo;
 use crate::cluster::status::Status;
+use crate::hosts::{host_of, is_loopback_everywhere};
 use labrpc::NodeId;
 use shardlab::rsm::RetryPolicy;
 use shardlab::rsm::storage::ScrubReport;
@@ -29,6 +30,20 @@ impl Client {
     /// Finds a node by name or address.
     pub fn find(&self, node: &str) -> Option<NodeInfo> {
         self.registry.find(node)
+    }
+
+    /// Says why one of the chosen nodes must get no data: it has a loopback address, but the
+    /// cluster spans hosts. `None` if there is no such node.
+    pub fn describe_loopback(&self, is_chosen: impl Fn(&NodeInfo) -> bool) -> Option<String> {
+        let (hidden, public): (Vec<_>, Vec<_>) =
+            self.nodes().into_iter().partition(|node| is_loopback_everywhere(&node.address));
+        let NodeInfo { name, address, .. } = hidden.into_iter().find(is_chosen)?;
+        public.iter().any(|it| host_of(&it.address) != host_of(&public[0].address)).then(|| {
+            format!(
+                "{name} has the loopback address {address}, but the cluster spans several \
+                 machines: restart the node with an `address` that they can reach"
+            )
+        })
     }
 
     /// Adds the nodes of a cluster configuration to the registry.

@@ -23,10 +23,12 @@
 mod admin;
 mod clerks;
 mod gateway;
+mod handover;
 mod read;
 mod transact;
 mod watch;
 
+pub use handover::{HandoverGoal, PendingHandover};
 pub use read::ReadResult;
 pub use shardlab::rsm::Consistency;
 pub use watch::{InvalidCursor, Watch, WatchCursor, WatchError, WatchEvent};

@@ -48,6 +48,17 @@ pub struct NodeIdentity {
     pub initial_members: Vec<NodeId>,
 }
 
+impl NodeConfig {
+    /// Whether the node belongs to another machine: it has no data here, and its address is not one
+    /// of this machine's. Starting the node here would create a second, empty server with the same
+    /// identity. The directory alone proves nothing, because all machines may use the same path.
+    pub fn is_elsewhere(&self) -> bool {
+        let owner = read_identity_file(&self.dir.join(IDENTITY));
+        owner.is_ok_and(|owner| owner.is_none_or(|owner| owner.node != self.id))
+            && !crate::hosts::is_local(&self.address)
+    }
+}
+
 impl NodeIdentity {
     pub fn from_config(cluster: &ClusterConfig, node: &NodeConfig) -> NodeIdentity {
         let NodeConfig { id: node, role, joins, .. } = *node;

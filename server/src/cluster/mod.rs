@@ -2,6 +2,7 @@
 //!
 //! * `config`, `protocol_config` and `storage_config`: the configuration; `file`: its TOML form;
 //! * `certificate_authority`: the certificates; `data_dir`: the directory of a node;
+//! * `handover`: whether shards have moved; `names`: the names of nodes in messages;
 //! * `admin`: requests about a node itself;
 //! * `registry`, `status`, `load`, `top_keys` and `scrub`: what the replies contain.
 
@@ -10,7 +11,9 @@ pub(crate) mod certificate_authority;
 pub(crate) mod config;
 pub(crate) mod data_dir;
 mod file;
+pub(crate) mod handover;
 pub mod load;
+pub mod names;
 pub(crate) mod protocol_config;
 pub(crate) mod registry;
 pub(crate) mod scrub;

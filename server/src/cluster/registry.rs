@@ -134,6 +134,7 @@ impl Registry {
                 if !entry.is_removed() && known.is_none_or(|known| known.address != entry.address) {
                     moved.push(entry.clone());
                 }
+                super::names::learn(entry.id, &entry.name);
                 nodes.insert(entry.id, entry);
             }
         }

@@ -2,6 +2,7 @@
 //! outdated.
 
 use super::config::NodeRole;
+use super::handover::{DrainState, DrainStates};
 use super::registry::NodeInfo;
 use comfy_table::{Table, presets::NOTHING};
 use labrpc::NodeId;
@@ -256,6 +257,11 @@ fn ranges(owned: &[ShardId]) -> String {
 /// Formats a table with one row per node. Unreachable nodes have the state `down`. If a node serves
 /// HTTP, the table has a column for that.
 pub fn table(nodes: &[(NodeInfo, Option<Status>)]) -> String {
+    table_with(nodes, &DrainStates::new())
+}
+
+/// Like [`table`], and says whether the nodes of groups that have left are still needed.
+pub fn table_with(nodes: &[(NodeInfo, Option<Status>)], states: &DrainStates) -> String {
     let has_http = nodes.iter().any(|(node, _)| !node.http.is_empty());
     let row = |node: [String; 3], http: &str, columns: [String; 6]| {
         let http = has_http.then(|| String::from(if http.is_empty() { "-" } else { http }));
@@ -266,15 +272,17 @@ pub fn table(nodes: &[(NodeInfo, Option<Status>)]) -> String {
     let columns = ["STATE", "TERM", "LOG", "COMMIT", "APPLIED", "SHARDS"].map(String::from);
     table.set_header(row(["NODE", "GROUP", "ADDRESS"].map(String::from), "HTTP", columns));
     for (node, status) in nodes {
+        let service = status.as_ref().and_then(|status| status.service.clone());
+        let shards = shards_cell(service, states.get(&node.role));
         let columns = match status {
-            None => ["down", "-", "-", "-", "-", "-"].map(String::from),
-            Some(Status { state, term, log, service, .. }) => [
+            None => ["down", "-", "-", "-", "-", &shards].map(String::from),
+            Some(Status { state, term, log, .. }) => [
                 state.clone(),
                 term.to_string(),
                 format!("{}..{}", log.first, log.last),
                 log.commit.to_string(),
                 log.applied.to_string(),
-                service.as_ref().map_or("-".into(), ServiceStatus::to_string),
+                shards,
             ],
         };
         let names = [node.name.clone(), node.role.to_string(), node.address.clone()];
@@ -282,6 +290,35 @@ pub fn table(nodes: &[(NodeInfo, Option<Status>)]) -> String {
     }
     table.column_iter_mut().for_each(|column| _ = column.set_padding((0, 2)));
     table.trim_fmt() + "\n"
+}
+
+fn shards_cell(mut service: Option<ServiceStatus>, state: Option<&DrainState>) -> String {
+    let Some(state) = state else { return service.map_or("-".into(), |it| it.to_string()) };
+    let is_drained = *state == DrainState::Drained;
+    if let Some(ServiceStatus::Group { owned, incoming, outgoing, .. }) = &mut service {
+        // The group must pass on all that it has or gets, even if it does not know that yet.
+        *outgoing = if is_drained { 0 } else { *outgoing + owned.len() + *incoming };
+    }
+    match (service, is_drained) {
+        (Some(service), true) => format!("{service}, safe to switch off"),
+        (Some(service), false) => format!("{service}, keep running"),
+        (None, true) => "safe to switch off".into(),
+        (None, false) => "may have outgoing shards".into(),
+    }
+}
+
+/// Like [`status_to_json`], with `safe_to_switch_off` for each node.
+pub fn status_to_json_with(
+    cluster: u64,
+    nodes: &[(NodeInfo, Option<Status>)],
+    states: &DrainStates,
+) -> serde_json::Value {
+    let mut json = status_to_json(cluster, nodes);
+    for (nth, (node, _)) in nodes.iter().enumerate() {
+        let is_drained = states.get(&node.role) == Some(&DrainState::Drained);
+        json["nodes"][nth]["safe_to_switch_off"] = is_drained.into();
+    }
+    json
 }
 
 /// The status of a cluster for programs. Unreachable nodes have the status `null`.

@@ -82,7 +82,7 @@ fn run_boxed<'a>(
         };
         let config = ShellConfig {
             host,
-            listen: node.listen.as_ref().unwrap_or(&node.address).clone(),
+            addresses: listeners::plan(cluster, node),
             data_dir: node.dir.clone(),
             location,
             protections: "`secret_file` (--secret-file) or `[tls]`",

@@ -1,5 +1,6 @@
 //! Binds the ports that a node's configuration asks for, and refuses those that are unsafe.
 
+use super::addresses::{AddressPlan, NodeAddresses};
 use super::shell::{NodeError, resolve};
 use crate::cluster::config::{ClusterConfig, NodeConfig};
 use crate::files::ConfigError;
@@ -8,6 +9,22 @@ use crate::gateway::http::{Access, ClientLimits, Listener};
 use crate::gateway::tcp::{Port, Ports};
 use labrpc::net::Tls;
 use std::net::{Ipv4Addr, SocketAddr};
+
+pub(super) fn plan(cluster: &ClusterConfig, node: &NodeConfig) -> AddressPlan {
+    let addresses = |node: &NodeConfig| {
+        let listen = node.listen.clone().map(|listen| ("listen", listen));
+        let mut listeners = vec![listen.unwrap_or(("address", node.address.clone()))];
+        listeners.extend(cluster.http_listen(node).map(|listen| ("http", listen.into())));
+        listeners.extend(cluster.protocols_listen(node).iter().map(|(key, it)| (key, it.clone())));
+        NodeAddresses { name: node.name.clone(), address: node.address.clone(), listeners }
+    };
+    AddressPlan {
+        own: addresses(node),
+        others: cluster.nodes.values().filter(|it| it.id != node.id).map(addresses).collect(),
+        may_inherit_ports: node.joins,
+        remedy: "set `listen` to choose the address",
+    }
+}
 
 /// Also returns who may use HTTP, and the limits of clients. Returns `None` if the node has no
 /// gateway. Fails if other machines could use the node without a token or certificate.

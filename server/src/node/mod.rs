@@ -5,11 +5,12 @@
 //! stop, a leader first transfers its leadership, so that the group does not wait for an election
 //! timeout.
 //!
-//! * `shell`: the life of a node of either store;
+//! * `shell`: the life of a node of either store; `addresses`: where it may listen;
 //! * `cluster_service`: the server of a cluster in this shell; `listeners`: its further ports;
 //! * `admin_server`: its replies about itself; `event_recorder`: its events, for the page of a run;
 //! * `planted_bug`: its known bugs.
 
+pub(crate) mod addresses;
 mod admin_server;
 mod cluster_service;
 mod event_recorder;

@@ -1,9 +1,11 @@
 //! The life of a node: it locks its directory, listens, boots, serves and stops. The shell does not
 //! know which store it hosts.
 
+use super::addresses::AddressPlan;
 use crate::client::ClientError;
 use crate::files::{ConfigError, DISK, DataDirError};
 use crate::gateway::Gateway;
+use crate::hosts;
 use crate::stop::StopSignal;
 use futures::FutureExt;
 use futures::future::{Either, select};
@@ -42,8 +44,7 @@ pub enum NodeError {
 pub(crate) struct ShellConfig {
     /// The identity, the peers, the secret and the certificates.
     pub host: HostConfig,
-    /// The address for other nodes and for clients.
-    pub listen: String,
+    pub addresses: AddressPlan,
     pub data_dir: PathBuf,
     /// Where these settings are from, for errors.
     pub location: String,
@@ -136,21 +137,34 @@ impl ShellConfig {
     /// Fails if other machines could use the address without a secret or certificate, because every
     /// client can read all keys.
     fn listen_address(&self) -> Result<SocketAddr, NodeError> {
-        let ShellConfig { host, location, protections, .. } = self;
-        let address = resolve(&self.listen)?;
-        if address.ip().is_loopback() || host.secret.is_some() || host.tls.is_some() {
-            return Ok(address);
+        let ShellConfig { host, addresses, location, protections, data_dir } = self;
+        let invalid = |problem| ConfigError { location: location.clone(), problem };
+        let address = resolve(&addresses.own.listeners[0].1)?;
+        let is_protected = host.secret.is_some() || host.tls.is_some();
+        if !address.ip().is_loopback() && !is_protected {
+            let problem = format!(
+                "other machines could use {address} without a secret: set {protections}, or listen \
+                 on 127.0.0.1"
+            );
+            return Err(invalid(problem).into());
         }
-        let problem = format!(
-            "other machines could use {address} without a secret: set {protections}, or listen on \
-             127.0.0.1"
-        );
-        Err(ConfigError { location: location.clone(), problem }.into())
+        addresses.check(!data_dir.join(DISK).exists()).map_err(invalid)?;
+        let Some((any, reason)) = addresses.widen(address) else { return Ok(address) };
+        if !is_protected {
+            let problem =
+                format!("{reason}: set {protections}, so that the node may listen on {any}");
+            return Err(invalid(problem).into());
+        }
+        let (name, remedy) = (&addresses.own.name, addresses.remedy);
+        tracing::warn!(target: "shardlab::node", "{reason}, so {name} listens on {any}; {remedy}");
+        Ok(any)
     }
 }
 
 pub(crate) fn resolve(address: &str) -> Result<SocketAddr, NodeError> {
     let failed = |reason: String| NodeError::Listen { address: address.into(), reason };
-    let found = address.to_socket_addrs().map_err(|error| failed(error.to_string()))?.next();
+    let all = Vec::from_iter(address.to_socket_addrs().map_err(|error| failed(error.to_string()))?);
+    let ip = hosts::listen_ip(&Vec::from_iter(all.iter().map(SocketAddr::ip)));
+    let found = all.into_iter().find(|address| Some(address.ip()) == ip);
     found.ok_or_else(|| failed("the host name has no address".into()))
 }

@@ -7,6 +7,7 @@ use crate::files::format::{FORMAT, describe_newer, format_of};
 use crate::files::{ConfigError, DataDirError, PidLock, lock_pid, write_atomically};
 use crate::gateway::Gateway;
 use crate::gateway::http::{Access, ClientLimits, Listener};
+use crate::node::addresses::{AddressPlan, NodeAddresses};
 use crate::node::shell::{self, NodeError, NodeService, NodeShell, ShellConfig, resolve};
 use crate::stop::{StopSignal, with_stop};
 use futures::future::BoxFuture;
@@ -47,13 +48,25 @@ fn run_boxed(
         };
         let config = ShellConfig {
             host: file.host_config(id)?,
-            listen: node.address.clone(),
+            addresses: AddressPlan {
+                own: addresses(node),
+                others: file.members().filter(|it| it.id != id).map(addresses).collect(),
+                // A node of a ring keeps its ports until it has left.
+                may_inherit_ports: false,
+                remedy: "put an IP address into `address` to choose another",
+            },
             data_dir: file.data_dir(id),
             location,
             protections: "`secret_file`",
         };
         shell::run(config, RingService { file, node }, stop).await
     })
+}
+
+fn addresses(node: &RingNodeEntry) -> NodeAddresses {
+    let mut listeners = vec![("address", node.address.clone())];
+    listeners.extend(node.http.clone().map(|listen| ("http", listen)));
+    NodeAddresses { name: node.id.to_string(), address: node.address.clone(), listeners }
 }
 
 struct RingService<'a> {

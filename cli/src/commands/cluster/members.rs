@@ -1,8 +1,9 @@
 //! `shardlab cluster members` and `cluster replace`: show and change the members of a group or of
 //! the controller.
 
-use super::requests::{STATUS_TIMEOUT, stop_by_request, sync_registries};
+use super::requests::{STATUS_TIMEOUT, require_reachable, stop_by_request, sync_registries};
 use crate::commands::local::{LocalCluster, add_nodes};
+use crate::commands::progress::note;
 use crate::commands::target::{ClusterArgs, parse_group, wait_for_leader};
 use crate::commands::{CliError, CliResult, print};
 use clap::Parser;
@@ -31,10 +32,13 @@ pub struct MembersArgs {
     cluster: ClusterArgs,
 }
 
-/// Replace a server permanently with a new one on this machine.
+/// Replace a server permanently with a new one.
 ///
 /// Starts the new server and waits until it has caught up and votes. Then removes the old server
 /// from the group and stops it. If the command is interrupted, run it again to continue.
+///
+/// If the cluster spans several machines, first list the new server in the configuration, with
+/// `joins = true` and `replaces = "NODE"`, and start it on its machine.
 #[derive(Parser)]
 pub struct ReplaceArgs {
     /// Name or address of the old server.
@@ -70,6 +74,7 @@ pub async fn members(args: MembersArgs) -> CliResult {
             return Err(CliError::usage(format!("{name} has the role `{other}`, not `{role}`")));
         }
         let voters: Vec<NodeId> = nodes.iter().map(|node| node.id).collect();
+        check_voters(&client, role, &voters).await?;
         reconfigure(&client, role, &voters).await?;
     }
     let members = wait_for_leader(&client, role, cluster.timeout).await?.members;
@@ -92,22 +97,26 @@ pub async fn replace(args: ReplaceArgs) -> CliResult {
         let message = format!("{} is no longer a member of {}\n", old.name, old.role);
         return remove_node(&mut local, &client, &old, message, deadline).await;
     }
+    let others = before.voters.iter().copied().filter(|voter| *voter != old.id);
+    check_voters(&client, old.role, &Vec::from_iter(others.clone())).await?;
     // An interrupted command may have created the new server.
     let existing =
         local.config.with_role(old.role).find(|node| node.replaces.as_ref() == Some(&old.name));
     let name = match existing.map(|node| node.name.clone()) {
         Some(name) => name,
-        None => create_replacement(&mut local, &old)?,
+        None => create_replacement(&mut local, &client, &old)?,
     };
     let new = local.config.find(&name).expect("the configuration contains the new node").clone();
-    let mut supervisor = LocalCluster::supervisor();
-    local.start(&mut supervisor, &new)?;
-    local.wait_until_started(&mut supervisor, &new, deadline).await?;
     client.add_to_registry(&local.config);
+    require_reachable(&client, |node| node.id == new.id)?;
+    if !new.is_elsewhere() || client.status(new.id, 3 * STATUS_TIMEOUT).await.is_none() {
+        let mut supervisor = LocalCluster::supervisor();
+        local.start(&mut supervisor, &new)?;
+        local.wait_until_started(&mut supervisor, &new, deadline).await?;
+    }
     sync_registries(&client, deadline).await?;
     print(format!("{} is running\n", new.name))?;
-    let others = before.voters.iter().copied().filter(|voter| *voter != old.id && *voter != new.id);
-    let voters: Vec<NodeId> = others.chain([new.id]).collect();
+    let voters: Vec<NodeId> = others.filter(|voter| *voter != new.id).chain([new.id]).collect();
     reconfigure(&client, old.role, &voters).await?;
     let message = format!("{} has replaced {}\n", new.name, old.name);
     remove_node(&mut local, &client, &old, message, deadline).await
@@ -122,7 +131,8 @@ async fn remove_node(
     message: String,
     deadline: Instant,
 ) -> CliResult {
-    let stopped = LocalCluster::supervisor().stop(node.into(), Signal::TERM).await?;
+    let stopped =
+        !node.is_elsewhere() && LocalCluster::supervisor().stop(node.into(), Signal::TERM).await?;
     if !stopped && client.status(node.id, STATUS_TIMEOUT).await.is_some() {
         stop_by_request(client, node.id, &node.name).await?;
     }
@@ -130,14 +140,30 @@ async fn remove_node(
     local.save()?;
     client.add_to_registry(&local.config);
     sync_registries(client, deadline).await?;
+    if local.common_host(client).is_none() {
+        note(&format!("`{}` has changed: copy it to the other machines", local.file.display()));
+    }
     print(message)
 }
 
 /// Adds a server on a free port of this machine to the configuration. Returns the server's name.
-fn create_replacement(local: &mut LocalCluster, old: &NodeConfig) -> Result<String, CliError> {
+fn create_replacement(
+    local: &mut LocalCluster,
+    client: &Client,
+    old: &NodeConfig,
+) -> Result<String, CliError> {
+    let host = local.common_host(client).ok_or_else(|| {
+        CliError::failed(format!(
+            "the cluster is not on this machine alone: list the new server in `{}` with \
+             `joins = true` and `replaces = \"{}\"`, run `node start` on its machine, and repeat the \
+             command",
+            local.file.display(),
+            old.name
+        ))
+    })?;
     let name = local.config.next_name(old.role);
     let dir = local.file.parent().unwrap_or(Path::new("")).to_path_buf();
-    add_nodes(&mut local.config, &dir, std::slice::from_ref(&name), true)?;
+    add_nodes(&mut local.config, &dir, &host, std::slice::from_ref(&name), true)?;
     let mut nodes = local.config.nodes.values_mut();
     nodes
         .find(|node| node.name == name)
@@ -150,13 +176,34 @@ fn create_replacement(local: &mut LocalCluster, old: &NodeConfig) -> Result<Stri
 /// Changes the members of a group or of the controller. For a group, also updates its servers in
 /// the controller's configuration.
 async fn reconfigure(client: &Client, role: NodeRole, voters: &[NodeId]) -> CliResult {
-    client.reconfigure(role, voters, |reason| eprintln!("waiting: {reason}")).await?;
+    client.reconfigure(role, voters, |reason| note(&format!("waiting: {reason}"))).await?;
     if let NodeRole::Group(group) = role {
         let config = client.configuration().await?;
         let configured = config.groups.get(&group);
         if configured.is_some_and(|configured| !same_nodes(configured, voters)) {
             client.set_group_servers(group, voters).await?;
         }
+    } else {
+        // The groups must know the new servers before the operator stops the old ones.
+        client.publish_registry(STATUS_TIMEOUT).await;
+    }
+    Ok(())
+}
+
+/// Refuses voters with which other groups could not get at the data.
+async fn check_voters(client: &Client, role: NodeRole, voters: &[NodeId]) -> CliResult {
+    let members = client.leader_status(role).await.map(|it| it.members.voters);
+    let is_new = |id| voters.contains(&id) && members.as_ref().is_none_or(|it| !it.contains(&id));
+    require_reachable(client, |node| is_new(node.id))?;
+    // The controller cannot record new servers for a group that has left.
+    if let NodeRole::Group(group) = role
+        && let Some(known) = client.draining_servers(group).await?
+        && !known.iter().any(|server| voters.contains(server))
+    {
+        return Err(CliError::failed(format!(
+            "{group} has left, and the others would not find its shards on the new servers: keep \
+             one of the old servers, or let the group join first"
+        )));
     }
     Ok(())
 }

@@ -4,23 +4,23 @@ mod backup;
 mod members;
 mod protocol_args;
 mod requests;
+mod shards;
 mod top;
 mod up;
 mod upgrade;
 
-use super::local::{
-    LocalCluster, add_nodes, check_format, describe_stopped, group_node_names, is_elsewhere,
-};
-use super::target::{ClusterArgs, find_node, parse_group};
+use super::local::{LocalCluster, check_format, describe_stopped, require_here};
+use super::progress::note;
+use super::target::{ClusterArgs, find_node};
 use super::{CliError, CliResult, block_on, print};
 use clap::{Parser, Subcommand};
 use members::{MembersArgs, ReplaceArgs, members, replace};
-use requests::{STATUS_TIMEOUT, stop_by_request, sync_registries};
+use requests::{STATUS_TIMEOUT, stop_by_request};
 use rustix::process::Signal;
-use serde_json::json;
-use server::{DataDir, NodeConfig, NodeRole, format_details, processes, status_to_json, table};
-use shardlab::shardmaster::{ConfigNum, GroupId, ShardId};
-use std::path::Path;
+use server::{
+    DataDir, NodeConfig, format_details, names, processes, status_to_json_with, table_with,
+};
+use shards::{JoinArgs, LeaveArgs, MoveArgs, join, leave, move_shard};
 use std::time::{Duration, Instant};
 use upgrade::{UpgradeArgs, upgrade};
 
@@ -55,15 +55,17 @@ enum ClusterCommand {
     Stop(NodeArgs),
     /// Start a node and wait until it serves. If it is running, stop it gracefully first.
     Restart(NodeArgs),
-    /// Add a group to the configuration, so that the group gets shards.
+    /// Add a group to the configuration, and wait until it has its shards.
     ///
-    /// On the machine of the cluster, first creates the group if it does not exist, and starts its
-    /// nodes.
+    /// First starts the nodes of the group that belong to this machine. Creates an unknown group
+    /// only if the whole cluster is on this machine. Exits with 3 if no data moves for --timeout.
     Join(JoinArgs),
-    /// Remove a group from the configuration. The other groups get its shards. The nodes of the
-    /// group keep running.
+    /// Remove a group from the configuration, and wait until its nodes are safe to switch off.
+    ///
+    /// The other groups get its shards, and its nodes keep running. Exits with 3 if no data moves
+    /// for --timeout. The change then stays in effect: repeat the command to wait again.
     Leave(LeaveArgs),
-    /// Move a shard to a group.
+    /// Move a shard to a group, and wait until it has arrived.
     Move(MoveArgs),
     Members(MembersArgs),
     Replace(ReplaceArgs),
@@ -114,51 +116,6 @@ struct NodeArgs {
     cluster: ClusterArgs,
 }
 
-#[derive(Parser)]
-struct LeaveArgs {
-    /// Group number.
-    #[arg(value_parser = parse_group)]
-    group: GroupId,
-    /// Remove the group even if it is the last one. Then no key can be read or written until a
-    /// group joins.
-    #[arg(long)]
-    force: bool,
-    /// Print the number of the new configuration as JSON.
-    #[arg(long)]
-    json: bool,
-    #[command(flatten)]
-    cluster: ClusterArgs,
-}
-
-#[derive(Parser)]
-struct JoinArgs {
-    /// Group number.
-    #[arg(value_parser = parse_group)]
-    group: GroupId,
-    /// Create this many servers in a new group [default: as many as the controller has]
-    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=9))]
-    replicas: Option<u32>,
-    /// Print the number of the new configuration as JSON.
-    #[arg(long)]
-    json: bool,
-    #[command(flatten)]
-    cluster: ClusterArgs,
-}
-
-#[derive(Parser)]
-struct MoveArgs {
-    /// Shard number, starting at 0.
-    shard: u32,
-    /// Group number.
-    #[arg(value_parser = parse_group)]
-    group: GroupId,
-    /// Print the number of the new configuration as JSON.
-    #[arg(long)]
-    json: bool,
-    #[command(flatten)]
-    cluster: ClusterArgs,
-}
-
 pub fn cluster(args: ClusterCommandArgs) -> CliResult {
     block_on(async {
         match args.command {
@@ -177,25 +134,13 @@ pub fn cluster(args: ClusterCommandArgs) -> CliResult {
             }
             ClusterCommand::Join(args) => join(&args).await,
             ClusterCommand::Leave(args) => leave(&args).await,
-            ClusterCommand::Move(MoveArgs { shard, group, json, cluster }) => {
-                let (client, _) = cluster.connect().await?;
-                let config = client.move_shard(ShardId(shard), group).await?;
-                print_change(&format!("shard {shard} is assigned to {group}"), config, json)
-            }
+            ClusterCommand::Move(args) => move_shard(&args).await,
             ClusterCommand::Members(args) => members(args).await,
             ClusterCommand::Replace(args) => replace(args).await,
             ClusterCommand::Backup(args) => backup::backup(&args).await,
             ClusterCommand::Restore(args) => backup::restore(args).await,
             ClusterCommand::Upgrade(args) => upgrade(&args).await,
         }
-    })
-}
-
-/// Reports a new configuration of the controller.
-fn print_change(change: &str, config: ConfigNum, json: bool) -> CliResult {
-    print(match json {
-        true => format!("{}\n", json!({ "configuration": config })),
-        false => format!("{change} ({config})\n"),
     })
 }
 
@@ -206,18 +151,21 @@ async fn status(StatusArgs { node, json, cluster }: &StatusArgs) -> CliResult {
         client.add_to_registry(&local.config);
     }
     let mut nodes = client.statuses(STATUS_TIMEOUT.min(cluster.timeout)).await;
+    let states = client.drain_states(&nodes).await;
     if let Some(node) = node {
         let chosen = find_node(&client, node, cluster.timeout).await?;
         nodes.retain(|(info, _)| info.id == chosen.id);
     }
     if *json {
-        print(format!("{}\n", status_to_json(client.cluster_id(), &nodes)))?;
+        print(format!("{}\n", status_to_json_with(client.cluster_id(), &nodes, &states)))?;
     } else {
-        print(table(&nodes))?;
+        print(table_with(&nodes, &states))?;
         if node.is_some() {
-            print(
-                nodes.iter().flat_map(|(_, status)| status).map(format_details).collect::<String>(),
-            )?;
+            for details in nodes.iter().flat_map(|(_, status)| status).map(format_details) {
+                // The first line shows the id itself.
+                let (id, rest) = details.split_once('\n').unwrap_or_default();
+                print(format!("{id}\n{}", names::in_text(rest)))?;
+            }
             let addresses = nodes.iter().flat_map(|(node, _)| node.protocols.iter());
             print(
                 addresses.map(|(key, address)| format!("{key:10}{address}\n")).collect::<String>(),
@@ -231,6 +179,7 @@ async fn status(StatusArgs { node, json, cluster }: &StatusArgs) -> CliResult {
 }
 
 async fn kill(node: &NodeConfig) -> CliResult {
+    require_here(node, "cluster kill")?;
     let name = &node.name;
     match LocalCluster::supervisor().stop(node.into(), Signal::KILL).await? {
         true => print(format!("{name} was killed\n")),
@@ -242,7 +191,11 @@ async fn kill(node: &NodeConfig) -> CliResult {
 /// request if not.
 async fn stop(node: &str, cluster: &ClusterArgs) -> CliResult {
     if cluster.names_dir() {
-        return stop_process(cluster.local().await?.find(node, cluster.timeout).await?).await;
+        let local = cluster.local().await?;
+        let node = local.find(node, cluster.timeout).await?;
+        if !node.is_elsewhere() {
+            return stop_process(node).await;
+        }
     }
     let (client, local) = cluster.connect().await?;
     if let Some(local) = &local {
@@ -251,6 +204,7 @@ async fn stop(node: &str, cluster: &ClusterArgs) -> CliResult {
     let node = find_node(&client, node, cluster.timeout).await?;
     let configured = local.as_ref().and_then(|local| local.config.nodes.get(&node.id));
     if let Some(node) = configured
+        && !node.is_elsewhere()
         && matches!(processes::running_pid(node), Ok(Some(_)))
     {
         return stop_process(node).await;
@@ -268,10 +222,16 @@ async fn stop_process(node: &NodeConfig) -> CliResult {
 
 async fn down(cluster: &ClusterArgs) -> CliResult {
     let local = cluster.local().await?;
+    let remote = local.config.nodes.values().filter(|node| node.is_elsewhere());
+    let remote = Vec::from_iter(remote.map(|node| &*node.name)).join(", ");
+    if !remote.is_empty() {
+        note(&format!("warning: use `cluster stop` for the nodes of other machines: {remote}"));
+    }
     print(describe_stopped(LocalCluster::supervisor().stop_all(local.nodes()).await?))
 }
 
 async fn restart(local: &LocalCluster, node: &NodeConfig, timeout: Duration) -> CliResult {
+    require_here(node, "node start")?;
     // A node of another format would not come back, and a new one must not join an old cluster.
     match DataDir::has_owner(&node.dir).map_err(CliError::failed)? {
         true => DataDir::check_format(&node.dir).map_err(CliError::failed)?,
@@ -288,49 +248,4 @@ async fn restart(local: &LocalCluster, node: &NodeConfig, timeout: Duration) -> 
         true => format!("{} is running\n", node.name),
         false => format!("{} is running, but no other server of its group replies\n", node.name),
     })
-}
-
-async fn join(args: &JoinArgs) -> CliResult {
-    let (client, local) = args.cluster.connect().await?;
-    let deadline = Instant::now() + args.cluster.timeout;
-    if let Some(mut local) = local {
-        let _lock = local.lock()?;
-        if local.config.with_role(NodeRole::Group(args.group)).next().is_none() {
-            create_group(&mut local, args)?;
-        }
-        client.add_to_registry(&local.config);
-        let group = local.config.with_role(NodeRole::Group(args.group));
-        let nodes: Vec<&NodeConfig> = group.filter(|node| !is_elsewhere(node)).collect();
-        let mut supervisor = LocalCluster::supervisor();
-        for node in &nodes {
-            local.start(&mut supervisor, node)?;
-        }
-        for node in nodes {
-            local.wait_until_started(&mut supervisor, node, deadline).await?;
-        }
-        sync_registries(&client, deadline).await?;
-    }
-    let config = client.join(args.group).await?;
-    print_change(&format!("{} has joined", args.group), config, args.json)
-}
-
-async fn leave(LeaveArgs { group, force, json, cluster }: &LeaveArgs) -> CliResult {
-    let (client, _) = cluster.connect().await?;
-    if !force && client.configuration().await?.groups.keys().eq([group]) {
-        return Err(CliError::failed(format!(
-            "{group} is the last group: without it, no key can be read or written until a group \
-             joins; use --force to remove it anyway"
-        )));
-    }
-    let config = client.leave(*group).await?;
-    print_change(&format!("{group} has left"), config, *json)
-}
-
-/// Adds the nodes of a new group to the configuration.
-fn create_group(local: &mut LocalCluster, args: &JoinArgs) -> CliResult {
-    let dir = local.file.parent().unwrap_or(Path::new("")).to_path_buf();
-    let default = local.config.with_role(NodeRole::Controller).count() as u32;
-    let names = group_node_names(args.group, args.replicas.unwrap_or(default));
-    add_nodes(&mut local.config, &dir, &names, false)?;
-    local.save()
 }

@@ -3,6 +3,7 @@
 use crate::commands::local::{POLL_INTERVAL, STOP_TIMEOUT};
 use crate::commands::{CliError, CliResult};
 use labrpc::NodeId;
+use server::NodeInfo;
 use server::client::Client;
 use std::time::{Duration, Instant};
 
@@ -38,4 +39,9 @@ pub async fn sync_registries(client: &Client, deadline: Instant) -> CliResult {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
+}
+
+/// Fails if the other machines of the cluster cannot reach one of the chosen nodes.
+pub fn require_reachable(client: &Client, is_chosen: impl Fn(&NodeInfo) -> bool) -> CliResult {
+    client.describe_loopback(is_chosen).map(CliError::failed).map_or(Ok(()), Err)
 }

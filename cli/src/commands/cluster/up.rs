@@ -3,8 +3,8 @@
 use super::protocol_args::{ProtocolArgs, connection_hints};
 use super::requests::STATUS_TIMEOUT;
 use crate::commands::local::{
-    CONFIG_FILE, LocalCluster, LocalNodes, POLL_INTERVAL, add_nodes, check_format,
-    describe_stopped, group_node_names, last_error, lock_for_up,
+    CONFIG_FILE, LocalCluster, LocalNodes, LocalPorts, POLL_INTERVAL, add_nodes, check_format,
+    describe_stopped, group_node_names, last_error, lock_for_up, require_here,
 };
 use crate::commands::storage_args::StorageArgs;
 use crate::commands::{CliError, CliResult, print, shutdown_signal};
@@ -13,7 +13,8 @@ use futures::future::{Either, select};
 use labrpc::NodeId;
 use server::client::Client;
 use server::{
-    CertificateAuthority, ClusterConfig, NodeConfig, NodeInfo, NodeRole, Status, TlsFiles, table,
+    CertificateAuthority, ClusterConfig, NodeConfig, NodeInfo, NodeRole, Status, TlsFiles,
+    table_with,
 };
 use shardlab::shardmaster::{ConfigNum, GroupId};
 use std::collections::BTreeMap;
@@ -159,7 +160,7 @@ fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError>
     }
     let mut names: Vec<String> = (1..=replicas).map(|nth| format!("m{nth}")).collect();
     names.extend((1..=groups).flat_map(|group| group_node_names(GroupId(group.into()), replicas)));
-    add_nodes(&mut config, &args.dir, &names, false)?;
+    add_nodes(&mut config, &args.dir, server::hosts::LOOPBACK, &names, false)?;
     let config = config.validated("the command line").map_err(CliError::usage)?;
     check_format(&config)?;
     config
@@ -170,13 +171,16 @@ fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError>
 
 /// Gives each node a port for HTTP, and creates the token that permits the control of nodes.
 fn enable_http(local: &mut LocalCluster, port: u16) -> CliResult {
+    // Each node gets its own port, so the common one is free.
+    let mut ports =
+        LocalPorts::of(&ClusterConfig { http: Default::default(), ..local.config.clone() });
     for (node, port) in local.config.nodes.values_mut().zip(u32::from(port) + 1..) {
-        if port > u32::from(u16::MAX) {
-            return Err(CliError::usage(
-                "there are too few ports after --http: use a lower number",
-            ));
+        let port = u16::try_from(port).map_err(|_| {
+            CliError::usage("there are too few ports after --http: use a lower number")
+        })?;
+        if node.http.is_none() {
+            node.http = Some(ports.exactly(port)?);
         }
-        node.http.get_or_insert_with(|| format!("127.0.0.1:{port}"));
     }
     if local.config.http.token_file.is_none() {
         let path = local.file.with_file_name("http-token");
@@ -202,6 +206,12 @@ fn load_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError> {
     let config = ClusterConfig::load(file).map_err(CliError::usage)?;
     // Before the options change the file, and before any node starts with an empty directory.
     check_format(&config)?;
+    for role in config.groups().into_iter().map(NodeRole::Group).chain([NodeRole::Controller]) {
+        let voters = Vec::from_iter(config.with_role(role).filter(|it| it.replaces.is_none()));
+        if 2 * voters.iter().filter(|node| node.is_elsewhere()).count() >= voters.len() {
+            voters.iter().try_for_each(|node| require_here(node, "node start"))?;
+        }
+    }
     let dir = args.dir.display();
     if args.tls && config.tls.is_none() {
         return Err(CliError::usage(format!(
@@ -359,7 +369,8 @@ async fn show_status(
             nodes.iter().map(|node| (node.0.name.clone(), summary(node))).collect();
         let down = nodes.iter().filter(|(_, status)| status.is_none());
         let down: String = down.map(|(node, _)| format!("{}\n", now[&node.name])).collect();
-        let text = format!("{header}{}{down}", table(&nodes));
+        let table = table_with(&nodes, &client.drain_states(&nodes).await);
+        let text = format!("{header}{table}{down}");
         if is_terminal {
             // Redraw from the top: long lines wrap, so the height of the last table is unknown.
             print(format!("\x1b[H\x1b[J{text}"))?;

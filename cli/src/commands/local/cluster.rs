@@ -3,7 +3,7 @@
 use super::ports::LocalPorts;
 use crate::commands::{CliError, CliResult};
 use server::client::{Client, ClientOptions};
-use server::{CertificateAuthority, ClusterConfig, DataDir, NodeConfig, processes};
+use server::{CertificateAuthority, ClusterConfig, DataDir, NodeConfig, hosts, processes};
 use shardlab::shardmaster::GroupId;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -42,11 +42,21 @@ impl LocalCluster {
         self.config.save(&self.file).map_err(failed)
     }
 
-    /// Connects to any running node.
+    /// The host for new nodes. `None` if the cluster is not on this machine alone: a command cannot
+    /// know where a node belongs then. The cluster may have nodes that this file lacks.
+    pub fn common_host(&self, client: &Client) -> Option<String> {
+        let (known, listed) = (client.nodes(), self.config.nodes.values());
+        let addresses = listed.map(|it| &it.address).chain(known.iter().map(|it| &it.address));
+        hosts::common_host(addresses).map(String::from)
+    }
+
+    /// Connects to a node that runs on this machine, or else to one on another machine.
     pub async fn connect(&self, timeout: Duration) -> Result<Client, CliError> {
         let is_running = |node: &&NodeConfig| matches!(processes::running_pid(node), Ok(Some(_)));
-        let running = self.config.nodes.values().filter(is_running);
-        let endpoints: Vec<String> = running.map(|node| node.address.clone()).collect();
+        let (remote, here): (Vec<_>, Vec<_>) =
+            self.config.nodes.values().partition(|node| node.is_elsewhere());
+        let nodes = here.into_iter().filter(is_running).chain(remote);
+        let endpoints: Vec<String> = nodes.map(|node| node.address.clone()).collect();
         if endpoints.is_empty() {
             check_format(&self.config)?;
             return Err(CliError::unknown(
@@ -75,18 +85,21 @@ pub fn group_node_names(group: GroupId, replicas: u32) -> Vec<String> {
     (1..=replicas).map(|nth| format!("g{}-{nth}", group.0)).collect()
 }
 
-/// Adds nodes on free ports of this machine, with certificates if the cluster uses TLS, and with
+/// Adds nodes on free ports of `host`, with certificates if the cluster uses TLS, and with
 /// the protocols of the other nodes. Set `joins` if the nodes join an existing group.
 pub fn add_nodes(
     config: &mut ClusterConfig,
     dir: &Path,
+    host: &str,
     names: &[String],
     joins: bool,
 ) -> CliResult {
     let authority = CertificateAuthority::load(config).map_err(CliError::failed)?;
     let mut ports = LocalPorts::of(config);
     for name in names {
-        config.add_named(name, &ports.any()?, dir.join(name), joins).map_err(CliError::usage)?;
+        config
+            .add_named(name, &ports.any_on(host)?, dir.join(name), joins)
+            .map_err(CliError::usage)?;
         ports.serve_like_the_others(config, name)?;
         if let (Some(authority), Some(node)) = (&authority, config.find(name)) {
             authority.sign_node(config, node).map_err(CliError::failed)?;

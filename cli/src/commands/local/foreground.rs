@@ -3,8 +3,10 @@
 use crate::commands::{CliError, CliResult, runtime_error, shutdown_signal};
 use clap::ValueEnum;
 use futures::future::LocalBoxFuture;
+use serde_json::Value;
+use server::names;
 use server::node::NodeError;
-use std::io::IsTerminal;
+use std::io::{self, IsTerminal, Write};
 use tokio::runtime::Builder;
 use tracing_subscriber::Layer;
 use tracing_subscriber::filter::Targets;
@@ -17,11 +19,37 @@ pub enum LogFormat {
     Json,
 }
 
+/// Standard error, with the names of nodes instead of their ids. Each write is one whole event.
+struct NamedLog(LogFormat);
+
+impl Write for NamedLog {
+    fn write(&mut self, event: &[u8]) -> io::Result<usize> {
+        let line = match self.0 {
+            LogFormat::Text => names::in_text(&String::from_utf8_lossy(event)),
+            LogFormat::Json => {
+                let mut fields: Value = serde_json::from_slice(event)?;
+                // Programs select by `node`, so it stays the id.
+                for (from, to) in [("message", "message"), ("node", "node_name")] {
+                    if let Some(text) = fields[from].as_str() {
+                        fields[to] = names::in_text(text).into();
+                    }
+                }
+                format!("{fields}\n")
+            }
+        };
+        io::stderr().write_all(line.as_bytes()).map(|()| event.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
+}
+
 /// Sends the log to standard error.
 pub fn init_log(format: LogFormat, filter: Targets) {
-    let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
+    let lines = tracing_subscriber::fmt::layer().with_writer(move || NamedLog(format));
     let lines = match format {
-        LogFormat::Text => lines.with_ansi(std::io::stderr().is_terminal()).boxed(),
+        LogFormat::Text => lines.with_ansi(io::stderr().is_terminal()).boxed(),
         LogFormat::Json => lines.json().flatten_event(true).boxed(),
     };
     tracing_subscriber::registry().with(lines.with_filter(filter)).init();

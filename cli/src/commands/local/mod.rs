@@ -13,7 +13,7 @@ mod startup;
 pub use cluster::{CONFIG_FILE, LocalCluster, add_nodes, check_format, group_node_names};
 pub use nodes::{LocalNode, LocalNodes, POLL_INTERVAL, describe_stopped, last_error, lock_for_up};
 pub use ports::LocalPorts;
-pub use startup::{STOP_TIMEOUT, check_data_dir, is_elsewhere};
+pub use startup::{STOP_TIMEOUT, check_data_dir, require_here};
 
 use std::ffi::OsString;
 

@@ -2,7 +2,7 @@
 
 use super::variable;
 use crate::commands::{CliError, CliResult};
-use server::{ClusterConfig, NodeConfig, processes};
+use server::{ClusterConfig, NodeConfig, hosts, processes};
 use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::ops::RangeInclusive;
@@ -19,7 +19,7 @@ fn port_range() -> Result<RangeInclusive<u16>, CliError> {
     })
 }
 
-/// Hands out loopback addresses that no node of a cluster has, whether the node is running or not.
+/// Hands out addresses that no node of a cluster has, whether the node is running or not.
 pub struct LocalPorts {
     taken: BTreeSet<u16>,
 }
@@ -30,7 +30,9 @@ impl LocalPorts {
             let protocols = node.protocols.iter().map(|(_, address)| address);
             protocols.chain([&node.address]).chain(&node.listen).chain(&node.http)
         });
-        LocalPorts::besides(addresses)
+        let (redis, memcached) = (&config.redis, &config.memcached);
+        let common = [&config.http.listen, &redis.listen, &memcached.listen, &memcached.discovery];
+        LocalPorts::besides(addresses.chain(common.into_iter().flatten()))
     }
 
     /// Hands out any addresses but these.
@@ -54,15 +56,24 @@ impl LocalPorts {
     }
 
     pub fn any(&mut self) -> Result<String, CliError> {
+        self.any_on(hosts::LOOPBACK)
+    }
+
+    /// A free port with this host, which is one of this machine.
+    pub fn any_on(&mut self, host: &str) -> Result<String, CliError> {
+        let is_free = |port: &u16| {
+            host == hosts::LOOPBACK || TcpListener::bind(format!("{host}:{port}")).is_ok()
+        };
         let range = port_range()?;
         let mut free = processes::free_ports_in(range.clone()).map_err(CliError::failed)?;
-        let port = free.find(|port| !self.taken.contains(port)).ok_or_else(|| {
+        let port = free.find(|port| !self.taken.contains(port) && is_free(port)).ok_or_else(|| {
             let (first, last) = range.into_inner();
             CliError::failed(format!(
                 "too few of the ports {first}-{last} are free: set {PORT_RANGE} to a larger range"
             ))
         })?;
-        self.exactly(port)
+        self.taken.insert(port);
+        Ok(format!("{host}:{port}"))
     }
 
     /// Gives a new node a port for each protocol for which another node has its own port.

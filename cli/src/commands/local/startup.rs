@@ -16,7 +16,6 @@ use server::{DataDir, NodeConfig, Status, processes};
 use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
-use std::net::{SocketAddr, ToSocketAddrs, UdpSocket};
 use std::path::Path;
 use std::sync::Once;
 use std::time::{Duration, Instant};
@@ -43,23 +42,24 @@ impl LocalCluster {
         })
     }
 
+    /// The nodes of this machine.
     pub fn nodes(&self) -> Vec<LocalNode> {
-        self.config.nodes.values().map(LocalNode::from).collect()
+        self.config
+            .nodes
+            .values()
+            .filter(|node| !node.is_elsewhere())
+            .map(LocalNode::from)
+            .collect()
     }
 
     /// Starts a node, unless it is already running. Fails if the node has run before and
     /// has lost its data directory.
     pub fn start(&self, supervisor: &mut LocalNodes, node: &NodeConfig) -> CliResult {
+        require_here(node, "node start")?;
         if LocalNode::from(node).is_running()? {
             return Ok(());
         }
         self.record_started();
-        if is_elsewhere(node) {
-            return Err(CliError::failed(format!(
-                "{} belongs to another machine ({}): run `node start` there",
-                node.name, node.address
-            )));
-        }
         check_data_dir(&self.file, self.config.cluster, node)?;
         supervisor.start(node.into(), |program| processes::start(program, &self.file, node))?;
         Ok(())
@@ -84,7 +84,7 @@ impl LocalCluster {
         };
         let mut new = String::new();
         for node in self.config.nodes.values().filter(|node| !listed.contains(&node.name)) {
-            if DataDir::belongs_to(&node.dir, cluster) {
+            if DataDir::belongs_to(&node.dir, cluster) && !node.is_elsewhere() {
                 new += &format!("{cluster} {}\n", node.name);
             }
         }
@@ -173,13 +173,15 @@ pub fn check_data_dir(config_file: &Path, cluster: u64, node: &NodeConfig) -> Cl
     )))
 }
 
-/// Whether a node belongs to another machine: it has no data here, and its address is not one of
-/// this machine's. Starting the node here would create a second, empty server with the same
-/// identity.
-pub fn is_elsewhere(node: &NodeConfig) -> bool {
-    let is_local = |address: SocketAddr| UdpSocket::bind((address.ip(), 0)).is_ok();
-    let addresses = node.address.to_socket_addrs();
-    !node.dir.exists() && addresses.is_ok_and(|mut addresses| !addresses.any(is_local))
+/// Fails if a node belongs to another machine, where the operator must run `command`.
+pub fn require_here(node: &NodeConfig, command: &str) -> CliResult {
+    if !node.is_elsewhere() {
+        return Ok(());
+    }
+    Err(CliError::failed(format!(
+        "{} belongs to another machine ({}): run `{command}` there",
+        node.name, node.address
+    )))
 }
 
 /// Reads the names of the nodes of a cluster that have run. Ignores nodes of other clusters, which

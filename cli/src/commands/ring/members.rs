@@ -4,12 +4,14 @@
 use super::nodes::{DEFAULT_VIRTUAL_NODES, save};
 use super::{LocalRing, node_id, virtual_nodes};
 use crate::commands::local::{LocalPorts, POLL_INTERVAL};
+use crate::commands::progress::{WaitLines, note};
 use crate::commands::{CliError, CliResult, print};
 use clap::Args;
 use labrpc::NodeId;
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::Signal;
-use server::ring::{RingConnection, RingFile, RingNodeEntry, RingStatuses};
+use server::hosts;
+use server::ring::{RING_FILE, RingConnection, RingFile, RingNodeEntry, RingStatuses};
 use shardlab::ring::{MemberStatus, MoveTarget, RANGES, RingError, RingStatus};
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -43,6 +45,16 @@ pub struct SpreadArgs {
 pub async fn join(mut ring: LocalRing, args: &JoinArgs) -> CliResult {
     ring.require_all_up().await?;
     let id = args.node.map_or_else(|| ring.edit(|file| add_node(file, args.zone)), Ok)?;
+    let is_spread = ring.file.members().any(|node| !hosts::is_local(&node.address));
+    if let Some(RingNodeEntry { address, .. }) = ring.file.find(id)
+        && is_spread
+        && hosts::is_loopback_everywhere(address)
+    {
+        return Err(CliError::failed(format!(
+            "{id} has the loopback address {address}, but the ring spans several machines: use an \
+             `address` that they can reach"
+        )));
+    }
     if ring.connect(Some(id))?.status().await.is_err() {
         ring.start(id).await?;
     }
@@ -51,16 +63,23 @@ pub async fn join(mut ring: LocalRing, args: &JoinArgs) -> CliResult {
 }
 
 fn add_node(file: &mut RingFile, zone: Option<u32>) -> Result<NodeId, CliError> {
+    let host = hosts::common_host(file.members().map(|node| &node.address)).ok_or_else(|| {
+        CliError::failed(format!(
+            "the ring is not on this machine alone: list the new node in each copy of \
+             `{RING_FILE}`, use `ring run NODE` on its machine, and then `ring join NODE`"
+        ))
+    })?;
     let addresses = file.nodes.iter().flat_map(|node| node.http.iter().chain([&node.address]));
     let mut ports = LocalPorts::besides(addresses);
     let zones = || file.members().map(|node| node.zone);
     let smallest = zones().min_by_key(|zone| zones().filter(|other| other == zone).count());
     let id = NodeId(file.nodes.iter().map(|node| node.id.0).max().unwrap_or(0) + 1);
     let has_http = file.nodes.iter().any(|node| node.http.is_some());
+    let address = ports.any_on(host)?;
     file.nodes.push(RingNodeEntry {
         id,
         zone: zone.or(smallest).unwrap_or(1),
-        address: ports.any()?,
+        address,
         http: has_http.then(|| ports.any()).transpose()?,
         initial_virtual_nodes: None,
         has_left: false,
@@ -76,8 +95,12 @@ pub async fn leave(mut ring: LocalRing, id: NodeId) -> CliResult {
         file.nodes.iter_mut().for_each(|node| node.has_left |= node.id == id);
         Ok(())
     })?;
-    ring.signal(id, Signal::TERM).await?;
-    print(format!("{id} has left\n"))
+    let has_stopped = ring.signal(id, Signal::TERM).await?;
+    if ring.file.members().any(|node| !hosts::is_local(&node.address)) {
+        note(&format!("`{RING_FILE}` has changed: copy it to the other machines"));
+    }
+    let advice = if has_stopped { "" } else { "it still runs, and is safe to switch off\n" };
+    print(format!("{id} has left\n{advice}"))
 }
 
 pub async fn spread(ring: &LocalRing, args: &SpreadArgs) -> CliResult {
@@ -99,7 +122,7 @@ pub async fn spread(ring: &LocalRing, args: &SpreadArgs) -> CliResult {
 }
 
 pub async fn replace(ring: &LocalRing, id: NodeId) -> CliResult {
-    ring.require_member(id)?;
+    ring.require_here(id, "ring replace")?;
     let (dir, statuses) = (ring.file.data_dir(id), ring.connect(None)?.statuses().await);
     // The file can be outdated, for example if a node has left on another machine.
     let rows = statuses.values().filter(|status| status.node != id).flat_map(|it| &it.members);
@@ -134,7 +157,7 @@ pub async fn replace(ring: &LocalRing, id: NodeId) -> CliResult {
             Some(own.table() == theirs.table() && root(own, peer) == root(theirs, &id))
         };
         peers.retain(|peer| is_equal(peer) != Some(true));
-        peers.is_empty()
+        Ok((!peers.is_empty()).then(|| format!("{id} differs from {}", list(&peers))))
     })
     .await?;
     print(format!("{id} has its keys again\n"))
@@ -160,6 +183,9 @@ impl LocalRing {
         let status = statuses.values().next().ok_or_else(|| connection.unreachable())?;
         let mut members = status.members.iter().filter(|(_, member)| !member.row.has_left);
         match members.find(|(id, _)| !statuses.contains_key(id)) {
+            Some((id, _)) if self.file.find(*id).is_none() => Err(CliError::failed(format!(
+                "{id} is a member, but this `{RING_FILE}` lacks it: copy the current file here"
+            ))),
             Some((id, _)) => Err(CliError::failed(format!(
                 "{id} does not reply, but a move needs all members: use `ring start {id}`, or \
                  `ring replace {id}`"
@@ -178,31 +204,41 @@ impl LocalRing {
         }
         begun?;
         let count = target.virtual_nodes;
-        let has_ended = |status: &RingStatus| match status.members.get(&id).map(|it| &it.row) {
-            Some(row) => {
-                (row.virtual_nodes, row.target, row.has_left) == (count, count, count == 0)
-            }
-            None => count == 0,
-        };
         self.wait_until(&format!("the move of {id} ends"), |statuses| {
-            let Some(own) = statuses.get(&id).filter(|own| has_ended(own)) else { return false };
-            let mut members = own.members.iter().filter(|(_, member)| !member.row.has_left);
-            members.all(|(member, _)| statuses.get(member).is_some_and(has_ended))
+            let own = statuses.get(&id).and_then(|own| own.members.get(&id));
+            if own.is_some_and(|own| own.row.target != count) {
+                return Err(CliError::failed(format!(
+                    "another change has cancelled the move of {id}: keep the node, and see \
+                     `ring status`"
+                )));
+            }
+            Ok(remaining_move(statuses, id, count))
         })
         .await
     }
 
+    /// Waits until `remaining` describes no more work.
     async fn wait_until(
         &self,
         what: &str,
-        mut is_done: impl FnMut(&RingStatuses) -> bool,
+        mut remaining: impl FnMut(&RingStatuses) -> Result<Option<String>, CliError>,
     ) -> CliResult {
         let (mut file, mut connection) = (self.file.clone(), self.connect(None)?);
         let deadline = Instant::now() + self.timeout;
-        while !is_done(&connection.statuses().await) {
+        let mut lines = WaitLines::start();
+        loop {
+            let statuses = connection.statuses().await;
+            let Some(mut state) = remaining(&statuses)? else { return Ok(()) };
+            let members = statuses.values().flat_map(members_of);
+            let silent = BTreeSet::from_iter(members.filter(|id| !statuses.contains_key(id)));
+            if !silent.is_empty() {
+                state += &format!("; this cannot finish without a reply from {}", list(&silent));
+            }
+            lines.show(&state);
             if Instant::now() >= deadline {
                 return Err(CliError::unknown(format!(
-                    "timed out waiting until {what}; the nodes continue (see `ring status`)"
+                    "timed out waiting until {what}: {state}; the nodes continue, so keep them all \
+                     running (see `ring status`)"
                 )));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -211,6 +247,37 @@ impl LocalRing {
                 (connection, file) = (RingConnection::new(&changed, None, self.timeout)?, changed);
             }
         }
-        Ok(())
     }
+}
+
+fn members_of(status: &RingStatus) -> impl Iterator<Item = NodeId> {
+    status.members.iter().filter(|(_, member)| !member.row.has_left).map(|(id, _)| *id)
+}
+
+/// Describes what remains of a move to `count` virtual nodes. `None` if all members know its end.
+fn remaining_move(statuses: &RingStatuses, id: NodeId, count: u32) -> Option<String> {
+    let has_ended = |status: &RingStatus| match status.members.get(&id).map(|it| &it.row) {
+        Some(row) => (row.virtual_nodes, row.target, row.has_left) == (count, count, count == 0),
+        None => count == 0,
+    };
+    let Some(own) = statuses.get(&id).filter(|own| has_ended(own)) else {
+        return Some(match statuses.values().map(|status| status.hints).sum::<u64>() {
+            0 => format!("not all members have confirmed the move of {id}"),
+            1 => "1 key waits for its handoff".into(),
+            keys => format!("{keys} keys wait for their handoff"),
+        });
+    };
+    let unaware = members_of(own).filter(|it| !statuses.get(it).is_some_and(has_ended));
+    let unaware = BTreeSet::from_iter(unaware);
+    (!unaware.is_empty()).then(|| format!("the end of the move has not reached {}", list(&unaware)))
+}
+
+/// Whether a former member has handed off its last key, and all members know that.
+pub fn is_drained(statuses: &RingStatuses, id: NodeId) -> bool {
+    statuses.get(&id).is_some_and(|own| own.members.contains_key(&id))
+        && remaining_move(statuses, id, 0).is_none()
+}
+
+fn list(nodes: &BTreeSet<NodeId>) -> String {
+    Vec::from_iter(nodes.iter().map(NodeId::to_string)).join(", ")
 }

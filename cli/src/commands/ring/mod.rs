@@ -44,9 +44,11 @@ enum RingCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Start a new node on this machine, and wait until it has its keys.
+    /// Add a node, and wait until it has its keys.
+    ///
+    /// Creates a new node only if the whole ring is on this machine.
     Join(members::JoinArgs),
-    /// Let a node hand off its keys. Stop it, if it runs on this machine.
+    /// Wait until a node has handed off its keys. Stop it, if it runs on this machine.
     Leave(OneNode),
     /// Restart a node with an empty disk, and wait until it has its keys again.
     ///
@@ -113,7 +115,11 @@ impl LocalRing {
             let config = self.file.ring_config(status.node).into();
             return print(format!("{}\n", report::to_json(&config, &status)));
         }
-        print(report::table(&self.file, &status, |id| via.is_none() && !statuses.contains_key(&id)))
+        print(report::table(&self.file, &status, |id| {
+            via.is_none() && !statuses.contains_key(&id)
+        }))?;
+        let mut drained = statuses.keys().filter(|id| members::is_drained(&statuses, **id));
+        drained.try_for_each(|id| print(format!("{id} has left, and is safe to switch off\n")))
     }
 }
 

@@ -10,8 +10,8 @@ use clap::Args;
 use futures::future::{Either, select};
 use labrpc::NodeId;
 use rustix::process::Signal;
-use server::processes;
 use server::ring::{RING_FILE, RingFile, RingNodeEntry};
+use server::{hosts, processes};
 use std::path::Path;
 use std::pin::pin;
 use std::process::Command;
@@ -132,17 +132,19 @@ pub async fn up(dir: &Path, args: &RingUpArgs, timeout: Duration) -> CliResult {
     print(describe_stopped(stopped))
 }
 
-/// Starts all members. A ring runs without some of them, and `ring replace` needs it to.
+/// Starts the members of this machine. A ring runs without some, and `ring replace` needs it to.
 async fn serve(ring: &LocalRing, supervisor: &mut LocalNodes) -> CliResult {
-    for node in ring.file.members() {
+    let here = Vec::from_iter(ring.file.members().filter(|node| hosts::is_local(&node.address)));
+    for node in &here {
         ring.spawn(supervisor, node.id)?;
     }
     let mut failures = Vec::new();
-    for node in ring.file.members() {
+    for node in &here {
         failures.extend(ring.wait_until_started(supervisor, node.id).await.err());
     }
-    if failures.len() == ring.file.members().count() {
-        return Err(failures.into_iter().next().unwrap_or(CliError::usage("all nodes have left")));
+    if failures.len() == here.len() {
+        let none = CliError::usage("no member of the ring has an address of this machine");
+        return Err(failures.into_iter().next().unwrap_or(none));
     }
     failures.iter().for_each(CliError::print);
     print(format!("ring {} is up: use --dir {}\n", ring.file.ring, ring.file.dir.display()))?;
@@ -190,9 +192,20 @@ impl LocalRing {
         LocalNode { name: id.to_string(), dir: self.file.data_dir(id) }
     }
 
+    /// Fails unless a member belongs to this machine. Otherwise it needs `command` on its own one.
+    pub fn require_here(&self, id: NodeId, command: &str) -> CliResult {
+        self.require_member(id)?;
+        match self.file.find(id).filter(|node| !hosts::is_local(&node.address)) {
+            None => Ok(()),
+            Some(RingNodeEntry { address, .. }) => Err(CliError::failed(format!(
+                "{id} belongs to another machine ({address}): run `{command} {id}` there"
+            ))),
+        }
+    }
+
     /// Starts a node, and waits until it serves. Returns false if it was already running.
     pub async fn start(&self, id: NodeId) -> Result<bool, CliError> {
-        self.require_member(id)?;
+        self.require_here(id, "ring run")?;
         let mut supervisor = self.supervisor();
         let is_new = self.spawn(&mut supervisor, id)?;
         self.wait_until_started(&mut supervisor, id).await.map(|()| is_new)

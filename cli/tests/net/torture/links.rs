@@ -60,7 +60,7 @@ impl Links {
         1 + self.names.iter().position(|other| other == name).expect("every node has a namespace")
     }
 
-    fn address(&self, name: &str) -> String {
+    pub fn address(&self, name: &str) -> String {
         format!("10.77.0.{}", self.number(name))
     }
 

@@ -5,24 +5,28 @@
 //! as an operator would, with the directory of this node's cluster configuration. If the node is on
 //! another machine, the command fails, and the reply contains its error.
 
-use crate::client::Client;
+use crate::client::{Client, HandoverGoal};
+use crate::cluster::config::NodeRole;
 use crate::cluster::registry::NodeInfo;
 use crate::gateway::Context;
 use crate::gateway::http::Problem;
+use crate::hosts;
 use axum::Json;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::{HeaderMap, StatusCode};
 use serde::Deserialize;
-use shardlab::shardmaster::{GroupId, ShardId};
+use shardlab::shardmaster::{ConfigNum, GroupId, ShardId};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Timeout for the reply to a stop request.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a request waits for shards. Proxies and clients give up on a long request.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
 #[serde(tag = "action", rename_all = "lowercase", deny_unknown_fields)]
@@ -49,7 +53,7 @@ pub(super) async fn control(
     State(context): State<Arc<Context>>,
     headers: HeaderMap,
     control: Result<Json<Control>, JsonRejection>,
-) -> Result<String, Problem> {
+) -> Result<(StatusCode, String), Problem> {
     authorize(&context, &headers)?;
     let invalid = |error: JsonRejection| {
         Problem::refused(error.status(), error.body_text().replace('\n', " "))
@@ -66,16 +70,17 @@ fn authorize(context: &Context, headers: &HeaderMap) -> Result<(), Problem> {
     }
 }
 
-async fn execute(context: &Context, control: Control) -> Result<String, Problem> {
+async fn execute(context: &Context, control: Control) -> Result<(StatusCode, String), Problem> {
     let client = &context.client;
+    let ok = |text| (StatusCode::OK, text);
     match control {
-        Control::Kill { node } => run_command(context, "kill", &node).await,
-        Control::Restart { node } => run_command(context, "restart", &node).await,
-        Control::Replace { node } => run_command(context, "replace", &node).await,
+        Control::Kill { node } => run_command(context, "kill", &node).await.map(ok),
+        Control::Restart { node } => run_command(context, "restart", &node).await.map(ok),
+        Control::Replace { node } => run_command(context, "replace", &node).await.map(ok),
         Control::Stop { node } => {
             let NodeInfo { id, name, .. } = find(client, &node)?;
             match client.stop(id, STOP_TIMEOUT).await {
-                true => Ok(format!("{name} is stopping")),
+                true => Ok(ok(format!("{name} is stopping"))),
                 false => {
                     Err(Problem::unknown(format!("{name} does not reply, but may still stop")))
                 }
@@ -84,12 +89,18 @@ async fn execute(context: &Context, control: Control) -> Result<String, Problem>
         Control::Move { shard, group } => {
             let group = GroupId(group);
             let config = client.move_shard(ShardId(shard), group).await?;
-            Ok(format!("shard {shard} is assigned to {group} ({config})"))
+            let done = format!("shard {shard} is assigned to {group} ({config})");
+            follow(client, HandoverGoal::Moved(ShardId(shard)), config, done).await
         }
         Control::Join { group } => {
             let group = GroupId(group);
+            let unreachable = client.describe_loopback(|node| node.role == NodeRole::Group(group));
+            if let Some(problem) = unreachable {
+                return Err(Problem::refused(StatusCode::CONFLICT, problem));
+            }
             let config = client.join(group).await?;
-            Ok(format!("{group} has joined ({config})"))
+            let done = format!("{group} has joined ({config})");
+            follow(client, HandoverGoal::Joined(group), config, done).await
         }
         Control::Leave { group } => {
             let group = GroupId(group);
@@ -97,9 +108,27 @@ async fn execute(context: &Context, control: Control) -> Result<String, Problem>
                 let problem = "is the last group: without it, no key can be read or written";
                 return Err(Problem::refused(StatusCode::CONFLICT, format!("{group} {problem}")));
             }
-            let config = client.leave(group).await?;
-            Ok(format!("{group} has left ({config})"))
+            let config = client.leave_or_resume(group).await?;
+            let done = format!("{group} has left ({config}); its nodes are safe to switch off");
+            follow(client, HandoverGoal::Left(group), config, done).await
         }
+    }
+}
+
+/// Replies with `done` only if the shards have moved.
+async fn follow(
+    client: &Client,
+    goal: HandoverGoal,
+    config: ConfigNum,
+    done: String,
+) -> Result<(StatusCode, String), Problem> {
+    let deadline = Instant::now() + HANDOVER_TIMEOUT;
+    let result = client.wait_for_handover(goal, config, |_| Instant::now() < deadline).await;
+    let Err(pending) = result else { return Ok((StatusCode::OK, done)) };
+    let text = |state| format!("{config} is recorded, but {state}: {pending}; keep all nodes");
+    match pending.obstacles.is_empty() {
+        true => Ok((StatusCode::ACCEPTED, text("has not finished"))),
+        false => Err(Problem::unknown(text("cannot finish"))),
     }
 }
 
@@ -122,6 +151,12 @@ async fn run_command(context: &Context, verb: &str, node: &str) -> Result<String
         .stdin(Stdio::null())
         .process_group(0);
     if node.id == context.own.id {
+        let nodes = context.client.nodes();
+        let is_spread = move || hosts::common_host(nodes.iter().map(|it| &it.address)).is_none();
+        if verb == "replace" && tokio::task::spawn_blocking(is_spread).await.unwrap_or(true) {
+            let problem = "the cluster spans several machines: use `cluster replace`";
+            return Err(Problem::refused(StatusCode::CONFLICT, problem));
+        }
         // This process cannot wait for its own end.
         let started = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
         started.map_err(|error| failed(error.to_string()))?;

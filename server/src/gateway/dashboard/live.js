@@ -107,7 +107,7 @@ const ACTIONS = {
   restart: ["Restart", "It stops if it is running, and starts again with its data."],
   replace: ["Replace", "A new server takes its place for good. Its name cannot be used again."],
   join: ["Join", "It takes over shards from the other groups."],
-  leave: ["Leave", "The other groups take over its shards."],
+  leave: ["Leave", "The other groups take over its shards. Keep its nodes until they have."],
 };
 
 function createMenu(menu, name, actions, target) {
@@ -136,11 +136,14 @@ function majorityLoss(action, name) {
 
 async function act(control) {
   announce("Working");
+  // The message stays until the reply, which may wait for shards.
+  clearTimeout(messageTimer);
   try {
     const headers = { ...authorization(), "Content-Type": "application/json" };
     const body = JSON.stringify(control);
     const response = await fetch("/v1/control", { method: "POST", headers, body });
-    announce(response.ok ? await response.text() : `Failed: ${await problem(response)}`);
+    const failure = response.status === 504 ? "Not finished" : "Failed";
+    announce(response.ok ? await response.text() : `${failure}: ${await problem(response)}`);
   } catch {
     announce("The node did not reply. The action may still take effect.");
   }

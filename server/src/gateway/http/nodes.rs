@@ -2,7 +2,7 @@
 //! serves.
 
 use super::problem::{HandlerResult, Problem, json_line};
-use crate::cluster::status::status_to_json;
+use crate::cluster::status::status_to_json_with;
 use crate::gateway::Context;
 use crate::metrics::Metrics;
 use axum::extract::State;
@@ -25,7 +25,8 @@ fn json(value: &impl Serialize) -> Response {
 /// `GET /v1/cluster`: the same as `cluster status --json`.
 pub async fn cluster(State(context): State<Arc<Context>>) -> Response {
     let nodes = context.client.statuses(STATUS_TIMEOUT).await;
-    json(&status_to_json(context.client.cluster_id(), &nodes))
+    let states = context.client.drain_states(&nodes).await;
+    json(&status_to_json_with(context.client.cluster_id(), &nodes, &states))
 }
 
 #[derive(Serialize)]

@@ -1,0 +1,197 @@
+//! `shardlab cluster join`, `leave` and `move`: change the owners of shards, and wait until the
+//! shards have moved. If a command is interrupted, the groups continue.
+
+use super::requests::{require_reachable, sync_registries};
+use crate::commands::local::{LocalCluster, add_nodes, group_node_names};
+use crate::commands::progress::{WaitLines, note};
+use crate::commands::target::{ClusterArgs, parse_group};
+use crate::commands::{CliError, CliResult, print};
+use clap::{Args, Parser};
+use serde_json::json;
+use server::NodeRole;
+use server::client::{Client, ClientError, HandoverGoal, PendingHandover};
+use shardlab::shardmaster::{ConfigNum, GroupId, Refusal, ShardId};
+use std::path::Path;
+use std::time::Instant;
+
+#[derive(Args)]
+struct HandoverArgs {
+    /// Return when the controller has recorded the change, before any shard has moved.
+    #[arg(long)]
+    no_wait: bool,
+    /// Print the number of the new configuration as JSON.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+}
+
+#[derive(Parser)]
+pub struct LeaveArgs {
+    /// Group number.
+    #[arg(value_parser = parse_group)]
+    group: GroupId,
+    /// Remove the group even if it is the last one. Then no key can be read or written until a
+    /// group joins.
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    change: HandoverArgs,
+}
+
+#[derive(Parser)]
+pub struct JoinArgs {
+    /// Group number.
+    #[arg(value_parser = parse_group)]
+    group: GroupId,
+    /// Create this many servers in a new group [default: as many as the controller has]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=9))]
+    replicas: Option<u32>,
+    #[command(flatten)]
+    change: HandoverArgs,
+}
+
+#[derive(Parser)]
+pub struct MoveArgs {
+    /// Shard number, starting at 0.
+    shard: u32,
+    /// Group number.
+    #[arg(value_parser = parse_group)]
+    group: GroupId,
+    #[command(flatten)]
+    change: HandoverArgs,
+}
+
+pub async fn join(args: &JoinArgs) -> CliResult {
+    let (group, change, goal) = (args.group, &args.change, HandoverGoal::Joined(args.group));
+    let (client, local) = change.cluster.connect().await?;
+    match local {
+        Some(local) => start_group(&client, local, args).await?,
+        None if !is_known(&client, group) => return Err(unknown_group(group)),
+        None => {}
+    }
+    require_reachable(&client, |node| node.role == NodeRole::Group(group))?;
+    let config = match client.join(group).await {
+        // An earlier command may have stopped waiting.
+        Err(refused @ ClientError::Refused(Refusal::AlreadyJoined(_))) => {
+            let latest = client.configuration().await?.num;
+            let is_complete = client.wait_for_handover(goal, latest, |_| false).await.is_ok();
+            if is_complete { Err(refused) } else { Ok(latest) }
+        }
+        result => result,
+    }?;
+    change.wait(&client, goal, config, &format!("{group} does not have its shards yet")).await?;
+    let state = if change.no_wait { "is joining" } else { "has joined" };
+    change.report(&format!("{group} {state}"), config)
+}
+
+/// Starts the servers of the group that belong to this machine. Creates an unknown group.
+async fn start_group(client: &Client, mut local: LocalCluster, args: &JoinArgs) -> CliResult {
+    let (role, deadline) =
+        (NodeRole::Group(args.group), Instant::now() + args.change.cluster.timeout);
+    let _lock = local.lock()?;
+    client.add_to_registry(&local.config);
+    if !is_known(client, args.group) {
+        let host = local.common_host(client).ok_or_else(|| unknown_group(args.group))?;
+        let dir = local.file.parent().unwrap_or(Path::new("")).to_path_buf();
+        let default = local.config.with_role(NodeRole::Controller).count() as u32;
+        let names = group_node_names(args.group, args.replicas.unwrap_or(default));
+        add_nodes(&mut local.config, &dir, &host, &names, false)?;
+        local.save()?;
+        client.add_to_registry(&local.config);
+    }
+    let nodes = Vec::from_iter(local.config.with_role(role).filter(|node| !node.is_elsewhere()));
+    let mut supervisor = LocalCluster::supervisor();
+    for node in &nodes {
+        local.start(&mut supervisor, node)?;
+    }
+    for node in nodes {
+        local.wait_until_started(&mut supervisor, node, deadline).await?;
+    }
+    sync_registries(client, deadline).await
+}
+
+fn is_known(client: &Client, group: GroupId) -> bool {
+    client.nodes().iter().any(|node| node.role == NodeRole::Group(group))
+}
+
+fn unknown_group(group: GroupId) -> CliError {
+    CliError::failed(format!(
+        "{group} is unknown, and the cluster is not on this machine alone: list the servers of the \
+         group in the configuration, run `node start` on their machines, and repeat the command"
+    ))
+}
+
+pub async fn leave(LeaveArgs { group, force, change }: &LeaveArgs) -> CliResult {
+    let (client, _) = change.cluster.connect().await?;
+    let before = client.configuration().await?;
+    if !force && before.groups.keys().eq([group]) {
+        return Err(CliError::failed(format!(
+            "{group} is the last group: without it, no key can be read or written until a group \
+             joins; use --force to remove it anyway"
+        )));
+    }
+    let config = client.leave_or_resume(*group).await?;
+    let has_successor = before.groups.keys().any(|other| other != group);
+    if has_successor {
+        let problem = format!("keep the nodes of {group}, which may have the only copy of a shard");
+        change.wait(&client, HandoverGoal::Left(*group), config, &problem).await?;
+    } else {
+        note(&format!("warning: keep the nodes of {group} until another group has its shards"));
+    }
+    let is_safe = has_successor && !change.no_wait;
+    print(if change.json {
+        format!("{}\n", json!({ "configuration": config, "safe_to_switch_off": is_safe }))
+    } else if is_safe {
+        format!("{group} has left ({config})\nits nodes are safe to switch off\n")
+    } else if has_successor {
+        format!("{group} is leaving ({config}): keep its nodes running (see `cluster status`)\n")
+    } else {
+        format!("{group} has left ({config})\n")
+    })
+}
+
+pub async fn move_shard(MoveArgs { shard, group, change }: &MoveArgs) -> CliResult {
+    let ((client, _), shard) = (change.cluster.connect().await?, ShardId(*shard));
+    let config = client.move_shard(shard, *group).await?;
+    let problem = format!("the move to {group} has not finished");
+    change.wait(&client, HandoverGoal::Moved(shard), config, &problem).await?;
+    change.report(&format!("{shard} is assigned to {group}"), config)
+}
+
+impl HandoverArgs {
+    /// Waits as long as data moves: the timeout limits only the time without progress.
+    async fn wait(
+        &self,
+        client: &Client,
+        goal: HandoverGoal,
+        config: ConfigNum,
+        problem: &str,
+    ) -> CliResult {
+        if self.no_wait {
+            return Ok(());
+        }
+        let mut lines = WaitLines::start();
+        let keeps_waiting = |pending: &PendingHandover| {
+            lines.show(pending);
+            pending.stalled_for < self.cluster.timeout
+        };
+        client.wait_for_handover(goal, config, keeps_waiting).await.map_err(|pending| {
+            let advice = match pending.obstacles.is_empty() {
+                true => "check the network and the logs",
+                false => "start the nodes",
+            };
+            CliError::unknown(format!(
+                "{problem}: {pending}; {config} stays in effect, so {advice}, and repeat the \
+                 command to wait again"
+            ))
+        })
+    }
+
+    fn report(&self, change: &str, config: ConfigNum) -> CliResult {
+        print(match self.json {
+            true => format!("{}\n", json!({ "configuration": config })),
+            false => format!("{change} ({config})\n"),
+        })
+    }
+}
