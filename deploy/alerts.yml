@@ -126,3 +126,25 @@ groups:
           description: >-
             The node soon refuses connections. Raise its limit (`ulimit -n`, or `LimitNOFILE` of
             systemd), or find the clients that open too many connections.
+
+      - alert: ShardlabCertificateExpires
+        expr: shardlab_certificate_expiry_timestamp_seconds - time() < 30 * 86400 >= 7 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The {{ $labels.certificate }} certificate of {{ $labels.node }} expires in
+            {{ $value | humanizeDuration }}
+          description: >-
+            Renew the certificate and restart the node, which reads its files only when it starts.
+            A new authority needs three restarts of all nodes: see docs/reference/certificates.md.
+
+      - alert: ShardlabCertificateExpiresNow
+        expr: shardlab_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            The {{ $labels.certificate }} certificate of {{ $labels.node }} expires within a week,
+            or has expired
+          description: >-
+            Open connections outlive a certificate, so the cluster can seem healthy until a node
+            restarts or reconnects. Renew the certificate now, and restart the nodes one by one.

@@ -101,3 +101,18 @@ tests:
           - {labels: '{alertname="ShardlabOverload"}', value: 1}
           - {labels: '{alertname="ShardlabMoveStuck"}', value: 1}
           - {labels: '{alertname="ShardlabFileDescriptors"}', value: 1}
+
+  - name: certificates that expire in 31 days, in 29 days and in 6 days, and one that has expired
+    interval: 15s
+    input_series:
+      - {series: 'shardlab_certificate_expiry_timestamp_seconds{node="m1", certificate="node"}', values: 2678400x20}
+      - {series: 'shardlab_certificate_expiry_timestamp_seconds{node="m1", certificate="authority"}', values: 2505600x20}
+      - {series: 'shardlab_certificate_expiry_timestamp_seconds{node="m2", certificate="node"}', values: 518400x20}
+      - {series: 'shardlab_certificate_expiry_timestamp_seconds{node="m3", certificate="node"}', values: 1x20}
+    promql_expr_test:
+      - expr: count by (severity, node, certificate) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{severity="warning", node="m1", certificate="authority"}', value: 1}
+          - {labels: '{severity="critical", node="m2", certificate="node"}', value: 1}
+          - {labels: '{severity="critical", node="m3", certificate="node"}', value: 1}

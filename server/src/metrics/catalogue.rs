@@ -3,6 +3,7 @@
 //! Names follow the conventions of Prometheus. If a metric of etcd has the same meaning, the name
 //! is that of etcd with another prefix.
 
+use super::certificates::CertificateExpiry;
 use super::requests::Requests;
 use super::system::SystemUsage;
 use crate::cluster::status::{ServiceStatus, Status};
@@ -15,6 +16,7 @@ pub(super) struct Sources<'a> {
     pub status: &'a Status,
     pub requests: &'a Requests,
     pub system: SystemUsage,
+    pub certificates: &'a [CertificateExpiry],
     /// The start of the process.
     pub start: SystemTime,
 }
@@ -346,6 +348,16 @@ pub(super) const METRICS: &[Metric] = &[
         }
     })
     .with_labels(&["shard"]),
+    gauge(
+        "shardlab_certificate_expiry_timestamp_seconds",
+        "When a certificate in use expires, as a Unix time: that of the `node`, an `intermediate` \
+         or an `authority`. Positions in a file count from 1.",
+        |from| {
+            let all = from.certificates.iter();
+            each(all.map(|it| ([it.kind.into(), it.position.to_string()], it.unix_seconds)))
+        },
+    )
+    .with_labels(&["certificate", "position"]),
     gauge("shardlab_boot_number", "Number of boots with this data directory.", |from| {
         one(u64::from(from.status.boot))
     }),

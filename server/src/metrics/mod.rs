@@ -4,12 +4,14 @@
 //! [`Status`] of the node. [`Metrics`] itself only counts requests.
 //!
 //! * `catalogue`: all metrics, with their meaning and with the source of their values;
+//! * `certificates`: when they expire;
 //! * `requests`: counts requests without locks;
 //! * `messages`: the kinds of messages, and the names of the requests in them;
 //! * `system`: memory, CPU time, open files and disk space;
 //! * `text`: the format.
 
 mod catalogue;
+mod certificates;
 pub(crate) mod messages;
 mod requests;
 mod system;
@@ -22,8 +24,9 @@ pub use catalogue::reference_table;
 use crate::cluster::registry::NodeInfo;
 use crate::cluster::status::Status;
 use catalogue::{METRICS, Sources};
+use certificates::CertificateExpiry;
 use labrpc::Request;
-use labrpc::net::{FIRST_CLIENT, ReplyObserver};
+use labrpc::net::{FIRST_CLIENT, ReplyObserver, TlsFiles};
 use requests::Requests;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
@@ -39,6 +42,7 @@ pub struct Metrics {
     data_dir: PathBuf,
     start: SystemTime,
     requests: Requests,
+    certificates: Vec<CertificateExpiry>,
 }
 
 impl Metrics {
@@ -53,7 +57,13 @@ impl Metrics {
             data_dir: own.data_dir.clone().into(),
             start: SystemTime::now(),
             requests: Requests::default(),
+            certificates: Vec::new(),
         }
+    }
+
+    /// Also reports when the certificates expire that these files contain now.
+    pub(crate) fn with_certificates(self, files: Option<&TlsFiles>) -> Metrics {
+        Metrics { certificates: files.map(certificates::read).unwrap_or_default(), ..self }
     }
 
     /// Counts a request of a client. `interface` is `http`, `redis`, `memcached` or `native`,
@@ -84,6 +94,7 @@ impl Metrics {
             status,
             requests: &self.requests,
             system: SystemUsage::measure(&self.data_dir),
+            certificates: &self.certificates,
             start: self.start,
         };
         let families = METRICS.iter().map(|metric| (metric, (metric.read)(&sources))).collect();

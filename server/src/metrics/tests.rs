@@ -8,7 +8,7 @@ use crate::cluster::status::{
     DiskSpace, GroupMembers, LogStatus, NodeCounters, ServiceStatus, Status,
 };
 use labrpc::NodeId;
-use labrpc::net::{Histogram, MessageCounters, QueueLengths};
+use labrpc::net::{Histogram, MessageCounters, QueueLengths, TlsFiles};
 use prometheus_client::metrics::MetricType;
 use shardlab::raft::Totals;
 use shardlab::shardmaster::{ConfigNum, GroupId, ShardId};
@@ -40,6 +40,21 @@ impl TestDir {
             http: String::new(),
             protocols: Default::default(),
         })
+        .with_certificates(Some(&self.certificates()))
+    }
+
+    /// Each file has two certificates. From 2050 on, a certificate has another format for times.
+    fn certificates(&self) -> TlsFiles {
+        let key = rcgen::KeyPair::generate().unwrap();
+        let until = |year| {
+            let mut parameters = rcgen::CertificateParams::default();
+            parameters.not_after = rcgen::date_time_ymd(year, 1, 1);
+            parameters.self_signed(&key).unwrap().pem()
+        };
+        let [ca, cert] = ["ca.pem", "node.pem"].map(|name| self.0.join(name));
+        std::fs::write(&ca, until(2000) + &until(2050)).unwrap();
+        std::fs::write(&cert, key.serialize_pem() + &until(2030) + &until(2040)).unwrap();
+        TlsFiles { ca, key: cert.clone(), cert }
     }
 }
 
@@ -154,6 +169,15 @@ fn the_samples_have_the_values_of_the_status() {
     assert_has("shardlab_network_queue_messages", ",queue=\"outgoing\"", "3");
     assert_has("shardlab_shards", ",state=\"owned\"", "2");
     assert_has("shardlab_shard_keys", ",shard=\"9\"", "80");
+    for (kind, position, time) in [
+        ("node", 1, "1893456000"),
+        ("intermediate", 2, "2208988800"),
+        ("authority", 1, "946684800"),
+        ("authority", 2, "2524608000"),
+    ] {
+        let labels = format!(",certificate=\"{kind}\",position=\"{position}\"");
+        assert_has("shardlab_certificate_expiry_timestamp_seconds", &labels, time);
+    }
 }
 
 #[test]

@@ -121,7 +121,9 @@ impl NodeService for ClusterService<'_> {
 
     fn prepare(&self, host: &mut HostConfig) -> Result<PreparedNode, NodeError> {
         let listeners = listeners::bind(self.cluster, self.node, host.tls.as_ref())?;
-        let metrics = Arc::new(Metrics::new(&own_info(self.cluster, self.node)));
+        let certificates = self.cluster.tls_files(&self.node.name);
+        let metrics = Metrics::new(&own_info(self.cluster, self.node));
+        let metrics = Arc::new(metrics.with_certificates(certificates.as_ref()));
         let recorder = open_recorder(self.node, self.events)?;
         host.reply_observer = Some(metrics.clone());
         host.event_observer = Some(recorder.clone());
