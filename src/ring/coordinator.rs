@@ -84,11 +84,23 @@ impl RingNode {
         self.start_call(call);
     }
 
+    /// Sets the physical time for last-writer-wins, instead of the configured `clock_offset`. A
+    /// fixed offset becomes wrong when the machine is suspended, or its clock is corrected.
+    pub fn set_wall_clock(&mut self, since_1970: std::time::Duration) {
+        let nanos = (Time::ZERO + since_1970).nanos();
+        // A clock that was ahead must not keep winning. Each key keeps its own timestamps in order.
+        if Some(nanos) < self.wall_clock {
+            self.clock = nanos;
+        }
+        self.wall_clock = Some(nanos);
+    }
+
     /// A hybrid logical clock (Kulkarni et al., 2014): the physical time, but later than all that
     /// the write has seen. What one key has seen affects no other key, so a wrong timestamp from a
     /// client or a node does not spread.
     fn next_timestamp(&mut self, seen: u64) -> u64 {
         let physical = (self.now + self.config.clock_offset).nanos();
+        let physical = self.wall_clock.unwrap_or(physical);
         self.clock = physical.max(self.clock + 1);
         if bug!(self, LwwBySkewedClock) { physical } else { self.clock.max(seen.saturating_add(1)) }
     }

@@ -84,6 +84,8 @@ pub struct RingNode {
     pub(super) tickets: QueueMap<u64, Time>,
     /// The latest physical time in a timestamp, in nanoseconds.
     pub(super) clock: u64,
+    /// See [`RingNode::set_wall_clock`]. In nanoseconds.
+    pub(super) wall_clock: Option<u64>,
 
     /// The homes that must still confirm an object of this node.
     pub(super) handoffs: BTreeMap<Bytes, BTreeSet<NodeId>>,
@@ -139,6 +141,7 @@ impl RingNode {
             forwarded: QueueMap::new(),
             tickets: QueueMap::new(),
             clock: 0,
+            wall_clock: None,
             handoffs: BTreeMap::new(),
             drained: BTreeSet::new(),
             generations: inserted([(config.me, first_id)]),

@@ -10,8 +10,9 @@ use futures::future::BoxFuture;
 use labrpc::persister::Persister;
 use labrpc::{DiskError, Env, Request, Sleep, lock};
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 /// The number of messages, and of requests, that the node takes before it sends anything.
 const BATCH: usize = 64;
@@ -19,9 +20,15 @@ const BATCH: usize = 64;
 /// Receives the events of a node, before their effects leave it.
 pub type RingObserver = Box<dyn Fn(RingEvent) + Send + Sync>;
 
+/// Reads the time since 1970. Only a real node has such a clock.
+type WallClock = Arc<OnceLock<fn() -> Duration>>;
+
 /// A running node of the ring.
 #[derive(Clone)]
-pub struct RingServer(Arc<Mutex<RingNode>>);
+pub struct RingServer {
+    node: Arc<Mutex<RingNode>>,
+    wall_clock: WallClock,
+}
 
 impl RingServer {
     /// Recovers a node from the disk of `env`, and runs it until the boot ends. `ring` names the
@@ -44,17 +51,32 @@ impl RingServer {
         let node = RingNode::tuned(config, env.tuning(), records, env.now(), env.rng("ring"));
         let (alarm, node) = (env.sleep_until(node.deadline()), Arc::new(Mutex::new(node)));
         let (log, writing, requests) = (Some(log), None, QueueMap::new());
-        let server = RingServer(node.clone());
+        let server = RingServer { node: node.clone(), wall_clock: WallClock::default() };
         let batch = env.tuning().limit("ring_inputs", BATCH);
-        let driver =
-            RingDriver { env: env.clone(), node, observer, alarm, batch, log, writing, requests };
+        let driver = RingDriver {
+            env: env.clone(),
+            node,
+            wall_clock: server.wall_clock.clone(),
+            observer,
+            alarm,
+            batch,
+            log,
+            writing,
+            requests,
+        };
         env.spawn(driver.run());
         Ok(server)
     }
 
     /// Looks at the state of the node, which waits in the meantime.
     pub fn inspect<T>(&self, look: impl FnOnce(&RingNode) -> T) -> T {
-        look(&lock(&self.0))
+        look(&lock(&self.node))
+    }
+
+    /// Lets the node read this clock before each step: see [`RingNode::set_wall_clock`]. Only the
+    /// first call counts.
+    pub fn follow_wall_clock(&self, read: fn() -> Duration) {
+        self.wall_clock.get_or_init(|| read);
     }
 }
 
@@ -91,6 +113,7 @@ pub(super) fn encode(value: &impl serde::Serialize) -> Vec<u8> {
 struct RingDriver {
     env: Env,
     node: Arc<Mutex<RingNode>>,
+    wall_clock: WallClock,
     observer: RingObserver,
     alarm: Sleep,
     /// [`BATCH`], unless a simulation lowers it.
@@ -150,6 +173,9 @@ impl RingDriver {
     fn process(&mut self, inputs: Vec<RingInput>) {
         let now = self.env.now();
         let mut node = lock(&self.node);
+        if let Some(read) = self.wall_clock.get() {
+            node.set_wall_clock(read());
+        }
         inputs.into_iter().for_each(|input| node.step(now, input));
         let RingReady { events, outputs, records } = node.ready();
         if !records.is_empty() {

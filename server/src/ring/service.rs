@@ -137,8 +137,9 @@ impl NodeService for RingService<'_> {
 
 async fn start_server(file: &RingFile, host: &Host) -> Result<RingServer, NodeError> {
     let (env, id) = (host.env(), host.env().id());
-    let wall_clock = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    let clock_offset = wall_clock.saturating_sub(Duration::from_nanos(env.now().nanos()));
+    let wall_clock = || SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    // For the requests that the server takes before it follows the clock.
+    let clock_offset = wall_clock().saturating_sub(Duration::from_nanos(env.now().nanos()));
     let config = RingConfig { clock_offset, ..file.ring_config(id) };
     if let Some(bug) = config.bug.map(|bug| bug.name()) {
         tracing::warn!(target: "shardlab::node", node = %id, "this node runs with the planted bug {bug}");
@@ -149,5 +150,7 @@ async fn start_server(file: &RingFile, host: &Host) -> Result<RingServer, NodeEr
         }
     });
     let started = RingServer::start(env, &format!("ring {}", file.ring), config, observer).await;
-    started.map_err(|why| NodeError::Halted(format!("{why} (see `ring replace`)")))
+    let server = started.map_err(|why| NodeError::Halted(format!("{why} (see `ring replace`)")))?;
+    server.follow_wall_clock(wall_clock);
+    Ok(server)
 }
