@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use kvapi::{Txn, TxnReply};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The result of [`Backend::submit`].
 pub type TxnFuture = BoxFuture<'static, Result<TxnReply, BackendError>>;
@@ -42,6 +43,16 @@ pub trait Backend: Sync {
     /// The owner of each shard in the latest known configuration, shard 0 first.
     fn owners(&self) -> Vec<Option<ShardOwner>>;
 
+    /// How the groups and nodes of [`Backend::owners`] are. By default, all are well.
+    fn health(&self) -> ClusterHealth {
+        ClusterHealth::default()
+    }
+
+    /// Whether the owner of a shard is [`Availability::Down`].
+    fn is_down(&self, _shard: u32) -> bool {
+        false
+    }
+
     /// Where clients should use a shard; `None` if this node's group owns it, or the owner is
     /// unknown.
     fn redirection(&self, shard: u32) -> Option<Endpoint>;
@@ -73,6 +84,39 @@ pub struct ShardOwner {
     /// The nodes of the group that serve Redis clients, at least one. Each accepts all requests.
     /// Clients should prefer the first.
     pub nodes: Vec<Endpoint>,
+}
+
+/// Whether a group serves requests.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Availability {
+    #[default]
+    Available,
+    /// No leader replies, but the group may elect one.
+    Doubtful,
+    /// Too many nodes are down to elect a leader.
+    Down,
+}
+
+/// How the cluster is, as seen from one node. Groups and nodes that it does not mention are well.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct ClusterHealth {
+    /// The number of the configuration.
+    pub epoch: u64,
+    pub controller: Availability,
+    pub groups: BTreeMap<u64, Availability>,
+    /// The nodes that clients should avoid.
+    pub failed: BTreeSet<u32>,
+    /// The failed nodes that do not reply.
+    pub disconnected: BTreeSet<u32>,
+    /// The last log entry that each node has applied.
+    pub offsets: BTreeMap<u32, u64>,
+}
+
+impl ClusterHealth {
+    pub fn of_group(&self, group: u64) -> Availability {
+        self.groups.get(&group).copied().unwrap_or_default()
+    }
 }
 
 /// Where a node serves Redis clients.

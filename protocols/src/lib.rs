@@ -11,7 +11,9 @@ mod backend;
 pub mod memcached;
 pub mod redis;
 
-pub use backend::{Backend, BackendError, Endpoint, Permission, ShardOwner, TxnFuture};
+pub use backend::{
+    Availability, Backend, BackendError, ClusterHealth, Endpoint, Permission, ShardOwner, TxnFuture,
+};
 
 use bytes::BytesMut;
 use futures::future::BoxFuture;

@@ -57,6 +57,7 @@ pub use cluster::certificate_authority::{CertificateAuthority, CertificateError}
 pub use cluster::config::{ClusterConfig, HttpConfig, NodeConfig, NodeRole, RemovedNode};
 pub use cluster::data_dir::{DataDir, NodeIdentity};
 pub use cluster::handover::{DrainState, DrainStates};
+pub use cluster::health::GroupHealth;
 pub use cluster::names;
 pub use cluster::protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
 pub use cluster::registry::{NodeInfo, Registry};

@@ -239,6 +239,14 @@ impl<M: StateMachine> ServiceClerk<M> {
         self.leader = self.servers.iter().position(|&other| other == server).unwrap_or(self.leader);
     }
 
+    /// If the presumed leader is one of these servers, presumes one that is not.
+    pub(crate) fn avoid(&mut self, silent: &[NodeId]) {
+        if silent.contains(&self.presumed_leader()) {
+            let other = self.servers.iter().position(|server| !silent.contains(server));
+            self.leader = other.unwrap_or(self.leader);
+        }
+    }
+
     /// Sends the next request to a server other than the presumed leader. The same server gets the
     /// next query to a replica.
     pub fn skip_leader(&mut self) {

@@ -76,6 +76,8 @@ pub struct Clerk {
     config_is_doubtful: bool,
     /// A clerk for each contacted group, with the servers that it was created for.
     groups: QueueMap<GroupId, (Vec<NodeId>, rsm::ServiceClerk<ShardKv>)>,
+    /// See [`Clerk::avoid`].
+    silent: Vec<NodeId>,
     session: Option<SessionId>,
     /// Serial number of the last command, in any group.
     seq: u64,
@@ -104,6 +106,7 @@ impl Clerk {
             older: None,
             config_is_doubtful: false,
             groups: QueueMap::new(),
+            silent: Vec::new(),
             session: None,
             seq: 0,
         }
@@ -113,6 +116,13 @@ impl Clerk {
         self.retry_policy = retry_policy;
         self.master.set_retry_policy(retry_policy);
         self.groups.values_mut().for_each(|(_, clerk)| clerk.set_retry_policy(retry_policy));
+    }
+
+    /// Lets requests for a leader begin at other servers than these, which seem to be down. If one
+    /// of them leads after all, that costs a redirection.
+    pub fn avoid(&mut self, silent: &[NodeId]) {
+        self.master.avoid(silent);
+        silent.clone_into(&mut self.silent);
     }
 
     /// Executes a command. Returns its log position and its reply.
@@ -533,6 +543,7 @@ impl Clerk {
         if known.0 != *servers {
             *known = (servers.clone(), clerk());
         }
+        known.1.avoid(&self.silent);
         Some((group, &mut known.1, servers.len() as u32))
     }
 }

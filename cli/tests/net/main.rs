@@ -9,6 +9,7 @@ mod compat;
 mod config_files;
 mod dashboard;
 mod handover;
+mod health;
 mod hosts;
 mod http;
 mod http_client;

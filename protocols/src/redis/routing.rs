@@ -51,6 +51,9 @@ pub fn check_keys<'a>(
         return Err(CROSSSLOT.into());
     }
     match options.redirects.then(|| backend.redirection(shard)).flatten() {
+        _ if options.redirects && backend.is_down(shard) => {
+            Err("CLUSTERDOWN The cluster is down: the group of this key has no majority".into())
+        }
         Some(owner) => Err(format!("MOVED {slot} {}:{}", owner.host, owner.port).into()),
         None => Ok(()),
     }

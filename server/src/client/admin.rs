@@ -3,6 +3,7 @@
 use super::{Client, ClientError};
 use crate::cluster::admin::{self, AdminReply, AdminRequest, MembershipChangeReply};
 use crate::cluster::config::{ClusterConfig, NodeRole};
+use crate::cluster::health::GroupHealth;
 use crate::cluster::load::LoadReport;
 use crate::cluster::registry::NodeInfo;
 use crate::cluster::status::Status;
@@ -81,26 +82,17 @@ impl Client {
     }
 
     /// Returns the status of all nodes, or `None` for a node that does not reply within `timeout`.
+    /// Does not wait for a node that refuses connections. With a timeout of a second or less, does
+    /// not wait for a node that most others do not hear either.
     pub async fn statuses(&self, timeout: Duration) -> Vec<(NodeInfo, Option<Status>)> {
-        let requests = self.nodes().into_iter().map(|node| async move {
-            let status = self.status(node.id, timeout).await;
-            (node, status)
-        });
-        futures::future::join_all(requests).await
+        self.survey_statuses(self.nodes(), timeout).await.0
     }
 
     /// Returns the load that the gateways of the nodes have seen lately. Omits nodes that do not
     /// reply within `timeout`.
     pub async fn loads(&self, timeout: Duration) -> Vec<LoadReport> {
-        let env = self.host.env();
-        let requests = self.nodes().into_iter().map(|node| {
-            let env = env.clone();
-            async move {
-                admin::call(&env, node.id, &AdminRequest::Load, env.now() + timeout).await
-            }
-        });
-        let replies = futures::future::join_all(requests).await.into_iter().flatten();
-        let reports = replies.filter_map(|reply| match reply {
+        let replies = self.ask_all(AdminRequest::Load, timeout).await.into_iter();
+        let reports = replies.filter_map(|(_, reply)| match reply? {
             AdminReply::Load(report) => Some(report),
             _ => None,
         });
@@ -110,15 +102,12 @@ impl Client {
     /// Returns the last minute of each node as the text of a file of events, or `None` for a node
     /// that does not reply within `timeout`.
     pub async fn recent_events(&self, timeout: Duration) -> Vec<(NodeInfo, Option<String>)> {
-        let env = &self.host.env();
-        let requests = self.nodes().into_iter().map(|node| async move {
-            match admin::call(env, node.id, &AdminRequest::RecentEvents, env.now() + timeout).await
-            {
-                Some(AdminReply::RecentEvents(events)) => (node, Some(events)),
-                _ => (node, None),
-            }
+        let replies = self.ask_all(AdminRequest::RecentEvents, timeout).await.into_iter();
+        let events = replies.map(|(node, reply)| match reply {
+            Some(AdminReply::RecentEvents(events)) => (node, Some(events)),
+            _ => (node, None),
         });
-        futures::future::join_all(requests).await
+        events.collect()
     }
 
     /// Lets a running node verify all its files, at `rate` bytes per second. Waits for a scrub that
@@ -151,16 +140,13 @@ impl Client {
     /// Returns the status of the leader of a group or of the controller, or `None` if no node
     /// claims to lead. If several nodes claim to lead, the one with the highest term counts.
     pub async fn leader_status(&self, role: NodeRole) -> Option<Status> {
-        self.leaders().await.remove(&role)
+        self.group_health(role, ADMIN_TIMEOUT).await.leader().cloned()
     }
 
     /// Returns the status of each leader, as [`Client::leader_status`] does for one.
     pub(super) async fn leaders(&self) -> BTreeMap<NodeRole, Status> {
-        let statuses = self.statuses(ADMIN_TIMEOUT).await.into_iter().filter_map(|(_, it)| it);
-        let mut leaders: Vec<Status> = statuses.filter(|status| status.is_leader).collect();
-        leaders.sort_by_key(|status| status.term);
-        // Of several leaders, the last one remains.
-        leaders.into_iter().map(|status| (status.role, status)).collect()
+        let groups = GroupHealth::of(self.statuses(ADMIN_TIMEOUT).await);
+        groups.iter().filter_map(|group| Some((group.role, group.leader()?.clone()))).collect()
     }
 
     /// Waits until a majority of the servers of a group replies.

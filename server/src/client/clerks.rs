@@ -37,6 +37,15 @@ struct Idle {
     config: Option<ShardConfig>,
 }
 
+impl Idle {
+    fn learn_from(&mut self, clerk: &Clerk) {
+        let known = self.config.as_ref().map(|config| config.num);
+        if let Some(config) = clerk.config().filter(|config| Some(config.num) > known) {
+            self.config = Some(config.clone());
+        }
+    }
+}
+
 impl Default for Clerks {
     fn default() -> Clerks {
         Clerks { idle: Mutex::default(), max_idle_writers: DEFAULT_MAX_IDLE_WRITERS }
@@ -55,6 +64,11 @@ impl Clerks {
             Purpose::Write => self.lock().writers.pop(),
         };
         BusyClerk { clerk: Some(idle.unwrap_or_else(create)), purpose, clerks: self }
+    }
+
+    /// Notes the configuration of a clerk that never becomes idle.
+    pub fn learn_from(&self, clerk: &Clerk) {
+        self.lock().learn_from(clerk);
     }
 
     /// The shard of a key and its owner in the latest known configuration.
@@ -96,10 +110,7 @@ impl Drop for BusyClerk<'_> {
     fn drop(&mut self) {
         let Some(clerk) = self.clerk.take() else { return };
         let mut idle = self.clerks.lock();
-        let known = idle.config.as_ref().map(|config| config.num);
-        if let Some(config) = clerk.config().filter(|config| Some(config.num) > known) {
-            idle.config = Some(config.clone());
-        }
+        idle.learn_from(&clerk);
         let (idle, max) = match self.purpose {
             Purpose::Read => (&mut idle.readers, MAX_IDLE_READERS),
             Purpose::Write => (&mut idle.writers, self.clerks.max_idle_writers),

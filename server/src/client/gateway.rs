@@ -2,13 +2,11 @@
 
 use super::clerks::Purpose;
 use super::{Client, ClientError, ClientOptions, start_host};
-use crate::cluster::config::NodeRole;
 use crate::cluster::registry::{NodeInfo, Registry};
 use bytes::Bytes;
 use labrpc::net::Host;
 use shardlab::kvraft::{KvCommand, KvReply};
-use shardlab::rsm::{Failure, RetryPolicy};
-use shardlab::shardkv;
+use shardlab::rsm::Failure;
 use shardlab::shardmaster::{GroupId, ShardId};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,10 +33,11 @@ impl Client {
     /// Sends the requests for the server of this process to its host directly, without TCP.
     pub(crate) fn link_to(&self, server: &Host) {
         self.host.link_to(server);
+        self.avoid_silent_peers_of(server.env().id());
     }
 
     /// Executes a command. With a token, the command is executed only once, even if several clients
-    /// send it: see [`shardkv::Clerk::command_once`].
+    /// send it: see [`shardlab::shardkv::Clerk::command_once`].
     ///
     /// # Errors
     /// [`ClientError::Write`], [`ClientError::NoOwner`] or [`ClientError::TooLarge`].
@@ -73,22 +72,5 @@ impl Client {
     /// The shard of a key and the group that owns it, as far as this client knows.
     pub(crate) fn locate(&self, key: &[u8]) -> Option<(ShardId, GroupId)> {
         self.clerks.locate(key)
-    }
-
-    /// Returns whether the controller or a group answers a linearizable read in time.
-    pub(crate) async fn is_readable(&self, role: NodeRole, timeout: Duration) -> bool {
-        let policy = RetryPolicy { deadline: timeout, ..self.retry_policy };
-        match role {
-            NodeRole::Controller => {
-                let mut controller = self.controller();
-                controller.set_retry_policy(policy);
-                controller.query(None).await.is_ok()
-            }
-            NodeRole::Group(group) => {
-                let servers = self.registry.servers_of(group);
-                let mut clerk = shardkv::Clerk::new(self.host.env(), self.masters.clone(), policy);
-                !servers.is_empty() && clerk.status(servers).await.is_ok()
-            }
-        }
     }
 }

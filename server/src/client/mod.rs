@@ -24,6 +24,7 @@ mod admin;
 mod clerks;
 mod gateway;
 mod handover;
+mod health;
 mod read;
 mod transact;
 mod watch;
@@ -38,7 +39,9 @@ use crate::cluster::registry::Registry;
 use crate::files::{ConfigError, read_secret, read_tls};
 use bytes::Bytes;
 use clerks::{BusyClerk, Clerks, Purpose};
+use futures::StreamExt;
 use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
 use labrpc::net::{FIRST_CLIENT, Host, HostConfig, Secret, StartError, Tls, TlsFiles, probe};
 use labrpc::{Env, NodeId};
 use shardlab::kvraft::{self, Expect};
@@ -46,11 +49,13 @@ use shardlab::rsm::{Failure, RetryPolicy, SharedServers, TooLarge};
 use shardlab::shardmaster::{self, ConfigNum, GroupId, Refusal, ShardConfig, ShardId};
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// Timeout for the handshake with an endpoint, and again for the first exchange of registries.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long an endpoint may be silent before the client also tries the next one.
+const HEAD_START: Duration = Duration::from_millis(100);
 /// Timeout for the query that explains why an operation has failed.
 const EXPLANATION_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -173,11 +178,13 @@ pub struct Client {
     cluster: u64,
     retry_policy: RetryPolicy,
     clerks: Clerks,
+    /// For the client of a node's gateways: the peers that do not answer the pings of that node.
+    silent: Arc<Mutex<Vec<NodeId>>>,
 }
 
 impl Client {
     /// Connects to a cluster through the first usable endpoint (`host:port`). Any node can be an
-    /// endpoint.
+    /// endpoint. While one is silent, the client also tries the next.
     ///
     /// # Errors
     /// [`ClientError::Connect`] if no endpoint is usable, with the reason for each.
@@ -187,10 +194,14 @@ impl Client {
         options: ClientOptions,
     ) -> Result<Client, ClientError> {
         let mut reasons = Vec::new();
-        for endpoint in endpoints {
-            match Client::connect_to(endpoint, &options).await? {
-                Ok(client) => return Ok(client),
-                Err(reason) => reasons.push(reason),
+        let (mut untried, mut attempts) = (endpoints.iter(), FuturesUnordered::new());
+        while reasons.len() < endpoints.len() {
+            attempts.extend(untried.next().map(|endpoint| Client::connect_to(endpoint, &options)));
+            if let Ok(Some(attempt)) = tokio::time::timeout(HEAD_START, attempts.next()).await {
+                match attempt? {
+                    Ok(client) => return Ok(client),
+                    Err(reason) => reasons.push(reason),
+                }
             }
         }
         if reasons.is_empty() {
@@ -261,6 +272,7 @@ impl Client {
             cluster,
             retry_policy: RetryPolicy { deadline: options.timeout, ..RetryPolicy::default() },
             clerks: Clerks::default(),
+            silent: Arc::default(),
         })
     }
 
@@ -450,8 +462,14 @@ impl Client {
 
     /// Takes an idle clerk or creates one.
     fn take_clerk(&self, purpose: Purpose) -> BusyClerk<'_> {
+        let mut clerk = self.clerks.take(purpose, || self.create_clerk());
+        self.update_servers(&mut clerk);
+        clerk
+    }
+
+    fn update_servers(&self, clerk: &mut shardlab::shardkv::Clerk) {
         self.masters.set(&self.registry.with_role(NodeRole::Controller));
-        self.clerks.take(purpose, || self.create_clerk())
+        clerk.avoid(&labrpc::lock(&self.silent));
     }
 
     // --- the controller

@@ -2,7 +2,6 @@
 
 use super::clerks::Purpose;
 use super::{Client, ClientError};
-use crate::cluster::config::NodeRole;
 use bytes::Bytes;
 use kvapi::{OpKind, OpResult, OpStatus, Ttl, Txn, TxnOp, TxnReply};
 use shardlab::rsm::Failure;
@@ -75,9 +74,11 @@ impl Client {
         clerk: &mut Clerk,
         batch: Vec<Txn>,
     ) -> Result<(GroupId, Vec<TxnReply>), ClientError> {
-        self.masters.set(&self.registry.with_role(NodeRole::Controller));
+        self.update_servers(clerk);
         let is_read_only = batch.iter().all(Txn::is_read_only);
-        match clerk.transact(batch).await {
+        let outcome = clerk.transact(batch).await;
+        self.clerks.learn_from(clerk);
+        match outcome {
             Ok((position, replies)) => Ok((position.group, replies)),
             Err(Failure::TooLarge(refused)) => Err(refused.into()),
             Err(failure @ (Failure::Unknown | Failure::Unavailable)) if is_read_only => {

@@ -8,6 +8,8 @@ use super::status::Status;
 use futures::future::BoxFuture;
 use labrpc::{Env, Kind, NodeId, Time};
 use serde::{Deserialize, Serialize};
+use shardlab::rsm::{Request, Response, StateMachine};
+use std::time::Duration;
 
 /// The message kind of admin requests. It is part of the wire format.
 pub(crate) const KIND: Kind = Kind::new("admin");
@@ -32,6 +34,9 @@ pub(crate) enum AdminRequest {
     },
     /// Requests the events of the last minute.
     RecentEvents,
+    Ping,
+    /// Requests the nodes that do not answer the pings of this node.
+    SilentPeers,
 }
 
 /// The reply to a request to change the voters of a group. The group changes one server at a time,
@@ -61,6 +66,8 @@ pub(crate) enum AdminReply {
     Scrub(ScrubProgress),
     /// The text of a file of events.
     RecentEvents(String),
+    Pong,
+    SilentPeers(Vec<NodeId>),
 }
 
 /// Sends a request to a node. Returns `None` if no valid reply arrives before the deadline.
@@ -76,4 +83,20 @@ pub(crate) fn call<'a>(
         let reply = env.call(node, KIND, body, deadline).await.ok()?;
         labgob::decode(&reply).ok()
     })
+}
+
+/// Sends one query to the service of a node, for a report. Returns `None` without an answer.
+pub(crate) async fn query<M: StateMachine>(
+    env: &Env,
+    node: NodeId,
+    kind: Kind,
+    request: Request<M::Command, M::Query>,
+    timeout: Duration,
+) -> Option<M::Answer> {
+    let body = labgob::encode(&request).expect("a query is far below the size limit");
+    let reply = env.call(node, kind, body, env.now() + timeout).await.ok()?;
+    match labgob::decode::<Response<M::Reply, M::Answer>>(&reply).ok()? {
+        Response::Read { answer, .. } => Some(answer),
+        _ => None,
+    }
 }

@@ -4,6 +4,7 @@
 //! * `certificate_authority`: the certificates; `data_dir`: the directory of a node;
 //! * `handover`: whether shards have moved; `names`: the names of nodes in messages;
 //! * `admin`: requests about a node itself;
+//! * `pings` and `survey`: which nodes are down; `health`: what that means for a group;
 //! * `registry`, `status`, `load`, `top_keys` and `scrub`: what the replies contain.
 
 pub(crate) mod admin;
@@ -12,13 +13,16 @@ pub(crate) mod config;
 pub(crate) mod data_dir;
 mod file;
 pub(crate) mod handover;
+pub(crate) mod health;
 pub mod load;
 pub mod names;
+pub(crate) mod pings;
 pub(crate) mod protocol_config;
 pub(crate) mod registry;
 pub(crate) mod scrub;
 pub(crate) mod status;
 pub(crate) mod storage_config;
+pub(crate) mod survey;
 pub mod top_keys;
 
 use shardlab::shardkv;

@@ -1,16 +1,17 @@
 //! Answers the admin requests to a node of a cluster.
 
 use super::event_recorder::EventRecorder;
-use crate::cluster::admin::{AdminReply, AdminRequest, MembershipChangeReply};
+use crate::cluster::admin::{self, AdminReply, AdminRequest, MembershipChangeReply};
 use crate::cluster::config::NodeRole;
 use crate::cluster::load::LoadRecorder;
+use crate::cluster::pings::SilentPeers;
 use crate::cluster::registry::{NodeInfo, Registry};
 use crate::cluster::scrub::Scrubber;
 use crate::cluster::status::{self, DiskSpace, GroupMembers, NodeCounters, ServiceStatus, Status};
 use labrpc::net::{AdminRequests, Counters, Host};
 use labrpc::{Env, NodeId};
 use shardlab::raft::{self, ProposeError};
-use shardlab::rsm::{self, Request, Response};
+use shardlab::rsm::{self, Request};
 use shardlab::shardkv::{self, ShardKv};
 use shardlab::shardmaster::{self, ShardMaster};
 use std::path::Path;
@@ -34,6 +35,8 @@ impl Admin {
     pub async fn serve(self, requests: AdminRequests, stop_requested: Arc<AtomicBool>) {
         let Admin { host, own, server, registry, load, recorder } = self;
         let (env, scrubber) = (host.env(), Scrubber::default());
+        let silent = SilentPeers::default();
+        env.spawn(silent.clone().monitor(env.clone(), registry.clone()));
         loop {
             let request = requests.accept().await;
             match labgob::decode(&request.body) {
@@ -62,6 +65,10 @@ impl Admin {
                         let status = status_of(&env, own, &server, counters).await;
                         reply(&env, &request, &AdminReply::Status(Box::new(status)));
                     });
+                }
+                Ok(AdminRequest::Ping) => reply(&env, &request, &AdminReply::Pong),
+                Ok(AdminRequest::SilentPeers) => {
+                    reply(&env, &request, &AdminReply::SilentPeers(silent.list(&host, &registry)));
                 }
                 Ok(AdminRequest::Load) => {
                     reply(&env, &request, &AdminReply::Load(load.report()));
@@ -164,11 +171,5 @@ async fn query_service<M: rsm::StateMachine>(
     kind: labrpc::Kind,
     query: M::Query,
 ) -> Option<M::Answer> {
-    let request = Request::<M::Command, M::Query>::LocalRead(query);
-    let body = labgob::encode(&request).expect("a query is far below the size limit");
-    let reply = env.call(env.id(), kind, body, env.now() + SERVICE_TIMEOUT).await.ok()?;
-    match labgob::decode::<Response<M::Reply, M::Answer>>(&reply).ok()? {
-        Response::Read { answer, .. } => Some(answer),
-        _ => None,
-    }
+    admin::query::<M>(env, env.id(), kind, Request::LocalRead(query), SERVICE_TIMEOUT).await
 }

@@ -2,8 +2,9 @@
 
 use super::file::RingFile;
 use crate::client::{ClientError, random_client_id};
-use futures::StreamExt;
+use crate::cluster::survey::survey;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use labrpc::net::Host;
 use labrpc::{Env, NodeId, Time};
 use shardlab::ring::{RingClerk, RingConfig, RingStatus, RingView};
@@ -102,9 +103,27 @@ impl RingConnection {
         replies.into_iter().flatten().map(|status| (status.node, status)).collect()
     }
 
+    /// Like [`RingConnection::statuses`], but does not wait for a node that refuses connections, or
+    /// that most other nodes take for dead.
+    pub async fn survey(&self) -> RingStatuses {
+        let clerk = self.clerk();
+        let (mut questions, mut witnesses) = (Vec::new(), Vec::new());
+        for &node in &self.nodes {
+            let status = clerk.status(node).boxed().shared();
+            questions.push((node, status.clone().boxed()));
+            witnesses.push((node, status.map(|status| status.as_ref().map(dead_members)).boxed()));
+        }
+        survey(&self.host, questions, witnesses, |_| false).await.replies
+    }
+
     /// The error for a ring in which no node replies.
     pub fn unreachable(&self) -> ClientError {
         let reason = self.nodes.iter().find_map(|node| self.host.unreachable_reason(*node));
         ClientError::Connect(reason.unwrap_or_else(|| "no node replies".into()))
     }
+}
+
+pub(super) fn dead_members(status: &RingStatus) -> Vec<NodeId> {
+    let dead = status.members.iter().filter(|(_, member)| member.is_dead && !member.row.has_left);
+    dead.map(|(id, _)| *id).collect()
 }

@@ -53,6 +53,7 @@ pub(super) fn router(context: RingContext, limits: ClientLimits) -> Router {
         .route("/v1/ring/{*key}", get(read).put(write).delete(write))
         .route("/metrics", get(metrics))
         .route("/healthz", get(|| async { "ok\n" }))
+        .route("/readyz", get(readiness))
         .merge(dashboard::ring_routes())
         .layer(from_fn_with_state(context.clone(), serve))
         .with_state(context)
@@ -131,6 +132,18 @@ async fn write(
 async fn status(State(node): NodeState) -> Response {
     let status = report::to_json(&node.config, &node.server.inspect(RingNode::status));
     ([(CONTENT_TYPE, JSON)], json_line(&status)).into_response()
+}
+
+/// Whether this node hears enough members for the quorums of the ring.
+async fn readiness(State(node): NodeState) -> Result<&'static str, Problem> {
+    let members = node.server.inspect(RingNode::status).members.into_values();
+    let live = members.filter(|it| !it.is_dead && it.row.virtual_nodes > 0).count();
+    let needed = node.config.quorums.r.max(node.config.quorums.w);
+    if live < needed {
+        let detail = format!("not ready: a quorum needs {needed} nodes, and this one hears {live}");
+        return Err(Problem::unavailable(detail));
+    }
+    Ok("ok\n")
 }
 
 async fn metrics(State(node): NodeState) -> Response {

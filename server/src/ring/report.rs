@@ -1,5 +1,6 @@
 //! The status of a ring as a table for people, as JSON, and as metrics for Prometheus.
 
+use super::connection::{RingStatuses, dead_members};
 use super::file::RingFile;
 use bytesize::ByteSize;
 use comfy_table::{Table, presets::NOTHING};
@@ -10,22 +11,75 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
 use shardlab::ring::{MemberStatus, NodeLoad, RANGES, RangeLoad, RingConfig, RingStatus, RingView};
+use std::cmp::Reverse;
 use std::sync::Arc;
+
+/// The status of a ring according to all nodes that have replied.
+pub struct RingReport<'a> {
+    file: &'a RingFile,
+    replies: &'a RingStatuses,
+    status: RingStatus,
+}
+
+impl<'a> RingReport<'a> {
+    /// Combines the replies to a request to all members in the file. `None` without a reply.
+    pub fn new(file: &'a RingFile, replies: &'a RingStatuses) -> Option<RingReport<'a>> {
+        // A node that is cut off takes all others for dead.
+        let heard = |it: &&RingStatus| Reverse(it.members.len() - dead_members(it).len());
+        let mut status = replies.values().min_by_key(heard)?.clone();
+        // A node knows its own load before the others do.
+        for (id, member) in &mut status.members {
+            let own = replies.get(id).and_then(|own| own.members.get(id)?.load.clone());
+            member.load = own.or(member.load.take());
+        }
+        Some(RingReport { file, replies, status })
+    }
+
+    /// See [`table`].
+    pub fn table(&self) -> String {
+        table_with(self.file, &self.status, &|id| self.has_replied(id))
+    }
+
+    /// See [`to_json`].
+    pub fn to_json(&self) -> Value {
+        let config = self.file.ring_config(self.status.node).into();
+        json_with(&config, &self.status, &|id| self.has_replied(id))
+    }
+
+    fn has_replied(&self, id: NodeId) -> Option<bool> {
+        self.file.find(id).map(|_| self.replies.contains_key(&id))
+    }
+}
+
+/// Whether a node has replied to the caller. `None` if the caller has not asked it.
+type HasReplied<'a> = &'a dyn Fn(NodeId) -> Option<bool>;
+
+fn state(member: &MemberStatus, has_replied: Option<bool>) -> &'static str {
+    match (member.is_dead, has_replied) {
+        (false, Some(false)) if !member.row.has_left => "silent",
+        (true, Some(true)) if !member.row.has_left => "isolated",
+        _ => member.state(),
+    }
+}
 
 /// A line for each member, and one for each hot range. `is_silent` tells which nodes have not
 /// replied to the caller: gossip needs some seconds to notice that.
 pub fn table(file: &RingFile, status: &RingStatus, is_silent: impl Fn(NodeId) -> bool) -> String {
+    table_with(file, status, &|id| is_silent(id).then_some(false))
+}
+
+fn table_with(file: &RingFile, status: &RingStatus, has_replied: HasReplied<'_>) -> String {
     let mut table = Table::new();
     table.load_style(NOTHING);
     let loads = ["KEYS", "SIZE", "REQUESTS/S", "HINTS", "TOMBSTONES"];
     table.set_header(["NODE", "ZONE", "HTTP", "STATE", "VNODES"].into_iter().chain(loads));
     for (&id, member) in status.members.iter().filter(|(_, member)| !member.row.has_left) {
-        let (row, is_down) = (&member.row, is_silent(id));
+        let (row, is_up) = (&member.row, has_replied(id).unwrap_or(!member.is_dead));
         let http = file.find(id).and_then(|node| node.http.as_deref()).unwrap_or("-");
-        let state = if is_down && !member.is_dead { "silent" } else { member.state() };
+        let state = state(member, has_replied(id));
         let target = (row.target != row.virtual_nodes).then(|| format!(" -> {}", row.target));
         let weight = format!("{}{}", row.virtual_nodes, target.unwrap_or_default());
-        let load = member.load.as_ref().filter(|_| !is_down && !member.is_dead).map(|load| {
+        let load = member.load.as_ref().filter(|_| is_up).map(|load| {
             let RangeLoad { keys, bytes, requests } = load.total();
             let [keys, requests, hints, tombstones] =
                 [keys, requests, load.hints, load.tombstones].map(|count| count.to_string());
@@ -45,14 +99,19 @@ pub fn table(file: &RingFile, status: &RingStatus, is_silent: impl Fn(NodeId) ->
 
 /// The status for programs and for the dashboard, as the node with these settings computes it.
 pub fn to_json(config: &Arc<RingConfig>, status: &RingStatus) -> Value {
+    json_with(config, status, &|_| None)
+}
+
+fn json_with(config: &Arc<RingConfig>, status: &RingStatus, has_replied: HasReplied<'_>) -> Value {
     let members = status.members.iter().map(|(id, member)| {
+        let state = state(member, has_replied(*id));
         let load = member.load.as_ref().map(|load| {
             let (RangeLoad { keys, bytes, requests }, NodeLoad { hints, tombstones, .. }) =
                 (load.total(), load);
             json!({ "keys": keys, "bytes": bytes, "requests": requests, "hints": hints,
                 "tombstones": tombstones })
         });
-        json!({ "name": id.to_string(), "zone": member.row.zone, "state": member.state(),
+        json!({ "name": id.to_string(), "zone": member.row.zone, "state": state,
             "virtual_nodes": member.row.virtual_nodes, "target": member.row.target, "load": load })
     });
     let view = RingView::new(config, status.table());

@@ -77,7 +77,7 @@ pub async fn members(args: MembersArgs) -> CliResult {
         check_voters(&client, role, &voters).await?;
         reconfigure(&client, role, &voters).await?;
     }
-    let members = wait_for_leader(&client, role, cluster.timeout).await?.members;
+    let members = super::health::current_members(&client, role, cluster.timeout).await?;
     print(format_members(&client, role, &members, json))
 }
 

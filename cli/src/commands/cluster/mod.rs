@@ -1,6 +1,7 @@
 //! `shardlab cluster`: manages the nodes of a cluster and the assignment of shards to groups.
 
 mod backup;
+mod health;
 mod members;
 mod protocol_args;
 mod requests;
@@ -171,6 +172,9 @@ async fn status(StatusArgs { node, json, cluster }: &StatusArgs) -> CliResult {
                 addresses.map(|(key, address)| format!("{key:10}{address}\n")).collect::<String>(),
             )?;
         }
+    }
+    if node.is_none() && !json {
+        health::warn_about_all(&nodes, &states);
     }
     match nodes.iter().any(|(_, status)| status.is_some()) {
         true => Ok(()),

@@ -43,7 +43,7 @@ pub async fn top(cluster: &ClusterArgs, json: bool) -> CliResult {
     if json || !std::io::stdout().is_terminal() {
         let mut collector = Collector::default();
         collector.collect(&client).await;
-        // A rate needs two rounds.
+        // A rate and a lag need two rounds.
         tokio::time::sleep(INTERVAL).await;
         let overview = collector.collect(&client).await;
         return print(match json {
@@ -188,7 +188,7 @@ fn groups(overview: &Overview) -> Vec<StyledRow> {
             group.role.to_string(),
             group.leader.clone().unwrap_or("none".into()),
             own.count().to_string(),
-            keys.to_string(),
+            group.leader.as_ref().map_or("-".into(), |_| keys.to_string()),
             format!("{:.0}", group.commits),
             format!("{:.0}", group.requests.last().unwrap_or(&0.0)),
             latency(&group.p50),

@@ -104,20 +104,15 @@ impl LocalRing {
 
     async fn status(&self, via: Option<NodeId>, as_json: bool) -> CliResult {
         let connection = self.connect(via)?;
-        let statuses = connection.statuses().await;
-        let mut status = statuses.values().next().ok_or_else(|| connection.unreachable())?.clone();
-        // A node knows its own load before the others do.
-        for (id, member) in &mut status.members {
-            let own = statuses.get(id).and_then(|own| own.members.get(id)?.load.clone());
-            member.load = own.or(member.load.take());
-        }
+        let (file, statuses) = (&self.file, connection.survey().await);
+        let all =
+            report::RingReport::new(file, &statuses).ok_or_else(|| connection.unreachable())?;
+        let one = via.and_then(|via| statuses.get(&via));
         if as_json {
-            let config = self.file.ring_config(status.node).into();
-            return print(format!("{}\n", report::to_json(&config, &status)));
+            let json = one.map(|it| report::to_json(&file.ring_config(it.node).into(), it));
+            return print(format!("{}\n", json.unwrap_or_else(|| all.to_json())));
         }
-        print(report::table(&self.file, &status, |id| {
-            via.is_none() && !statuses.contains_key(&id)
-        }))?;
+        print(one.map_or_else(|| all.table(), |status| report::table(file, status, |_| false)))?;
         let mut drained = statuses.keys().filter(|id| members::is_drained(&statuses, **id));
         drained.try_for_each(|id| print(format!("{id} has left, and is safe to switch off\n")))
     }

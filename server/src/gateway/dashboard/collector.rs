@@ -8,22 +8,23 @@ use super::overview::{
 use super::warnings::{overall_health, summarize, warnings};
 use crate::client::Client;
 use crate::cluster::config::NodeRole;
+use crate::cluster::health::GroupHealth;
 use crate::cluster::load::{HISTORY, Latencies, LoadReport, RECENT, SLICE};
 use crate::cluster::registry::NodeInfo;
 use crate::cluster::status::{ServiceStatus, Status};
 use futures::future::join3;
 use labrpc::NodeId;
 use shardlab::shardmaster::{GroupId, ShardConfig, ShardId, shard_of};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 /// Timeout for the replies of one round. Rounds begin every second.
 const REPLY_TIMEOUT: Duration = Duration::from_millis(900);
-/// A node is down after it has missed this many rounds. One reply can be late on a busy machine.
+/// A late node is down after it has missed this many rounds. One reply can be late under load.
 const MISSED_ROUNDS: u32 = 2;
 /// A replica lags if it has not applied the entries that were committed this long ago. A difference
 /// between two indexes proves nothing: the nodes report them at slightly different times.
-const LAG_TIME: Duration = Duration::from_secs(3);
+const LAG_TIME: Duration = Duration::from_secs(1);
 /// The period over which commits are averaged.
 const COMMIT_PERIOD: Duration = Duration::from_secs(5);
 /// The number of keys in an overview.
@@ -36,6 +37,8 @@ const KEY_LENGTH: usize = 60;
 pub(super) struct Replies {
     pub cluster: u64,
     pub nodes: Vec<(NodeInfo, Option<Status>)>,
+    /// The nodes without a status that are known to be down, and not only late.
+    pub down: BTreeSet<NodeId>,
     pub loads: Vec<LoadReport>,
     pub config: Option<ShardConfig>,
 }
@@ -55,29 +58,27 @@ pub struct Collector {
 impl Collector {
     /// Asks all nodes. Takes at most a second.
     pub async fn collect(&mut self, client: &Client) -> Overview {
-        let (nodes, loads, config) = join3(
-            client.statuses(REPLY_TIMEOUT),
+        let start = Instant::now();
+        let ((nodes, down), loads, config) = join3(
+            client.survey_statuses(client.nodes(), REPLY_TIMEOUT),
             client.loads(REPLY_TIMEOUT),
-            client.configuration_within(REPLY_TIMEOUT),
+            client.applied_configuration(REPLY_TIMEOUT),
         )
         .await;
         let cluster = client.cluster_id();
-        self.update(Instant::now(), Replies { cluster, nodes, loads, config })
+        self.update(start, Replies { cluster, nodes, down, loads, config })
     }
 
     pub(super) fn update(&mut self, now: Instant, replies: Replies) -> Overview {
-        let Replies { cluster, nodes, loads, config } = replies;
-        if config.is_some() {
-            self.config = config;
-        }
+        let Replies { cluster, nodes, down, loads, config } = replies;
+        self.config = self.config.take().into_iter().chain(config).max_by_key(|config| config.num);
         let load = LoadReport::merge(&loads);
-        let mut roles: BTreeMap<NodeRole, Vec<(NodeInfo, Option<Status>)>> = BTreeMap::new();
-        for (info, status) in nodes {
+        self.statuses.retain(|node, _| !down.contains(node));
+        let replies = GroupHealth::of(nodes.into_iter().map(|(info, status)| {
             let status = self.bridge_missed_rounds(info.id, status);
-            roles.entry(info.role).or_default().push((info, status));
-        }
-        let replies = roles.into_iter().map(|(role, nodes)| GroupReplies { role, nodes });
-        let replies: Vec<GroupReplies> = replies.collect();
+            (info, status)
+        }));
+        let has_history = !self.commits.is_empty();
         let mut groups = Vec::new();
         for group in &replies {
             let commits = self.commits.entry(group.role).or_default();
@@ -89,7 +90,7 @@ impl Collector {
         Overview {
             cluster: cluster.to_string(),
             health: overall_health(&warnings),
-            summary: summarize(&groups, &shards),
+            summary: summarize(&groups, &shards, has_history),
             warnings,
             groups,
             shards,
@@ -109,8 +110,7 @@ impl Collector {
         (*missed < MISSED_ROUNDS).then(|| last.clone())
     }
 
-    fn shards(&mut self, replies: &[GroupReplies], load: &LoadReport) -> Vec<ShardOverview> {
-        let Some(config) = &self.config else { return Vec::new() };
+    fn shards(&mut self, replies: &[GroupHealth], load: &LoadReport) -> Vec<ShardOverview> {
         let leaders = replies.iter().filter_map(|replies| match replies.role {
             NodeRole::Group(group) => Some((group, replies.leader()?)),
             NodeRole::Controller => None,
@@ -124,7 +124,19 @@ impl Collector {
             }
         }
         self.last_served.extend(served.iter().map(|(shard, (group, _))| (*shard, *group)));
-        let shards = (0..).map(ShardId).zip(&config.shards).map(|(shard, owner)| {
+        // Without the controller and a leader, only the followers know the shards of their group.
+        for status in replies.iter().flat_map(GroupHealth::statuses) {
+            if let (None, NodeRole::Group(group), Some(ServiceStatus::Group { owned, .. })) =
+                (&self.config, status.role, &status.service)
+            {
+                owned.iter().for_each(|shard| _ = self.last_served.entry(*shard).or_insert(group));
+            }
+        }
+        let owners: BTreeMap<ShardId, Option<GroupId>> = match &self.config {
+            Some(config) => (0..).map(ShardId).zip(config.shards.iter().copied()).collect(),
+            None => self.last_served.iter().map(|(shard, group)| (*shard, Some(*group))).collect(),
+        };
+        let shards = owners.iter().map(|(&shard, owner)| {
             let last = self.last_served.get(&shard).copied();
             let state = match owner {
                 None => ShardState::Unassigned,
@@ -163,35 +175,7 @@ impl Collector {
     }
 }
 
-/// The nodes of a group or of the controller, with their statuses unless they are down.
-pub(super) struct GroupReplies {
-    pub role: NodeRole,
-    pub nodes: Vec<(NodeInfo, Option<Status>)>,
-}
-
-impl GroupReplies {
-    pub fn statuses(&self) -> impl Iterator<Item = &Status> {
-        self.nodes.iter().filter_map(|(_, status)| status.as_ref())
-    }
-
-    /// If several nodes claim to lead, the one with the highest term counts.
-    pub fn leader(&self) -> Option<&Status> {
-        self.statuses().filter(|status| status.is_leader).max_by_key(|status| status.term)
-    }
-
-    /// The voters according to the leader or, without a leader, the node with the latest log.
-    pub fn voters(&self) -> Vec<NodeId> {
-        let latest = || self.statuses().max_by_key(|status| (status.term, status.log.last));
-        match self.leader().or_else(latest) {
-            Some(status) => status.members.voters.clone(),
-            None => self.nodes.iter().map(|(info, _)| info.id).collect(),
-        }
-    }
-
-    fn commit(&self) -> u64 {
-        self.statuses().map(|status| status.log.commit).max().unwrap_or(0)
-    }
-
+impl GroupHealth {
     fn overview(&self, commits: &CommitHistory, now: Instant, load: &LoadReport) -> GroupOverview {
         let (leader, voters) = (self.leader(), self.voters());
         let due = commits.before(now, LAG_TIME);
@@ -209,8 +193,7 @@ impl GroupReplies {
             },
             condition: match status {
                 None => NodeCondition::Down,
-                // A learner is expected to lag until it has caught up.
-                Some(status) if status.log.applied < due && voters.contains(&status.id) => {
+                Some(status) if status.log.applied < due || self.is_cut_off(status) => {
                     NodeCondition::Lagging
                 }
                 Some(status) if has_full_disk(status) => NodeCondition::DiskNearlyFull,

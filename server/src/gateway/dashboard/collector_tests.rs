@@ -26,8 +26,8 @@ impl FakeCluster {
             shards: [1, 1, 2, 2].map(|group| Some(GroupId(group))).into(),
             groups: [(GroupId(1), ids(1)), (GroupId(2), ids(2))].into(),
         };
-        let replies =
-            Replies { cluster: 7, nodes: nodes.collect(), loads: Vec::new(), config: Some(config) };
+        let (nodes, down, loads) = (nodes.collect(), BTreeSet::new(), Vec::new());
+        let replies = Replies { cluster: 7, nodes, down, loads, config: Some(config) };
         FakeCluster { start: Instant::now(), seconds: 0, replies, collector: Collector::default() }
     }
 
@@ -109,7 +109,7 @@ fn node(role: NodeRole, nth: u32) -> (NodeInfo, Option<Status>) {
         is_leader,
         term: 3,
         vote: None,
-        leader: None,
+        leader: Some(ids(group)[0]),
         log: LogStatus { first: 1, last: 50, durable: 50, commit: 50, applied: 50 },
         members: GroupMembers { voters: ids(group), learners: Vec::new(), committed: true },
         accepted_by: Vec::new(),
@@ -191,6 +191,23 @@ fn the_leader_with_the_highest_term_counts() {
     assert_eq!(group.leader.as_deref(), Some("g1-2"));
     let states: Vec<&str> = group.nodes.iter().map(|node| &*node.state).collect();
     assert_eq!(states, ["former leader", "leader", "follower"]);
+    assert_eq!(texts(&overview), ["g1-1 and g1-3 do not hear from their leaders."]);
+    cluster.change("g1-2", |status| {
+        let status = status.as_mut().expect("the node is running");
+        (status.is_leader, status.leader) = (false, Some(NodeId(103)));
+    });
+    assert_eq!(cluster.next().groups[1].leader, None, "g1-2 knows a successor of g1-1");
+}
+
+#[test]
+fn two_rounds_show_a_lag_and_a_node_that_is_known_to_be_down() {
+    let mut cluster = FakeCluster::new();
+    cluster.commit("g1-3", 7);
+    assert_eq!(cluster.next().summary, "All 3 groups have a leader.");
+    cluster.kill("g2-3");
+    cluster.replies.down.insert(NodeId(203));
+    let summary = "All 3 groups have a leader. 1 node does not reply. 1 replica lags.";
+    assert_eq!(cluster.next().summary, summary);
 }
 
 #[test]
@@ -206,7 +223,7 @@ fn a_replica_lags_only_if_old_entries_are_missing() {
         let conditions: Vec<NodeCondition> =
             cluster.next().groups[1].nodes.iter().map(|node| node.condition).collect();
         // After 5 seconds, the third server has stopped at what the leader committed in second 4.
-        let third = if second < 8 { NodeCondition::Good } else { NodeCondition::Lagging };
+        let third = if second < 6 { NodeCondition::Good } else { NodeCondition::Lagging };
         assert_eq!(conditions, [NodeCondition::Good, NodeCondition::Good, third], "{second}");
     }
     let overview = cluster.next();

@@ -25,7 +25,7 @@ pub struct Overview {
     pub warnings: Vec<Warning>,
     /// The controller and all groups.
     pub groups: Vec<GroupOverview>,
-    /// Empty until the controller has replied.
+    /// Until the controller has replied, only the shards that a group has served.
     pub shards: Vec<ShardOverview>,
     /// The hottest keys, in descending order.
     pub keys: Vec<KeyOverview>,
@@ -87,7 +87,7 @@ pub struct LogProgress {
 pub enum NodeCondition {
     Good,
     DiskNearlyFull,
-    /// The node has not applied entries that were committed seconds ago.
+    /// The node lacks entries that were committed a second ago, or does not hear from its leader.
     Lagging,
     Down,
 }

@@ -1,8 +1,8 @@
 //! Decides what in a cluster needs attention, and says so in sentences.
 
-use super::collector::GroupReplies;
 use super::overview::{GroupOverview, Health, NodeCondition, ShardOverview, ShardState, Warning};
 use crate::cluster::config::NodeRole;
+use crate::cluster::health::GroupHealth;
 use std::cmp::Reverse;
 
 /// The share of all requests that makes a shard hot, in percent.
@@ -14,7 +14,7 @@ const BUSY: f64 = 100.0;
 
 /// Returns the warnings, the most urgent ones first.
 pub(super) fn warnings(
-    replies: &[GroupReplies],
+    replies: &[GroupHealth],
     groups: &[GroupOverview],
     shards: &[ShardOverview],
 ) -> Vec<Warning> {
@@ -25,21 +25,25 @@ pub(super) fn warnings(
             text: "No group owns a shard, so no key can be read or written.".into(),
         });
     }
+    let cut_off = replies.iter().flat_map(|it| it.statuses().filter(|node| it.is_cut_off(node)));
+    let cut_off: Vec<&str> = cut_off.map(|status| &*status.name).collect();
+    let mut lagging = with_condition(groups, NodeCondition::Lagging);
+    lagging.retain(|name| !cut_off.contains(name));
     let conditions = [
-        (NodeCondition::Down, "does not reply.", "do not reply."),
+        (with_condition(groups, NodeCondition::Down), "does not reply.", "do not reply."),
+        (cut_off, "does not hear from its leader.", "do not hear from their leaders."),
         (
-            NodeCondition::Lagging,
-            "lags: it has not applied what its group committed 3 seconds ago.",
-            "lag: they have not applied what their groups committed 3 seconds ago.",
+            lagging,
+            "lags: it has not applied what its group committed a second ago.",
+            "lag: they have not applied what their groups committed a second ago.",
         ),
         (
-            NodeCondition::DiskNearlyFull,
+            with_condition(groups, NodeCondition::DiskNearlyFull),
             "has a disk that is nearly full.",
             "have disks that are nearly full.",
         ),
     ];
-    for (condition, one, several) in conditions {
-        let names = with_condition(groups, condition);
+    for (names, one, several) in conditions {
         if let Some(names_as_text) = join(&names) {
             let problem = if names.len() == 1 { one } else { several };
             let text = format!("{names_as_text} {problem}");
@@ -55,8 +59,13 @@ pub(super) fn overall_health(warnings: &[Warning]) -> Health {
     warnings.iter().map(|warning| warning.health).max().unwrap_or(Health::Good)
 }
 
-/// Says in short sentences how the cluster is.
-pub(super) fn summarize(groups: &[GroupOverview], shards: &[ShardOverview]) -> String {
+/// Says in short sentences how the cluster is. Without an earlier round, a replica that is behind
+/// may or may not lag.
+pub(super) fn summarize(
+    groups: &[GroupOverview],
+    shards: &[ShardOverview],
+    has_history: bool,
+) -> String {
     let leaderless = groups.iter().filter(|group| group.leader.is_none()).count();
     let down = with_condition(groups, NodeCondition::Down).len();
     let lagging = with_condition(groups, NodeCondition::Lagging).len();
@@ -77,26 +86,20 @@ pub(super) fn summarize(groups: &[GroupOverview], shards: &[ShardOverview]) -> S
             _ => sentences.push(format!("{count} {several}.")),
         }
     }
-    if leaderless + down + lagging == 0 {
+    let mut logs = groups.iter().flat_map(|group| &group.nodes).filter_map(|node| node.log);
+    if leaderless + down + lagging == 0 && (has_history || logs.all(|log| log.lag == 0)) {
         sentences.push("Every replica is up to date.".into());
     }
     sentences.join(" ")
 }
 
 /// A group without a leader serves no requests. If it has a majority, it is about to elect one.
-fn without_leader(group: &GroupReplies) -> Option<Warning> {
-    if group.leader().is_some() {
-        return None;
-    }
-    let voters = group.voters();
-    let running = group.statuses().filter(|status| voters.contains(&status.id)).count();
-    let reason = if 2 * running <= voters.len() {
-        format!("has no majority: {running} of {} servers reply", voters.len())
-    } else {
-        "has no leader".into()
-    };
+fn without_leader(group: &GroupHealth) -> Option<Warning> {
+    let reason = group.outage()?;
     let (name, consequence) = match group.role {
-        NodeRole::Controller => ("The controller".into(), "No shard can be assigned"),
+        NodeRole::Controller => {
+            ("The controller".into(), "New clients fail, and no shard can be assigned,")
+        }
         NodeRole::Group(group) => (format!("Group {}", group.0), "Its keys are unavailable"),
     };
     let text = format!("{name} {reason}. {consequence} until a leader is elected.");

@@ -2,6 +2,7 @@
 //! serves.
 
 use super::problem::{HandlerResult, Problem, json_line};
+use crate::cluster::config::NodeRole;
 use crate::cluster::status::status_to_json_with;
 use crate::gateway::Context;
 use crate::metrics::Metrics;
@@ -62,13 +63,14 @@ pub async fn health() -> &'static str {
 /// `GET /readyz`: this node reaches the leader of its group, which answers a linearizable read.
 /// Other groups do not count: if one group fails, all nodes still serve the keys of the others.
 pub async fn readiness(State(context): State<Arc<Context>>) -> Result<&'static str, Problem> {
-    match context.client.is_readable(context.own.role, READ_TIMEOUT).await {
-        true => Ok("ok\n"),
-        false => Err(Problem::unavailable(format!(
-            "not ready: no leader of {} answers a linearizable read",
-            context.own.role
-        ))),
+    let (client, role) = (&context.client, context.own.role);
+    let not_ready = |reason| Problem::unavailable(format!("not ready: {reason}"));
+    client.check_readable(role, READ_TIMEOUT).await.map_err(not_ready)?;
+    // Without the controller, a node that has served no request yet can serve none.
+    if role != NodeRole::Controller && !client.knows_owners() {
+        client.check_readable(NodeRole::Controller, READ_TIMEOUT).await.map_err(not_ready)?;
     }
+    Ok("ok\n")
 }
 
 /// `GET /metrics`

@@ -9,7 +9,9 @@ use crate::gateway::http::Access;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use kvapi::{MAX_BATCH_BYTES, MAX_BATCH_OPS, MAX_KEY, MAX_VALUE, Txn, shard_of_slot, slot_of};
-use protocols::{Backend, BackendError, Endpoint, Permission, ShardOwner, TxnFuture};
+use protocols::{
+    Backend, BackendError, ClusterHealth, Endpoint, Permission, ShardOwner, TxnFuture,
+};
 use std::future::ready;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -124,6 +126,14 @@ impl Backend for NodeBackend {
 
     fn owners(&self) -> Vec<Option<ShardOwner>> {
         self.topology().owners()
+    }
+
+    fn health(&self) -> ClusterHealth {
+        self.topology().health()
+    }
+
+    fn is_down(&self, shard: u32) -> bool {
+        self.topology().is_down(shard)
     }
 
     fn redirection(&self, shard: u32) -> Option<Endpoint> {

@@ -1,36 +1,137 @@
-//! The owners of the shards and the live nodes, for clients that choose their node.
+//! The owners of the shards and the health of the nodes, for clients that choose their node.
 //!
-//! An update asks the controller and every node. So it happens only when a client needs the result.
-//! An outdated result makes no reply wrong, because the lanes find the owners themselves.
+//! An update asks every node. So it happens only when a client needs the result. An outdated result
+//! makes no value wrong, because the lanes find the owners themselves.
 
+use crate::client::Client;
 use crate::cluster::config::NodeRole;
+use crate::cluster::health::GroupHealth;
 use crate::cluster::registry::NodeInfo;
-use crate::cluster::status::Status;
+use crate::cluster::status::{ServiceStatus, Status};
 use crate::gateway::Context;
 use futures::future::join;
 use labrpc::NodeId;
-use protocols::{Endpoint, ShardOwner};
-use shardlab::shardmaster::{GroupId, ShardConfig, ShardId};
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use protocols::{Availability, ClusterHealth, Endpoint, ShardOwner};
+use shardlab::shardmaster::{ConfigNum, GroupId, ShardConfig, ShardId};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, watch};
 
 /// The use of an older view starts an update.
 const UPDATE_AGE: Duration = Duration::from_millis(500);
-/// Timeout for the configuration, and for the status of a node.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// A client waits for the update of an older view. Under steady use, no view gets this old.
-const MAX_AGE: Duration = Duration::from_secs(2);
+const MAX_AGE: Duration = Duration::from_millis(1_250);
+/// The longest wait of a client. ioredis gives `CLUSTER SLOTS` one second, with the connection.
+const FIRST_TIMEOUT: Duration = Duration::from_millis(250);
+/// The second chance for the nodes that have missed [`FIRST_TIMEOUT`], but may not be down.
+const SECOND_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What the nodes have replied so far.
+#[derive(Default)]
+struct TopologyFacts {
+    config: Option<ShardConfig>,
+    /// The last status of each node that is not in `silent`.
+    statuses: BTreeMap<NodeId, Status>,
+    silent: BTreeSet<NodeId>,
+    /// The silent nodes that are known to be down, and not only overloaded.
+    down: BTreeSet<NodeId>,
+}
+
+impl TopologyFacts {
+    /// Returns the nodes that are late. They keep their state.
+    async fn refresh(&mut self, client: &Client, timeout: Duration) -> Vec<NodeId> {
+        let statuses = client.survey_statuses(client.nodes(), timeout);
+        let (config, (nodes, down)) = join(client.applied_configuration(timeout), statuses).await;
+        self.config = self.config.take().into_iter().chain(config).max_by_key(|config| config.num);
+        let mut late = Vec::new();
+        for (NodeInfo { id, .. }, status) in nodes {
+            match status {
+                Some(status) => {
+                    self.silent.remove(&id);
+                    self.statuses.insert(id, status);
+                }
+                None if down.contains(&id) => self.mark_silent(id),
+                None => late.push(id),
+            }
+        }
+        self.down = down;
+        late
+    }
+
+    fn mark_silent(&mut self, node: NodeId) {
+        self.statuses.remove(&node);
+        self.silent.insert(node);
+    }
+
+    /// The owner of each shard, with the configuration that says so. While the controller is down,
+    /// the groups may know a later configuration than this node.
+    fn owners(&self) -> BTreeMap<ShardId, (ConfigNum, GroupId)> {
+        let mut claims = Vec::new();
+        if let Some(config) = &self.config {
+            let shards = (0..).map(ShardId).zip(&config.shards);
+            claims.extend(shards.filter_map(|(shard, to)| Some((shard, (config.num, (*to)?)))));
+        }
+        for status in self.statuses.values() {
+            if let (NodeRole::Group(group), Some(ServiceStatus::Group { config, owned, .. })) =
+                (status.role, &status.service)
+                && self.config.as_ref().is_none_or(|known| known.num < *config)
+            {
+                claims.extend(owned.iter().map(|shard| (*shard, (*config, group))));
+            }
+        }
+        // Of several claims, the last one remains.
+        claims.sort_unstable();
+        claims.into_iter().collect()
+    }
+
+    fn availability(&self, group: &GroupHealth) -> Availability {
+        let voters = group.voters();
+        let down = voters.iter().filter(|voter| self.down.contains(voter)).count();
+        match group.leader() {
+            Some(_) => Availability::Available,
+            None if 2 * down >= voters.len() => Availability::Down,
+            None => Availability::Doubtful,
+        }
+    }
+
+    fn view(&self, nodes: Vec<NodeInfo>, own: NodeId) -> TopologyView {
+        let (updated, owners) = (Some(Instant::now()), self.owners());
+        let mut view = TopologyView { updated, owners, ..TopologyView::default() };
+        view.health.epoch = view.owners.values().map(|(config, _)| config.0).max().unwrap_or(0);
+        view.health.disconnected = self.silent.iter().map(|node| node.0).collect();
+        view.health.failed = view.health.disconnected.clone();
+        let live = nodes.iter().filter(|node| !self.silent.contains(&node.id));
+        view.memcached = live.filter_map(|node| node.protocols.memcached.clone()).collect();
+        let nodes = nodes.iter().map(|node| (node.clone(), self.statuses.get(&node.id).cloned()));
+        for group in GroupHealth::of(nodes) {
+            let health = &mut view.health;
+            let NodeRole::Group(id) = group.role else {
+                health.controller = self.availability(&group);
+                continue;
+            };
+            health.groups.insert(id.0, self.availability(&group));
+            for status in group.statuses() {
+                health.offsets.insert(status.id.0, status.log.applied);
+                health.failed.extend(group.is_cut_off(status).then_some(status.id.0));
+            }
+            let nodes = endpoints(&group, &health.failed, own);
+            if !nodes.is_empty() {
+                view.groups.insert(id, ShardOwner { group: id.0, nodes });
+            }
+        }
+        view
+    }
+}
 
 /// The result of an update.
 #[derive(Default)]
 struct TopologyView {
     updated: Option<Instant>,
-    config: Option<ShardConfig>,
+    owners: BTreeMap<ShardId, (ConfigNum, GroupId)>,
     /// The groups that serve Redis clients.
     groups: BTreeMap<GroupId, ShardOwner>,
+    health: ClusterHealth,
     /// The addresses of the live nodes for memcached's clients.
     memcached: Vec<String>,
 }
@@ -41,7 +142,7 @@ impl TopologyView {
     }
 
     fn owner(&self, shard: u32) -> Option<&ShardOwner> {
-        self.groups.get(&self.config.as_ref()?.owner(ShardId(shard))?)
+        self.groups.get(&self.owners.get(&ShardId(shard))?.1)
     }
 }
 
@@ -59,31 +160,28 @@ impl Topology {
     }
 
     pub async fn update_on_demand(self: Arc<Self>, context: Arc<Context>) {
-        let client = &context.client;
+        let (client, mut facts) = (&context.client, TopologyFacts::default());
         loop {
             self.demand.notified().await;
             // The demand may have come during the last update.
             if self.view.borrow().age() < UPDATE_AGE {
                 continue;
             }
-            let config = client.configuration_within(QUERY_TIMEOUT);
-            let (config, nodes) = join(config, client.statuses(QUERY_TIMEOUT)).await;
-            let config = config.or_else(|| self.view.borrow().config.clone());
-            let groups = config.iter().flat_map(|config| &config.groups);
-            let groups = groups.filter_map(|(group, servers)| {
-                let nodes = endpoints(servers, &nodes, self.own.id);
-                (!nodes.is_empty()).then_some((*group, ShardOwner { group: group.0, nodes }))
-            });
-            let groups = groups.collect();
-            let live = nodes.into_iter().filter(|(_, status)| status.is_some());
-            let memcached = live.filter_map(|(node, _)| node.protocols.memcached).collect();
-            let updated = Some(Instant::now());
-            self.view.send_replace(TopologyView { updated, config, groups, memcached });
+            let late = facts.refresh(client, FIRST_TIMEOUT).await;
+            // A view without owners would make a client fail, so the first one is worth a wait.
+            if late.is_empty() || facts.config.is_some() {
+                self.view.send_replace(facts.view(client.nodes(), self.own.id));
+            }
+            if !late.is_empty() {
+                let late = facts.refresh(client, SECOND_TIMEOUT).await;
+                late.into_iter().for_each(|node| facts.mark_silent(node));
+                self.view.send_replace(facts.view(client.nodes(), self.own.id));
+            }
         }
     }
 
-    /// Starts an update if one is due, and waits for it if the view is too old. That takes
-    /// [`QUERY_TIMEOUT`] if a node is down. Call this before the other functions.
+    /// Starts an update if one is due, and waits for it if the view is too old. Call this before
+    /// the other functions.
     pub async fn require_recent(&self) {
         let age = self.view.borrow().age();
         if age >= UPDATE_AGE {
@@ -110,21 +208,26 @@ impl Topology {
         if is_own { None } else { owner.nodes.first().cloned() }
     }
 
+    pub fn health(&self) -> ClusterHealth {
+        self.view.borrow().health.clone()
+    }
+
+    /// See [`protocols::Backend::is_down`].
+    pub fn is_down(&self, shard: u32) -> bool {
+        let view = self.view.borrow();
+        view.owner(shard).is_some_and(|it| view.health.of_group(it.group) == Availability::Down)
+    }
+
     pub fn live_memcached(&self) -> Vec<String> {
         self.view.borrow().memcached.clone()
     }
 }
 
-/// The servers of a group that serve Redis clients: the leader first, and those that are down last.
-fn endpoints(
-    servers: &[NodeId],
-    nodes: &[(NodeInfo, Option<Status>)],
-    own: NodeId,
-) -> Vec<Endpoint> {
-    let mut nodes: Vec<_> = nodes.iter().filter(|(node, _)| servers.contains(&node.id)).collect();
-    // A deposed leader may not know its successor yet.
-    let term_as_leader = |status: &Status| status.is_leader.then_some(status.term);
-    nodes.sort_by_key(|(_, status)| Reverse(status.as_ref().map(term_as_leader)));
+/// The voters of a group that serve Redis clients: the leader first, and the failed ones last.
+fn endpoints(group: &GroupHealth, failed: &BTreeSet<u32>, own: NodeId) -> Vec<Endpoint> {
+    let (voters, leader) = (group.voters(), group.leader().map(|leader| leader.id));
+    let mut nodes = Vec::from_iter(group.nodes.iter().filter(|(it, _)| voters.contains(&it.id)));
+    nodes.sort_by_key(|(node, _)| (Some(node.id) != leader, failed.contains(&node.id.0)));
     let endpoint = |node: &NodeInfo| {
         let (host, port) = node.protocols.redis.as_ref()?.rsplit_once(':')?;
         // Redis names IPv6 addresses without brackets.
