@@ -1,11 +1,12 @@
 //! The client of the shard controller.
 
+use super::incarnation;
 use super::machine::ShardMaster;
 use super::operation::{MasterCommand, MasterQuery, MasterReply};
 use super::server_config::KINDS;
 use super::types::{ConfigNum, GroupId, ShardConfig, ShardId};
-use crate::rsm::{self, Failure, RetryPolicy};
-use labrpc::{Env, Index, NodeId};
+use crate::rsm::{self, Failure, Request, Response, RetryPolicy};
+use labrpc::{Env, Index, NodeId, Time};
 
 /// A client of the shard controller. Its operations run sequentially.
 ///
@@ -49,6 +50,27 @@ impl MasterClerk {
     /// [`MasterClerk::read`] without the index.
     pub async fn query(&mut self, num: Option<ConfigNum>) -> Result<ShardConfig, Failure> {
         Ok(self.read(num).await?.1)
+    }
+
+    /// The incarnation of the cluster, or 0 if it has none, and the latest configuration. The
+    /// incarnation tells a cluster from an earlier one with the same servers.
+    pub async fn incarnation(&mut self) -> Result<(u64, ShardConfig), Failure> {
+        let (incarnation, latest) =
+            incarnation::of_answer(self.0.query(incarnation::QUERY).await?.1);
+        Ok((incarnation.unwrap_or(0), latest))
+    }
+
+    /// Sets the incarnation, unless the cluster has one or a group has ever joined.
+    pub async fn propose_incarnation(&mut self, incarnation: u64) -> Result<(), Failure> {
+        self.command(incarnation::to_command(incarnation)).await.map(drop)
+    }
+
+    /// Whether the server that answers, leader or not, would store an incarnation.
+    pub async fn knows_incarnations(&mut self, deadline: Time) -> Result<bool, Failure> {
+        match self.0.request(Request::LocalRead(incarnation::QUERY), deadline).await? {
+            Response::Read { answer, .. } => Ok(incarnation::of_answer(answer).0.is_some()),
+            _ => Err(Failure::Unknown),
+        }
     }
 
     /// Adds groups with their servers.

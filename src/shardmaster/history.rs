@@ -21,6 +21,9 @@ use serde::{Deserialize, Serialize};
 /// Every configuration whose number is a multiple of this is stored in full.
 const CHECKPOINT_INTERVAL: usize = 64;
 
+/// In a snapshot, this impossible number of shards announces [`History::proposed`].
+const HAS_PROPOSAL: u32 = 0;
+
 /// The difference between a configuration and its successor.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 struct ConfigDelta {
@@ -74,6 +77,8 @@ pub struct History {
     interval: usize,
     /// The digest of the number of shards and of all deltas.
     digest: u64,
+    /// The incarnation, until the first delta takes it over.
+    proposed: Option<u64>,
 }
 
 impl History {
@@ -96,6 +101,7 @@ impl History {
             latest: first,
             deltas: Vec::new(),
             digest,
+            proposed: None,
         }
     }
 
@@ -103,7 +109,7 @@ impl History {
     pub fn tune(&mut self, tuning: &Tuning) {
         let interval = tuning.limit("config_interval", CHECKPOINT_INTERVAL);
         if interval != self.interval {
-            let empty = History { interval, ..History::new(self.config) };
+            let empty = History { interval, proposed: self.proposed, ..History::new(self.config) };
             for delta in std::mem::replace(self, empty).deltas {
                 self.push_delta(delta).expect("all configurations have the same shards");
             }
@@ -112,6 +118,22 @@ impl History {
 
     pub fn latest(&self) -> &ShardConfig {
         &self.latest
+    }
+
+    /// Only the first proposal counts, and only in configuration 0.
+    pub fn propose_incarnation(&mut self, incarnation: u64) {
+        if self.deltas.is_empty() {
+            self.proposed.get_or_insert(incarnation);
+        }
+    }
+
+    /// The first delta stores the incarnation as the removal of a group with that number. There is
+    /// no group to remove yet, so releases without incarnations read the same configurations.
+    pub fn incarnation(&self) -> u64 {
+        match self.deltas.first().and_then(|first| first.groups.first()) {
+            Some((GroupId(incarnation), None)) => *incarnation,
+            _ => self.proposed.unwrap_or(0),
+        }
     }
 
     /// The configuration with this number, or the latest one if `num` is `None` or too large.
@@ -130,7 +152,10 @@ impl History {
 
     /// Appends a configuration and returns its number: always the next one, whatever `next.num` is.
     pub fn push(&mut self, next: &ShardConfig) -> ConfigNum {
-        let delta = ConfigDelta::between(&self.latest, next);
+        let mut delta = ConfigDelta::between(&self.latest, next);
+        if let Some(incarnation) = self.proposed.take() {
+            delta.groups.insert(0, (GroupId(incarnation), None));
+        }
         if bug!(self, HistoryAliasing)
             && let Some(previous) = self.deltas.last_mut()
         {
@@ -153,13 +178,16 @@ impl History {
 
     /// A digest that is equal for equal histories.
     pub fn digest(&self) -> u64 {
-        self.digest
+        self.proposed.map_or(self.digest, |proposed| digest::mix(self.digest, proposed))
     }
 
     /// Encodes the history. Checkpoints are left out, since [`History::load`] recomputes them.
     pub fn save(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
-        codec::put(&mut bytes, &self.config.shards);
+        match self.proposed {
+            Some(_) => codec::put(&mut bytes, &(HAS_PROPOSAL, self.config.shards, self.proposed)),
+            None => codec::put(&mut bytes, &self.config.shards),
+        }
         for delta in &self.deltas {
             codec::put(&mut bytes, delta);
         }
@@ -170,11 +198,14 @@ impl History {
     /// one in `config`.
     #[allow(unused_variables, reason = "only a planted bug needs more of `config` than the shards")]
     pub fn load(config: MasterSettings, mut bytes: &[u8]) -> Result<History, Malformed> {
-        let shards = codec::take(&mut bytes)?;
+        let (shards, proposed) = match codec::take(&mut bytes)? {
+            HAS_PROPOSAL => codec::take(&mut bytes)?,
+            shards => (shards, None),
+        };
         if !(1..=MAX_SHARDS).contains(&shards) {
             return Err(Malformed);
         }
-        let mut history = History::new(MasterSettings { shards, ..config });
+        let mut history = History { proposed, ..History::new(MasterSettings { shards, ..config }) };
         while !bytes.is_empty() {
             history.push_delta(codec::take(&mut bytes)?)?;
         }

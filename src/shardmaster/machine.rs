@@ -5,6 +5,7 @@
 
 use super::bugs::bug;
 use super::history::History;
+use super::incarnation;
 use super::operation::{MAX_GROUPS, MasterCommand, MasterQuery, MasterReply, Refusal};
 use super::rebalance::{assign, rebalance};
 use super::settings::MasterSettings;
@@ -112,6 +113,9 @@ impl StateMachine for ShardMaster {
     }
 
     fn apply(&mut self, _: Index, command: &MasterCommand) -> MasterReply {
+        if let Some(incarnation) = command.incarnation() {
+            self.history.propose_incarnation(incarnation);
+        }
         let next = match command {
             MasterCommand::Join { groups } => self.join(groups),
             MasterCommand::Leave { groups } => self.leave(groups),
@@ -124,8 +128,12 @@ impl StateMachine for ShardMaster {
         }
     }
 
-    fn query(&self, MasterQuery(num): &MasterQuery) -> ShardConfig {
-        self.history.get(*num)
+    fn query(&self, query: &MasterQuery) -> ShardConfig {
+        let config = self.history.get(query.0);
+        match *query {
+            incarnation::QUERY => incarnation::to_answer(self.history.incarnation(), config),
+            _ => config,
+        }
     }
 
     fn snapshot(&self) -> Vec<u8> {

@@ -40,6 +40,9 @@ fn of_service<C: DeserializeOwned>(bytes: &[u8], describe: fn(&C) -> String) -> 
 }
 
 fn of_controller(command: &MasterCommand) -> String {
+    if let Some(incarnation) = command.incarnation() {
+        return format!("propose the incarnation {incarnation:x}");
+    }
     match command {
         MasterCommand::Join { groups } => {
             let joined = |(group, servers): (&GroupId, &Vec<NodeId>)| {
