@@ -74,10 +74,11 @@ enum ClusterCommand {
     ///
     /// The file has each shard as it was at one instant after this command began.
     Backup(backup::BackupArgs),
-    /// Create a new cluster on this machine, with the keys of a backup.
+    /// Create a cluster on this machine with the keys of a backup, or write them to an empty one.
     ///
-    /// The cluster gets a new id, so that it cannot mix with the old one. Versions start again, and
-    /// each time to live continues where it was. Start the cluster with `cluster up`.
+    /// With --dir, the cluster gets a new id; start it with `cluster up`. For several machines,
+    /// start a new cluster there, let its groups join, and use --endpoint. Versions start again,
+    /// and each time to live continues where it was.
     Restore(backup::RestoreArgs),
     Upgrade(UpgradeArgs),
 }

@@ -49,7 +49,7 @@ pub struct UpArgs {
     /// Require the shared secret in this file from all nodes and clients. An existing cluster keeps
     /// its secret.
     #[arg(long, value_name = "FILE")]
-    secret_file: Option<PathBuf>,
+    pub secret_file: Option<PathBuf>,
     /// Use TLS for all connections. Creates a CA and all certificates in DIR/tls.
     #[arg(long)]
     tls: bool,
@@ -86,8 +86,11 @@ pub async fn up(args: UpArgs) -> CliResult {
     print(describe_stopped(stopped?))
 }
 
-/// Creates a cluster, writes the keys of a backup to it, and stops it. Returns its id.
-pub async fn restore(args: &UpArgs, backup: &Path) -> Result<u64, CliError> {
+/// Creates a cluster, lets `fill` write its keys, and stops it. Returns its id.
+pub async fn restore(
+    args: &UpArgs,
+    fill: impl AsyncFnOnce(&Client) -> CliResult,
+) -> Result<u64, CliError> {
     let shutdown = shutdown_signal()?;
     let (_lock, dir) = (lock_for_up(&args.dir, "cluster up")?, args.dir.display());
     if args.dir.join(CONFIG_FILE).exists() {
@@ -100,7 +103,7 @@ pub async fn restore(args: &UpArgs, backup: &Path) -> Result<u64, CliError> {
     let (local, mut supervisor) = (prepare(args)?, LocalCluster::supervisor());
     let run = async {
         let (client, _) = start(&local, &mut supervisor).await?;
-        server::backup::restore(&client, backup).await?;
+        fill(&client).await?;
         Ok(client.cluster_id())
     };
     let result = match select(pin!(run), pin!(shutdown)).await {

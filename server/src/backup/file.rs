@@ -1,0 +1,218 @@
+//! The file of a backup: a sequence of [checksummed frames](labgob::frame), each with its number
+//! and one part. The parts are a header, any number of keys, and an end.
+
+use super::{BackupError, Coverage, Summary};
+use crate::files::format::describe_newer;
+use bytes::Bytes;
+use labgob::frame::{self, FrameError};
+use serde::{Deserialize, Serialize};
+use shardlab::shardmaster::{MAX_SHARDS, ShardId};
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
+use std::path::{Path, PathBuf};
+
+/// The header is this text, followed by the version of the format.
+const HEADER: &str = "shardlab backup ";
+const COMPLETE_FORMAT: u32 = 1;
+/// Only a partial backup has this format, so that no earlier release takes it for a complete one.
+const FORMAT: u32 = 2;
+/// A part ends after this many keys or bytes. So it fits into one transaction.
+const PART_KEYS: usize = 1 << 10;
+const PART_BYTES: usize = 1 << 20;
+
+#[derive(Serialize, Deserialize)]
+pub enum Part {
+    Header(String),
+    Keys(Vec<SavedKey>),
+    End(Summary),
+    /// The end of a backup that lacks these shards.
+    PartialEnd(Summary, BTreeSet<ShardId>),
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct SavedKey {
+    pub key: Bytes,
+    pub value: Bytes,
+    pub flags: u32,
+    /// The time to live that was left.
+    pub ttl_millis: Option<u64>,
+}
+
+/// How much of a backup is written.
+#[derive(Clone, Copy, Default)]
+pub struct Position {
+    offset: u64,
+    parts: u64,
+    summary: Summary,
+}
+
+pub struct BackupWriter {
+    path: PathBuf,
+    file: File,
+    pub position: Position,
+}
+
+fn count(summary: &mut Summary, keys: &[SavedKey]) {
+    summary.keys += keys.len() as u64;
+    summary.bytes += keys.iter().map(SavedKey::size).sum::<usize>() as u64;
+}
+
+impl BackupWriter {
+    pub fn create(path: &Path) -> Result<BackupWriter, BackupError> {
+        let file = File::create(path).map_err(file_error(path))?;
+        let mut writer = BackupWriter { path: path.into(), file, position: Position::default() };
+        writer.write(&Part::Header(format!("{HEADER}{COMPLETE_FORMAT}")))?;
+        Ok(writer)
+    }
+
+    /// Writes the end, and makes the file durable.
+    pub fn finish(
+        mut self,
+        cluster: u64,
+        shards: u32,
+        missing: BTreeSet<ShardId>,
+    ) -> Result<Coverage, BackupError> {
+        let summary = Summary { cluster, shards, ..self.position.summary };
+        if missing.is_empty() {
+            self.write(&Part::End(summary))?;
+        } else {
+            self.write(&Part::PartialEnd(summary, missing.clone()))?;
+            // Both headers have the same size.
+            self.file.rewind().map_err(file_error(&self.path))?;
+            self.position = Position::default();
+            self.write(&Part::Header(format!("{HEADER}{FORMAT}")))?;
+        }
+        self.file.sync_all().map_err(file_error(&self.path))?;
+        Ok(Coverage { summary, missing })
+    }
+
+    fn write(&mut self, part: &Part) -> Result<(), BackupError> {
+        let (mut bytes, Position { offset, parts, summary }) = (Vec::new(), &mut self.position);
+        frame::append(&mut bytes, &labgob::encode(&(*parts, part)).expect("a part is limited"));
+        (*offset, *parts) = (*offset + bytes.len() as u64, *parts + 1);
+        if let Part::Keys(keys) = part {
+            count(summary, keys);
+        }
+        self.file.write_all(&bytes).map_err(file_error(&self.path))
+    }
+
+    /// Writes keys in parts of limited size.
+    pub fn write_keys(&mut self, keys: Vec<SavedKey>) -> Result<(), BackupError> {
+        let (mut part, mut size) = (Vec::new(), 0);
+        for key in keys {
+            size += key.size();
+            part.push(key);
+            if part.len() >= PART_KEYS || size >= PART_BYTES {
+                self.write(&Part::Keys(std::mem::take(&mut part)))?;
+                size = 0;
+            }
+        }
+        if part.is_empty() { Ok(()) } else { self.write(&Part::Keys(part)) }
+    }
+
+    /// Discards everything after an earlier position.
+    pub fn rewind(&mut self, to: Position) -> Result<(), BackupError> {
+        self.position = to;
+        let moved = self.file.seek(SeekFrom::Start(to.offset));
+        moved.and_then(|offset| self.file.set_len(offset)).map_err(file_error(&self.path))
+    }
+}
+
+impl SavedKey {
+    fn size(&self) -> usize {
+        self.key.len() + self.value.len()
+    }
+}
+
+pub fn file_error(path: &Path) -> impl Fn(io::Error) -> BackupError {
+    move |error| BackupError::File { path: path.into(), error }
+}
+
+/// Reads the parts of a backup in order.
+pub struct BackupReader {
+    path: PathBuf,
+    file: BufReader<File>,
+    parts: u64,
+    pub is_partial: bool,
+}
+
+impl BackupReader {
+    pub fn open(path: &Path) -> Result<BackupReader, BackupError> {
+        let file = BufReader::new(File::open(path).map_err(file_error(path))?);
+        let mut reader = BackupReader { path: path.into(), file, parts: 0, is_partial: false };
+        let format = match reader.next_part()? {
+            Part::Header(text) => text.strip_prefix(HEADER).and_then(|it| it.parse().ok()),
+            _ => None,
+        };
+        match format {
+            Some(found @ (COMPLETE_FORMAT | FORMAT)) => {
+                Ok(BackupReader { is_partial: found == FORMAT, ..reader })
+            }
+            Some(found) if found > FORMAT => {
+                let problem = format!("it has {}", describe_newer(found, FORMAT));
+                Err(file_error(path)(io::Error::new(io::ErrorKind::Unsupported, problem)))
+            }
+            _ => Err(reader.damaged("it has no header")),
+        }
+    }
+
+    fn damaged(&self, detail: impl ToString) -> BackupError {
+        BackupError::Damaged { path: self.path.clone(), detail: detail.to_string() }
+    }
+
+    pub fn next_part(&mut self) -> Result<Part, BackupError> {
+        let (mut bytes, number) = (Vec::new(), self.parts);
+        let payload = loop {
+            match frame::parse(&bytes, labgob::LIMIT as usize) {
+                Ok(frame) => break frame.payload,
+                Err(FrameError::Incomplete { missing }) => {
+                    let read = (&mut self.file).take(missing as u64).read_to_end(&mut bytes);
+                    if read.map_err(file_error(&self.path))? < missing {
+                        return Err(self.damaged(format!("it ends early, in part {number}")));
+                    }
+                }
+                Err(error) => return Err(self.damaged(format!("part {number}: {error}"))),
+            }
+        };
+        self.parts += 1;
+        match labgob::decode::<(u64, Part)>(payload) {
+            Ok((found, part)) if found == number => Ok(part),
+            _ => Err(self.damaged(format!("part {number} is missing"))),
+        }
+    }
+}
+
+/// Reads a whole backup, complete or partial, and verifies its checksums and totals.
+///
+/// # Errors
+/// [`BackupError::File`], [`BackupError::Damaged`].
+pub fn examine(path: &Path) -> Result<Coverage, BackupError> {
+    let (mut reader, mut counted) = (BackupReader::open(path)?, Summary::default());
+    let (summary, missing) = loop {
+        match reader.next_part()? {
+            Part::Keys(keys) => count(&mut counted, &keys),
+            Part::End(summary) => break (summary, BTreeSet::new()),
+            Part::PartialEnd(summary, missing) => break (summary, missing),
+            Part::Header(_) => return Err(reader.damaged("it has two headers")),
+        }
+    };
+    if reader.file.read(&mut [0]).map_err(file_error(path))? > 0 {
+        return Err(reader.damaged("bytes follow its end"));
+    }
+    let has_shards = (1..=MAX_SHARDS).contains(&summary.shards);
+    if !has_shards || (summary.keys, summary.bytes) != (counted.keys, counted.bytes) {
+        return Err(reader.damaged("its totals do not fit its keys"));
+    }
+    Ok(Coverage { summary, missing })
+}
+
+/// Like [`examine`], for a backup that must be complete.
+///
+/// # Errors
+/// [`BackupError::Damaged`]. [`BackupError::File`], also for a partial backup.
+pub fn verify(path: &Path) -> Result<Summary, BackupError> {
+    let Coverage { summary, missing } = examine(path)?;
+    let partial = || file_error(path)(io::Error::other("it is a partial backup"));
+    if missing.is_empty() { Ok(summary) } else { Err(partial()) }
+}

@@ -1,0 +1,58 @@
+//! Backups of a running cluster, and their restoration into another one.
+//!
+//! A backup has each shard as it was at one instant after the backup began. Transactions stay
+//! within a shard, so it has each of them completely or not at all. It keeps keys, values, flags
+//! and times to live. Versions, revisions and sessions start again in the restored cluster.
+
+mod file;
+mod restoring;
+mod saving;
+
+pub use file::{examine, verify};
+pub use restoring::{restore, restore_rest};
+pub use saving::{save, save_available};
+
+use crate::client::ClientError;
+use serde::{Deserialize, Serialize};
+use shardlab::rsm::download::Unavailable;
+use shardlab::shardmaster::{GroupId, ShardId};
+use std::collections::BTreeSet;
+use std::io;
+use std::path::PathBuf;
+
+/// Why a backup was not written or restored.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    #[error("cannot use `{}`: {error}", .path.display())]
+    File { path: PathBuf, error: io::Error },
+    #[error("`{}` is damaged or is not a backup: {detail}", .path.display())]
+    Damaged { path: PathBuf, detail: String },
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    #[error("{0}: {1}; check `cluster status`")]
+    Unavailable(GroupId, Unavailable),
+    #[error("cannot read the state of {0}: use the version of this command that its nodes run")]
+    Unreadable(GroupId),
+    #[error("shard {0} is still moving, or no group owns it; check `cluster status` and retry")]
+    NotServed(u32),
+}
+
+/// What a backup contains.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Summary {
+    /// The id of the cluster.
+    pub cluster: u64,
+    pub shards: u32,
+    pub keys: u64,
+    /// The size of all keys and values.
+    pub bytes: u64,
+}
+
+/// What a backup contains, and what it lacks.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Coverage {
+    pub summary: Summary,
+    /// The shards that were unavailable. If there are any, the backup is *partial*.
+    pub missing: BTreeSet<ShardId>,
+}
