@@ -30,6 +30,11 @@ pub trait Backend: Sync {
         limit: u64,
     ) -> BoxFuture<'_, Result<(Vec<Bytes>, bool), BackendError>>;
 
+    /// Tells this store from a restored one. It is known once [`Backend::keys`] has succeeded.
+    fn incarnation(&self) -> u64 {
+        0
+    }
+
     /// The number of keys in all shards.
     fn count(&self) -> BoxFuture<'_, Result<u64, BackendError>>;
 

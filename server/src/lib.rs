@@ -26,6 +26,7 @@
 //! | [`CertificateAuthority`] | signs the certificates of a cluster that uses TLS |
 //! | [`DataDir`] | the data directory of a node, which a running node locks |
 //! | [`inspection`] | the content of a data directory, without changing it |
+//! | [`key_text`] | keys in URLs and on terminals |
 //! | [`Registry`] | the known nodes and their addresses, which nodes exchange with each other |
 //! | [`Status`] | the reply to a status request |
 //! | [`PlantedBug`] | a known bug to plant in a node, to show that a test detects bugs |
@@ -46,6 +47,7 @@ mod files;
 pub mod gateway;
 pub mod hosts;
 pub mod inspection;
+pub mod key_text;
 pub mod metrics;
 pub mod node;
 pub mod processes;

@@ -214,19 +214,28 @@ impl Clerk {
         key: impl Into<Bytes>,
         consistency: Consistency,
     ) -> Result<ReplicaRead, Failure> {
-        let deadline = self.env.now() + self.retry_policy.deadline;
         let key = key.into();
-        let query = GroupQuery::Get { key: key.clone() };
+        match self.query_replica(key.clone(), GroupQuery::Get { key }, consistency).await? {
+            (position, kvraft::KvAnswer::Value { value, version }, staleness) => {
+                Ok(ReplicaRead { position, value, version, staleness })
+            }
+            _ => Err(Failure::Unknown),
+        }
+    }
+
+    /// Runs a query about the shard of `key` on any server of its group.
+    pub async fn query_replica(
+        &mut self,
+        key: Bytes,
+        query: GroupQuery,
+        consistency: Consistency,
+    ) -> Result<(LogPosition, kvraft::KvAnswer, Option<Staleness>), Failure> {
+        let deadline = self.env.now() + self.retry_policy.deadline;
         let request = Request::ReplicaQuery { query, consistency };
         let (group, response) = self.request(Target::Key(key), &request, deadline).await?;
         match response.into_replica_answer() {
-            Some(ReplicaAnswer {
-                answer: GroupAnswer::Found(kvraft::KvAnswer::Value { value, version }),
-                index,
-                staleness,
-            }) => {
-                let position = LogPosition { group, index };
-                Ok(ReplicaRead { position, value, version, staleness })
+            Some(ReplicaAnswer { answer: GroupAnswer::Found(answer), index, staleness }) => {
+                Ok((LogPosition { group, index }, answer, staleness))
             }
             _ => Err(Failure::Unknown),
         }

@@ -1,11 +1,13 @@
 //! `shardlab inspect`: shows the content of a node's data directory. The node may be down, or its
 //! directory a copy.
 
+use super::key_format::KeyFormat;
 use super::local::CONFIG_FILE;
 use super::{CliError, CliResult, print};
 use clap::Parser;
 use server::ClusterConfig;
 use server::inspection::{InspectedKey, InspectionError, inspect as read};
+use server::key_text::json_line;
 use std::path::{Path, PathBuf};
 
 /// Show the content of a node's data directory, and verify all checksums. Exits with 1 if a file is
@@ -25,6 +27,9 @@ pub struct InspectArgs {
     /// to the other content.
     #[arg(long)]
     keys: bool,
+    /// Print the keys percent-encoded, as `kv scan --encoded` does.
+    #[arg(long, requires = "keys", conflicts_with = "json")]
+    encoded: bool,
     /// Compute the state after this entry of the log [default: the last entry]
     #[arg(long, value_name = "INDEX")]
     at: Option<u64>,
@@ -33,15 +38,14 @@ pub struct InspectArgs {
     json: bool,
 }
 
-pub fn inspect(InspectArgs { dir, keys, at, json }: &InspectArgs) -> CliResult {
+pub fn inspect(InspectArgs { dir, keys, encoded, at, json }: &InspectArgs) -> CliResult {
     let found = read(dir, *at, *keys).map_err(|error| describe(error, dir))?;
     if *json {
-        print(format!("{}\n", found.to_json(*keys)))?;
+        print(json_line(&found.to_json(*keys)))?;
     } else if *keys {
         let stored = found.state.iter().flat_map(|state| &state.keys);
-        let line = |InspectedKey { key, value, .. }: &InspectedKey| {
-            [&key[..], b"\t", &value[..], b"\n"].concat()
-        };
+        let format = KeyFormat::new(false, *encoded);
+        let line = |InspectedKey { key, value, .. }: &InspectedKey| format.line(key, Some(value));
         print(stored.flat_map(line).collect::<Vec<u8>>())?;
     } else {
         print(found.to_string())?;

@@ -6,6 +6,7 @@
 mod bench;
 mod cluster;
 mod inspect;
+mod key_format;
 mod kv;
 mod local;
 mod manual;

@@ -59,6 +59,12 @@ fn without_servers(text: &str) -> String {
     })
 }
 
+/// The lines of a text, without the random start of each cursor.
+fn without_incarnations(text: &str) -> Vec<&str> {
+    let position = |line| Some(str::strip_prefix(line, "id: ")?.split_once('-')?.1);
+    text.trim_end().lines().map(|line| position(line).unwrap_or(line)).collect()
+}
+
 /// Runs `redis-cli -p PORT ...` at the node that would have this port by default.
 fn redis_cli(sandbox: &Sandbox, words: &[String]) -> String {
     let config = ClusterConfig::load(&sandbox.root.join("data/cluster.toml")).unwrap();
@@ -81,7 +87,12 @@ fn run_page(sandbox: &mut Sandbox, page: &str) -> usize {
         if program == "curl" {
             if has_curl() {
                 let output = Command::new("curl").arg("-sS").args(words).output().unwrap();
-                assert_eq!(text(&output.stdout).trim_end(), printed.trim_end(), "{command}");
+                let found = text(&output.stdout);
+                assert_eq!(
+                    without_incarnations(&found),
+                    without_incarnations(printed),
+                    "{command}"
+                );
             }
             continue;
         }
@@ -164,6 +175,9 @@ fn the_commands_in_the_guide_for_operators_succeed() {
         ("10.0.0.1:8001", &*http),
         ("cat http-token", "cat data/http-token"),
         ("curl ", "curl -fsS "),
+        // This cluster is not empty, and a small second one is enough.
+        ("monday.backup --endpoint", "monday.backup --force --endpoint"),
+        ("--dir rescued", "--dir rescued --groups 1 --replicas 1"),
         // Short measurements are enough here.
         (" --for 10s", ""),
         ("shardlab bench ", "shardlab bench --warm-up 0s --for 1s --timeout 60s "),

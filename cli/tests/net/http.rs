@@ -35,6 +35,14 @@ impl HttpCluster {
         HttpCluster { sandbox, port }
     }
 
+    /// Starts a controller and groups with one node each, and four shards.
+    pub fn small(test: &str, groups: u32) -> HttpCluster {
+        let (mut sandbox, port) = (Sandbox::new(test), free_http_ports());
+        let up = format!("cluster up --groups {groups} --replicas 1 --shards 4 --http {port}");
+        sandbox.start_cluster(&args(&format!("{up} --dir data")), "up");
+        HttpCluster { sandbox, port }
+    }
+
     /// Creates a command that prints the body of the reply, and then the status on its own line.
     fn command(&self, node: u16, path: &str, options: &[&str]) -> Command {
         let mut command = Command::new("curl");
@@ -59,8 +67,15 @@ impl HttpCluster {
         assert!(is_expected, "node {node}, {path} {options:?}: {found} {printed}");
     }
 
+    /// A header of the reply to a request at node 1.
+    pub fn header(&self, path: &str, options: &[&str], name: &str) -> String {
+        let (_, reply) = self.curl(1, path, &[options, &["-i"]].concat());
+        let value = reply.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
+        value.unwrap_or_else(|| panic!("no {name}: {reply}")).into()
+    }
+
     /// Sends a write with a condition.
-    fn check_condition(&self, node: u16, path: &str, condition: &str, status: u16) {
+    pub fn check_condition(&self, node: u16, path: &str, condition: &str, status: u16) {
         self.check(node, path, &["-X", "PUT", "-d", "x", "-H", condition], status, "");
     }
 }
@@ -82,7 +97,10 @@ fn every_node_answers_the_conventional_interface() {
     cluster.check_condition(2, "/v1/kv/b", "If-None-Match: *", 201);
     cluster.check(3, "/v1/kv/a?append", &["-X", "PUT", "-d", "y"], 204, "");
     let (_, head) = cluster.curl(5, "/v1/kv/a", &["-I"]);
-    assert!(head.contains("etag: \"5\"\r\n") && head.contains("content-length: 2\r\n"), "{head}");
+    assert!(
+        head.contains("shardlab-version: 5\r\n") && head.contains("content-length: 2\r\n"),
+        "{head}"
+    );
     let stale = "/v1/kv/a?consistency=stale";
     wait_until("the server that answers has the last write", || {
         (cluster.curl(4, stale, &[]) == (200, "xy".into())).then_some(())
@@ -113,7 +131,10 @@ fn keys_and_values_can_contain_any_bytes() {
     let page = |cursor: &str| cluster.curl(4, &format!("/v1/kv?limit=1&cursor={cursor}"), &[]).1;
     // An empty cursor comes before all keys.
     let first = page("");
-    assert!(first.starts_with("{\"items\":[{\"key\":\"%00%FF/../c\",\"base64\":\"AAEC"), "{first}");
+    assert!(
+        first.starts_with("{\"items\":[{\"key\":\"%00%FF%2F..%2Fc\",\"base64\":\"AAEC"),
+        "{first}"
+    );
     let (_, cursor) = first.rsplit_once("\"cursor\":\"").unwrap();
     let second = page(cursor.trim_end_matches(['"', '}', '\n']));
     assert_eq!(second, "{\"items\":[{\"key\":\"a\",\"value\":\"1\"}],\"cursor\":null}\n");

@@ -6,7 +6,7 @@ use crate::sandbox::{TIMEOUT, text};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper::header::{AUTHORIZATION, ETAG, HOST, IF_MATCH, IF_NONE_MATCH};
+use hyper::header::{AUTHORIZATION, HOST, IF_MATCH, IF_NONE_MATCH};
 use hyper::http::request::Builder;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
@@ -94,7 +94,7 @@ impl KvBackend for HttpClient {
         let (head, body) = match call {
             Call::Get { .. } => (Request::get(path), Bytes::new()),
             Call::Put { value, .. } => (Request::put(path), value.clone()),
-            Call::Append { value, .. } => (Request::put(path + "?append"), value.clone()),
+            Call::Append { value, .. } => (Request::post(path + "?append"), value.clone()),
             Call::Cas { expect, value, .. } => {
                 let (condition, tag) = match expect {
                     Expect::Value(None) | Expect::Version(0) => (IF_NONE_MATCH, "*".into()),
@@ -109,8 +109,8 @@ impl KvBackend for HttpClient {
             }
         };
         let (head, body) = self.request(head, body).await?.into_parts();
-        let tag = head.headers.get(ETAG).map(|tag| tag.to_str().unwrap().trim_matches('"'));
-        let version = tag.map_or(0, |tag| tag.parse().expect("an entity tag is a version"));
+        let version = head.headers.get("shardlab-version");
+        let version = version.map_or(0, |version| version.to_str().unwrap().parse().unwrap());
         match (call, head.status.as_u16()) {
             (Call::Get { .. }, 200) => Ok(Reply::Value { value: Some(body), version }),
             (Call::Get { .. }, 404) => Ok(Reply::Value { value: None, version: 0 }),

@@ -149,7 +149,8 @@ fn check_resuming(cluster: &HttpCluster, start: &WatchCursor) {
     for path in ["/v1/watch?limit=0", "/v1/watch/?limit=0"] {
         cluster.check(2, path, &[], 200, "id: ");
     }
-    let future = ["999999"; 16].join(".");
+    let start = start.to_string();
+    let future = format!("{}-{}", start.split_once('-').unwrap().0, ["999999"; 16].join("."));
     for cursor in ["", "x", "00", "1", "1.", "0.0", &future] {
         cluster.check(2, &format!("/v1/watch?from={cursor}&limit=0"), &[], 400, "{\"title\"");
     }

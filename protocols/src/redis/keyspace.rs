@@ -31,8 +31,8 @@ impl ScanCursors {
     /// The cursor is a hash of the key. With a counter, the cursor of another node or of an earlier
     /// process would silently continue at the wrong key. It has 53 bits and is never 0, so that
     /// clients can keep it in a floating-point number.
-    fn remember(&self, key: &[u8]) -> u64 {
-        let cursor = (xxhash_rust::xxh3::xxh3_64(key) >> 11).max(1);
+    fn remember(&self, key: &[u8], incarnation: u64) -> u64 {
+        let cursor = (xxhash_rust::xxh3::xxh3_64_with_seed(key, incarnation) >> 11).max(1);
         let [young, old] = &mut *self.generations.lock().unwrap_or_else(PoisonError::into_inner);
         if young.len() == CURSORS {
             *old = std::mem::take(young);
@@ -99,7 +99,8 @@ impl KeyspaceQuery {
                 let keys = if wants_strings { walk.page(&glob, count).await? } else { Vec::new() };
                 let last = walk.after.filter(|_| wants_strings && walk.has_more);
                 out.array(2);
-                out.bulk(last.map_or(0, |key| node.cursors.remember(&key)).to_string());
+                let next = last.map_or(0, |key| node.cursors.remember(&key, backend.incarnation()));
+                out.bulk(next.to_string());
                 out.array(keys.len());
                 keys.iter().for_each(|key| out.bulk(key));
             }

@@ -27,6 +27,7 @@ impl Client {
         let registry = Registry::default();
         registry.learn(&host, nodes);
         let client = Client::of_host(host, registry, cluster, options);
+        let client = client.map(|client| Client { options: None, ..client });
         client.ok_or_else(|| ClientError::Connect("the cluster has no controller".into()))
     }
 

@@ -25,11 +25,13 @@ mod clerks;
 mod gateway;
 mod handover;
 mod health;
+mod incarnation;
 mod read;
 mod transact;
 mod watch;
 
 pub use handover::{HandoverGoal, PendingHandover};
+pub(crate) use incarnation::Incarnation;
 pub use read::ReadResult;
 pub use shardlab::rsm::Consistency;
 pub use watch::{InvalidCursor, Watch, WatchCursor, WatchError, WatchEvent};
@@ -49,7 +51,7 @@ use shardlab::rsm::{Failure, RetryPolicy, SharedServers, TooLarge};
 use shardlab::shardmaster::{self, ConfigNum, GroupId, Refusal, ShardConfig, ShardId};
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 /// Timeout for the handshake with an endpoint, and again for the first exchange of registries.
@@ -180,6 +182,9 @@ pub struct Client {
     clerks: Clerks,
     /// For the client of a node's gateways: the peers that do not answer the pings of that node.
     silent: Arc<Mutex<Vec<NodeId>>>,
+    incarnation: OnceLock<Incarnation>,
+    /// For new connections to a successor. `None` in a gateway, which ends with its cluster.
+    options: Option<ClientOptions>,
 }
 
 impl Client {
@@ -273,6 +278,8 @@ impl Client {
             retry_policy: RetryPolicy { deadline: options.timeout, ..RetryPolicy::default() },
             clerks: Clerks::default(),
             silent: Arc::default(),
+            incarnation: OnceLock::new(),
+            options: Some(options.clone()),
         })
     }
 
@@ -510,6 +517,8 @@ impl Client {
         };
         let groups: BTreeMap<GroupId, Vec<NodeId>> =
             groups.iter().map(|&group| (group, servers(group))).collect();
+        // A cluster can get its incarnation only before its first join.
+        self.read_incarnation().await?;
         self.configure(shardmaster::MasterCommand::Join { groups }).await
     }
 

@@ -3,8 +3,11 @@
 use super::clerks::Purpose;
 use super::{Client, ClientError};
 use bytes::Bytes;
+use kvapi::{TxnOp, TxnReply};
 use labrpc::Index;
+use shardlab::kvraft::KvAnswer;
 use shardlab::rsm::Consistency;
+use shardlab::shardkv::GroupQuery;
 use std::time::Duration;
 
 /// The result of [`Client::read_with`].
@@ -36,15 +39,30 @@ impl Client {
         key: impl Into<Bytes>,
         consistency: Consistency,
     ) -> Result<ReadResult, ClientError> {
-        let read = self.take_clerk(Purpose::Read).read_replica(key, consistency).await;
-        match read {
-            Ok(read) => Ok(ReadResult {
-                value: read.value,
-                version: read.version,
-                index: read.position.index,
-                age: read.staleness.map(|staleness| staleness.age),
-            }),
-            Err(failure) => Err(self.read_error(failure).await),
-        }
+        Ok(self.read_with_revision(key.into(), consistency).await?.0)
+    }
+
+    /// Also returns the revision at which the value was written, or 0 if the key is absent.
+    pub(crate) async fn read_with_revision(
+        &self,
+        key: Bytes,
+        consistency: Consistency,
+    ) -> Result<(ReadResult, u64), ClientError> {
+        let query = GroupQuery::Batch(vec![TxnOp::get(key.clone()).into()]);
+        let read = self.take_clerk(Purpose::Read).query_replica(key, query, consistency).await;
+        let (position, mut replies, staleness) = match read {
+            Ok((position, KvAnswer::Batch(replies), staleness)) => (position, replies, staleness),
+            Ok(_) => return Err(ClientError::ReadTimeout),
+            Err(failure) => return Err(self.read_error(failure).await),
+        };
+        let result = match replies.pop() {
+            Some(TxnReply::Committed(mut results)) => results.pop(),
+            // The key is too long to exist.
+            _ => None,
+        };
+        let (value, info) = result.map_or((None, None), |result| (result.value, result.before));
+        let (version, revision) = info.map_or((0, 0), |info| (info.version, info.value_revision));
+        let age = staleness.map(|staleness| staleness.age);
+        Ok((ReadResult { value, version, index: position.index, age }, revision))
     }
 }

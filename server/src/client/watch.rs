@@ -5,14 +5,14 @@
 //! a repeated request neither loses nor doubles a change.
 
 use super::clerks::Purpose;
-use super::{Client, ClientError};
+use super::{Client, ClientError, ClientOptions, Incarnation};
 use crate::cluster::config::NodeRole;
 use crate::cluster::registry::Registry;
 use bytes::Bytes;
 use futures::future::try_join_all;
 use futures::stream::{self, BoxStream, SelectAll, StreamExt};
 use kvapi::{ChangeKind, ChangePage, KeyChange};
-use labrpc::Env;
+use labrpc::{Env, Time};
 use shardlab::rsm::{Failure, SharedServers};
 use shardlab::shardkv::Clerk;
 use shardlab::shardmaster::{MAX_SHARDS, ShardId, shard_of};
@@ -27,12 +27,18 @@ const MAX_POLLERS: usize = 16;
 const MIN_PAUSE: Duration = Duration::from_millis(10);
 /// While a shard does not change, the pause doubles up to this limit.
 const MAX_PAUSE: Duration = Duration::from_millis(200);
+/// After this time without an answer, the next one may come from a successor of the cluster.
+const SILENCE: Duration = Duration::from_secs(2);
 
 /// The position of a watch: for each shard, the revision up to which it has reported all changes.
 ///
-/// The text form is the revisions, separated by dots. `0` means the beginning of all shards.
+/// The text form names the incarnation of the cluster and the revisions. `0` means the beginning of
+/// all shards, in any cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct WatchCursor(Vec<u64>);
+pub struct WatchCursor {
+    incarnation: Incarnation,
+    revisions: Vec<u64>,
+}
 
 /// A text is not the text form of a [`WatchCursor`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -42,13 +48,14 @@ pub struct InvalidCursor;
 impl WatchCursor {
     /// The position before the first change of every shard.
     pub fn beginning() -> WatchCursor {
-        WatchCursor(vec![0])
+        WatchCursor { incarnation: Incarnation::default(), revisions: vec![0] }
     }
 }
 
 impl fmt::Display for WatchCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().enumerate().try_for_each(|(shard, revision)| {
+        f.write_str(&self.incarnation.cursor_prefix())?;
+        self.revisions.iter().enumerate().try_for_each(|(shard, revision)| {
             write!(f, "{}{revision}", if shard == 0 { "" } else { "." })
         })
     }
@@ -58,8 +65,10 @@ impl FromStr for WatchCursor {
     type Err = InvalidCursor;
 
     fn from_str(text: &str) -> Result<WatchCursor, InvalidCursor> {
-        let revisions = text.split('.').take(MAX_SHARDS as usize).map(str::parse);
-        let cursor = WatchCursor(revisions.collect::<Result<_, _>>().or(Err(InvalidCursor))?);
+        let (incarnation, position) = Incarnation::split_cursor(text).ok_or(InvalidCursor)?;
+        let revisions = position.split('.').take(MAX_SHARDS as usize).map(str::parse);
+        let revisions = revisions.collect::<Result<_, _>>().or(Err(InvalidCursor))?;
+        let cursor = WatchCursor { incarnation, revisions };
         // The comparison rejects signs, leading zeros and too many shards.
         if cursor.to_string() == text { Ok(cursor) } else { Err(InvalidCursor) }
     }
@@ -76,7 +85,7 @@ pub enum WatchError {
         shard.0
     )]
     Compacted { shard: ShardId, oldest: u64 },
-    /// The cursor has the wrong number of shards, or a revision that its shard has not reached.
+    /// The cursor comes from another cluster, or from the time before a restore.
     #[error("the cursor does not come from this cluster: start a new watch without a cursor")]
     ForeignCursor,
     #[error(transparent)]
@@ -153,7 +162,7 @@ impl Watch {
     pub async fn next(&mut self) -> Result<WatchEvent, WatchError> {
         loop {
             if let Some(page) = &mut self.page {
-                let revision = &mut self.cursor.0[page.shard.0 as usize];
+                let revision = &mut self.cursor.revisions[page.shard.0 as usize];
                 if let Some(change) = page.changes.next() {
                     *revision = change.revision;
                     return Ok(WatchEvent { change, cursor: self.cursor.clone() });
@@ -179,6 +188,10 @@ struct ShardPoller {
     /// The number of requests since the last pause or full page.
     requests: usize,
     pause: Duration,
+    incarnation: Incarnation,
+    options: Option<ClientOptions>,
+    /// When the cluster has last answered, or was last found to have no successor.
+    confirmed_at: Time,
 }
 
 impl ShardPoller {
@@ -191,7 +204,18 @@ impl ShardPoller {
             self.requests += 1;
             self.positions.rotate_left(1);
             let (shard, after) = self.positions.back_mut().expect("a poller has a shard");
-            let page = match self.clerk.changes(*shard, self.prefix.clone(), *after).await {
+            let answer = self.clerk.changes(*shard, self.prefix.clone(), *after).await;
+            if let Some(options) = &self.options
+                && self.env.now().since(self.confirmed_at) > SILENCE
+            {
+                if self.incarnation.has_successor(&self.registry, options).await {
+                    return Err(WatchError::ForeignCursor);
+                }
+                self.confirmed_at = self.env.now();
+            } else if answer.is_ok() {
+                self.confirmed_at = self.env.now();
+            }
+            let page = match answer {
                 Ok((_, page)) => ShardChanges::new(*shard, Some(*after), page)?,
                 Err(failure @ Failure::ShardCountMismatch { .. }) => {
                     return Err(ClientError::from(failure).into());
@@ -233,30 +257,36 @@ impl Client {
         prefix: impl Into<Bytes>,
         from: Option<WatchCursor>,
     ) -> Result<Watch, WatchError> {
-        let (prefix, count) = (prefix.into(), self.configuration().await?.shards.len());
+        let (incarnation, config) =
+            self.read_incarnation().await.map_err(|_| ClientError::ReadTimeout)?;
+        let (prefix, count) = (prefix.into(), config.shards.len());
         let from = match from {
             Some(from) if from == WatchCursor::beginning() => Some(vec![0; count]),
-            Some(from) if from.0.len() != count => return Err(WatchError::ForeignCursor),
-            from => from.map(|from| from.0),
+            Some(from) if (from.incarnation, from.revisions.len()) != (incarnation, count) => {
+                return Err(WatchError::ForeignCursor);
+            }
+            from => from.map(|from| from.revisions),
         };
         let shards: Vec<ShardId> = match kvapi::hash_tag(&prefix) {
             Some(_) => vec![shard_of(&prefix, count as u32)],
             None => (0..count as u32).map(ShardId).collect(),
         };
         let parts = shards.chunks(shards.len().div_ceil(MAX_POLLERS));
-        let pollers = parts.map(|shards| self.start_poller(&prefix, shards, from.as_deref()));
+        let pollers =
+            parts.map(|shards| self.start_poller(incarnation, &prefix, shards, from.as_deref()));
         let pollers = try_join_all(pollers).await?;
-        let mut cursor = WatchCursor(from.unwrap_or_else(|| vec![0; count]));
+        let mut revisions = from.unwrap_or_else(|| vec![0; count]);
         for (shard, revision) in pollers.iter().flat_map(|poller| &poller.positions) {
-            cursor.0[shard.0 as usize] = *revision;
+            revisions[shard.0 as usize] = *revision;
         }
         let pollers = pollers.into_iter().map(ShardPoller::into_stream).collect();
-        Ok(Watch { cursor, page: None, pollers })
+        Ok(Watch { cursor: WatchCursor { incarnation, revisions }, page: None, pollers })
     }
 
     /// Asks each shard once, to learn its revision or to check the revision in `from`.
     async fn start_poller(
         &self,
+        incarnation: Incarnation,
         prefix: &Bytes,
         shards: &[ShardId],
         from: Option<&[u64]>,
@@ -280,6 +310,9 @@ impl Client {
             positions,
             requests: 0,
             pause: MIN_PAUSE,
+            incarnation,
+            options: self.options.clone(),
+            confirmed_at: self.env().now(),
         })
     }
 }

@@ -6,7 +6,7 @@
 use super::report;
 use crate::gateway::dashboard;
 use crate::gateway::http::problem::{HandlerResult, Problem, json_line};
-use crate::gateway::http::request::{Parameters, key, single};
+use crate::gateway::http::request::{key, single};
 use crate::gateway::http::{Access, ClientLimits, admit_and_run};
 use crate::json_text;
 use crate::metrics::Metrics;
@@ -50,6 +50,7 @@ pub(super) fn router(context: RingContext, limits: ClientLimits) -> Router {
     };
     Router::new()
         .route("/v1/ring", get(status))
+        .route("/v1/ring/", get(read).put(write).delete(write))
         .route("/v1/ring/{*key}", get(read).put(write).delete(write))
         .route("/metrics", get(metrics))
         .route("/healthz", get(|| async { "ok\n" }))
@@ -64,9 +65,10 @@ impl RingContext {
         (RingClerk::new(self.env.clone(), vec![self.env.id()]), self.env.now() + TIMEOUT)
     }
 
-    /// The quorums of the ring, changed by the query. `count` is the name of the relevant number.
-    fn quorums(&self, uri: &Uri, count: &str) -> Result<Quorums, Problem> {
-        let parameters = Parameters::of_query(uri, &[count, "quorum"])?;
+    /// The key, and the quorums of the ring as the query changes them. `count` is the name of the
+    /// relevant number.
+    fn key_and_quorums(&self, uri: &Uri, count: &str) -> Result<(Bytes, Quorums), Problem> {
+        let (key, parameters) = key(uri, PREFIX, &[count, "quorum"])?;
         let number = |name: &str, default: usize| match parameters.get(name) {
             None => Ok(default),
             Some(text) => String::from_utf8_lossy(text)
@@ -80,7 +82,7 @@ impl RingContext {
             Some(b"strict") => false,
             Some(_) => return Err(Problem::invalid("`quorum` must be `strict` or `sloppy`")),
         };
-        Ok(Quorums { r: number("r", r)?, w: number("w", w)?, sloppy })
+        Ok((key, Quorums { r: number("r", r)?, w: number("w", w)?, sloppy }))
     }
 }
 
@@ -98,7 +100,7 @@ impl From<RingError> for Problem {
 
 /// An absent key has a context too: it may have seen a delete.
 async fn read(State(node): NodeState, uri: Uri) -> HandlerResult {
-    let (key, quorums) = (key(&uri, PREFIX)?, node.quorums(&uri, "r")?);
+    let (key, quorums) = node.key_and_quorums(&uri, "r")?;
     let (mut clerk, deadline) = node.clerk();
     let Versions { values, context } = clerk.get(key.clone(), Some(quorums), deadline).await?;
     let status = if values.is_empty() { StatusCode::NOT_FOUND } else { StatusCode::OK };
@@ -112,7 +114,7 @@ async fn write(
     (method, uri, headers): (Method, Uri, HeaderMap),
     body: Bytes,
 ) -> HandlerResult {
-    let (key, quorums) = (key(&uri, PREFIX)?, node.quorums(&uri, "w")?);
+    let (key, quorums) = node.key_and_quorums(&uri, "w")?;
     let value = (method == Method::PUT).then_some(body);
     let context = match single(&headers, CONTEXT.clone())? {
         Some(token) => CausalContext::from_token(token, &key).ok_or_else(|| {

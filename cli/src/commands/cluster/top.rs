@@ -25,6 +25,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The width of a chart, in characters.
 const CHART: usize = 30;
 const HINT: &str = "q quits, arrow keys scroll";
+/// The longest key that is shown completely, in characters.
+const KEY_LENGTH: usize = 60;
 
 /// What changes the screen.
 enum Input {
@@ -235,7 +237,9 @@ fn moves(overview: &Overview) -> Vec<StyledRow> {
 fn keys(overview: &Overview) -> Vec<StyledRow> {
     let rows = overview.keys.iter().map(|key| {
         let shard = key.shard.map_or("-".into(), |shard| shard.to_string());
-        (Style::new(), vec![key.key.clone(), shard, format!("{:.1}", key.requests)])
+        let cut = key.key.char_indices().nth(KEY_LENGTH);
+        let shown = cut.map_or(key.key.clone(), |(end, _)| format!("{}…", &key.key[..end]));
+        (Style::new(), vec![shown, shard, format!("{:.1}", key.requests)])
     });
     [header(&["HOTTEST KEY", "SHARD", "REQUESTS/S"])].into_iter().chain(rows).collect()
 }

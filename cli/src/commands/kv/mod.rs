@@ -1,9 +1,10 @@
-//! `shardlab kv`: reads and writes keys, with single commands or in a shell. Keys are text.
+//! `shardlab kv`: reads and writes keys, with single commands or in a shell.
 
 mod operation;
 mod shell;
 mod watch;
 
+use super::key_format::KeyFormat;
 use super::target::ClusterArgs;
 use super::tls_args::TlsArgs;
 use super::value::InputValues;
@@ -23,6 +24,10 @@ pub struct KvArgs {
     /// `{"hex":"ff00"}`.
     #[arg(long, global = true)]
     json: bool,
+    /// Read and print keys percent-encoded, as HTTP lists them. Each key then takes one line, with
+    /// the control characters of its value escaped.
+    #[arg(long, global = true)]
+    encoded: bool,
     /// Connect to this node of the cluster. Repeat the option for alternatives [env:
     /// SHARDLAB_ENDPOINT]
     #[arg(long, alias = "entry", global = true, value_name = "HOST:PORT")]
@@ -48,7 +53,7 @@ enum KvCommand {
     /// Print the changes of keys as they happen: the kind, the key and the written bytes, separated
     /// by tabs.
     ///
-    /// Keys and values can contain tabs and line breaks, so scripts should use --json.
+    /// Keys and values can contain tabs and line breaks, so scripts should use --json or --encoded.
     ///
     /// Prints the changes of each key in order and exactly once, and waits while a group has no
     /// leader. Prints the cursor to standard error at the start and at the end, and with --json in
@@ -62,7 +67,8 @@ enum KvCommand {
 }
 
 pub fn kv(args: KvArgs) -> CliResult {
-    let KvArgs { command, json, endpoint, dir, timeout, secret_file, tls } = args;
+    let KvArgs { command, json, encoded, endpoint, dir, timeout, secret_file, tls } = args;
+    let format = KeyFormat::new(json, encoded);
     let cluster = ClusterArgs { dir, endpoint, secret_file, tls, timeout };
     // Before the connection exists: standard input can take any time.
     let values = match &command {
@@ -73,10 +79,10 @@ pub fn kv(args: KvArgs) -> CliResult {
         let (client, _) = cluster.connect().await?;
         match command {
             KvCommand::Operation(operation) => {
-                execute(&client, operation, values, json).await.map(|_| ())
+                execute(&client, operation, values, format).await.map(|_| ())
             }
-            KvCommand::Watch(args) => watch(&client, args, json).await,
-            KvCommand::Shell => shell::shell(&client, json).await,
+            KvCommand::Watch(args) => watch(&client, args, format).await,
+            KvCommand::Shell => shell::shell(&client, format).await,
         }
     })
 }

@@ -1,5 +1,6 @@
 //! The operations on keys, which `shardlab kv` and its shell share.
 
+use crate::commands::key_format::KeyFormat;
 use crate::commands::value::{InputValues, ValueArgs};
 use crate::commands::{CliError, positive_duration, print};
 use bytes::Bytes;
@@ -7,6 +8,7 @@ use clap::{Parser, Subcommand};
 use serde_json::json;
 use server::client::{CasResult, Client, ClientError, Consistency};
 use server::json_text;
+use server::key_text::{escape, json_line, show};
 use shardlab::kvraft::Expect;
 use std::time::Duration;
 
@@ -16,7 +18,7 @@ pub enum KvOperation {
     Get {
         /// Key to read.
         key: String,
-        /// Print exactly the value, without a line break after it.
+        /// Print exactly the value, even on a terminal, and no line break after it.
         #[arg(long)]
         raw: bool,
         /// Accept a value that may be out of date, from any server of the group. Prints how old the
@@ -144,55 +146,57 @@ pub async fn execute(
     client: &Client,
     operation: KvOperation,
     InputValues { value, expected }: InputValues,
-    json: bool,
+    format: KeyFormat,
 ) -> Result<Vec<Bytes>, CliError> {
-    let written = |key: &str, version: u64| {
+    let (key, json) = (format.parse(operation.key().unwrap_or_default())?, format.json);
+    let written = |version: u64| {
         print(match json {
-            true => format!("{}\n", json!({ "key": key, "version": version })),
+            true => json_line(&json!({ "key": json_text(&key), "version": version })),
             false => format!("version {version}\n"),
         })
     };
     match operation {
-        KvOperation::Get { key, raw, stale } => {
-            let (found, version) = get(client, &key, stale).await?;
+        KvOperation::Get { raw: true, .. } if json => {
+            return Err(CliError::usage("--raw prints only the value: omit it or --json"));
+        }
+        KvOperation::Get { raw, stale, .. } => {
+            let (found, version) = get(client, key.clone(), stale).await?;
             let found = found.ok_or_else(|| absent(&key))?;
             if json {
-                let found = json_text(&found);
-                print(format!("{}\n", json!({ "key": key, "value": found, "version": version })))?;
+                let (key, value) = (json_text(&key), json_text(&found));
+                print(json_line(&json!({ "key": key, "value": value, "version": version })))?;
             } else {
-                let end: &[u8] = if raw { b"" } else { b"\n" };
-                print([&found[..], end].concat())?;
+                print(if raw { found.into() } else { format.value_line(&found, &['\n', '\t']) })?;
             }
         }
-        KvOperation::Put { key, ttl: None, .. } => {
-            written(&key, client.put(key.clone(), value).await?)?
+        KvOperation::Put { ttl: None, .. } => written(client.put(key.clone(), value).await?)?,
+        KvOperation::Put { ttl: Some(ttl), .. } => {
+            written(client.put_with_ttl(key.clone(), value, ttl).await?)?
         }
-        KvOperation::Put { key, ttl: Some(ttl), .. } => {
-            written(&key, client.put_with_ttl(key.clone(), value, ttl).await?)?
-        }
-        KvOperation::Incr { key, by } => {
+        KvOperation::Incr { by, .. } => {
             let value = client.incr(key.clone(), by).await?;
-            let result = if json { json!({ "key": key, "value": value }) } else { json!(value) };
-            print(format!("{result}\n"))?;
+            let result =
+                if json { json!({ "key": json_text(&key), "value": value }) } else { json!(value) };
+            print(json_line(&result))?;
         }
-        KvOperation::Update { key, .. } => {
+        KvOperation::Update { .. } => {
             let version = client.update(key.clone(), value).await?;
-            written(&key, version.ok_or_else(|| absent(&key))?)?;
+            written(version.ok_or_else(|| absent(&key))?)?;
         }
-        KvOperation::Append { key, .. } => written(&key, client.append(key.clone(), value).await?)?,
-        KvOperation::Delete { key } => {
+        KvOperation::Append { .. } => written(client.append(key.clone(), value).await?)?,
+        KvOperation::Delete { .. } => {
             if !client.delete(key.clone()).await? {
                 return Err(absent(&key));
             }
         }
-        KvOperation::Cas(CasArgs { key, condition, .. }) => {
+        KvOperation::Cas(CasArgs { condition, .. }) => {
             // With `--absent` there is no expected value.
             let expect = condition.version.map_or(Expect::Value(expected), Expect::Version);
             match client.cas(key.clone(), expect, value).await? {
-                CasResult::Written { version } => written(&key, version)?,
+                CasResult::Written { version } => written(version)?,
                 CasResult::Mismatch { value: None, .. } => return Err(absent(&key)),
                 CasResult::Mismatch { value: Some(value), version } => {
-                    let value = String::from_utf8_lossy(&value);
+                    let (key, value) = (show(&key), escape(&value, &[]));
                     return Err(CliError::failed(format!(
                         "the key `{key}` has the value `{value}` and version {version}"
                     )));
@@ -200,18 +204,23 @@ pub async fn execute(
             }
         }
         KvOperation::Scan { prefix, after, limit } => {
-            return scan(client, prefix.into(), after.map(Bytes::from), limit, json).await;
+            let after = after.map(|key| format.parse(&key)).transpose()?;
+            return scan(client, format.parse(&prefix)?, after, limit, format).await;
         }
     }
     Ok(Vec::new())
 }
 
 /// Reads a value and its version. If the value may be out of date, prints its age.
-async fn get(client: &Client, key: &str, stale: bool) -> Result<(Option<Bytes>, u64), ClientError> {
+async fn get(
+    client: &Client,
+    key: Bytes,
+    stale: bool,
+) -> Result<(Option<Bytes>, u64), ClientError> {
     if !stale {
-        return client.read(key.to_string()).await;
+        return client.read(key).await;
     }
-    let read = client.read_with(key.to_string(), Consistency::Stale).await?;
+    let read = client.read_with(key, Consistency::Stale).await?;
     if let Some(age) = read.age {
         let index = read.index.0;
         eprintln!("as of log entry {index}; writes of the last {age:?} may be missing");
@@ -225,14 +234,11 @@ async fn scan(
     prefix: Bytes,
     mut after: Option<Bytes>,
     limit: u64,
-    json: bool,
+    format: KeyFormat,
 ) -> Result<Vec<Bytes>, CliError> {
-    let line = |(key, value): &(Bytes, Bytes)| match json {
-        true => {
-            let found = json!({ "key": json_text(key), "value": json_text(value) });
-            format!("{found}\n").into_bytes()
-        }
-        false => [&key[..], b"\t", &value[..], b"\n"].concat(),
+    let line = |(key, value): &(Bytes, Bytes)| match format.json {
+        true => json_line(&json!({ "key": json_text(key), "value": json_text(value) })).into(),
+        false => format.line(key, Some(value)),
     };
     let mut found = Vec::new();
     loop {
@@ -251,6 +257,6 @@ async fn scan(
     }
 }
 
-fn absent(key: &str) -> CliError {
-    CliError::failed(format!("the key `{key}` is absent"))
+fn absent(key: &[u8]) -> CliError {
+    CliError::failed(format!("the key `{}` is absent", show(key)))
 }

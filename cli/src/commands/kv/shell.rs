@@ -1,6 +1,7 @@
 //! `shardlab kv shell`: runs commands at a prompt or from a pipe, with a single client.
 
 use super::operation::{KvOperation, execute};
+use crate::commands::key_format::KeyFormat;
 use crate::commands::{CliError, CliResult, print};
 use clap::{Parser, Subcommand};
 use rustyline::completion::Completer;
@@ -55,17 +56,16 @@ enum ParsedLine {
     Quit,
 }
 
-/// Runs commands from standard input until its end or `quit`. On a terminal, shows a prompt. With
-/// `json`, prints results as JSON.
-pub async fn shell(client: &Client, json: bool) -> CliResult {
+/// Runs commands from standard input until its end or `quit`. On a terminal, shows a prompt.
+pub async fn shell(client: &Client, format: KeyFormat) -> CliResult {
     if stdin().is_terminal() {
-        interactive(client, json).await
+        interactive(client, format).await
     } else {
-        from_pipe(client, json).await
+        from_pipe(client, format).await
     }
 }
 
-async fn interactive(client: &Client, json: bool) -> CliResult {
+async fn interactive(client: &Client, format: KeyFormat) -> CliResult {
     let keys = KnownKeys::default();
     let mut prompt = Prompt::new(keys.clone()).map_err(CliError::failed)?;
     loop {
@@ -77,7 +77,7 @@ async fn interactive(client: &Client, json: bool) -> CliResult {
         let (returned, line) = read.await.map_err(CliError::failed)?;
         prompt = returned;
         match line {
-            Ok(line) => match run_line(client, &line, &keys, json).await {
+            Ok(line) => match run_line(client, &line, &keys, format).await {
                 Ok(true) => {}
                 Ok(false) => return Ok(()),
                 Err(error) => error.print(),
@@ -91,7 +91,7 @@ async fn interactive(client: &Client, json: bool) -> CliResult {
     }
 }
 
-async fn from_pipe(client: &Client, json: bool) -> CliResult {
+async fn from_pipe(client: &Client, format: KeyFormat) -> CliResult {
     let (keys, mut first_error, mut number) = (KnownKeys::default(), None, 0);
     loop {
         let read = tokio::task::spawn_blocking(|| {
@@ -105,7 +105,7 @@ async fn from_pipe(client: &Client, json: bool) -> CliResult {
         else {
             break;
         };
-        match run_line(client, &line, &keys, json).await {
+        match run_line(client, &line, &keys, format).await {
             Ok(true) => {}
             Ok(false) => break,
             Err(error) => {
@@ -122,7 +122,7 @@ async fn run_line(
     client: &Client,
     line: &str,
     keys: &KnownKeys,
-    json: bool,
+    format: KeyFormat,
 ) -> Result<bool, CliError> {
     match parse(line)? {
         ParsedLine::Empty => {}
@@ -132,10 +132,8 @@ async fn run_line(
             keys.add(operation.key().map(String::from));
             // Standard input contains the commands.
             let values = operation.read_values(false)?;
-            let found = execute(client, operation, values, json).await?;
-            keys.add(
-                found.iter().filter_map(|key| std::str::from_utf8(key).ok()).map(String::from),
-            );
+            let found = execute(client, operation, values, format).await?;
+            keys.add(found.iter().filter_map(|key| format.argument(key)));
         }
     }
     Ok(true)

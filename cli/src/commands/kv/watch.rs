@@ -1,10 +1,12 @@
 //! `shardlab kv watch`: prints the changes of keys as they happen.
 
+use crate::commands::key_format::KeyFormat;
 use crate::commands::{CliError, CliResult, shutdown_signal};
 use futures::future::{Either, select};
 use serde_json::json;
 use server::client::{Client, WatchCursor, WatchError, WatchEvent};
 use server::json_text;
+use server::key_text::json_line;
 use std::io::{ErrorKind, Write, stderr, stdout};
 use std::pin::pin;
 
@@ -32,8 +34,8 @@ impl From<WatchError> for CliError {
     }
 }
 
-pub async fn watch(client: &Client, args: WatchArgs, json: bool) -> CliResult {
-    let mut watch = client.watch(args.prefix, args.from).await?;
+pub async fn watch(client: &Client, args: WatchArgs, format: KeyFormat) -> CliResult {
+    let mut watch = client.watch(format.parse(&args.prefix)?, args.from).await?;
     let mut signal = pin!(shutdown_signal()?);
     // Not `eprintln`, which panics if the terminal has been closed.
     let _ = writeln!(stderr(), "watching from {}", watch.cursor());
@@ -43,7 +45,7 @@ pub async fn watch(client: &Client, args: WatchArgs, json: bool) -> CliResult {
             Either::Right((event, _)) => event?,
         };
         // Not `print`, which ignores a closed pipe: this command would then never end.
-        match stdout().write_all(&line(&event, json)) {
+        match stdout().write_all(&line(&event, format)) {
             Ok(()) => {}
             Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(()),
             Err(error) => {
@@ -55,20 +57,17 @@ pub async fn watch(client: &Client, args: WatchArgs, json: bool) -> CliResult {
     Ok(())
 }
 
-fn line(event: &WatchEvent, json: bool) -> Vec<u8> {
+fn line(event: &WatchEvent, format: KeyFormat) -> Vec<u8> {
     let ((kind, value), key) = (event.kind_and_value(), &event.change.key);
-    let mut line = if json {
+    if format.json {
         let (version, cursor) = (event.change.version, event.cursor.to_string());
         let mut object =
             json!({ "kind": kind, "key": json_text(key), "version": version, "cursor": cursor });
         if let Some(value) = value {
             object["value"] = json!(json_text(value));
         }
-        object.to_string().into_bytes()
+        json_line(&object).into()
     } else {
-        let fields = [kind.as_bytes(), key].into_iter().chain(value.map(|value| &value[..]));
-        fields.collect::<Vec<_>>().join(&b'\t')
-    };
-    line.push(b'\n');
-    line
+        [kind.as_bytes(), b"\t", &format.line(key, value.map(|value| &value[..]))].concat()
+    }
 }

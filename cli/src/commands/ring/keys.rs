@@ -1,6 +1,7 @@
 //! `ring get`, `ring put` and `ring delete`.
 
 use super::{LocalRing, node_id};
+use crate::commands::key_format::KeyFormat;
 use crate::commands::value::ValueArgs;
 use crate::commands::{CliError, CliResult, print};
 use bytes::Bytes;
@@ -8,12 +9,16 @@ use clap::Args;
 use labrpc::NodeId;
 use serde_json::json;
 use server::json_text;
+use server::key_text::{json_line, show};
 use shardlab::ring::{CausalContext, Quorums, Versions, WriteRequest};
 
 #[derive(Args)]
 struct RingKeyArgs {
     /// Key.
     key: String,
+    /// Read KEY as percent-encoded, as in a URL.
+    #[arg(long)]
+    encoded: bool,
     /// Wait for this many replies to a read [default: that of the ring]
     #[arg(long, value_name = "R")]
     r: Option<usize>,
@@ -45,6 +50,7 @@ pub struct WriteArgs {
     #[arg(long, value_name = "W")]
     w: Option<usize>,
     /// Do not read first. Replace the values of the `ring get --json` that printed this context.
+    /// Where the last writer wins, a write replaces later values too.
     #[arg(long, conflicts_with = "r")]
     context: Option<String>,
 }
@@ -55,12 +61,17 @@ pub struct PutArgs {
     write: WriteArgs,
     #[command(flatten)]
     value: ValueArgs,
-    /// Do not read first, and replace nothing: the value becomes a sibling of the others.
+    /// Do not read first, and replace nothing: the value becomes a sibling of the others. Where the
+    /// last writer wins, there are no siblings, and the value replaces the earlier one.
     #[arg(long, conflicts_with_all = ["context", "r"])]
     blind: bool,
 }
 
 impl RingKeyArgs {
+    fn key(&self) -> Result<Bytes, CliError> {
+        KeyFormat::new(false, self.encoded).parse(&self.key)
+    }
+
     fn quorums(&self, ring: &LocalRing, w: Option<usize>) -> Option<Quorums> {
         let default = ring.file.quorums();
         let sloppy = self.sloppy || (default.sloppy && !self.strict);
@@ -69,19 +80,20 @@ impl RingKeyArgs {
 }
 
 pub async fn get(ring: &LocalRing, GetArgs { key: args, json }: GetArgs) -> CliResult {
-    let (connection, key) = (ring.connect(args.via)?.with_placement().await?, &args.key);
+    let (key, connection) = (args.key()?, ring.connect(args.via)?.with_placement().await?);
     let (mut clerk, quorums) = (connection.clerk(), args.quorums(ring, None));
     let Versions { values, context } =
-        clerk.get(key.clone().into(), quorums, connection.deadline()).await?;
+        clerk.get(key.clone(), quorums, connection.deadline()).await?;
     if json {
         let values = Vec::from_iter(values.iter().map(|value| json_text(value)));
-        let context = context.to_token(key.as_bytes());
-        print(format!("{}\n", json!({ "values": values, "context": context })))?;
+        let context = context.to_token(&key);
+        print(json_line(&json!({ "values": values, "context": context })))?;
     } else {
-        values.iter().try_for_each(|value| print([value, &b"\n"[..]].concat()))?;
+        let format = KeyFormat::new(json, args.encoded);
+        values.iter().try_for_each(|value| print(format.value_line(value, &[])))?;
     }
     if values.is_empty() {
-        Err(CliError::failed(format!("there is no key `{key}`")))
+        Err(CliError::failed(format!("there is no key `{}`", show(&key))))
     } else {
         Ok(())
     }
@@ -92,14 +104,14 @@ pub async fn put(
     PutArgs { write: mut args, value, blind }: PutArgs,
 ) -> CliResult {
     if blind {
-        args.context = Some(CausalContext::default().to_token(args.key.key.as_bytes()));
+        args.context = Some(CausalContext::default().to_token(&args.key.key()?));
     }
     write(ring, args, Some(value.read(None, true)?.value)).await
 }
 
 /// Puts a value, or deletes.
 pub async fn write(ring: &LocalRing, args: WriteArgs, value: Option<Bytes>) -> CliResult {
-    let (key, quorums) = (Bytes::from(args.key.key.clone()), args.key.quorums(ring, args.w));
+    let (key, quorums) = (args.key.key()?, args.key.quorums(ring, args.w));
     let connection = ring.connect(args.key.via)?.with_placement().await?;
     let mut clerk = connection.clerk();
     let context = match &args.context {

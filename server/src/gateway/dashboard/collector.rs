@@ -29,8 +29,6 @@ const LAG_TIME: Duration = Duration::from_secs(1);
 const COMMIT_PERIOD: Duration = Duration::from_secs(5);
 /// The number of keys in an overview.
 const HOT_KEYS: usize = 10;
-/// The longest key that is shown completely, in characters.
-const KEY_LENGTH: usize = 60;
 
 /// What the nodes have replied in one round.
 #[derive(Clone, Debug)]
@@ -167,7 +165,7 @@ impl Collector {
     fn hot_keys(&self, load: &LoadReport) -> Vec<KeyOverview> {
         let shards = self.config.as_ref().map(|config| config.shards.len() as u32);
         let keys = load.keys.hottest(HOT_KEYS).into_iter().map(|counter| KeyOverview {
-            key: printable(&counter.key),
+            key: crate::key_text::encode_readably(&counter.key),
             shard: shards.map(|shards| shard_of(&counter.key, shards).0),
             requests: per_second(counter.count, RECENT),
         });
@@ -244,17 +242,6 @@ fn per_second(count: u64, slices: u64) -> f64 {
 
 fn round(rate: f64) -> f64 {
     (rate * 10.0).round() / 10.0
-}
-
-/// Makes a key safe for a terminal and short enough for a line.
-fn printable(key: &[u8]) -> String {
-    let text = String::from_utf8_lossy(key);
-    let escape = |character: char| match character {
-        '"' | '\'' | '\\' => character.to_string(),
-        _ => character.escape_debug().to_string(),
-    };
-    let shown: String = text.chars().take(KEY_LENGTH).map(escape).collect();
-    if text.chars().nth(KEY_LENGTH).is_some() { shown + "…" } else { shown }
 }
 
 /// The commit index of a group in the last seconds, the oldest first.

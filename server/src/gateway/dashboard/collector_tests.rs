@@ -287,6 +287,6 @@ fn load_appears_in_its_group_shard_and_key() {
     assert_eq!(group.p99[0], None);
     assert_eq!(overview.shards[shard as usize].reads, 200.0);
     let [hot] = &*overview.keys else { panic!("one key is hot: {:?}", overview.keys) };
-    assert_eq!((&*hot.key, hot.shard), (r#"<b>\u{1b}[2J"hot"</b>"#, Some(shard)));
+    assert_eq!((&*hot.key, hot.shard), ("%3Cb%3E%1B%5B2J%22hot%22%3C/b%3E", Some(shard)));
     assert_eq!(texts(&overview), [format!("Shard {shard} gets 100 % of all requests.")]);
 }

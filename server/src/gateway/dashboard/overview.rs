@@ -139,7 +139,7 @@ pub enum ShardState {
 
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct KeyOverview {
-    /// A printable and perhaps shortened form of the key.
+    /// The key as the end of its URL.
     pub key: String,
     pub shard: Option<u32>,
     /// Requests per second that came through the gateways.

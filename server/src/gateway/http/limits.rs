@@ -9,6 +9,7 @@
 //! | does not read its reply | the reply, for [`ClientLimits::unread`] |
 
 use super::problem::Problem;
+use super::screening::check_digests;
 use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::http::StatusCode;
@@ -117,6 +118,7 @@ pub async fn read_body(request: Request, time: Duration) -> Result<Request, Prob
             return Err(Problem::refused(StatusCode::REQUEST_TIMEOUT, detail));
         }
     };
+    check_digests(&parts.headers, &body)?;
     Ok(Request::from_parts(parts, Body::from(body)))
 }
 

@@ -4,6 +4,7 @@
 //! * `access`: who may do what; `limits`: what a client may cost;
 //! * `text_kv` and `rest_kv`: the plain and the conventional interface, on the same `operations`;
 //! * `watch`: the changes of keys, as server-sent events;
+//! * `conditions`: entity tags and ranges; `screening`: headers that a path cannot honour;
 //! * `turns`: how many writes may be in progress;
 //! * `nodes`: the status of the cluster and of this node;
 //! * `request` and `problem`: what a request contains, and errors.
@@ -11,6 +12,7 @@
 //! `openapi.json` describes all paths of a cluster.
 
 mod access;
+mod conditions;
 mod limits;
 mod listener;
 mod nodes;
@@ -18,6 +20,7 @@ mod operations;
 pub(crate) mod problem;
 pub(crate) mod request;
 mod rest_kv;
+mod screening;
 #[cfg(test)]
 mod tests;
 mod text_kv;
@@ -41,15 +44,18 @@ use std::sync::Arc;
 use tokio::sync::watch::Receiver;
 
 /// The paths with their methods. A test compares them with `openapi.json`.
-fn paths() -> [(&'static str, MethodRouter<Arc<Context>>); 13] {
-    let item = get(rest_kv::get).put(rest_kv::put).delete(rest_kv::delete);
+fn paths() -> [(&'static str, MethodRouter<Arc<Context>>); 16] {
+    let item = get(rest_kv::get).put(rest_kv::put).post(rest_kv::put).delete(rest_kv::delete);
     [
         ("/read", get(text_kv::read_all)),
+        ("/read/", get(text_kv::read_one)),
         ("/read/{*key}", get(text_kv::read_one)),
         ("/write", post(text_kv::set)),
         ("/update", post(text_kv::update)),
+        ("/delete/", get(text_kv::delete)),
         ("/delete/{*key}", get(text_kv::delete)),
         ("/v1/kv", get(rest_kv::list)),
+        ("/v1/kv/", item.clone()),
         ("/v1/kv/{*key}", item),
         ("/v1/cluster", get(nodes::cluster)),
         ("/v1/nodes", get(nodes::nodes)),
@@ -98,7 +104,8 @@ pub(crate) async fn admit_and_run(
         Ok(()) => limits::read_body(request, limits.body).await,
         Err(problem) => Err(problem),
     };
-    let response = match admitted {
+    // After the body, so that the connection can continue.
+    let response = match admitted.and_then(|it| screening::check(&it).map(|()| it)) {
         Ok(request) => next.run(request).await,
         Err(problem) => problem.into_response(),
     };

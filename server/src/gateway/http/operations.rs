@@ -1,12 +1,15 @@
 //! Operations on the store, for both key/value interfaces. Each one counts in the metrics and in
 //! the load of its shard.
 
+use super::conditions::Validators;
 use super::problem::Problem;
-use crate::client::{Consistency, ReadResult};
+use crate::client::{Client, ClientError, Consistency, ReadResult};
 use crate::gateway::Context;
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use bytes::Bytes;
+use kvapi::{KeyInfo, MAX_VALUE, OpKind, OpStatus, Precondition, Txn, TxnOp, TxnReply};
 use shardlab::kvraft::{Expect, KvCommand, KvReply, MAX_SCAN_BYTES};
+use shardlab::rsm::TooLarge;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
@@ -23,13 +26,14 @@ pub async fn read(
     context: &Context,
     key: Bytes,
     consistency: Consistency,
-) -> Result<ReadResult, Problem> {
+) -> Result<(ReadResult, Validators), Problem> {
     let reading = async {
-        let found = context.client.read_with(key.clone(), consistency).await?;
+        let incarnation = context.client.incarnation().await?;
+        let (found, revision) = context.client.read_with_revision(key.clone(), consistency).await?;
+        let validators = Validators::new(incarnation, found.version, revision);
         match found.value {
-            Some(_) => Ok(found),
-            None => Err(Problem::not_found("the key does not exist")
-                .with_headers(staleness_headers(&found, consistency))),
+            Some(_) => Ok((found, validators)),
+            None => Err(absent().with_headers(staleness_headers(&found, consistency))),
         }
     };
     observe(context, "get", Some(&key), reading).await
@@ -78,43 +82,90 @@ fn bounded((mut items, more): Page) -> Page {
 }
 
 /// Executes a write. With a token, the same write has no effect when it is sent again. Returns the
-/// new version, which is 0 after a deletion.
+/// validators of the key after the write.
 pub async fn write(
     context: &Context,
-    command: KvCommand,
+    op: TxnOp,
     token: Option<Bytes>,
-) -> Result<u64, Problem> {
-    let name = match command {
-        KvCommand::Put { .. } => "put",
-        KvCommand::Append { .. } => "append",
-        KvCommand::Delete { .. } => "delete",
-        KvCommand::Cas { expect: Expect::Present, .. } => "update",
-        KvCommand::Cas { .. } => "cas",
-        KvCommand::Batch(_) | KvCommand::Tick(_) => "transaction",
+) -> Result<Validators, Problem> {
+    let name = match (&op.kind, op.condition) {
+        (OpKind::Append(_), _) => "append",
+        (OpKind::Delete, _) => "delete",
+        (_, Precondition::Always) => "put",
+        (_, Precondition::Present) => "update",
+        _ => "cas",
     };
-    let (key, absent) = (command.key().clone(), || Problem::not_found("the key does not exist"));
-    let group = context.client.locate(&key).map(|(_, group)| group);
+    let group = context.client.locate(&op.key).map(|(_, group)| group);
     let writing = async {
         let _turn = context.turns.wait(group).await?;
-        match context.client.execute(command, token).await? {
-            KvReply::Written { version } => Ok(version),
-            KvReply::Deleted { existed: true } => Ok(0),
-            KvReply::Deleted { existed: false } => Err(absent()),
-            KvReply::CasFailed { version, .. } => Err(Problem::condition_failed(version)),
-            KvReply::TooLarge(refused) => {
-                let detail = format!("not executed: {refused}");
-                Err(Problem::refused(StatusCode::PAYLOAD_TOO_LARGE, detail))
-            }
-            KvReply::Batch(_) | KvReply::Ticked => {
-                Err(Problem::unknown("outcome unknown: the reply does not fit the command"))
-            }
-            KvReply::TokenReused => {
-                let detail = "not executed: another write had this `Idempotency-Key`";
-                Err(Problem::refused(StatusCode::UNPROCESSABLE_ENTITY, detail))
-            }
-        }
+        execute(&context.client, &op, token).await
     };
-    observe(context, name, Some(&key), writing).await
+    observe(context, name, Some(&op.key), writing).await
+}
+
+async fn execute(client: &Client, op: &TxnOp, token: Option<Bytes>) -> Result<Validators, Problem> {
+    let incarnation = client.incarnation().await?;
+    // The read tells the revision of the write.
+    let ops = vec![op.clone(), TxnOp::new(op.key.clone(), OpKind::Read)];
+    let mut txn = Txn { guards: Vec::new(), ops };
+    incarnation.resolve_uniques(&mut txn);
+    let replies = match client.execute(KvCommand::Batch(vec![txn]), token.clone()).await? {
+        KvReply::Batch(replies) => replies,
+        KvReply::TokenReused => return repeat_as_command(client, op.clone(), token).await,
+        _ => Vec::new(),
+    };
+    let unfit = || Problem::unknown("outcome unknown: the reply does not fit the command");
+    let [TxnReply::Committed(results)] = &replies[..] else { return Err(unfit()) };
+    let [written, read] = &results[..] else { return Err(unfit()) };
+    let validators = |key: KeyInfo| Validators::new(incarnation, key.version, key.value_revision);
+    let validators = read.before.map(validators).unwrap_or_default();
+    match written.status {
+        OpStatus::Done if op.kind == OpKind::Delete && written.before.is_none() => Err(absent()),
+        OpStatus::Done => Ok(validators),
+        OpStatus::ConditionFailed => Err(validators.mismatch()),
+        OpStatus::ValueTooLarge => {
+            let added = op.kind.value().map_or(0, Bytes::len) as u64;
+            let size = read.before.map_or(0, |key| key.len) + added;
+            Err(ClientError::from(TooLarge { size, limit: MAX_VALUE as u64 }).into())
+        }
+        _ => Err(unfit()),
+    }
+}
+
+/// The token belongs to another command. That can still be the same write: a node of an earlier
+/// release sends a plain command instead of a transaction.
+async fn repeat_as_command(
+    client: &Client,
+    TxnOp { key, condition, kind, .. }: TxnOp,
+    token: Option<Bytes>,
+) -> Result<Validators, Problem> {
+    let detail = "not executed: another write had this `Idempotency-Key`";
+    let reused = Err(Problem::refused(StatusCode::UNPROCESSABLE_ENTITY, detail));
+    let expect = match condition {
+        Precondition::Always => None,
+        Precondition::Absent => Some(Expect::Value(None)),
+        Precondition::Present => Some(Expect::Present),
+        Precondition::Version(version) => Some(Expect::Version(version)),
+        Precondition::ValueRevision(_) => return reused,
+    };
+    let command = match (kind, expect) {
+        (OpKind::Set { value, .. }, None) => KvCommand::Put { key, value },
+        (OpKind::Set { value, .. }, Some(expect)) => KvCommand::Cas { key, expect, value },
+        (OpKind::Append(value), None) => KvCommand::Append { key, value },
+        (OpKind::Delete, None) => KvCommand::Delete { key },
+        _ => return reused,
+    };
+    match client.execute(command, token).await? {
+        KvReply::Written { version } => Ok(Validators::of_version(version)),
+        KvReply::Deleted { existed: true } => Ok(Validators::default()),
+        KvReply::Deleted { existed: false } => Err(absent()),
+        KvReply::CasFailed { version, .. } => Err(Validators::of_version(version).mismatch()),
+        _ => reused,
+    }
+}
+
+fn absent() -> Problem {
+    Problem::not_found("the key does not exist")
 }
 
 /// Runs an operation, and reports how it ended and how long it took.

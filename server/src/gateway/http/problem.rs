@@ -1,7 +1,8 @@
 //! Errors as problem details (RFC 9457).
 
 use crate::client::ClientError;
-use axum::http::header::{CONNECTION, CONTENT_TYPE, ETAG, RETRY_AFTER, WWW_AUTHENTICATE};
+pub use crate::key_text::json_line;
+use axum::http::header::{ALLOW, CONNECTION, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
@@ -53,19 +54,22 @@ impl Problem {
         Problem::refused(StatusCode::BAD_REQUEST, detail)
     }
 
+    pub fn wrong_method(allowed: &'static str, detail: &str) -> Problem {
+        Problem::refused(StatusCode::METHOD_NOT_ALLOWED, detail)
+            .with_headers(HeaderMap::from_iter([(ALLOW, HeaderValue::from_static(allowed))]))
+    }
+
     pub fn not_found(detail: impl Into<String>) -> Problem {
         Problem::new(StatusCode::NOT_FOUND, "not_found", detail)
     }
 
-    /// The condition of a write did not hold. The key has this version; 0: it is absent.
+    /// The condition of a request did not hold. The key has this version; 0: it is absent.
     pub fn condition_failed(version: u64) -> Problem {
         let detail = match version {
             0 => "not executed: the key does not exist".into(),
             version => format!("not executed: the key has version {version}"),
         };
-        let failed = Problem::new(StatusCode::PRECONDITION_FAILED, "condition_failed", detail);
-        failed
-            .with_headers((version > 0).then(|| (ETAG, entity_tag(version))).into_iter().collect())
+        Problem::new(StatusCode::PRECONDITION_FAILED, "condition_failed", detail)
     }
 
     pub fn unavailable(detail: impl Into<String>) -> Problem {
@@ -83,11 +87,6 @@ impl From<ClientError> for Problem {
         };
         Problem::new(status, outcome, error.to_string())
     }
-}
-
-/// The entity tag of a version.
-pub fn entity_tag(version: u64) -> HeaderValue {
-    HeaderValue::try_from(format!("\"{version}\"")).expect("digits are valid in a header")
 }
 
 impl IntoResponse for Problem {
@@ -113,9 +112,4 @@ impl IntoResponse for Problem {
         }
         response
     }
-}
-
-/// Encodes a value as one line of JSON. The end of the line helps people at a terminal.
-pub fn json_line(value: &impl Serialize) -> String {
-    serde_json::to_string(value).expect("all keys are strings") + "\n"
 }

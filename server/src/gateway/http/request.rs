@@ -1,12 +1,12 @@
-//! Reads keys, parameters and conditions from requests. Keys and values can be any bytes, so a URL
-//! contains them percent-encoded.
+//! Reads keys and parameters from requests. Keys and values can be any bytes, so a URL contains
+//! them percent-encoded.
 
 use super::problem::Problem;
+use crate::key_text::{PATHLESS, decode_percents as decode};
 use axum::extract::Request;
-use axum::http::{HeaderMap, HeaderName, Uri, header};
+use axum::http::{HeaderMap, HeaderName, StatusCode, Uri};
 use bytes::Bytes;
 use shardlab::shardkv::MAX_TOKEN;
-use std::fmt::Write;
 
 static IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 
@@ -15,40 +15,34 @@ pub fn has_effect(request: &Request) -> bool {
     !request.method().is_safe() || request.uri().path().starts_with("/delete/")
 }
 
-/// Decodes `%XX`. Returns `None` if a `%` is not followed by two hexadecimal digits.
-fn decode(text: &[u8]) -> Option<Bytes> {
-    let (mut decoded, mut rest) = (Vec::with_capacity(text.len()), text);
-    while let [first, after @ ..] = rest {
-        rest = after;
-        if *first != b'%' {
-            decoded.push(*first);
-            continue;
-        }
-        let (digits, after) = rest.split_at_checked(2)?;
-        let digit = |at: usize| char::from(digits[at]).to_digit(16);
-        decoded.push((digit(0)? * 16 + digit(1)?) as u8);
-        rest = after;
+/// Returns the key that a URL names after `route`, if any, and the `known` parameters.
+pub fn optional_key(
+    uri: &Uri,
+    route: &str,
+    known: &[&str],
+) -> Result<(Option<Bytes>, Parameters), Problem> {
+    let path = uri.path().strip_prefix(route).unwrap_or_default();
+    if !path.is_empty() {
+        let invalid = || Problem::invalid("the path contains an invalid `%`");
+        let key = decode(path.as_bytes()).ok_or_else(invalid)?;
+        return Ok((Some(key), Parameters::of_query(uri, known)?));
     }
-    Some(decoded.into())
+    let parameters = Parameters::of_query(uri, &[known, &["key"]].concat())?;
+    match parameters.get("key").cloned() {
+        // Otherwise a program that adds `?append` to the URL would reach another key.
+        Some(key) if !PATHLESS.contains(&&key[..]) => Err(Problem::invalid(
+            "`key` is only for `.`, `..` and the empty key: put other keys into the path, and add \
+             parameters with `&`",
+        )),
+        key => Ok((key, parameters)),
+    }
 }
 
-/// Encodes a key as a path contains it: the inverse of the decoding in [`key`].
-pub fn encode(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len());
-    for byte in bytes {
-        if byte.is_ascii_alphanumeric() || b"-._~!$&'()*+,;=:@/".contains(byte) {
-            text.push(char::from(*byte));
-        } else {
-            let _ = write!(text, "%{byte:02X}");
-        }
-    }
-    text
-}
-
-/// Returns the key after `prefix` in the path. Dots and slashes have no special meaning in a key.
-pub fn key(uri: &Uri, prefix: &str) -> Result<Bytes, Problem> {
-    let path = uri.path().strip_prefix(prefix).unwrap_or_default();
-    decode(path.as_bytes()).ok_or_else(|| Problem::invalid("the path contains an invalid `%`"))
+/// Like [`optional_key`], for a request that needs a key.
+pub fn key(uri: &Uri, route: &str, known: &[&str]) -> Result<(Bytes, Parameters), Problem> {
+    let (key, parameters) = optional_key(uri, route, known)?;
+    let missing = || Problem::refused(StatusCode::NOT_FOUND, "the path names no key");
+    Ok((key.ok_or_else(missing)?, parameters))
 }
 
 /// The parameters of a query or of a form.
@@ -116,47 +110,6 @@ pub fn single(headers: &HeaderMap, name: HeaderName) -> Result<Option<&str>, Pro
     }
 }
 
-/// The condition of a write.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Precondition {
-    /// `If-None-Match: *`
-    Absent,
-    /// `If-Match: *`
-    Present,
-    /// `If-Match: "7"`
-    Version(u64),
-}
-
-/// Returns the condition of a write.
-///
-/// # Errors
-/// [`Problem`] for every other condition: a write must not ignore it.
-pub fn condition(headers: &HeaderMap) -> Result<Option<Precondition>, Problem> {
-    let matches = single(headers, header::IF_MATCH)?;
-    match (matches, single(headers, header::IF_NONE_MATCH)?) {
-        (None, None) => Ok(None),
-        (None, Some("*")) => Ok(Some(Precondition::Absent)),
-        (Some("*"), None) => Ok(Some(Precondition::Present)),
-        (Some(tag), None) => {
-            // The quotes are part of an entity tag, but hard to type in a shell.
-            let version = tag.strip_prefix('"').and_then(|tag| tag.strip_suffix('"'));
-            let version = version.unwrap_or(tag).parse::<u64>().ok().filter(|it| *it > 0);
-            let invalid =
-                || Problem::invalid(format!("`If-Match` is `{tag}`: use `*` or one `ETag`"));
-            version.map(|version| Some(Precondition::Version(version))).ok_or_else(invalid)
-        }
-        _ => Err(Problem::invalid("use either `If-Match` or `If-None-Match: *`")),
-    }
-}
-
-/// Refuses a condition where none is supported.
-pub fn reject_condition(headers: &HeaderMap, operation: &str) -> Result<(), Problem> {
-    match condition(headers)? {
-        None => Ok(()),
-        Some(_) => Err(Problem::invalid(format!("{operation} cannot have a condition"))),
-    }
-}
-
 /// Returns the `Idempotency-Key` of a write.
 pub fn idempotency_key(headers: &HeaderMap) -> Result<Option<Bytes>, Problem> {
     let Some(key) = single(headers, IDEMPOTENCY_KEY.clone())? else { return Ok(None) };
@@ -170,13 +123,16 @@ pub fn idempotency_key(headers: &HeaderMap) -> Result<Option<Bytes>, Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::key_text::encode;
 
     #[test]
     fn a_path_can_contain_any_key() {
         let all: Vec<u8> = (0..=255).collect();
-        for bytes in [&all[..], b"../etc/passwd", b"a/b//c/", b"%2F", "h\u{e9}".as_bytes()] {
+        for bytes in
+            [&all[..], b"../etc/passwd", b"a/b//c/", b"%2F", b"..", b"", "h\u{e9}".as_bytes()]
+        {
             let uri = Uri::try_from(format!("/v1/kv/{}", encode(bytes))).unwrap();
-            assert_eq!(key(&uri, "/v1/kv/").unwrap(), bytes);
+            assert_eq!(key(&uri, "/v1/kv/", &[]).unwrap().0, bytes);
         }
         for invalid in ["%", "%1", "%zz", "%+1", "a%%41"] {
             assert_eq!(decode(invalid.as_bytes()), None, "{invalid}");
@@ -193,37 +149,5 @@ mod tests {
         for invalid in ["keys=1", "key=1&key=2", "key=%f", "key=1&k%65y=2"] {
             assert!(parse(invalid).is_err(), "{invalid}");
         }
-    }
-
-    #[test]
-    fn a_condition_is_understood_or_refused() {
-        let of = |headers: &[(HeaderName, &'static str)]| {
-            let mut map = HeaderMap::new();
-            for (name, value) in headers {
-                map.append(name.clone(), value.parse().unwrap());
-            }
-            condition(&map)
-        };
-        let (if_match, if_none_match) = (header::IF_MATCH, header::IF_NONE_MATCH);
-        let valid = [
-            (vec![], None),
-            (vec![(if_match.clone(), "*")], Some(Precondition::Present)),
-            (vec![(if_match.clone(), "\"7\"")], Some(Precondition::Version(7))),
-            (vec![(if_match.clone(), "7")], Some(Precondition::Version(7))),
-            (vec![(if_none_match.clone(), "*")], Some(Precondition::Absent)),
-        ];
-        for (headers, expected) in valid {
-            assert_eq!(of(&headers).unwrap(), expected, "{headers:?}");
-        }
-        for (name, value) in [
-            (&if_match, "\"0\""),
-            (&if_match, "W/\"7\""),
-            (&if_match, "\"7\", \"8\""),
-            (&if_none_match, "\"7\""),
-        ] {
-            assert!(of(&[(name.clone(), value)]).is_err(), "{name}: {value}");
-        }
-        assert!(of(&[(if_match.clone(), "*"), (if_none_match, "*")]).is_err());
-        assert!(of(&[(if_match.clone(), "7"), (if_match, "7")]).is_err());
     }
 }

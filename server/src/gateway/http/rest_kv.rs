@@ -1,19 +1,20 @@
-//! The conventional key/value interface, `/v1/kv`: raw values, versions as entity tags, conditions,
-//! and pages of keys.
+//! The conventional key/value interface, `/v1/kv`: raw values, entity tags, conditions, and pages
+//! of keys.
 
+use super::conditions::{content_range, write_condition};
 use super::operations::{Page, read, scan, staleness_headers, write};
-use super::problem::{HandlerResult, Problem, entity_tag, json_line};
-use super::request::{
-    Parameters, Precondition, condition, encode, idempotency_key, key, reject_condition,
-};
-use crate::client::Consistency;
+use super::problem::{HandlerResult, Problem, json_line};
+use super::request::{Parameters, idempotency_key, key};
+use crate::client::{Consistency, Incarnation};
 use crate::gateway::Context;
+use crate::key_text::encode;
 use axum::extract::State;
-use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
-use axum::response::{IntoResponse, Response};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
+use axum::response::IntoResponse;
 use bytes::Bytes;
+use kvapi::{OpKind, TxnOp};
 use serde::Serialize;
-use shardlab::kvraft::{Expect, KvCommand, MAX_SCAN};
+use shardlab::kvraft::MAX_SCAN;
 use std::sync::Arc;
 
 /// The path before a key.
@@ -22,53 +23,56 @@ const PREFIX: &str = "/v1/kv/";
 const PAGE: u64 = 100;
 
 /// `GET /v1/kv/KEY`
-pub async fn get(State(context): State<Arc<Context>>, uri: Uri) -> HandlerResult {
-    let parameters = Parameters::of_query(&uri, &["consistency"])?;
+pub async fn get(
+    State(context): State<Arc<Context>>,
+    method: Method,
+    uri: Uri,
+    asked: HeaderMap,
+) -> HandlerResult {
+    let (key, parameters) = key(&uri, PREFIX, &["consistency"])?;
     let consistency = match parameters.get("consistency").map(|name| &name[..]) {
         None | Some(b"linearizable") => Consistency::Linearizable,
         Some(b"stale") => Consistency::Stale,
         Some(_) => return Err(Problem::invalid("use `consistency=linearizable` or `stale`")),
     };
-    let found = read(&context, key(&uri, PREFIX)?, consistency).await?;
-    let mut headers = staleness_headers(&found, consistency);
-    headers.insert(header::ETAG, entity_tag(found.version));
-    Ok((headers, found.value.unwrap_or_default()).into_response())
+    let (found, validators) = read(&context, key, consistency).await?;
+    let mut headers = validators.headers();
+    headers.extend(staleness_headers(&found, consistency));
+    if validators.is_unmodified(&asked)? {
+        return Ok((StatusCode::NOT_MODIFIED, headers).into_response());
+    }
+    let value = found.value.unwrap_or_default();
+    if method == Method::GET
+        && let Some(range) = validators.range(&asked, value.len())?
+    {
+        let sent = format!("{}-{}", range.start, range.end - 1);
+        headers.insert(header::CONTENT_RANGE, content_range(&sent, value.len()));
+        return Ok((StatusCode::PARTIAL_CONTENT, headers, value.slice(range)).into_response());
+    }
+    Ok((headers, value).into_response())
 }
 
-/// `PUT /v1/kv/KEY` and `PUT /v1/kv/KEY?append`
+/// `PUT /v1/kv/KEY`, and `POST` or `PUT /v1/kv/KEY?append`
 pub async fn put(
     State(context): State<Arc<Context>>,
-    uri: Uri,
-    headers: HeaderMap,
+    (method, uri, headers): (Method, Uri, HeaderMap),
     value: Bytes,
 ) -> HandlerResult {
-    let parameters = Parameters::of_query(&uri, &["append"])?;
-    let (key, token) = (key(&uri, PREFIX)?, idempotency_key(&headers)?);
-    let version = if let Some(flag) = parameters.get("append") {
-        if !matches!(&flag[..], b"" | b"true") {
-            return Err(Problem::invalid("use `?append` without a value, or omit it"));
+    let (key, parameters) = key(&uri, PREFIX, &["append"])?;
+    let kind = match parameters.get("append").map(|flag| &flag[..]) {
+        Some(b"" | b"true") => OpKind::Append(value),
+        Some(_) => return Err(Problem::invalid("use `?append` without a value, or omit it")),
+        // `curl -d` sends a POST if its user forgets `-X PUT`.
+        None if method == Method::POST => {
+            let detail = "use PUT to set the value, or POST with `?append` to append to it";
+            return Err(Problem::wrong_method("GET,HEAD,PUT,DELETE", detail));
         }
-        reject_condition(&headers, "an append")?;
-        write(&context, KvCommand::Append { key, value }, token).await?
-    } else {
-        let expected = match condition(&headers)? {
-            None => None,
-            Some(Precondition::Absent) => Some(Expect::Value(None)),
-            Some(Precondition::Present) => Some(Expect::Present),
-            Some(Precondition::Version(version)) => Some(Expect::Version(version)),
-        };
-        let command = match expected {
-            None => KvCommand::Put { key, value },
-            Some(expect) => KvCommand::Cas { key, expect, value },
-        };
-        write(&context, command, token).await?
+        None => OpKind::set(value),
     };
-    Ok(written(version))
-}
-
-fn written(version: u64) -> Response {
-    let status = if version == 1 { StatusCode::CREATED } else { StatusCode::NO_CONTENT };
-    (status, [(header::ETAG, entity_tag(version))]).into_response()
+    let op = TxnOp::new(key, kind).only_if(write_condition(&headers)?);
+    let written = write(&context, op, idempotency_key(&headers)?).await?;
+    let status = if written.version == 1 { StatusCode::CREATED } else { StatusCode::NO_CONTENT };
+    Ok((status, written.headers()).into_response())
 }
 
 /// `DELETE /v1/kv/KEY`
@@ -77,10 +81,9 @@ pub async fn delete(
     uri: Uri,
     headers: HeaderMap,
 ) -> HandlerResult {
-    Parameters::of_query(&uri, &[])?;
-    reject_condition(&headers, "a deletion")?;
-    let (key, token) = (key(&uri, PREFIX)?, idempotency_key(&headers)?);
-    write(&context, KvCommand::Delete { key }, token).await?;
+    let (key, _) = key(&uri, PREFIX, &[])?;
+    let op = TxnOp::new(key, OpKind::Delete).only_if(write_condition(&headers)?);
+    write(&context, op, idempotency_key(&headers)?).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -93,7 +96,7 @@ struct Listing {
 
 #[derive(Serialize)]
 struct Item {
-    /// The key as a path contains it.
+    /// The key as the end of its URL.
     key: String,
     /// The value, if it is text.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -114,12 +117,21 @@ pub async fn list(State(context): State<Arc<Context>>, uri: Uri) -> HandlerResul
             .filter(|limit| (1..=MAX_SCAN).contains(limit))
             .ok_or_else(|| Problem::invalid(format!("use a `limit` from 1 to {MAX_SCAN}")))?,
     };
-    let after = parameters.get("cursor").map(|cursor| {
-        from_hex(cursor).ok_or_else(|| Problem::invalid("`cursor` does not come from a listing"))
+    let cursor = parameters.get("cursor").map(|cursor| {
+        parse_cursor(cursor)
+            .ok_or_else(|| Problem::invalid("`cursor` does not come from a listing"))
     });
+    let (issuer, after) = cursor.transpose()?.unzip();
+    let incarnation = context.client.incarnation().await?;
+    // An empty cursor is the beginning in any cluster.
+    if issuer != Some(incarnation) && after.as_ref().is_some_and(|key| !key.is_empty()) {
+        let detail = "`cursor` does not come from this cluster: start again without a cursor";
+        return Err(Problem::invalid(detail));
+    }
     let prefix = parameters.get("prefix").cloned().unwrap_or_default();
-    let (items, more): Page = scan(&context, prefix, after.transpose()?, limit).await?;
-    let last = items.last().filter(|_| more).map(|(key, _)| to_hex(key));
+    let (items, more): Page = scan(&context, prefix, after, limit).await?;
+    let last =
+        items.last().filter(|_| more).map(|(key, _)| incarnation.cursor_prefix() + &to_hex(key));
     let items = items.into_iter().map(|(key, value)| {
         let text = String::from_utf8(value.into());
         let (value, base64) = match text {
@@ -133,7 +145,12 @@ pub async fn list(State(context): State<Arc<Context>>, uri: Uri) -> HandlerResul
     Ok(([(header::CONTENT_TYPE, json)], json_line(&listing)).into_response())
 }
 
-/// A cursor is the last key in hexadecimal, which no client has to encode.
+fn parse_cursor(text: &[u8]) -> Option<(Incarnation, Bytes)> {
+    let (incarnation, key) = Incarnation::split_cursor(str::from_utf8(text).ok()?)?;
+    Some((incarnation, from_hex(key.as_bytes())?))
+}
+
+/// A cursor has the last key in hexadecimal, which no client has to encode.
 fn to_hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -189,8 +189,8 @@ fn a_write_never_ignores_a_condition_or_a_parameter() {
         ("POST /write", "If-None-Match: *"),
         ("POST /update", "If-Match: 1"),
         ("GET /delete/a", "If-Match: 1"),
-        ("DELETE /v1/kv/a", "If-Match: 1"),
-        ("PUT /v1/kv/a?append", "If-Match: 1"),
+        ("DELETE /v1/kv/a", "If-Match: 1, 2"),
+        ("PUT /v1/kv/a?append", "If-None-Match: 1"),
         ("PUT /v1/kv/a?append=false", "X: a"),
     ] {
         let body = "Content-Length: 13\r\n\r\nkey=a&value=1";

@@ -1,20 +1,22 @@
 //! The plain key/value interface: `/read`, `/write`, `/update` and `/delete`, with text as JSON or
-//! as a form. Bytes that are not UTF-8 become U+FFFD in a reply: use the conventional interface for
+//! as a form. Bytes that are not UTF-8 become U+FFFD in a value: use the conventional interface for
 //! binary data.
 
 use super::operations::{Page, read, scan, write};
 use super::problem::{HandlerResult, Problem, json_line};
-use super::request::{Parameters, idempotency_key, key, reject_condition};
+use super::request::{Parameters, idempotency_key, key};
 use crate::client::Consistency;
 use crate::gateway::Context;
+use crate::key_text::{decode, encode, has_fragile_segment};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::stream;
+use kvapi::{OpKind, Precondition, TxnOp};
 use serde::{Deserialize, Serialize};
-use shardlab::kvraft::{Expect, KvCommand, MAX_SCAN};
+use shardlab::kvraft::MAX_SCAN;
 use std::borrow::Cow;
 use std::sync::Arc;
 
@@ -24,11 +26,22 @@ use std::sync::Arc;
 struct Pair<'a> {
     key: Cow<'a, str>,
     value: Cow<'a, str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    path: Option<String>,
+}
+
+/// The text of a key, and the end of its URL if a client cannot derive that from the text.
+fn names(key: &[u8]) -> (Cow<'_, str>, Option<String>) {
+    match str::from_utf8(key) {
+        Ok(text) => (text.into(), has_fragile_segment(key).then(|| encode(key))),
+        Err(_) => (encode(key).into(), Some(encode(key))),
+    }
 }
 
 impl<'a> Pair<'a> {
     fn of(key: &'a Bytes, value: &'a Bytes) -> Pair<'a> {
-        Pair { key: String::from_utf8_lossy(key), value: String::from_utf8_lossy(value) }
+        let (key, path) = names(key);
+        Pair { key, value: String::from_utf8_lossy(value), path }
     }
 }
 
@@ -37,6 +50,8 @@ impl<'a> Pair<'a> {
 struct KeyVersion<'a> {
     key: Cow<'a, str>,
     version: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    path: Option<String>,
 }
 
 fn json(body: impl Into<Body>) -> Response {
@@ -45,7 +60,8 @@ fn json(body: impl Into<Body>) -> Response {
 }
 
 fn written(key: &Bytes, version: u64) -> Response {
-    json(json_line(&KeyVersion { key: String::from_utf8_lossy(key), version }))
+    let (key, path) = names(key);
+    json(json_line(&KeyVersion { key, version, path }))
 }
 
 /// `GET /read`: all keys and values. The node sends them while it reads them. If it cannot read the
@@ -89,19 +105,30 @@ fn part(
 }
 
 /// `GET /read/KEY`
-pub async fn read_one(State(context): State<Arc<Context>>, uri: Uri) -> HandlerResult {
-    Parameters::of_query(&uri, &[])?;
-    let key = key(&uri, "/read/")?;
-    let found = read(&context, key.clone(), Consistency::Linearizable).await?;
-    Ok(json(json_line(&Pair::of(&key, &found.value.unwrap_or_default()))))
+pub async fn read_one(
+    State(context): State<Arc<Context>>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> HandlerResult {
+    let (key, _) = key(&uri, "/read/", &[])?;
+    let (found, validators) = read(&context, key.clone(), Consistency::Linearizable).await?;
+    if validators.is_unmodified(&headers)? {
+        return Ok((StatusCode::NOT_MODIFIED, validators.headers()).into_response());
+    }
+    let pair = json(json_line(&Pair::of(&key, &found.value.unwrap_or_default())));
+    Ok((validators.headers(), pair).into_response())
 }
 
 /// Reads a key and a value from JSON or from a form. Only JSON begins with a brace: a form encodes
 /// it. So the client need not set a `Content-Type`.
 fn pair(body: &Bytes) -> Result<(Bytes, Bytes), Problem> {
     let (key, value): (Bytes, Bytes) = if body.trim_ascii_start().starts_with(b"{") {
-        let Pair { key, value } = serde_json::from_slice(body)
+        let Pair { key, value, path } = serde_json::from_slice(body)
             .map_err(|error| Problem::invalid(format!("invalid JSON: {error}")))?;
+        // A program may write a pair as it has read it, or with another `key`.
+        if let Some(key) = path.and_then(|path| decode(&path)).filter(|it| names(it).0 == key) {
+            return Ok((key, value.into_owned().into()));
+        }
         (key.into_owned().into(), value.into_owned().into())
     } else {
         let form = Parameters::parse(body, &["key", "value"])?;
@@ -110,38 +137,34 @@ fn pair(body: &Bytes) -> Result<(Bytes, Bytes), Problem> {
     if key.is_empty() { Err(Problem::invalid("`key` is empty")) } else { Ok((key, value)) }
 }
 
-/// Returns the `Idempotency-Key` of a write. Refuses a condition, which this interface cannot
-/// honour.
-fn unconditional_token(headers: &HeaderMap) -> Result<Option<Bytes>, Problem> {
-    reject_condition(headers, "a write outside /v1/kv")?;
-    idempotency_key(headers)
-}
-
 /// `POST /write`
 pub async fn set(
     State(context): State<Arc<Context>>,
+    uri: Uri,
     headers: HeaderMap,
     body: Bytes,
 ) -> HandlerResult {
-    let ((key, value), token) = (pair(&body)?, unconditional_token(&headers)?);
-    let version = write(&context, KvCommand::Put { key: key.clone(), value }, token).await?;
-    Ok(written(&key, version))
+    Parameters::of_query(&uri, &[])?;
+    let ((key, value), token) = (pair(&body)?, idempotency_key(&headers)?);
+    let after = write(&context, TxnOp::new(key.clone(), OpKind::set(value)), token).await?;
+    Ok(written(&key, after.version))
 }
 
 /// `POST /update`
 pub async fn update(
     State(context): State<Arc<Context>>,
+    uri: Uri,
     headers: HeaderMap,
     body: Bytes,
 ) -> HandlerResult {
-    let ((key, value), token) = (pair(&body)?, unconditional_token(&headers)?);
-    let command = KvCommand::Cas { key: key.clone(), expect: Expect::Present, value };
-    let version =
-        write(&context, command, token).await.map_err(|problem| match problem.outcome {
-            "condition_failed" => Problem::not_found("not executed: the key does not exist"),
-            _ => problem,
-        })?;
-    Ok(written(&key, version))
+    Parameters::of_query(&uri, &[])?;
+    let ((key, value), token) = (pair(&body)?, idempotency_key(&headers)?);
+    let op = TxnOp::new(key.clone(), OpKind::set(value)).only_if(Precondition::Present);
+    let after = write(&context, op, token).await.map_err(|problem| match problem.outcome {
+        "condition_failed" => Problem::not_found("not executed: the key does not exist"),
+        _ => problem,
+    })?;
+    Ok(written(&key, after.version))
 }
 
 /// `GET /delete/KEY`
@@ -154,11 +177,10 @@ pub async fn delete(
     // A route for GET also serves HEAD, which programs send to look without an effect.
     if method == Method::HEAD {
         let detail = "HEAD deletes nothing: use DELETE on /v1/kv";
-        return Err(Problem::refused(StatusCode::METHOD_NOT_ALLOWED, detail));
+        return Err(Problem::wrong_method("GET", detail));
     }
-    Parameters::of_query(&uri, &[])?;
-    let (key, token) = (key(&uri, "/delete/")?, unconditional_token(&headers)?);
-    write(&context, KvCommand::Delete { key: key.clone() }, token).await?;
+    let ((key, _), token) = (key(&uri, "/delete/", &[])?, idempotency_key(&headers)?);
+    write(&context, TxnOp::new(key.clone(), OpKind::Delete), token).await?;
     Ok(written(&key, 0))
 }
 

@@ -4,14 +4,15 @@
 //! falls behind, but takes no more memory.
 
 use super::problem::{HandlerResult, Problem, json_line};
-use super::request::{Parameters, encode, key};
+use super::request::{optional_key, single};
 use super::rest_kv::to_base64;
 use crate::client::{InvalidCursor, Watch, WatchCursor, WatchError, WatchEvent};
 use crate::gateway::Context;
+use crate::key_text::encode;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderName, StatusCode, Uri, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
 use futures::future::ready;
@@ -49,15 +50,15 @@ async fn start(
     seats: Arc<Semaphore>,
     mut stopping: watch::Receiver<()>,
 ) -> HandlerResult {
-    let parameters = Parameters::of_query(&uri, &["from", "limit"])?;
+    let (prefix, parameters) = optional_key(&uri, "/v1/watch/", &["from", "limit"])?;
     let parameter = |name| parameters.get(name).map(|value| String::from_utf8_lossy(value));
     // A browser that connects again repeats the URL, so the header is newer than `from`.
-    let last = headers.get("last-event-id").map(|id| String::from_utf8_lossy(id.as_bytes()));
+    let last = single(&headers, HeaderName::from_static("last-event-id"))?.map(Into::into);
     let from = last.or(parameter("from")).map(|cursor| cursor.parse()).transpose();
     let from = from.map_err(|error: InvalidCursor| Problem::invalid(error.to_string()))?;
     let remaining = parameter("limit").map_or(Ok(u64::MAX), |limit| limit.parse());
     let remaining = remaining.map_err(|_| Problem::invalid("use a number as `limit`"))?;
-    let prefix = key(&uri, "/v1/watch/")?;
+    let prefix = prefix.unwrap_or_default();
     let seat = seats.try_acquire_owned().map_err(|_| {
         let detail = format!("this node already has {MAX_WATCHERS} watchers; use another node");
         Problem::refused(StatusCode::TOO_MANY_REQUESTS, detail)

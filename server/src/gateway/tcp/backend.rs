@@ -104,9 +104,14 @@ impl Backend for NodeBackend {
         limit: u64,
     ) -> BoxFuture<'_, Result<(Vec<Bytes>, bool), BackendError>> {
         Box::pin(self.read_all("scan", async move {
+            self.store.context.client.incarnation().await?;
             let (items, more) = self.store.context.client.scan_after(prefix, after, limit).await?;
             Ok((items.into_iter().map(|(key, _)| key).collect(), more))
         }))
+    }
+
+    fn incarnation(&self) -> u64 {
+        self.store.context.client.known_incarnation().unwrap_or_default().0
     }
 
     fn count(&self) -> BoxFuture<'_, Result<u64, BackendError>> {

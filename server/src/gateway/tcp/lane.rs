@@ -165,15 +165,21 @@ impl LaneBacklog {
             }
             // The connections that have input by now add their transactions to this batch.
             tokio::task::yield_now().await;
-            let batch = self.next_batch(Instant::now(), &observer);
+            let mut batch = self.next_batch(Instant::now(), &observer);
             if batch.is_empty() {
                 continue;
             }
             let sent = batch.len();
-            let result = client.transact_with(&mut clerk, batch).await.map(|(group, replies)| {
+            let executing = async {
+                // The clients of memcached keep the revisions of values, also through a restore.
+                let incarnation = client.incarnation().await?;
+                batch.iter_mut().for_each(|txn| incarnation.resolve_uniques(txn));
+                let (group, mut replies) = client.transact_with(&mut clerk, batch).await?;
+                replies.iter_mut().for_each(|reply| incarnation.issue_uniques(reply));
                 observer.group = Some(group);
-                replies
-            });
+                Ok(replies)
+            };
+            let result = executing.await;
             self.finish_batch(sent, result, &observer);
         }
     }
