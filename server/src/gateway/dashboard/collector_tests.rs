@@ -226,6 +226,7 @@ fn a_replica_lags_only_if_old_entries_are_missing() {
         let third = if second < 6 { NodeCondition::Good } else { NodeCondition::Lagging };
         assert_eq!(conditions, [NodeCondition::Good, NodeCondition::Good, third], "{second}");
     }
+    cluster.commit("g1-2", 10_050);
     let overview = cluster.next();
     assert_eq!(overview.summary, "All 3 groups have a leader. 1 replica lags.");
     let third = overview.groups[1].nodes[2].log.expect("the node is running");
