@@ -47,8 +47,8 @@ pub(crate) fn is_loopback_here(address: &str) -> bool {
     ips_of(address).into_iter().any(stays_here)
 }
 
-/// The host for a new node beside nodes with these addresses, so that whoever reaches them also
-/// reaches the new one. `None` unless they all have one host, which is this machine.
+/// The host for a new node beside nodes with these addresses, so that their clients also
+/// reach the new one. `None` unless they all have one host, which is this machine.
 pub fn common_host<'a>(addresses: impl IntoIterator<Item = &'a String>) -> Option<&'a str> {
     let named = Vec::from_iter(addresses.into_iter().filter(|it| !is_loopback_everywhere(it)));
     match named.first() {

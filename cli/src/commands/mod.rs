@@ -131,6 +131,7 @@ impl From<ClientError> for CliError {
             | ClientError::Counter(_)
             | ClientError::NoOwner
             | ClientError::NoMajority { .. } => CliError::failed(error),
+            ClientError::Connect(_) => CliError::unknown(error).with_names(),
             _ => CliError::unknown(error),
         }
     }

@@ -53,7 +53,13 @@ fn a_group_is_safe_to_switch_off_only_when_the_others_have_its_shards() {
     }
     assert_eq!(run("kv scan"), keys);
     assert_eq!(is_safe(), [false, true, true]);
+    let top = run("cluster top");
+    assert!(
+        top.contains("group 2 are safe to switch off") && !top.contains("unavailable"),
+        "{top}"
+    );
     run("cluster leave 4");
     assert!(!run("cluster leave 1 --force").contains("safe"));
     assert!(shards_of(1).ends_with("6 outgoing, keep running"), "{}", shards_of(1));
+    assert_eq!(is_safe(), [false, true, true], "a later change needs no drained group");
 }

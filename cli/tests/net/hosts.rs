@@ -1,9 +1,10 @@
 //! Every command that changes members, on three machines. A machine is a network namespace with its
 //! own directory and its own `/etc/hosts`, which maps its name to 127.0.1.1 as Debian does.
 
+use crate::machine::Company;
 use crate::sandbox::{Sandbox, args, text, wait_until};
 use crate::torture::links::Links;
-use crate::torture::tests::{IN_OWN_NETWORK, run_in_own_network};
+use crate::torture::tests::{IN_OWN_NETWORK, run_in_own_network_beside};
 use std::fs;
 use std::process::Command;
 
@@ -21,7 +22,8 @@ impl Machines {
     /// Returns `None` in the outer process, after the test has run in its own network.
     fn create(test: &str, file: &'static str) -> Option<Machines> {
         if std::env::var_os(IN_OWN_NETWORK).is_none() {
-            if let Err(reason) = run_in_own_network(&format!("hosts::{test}")) {
+            let company = if file == "ring.toml" { Company::Rings } else { Company::Clusters };
+            if let Err(reason) = run_in_own_network_beside(company, &format!("hosts::{test}")) {
                 println!("SKIPPED: this machine does not support network namespaces: {reason}");
             }
             return None;

@@ -4,6 +4,7 @@
 use super::{Client, ClientError};
 use crate::cluster::config::NodeRole;
 use crate::cluster::handover::{DrainState, DrainStates, Holdings};
+use crate::cluster::health::GroupHealth;
 use crate::cluster::registry::NodeInfo;
 use crate::cluster::status::Status;
 use bytesize::ByteSize;
@@ -23,6 +24,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const DELETION_TIME: Duration = Duration::from_secs(3);
 /// A request for a piece of a shard, and a reply without one, have fewer bytes.
 const EMPTY_MESSAGE: u64 = 128;
+/// How many configurations before the latest one may prove that a group is drained.
+const LOOKBACK: usize = 4;
 
 type Nodes = [(NodeInfo, Option<Status>)];
 
@@ -105,13 +108,33 @@ impl Client {
     /// `nodes` is the result of [`Client::statuses`]. Empty if the controller has no leader.
     pub async fn drain_states(&self, nodes: &Nodes) -> DrainStates {
         let latest = self.ask_leader(nodes, None).await.filter(|it| it.num > ConfigNum(0));
+        let mut states = DrainStates::new();
+        for role in BTreeSet::from_iter(nodes.iter().map(|(node, _)| node.role)) {
+            if let (NodeRole::Group(group), Some(latest)) = (role, &latest) {
+                states.extend(self.drain_state(nodes, group, latest).await.map(|it| (role, it)));
+            }
+        }
+        states
+    }
+
+    /// A group that is switched off stays drained while later changes move shards between others.
+    async fn drain_state(
+        &self,
+        nodes: &Nodes,
+        group: GroupId,
+        latest: &ShardConfig,
+    ) -> Option<DrainState> {
         let holdings = Holdings::of(nodes);
-        let state = |role| match role {
-            NodeRole::Group(group) => Some((role, holdings.drain_state(group, latest.as_ref()?)?)),
-            NodeRole::Controller => None,
-        };
-        let roles = BTreeSet::from_iter(nodes.iter().map(|(node, _)| node.role));
-        roles.into_iter().filter_map(state).collect()
+        let mut state = holdings.drain_state(group, latest)?;
+        let mut earlier = (1..latest.num.0).rev().take(LOOKBACK).map(ConfigNum);
+        while state == DrainState::Draining
+            && let Some(num) = earlier.next()
+            && let Some(config) = self.ask_leader(nodes, Some(num)).await
+            && let Some(proven) = holdings.drain_state(group, &config)
+        {
+            state = proven;
+        }
+        Some(state)
     }
 
     /// The servers at which the others look for the shards of a group that has left. `None` unless
@@ -193,7 +216,7 @@ impl Client {
         match goal {
             HandoverGoal::Joined(group) => missing.retain(|it| config.owner(*it) == Some(group)),
             HandoverGoal::Moved(shard) => missing.retain(|it| *it == shard),
-            HandoverGoal::Left(group) => match holdings.drain_state(group, &config) {
+            HandoverGoal::Left(group) => match self.drain_state(nodes, group, &config).await {
                 Some(DrainState::Drained) => return None,
                 Some(DrainState::Draining) => _ = needed.insert(group),
                 None => return Some((format!("{group} has joined again"), Vec::new())),
@@ -224,7 +247,7 @@ impl Client {
 
     /// Reads a configuration, or the latest one, without waiting for a server that is down.
     async fn ask_leader(&self, nodes: &Nodes, num: Option<ConfigNum>) -> Option<ShardConfig> {
-        let leader = vec![leader_of(nodes, NodeRole::Controller)?.id];
+        let leader = vec![health_of(nodes, NodeRole::Controller).leader()?.id];
         let policy = RetryPolicy {
             deadline: REPLY_TIMEOUT,
             attempt_timeout: REPLY_TIMEOUT,
@@ -236,17 +259,17 @@ impl Client {
     }
 }
 
-fn leader_of(nodes: &Nodes, role: NodeRole) -> Option<&Status> {
-    let statuses = nodes.iter().flat_map(|(_, status)| status);
-    statuses.filter(|it| it.role == role && it.is_leader).max_by_key(|it| it.term)
+fn health_of(nodes: &Nodes, role: NodeRole) -> GroupHealth {
+    GroupHealth { role, nodes: nodes.iter().filter(|(it, _)| it.role == role).cloned().collect() }
 }
 
 /// Says why a group or the controller cannot work. `None` if it has a leader.
 fn outage(nodes: &Nodes, role: NodeRole) -> Option<String> {
     let silent = nodes.iter().filter(|(node, status)| node.role == role && status.is_none());
     let names = Vec::from_iter(silent.map(|(node, _)| &*node.name)).join(", ");
-    leader_of(nodes, role).is_none().then(|| match names.is_empty() {
-        true => format!("{role} has no leader"),
-        false => format!("{role} is down (no reply from {names})"),
+    let health = health_of(nodes, role);
+    health.outage().map(|outage| match health.lacks_majority() && !names.is_empty() {
+        true => format!("{role} is down (no reply from {names})"),
+        false => format!("{role} {outage}"),
     })
 }

@@ -68,7 +68,7 @@ impl<'a> Holdings<'a> {
         self.0.get(&group).map(|it| it.owned.len() + it.incoming + it.outgoing)
     }
 
-    /// `None` for a group of the configuration. `latest` must not be older than the statuses.
+    /// `None` for a group of the configuration. The group must be in no later one than `latest`.
     pub fn drain_state(&self, group: GroupId, latest: &ShardConfig) -> Option<DrainState> {
         // An empty group that is behind may still have to pass on shards.
         let is_current = self.0.get(&group).is_some_and(|it| it.config == latest.num);

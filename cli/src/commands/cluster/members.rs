@@ -155,8 +155,8 @@ fn create_replacement(
     let host = local.common_host(client).ok_or_else(|| {
         CliError::failed(format!(
             "the cluster is not on this machine alone: list the new server in `{}` with \
-             `joins = true` and `replaces = \"{}\"`, run `node start` on its machine, and repeat the \
-             command",
+             `joins = true` and `replaces = \"{}\"`, run `node start` on its machine, and repeat \
+             the command",
             local.file.display(),
             old.name
         ))

@@ -34,6 +34,7 @@ pub async fn upgrade(UpgradeArgs { dir, dry_run }: &UpgradeArgs) -> CliResult {
             file.display()
         )));
     }
+    server::ClusterConfig::load(&file).iter().for_each(server::names::learn_from);
     let mut announced = None;
     let announce = |step| {
         if announced.replace(step) != Some(step) {

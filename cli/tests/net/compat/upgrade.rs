@@ -113,7 +113,7 @@ fn running_foreign_and_mixed_directories_are_refused() {
 
     let dir = prepare();
     fs::copy(dir.join("g1-1/owner"), dir.join("g1-2/owner")).unwrap();
-    assert_refused(&sandbox, "the directory of g1-2, was created with node S101");
+    assert_refused(&sandbox, "the directory of g1-2, was created with node g1-1");
 
     let dir = prepare();
     let owner = sandbox.read("data/m2/owner").replace("format = 1", "format = 2");

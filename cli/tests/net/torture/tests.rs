@@ -69,7 +69,12 @@ fn a_cluster_is_linearizable_under_network_faults() {
 
 /// Runs a test again, in a process with its own network. Fails if the machine has no namespaces.
 pub fn run_in_own_network(test: &str) -> Result<(), String> {
-    let _lock = lock_machine(Company::Alone);
+    run_in_own_network_beside(Company::Alone, test)
+}
+
+/// Like [`run_in_own_network`], for a test that can share the machine.
+pub fn run_in_own_network_beside(company: Company, test: &str) -> Result<(), String> {
+    let _lock = lock_machine(company);
     check_support()?;
     let mut inside = in_new_network(&std::env::current_exe().unwrap());
     let status = inside.args(["--exact", test, "--nocapture"]).env(IN_OWN_NETWORK, "1").status();

@@ -5,9 +5,10 @@ use super::overview::{
     GroupOverview, KeyOverview, LogProgress, NodeCondition, NodeOverview, Overview, ShardOverview,
     ShardState,
 };
-use super::warnings::{overall_health, summarize, warnings};
+use super::warnings::{describe_drains, overall_health, summarize, warnings};
 use crate::client::Client;
 use crate::cluster::config::NodeRole;
+use crate::cluster::handover::{DrainState, DrainStates};
 use crate::cluster::health::GroupHealth;
 use crate::cluster::load::{HISTORY, Latencies, LoadReport, RECENT, SLICE};
 use crate::cluster::registry::NodeInfo;
@@ -39,6 +40,7 @@ pub(super) struct Replies {
     pub down: BTreeSet<NodeId>,
     pub loads: Vec<LoadReport>,
     pub config: Option<ShardConfig>,
+    pub drains: DrainStates,
 }
 
 /// Collects overviews and remembers what the next ones need.
@@ -54,7 +56,7 @@ pub struct Collector {
 }
 
 impl Collector {
-    /// Asks all nodes. Takes at most a second.
+    /// Asks all nodes. Waits at most a second for each reply.
     pub async fn collect(&mut self, client: &Client) -> Overview {
         let start = Instant::now();
         let ((nodes, down), loads, config) = join3(
@@ -63,12 +65,20 @@ impl Collector {
             client.applied_configuration(REPLY_TIMEOUT),
         )
         .await;
+        let has_left = |(node, _): &(NodeInfo, _)| match (node.role, &config) {
+            (NodeRole::Group(group), Some(config)) => !config.groups.contains_key(&group),
+            _ => false,
+        };
+        let drains = match nodes.iter().any(has_left) {
+            true => client.drain_states(&nodes).await,
+            false => DrainStates::new(),
+        };
         let cluster = client.cluster_id();
-        self.update(start, Replies { cluster, nodes, down, loads, config })
+        self.update(start, Replies { cluster, nodes, down, loads, config, drains })
     }
 
     pub(super) fn update(&mut self, now: Instant, replies: Replies) -> Overview {
-        let Replies { cluster, nodes, down, loads, config } = replies;
+        let Replies { cluster, nodes, down, loads, config, drains } = replies;
         self.config = self.config.take().into_iter().chain(config).max_by_key(|config| config.num);
         let load = LoadReport::merge(&loads);
         self.statuses.retain(|node, _| !down.contains(node));
@@ -84,11 +94,15 @@ impl Collector {
             groups.push(group.overview(commits, now, &load));
         }
         let shards = self.shards(&replies, &load);
-        let warnings = warnings(&replies, &groups, &shards);
+        // The cluster is healthy without the groups that are safe to switch off.
+        let is_needed = |role| drains.get(&role) != Some(&DrainState::Drained);
+        let replies = Vec::from_iter(replies.into_iter().filter(|it| is_needed(it.role)));
+        let needed = Vec::from_iter(groups.iter().filter(|it| is_needed(it.role)).cloned());
+        let warnings = warnings(&replies, &needed, &shards);
         Overview {
             cluster: cluster.to_string(),
             health: overall_health(&warnings),
-            summary: summarize(&groups, &shards, has_history),
+            summary: summarize(&needed, &shards, has_history) + &describe_drains(&drains),
             warnings,
             groups,
             shards,

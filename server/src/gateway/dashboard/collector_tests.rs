@@ -27,7 +27,14 @@ impl FakeCluster {
             groups: [(GroupId(1), ids(1)), (GroupId(2), ids(2))].into(),
         };
         let (nodes, down, loads) = (nodes.collect(), BTreeSet::new(), Vec::new());
-        let replies = Replies { cluster: 7, nodes, down, loads, config: Some(config) };
+        let replies = Replies {
+            cluster: 7,
+            nodes,
+            down,
+            loads,
+            config: Some(config),
+            drains: Default::default(),
+        };
         FakeCluster { start: Instant::now(), seconds: 0, replies, collector: Collector::default() }
     }
 

@@ -2,6 +2,7 @@
 
 use super::overview::{GroupOverview, Health, NodeCondition, ShardOverview, ShardState, Warning};
 use crate::cluster::config::NodeRole;
+use crate::cluster::handover::{DrainState, DrainStates};
 use crate::cluster::health::GroupHealth;
 use std::cmp::Reverse;
 
@@ -91,6 +92,15 @@ pub(super) fn summarize(
         sentences.push("Every replica is up to date.".into());
     }
     sentences.join(" ")
+}
+
+/// A further sentence of the summary for each group that is not in the configuration.
+pub(super) fn describe_drains(drains: &DrainStates) -> String {
+    let sentences = drains.iter().map(|(group, state)| match state {
+        DrainState::Drained => format!(" The nodes of {group} are safe to switch off."),
+        DrainState::Draining => format!(" The nodes of {group} may still have outgoing shards."),
+    });
+    sentences.collect()
 }
 
 /// A group without a leader serves no requests. If it has a majority, it is about to elect one.
