@@ -120,9 +120,9 @@ fn check_commands(sandbox: &Sandbox) {
     let (code, error) = sandbox.run_err(&args("kv incr {t}x --dir data"));
     assert!(code == 1 && error.contains("not a 64-bit integer"), "{code} {error}");
     // Both nodes have forwarded commands to g1-1, but only the other node needed a connection.
-    let line = format!("connected to {} at", config(sandbox).find("g1-1").unwrap().id);
-    assert!(sandbox.read("data/m1/log").contains(&line));
-    assert!(!sandbox.read("data/g1-1/log").contains(&line), "a node has connected to itself");
+    let line = "connected to g1-1 at";
+    assert!(sandbox.read("data/m1/log").contains(line));
+    assert!(!sandbox.read("data/g1-1/log").contains(line), "a node has connected to itself");
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! of stored data. So a program that works with one cluster translates its logs and errors last.
 
 use super::config::ClusterConfig;
+use labrpc::net::FIRST_CLIENT;
 use labrpc::{NodeId, lock};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -32,9 +33,9 @@ fn translate(text: &str, names: &BTreeMap<NodeId, String>) -> String {
     for (start, _) in text.match_indices('S') {
         let (before, rest) = text.split_at(start);
         let (word, after) = rest.split_at(rest.find(|c| !is_in_word(c)).unwrap_or(rest.len()));
-        let Some(name) = word[1..].parse().ok().and_then(|id| names.get(&NodeId(id))) else {
-            continue;
-        };
+        let Ok(id) = word[1..].parse::<u32>() else { continue };
+        let client = (id >= FIRST_CLIENT).then(|| format!("client-{id}"));
+        let Some(name) = names.get(&NodeId(id)).or(client.as_ref()) else { continue };
         // On a terminal, a style ends before the value of a field.
         let begins_word = !before.ends_with(is_in_word) || before.ends_with("\x1b[0m");
         let is_quoted = before.matches('`').count() % 2 == 1;
@@ -57,6 +58,7 @@ mod tests {
         let names = names.map(|(id, name)| (NodeId(id), name.to_string())).into();
         let text = "S1: [S101, S2] node=\x1b[0mS1";
         assert_eq!(translate(text, &names), "m1: [berlin, S3] node=\x1b[0mm1");
+        assert_eq!(translate("S3312636365 left", &names), "client-3312636365 left");
         let kept = "S S3 S10 TLS1 S1x éS1 `a S1` data/S1 S1/log S1 of cluster 8";
         assert_eq!(translate(kept, &names), kept);
     }
