@@ -20,6 +20,7 @@
 mod compat;
 mod describe;
 mod edn;
+mod extended;
 mod parse;
 mod recorder;
 mod txn;

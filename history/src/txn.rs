@@ -75,6 +75,9 @@ pub fn txn_text(txn: &Txn) -> String {
 
 fn op_text(op: &TxnOp) -> String {
     let key = quoted(&op.key);
+    if let Some(extended) = op.extended() {
+        return super::extended::describe(&extended, &key);
+    }
     let ttl_text = |ttl: &Ttl| match ttl {
         Ttl::Keep => "keeping its ttl".into(),
         Ttl::Never => "without ttl".into(),

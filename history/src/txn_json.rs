@@ -1,15 +1,15 @@
 //! Writes and reads transactions and their replies as JSON. `docs/reference/history-format.md`
 //! describes the format.
 
-use super::ReportedKey;
 use super::parse::{bytes, nullable, string};
 use super::write::text;
+use super::{ReportedKey, extended};
 use kvapi::{
     KeyGuard, KeyInfo, OpKind, OpResult, OpStatus, Precondition, Ttl, Txn, TxnOp, TxnReply,
 };
 use serde_json::{Map, Value as Json, json};
 
-type Fields = Map<String, Json>;
+pub(super) type Fields = Map<String, Json>;
 
 /// The names of the statuses without a count.
 const STATUSES: [(&str, OpStatus); 6] = [
@@ -32,6 +32,16 @@ pub(super) fn write_guards(txn: &Txn) -> Json {
 }
 
 fn write_op(op: &TxnOp) -> Json {
+    let mut json = op.extended().map_or_else(|| write_kind(op), |op| extended::write(&op));
+    json["key"] = text(&op.key);
+    if op.returns_value {
+        json["get"] = json!(true);
+    }
+    json
+}
+
+/// The kind and the condition of an operation that is not extended.
+fn write_kind(op: &TxnOp) -> Json {
     let write_ttl = |ttl: &Ttl| match ttl {
         Ttl::Keep => json!("keep"),
         Ttl::Never => Json::Null,
@@ -50,16 +60,12 @@ fn write_op(op: &TxnOp) -> Json {
         OpKind::IncrUnsigned(by) => json!({"f": "incr-unsigned", "value": by}),
         OpKind::DecrUnsigned(by) => json!({"f": "decr-unsigned", "value": by}),
     };
-    json["key"] = text(&op.key);
     match op.condition {
         Precondition::Always => {}
         Precondition::Absent => json["if"] = json!("absent"),
         Precondition::Present => json["if"] = json!("present"),
         Precondition::Version(version) => json["if"] = json!({ "version": version }),
         Precondition::ValueRevision(at) => json["if"] = json!({ "value_revision": at }),
-    }
-    if op.returns_value {
-        json["get"] = json!(true);
     }
     json
 }
@@ -129,6 +135,19 @@ fn read_each<T>(
 }
 
 fn read_op(op: &Fields) -> Result<TxnOp, String> {
+    let key = op.get("key").and_then(nullable).ok_or("`key` is missing");
+    let read = match extended::read(op)? {
+        Some(extended) => extended.on(key?),
+        None => {
+            let (kind, condition) = read_kind(op)?;
+            TxnOp::new(key?, kind).only_if(condition)
+        }
+    };
+    let returns_value = op.get("get").map_or(Some(false), Json::as_bool);
+    Ok(TxnOp { returns_value: returns_value.ok_or("`get` must be true or false")?, ..read })
+}
+
+fn read_kind(op: &Fields) -> Result<(OpKind, Precondition), String> {
     let value = || op.get("value").and_then(nullable).ok_or("`value` is missing");
     let ttl = || match op.get("ttl").and_then(Json::as_str) {
         Some("keep") => Ok(Ttl::Keep),
@@ -149,7 +168,8 @@ fn read_op(op: &Fields) -> Result<TxnOp, String> {
         other => {
             return Err(format!(
                 "`f` is `{other}`; it must be read, set, append, prepend, delete, touch, incr, \
-                 incr-unsigned or decr-unsigned"
+                 incr-unsigned, decr-unsigned, require, set-range, add-decimal, copy-previous or \
+                 clear"
             ));
         }
     };
@@ -163,13 +183,7 @@ fn read_op(op: &Fields) -> Result<TxnOp, String> {
         Json::Object(test) => Precondition::ValueRevision(required(test, "value_revision")?),
         _ => return Err("`if` must be absent, present, a version or a value revision".into()),
     };
-    let returns_value = op.get("get").map_or(Some(false), Json::as_bool);
-    Ok(TxnOp {
-        key: op.get("key").and_then(nullable).ok_or("`key` is missing")?,
-        condition,
-        kind,
-        returns_value: returns_value.ok_or("`get` must be true or false")?,
-    })
+    Ok((kind, condition))
 }
 
 /// Reads the `value` of a completion.
@@ -224,7 +238,7 @@ fn integer<T: std::str::FromStr>(fields: &Fields, name: &str) -> Result<Option<T
     digits.parse().map(Some).map_err(|_| format!("`{name}` is not a whole number in its range"))
 }
 
-fn required<T: std::str::FromStr>(fields: &Fields, name: &str) -> Result<T, String> {
+pub(super) fn required<T: std::str::FromStr>(fields: &Fields, name: &str) -> Result<T, String> {
     integer(fields, name)?.ok_or_else(|| format!("`{name}` is missing"))
 }
 
@@ -232,6 +246,7 @@ fn required<T: std::str::FromStr>(fields: &Fields, name: &str) -> Result<T, Stri
 mod tests {
     use super::*;
     use crate::{At, Call, History, ObjectModel, Outcome, Reply};
+    use kvapi::{ExtendedOp, Requirement};
 
     #[test]
     fn transactions_survive_writing_and_parsing() {
@@ -247,6 +262,16 @@ mod tests {
             TxnOp::new("b", OpKind::Incr(i64::MIN)),
             TxnOp::new("b", OpKind::IncrUnsigned(u64::MAX)),
             TxnOp::new("b", OpKind::DecrUnsigned(1)),
+            Requirement::Absent.of("b", 1),
+            Requirement::Present.of("b", 0),
+            Requirement::Equal("x".into()).of("b", 2),
+            Requirement::Unequal("".into()).of("b", 1),
+            Requirement::EXPIRES.of("b", 1),
+            Requirement::TtlAbove(5).of("b", 1),
+            ExtendedOp::SetRange { offset: 2, bytes: "x".into() }.on("b"),
+            ExtendedOp::AddDecimal("1.50".into()).on("b").returning_value(),
+            ExtendedOp::CopyPrevious.on("a"),
+            ExtendedOp::Clear { shards: 2, listed: 3 }.on("a"),
         ];
         let ttl_millis = Some(6);
         let info =

@@ -2,7 +2,7 @@
 //!
 //! The stores execute these values, the protocols of Redis and memcached produce them, and the
 //! laboratory checks their results. The comments are the specification: the laboratory has its own
-//! implementation of them. This package executes nothing.
+//! implementation of them. This package computes only slots and decimal sums.
 //!
 //! A *store* is all keys of kvraft, or one shard of shardkv. It has two counters, which begin at 0:
 //!
@@ -10,12 +10,18 @@
 //! * its *clock* advances only with a [`ClockTick`] in the log.
 
 mod changes;
+mod decimal;
 mod expiry;
+mod extended;
 mod slots;
 mod txn;
 
 pub use changes::{ChangeKind, ChangePage, KeyChange};
+#[doc(hidden)]
+pub use decimal::decimal_sum;
 pub use expiry::{ClockTick, MAX_TICK, MAX_TTL_MILLIS, MIN_TICK, TICK_INTERVAL, Ttl};
+#[doc(hidden)]
+pub use extended::{ExtendedOp, Requirement, StoreClear};
 pub use slots::{SLOTS, hash_tag, shard_of_slot, slot_of, slots_of_shard};
 pub use txn::{
     KeyGuard, KeyInfo, MAX_BATCH_BYTES, MAX_BATCH_OPS, OpKind, OpResult, OpStatus, Precondition,

@@ -38,7 +38,7 @@ impl Txn {
     /// The number of bytes that count against [`MAX_BATCH_BYTES`].
     pub fn size(&self) -> usize {
         let values = self.ops.iter().filter_map(|op| op.kind.value());
-        self.keys().chain(values).map(Bytes::len).sum()
+        self.keys().chain(values).map(Bytes::len).chain(self.ops.iter().map(TxnOp::padding)).sum()
     }
 }
 

@@ -3,11 +3,13 @@
 //!
 //! A scan counts as a read of each key in its range. The checker does not require that these reads
 //! happen at the same instant. A transaction belongs to the partition of its first key, and joins
-//! the partitions of all its keys into a component.
+//! the partitions of all its keys into a component. A transaction that clears a store counts as a
+//! delete in each component of that store, again not at the same instant.
 
 use super::search::NEVER;
 use super::table::{Table, hash_bytes};
 use history::{Call, History, Key, OpId, Operation, Outcome, Reply};
+use kvapi::StoreClear;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
@@ -117,6 +119,8 @@ pub struct Partitions<'h> {
     scans: Vec<(u32, u32)>,
     /// Pairs of the first key of a transaction and any of its keys.
     links: BTreeSet<(u32, u32)>,
+    /// The operations that clear a store.
+    clears: Vec<(u32, StoreClear)>,
 }
 
 impl<'h> Partitions<'h> {
@@ -135,7 +139,7 @@ impl<'h> Partitions<'h> {
         };
         let mut of_key = Vec::with_capacity(history.operations.len());
         let mut has_scans = false;
-        let mut links = BTreeSet::new();
+        let (mut links, mut clears) = (BTreeSet::new(), Vec::new());
         let written = written_keys(history);
         for operation in &history.operations {
             let named = is_relevant(operation, &written).then(|| find(operation.call.key()));
@@ -143,6 +147,7 @@ impl<'h> Partitions<'h> {
             if let (Some(first), Call::Txn(txn)) = (named, &operation.call) {
                 links.insert((first, first));
                 links.extend(txn.keys().map(|key| (first, find(key))));
+                clears.extend(txn.as_clear().map(|clear| (of_key.len() as u32 - 1, clear)));
             }
             if let Outcome::Ok { reply: Reply::Entries { items, .. }, .. } = &operation.outcome {
                 has_scans = true;
@@ -150,6 +155,10 @@ impl<'h> Partitions<'h> {
                     find(key);
                 });
             }
+        }
+        for (_, clear) in &clears {
+            let covered = (0..).zip(&keys).filter(|(_, key)| clear.covers(key));
+            links.extend(covered.map(|(id, _)| (id, id)));
         }
         let mut starts = vec![0; keys.len() + 1];
         of_key
@@ -163,8 +172,9 @@ impl<'h> Partitions<'h> {
             ops[to[*key as usize]] = op as u32;
             to[*key as usize] += 1;
         }
+        let (sorted, scans) = Default::default();
         let mut partitions =
-            Partitions { history, keys, ops, starts, sorted: Vec::new(), scans: Vec::new(), links };
+            Partitions { history, keys, ops, starts, sorted, scans, links, clears };
         if has_scans {
             partitions.assign_scans(&written);
         }
@@ -237,7 +247,10 @@ impl<'h> Partitions<'h> {
         partition.key = self.keys[key];
         partition.absent = history.absent.as_deref();
         partition.ops.clear();
-        for op in &self.ops[self.starts[key]..self.starts[key + 1]] {
+        let named = &self.ops[self.starts[key]..self.starts[key + 1]];
+        let clears = self.clears.iter().filter(|(_, clear)| clear.covers(self.keys[key]));
+        let clears = clears.map(|(op, _)| op).filter(|op| named.binary_search(op).is_err());
+        for op in named.iter().chain(clears) {
             let operation = &history.operations[*op as usize];
             let (reply, returned) = match &operation.outcome {
                 Outcome::Ok { reply, at } => (Some(reply), at.nth),

@@ -422,7 +422,7 @@ fn checks_of_decoded_logs(plan: &Plan) -> Vec<&'static str> {
         let uses = |is_used: fn(&KvOp) -> bool| plan.service_ops().into_iter().any(is_used);
         let applies = match check.id {
             "shard-available" => plan.groups > 1,
-            "expiry" => uses(|op| matches!(op, KvOp::Txn(_))),
+            "expiry" => uses(|op| matches!(op, KvOp::Txn(_) | KvOp::Custom(_))),
             "watch" => uses(|op| matches!(op, KvOp::Watch { .. })),
             _ => true,
         };

@@ -12,6 +12,8 @@ pub struct ReferenceChanges {
     changes: Vec<KeyChange>,
     /// For each change: when it happened, and the cost of all changes up to and including it.
     totals: Vec<(StorePoint, u64)>,
+    /// The revisions at which the store has dropped all its changes, in order.
+    forgotten: Vec<u64>,
 }
 
 impl ReferenceChanges {
@@ -33,6 +35,11 @@ impl ReferenceChanges {
         self.changes.push(change);
     }
 
+    /// From now on, the store keeps none of the changes so far.
+    pub fn forget(&mut self) {
+        self.forgotten.push(self.latest());
+    }
+
     /// The revision of the store at a point.
     pub fn revision_at(&self, at: StorePoint) -> u64 {
         self.totals.partition_point(|(point, _)| *point <= at) as u64
@@ -52,10 +59,11 @@ impl ReferenceChanges {
 
     /// The revision after which a store has all changes, if its own revision is `latest`. It keeps
     /// the longest suffix that costs at most `limit` bytes. Unless the limit is 0, it keeps at
-    /// least the last change.
+    /// least the last change that it has not forgotten.
     pub fn oldest(&self, latest: u64, limit: u64) -> u64 {
         let fits = (0..latest).rev().take_while(|after| self.cost(*after, latest) <= limit);
-        fits.last().unwrap_or(latest.saturating_sub(u64::from(limit > 0)))
+        let oldest = fits.last().unwrap_or(latest.saturating_sub(u64::from(limit > 0)));
+        self.forgotten.iter().copied().filter(|at| *at <= latest).fold(oldest, u64::max)
     }
 
     /// The cost of the changes that a store with this limit keeps now.

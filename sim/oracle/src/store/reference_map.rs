@@ -8,12 +8,12 @@
 //! A value that grows by appends is stored once, because its older versions are prefixes.
 
 use super::reference_changes::ReferenceChanges;
-use super::reference_operations::{KeyEffect, evaluate};
+use super::reference_operations::{KeyEffect, OpContext, evaluate};
 use bytes::Bytes;
 use history::{Call, Expect, Key, Reply, Value};
 use kvapi::{
-    ChangeKind, ClockTick, KeyChange, KeyInfo, MAX_TTL_MILLIS, MAX_VALUE, OpResult, Ttl, Txn,
-    TxnOp, TxnReply,
+    ChangeKind, ClockTick, ExtendedOp, KeyChange, KeyInfo, MAX_TTL_MILLIS, MAX_VALUE, OpStatus,
+    Ttl, Txn, TxnReply,
 };
 use labrpc::Index;
 use std::collections::BTreeMap;
@@ -138,16 +138,32 @@ impl ReferenceMap {
         if txn.guards.iter().any(|guard| revision(&guard.key) != guard.revision) {
             return TxnReply::Aborted;
         }
-        let mut returned = 0;
-        let execute = |op: &TxnOp| -> OpResult {
-            let (result, effect) = evaluate(op, self.describe(&op.key, at), returned);
-            returned += result.value.as_ref().map_or(0, Bytes::len);
+        let (clear, mut results) = (txn.as_clear(), Vec::with_capacity(txn.ops.len()));
+        let mut context = OpContext { clears: clear.is_some(), ..OpContext::default() };
+        let mut skipped = 0;
+        for op in &txn.ops {
+            context.is_skipped = skipped > 0;
+            context.previous = context.previous.filter(|key| self.stored(key, at).is_some());
+            let (result, effect) = evaluate(op, self.describe(&op.key, at), context);
+            context.returned += result.value.as_ref().map_or(0, Bytes::len);
+            context.previous = Some(&op.key);
+            skipped = match (skipped, result.status, op.extended()) {
+                (0, OpStatus::ConditionFailed, Some(ExtendedOp::Require { next, .. })) => next,
+                _ => u32::saturating_sub(skipped, 1),
+            };
             if let Some(effect) = effect {
                 self.change(at, &op.key, effect);
             }
-            result
-        };
-        TxnReply::Committed(txn.ops.iter().map(execute).collect())
+            results.push(result);
+        }
+        if let Some(clear) = clear {
+            let keys: Vec<Key> = self.scan(&Key::new(), at).map(|(key, _)| key.clone()).collect();
+            keys.iter().for_each(|key| self.change(at, key, KeyEffect::Delete));
+            if keys.len() as u64 > clear.listed {
+                self.changes.forget();
+            }
+        }
+        TxnReply::Committed(results)
     }
 
     /// Applies a tick that is later than all operations. Returns the keys that expire, or `None` if
@@ -204,6 +220,12 @@ impl ReferenceMap {
             }
             KeyEffect::Touch(ttl) => {
                 (Some(StoredKey { ttl: renewed(ttl), ..touched }), ChangeKind::Touch)
+            }
+            KeyEffect::Copy(source) => {
+                let source = self.stored(&source, at).expect("the source exists");
+                let value = Bytes::copy_from_slice(self.value(source));
+                let new = StoredKey { flags: source.flags, ttl: source.ttl, ..written };
+                (Some(self.with_value(new, value.to_vec())), ChangeKind::Put(value))
             }
             KeyEffect::Delete => (None, ChangeKind::Delete),
             KeyEffect::Expire => (None, ChangeKind::Expire),
@@ -288,6 +310,7 @@ impl ReferenceMap {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use kvapi::TxnOp;
 
     fn b(text: &'static str) -> Bytes {
         Bytes::from_static(text.as_bytes())

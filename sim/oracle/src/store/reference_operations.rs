@@ -1,11 +1,12 @@
 //! What an operation of a transaction returns and does, as the comments in `kvapi` specify it.
 //!
-//! This file shares no code with the stores under test, so that a mistake in one shows against the
-//! other.
+//! This file shares only the sum of decimals with the stores under test, so that a mistake in one
+//! shows against the other.
 
 use bytes::Bytes;
 use kvapi::{
-    KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpKind, OpResult, OpStatus, Precondition, Ttl, TxnOp,
+    ExtendedOp, KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpKind, OpResult, OpStatus, Precondition,
+    Requirement, Ttl, TxnOp, decimal_sum,
 };
 
 /// A change of one key.
@@ -22,24 +23,43 @@ pub enum KeyEffect {
     Touch(Ttl),
     Delete,
     Expire,
+    /// The key becomes a copy of this one, which exists.
+    Copy(Bytes),
+}
+
+/// What the rest of its transaction means for an operation.
+#[derive(Clone, Copy, Default)]
+pub struct OpContext<'a> {
+    /// The bytes of values in the earlier results.
+    pub returned: usize,
+    /// Whether the operation depends on a requirement that has failed.
+    pub is_skipped: bool,
+    /// The key of the previous operation, if that key exists now.
+    pub previous: Option<&'a Bytes>,
+    /// Whether the transaction clears the store.
+    pub clears: bool,
 }
 
 /// The result of an operation, and its effect if it changes the key. `found` describes the key, if
-/// it exists. The earlier results of the transaction contain `returned` bytes of values.
+/// it exists.
 pub fn evaluate(
     op: &TxnOp,
     found: Option<(KeyInfo, &[u8])>,
-    returned: usize,
+    context: OpContext<'_>,
 ) -> (OpResult, Option<KeyEffect>) {
     let before = found.map(|(info, _)| info);
     let value = found.filter(|_| op.returns_value).map(|(_, value)| value);
-    if value.is_some() && returned >= MAX_BATCH_BYTES {
+    if value.is_some() && context.returned >= MAX_BATCH_BYTES {
         return (OpResult { status: OpStatus::ReplyTooLarge, before, value: None }, None);
     }
-    let (status, effect) = if holds(op.condition, before) {
-        perform(&op.kind, found)
-    } else {
-        (OpStatus::ConditionFailed, None)
+    let (status, effect) = match op.extended() {
+        _ if context.is_skipped => (OpStatus::ConditionFailed, None),
+        Some(extended) => match perform_extended(extended, found, context) {
+            Ok(effect) => (OpStatus::Done, effect),
+            Err(status) => (status, None),
+        },
+        None if holds(op.condition, before) => perform(&op.kind, found),
+        None => (OpStatus::ConditionFailed, None),
     };
     (OpResult { status, before, value: value.map(Bytes::copy_from_slice) }, effect)
 }
@@ -86,6 +106,41 @@ fn perform(kind: &OpKind, found: Option<(KeyInfo, &[u8])>) -> (OpStatus, Option<
     (OpStatus::Done, effect)
 }
 
+fn perform_extended(
+    op: ExtendedOp,
+    found: Option<(KeyInfo, &[u8])>,
+    context: OpContext<'_>,
+) -> Result<Option<KeyEffect>, OpStatus> {
+    let (ttl, old) = found.map(|(info, value)| (info.ttl_millis, value)).unzip();
+    let put = |value| Ok(Some(KeyEffect::Put { value, flags: None, ttl: Ttl::Keep }));
+    let demand = |holds: bool| holds.then_some(None).ok_or(OpStatus::ConditionFailed);
+    match op {
+        ExtendedOp::Require { test, .. } => demand(match test {
+            Requirement::Absent => old.is_none(),
+            Requirement::Present => old.is_some(),
+            Requirement::Equal(value) => old == Some(&value[..]),
+            Requirement::Unequal(value) => old != Some(&value[..]),
+            Requirement::TtlBelow(millis) => matches!(ttl, Some(Some(left)) if left < millis),
+            Requirement::TtlAbove(millis) => ttl == Some(None) || ttl > Some(Some(millis)),
+        }),
+        ExtendedOp::SetRange { offset, bytes } if offset as usize + bytes.len() > MAX_VALUE => {
+            Err(OpStatus::ValueTooLarge)
+        }
+        ExtendedOp::SetRange { offset, bytes } => {
+            let old = old.unwrap_or_default().iter().copied();
+            let start = old.clone().chain(std::iter::repeat(0)).take(offset as usize);
+            let end = old.skip(offset as usize + bytes.len());
+            put(start.chain(bytes).chain(end).collect())
+        }
+        ExtendedOp::AddDecimal(amount) => put(decimal_sum(old.unwrap_or(b"0"), &amount)?.into()),
+        ExtendedOp::CopyPrevious => {
+            let source = context.previous.ok_or(OpStatus::ConditionFailed)?;
+            Ok(Some(KeyEffect::Copy(source.clone())))
+        }
+        ExtendedOp::Clear { .. } => demand(context.clears),
+    }
+}
+
 fn count(new: Result<impl Into<i128>, OpStatus>) -> (OpStatus, Option<KeyEffect>) {
     match new.map(Into::into) {
         Ok(new) => {
@@ -116,7 +171,9 @@ mod tests {
         KeyInfo { len: 0, flags: 0, version: 2, revision: 7, value_revision: 5, ttl_millis: None };
 
     fn status(kind: OpKind, value: &str) -> OpStatus {
-        evaluate(&TxnOp::new("k", kind), Some((INFO, value.as_bytes())), 0).0.status
+        evaluate(&TxnOp::new("k", kind), Some((INFO, value.as_bytes())), OpContext::default())
+            .0
+            .status
     }
 
     #[test]
@@ -135,7 +192,8 @@ mod tests {
     fn a_failed_operation_returns_the_value_unless_the_reply_is_full() {
         let op = TxnOp::new("k", OpKind::Delete).only_if(Precondition::Absent).returning_value();
         let outcome = |returned| {
-            let (result, effect) = evaluate(&op, Some((INFO, b"v")), returned);
+            let (result, effect) =
+                evaluate(&op, Some((INFO, b"v")), OpContext { returned, ..OpContext::default() });
             (result.status, result.value, effect)
         };
         assert_eq!(outcome(0), (OpStatus::ConditionFailed, Some("v".into()), None));

@@ -13,11 +13,12 @@ mod values;
 #[cfg(test)]
 mod tests;
 
-use super::{Counterexample, Partition, PartitionOp, Partitions, Timed};
+use super::{Counterexample, KeyAccess, Partition, PartitionOp, Partitions, Timed};
 use bytes::Bytes;
-use history::{History, OpId};
+use history::{Call, History, OpId};
 use model::{KeyStep, TxnSteps};
 use search::{DeadEnd, TxnSearchResult};
+use std::collections::BTreeSet;
 
 /// How many earlier operations on each key a counterexample shows at most.
 const SHOWN_BEFORE: usize = 4;
@@ -52,6 +53,12 @@ impl<'h> KeyComponent<'h> {
         for (key, partition) in members.into_iter().enumerate() {
             accesses.extend(partition.ops.into_iter().map(|op| (key, op)));
         }
+        // The partition of each key has the transactions that clear its store.
+        let mut clears = BTreeSet::new();
+        accesses.retain(|(_, op)| match op.access {
+            KeyAccess::Call(Call::Txn(txn), _) if txn.as_clear().is_some() => clears.insert(op.id),
+            _ => true,
+        });
         accesses.sort_by_key(|(_, op)| (op.returned == super::NEVER, op.invoked));
         KeyComponent { keys, accesses }
     }

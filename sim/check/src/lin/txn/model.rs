@@ -5,9 +5,10 @@
 //! * A key with a time to live may expire before any operation that names it.
 //! * A change gives a key some later revision. The first reply that shows the revision fixes it.
 //!   Until then, a test of the revision may fail, or may succeed and fix it.
+//! * Any part of a time to live may be left, so a comparison with it may go either way.
 
 use super::values::{ValueId, ValueTable};
-use kvapi::{MAX_BATCH_BYTES, MAX_TTL_MILLIS, MAX_VALUE, OpStatus, Ttl};
+use kvapi::{MAX_BATCH_BYTES, MAX_TTL_MILLIS, MAX_VALUE, OpStatus, Ttl, decimal_sum};
 
 /// If an operation has more results than this, the model leaves out the others.
 const MAX_RESULTS: usize = 1 << 12;
@@ -108,10 +109,14 @@ impl Sighting {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum KeyTest {
     Always,
+    Never,
     Present,
     /// 0: the key is absent.
     Version(u64),
     Value(ValueId),
+    OtherValue(ValueId),
+    TtlBelow(u64),
+    TtlAbove(u64),
     Revision(u64),
     ValueRevision(u64),
 }
@@ -125,7 +130,17 @@ impl KeyTest {
             KeyTest::Present => return certain(key.value.is_some()),
             KeyTest::Version(version) => return certain(key.version == version),
             KeyTest::Value(value) => return certain(key.value == Some(value)),
+            KeyTest::OtherValue(value) => return certain(key.value != Some(value)),
+            KeyTest::Never => return certain(false),
             _ if key.value.is_none() => return certain(false),
+            KeyTest::TtlBelow(millis) => {
+                let Some(given) = key.ttl else { return certain(false) };
+                return ((millis > 1).then_some(key), given >= millis);
+            }
+            KeyTest::TtlAbove(millis) => {
+                let Some(given) = key.ttl else { return certain(true) };
+                return ((given > millis).then_some(key), millis > 0);
+            }
             KeyTest::Revision(at) => {
                 (key.revision.fix(at).map(|revision| ModelKey { revision, ..key }), key.revision)
             }
@@ -154,6 +169,11 @@ pub enum StepEffect {
     Incr(i64),
     /// Adds, or subtracts if the amount is negative.
     IncrUnsigned(i128),
+    /// Overwrites from this offset on.
+    SetRange(usize, ValueId),
+    AddDecimal(ValueId),
+    /// Copies the key at this position.
+    Copy(usize),
 }
 
 /// An operation on one key, or a guard, with its result.
@@ -164,6 +184,8 @@ pub struct KeyStep {
     /// Whether no earlier step of the transaction has this key. Only then can the key expire first.
     pub is_first: bool,
     pub test: KeyTest,
+    /// The number of the next steps that fail if the test does.
+    pub dependents: u32,
     pub effect: StepEffect,
     pub returns_value: bool,
     pub seen: Sighting,
@@ -218,21 +240,26 @@ impl TxnModel {
     }
 
     fn run(&mut self, keys: &[ModelKey], steps: &[KeyStep]) -> Vec<Vec<ModelKey>> {
-        // Each state has the size of the values in the reply so far.
-        let mut states = vec![(keys.to_vec(), 0)];
+        // Each state has the size of the values in the reply so far, and the steps to skip.
+        let mut states = vec![(keys.to_vec(), 0, 0_u32)];
         for step in steps {
             let mut next = Vec::new();
-            for (keys, size) in &states {
+            for (keys, size, skipped) in &states {
+                let test = if *skipped > 0 { KeyTest::Never } else { step.test };
                 let key = keys[step.key];
                 let expired = (step.is_first && key.ttl.is_some()).then(|| key.deleted());
                 for before in [Some(key), expired].into_iter().flatten() {
                     let Some(before) = step.seen.admit(before) else { continue };
                     let returned = before.value.filter(|_| step.returns_value);
                     let size_after = size + returned.map_or(0, |value| value.len);
-                    for (status, after) in self.outcomes(step, before, *size).into_iter().flatten()
-                    {
+                    let outcomes = self.outcomes((step, test), (before, keys), *size);
+                    for (status, after) in outcomes.into_iter().flatten() {
                         if step.status.is_none_or(|seen| seen == status) {
-                            let mut state = (keys.clone(), size_after);
+                            let skipped = match (skipped, status) {
+                                (0, OpStatus::ConditionFailed) => step.dependents,
+                                _ => skipped.saturating_sub(1),
+                            };
+                            let mut state = (keys.clone(), size_after, skipped);
                             state.0[step.key] = after;
                             if !next.contains(&state) {
                                 next.push(state);
@@ -245,25 +272,31 @@ impl TxnModel {
             next.truncate(MAX_RESULTS);
             states = next;
         }
-        states.into_iter().map(|(keys, _)| keys).collect()
+        states.into_iter().map(|(keys, ..)| keys).collect()
     }
 
     /// How a step can end if the reply already has values of this size.
     fn outcomes(
         &mut self,
-        step: &KeyStep,
-        key: ModelKey,
+        (step, test): (&KeyStep, KeyTest),
+        (key, keys): (ModelKey, &[ModelKey]),
         size: usize,
     ) -> [Option<(OpStatus, ModelKey)>; 2] {
         if step.returns_value && key.value.is_some() && size >= MAX_BATCH_BYTES {
             return [Some((OpStatus::ReplyTooLarge, key)), None];
         }
-        let (passed, can_fail) = step.test.outcomes(key);
-        let executed = passed.map(|key| self.execute(step, key).unwrap_or_else(|why| (why, key)));
+        let (passed, can_fail) = test.outcomes(key);
+        let executed =
+            passed.map(|key| self.execute(step, key, keys).unwrap_or_else(|why| (why, key)));
         [executed, can_fail.then_some((OpStatus::ConditionFailed, key))]
     }
 
-    fn execute(&mut self, step: &KeyStep, key: ModelKey) -> Result<(OpStatus, ModelKey), OpStatus> {
+    fn execute(
+        &mut self,
+        step: &KeyStep,
+        key: ModelKey,
+        keys: &[ModelKey],
+    ) -> Result<(OpStatus, ModelKey), OpStatus> {
         let counts_versions = self.counts_versions[step.key];
         let write = |value: ValueId| {
             let version = if counts_versions { key.version + 1 } else { 1 };
@@ -282,6 +315,24 @@ impl TxnModel {
                 write(key.value.map_or(start, |old| values.join(start, old)))?
             }
             StepEffect::Touch(ttl) => key.with_ttl(ttl),
+            StepEffect::SetRange(offset, part) if offset + part.len > MAX_VALUE => {
+                return Err(OpStatus::ValueTooLarge);
+            }
+            StepEffect::SetRange(offset, part) => {
+                let mut value = key.value.map_or(Vec::new(), |old| values.rewritten(old).to_vec());
+                value.resize(value.len().max(offset + part.len), 0);
+                value[offset..][..part.len].copy_from_slice(values.rewritten(part));
+                write(values.exact(value.into()))?
+            }
+            StepEffect::AddDecimal(amount) => {
+                let old = key.value.map_or(&b"0"[..], |old| values.rewritten(old));
+                let sum = decimal_sum(old, values.rewritten(amount))?;
+                write(values.exact(sum.into()))?
+            }
+            StepEffect::Copy(source) => {
+                let ModelKey { value, flags, ttl, .. } = keys[source];
+                ModelKey { flags, ttl, ..write(value.ok_or(OpStatus::ConditionFailed)?)? }
+            }
             StepEffect::Incr(_) | StepEffect::IncrUnsigned(_) => {
                 let text = key.value.map_or(Some(&b"0"[..]), |value| values.get(value));
                 let count = count(text.ok_or(OpStatus::NotANumber)?, step.effect)?;

@@ -386,6 +386,7 @@ fn tests_lost_write(steps: &[KeyStep], step: &KeyStep, key: &ModelKey) -> bool {
     );
     let returned_values = steps.iter().filter(|step| step.returns_value).count();
     tests_write && (removes || steps.len() > 1)
+        || steps.iter().any(|other| other.effect == StepEffect::Copy(step.key))
         || step.seen.revision.is_some_and(|revision| !key.revision.is_past(revision))
         || returned_values * MAX_VALUE > MAX_BATCH_BYTES
 }

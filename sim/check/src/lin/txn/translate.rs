@@ -5,7 +5,10 @@ use super::values::{ValueId, ValueTable};
 use crate::lin::{KeyAccess, PartitionOp, Timed};
 use bytes::Bytes;
 use history::{Call, Expect, Reply, ReportedKey, Value};
-use kvapi::{KeyGuard, OpKind, OpResult, OpStatus, Precondition, Ttl, Txn, TxnOp, TxnReply};
+use kvapi::{
+    ExtendedOp, KeyGuard, OpKind, OpResult, OpStatus, Precondition, Requirement, StoreClear, Ttl,
+    Txn, TxnOp, TxnReply,
+};
 use std::collections::BTreeSet;
 
 /// The model and the operations, in the same order. `keys` is sorted. Each access has the position
@@ -16,11 +19,16 @@ pub fn translate(
 ) -> (TxnModel, Vec<Timed<TxnSteps>>) {
     let mut observed = BTreeSet::new();
     accesses.iter().for_each(|(_, op)| collect_observed(op.access, &mut observed));
-    let has_prepends = accesses.iter().any(|(_, op)| {
-        matches!(op.access, KeyAccess::Call(Call::Txn(txn), _)
-            if txn.ops.iter().any(|op| matches!(op.kind, OpKind::Prepend(_))))
-    });
+    let has = |is_wanted: fn(&TxnOp) -> bool| {
+        accesses.iter().any(|(_, op)| {
+            matches!(op.access, KeyAccess::Call(Call::Txn(txn), _) if txn.ops.iter().any(is_wanted))
+        })
+    };
+    let has_prepends = has(|op| matches!(op.kind, OpKind::Prepend(_)) && op.extended().is_none());
     let mut translator = Translator { keys, values: ValueTable::new(observed, has_prepends) };
+    translator.values.has_rewrites = has(|op| {
+        matches!(op.extended(), Some(ExtendedOp::SetRange { .. } | ExtendedOp::AddDecimal(_)))
+    });
     let mut counts_versions = vec![false; keys.len()];
     let mut ops = Vec::new();
     for (key, PartitionOp { access, invoked, returned, .. }) in accesses {
@@ -38,6 +46,15 @@ pub fn translate(
 fn collect_observed(access: KeyAccess<'_>, observed: &mut BTreeSet<Bytes>) {
     if let KeyAccess::Call(Call::Cas { expect: Expect::Value(value), .. }, _) = access {
         observed.extend(value.clone());
+    }
+    if let KeyAccess::Call(Call::Txn(txn), _) = access {
+        for op in &txn.ops {
+            if let Some(ExtendedOp::Require { test, .. }) = op.extended()
+                && let Requirement::Equal(value) | Requirement::Unequal(value) = test
+            {
+                observed.insert(value);
+            }
+        }
     }
     match access {
         KeyAccess::Listed(value, _) => observed.extend([Bytes::copy_from_slice(value)]),
@@ -135,14 +152,73 @@ impl Translator<'_> {
                 return Some(TxnSteps::Any(steps.collect()));
             }
         };
+        if let Some(clear) = txn.as_clear() {
+            return self.clear(clear, &txn.ops[0], results.map(|results| &results[0]));
+        }
         // If the outcome is unknown, an abort is the same as no execution.
         let mut steps: Vec<_> = txn.guards.iter().map(|guard| self.passed_guard(guard)).collect();
         for (nth, op) in txn.ops.iter().enumerate() {
-            steps.push(self.op(op, results.map(|results| &results[nth]))?);
+            let result = results.map(|results| &results[nth]);
+            steps.push(match op.extended() {
+                Some(extended) => self.extended(extended, op, txn.ops[..nth].last(), result)?,
+                None => self.op(op, result)?,
+            });
         }
         let mut named = BTreeSet::new();
         steps.iter_mut().for_each(|step| step.is_first = named.insert(step.key));
         Some(TxnSteps::All(steps))
+    }
+
+    /// Deletes the keys of the component that are in the store.
+    fn clear(
+        &mut self,
+        clear: StoreClear,
+        op: &TxnOp,
+        result: Option<&OpResult>,
+    ) -> Option<TxnSteps> {
+        let seen = result.map_or(Some(Sighting::default()), |result| self.seen(op, result))?;
+        let (effect, status) = (StepEffect::Touch(Ttl::Millis(0)), result.map(|it| it.status));
+        let covered = self.keys.iter().enumerate().filter(|(_, key)| clear.covers(key));
+        let steps = covered.map(|(position, key)| {
+            let seen = if op.key == *key { seen } else { Sighting::default() };
+            KeyStep { effect, status, ..read(position, seen) }
+        });
+        Some(TxnSteps::All(steps.collect()))
+    }
+
+    fn extended(
+        &mut self,
+        extended: ExtendedOp,
+        op: &TxnOp,
+        previous: Option<&TxnOp>,
+        result: Option<&OpResult>,
+    ) -> Option<KeyStep> {
+        let plain = TxnOp { kind: OpKind::Read, condition: Precondition::Always, ..op.clone() };
+        let mut step = self.op(&plain, result)?;
+        match (extended, previous) {
+            (ExtendedOp::Require { test, next }, _) => {
+                step.dependents = next;
+                step.test = match test {
+                    Requirement::Absent => KeyTest::Version(0),
+                    Requirement::Present => KeyTest::Present,
+                    Requirement::Equal(value) => KeyTest::Value(self.values.exact(value)),
+                    Requirement::Unequal(value) => KeyTest::OtherValue(self.values.exact(value)),
+                    Requirement::TtlBelow(millis) => KeyTest::TtlBelow(millis),
+                    Requirement::TtlAbove(millis) => KeyTest::TtlAbove(millis),
+                };
+            }
+            (ExtendedOp::SetRange { offset, bytes }, _) => {
+                step.effect = StepEffect::SetRange(offset as usize, self.values.exact(bytes));
+            }
+            (ExtendedOp::AddDecimal(amount), _) => {
+                step.effect = StepEffect::AddDecimal(self.values.exact(amount));
+            }
+            (ExtendedOp::CopyPrevious, Some(previous)) => {
+                step.effect = StepEffect::Copy(self.position(&previous.key));
+            }
+            (ExtendedOp::CopyPrevious | ExtendedOp::Clear { .. }, _) => step.test = KeyTest::Never,
+        }
+        Some(step)
     }
 
     fn passed_guard(&self, guard: &KeyGuard) -> KeyStep {
@@ -258,5 +334,14 @@ fn present() -> Sighting {
 /// A step that only looks at a key.
 fn read(key: usize, seen: Sighting) -> KeyStep {
     let (test, effect) = (KeyTest::Always, StepEffect::Read);
-    KeyStep { key, is_first: true, test, effect, returns_value: false, seen, status: None }
+    KeyStep {
+        key,
+        is_first: true,
+        test,
+        dependents: 0,
+        effect,
+        returns_value: false,
+        seen,
+        status: None,
+    }
 }

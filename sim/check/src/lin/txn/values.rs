@@ -30,6 +30,9 @@ pub struct ValueTable {
     observed: Vec<Bytes>,
     /// Whether any operation prepends. If none does, a value stays a prefix of its successors.
     has_prepends: bool,
+    /// Whether any operation overwrites a part of a value, or reads it as a decimal. Then no value
+    /// is hidden.
+    pub has_rewrites: bool,
     bytes: usize,
 }
 
@@ -65,7 +68,7 @@ impl ValueTable {
 
     fn hidden_unless(&mut self, is_visible: bool, bytes: Bytes) -> ValueId {
         let is_numeric = |byte: &u8| b"0123456789+- \t\n\x0b\x0c\r".contains(byte);
-        if is_visible || bytes.iter().all(is_numeric) {
+        if is_visible || self.has_rewrites || bytes.iter().all(is_numeric) {
             return self.exact(bytes);
         }
         ValueId { len: bytes.len(), position: None }
@@ -91,6 +94,11 @@ impl ValueTable {
     /// The bytes of a value that is not hidden.
     pub fn get(&self, id: ValueId) -> Option<&[u8]> {
         id.position.map(|position| &self.all[position as usize][..])
+    }
+
+    /// The bytes of any value, in a table that [has rewrites](ValueTable::has_rewrites).
+    pub fn rewritten(&self, id: ValueId) -> &[u8] {
+        self.get(id).expect("with rewrites, no value is hidden")
     }
 
     /// Whether operations can add bytes to `value` so that it becomes `goal`.

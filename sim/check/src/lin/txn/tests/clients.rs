@@ -4,7 +4,7 @@ use super::store::PlainStore;
 use crate::lin::tests::random::Dice;
 use bytes::Bytes;
 use history::{At, Call, Expect, History, Key, OpId, Outcome, Reply, ReportedKey};
-use kvapi::{KeyGuard, OpKind, Precondition, Ttl, Txn, TxnOp, TxnReply};
+use kvapi::{ExtendedOp, KeyGuard, OpKind, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply};
 
 /// The parameters of a random history.
 #[derive(Clone, Copy, Debug)]
@@ -13,7 +13,8 @@ pub struct ClientMix {
     pub clients: u64,
     pub keys: u64,
     /// The operations to draw from: `g`et, `s`et, set with a `t`ime to live, `a`ppend, `p`repend,
-    /// `d`elete, t`o`uch, `i`ncrement by 1, other `c`ounting, set to a `n`umber.
+    /// `d`elete, t`o`uch, `i`ncrement by 1, other `c`ounting, set to a `n`umber, `r`equire,
+    /// over`w`rite, add a `f`raction, cop`y`, and `x` to clear the store.
     pub kinds: &'static str,
     /// Whether transactions have conditions and guards.
     pub conditions: bool,
@@ -77,6 +78,9 @@ fn key(dice: &mut Dice, mix: ClientMix) -> Key {
 fn call(dice: &mut Dice, mix: ClientMix, earlier: &PlainStore, nth: u64) -> Call {
     let count = *dice.pick(&[1, 1, 1, 2, 3]);
     let ops: Vec<_> = (0..count).map(|part| op(dice, mix, earlier, 3 * nth + part)).collect();
+    if let Some(clear) = ops.iter().cloned().map(Txn::from).find(|txn| txn.as_clear().is_some()) {
+        return Call::Txn(clear);
+    }
     let (TxnOp { key: first, kind, .. }, is_plain) = (ops[0].clone(), mix.partial < 4);
     match kind {
         _ if !is_plain || !dice.one_in(4) => {}
@@ -106,6 +110,24 @@ fn op(dice: &mut Dice, mix: ClientMix, earlier: &PlainStore, nth: u64) -> TxnOp 
     let ttl = *dice.pick(&[Ttl::Keep, Ttl::Never, Ttl::Millis(50), Ttl::Millis(90)]);
     let kind = match dice.pick(mix.kinds.as_bytes()) {
         b'g' => return TxnOp::get(key),
+        b'r' => {
+            let seen = earlier.keys.get(&key).map_or(value, |(value, _)| value.clone());
+            let tests = [
+                Requirement::Absent,
+                Requirement::Present,
+                Requirement::Equal(seen.clone()),
+                Requirement::Unequal(seen),
+                Requirement::TtlBelow(70),
+                Requirement::TtlAbove(70),
+                Requirement::EXPIRES,
+                Requirement::NEVER_EXPIRES,
+            ];
+            return dice.pick(&tests).clone().of(key, 1 + dice.below(2) as u32);
+        }
+        b'w' => return ExtendedOp::SetRange { offset: dice.below(5) as u32, bytes: value }.on(key),
+        b'f' => return ExtendedOp::AddDecimal("0.5".into()).on(key),
+        b'y' => return ExtendedOp::CopyPrevious.on(key),
+        b'x' => return ExtendedOp::Clear { shards: 1, listed: 0 }.on(key),
         b's' => OpKind::set(value),
         b't' => OpKind::Set { value, flags: dice.below(3) as u32, ttl },
         b'n' => OpKind::set(dice.below(100).to_string()),

@@ -11,7 +11,7 @@ use super::translate::translate;
 use crate::lin::tests::random::Dice;
 use crate::lin::{Kv, Limits, NEVER, Partitions, Timed, Verdict, check};
 use clients::ClientMix;
-use history::{History, Outcome, Reply, describe};
+use history::{Call, History, Outcome, Reply, describe};
 use kvapi::TxnReply;
 
 const KINDS: [&str; 7] = ["gi", "gic", "gsad", "gtao", "gicnd", "ggstapdoicn", "tdo"];
@@ -22,7 +22,16 @@ fn lines(history: &History) -> String {
 
 fn has_order_by_brute_force(history: &History) -> bool {
     let partitions = Partitions::of(history);
-    let all = KeyComponent::of(&partitions, &(0..partitions.len()).collect::<Vec<_>>());
+    let clears = |call: &Call| matches!(call, Call::Txn(txn) if txn.as_clear().is_some());
+    // Only the keys of one component are cleared at one instant.
+    let parts = match history.operations.iter().any(|op| clears(&op.call)) {
+        true => partitions.components(),
+        false => vec![(0..partitions.len()).collect()],
+    };
+    parts.iter().all(|keys| has_order(&KeyComponent::of(&partitions, keys)))
+}
+
+fn has_order(all: &KeyComponent<'_>) -> bool {
     let (mut model, ops) = translate(&all.keys, &all.accesses);
     model.counts_versions.fill(true);
     let keys = vec![ModelKey::default(); all.keys.len()];
@@ -56,6 +65,15 @@ fn change_one(dice: &mut Dice, history: &mut History) {
 
 #[test]
 fn the_search_agrees_with_brute_force() {
+    compare_with_brute_force(&KINDS);
+}
+
+#[test]
+fn the_search_agrees_with_brute_force_on_extended_operations() {
+    compare_with_brute_force(&["grrtdo", "gtyyad", "gswa", "gfin", "ggssax", "gstadorrwfyx"]);
+}
+
+fn compare_with_brute_force(kinds: &[&'static str]) {
     let (cases, mut violated) = (1_500, 0);
     for seed in 0..cases {
         let dice = &mut Dice(seed << 20);
@@ -63,7 +81,7 @@ fn the_search_agrees_with_brute_force() {
             operations: 9,
             clients: 2 + dice.below(2),
             keys: 1 + dice.below(2),
-            kinds: dice.pick::<&str>(&KINDS),
+            kinds: dice.pick::<&str>(kinds),
             conditions: !dice.one_in(3),
             partial: dice.below(5),
             outage: *dice.pick(&[4, 8, 30]),

@@ -2,7 +2,10 @@
 
 use bytes::Bytes;
 use history::{Call, Expect, Key, Reply};
-use kvapi::{KeyInfo, OpKind, OpResult, OpStatus, Precondition, Ttl, Txn, TxnOp, TxnReply};
+use kvapi::{
+    ExtendedOp, KeyInfo, OpKind, OpResult, OpStatus, Precondition, Requirement, Ttl, Txn, TxnOp,
+    TxnReply, decimal_sum,
+};
 use std::collections::BTreeMap;
 
 #[derive(Clone, Default)]
@@ -62,7 +65,59 @@ impl PlainStore {
         if txn.guards.iter().any(|guard| revision(&guard.key) != guard.revision) {
             return TxnReply::Aborted;
         }
-        TxnReply::Committed(txn.ops.iter().map(|op| self.run(op)).collect())
+        let (mut results, mut skipped) = (Vec::new(), 0..0);
+        for (nth, op) in txn.ops.iter().enumerate() {
+            let mut result = self.run(&TxnOp { kind: OpKind::Read, ..op.clone() });
+            result.status = match op.extended() {
+                _ if skipped.contains(&nth) => OpStatus::ConditionFailed,
+                Some(ExtendedOp::Require { test, next }) if !self.meets(&op.key, &test) => {
+                    skipped = nth..nth + 1 + next as usize;
+                    OpStatus::ConditionFailed
+                }
+                Some(extended) => self.extend(extended, &op.key, &txn.ops[..nth]),
+                None => self.run(op).status,
+            };
+            results.push(result);
+        }
+        TxnReply::Committed(results)
+    }
+
+    fn meets(&self, key: &Key, test: &Requirement) -> bool {
+        let found = self.keys.get(key);
+        let ttl = found.map(|(_, info)| info.ttl_millis.map_or(u128::MAX, u128::from));
+        match test {
+            Requirement::Absent => found.is_none(),
+            Requirement::Present => found.is_some(),
+            Requirement::Equal(value) => found.is_some_and(|(old, _)| old == value),
+            Requirement::Unequal(value) => found.is_none_or(|(old, _)| old != value),
+            Requirement::TtlBelow(millis) => ttl.is_some_and(|ttl| ttl < u128::from(*millis)),
+            Requirement::TtlAbove(millis) => ttl.is_some_and(|ttl| ttl > u128::from(*millis)),
+        }
+    }
+
+    fn extend(&mut self, op: ExtendedOp, key: &Key, earlier: &[TxnOp]) -> OpStatus {
+        let old = self.keys.get(key).map(|(value, _)| value.to_vec());
+        match op {
+            ExtendedOp::Require { .. } => {}
+            ExtendedOp::SetRange { offset, bytes } => {
+                let mut start = old.unwrap_or_default();
+                let end = start.split_off(start.len().min(offset as usize + bytes.len()));
+                start.resize(offset as usize, 0);
+                self.write(key, [start, bytes.into(), end].concat().into());
+            }
+            ExtendedOp::AddDecimal(by) => match decimal_sum(old.as_deref().unwrap_or(b"0"), &by) {
+                Ok(sum) => _ = self.write(key, sum.into()),
+                Err(status) => return status,
+            },
+            ExtendedOp::CopyPrevious => {
+                let source = earlier.last().and_then(|op| self.keys.get(&op.key));
+                let Some((value, from)) = source.cloned() else { return OpStatus::ConditionFailed };
+                let to = self.write(key, value);
+                (to.flags, to.ttl_millis) = (from.flags, from.ttl_millis);
+            }
+            ExtendedOp::Clear { .. } => self.keys.clear(),
+        }
+        OpStatus::Done
     }
 
     fn run(&mut self, op: &TxnOp) -> OpResult {
