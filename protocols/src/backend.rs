@@ -21,6 +21,16 @@ pub trait Backend: Sync {
     /// different shards may take effect in any order.
     fn submit(&self, txn: Txn) -> TxnFuture;
 
+    /// Checks that transactions may contain a [`kvapi::ExtendedOp`]. After it has succeeded once,
+    /// it always does.
+    ///
+    /// # Errors
+    /// The reason, in one line.
+    #[doc(hidden)]
+    fn check_extended_ops(&self) -> Result<(), String> {
+        Err("the store does not support it".into())
+    }
+
     /// The first keys with a prefix that come after `after`, in order, and whether there are more.
     /// Returns at most `limit` keys, and at least one if there are more.
     fn keys(

@@ -29,6 +29,7 @@ macro_rules! named_bugs {
     };
 }
 
+pub(crate) mod commands;
 pub(crate) mod damage;
 pub(crate) mod limits;
 pub(crate) mod links;
@@ -57,6 +58,7 @@ pub(crate) fn cards(suite: &str) -> Vec<sim_model::system::BugInfo> {
         work::cards,
         syncs::cards,
         links::cards,
+        commands::cards,
     ];
     let all = kinds.into_iter().flat_map(|cards| cards());
     all.filter(|(of, _)| cfg!(feature = "zoo") && *of == suite).map(|(_, card)| card).collect()

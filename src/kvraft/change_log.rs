@@ -49,6 +49,11 @@ impl ChangeLog {
         }
     }
 
+    /// Counts changes without keeping them. A watcher then learns that it has missed some.
+    pub fn skip(&mut self, changes: u64) {
+        *self = ChangeLog { revision: self.revision + changes, ..ChangeLog::default() };
+    }
+
     fn push(&mut self, change: KeyChange) {
         let digest = digest::of(&change);
         self.bytes += size(&change);

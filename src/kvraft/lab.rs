@@ -48,6 +48,10 @@ impl LabService for ShardlabKv {
 }
 
 impl KvSystem for ShardlabKv {
+    fn has_extended_ops(&self) -> bool {
+        true
+    }
+
     fn clerk(&self, env: Env, setup: ClerkSetup) -> Box<dyn KvClerk> {
         let bug = setup.bug.as_deref().and_then(Bug::of_name);
         let retry_policy = RetryPolicy { bug, ..adapter::retry_policy(&setup.knobs) };

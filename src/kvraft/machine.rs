@@ -1,9 +1,11 @@
 //! The map of the key/value store, a pure state machine.
 //!
 //! This file has all that the course requires. `slot` is what the map stores for a key. `txn` adds
-//! transactions and counters, and `expiry` adds time to live.
+//! transactions and counters, `extended` further operations of transactions, and `expiry` adds time
+//! to live.
 
 mod expiry;
+mod extended;
 mod slot;
 mod txn;
 
@@ -409,6 +411,11 @@ impl StateMachine for Kv {
 
     fn digest(&self) -> u64 {
         digest::mix(self.totals.digest, digest::mix(self.clock, self.changes.digest()))
+    }
+
+    fn generated_bytes(command: &KvCommand) -> u64 {
+        let KvCommand::Batch(batch) = command else { return 0 };
+        batch.iter().flat_map(|txn| &txn.ops).map(|op| op.padding() as u64).sum()
     }
 
     fn check_size(command: &KvCommand) -> Result<(), TooLarge> {

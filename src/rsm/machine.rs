@@ -139,6 +139,12 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
     /// A digest that is equal for equal states, whatever commands led to them.
     fn digest(&self) -> u64;
 
+    /// The most bytes that a command writes without containing or reading them. They count towards
+    /// the next checkpoint, so that small commands cannot overfill the write buffers.
+    fn generated_bytes(_command: &Self::Command) -> u64 {
+        0
+    }
+
     /// Checks the size of a command before it enters the log.
     ///
     /// # Errors

@@ -52,6 +52,8 @@ pub struct Replica<M: StateMachine> {
     applied: Index,
     /// The view that the tables of the machine read.
     view: ReadView,
+    /// The sum of [`StateMachine::generated_bytes`]; not replicated state.
+    generated_bytes: u64,
 }
 
 impl<M: StateMachine> Replica<M> {
@@ -66,6 +68,7 @@ impl<M: StateMachine> Replica<M> {
             sessions,
             applied: Index(0),
             view: ReadView::default(),
+            generated_bytes: 0,
         }
     }
 
@@ -96,11 +99,13 @@ impl<M: StateMachine> Replica<M> {
             Ok(LogCommand::Register { capacity }) => {
                 ApplyOutcome::Registered(self.sessions.register(index, capacity))
             }
-            Ok(LogCommand::Operate { session, seq, command }) if M::MANAGES_SESSIONS => {
-                self.machine.apply_once(index, session, seq, &command)
-            }
             Ok(LogCommand::Operate { session, seq, command }) => {
-                self.apply_once(index, session, seq, &command)
+                self.generated_bytes += M::generated_bytes(&command);
+                if M::MANAGES_SESSIONS {
+                    self.machine.apply_once(index, session, seq, &command)
+                } else {
+                    self.apply_once(index, session, seq, &command)
+                }
             }
             Ok(LogCommand::Sessionless(command)) => {
                 ApplyOutcome::SessionlessDone(index, self.machine.apply(index, &command))
@@ -182,6 +187,11 @@ impl<M: StateMachine> Replica<M> {
         &self.view
     }
 
+    /// Grows by the bytes of rows that commands read or generate.
+    pub(super) fn row_bytes(&self) -> u64 {
+        self.view.bytes_read() + self.generated_bytes
+    }
+
     /// Moves all changes since the last call into a batch for the engine. `term` is the term of the
     /// last applied entry. The state reads them from the batch until [`Replica::attach`].
     pub fn take_batch(&mut self, term: Term) -> Arc<Batch> {
@@ -246,6 +256,7 @@ impl<M: StateMachine> Replica<M> {
             sessions,
             applied: label.index,
             view: view.clone(),
+            generated_bytes: 0,
         })
     }
 
@@ -304,4 +315,20 @@ pub(crate) fn through_snapshot<M: StateMachine + Clone>(
     let snapshot = Replica::with_state(settings.clone(), machine.clone()).snapshot();
     let restored = Replica::<M>::restore(config, settings, Index(0), &snapshot);
     (restored.expect("the snapshot is valid").machine, snapshot)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kvraft::{Kv, KvCommand};
+
+    #[test]
+    fn the_zeros_of_a_small_command_count_towards_a_checkpoint() {
+        let mut replica = Replica::<Kv>::new(ServiceConfig::default(), ServiceConfig::default());
+        let write = kvapi::ExtendedOp::SetRange { offset: 9_000, bytes: "x".into() }.on("k");
+        let command = KvCommand::Batch(vec![write.into()]);
+        let entry = LogCommand::Operate { session: SessionId(1), seq: 1, command };
+        replica.apply(Index(2), &labgob::encode(&entry).unwrap());
+        assert_eq!(replica.row_bytes(), 9_000);
+    }
 }

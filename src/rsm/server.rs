@@ -391,7 +391,7 @@ impl<M: StateMachine> Driver<M> {
             Payload::Command(command) => Some(command),
             Payload::Noop | Payload::Membership(_) => None,
         };
-        let read_before = self.replica.view().bytes_read();
+        let read_before = self.replica.row_bytes();
         let outcome = self.replica.apply(id.index, command.map_or(&[], |command| command));
         self.replica.view().check()?;
         self.env.emit_all(&self.replica.take_events());
@@ -407,7 +407,7 @@ impl<M: StateMachine> Driver<M> {
             self.observe(|_| Observation::Refused { index, request, is_query: false });
         }
         self.reply_up_to(id.index, |term| term == id.term, &outcome);
-        self.checkpoints.count(id, &payload, self.replica.view().bytes_read() - read_before);
+        self.checkpoints.count(id, &payload, self.replica.row_bytes() - read_before);
         self.checkpoint_if_due();
         Ok(())
     }

@@ -110,6 +110,10 @@ impl ControllerSystem for ShardlabShards {
 }
 
 impl KvSystem for ShardlabShards {
+    fn has_extended_ops(&self) -> bool {
+        true
+    }
+
     fn clerk(&self, env: Env, setup: ClerkSetup) -> Box<dyn KvClerk> {
         let masters = setup.groups[MASTER as usize - 1].clone();
         let retry_policy = adapter::retry_policy(&setup.knobs);

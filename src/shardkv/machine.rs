@@ -34,7 +34,7 @@ use super::settings::GroupSettings;
 use super::shard::{Shard, ShardSource};
 use crate::engine::table::AnyTable;
 use crate::few::map::QueueMap;
-use crate::kvraft::machine::ClockStatus;
+use crate::kvraft::machine::{ClockStatus, Kv};
 use crate::kvraft::operation as kv;
 use crate::rsm::digest;
 use crate::rsm::machine::{Malformed, StateMachine, TooLarge};
@@ -557,6 +557,10 @@ impl StateMachine for ShardKv {
             self.current_digest,
         ];
         tables.into_iter().fold(self.owned.digest(), digest::mix)
+    }
+
+    fn generated_bytes(command: &GroupCommand) -> u64 {
+        command.of_client().map_or(0, |(command, _)| Kv::generated_bytes(command))
     }
 
     fn check_size(command: &GroupCommand) -> Result<(), TooLarge> {

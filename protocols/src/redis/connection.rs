@@ -13,7 +13,7 @@ use super::session::{LocalCall, RedisSession};
 use super::split::{SplitCommand, SplitFailure};
 use super::strings::{ReplyForm, Translation};
 use super::table::{self, CommandHandler, CommandSpec};
-use super::{RedisNode, unsupported};
+use super::{RedisNode, extended, unsupported};
 use crate::{Backend, BackendError, Connection, Flow, Permission, TxnFuture};
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
@@ -234,6 +234,7 @@ fn admit(
             return Ok(());
         }
         unsupported::check_arguments(command, words, call)?;
+        extended::check_support(command, words, call.backend)?;
         let (keys, options) = (command.keys.select(words), call.node.options);
         // A cluster client splits its commands itself, and `MULTI` asks for atomicity.
         if command.is_splittable && !options.redirects && call.session.queue.is_none() {
@@ -296,8 +297,8 @@ fn enqueue(
             queue.reserve(request, 0)?;
             queue.push_local(handler, request);
         }
-        // These commands read all shards, so they cannot be part of a transaction.
-        CommandHandler::Keyspace(_) => {
+        // These commands use all shards, so they cannot be part of a transaction.
+        CommandHandler::Keyspace(_) | CommandHandler::Flush => {
             return Err("ERR Command not allowed inside a transaction".into());
         }
         _ => return Ok(false),
@@ -315,6 +316,10 @@ fn dispatch(
         CommandHandler::Store(translate) => return translate(words, call.backend).map(submit),
         CommandHandler::Keyspace(parse) => return parse(words).map(RequestEffect::Query),
         CommandHandler::Local(run) | CommandHandler::Subcommands(_, run) => run(words, call)?,
+        CommandHandler::Flush => match extended::flush(words, call)? {
+            ops if ops.is_empty() => call.out.ok(),
+            ops => return Ok(submit(Translation { ops, form: ReplyForm::Status })),
+        },
         CommandHandler::Multi if in_multi => return Err("ERR MULTI calls can not be nested".into()),
         CommandHandler::Multi => {
             call.session.queue = Some(MultiQueue::default());

@@ -5,11 +5,12 @@
 //! * `table`: all commands; `unsupported`: the features of Redis that are missing;
 //! * `routing`: the shard of a command; `split`: a command for several shards;
 //! * `connection`: the checks that all commands pass, and the pipeline;
-//! * the commands: `strings` (those with keys), `multi`, `keyspace` (with `glob`), `session`,
-//!   `info` and `cluster`.
+//! * the commands: `strings` and `extended` (those with keys), `multi`, `keyspace` (with `glob`),
+//!   `session`, `info` and `cluster`.
 
 mod cluster;
 mod connection;
+mod extended;
 mod glob;
 mod info;
 mod keyspace;

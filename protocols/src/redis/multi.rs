@@ -92,7 +92,7 @@ impl MultiQueue {
     }
 }
 
-fn check_limits(count: usize, size: usize) -> Result<(), ErrorLine> {
+pub fn check_limits(count: usize, size: usize) -> Result<(), ErrorLine> {
     if count > MAX_BATCH_OPS {
         Err(ErrorLine::too_large("transaction", MAX_BATCH_OPS, "keys or commands"))
     } else if size > MAX_BATCH_BYTES {

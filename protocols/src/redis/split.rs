@@ -12,6 +12,8 @@ pub struct SplitCommand {
     /// For each shard, the positions of its operations in the command, and their results.
     parts: Vec<(Vec<usize>, TxnFuture)>,
     is_read_only: bool,
+    /// What each operation stands for, in the plural.
+    unit: &'static str,
 }
 
 /// Why a split command has no result.
@@ -26,12 +28,14 @@ impl SplitCommand {
     /// Submits all parts at once, so that each keeps its place in the pipeline of its shard.
     pub fn submit(txn: Txn, backend: &dyn Backend) -> SplitCommand {
         let is_read_only = txn.is_read_only();
+        // A flush is the only command with extended operations in several shards.
+        let unit = if txn.has_extended_ops() { "shards" } else { "keys" };
         let mut by_shard: BTreeMap<u32, (Vec<usize>, Vec<TxnOp>)> = BTreeMap::new();
         for (position, op) in txn.ops.into_iter().enumerate() {
             by_shard.entry(shard_of(&op.key, backend)).or_default().extend([(position, op)]);
         }
         let submit = |(positions, ops)| (positions, backend.submit(Txn { guards: vec![], ops }));
-        SplitCommand { parts: by_shard.into_values().map(submit).collect(), is_read_only }
+        SplitCommand { parts: by_shard.into_values().map(submit).collect(), is_read_only, unit }
     }
 
     /// The results of all operations, in the order of the command.
@@ -53,6 +57,7 @@ impl SplitCommand {
                 Ok(TxnReply::Aborted) => return Err(SplitFailure::Whole(BackendError::Unknown)),
             }
         }
+        let unit = self.unit;
         match (refusal, results.len()) {
             (None, _) => {
                 results.sort_unstable_by_key(|(position, _)| *position);
@@ -60,7 +65,7 @@ impl SplitCommand {
             }
             (Some(reason), 0) => Err(SplitFailure::Whole(BackendError::NotExecuted(reason))),
             (Some(reason), done) => Err(SplitFailure::Partial(
-                format!("ERR partly executed: only for {done} of {keys} keys: {reason}").into(),
+                format!("ERR partly executed: only for {done} of {keys} {unit}: {reason}").into(),
             )),
         }
     }

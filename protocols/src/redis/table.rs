@@ -5,11 +5,11 @@ use super::reply::{ErrorLine, MAX_QUOTE};
 use super::request::c_string;
 use super::session::{self, LocalCall};
 use super::strings::{self, Translation};
-use super::{cluster, info, unsupported};
+use super::{cluster, extended, info, unsupported};
 use crate::{Backend, Permission};
 use CommandAccess::{Basic, Open, Read, Write};
 use CommandHandler::{Keyspace, Local, Store, Subcommands};
-use KeyPositions::{All, First, NoKeys, Pairs};
+use KeyPositions::{All, First, FirstTwo, NoKeys, Pairs};
 
 /// Translates a command into operations of the store.
 pub type StoreHandler = fn(&[&[u8]], &dyn Backend) -> Result<Translation, ErrorLine>;
@@ -23,6 +23,7 @@ pub enum CommandHandler {
     Store(StoreHandler),
     Local(LocalHandler),
     Keyspace(KeyspaceHandler),
+    Flush,
     /// The second word selects the command. The handler is for a request without a second word.
     Subcommands(&'static [CommandSpec], LocalHandler),
     // A transaction does not queue the remaining commands.
@@ -39,6 +40,7 @@ pub enum CommandHandler {
 pub enum KeyPositions {
     NoKeys,
     First,
+    FirstTwo,
     All,
     /// Keys and values alternate.
     Pairs,
@@ -50,6 +52,7 @@ impl KeyPositions {
         match self {
             NoKeys => [0, 0, 0],
             First => [1, 1, 1],
+            FirstTwo => [1, 2, 1],
             All => [1, -1, 1],
             Pairs => [1, -1, 2],
         }
@@ -160,6 +163,17 @@ pub const COMMANDS: &[CommandSpec] = &[
     row("pttl", 2, Read, First, Store(strings::pttl)),
     row("persist", 2, Write, First, Store(strings::persist)),
     row("type", 2, Read, First, Store(strings::type_of)),
+    row("expiretime", 2, Read, First, Store(strings::expiretime)),
+    row("pexpiretime", 2, Read, First, Store(strings::pexpiretime)),
+    row("getrange", 4, Read, First, Store(strings::getrange)),
+    row("setrange", 4, Write, First, Store(extended::setrange)),
+    row("incrbyfloat", 3, Write, First, Store(extended::incrbyfloat)),
+    row("msetnx", -3, Write, Pairs, Store(extended::msetnx)),
+    row("rename", 3, Write, FirstTwo, Store(extended::rename)),
+    row("renamenx", 3, Write, FirstTwo, Store(extended::renamenx)),
+    row("delex", -2, Write, First, Store(extended::delex)),
+    row("flushdb", -1, Write, NoKeys, CommandHandler::Flush),
+    row("flushall", -1, Write, NoKeys, CommandHandler::Flush),
     row("scan", -2, Read, NoKeys, Keyspace(keyspace::scan)),
     row("keys", 2, Read, NoKeys, Keyspace(keyspace::keys)),
     row("dbsize", 1, Read, NoKeys, Keyspace(keyspace::dbsize)),

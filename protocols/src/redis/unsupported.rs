@@ -74,8 +74,8 @@ const FEATURES: &[(&str, &str, &str)] = &[
     ("other databases", "use database 0 with a prefix for the keys", "move swapdb"),
 ];
 
-/// The conditions of `SET` and `DELEX` in later versions of Redis, besides `IFEQ`.
-const CONDITIONS: [&str; 3] = ["IFNE", "IFDEQ", "IFDNE"];
+/// The conditions of `SET` and `DELEX` in later versions of Redis, which compare digests.
+const CONDITIONS: [&str; 2] = ["IFDEQ", "IFDNE"];
 
 /// The error for a command of a missing feature. It begins like the error for any unknown command,
 /// by which libraries decide to do without a feature.

@@ -22,6 +22,7 @@ pub struct MemoryBackend {
     /// The passwords for reading and for writing.
     passwords: Option<(&'static str, &'static str)>,
     owners: Vec<Option<ShardOwner>>,
+    pub is_upgrading: bool,
 }
 
 struct MemoryShards {
@@ -40,7 +41,12 @@ impl MemoryBackend {
             failures: VecDeque::new(),
             submitted: Vec::new(),
         };
-        MemoryBackend { state: Mutex::new(state), passwords: None, owners: vec![None; shards] }
+        MemoryBackend {
+            state: Mutex::new(state),
+            passwords: None,
+            owners: vec![None; shards],
+            is_upgrading: false,
+        }
     }
 
     /// Stops the wall clock at this time.
@@ -97,6 +103,10 @@ impl MemoryBackend {
 impl Backend for MemoryBackend {
     fn shards(&self) -> u32 {
         self.state().stores.len() as u32
+    }
+
+    fn check_extended_ops(&self) -> Result<(), String> {
+        if self.is_upgrading { Err("g1-2 is not upgraded".into()) } else { Ok(()) }
     }
 
     /// Panics if a protocol submits a transaction that the contract forbids, or that is too large.

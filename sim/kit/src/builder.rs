@@ -30,6 +30,9 @@ pub struct PlanBuilder {
     /// Whether the system names the message kinds of its requests.
     knows_requests: bool,
     settings: Vec<&'static str>,
+    /// Whether plans may contain a [`sim_model::plan::ExtendedCall`].
+    #[doc(hidden)]
+    pub has_extended_ops: bool,
     classes: Vec<MessageClass>,
     /// The system, if it is a ring. Its scenarios need to know the homes of a key.
     pub ring: Option<Arc<dyn RingSystem>>,
@@ -69,6 +72,7 @@ impl PlanBuilder {
                 .filter(|it| !system.kinds(*it).is_empty())
                 .collect(),
             settings: system.supported_settings(),
+            has_extended_ops: system.as_kv().is_some_and(|kv| kv.has_extended_ops()),
             ring: front_end.key_placement(),
             ring_abilities: front_end.ring_capabilities(),
             is_store: system.as_kv().is_some(),

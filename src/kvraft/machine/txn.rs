@@ -7,8 +7,8 @@ use crate::kvraft::operation::check_batch;
 use crate::rsm::bugs::bug;
 use bytes::Bytes;
 use kvapi::{
-    ChangeKind, KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpKind, OpResult, OpStatus, Precondition, Ttl,
-    Txn, TxnOp, TxnReply,
+    ChangeKind, ExtendedOp, KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpKind, OpResult, OpStatus,
+    Precondition, Ttl, Txn, TxnOp, TxnReply,
 };
 
 impl Kv {
@@ -21,9 +21,19 @@ impl Kv {
                 }
                 return TxnReply::Aborted;
             }
-            run_ops(txn, |op| {
+            // The first operation that depends on no failed requirement.
+            let mut resume = 0;
+            run_ops(txn, |nth, op| {
                 let mut result = self.examine(op);
-                if result.status == OpStatus::Done {
+                if nth < resume {
+                    result.status = OpStatus::ConditionFailed;
+                } else if let Some(extended) = op.extended() {
+                    let failure = self.execute_extended(&extended, txn, nth).err();
+                    result.status = failure.unwrap_or(OpStatus::Done);
+                    if let (Some(_), ExtendedOp::Require { next, .. }) = (failure, extended) {
+                        resume = (nth + 1).saturating_add(next as usize);
+                    }
+                } else if result.status == OpStatus::Done {
                     result.status = self.execute(op);
                 }
                 result
@@ -39,7 +49,7 @@ impl Kv {
         }
         run_batch(batch, |txn| {
             if self.guards_hold(txn) {
-                run_ops(txn, |op| self.examine(op))
+                run_ops(txn, |_, op| self.examine(op))
             } else {
                 TxnReply::Aborted
             }
@@ -144,17 +154,17 @@ fn run_batch(batch: &[Txn], mut run: impl FnMut(&Txn) -> TxnReply) -> Vec<TxnRep
 }
 
 /// Runs the operations of a transaction, except those whose values no longer fit into the reply.
-fn run_ops(txn: &Txn, mut run: impl FnMut(&TxnOp) -> OpResult) -> TxnReply {
+fn run_ops(txn: &Txn, mut run: impl FnMut(usize, &TxnOp) -> OpResult) -> TxnReply {
     let mut size = 0;
-    let results = txn.ops.iter().map(|op| {
+    let results = txn.ops.iter().enumerate().map(|(nth, op)| {
         if op.returns_value && size >= MAX_BATCH_BYTES {
-            let read = run(&TxnOp::new(op.key.clone(), OpKind::Read));
+            let read = run(nth, &TxnOp::new(op.key.clone(), OpKind::Read));
             // A key that does not exist adds no value to the reply.
             if read.before.is_some() {
                 return OpResult { status: OpStatus::ReplyTooLarge, ..read };
             }
         }
-        let result = run(op);
+        let result = run(nth, op);
         size += value_size(&result);
         result
     });

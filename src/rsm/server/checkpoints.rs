@@ -65,7 +65,7 @@ impl Checkpoints {
         }
     }
 
-    /// Counts an applied entry, which has read this many bytes of rows.
+    /// Counts an applied entry, which has read or generated this many bytes of rows.
     pub fn count(&mut self, id: EntryId, payload: &Payload, bytes_read: u64) {
         let size = payload.size() as u64 + ENTRY_OVERHEAD;
         self.applied = id;

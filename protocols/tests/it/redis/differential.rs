@@ -11,7 +11,7 @@ use std::net::{Shutdown, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 use tempfile::TempDir;
 
 /// Only a server that hangs reaches this timeout.
@@ -27,8 +27,12 @@ struct RealRedis {
 
 impl RealRedis {
     fn start(password: &str) -> RealRedis {
+        RealRedis::of_version("redis-server", "7.0", password)
+    }
+
+    fn of_version(program: &str, version: &str, password: &str) -> RealRedis {
         let directory = tempfile::tempdir().unwrap();
-        let process = Command::new("redis-server")
+        let process = Command::new(program)
             .args(["--port", "0", "--unixsocket", "socket", "--save", "", "--databases", "1"])
             .args(["--requirepass", password])
             .current_dir(&directory)
@@ -41,7 +45,7 @@ impl RealRedis {
         while !log.to_lowercase().contains("ready to accept connections") {
             assert!(stdout.read_line(&mut log).unwrap() > 0, "redis-server has ended:\n{log}");
         }
-        assert!(log.contains("version=7.0."), "the comparison needs Redis 7.0:\n{log}");
+        assert!(log.contains(&format!("version={version}.")), "not Redis {version}:\n{log}");
         redis
     }
 
@@ -140,10 +144,14 @@ fn normalize(command: &[Vec<u8>], replies: [&mut WireReply; 2], elapsed: Duratio
     let name = name_of(command);
     match (name.as_str(), replies) {
         // Rows "Expiry" and "Longest time to live".
-        ("ttl" | "pttl", [real, ours]) if real.head[0] == b':' && ours.head[0] == b':' => {
-            let unit = if name == "ttl" { 1_000 } else { 1 };
+        ("ttl" | "pttl" | "expiretime" | "pexpiretime", [real, ours])
+            if real.head[0] == b':' && ours.head[0] == b':' =>
+        {
+            let unit = if name.starts_with('p') { 1 } else { 1_000 };
             let [expected, actual] = [&real, &ours].map(|reply| reply.number().unwrap());
-            let expected = expected.min(kvapi::MAX_TTL_MILLIS as i64 / unit);
+            let now = UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
+            let from = if name.ends_with("ttl") { 0 } else { now };
+            let expected = expected.min((from + kvapi::MAX_TTL_MILLIS as i64) / unit);
             // The servers run one after the other, and each rounds its times.
             let tolerance = (elapsed.as_millis() as i64 + 1) / unit + 1;
             if expected > 0 && (expected - actual).abs() <= tolerance {
@@ -251,6 +259,16 @@ fn random_scripts_get_the_same_replies_as_from_redis() {
     }
     let backend = MemoryBackend::new(1);
     compare_scripts(seeds, RedisScript::random, &real, &|script| run_in_process(&backend, script));
+}
+
+#[test]
+fn comparisons_of_values_get_the_same_replies_as_from_redis_8() {
+    let Ok(program) = std::env::var("SHARDLAB_REDIS_8") else {
+        return println!("SKIPPED: set SHARDLAB_REDIS_8 to a redis-server of version 8.8");
+    };
+    let (backend, real) = (MemoryBackend::new(1), RealRedis::of_version(&program, "8", ""));
+    let ours = |script: &RedisScript| run_in_process(&backend, script);
+    compare_scripts(0..script_count() / 2, RedisScript::with_comparisons, &real, &ours);
 }
 
 #[test]

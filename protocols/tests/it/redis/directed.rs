@@ -28,7 +28,7 @@ impl<'a> RedisClient<'a> {
         RedisClient::of(&Arc::default(), backend)
     }
 
-    fn of(node: &Arc<RedisNode>, backend: &'a MemoryBackend) -> RedisClient<'a> {
+    pub fn of(node: &Arc<RedisNode>, backend: &'a MemoryBackend) -> RedisClient<'a> {
         RedisClient { connection: RedisConnection::new(node.clone()), backend }
     }
 
@@ -51,7 +51,7 @@ pub fn no_leader() -> BackendError {
 
 /// Group 1, with this node, owns the shards 0 and 1 (the keys `b` and `c`). Group 2 owns shard 3
 /// (the key `a`). Shard 2 (the key `d`) has no known owner.
-fn two_groups() -> MemoryBackend {
+pub fn two_groups() -> MemoryBackend {
     let endpoint =
         |node| Endpoint { node, host: "host".into(), port: 7000 + node as u16, is_own: node == 2 };
     let own = Some(ShardOwner { group: 1, nodes: vec![endpoint(1), endpoint(2)] });
@@ -59,7 +59,7 @@ fn two_groups() -> MemoryBackend {
     MemoryBackend::new(4).with_owners(vec![own.clone(), own, None, other])
 }
 
-fn redirecting() -> Arc<RedisNode> {
+pub fn redirecting() -> Arc<RedisNode> {
     Arc::new(RedisNode::new(RedisOptions { redirects: true }))
 }
 

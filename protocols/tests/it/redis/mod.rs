@@ -2,6 +2,7 @@
 
 mod differential;
 mod directed;
+mod extended;
 mod hostile;
 mod script;
 mod split;

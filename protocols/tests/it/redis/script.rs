@@ -11,11 +11,20 @@ pub const PASSWORD: &str = "secret";
 // another list: see `ScriptWriter::expand`.
 const CREATING: &str = "set K V|set K V|set K V O|set K V O O|set K V O O O|setnx K V|setex K S V|\
     psetex K M V|getset K V|mset K V|mset K V K V K V|append K V|incr K|decr K|incrby K V|\
-    decrby K V";
+    decrby K V|msetnx K V|msetnx K V K V K V|setrange K I V|incrbyfloat F D|incrbyfloat F D|\
+    set F D keepttl";
 const DELETING: &str = "del K|del K K K|unlink K K|getdel K|expire K S|pexpire K M|expireat K A|\
-    pexpireat K B|getex K O|getex K O O";
+    pexpireat K B|getex K O|getex K O O|expire K U X|expire K U X X|pexpire K -1 X|expire K x X X|\
+    expireat K A nx|pexpireat K B xx|expire F U X";
 const NEUTRAL: &str = "get K|get K|mget K K K|exists K K K|strlen K|ttl K|pttl K|type K|persist K|\
-    expire K 700000|getex K|getex K persist";
+    expire K 700000|getex K|getex K persist|getrange K I I|getrange K I V|expiretime K|\
+    pexpiretime K";
+/// These both create and delete keys.
+const MOVING: &str = "rename K K|rename K K|renamenx K K|rename F F";
+/// Redis has these since 8.4.
+const COMPARING: &str = "set F E|set F E ifeq E|set F E IFNE E|set F E ifeq E O|set F E O ifne E|\
+    set F E O ifeq E O|set F E ifeq E ifeq E|set F E ifeq E ifne E|set F E ifeq|delex F|\
+    delex F ifeq E|delex F IFNE E|delex F ifeq|delex F ifeq E E|get F|pttl F|multi|exec";
 const SESSION: &str = "ping|ping V|echo V|select V|hello|hello 2|hello 3|hello 3|hello V|hello 3 H|\
     hello 2 H H|auth W|auth default W|auth V W|client id|client getname|client setname V|client|\
     client V|config|config get save|config get SAV? nothing|config get nothing|\
@@ -25,7 +34,7 @@ const SESSION: &str = "ping|ping V|echo V|select V|hello|hello 2|hello 3|hello 3
     nothing V L V|L K|multi|exec|discard|unwatch|reset";
 const KEYSPACE: &str = "dbsize|keys P|keys P|scan C count 1000|scan 0 match P count 1000|\
     scan 0 count 1000 type string|scan 0 type list count 1000|scan 0 count 0|scan 0 count x|\
-    scan 0 V";
+    scan 0 V|flushdb|flushall async|flushdb SYNC|flushall V";
 const SPLIT: &str = "mget K K K K K K K|mset K V K V K V K V K V|del K K K K|unlink K K K K|\
     exists K K K K K K";
 /// The commands that need all their keys in one shard.
@@ -37,6 +46,10 @@ const KEYS: &str = "a|a|a|b|b|ab|abc|{t}1||a b|a*|[a]|\\|a\r\n|k\0k|é";
 const VALUES: &str = "0|1|1|7|-1|-5|10|9223372036854775807|9223372036854775806|\
     -9223372036854775808|9223372036854775808|999999999999999999|2147483648|01|+1|-0| 1|1 |1.5||x|\
     two words|\r\n|\0|a\0b|\"|'|\\|$3|*1|é";
+// Row "`INCRBYFLOAT`": binary fractions hold these numbers and their sums exactly.
+const DECIMALS: &str = "1|-1|0.5|-.25|+3.|1.50|007|-0|2e3|125E-3|-1e+12|inf|-Infinity|nan||x| 1|1 |\
+    1e|.|1e5000|1e-5000|1\0";
+const POSITIONS: &str = "0|0|1|2|5|30|-1|-1|-2|-5|-40|x|536870912";
 const OPTIONS: &str = "nx|NX|xx|get|Get|keepttl|persist|ex S|EX S|px M|exat A|pxat B|ex|nx\0x|x";
 const HELLO_OPTIONS: &str = "setname V|SETNAME name|auth default W|auth V W|auth default|x";
 // Row "Expiry": no time to live ends while a script runs.
@@ -74,6 +87,18 @@ impl RedisScript {
     /// Row "`CROSSSLOT`": the script asks for no atomicity across keys.
     pub fn for_several_shards(seed: u64) -> RedisScript {
         RedisScript::written_by(ScriptWriter { seed, spans_shards: true, ..Default::default() })
+    }
+
+    /// A script for Redis 8.4 or later. Other commands have changed since 7.0, so it has only few.
+    pub fn with_comparisons(seed: u64) -> RedisScript {
+        // As if watching, so that no time is in the past.
+        let mut writer = ScriptWriter { seed, is_watching: true, ..ScriptWriter::default() };
+        for _ in 0..40 {
+            let template = writer.pick(COMPARING);
+            let words = writer.expand(template);
+            writer.script.push(&words);
+        }
+        writer.script
     }
 
     fn written_by(mut writer: ScriptWriter) -> RedisScript {
@@ -143,6 +168,7 @@ impl ScriptWriter {
                     let empty = self.pick(EMPTY);
                     self.script.bytes.extend(empty.as_bytes());
                 }
+                7 | 8 => self.command(&[MOVING]),
                 _ => self.command(lists),
             }
         }
@@ -169,7 +195,7 @@ impl ScriptWriter {
         self.script.push(&["MULTI"]);
         self.may_be_in_multi = true;
         for _ in 0..self.below(7) {
-            self.command(lists);
+            self.command(&[lists, &[MOVING]].concat());
         }
         let end = self.pick("EXEC|EXEC|EXEC|EXEC|DISCARD");
         self.script.push(&[end]);
@@ -218,6 +244,12 @@ impl ScriptWriter {
                     words.push(parts.collect());
                     continue;
                 }
+                // Row "`GT` and `LT`": no two times to live are almost equal.
+                "U" => {
+                    self.draws += 1;
+                    words.push(format!("{}500", 1 + self.draws * 7_919 % 10_007).into());
+                    continue;
+                }
                 "L" => {
                     words.push(vec![b'l'; 110 + self.below(30)]);
                     continue;
@@ -227,6 +259,11 @@ impl ScriptWriter {
                 "A" => FUTURE_SECONDS,
                 "B" => FUTURE_MILLIS,
                 "C" => CURSORS,
+                "D" => DECIMALS,
+                "E" => "ann|ann|bob||1|01",
+                "F" => "f|g",
+                "I" => POSITIONS,
+                "X" => "nx|XX|gt|GT|lt|Lt|x",
                 "K" => KEYS,
                 "M" => MILLIS,
                 "S" => SECONDS,

@@ -11,7 +11,7 @@ fn a_missing_feature_is_named_and_aborts_its_transaction() {
         ("EVAL x 0", "unknown command 'EVAL': scripts are not supported"),
         ("blpop a 0", "unknown command 'blpop': blocking commands are not supported"),
         ("JSON.GET a", "unknown command 'JSON.GET': modules are not supported"),
-        ("set a 1 ex 9 ifne 2", "the option IFNE is not supported"),
+        ("set a 1 ex 9 ifdeq 2", "the option IFDEQ is not supported"),
         ("select 1", "DB index is out of range"),
         ("client reply off", "unknown subcommand 'reply'"),
     ] {
@@ -21,5 +21,5 @@ fn a_missing_feature_is_named_and_aborts_its_transaction() {
         assert!(replies.ends_with(EXECABORT), "{replies}");
     }
     assert_eq!(backend.submitted(), []);
-    assert_eq!(client.ask("multi;select 0;set ifne ifne;exec"), "+OK +QUEUED +QUEUED *2 +OK +OK");
+    assert_eq!(client.ask("multi;select 0;set ifdeq ifdeq;exec"), "+OK +QUEUED +QUEUED *2 +OK +OK");
 }

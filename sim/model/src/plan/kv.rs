@@ -143,7 +143,8 @@ pub enum KvOp {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         range: Option<u32>,
     },
-    /// An operation that a [black box](crate::system::black_box) defines.
+    /// An operation that a [black box](crate::system::black_box) defines, or a command of Redis
+    /// that is no [`KvOp::Txn`].
     Custom(serde_json::Value),
 }
 

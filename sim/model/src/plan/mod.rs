@@ -6,6 +6,7 @@
 
 pub(crate) mod check;
 mod dsl;
+mod extended;
 mod keys;
 mod knobs;
 mod kv;
@@ -23,6 +24,8 @@ pub use check::PlanError;
 pub use check::check_printable;
 #[doc(hidden)]
 pub use dsl::SETTLE;
+#[doc(hidden)]
+pub use extended::{ExpireOption, ExtendedCall, PlannedCommand};
 pub use knobs::{Engines, Knobs, ReadMode};
 pub use kv::KvOp;
 pub use message_class::MessageClass;

@@ -5,7 +5,7 @@ use super::SystemUnderTest;
 use super::black_box::BlackBox;
 use super::ring::{RingCapabilities, RingSystem};
 use crate::checks::CheckInfo;
-use crate::plan::{Client, KvOp, Plan};
+use crate::plan::{Client, ExtendedCall, KvOp, Plan};
 use std::sync::Arc;
 
 /// The front end of a system.
@@ -141,7 +141,17 @@ fn check_built_in(
     plan: &Plan,
     missing: Option<&str>,
 ) -> Result<(), String> {
-    let has_custom = plan.service_ops().into_iter().any(is_custom);
+    let mut has_custom = false;
+    for op in plan.service_ops() {
+        let KvOp::Custom(op) = op else { continue };
+        if system.as_kv().is_some_and(|kv| kv.has_extended_ops()) {
+            ExtendedCall::parse(op).map_err(|why| {
+                format!("the plan has `custom` operations that `{name}` does not know: {why}")
+            })?;
+        } else {
+            has_custom = true;
+        }
+    }
     if let Some(missing) = has_custom.then_some("client with `custom` operations").or(missing) {
         return Err(format!("the plan needs a {missing}, but `{name}` has none"));
     }

@@ -56,6 +56,12 @@ pub trait KvSystem: Send + Sync {
         let _ = (knobs, key);
         None
     }
+
+    /// Whether transactions may contain a [`kvapi::ExtendedOp`].
+    #[doc(hidden)]
+    fn has_extended_ops(&self) -> bool {
+        false
+    }
 }
 
 /// A position in the log of a group.

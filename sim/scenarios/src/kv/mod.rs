@@ -6,6 +6,7 @@ pub(crate) mod course;
 pub(crate) mod efficiency;
 pub(crate) mod engines;
 pub(crate) mod extended;
+pub(crate) mod extended_load;
 pub(crate) mod follower_reads;
 pub(crate) mod large_state;
 pub(crate) mod limits;

@@ -72,6 +72,11 @@ pub fn add_long_clock_jumps(builder: &PlanBuilder, plan: &mut Plan, duration: Si
     plan.sampled.push("faults: the clocks of leaders jump by seconds".into());
 }
 
+/// A key, and a text and a counter in the same shard.
+pub(super) fn keys_beside(key: &str) -> [String; 3] {
+    [key.into(), format!("{{{key}}}.text"), format!("{{{key}}}.count")]
+}
+
 fn key_of(op: &KvOp) -> Option<String> {
     match op {
         KvOp::Get { key }
@@ -126,7 +131,7 @@ impl TxnLoad {
 
     /// `label` makes the values unique.
     fn txn(&mut self, key: &str, label: &str) -> PlannedTxn {
-        let keys = [key.into(), format!("{{{key}}}.text"), format!("{{{key}}}.count")];
+        let keys = keys_beside(key);
         let count = *self.rng.pick(&[1, 1, 1, 1, 1, 1, 2, 2, 3]);
         let ops = (0..count).map(|nth| self.op(&keys, format!("{label}.{nth};"))).collect();
         let is_guarded = self.rng.chance(if count > 1 { 500_000 } else { 30_000 });

@@ -10,6 +10,7 @@
 mod replacements;
 
 use crate::focus::{self, FOCUSES};
+use crate::kv::extended_load::add_extended_calls;
 use crate::kv::large_state::add_large_state;
 use crate::kv::load::{Load, Mix};
 use crate::kv::transaction_load::{add_long_clock_jumps, add_transactions};
@@ -95,7 +96,8 @@ fn kv(builder: &mut PlanBuilder) -> Plan {
     if focus::install(builder, &mut plan, FAULT_DURATION) {
         return plan;
     }
-    let plan = add_faults(builder, plan, &[AppliesTo::Raft, AppliesTo::Service]);
+    let mut plan = add_faults(builder, plan, &[AppliesTo::Raft, AppliesTo::Service]);
+    add_extended_calls(builder, &mut plan);
     replace_servers(builder, plan)
 }
 
@@ -126,7 +128,8 @@ fn shards(builder: &mut PlanBuilder) -> Plan {
         return plan;
     }
     let systems = [AppliesTo::Raft, AppliesTo::Service, AppliesTo::Shards];
-    let plan = add_faults(builder, plan, &systems);
+    let mut plan = add_faults(builder, plan, &systems);
+    add_extended_calls(builder, &mut plan);
     replace_servers(builder, plan)
 }
 

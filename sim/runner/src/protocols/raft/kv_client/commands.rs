@@ -15,10 +15,9 @@ const MAX_MEMCACHED_KEY: usize = 250;
 pub(super) fn request(protocol: ClientProtocol, txn: &Txn) -> Option<Vec<u8>> {
     match (protocol, &txn.ops[..]) {
         _ if !txn.guards.is_empty() => None,
-        (ClientProtocol::Redis, [op]) => redis_command(op),
         (ClientProtocol::Redis, ops) => {
             let commands = ops.iter().map(redis_command).collect::<Option<Vec<_>>>()?;
-            Some([array(&[b"MULTI"]), commands.concat(), array(&[b"EXEC"])].concat())
+            Some(redis_request(&commands))
         }
         (ClientProtocol::Memcached, [op]) => memcached_command(op),
         (ClientProtocol::Memcached, _) => None,
@@ -31,12 +30,25 @@ pub(super) fn reply(protocol: ClientProtocol, txn: &Txn, results: &[OpResult]) -
         ClientProtocol::Redis => redis_reply,
         ClientProtocol::Memcached => memcached_reply,
     };
-    let start = match txn.ops.len() {
-        1 => String::new(),
-        count => format!("+OK\r\n{}*{count}\r\n", "+QUEUED\r\n".repeat(count)),
-    };
+    let start = start_of_reply(txn.ops.len());
     let replies = txn.ops.iter().zip(results).flat_map(|(op, result)| answer(op, result));
     start.bytes().chain(replies).collect()
+}
+
+/// One command, or several between `MULTI` and `EXEC`.
+pub(super) fn redis_request(commands: &[Vec<u8>]) -> Vec<u8> {
+    match commands {
+        [only] => only.clone(),
+        _ => [array(&[b"MULTI"]), commands.concat(), array(&[b"EXEC"])].concat(),
+    }
+}
+
+/// What comes before the replies to this many commands of one request.
+pub(super) fn start_of_reply(commands: usize) -> String {
+    match commands {
+        1 => String::new(),
+        count => format!("+OK\r\n{}*{count}\r\n", "+QUEUED\r\n".repeat(count)),
+    }
 }
 
 /// Whether the last line of a reply reports an error of the server.
@@ -48,15 +60,15 @@ pub(super) fn ends_with_error(protocol: ClientProtocol, reply: &[u8]) -> bool {
     }
 }
 
-fn line(text: impl AsRef<[u8]>) -> Vec<u8> {
+pub(super) fn line(text: impl AsRef<[u8]>) -> Vec<u8> {
     [text.as_ref(), b"\r\n"].concat()
 }
 
-fn bulk(bytes: &[u8]) -> Vec<u8> {
+pub(super) fn bulk(bytes: &[u8]) -> Vec<u8> {
     [line(format!("${}", bytes.len())), line(bytes)].concat()
 }
 
-fn array(words: &[&[u8]]) -> Vec<u8> {
+pub(super) fn array(words: &[&[u8]]) -> Vec<u8> {
     let items = words.iter().flat_map(|word| bulk(word));
     line(format!("*{}", words.len())).into_iter().chain(items).collect()
 }

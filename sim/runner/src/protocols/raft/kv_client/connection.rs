@@ -11,7 +11,7 @@ use futures::channel::{mpsc, oneshot};
 use futures::future::{BoxFuture, Either, select};
 use futures::{FutureExt, StreamExt};
 use history::{Call, Reply, quoted, txn_text};
-use kvapi::{Txn, TxnReply};
+use kvapi::{OpResult, Txn, TxnReply};
 use protocols::memcached::{MemcachedConnection, MemcachedNode, MemcachedOptions};
 use protocols::redis::{RedisConnection, RedisNode, RedisOptions};
 use protocols::{
@@ -24,6 +24,9 @@ use std::sync::Arc;
 
 /// A transaction from a connection, and the channel for its result.
 type SubmittedTxn = (Txn, oneshot::Sender<Result<TxnReply, BackendError>>);
+
+/// The output that the results of a transaction require.
+type ExpectedOutput<'a> = &'a (dyn Fn(&[OpResult]) -> Vec<u8> + Sync);
 
 /// Hands the transactions of a connection to the client.
 struct ClientBackend {
@@ -38,6 +41,10 @@ fn not_supported<T: Send + 'static>() -> BoxFuture<'static, Result<T, BackendErr
 impl Backend for ClientBackend {
     fn shards(&self) -> u32 {
         self.shards
+    }
+
+    fn check_extended_ops(&self) -> Result<(), String> {
+        Ok(())
     }
 
     fn submit(&self, txn: Txn) -> TxnFuture {
@@ -118,11 +125,26 @@ impl Worker {
         let Some(request) = commands::request(protocol, &txn) else {
             return is_known(&self.call(Call::Txn(txn), Route::Leader).await);
         };
+        let expected = |results: &[OpResult]| commands::reply(protocol, &txn, results);
+        self.converse(protocol, request, &txn, &expected).await
+    }
+
+    pub(super) fn shards(&self) -> u32 {
+        self.shard_of(b"").map_or(1, |_| self.client.shared.plan.knobs.shards)
+    }
+
+    /// Sends a request that stands for `txn`. Returns whether the outcome is known.
+    pub(super) async fn converse(
+        &mut self,
+        protocol: ClientProtocol,
+        request: Vec<u8>,
+        txn: &Txn,
+        expected: ExpectedOutput<'_>,
+    ) -> bool {
         let (start, last) = request.split_at(self.splits.below(request.len() as u64) as usize);
         let (first, second) = start.split_at(self.splits.in_range(0..=start.len() as u64) as usize);
-        let shards = self.shard_of(b"").map_or(1, |_| self.client.shared.plan.knobs.shards);
         let (submissions, mut submitted) = mpsc::unbounded();
-        let backend = ClientBackend { shards, submissions };
+        let backend = ClientBackend { shards: self.shards(), submissions };
         let mut conversation = pin!(converse(protocol, backend, [first, second, last]));
         let mut calls = Vec::new();
         let (output, is_closed) = loop {
@@ -137,7 +159,7 @@ impl Worker {
                 }
             }
         };
-        let flaw = find_flaw(protocol, &txn, &calls, (&output, is_closed));
+        let flaw = find_flaw(protocol, (txn, expected), &calls, (&output, is_closed));
         let (client, request, output) = (self.client.number, request.clone().into(), output.into());
         self.client.lab.report(&ClientReport::Conversed { client, request, output, flaw });
         calls.iter().all(|(_, result)| is_known(result))
@@ -157,7 +179,7 @@ fn to_backend_result(result: &CallResult) -> Result<TxnReply, BackendError> {
 /// Says what is wrong with the `calls` and the output that a request for `txn` has caused.
 fn find_flaw(
     protocol: ClientProtocol,
-    txn: &Txn,
+    (txn, expected): (&Txn, ExpectedOutput<'_>),
     calls: &[(Txn, CallResult)],
     (output, is_closed): (&[u8], bool),
 ) -> Option<String> {
@@ -170,7 +192,7 @@ fn find_flaw(
     };
     match result {
         Ok(TxnReply::Committed(results)) => {
-            let expected = commands::reply(protocol, txn, &results);
+            let expected = expected(&results);
             (output != expected || is_closed)
                 .then(|| format!("an open connection must reply {}", quoted(&expected)))
         }
@@ -189,14 +211,16 @@ fn find_flaw(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kvapi::{OpKind, OpResult, OpStatus, TxnOp};
+    use kvapi::{OpKind, OpStatus, TxnOp};
 
     /// Judges a request to add 2 to a counter. The connection submits an increment for each element
     /// of `submitted`.
     fn is_flawed(submitted: &[i64], result: &CallResult, output: &str, is_closed: bool) -> bool {
         let incr = |by| Txn::from(TxnOp::new("n", OpKind::Incr(by)));
         let calls: Vec<_> = submitted.iter().map(|by| (incr(*by), result.clone())).collect();
-        find_flaw(ClientProtocol::Redis, &incr(2), &calls, (output.as_bytes(), is_closed)).is_some()
+        let (protocol, txn) = (ClientProtocol::Redis, incr(2));
+        let expected = |results: &[OpResult]| commands::reply(protocol, &txn, results);
+        find_flaw(protocol, (&txn, &expected), &calls, (output.as_bytes(), is_closed)).is_some()
     }
 
     #[test]

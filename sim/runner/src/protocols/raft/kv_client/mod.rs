@@ -7,6 +7,8 @@
 mod commands;
 #[cfg(feature = "protocols")]
 mod connection;
+#[cfg(feature = "protocols")]
+mod extended;
 mod limits;
 mod transactions;
 
@@ -19,7 +21,7 @@ use futures::FutureExt;
 use history::{Call, Expect, Reply};
 use kvapi::{ChangePage, Txn};
 use labrpc::{NodeId, Rng, Time};
-use sim_model::plan::{ClientProtocol, Knobs, KvOp};
+use sim_model::plan::{ClientProtocol, ExtendedCall, Knobs, KvOp};
 use sim_model::system::controller::{Controller, ControllerRequest};
 use sim_model::system::kv::{CallError, ChangesRequest, ClerkReply, ClerkSetup, KvClerk};
 use std::collections::BTreeMap;
@@ -115,6 +117,14 @@ impl ClientWorker for Worker {
                     format!("no command of {protocol:?}: `sim` lacks its feature `protocols`");
                 self.client.shared.add_unreached(what);
                 is_known(&self.call(Call::Txn(txn), Route::Leader).await)
+            }
+            #[cfg(feature = "protocols")]
+            ResolvedOp::Extended(call) => self.call_extended(call).await,
+            #[cfg(not(feature = "protocols"))]
+            ResolvedOp::Extended(_call) => {
+                let what = "no command of Redis: `sim` lacks its feature `protocols`";
+                self.client.shared.add_unreached(what.to_string());
+                true
             }
             ResolvedOp::Watch { prefix, store_of, from_now } => {
                 self.watch(prefix, &store_of, from_now).await
@@ -268,6 +278,7 @@ enum ResolvedOp {
     Call(Call, Route),
     /// A transaction as a command of Redis or memcached.
     Command(ClientProtocol, Txn),
+    Extended(ExtendedCall),
     Watch {
         prefix: Bytes,
         store_of: Bytes,
@@ -317,7 +328,10 @@ impl LastSeen {
                 let servers = servers.iter().copied().map(NodeId).collect();
                 return ResolvedOp::Controller(ControllerRequest::SetServers(*group, servers));
             }
-            KvOp::UseQuorums(_) | KvOp::SetVirtualNodes { .. } | KvOp::Custom(_) => {
+            KvOp::Custom(op) => {
+                return ResolvedOp::Extended(ExtendedCall::parse(op).expect("the plan is valid"));
+            }
+            KvOp::UseQuorums(_) | KvOp::SetVirtualNodes { .. } => {
                 unreachable!("the plan fits the system under test")
             }
             KvOp::Watch { prefix, store_of, from_now } => {

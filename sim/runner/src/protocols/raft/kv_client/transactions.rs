@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// A result describes the key *before* its operation. So a guard can hold only if the client has
 /// read the key after its own last write.
 #[derive(Default)]
-pub(super) struct SeenKeys(BTreeMap<Bytes, Option<KeyInfo>>);
+pub(super) struct SeenKeys(BTreeMap<Bytes, (Option<KeyInfo>, Bytes)>);
 
 impl SeenKeys {
     pub fn resolve(&self, planned: &PlannedTxn) -> Txn {
@@ -40,13 +40,25 @@ impl SeenKeys {
     }
 
     fn seen(&self, key: &Bytes, number: fn(KeyInfo) -> u64) -> u64 {
-        self.0.get(key).copied().flatten().map_or(0, number)
+        self.0.get(key).and_then(|(info, _)| *info).map_or(0, number)
+    }
+
+    /// The value that a transaction last read or tried to set; empty if there is none.
+    #[cfg(feature = "protocols")]
+    pub fn value(&self, key: &Bytes) -> Bytes {
+        self.0.get(key).map(|(_, value)| value.clone()).unwrap_or_default()
     }
 
     pub fn update(&mut self, txn: &Txn, reply: &TxnReply) {
         if let TxnReply::Committed(results) = reply {
-            let seen = txn.ops.iter().zip(results);
-            self.0.extend(seen.map(|(op, result)| (op.key.clone(), result.before)));
+            for (op, result) in txn.ops.iter().zip(results) {
+                let (info, last) = self.0.entry(op.key.clone()).or_default();
+                *info = result.before;
+                if let (OpKind::Set { value, .. }, _) | (_, Some(value)) = (&op.kind, &result.value)
+                {
+                    *last = value.clone();
+                }
+            }
         }
     }
 }

@@ -1,0 +1,65 @@
+//! The operations of clients that need [`kvapi::ExtendedOp`], as data. Programs match on [`KvOp`],
+//! so a plan keeps them in [`KvOp::Custom`].
+
+use super::KvOp;
+use serde::{Deserialize, Serialize};
+
+/// One call of a client.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[doc(hidden)]
+pub enum ExtendedCall {
+    /// One command of Redis, or several between `MULTI` and `EXEC`.
+    Redis(Vec<PlannedCommand>),
+    /// Deletes all keys in the store of a key: see [`kvapi::ExtendedOp::Clear`].
+    Clear { store_of: String, listed: u64 },
+}
+
+/// A command of Redis. `equal` chooses `IFEQ` or `IFNE`, with the value that the client last saw.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase", deny_unknown_fields)]
+#[doc(hidden)]
+pub enum PlannedCommand {
+    Set { key: String, value: String, equal: bool },
+    Delex { key: String, equal: bool },
+    Pexpire { key: String, millis: u32, option: ExpireOption },
+    PexpireTime { key: String },
+    GetRange { key: String, start: u16, end: u16 },
+    SetRange { key: String, offset: u16, value: String },
+    IncrByFloat { key: String, hundredths: i32 },
+    MsetNx { keys: [String; 2], value: String },
+    Rename { from: String, to: String, nx: bool },
+}
+
+/// The condition of `PEXPIRE`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[doc(hidden)]
+pub enum ExpireOption {
+    Nx,
+    Xx,
+    Gt,
+    Lt,
+}
+
+/// A command has up to four operations.
+const MAX_COMMANDS: usize = kvapi::MAX_BATCH_OPS / 4;
+
+impl ExtendedCall {
+    /// Reads the content of a [`KvOp::Custom`].
+    ///
+    /// # Errors
+    /// What is wrong with the content.
+    pub fn parse(custom: &serde_json::Value) -> Result<ExtendedCall, String> {
+        match ExtendedCall::deserialize(custom) {
+            Ok(ExtendedCall::Redis(all)) if !(1..=MAX_COMMANDS).contains(&all.len()) => {
+                Err(format!("{} commands; must be 1 to {MAX_COMMANDS}", all.len()))
+            }
+            parsed => parsed.map_err(|error| error.to_string().escape_debug().to_string()),
+        }
+    }
+
+    pub fn to_op(&self) -> KvOp {
+        KvOp::Custom(serde_json::json!(self))
+    }
+}

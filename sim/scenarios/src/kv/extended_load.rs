@@ -1,0 +1,64 @@
+//! The rarer commands of Redis in the swarms: they replace a share of the transactions, and use
+//! the same keys.
+
+use labrpc::Rng;
+use sim_kit::builder::PlanBuilder;
+use sim_model::plan::{ExpireOption, ExtendedCall, KvOp, Op, Plan, PlannedCommand};
+
+/// The share of the seeds with transactions, and of their transactions, in parts per million.
+const SEEDS: u32 = 500_000;
+const SHARE: u32 = 400_000;
+
+/// For some seeds, replaces transactions of the plan's clients. All other choices stay the same.
+pub fn add_extended_calls(builder: &PlanBuilder, plan: &mut Plan) {
+    let mut rng = builder.separate_rng("extended calls");
+    if !builder.has_extended_ops || !rng.chance(SEEDS) {
+        return;
+    }
+    let (clears, mut count) = (*rng.pick(&[0, 30_000, 100_000]), 0);
+    for op in plan.clients.iter_mut().flat_map(|client| &mut client.ops) {
+        let Op::Kv { op, .. } = op else { continue };
+        let KvOp::Txn(txn) = op else { continue };
+        if !rng.chance(SHARE) {
+            continue;
+        }
+        count += 1;
+        let key = txn.ops[0].key.as_bytes();
+        let key = String::from_utf8_lossy(kvapi::hash_tag(key).unwrap_or(key)).into_owned();
+        let call = if rng.chance(clears) {
+            ExtendedCall::Clear { store_of: key, listed: *rng.pick(&[0, 2, 1_024]) }
+        } else {
+            let keys = super::transaction_load::keys_beside(&key);
+            let commands = 0..*rng.pick(&[1, 1, 1, 2, 3]);
+            let draw = |nth| command(&mut rng, &keys, format!("x{count}.{nth};"));
+            ExtendedCall::Redis(commands.map(draw).collect())
+        };
+        *op = call.to_op();
+    }
+    if count > 0 {
+        plan.sampled.push(format!("{count} transactions with the rarer commands of Redis"));
+    }
+}
+
+fn command(rng: &mut Rng, keys: &[String; 3], value: String) -> PlannedCommand {
+    let (key, other) = (rng.pick(&keys[..2]).clone(), rng.pick(keys).clone());
+    let (equal, offset) = (rng.chance(700_000), rng.below(12) as u16);
+    match rng.below(100) {
+        0..15 => PlannedCommand::Set { key, value, equal },
+        15..25 => PlannedCommand::Delex { key: other, equal },
+        25..45 => {
+            let options = [ExpireOption::Nx, ExpireOption::Xx, ExpireOption::Gt, ExpireOption::Lt];
+            let (millis, option) = (100 * rng.below(30) as u32, *rng.pick(&options));
+            PlannedCommand::Pexpire { key: other, millis, option }
+        }
+        45..50 => PlannedCommand::PexpireTime { key: other },
+        50..60 => PlannedCommand::GetRange { key, start: offset, end: rng.below(20) as u16 },
+        60..68 => PlannedCommand::SetRange { key, offset, value },
+        68..78 => {
+            let hundredths = *rng.pick(&[50, 50, -50, 200, -1]);
+            PlannedCommand::IncrByFloat { key: keys[2].clone(), hundredths }
+        }
+        78..86 => PlannedCommand::MsetNx { keys: [key, other], value },
+        _ => PlannedCommand::Rename { from: other, to: key, nx: rng.chance(300_000) },
+    }
+}
