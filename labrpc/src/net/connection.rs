@@ -5,7 +5,7 @@ use super::env::NetEnv;
 use super::frame::{FramedMessage, MessageCodec, WireError};
 use super::router::Outbox;
 use crate::id::NodeId;
-use futures::future::{Either, select};
+use futures::future::select;
 use futures::{SinkExt, StreamExt};
 use std::future::poll_fn;
 use std::io;
@@ -78,9 +78,8 @@ pub(crate) async fn run<S: AsyncRead + AsyncWrite>(
             }
         }
     });
-    match select(reading, writing).await {
-        Either::Left((why, _)) | Either::Right((why, _)) => why,
-    }
+    let ended = async { select(reading, writing).await.factor_first().0 };
+    env.identity.peers.fence().guard(remote, ended).await
 }
 
 /// Detects a partial message that has stalled. Between messages, a peer may be silent for any

@@ -350,6 +350,7 @@ impl Hello {
     /// Checks the answer of an authenticated peer, and remembers the boot of the peer.
     fn admit(&self, local: &Identity, answer: Incarnation) -> Result<Remote, HandshakeError> {
         let Hello { node, boot: current, .. } = *self;
+        local.peers.fence().admit(local.node, node, &self.nonce)?;
         let (boot, claim) = (current.boot, Claim { current, remembered: answer });
         // The boots of a node without a disk have no order, so there is nothing to check.
         let admitted = if current.token == 0 { Ok(()) } else { local.peers.admit(node, claim) };

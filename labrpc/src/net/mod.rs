@@ -78,6 +78,7 @@ mod peer;
 mod queue;
 mod rate_limiter;
 mod read_ahead;
+mod release_fence;
 mod router;
 pub mod tls;
 
@@ -256,6 +257,13 @@ impl Host {
     /// dropped.
     pub fn set_peer(&self, peer: NodeId, address: impl Into<String>) {
         self.env.set_peer(peer, address.into());
+    }
+
+    /// From now on, has no connections with nodes of release 6f36aba7. Nor has any node that
+    /// connects to this one later.
+    #[doc(hidden)]
+    pub fn refuse_earlier_releases(&self) {
+        self.env.identity.peers.fence().close();
     }
 
     /// Sends the messages for `peer`, a host of this process, directly to its queues, until

@@ -38,6 +38,7 @@ pub use watch::{InvalidCursor, Watch, WatchCursor, WatchError, WatchEvent};
 
 use crate::cluster::config::NodeRole;
 use crate::cluster::registry::Registry;
+use crate::cluster::rollout::RolloutGate;
 use crate::files::{ConfigError, read_secret, read_tls};
 use bytes::Bytes;
 use clerks::{BusyClerk, Clerks, Purpose};
@@ -185,6 +186,7 @@ pub struct Client {
     incarnation: OnceLock<Incarnation>,
     /// For new connections to a successor. `None` in a gateway, which ends with its cluster.
     options: Option<ClientOptions>,
+    pub(crate) rollout: Arc<RolloutGate>,
 }
 
 impl Client {
@@ -280,6 +282,7 @@ impl Client {
             silent: Arc::default(),
             incarnation: OnceLock::new(),
             options: Some(options.clone()),
+            rollout: Arc::default(),
         })
     }
 

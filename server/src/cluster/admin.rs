@@ -1,6 +1,7 @@
 //! The admin API of a node: requests about the node itself, such as its status. They never reach
 //! the service that the node runs.
 
+use super::data_dir::RolloutStage;
 use super::load::LoadReport;
 use super::registry::NodeInfo;
 use super::scrub::ScrubProgress;
@@ -37,6 +38,8 @@ pub(crate) enum AdminRequest {
     Ping,
     /// Requests the nodes that do not answer the pings of this node.
     SilentPeers,
+    /// Tells the node that this stage has begun.
+    Rollout(RolloutStage),
 }
 
 /// The reply to a request to change the voters of a group. The group changes one server at a time,
@@ -68,6 +71,8 @@ pub(crate) enum AdminReply {
     RecentEvents(String),
     Pong,
     SilentPeers(Vec<NodeId>),
+    /// The stage that the node has recorded, and its registry.
+    Rollout(RolloutStage, Vec<NodeInfo>),
 }
 
 /// Sends a request to a node. Returns `None` if no valid reply arrives before the deadline.

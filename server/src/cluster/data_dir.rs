@@ -13,7 +13,7 @@
 //! acknowledged (thesis 3.8).
 
 use super::config::{ClusterConfig, NodeConfig, NodeRole};
-use crate::files::format::{FORMAT, UPGRADE_PAGE, describe_newer, format_of};
+use crate::files::format::{FORMAT, NODE_FORMAT, UPGRADE_PAGE, describe_newer, format_of};
 use crate::files::{DISK, DataDirError, PID, PidLock, lock_pid, write_atomically};
 use labrpc::NodeId;
 use labrpc::net::create_dir_durably;
@@ -64,7 +64,7 @@ impl NodeIdentity {
         let NodeConfig { id: node, role, joins, .. } = *node;
         let initial_members = if joins { Vec::new() } else { cluster.initial_members(role) };
         NodeIdentity {
-            format: FORMAT,
+            format: NODE_FORMAT,
             cluster: cluster.cluster,
             node,
             role,
@@ -148,7 +148,7 @@ impl DataDir {
             format!("`shardlab cluster upgrade --dir {cluster}` (see {UPGRADE_PAGE})")
         };
         let difference = match format_in(path) {
-            Some(found) if found > FORMAT => describe_newer(found, FORMAT),
+            Some(found) if found > NODE_FORMAT => describe_newer(found, NODE_FORMAT),
             Some(found) if found < FORMAT => format!(
                 "format {found} of an earlier release; stop all nodes, and convert the cluster \
                  with {}",
@@ -268,6 +268,39 @@ pub(crate) fn write_identity(path: &Path, identity: &NodeIdentity) -> io::Result
     write_atomically(&path.join(IDENTITY), &text)
 }
 
+/// How far the [rollout](super::rollout) of this release has come. It is a key of `owner`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum RolloutStage {
+    /// Some nodes may run the earlier release, and a directory of format 2 may return to it.
+    Mixed,
+    /// The directory has format 3, and the node refuses peers of the earlier release.
+    Fenced,
+    /// All nodes are fenced, so the gateways may send extended operations.
+    Complete,
+}
+
+#[derive(Serialize, Deserialize)]
+struct RecordedStage {
+    rollout: RolloutStage,
+}
+
+pub(crate) fn read_stage(path: &Path) -> RolloutStage {
+    let text = fs::read_to_string(path.join(IDENTITY)).unwrap_or_default();
+    toml::from_str(&text).map_or(RolloutStage::Mixed, |it: RecordedStage| it.rollout)
+}
+
+/// Records a stage after the first one, and raises the format with it.
+pub(crate) fn record_stage(path: &Path, rollout: RolloutStage) -> Result<(), DataDirError> {
+    let found =
+        read_identity(path)?.ok_or_else(|| DataDirError::NoIdentity { path: path.into() })?;
+    let identity = NodeIdentity { format: NODE_FORMAT, ..found };
+    let parts = [toml::to_string(&RecordedStage { rollout }), toml::to_string(&identity)];
+    let text = parts.map(|part| part.expect("both are valid TOML")).concat();
+    write_atomically(&path.join(IDENTITY), &text)
+        .map_err(|error| DataDirError::Io { path: path.into(), error })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -283,7 +316,7 @@ mod tests {
     fn identity(cluster: u64, node: u32) -> NodeIdentity {
         let (role, initial_members) = (NodeRole::Controller, vec![NodeId(1), NodeId(2)]);
         NodeIdentity {
-            format: FORMAT,
+            format: NODE_FORMAT,
             cluster,
             node: NodeId(node),
             role,
@@ -320,7 +353,7 @@ mod tests {
             let error = run(&path, &other).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
         }
-        for (format, expected) in [(1, "cluster upgrade"), (3, "format 3 of a newer release")] {
+        for (format, expected) in [(1, "cluster upgrade"), (4, "format 4 of a newer release")] {
             fs::write(path.join(IDENTITY), format!("format = {format}\nother = 1")).unwrap();
             let error = run(&path, &identity(7, 1)).unwrap_err().to_string();
             assert!(error.contains(expected) && !error.contains("replace"), "{error}");

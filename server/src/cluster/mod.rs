@@ -3,8 +3,8 @@
 //! * `config`, `protocol_config` and `storage_config`: the configuration; `file`: its TOML form;
 //! * `certificate_authority`: the certificates; `data_dir`: the directory of a node;
 //! * `handover`: whether shards have moved; `names`: the names of nodes in messages;
-//! * `admin`: requests about a node itself;
 //! * `pings` and `survey`: which nodes are down; `health`: what that means for a group;
+//! * `admin`: requests about a node itself; `rollout`: the end of a rolling upgrade;
 //! * `registry`, `status`, `load`, `top_keys` and `scrub`: what the replies contain.
 
 pub(crate) mod admin;
@@ -19,6 +19,7 @@ pub mod names;
 pub(crate) mod pings;
 pub(crate) mod protocol_config;
 pub(crate) mod registry;
+pub(crate) mod rollout;
 pub(crate) mod scrub;
 pub(crate) mod status;
 pub(crate) mod storage_config;

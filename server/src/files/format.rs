@@ -3,9 +3,13 @@
 
 use serde::Deserialize;
 
-/// The format that this release writes. Raise it with any change that an earlier release cannot
-/// read, also inside logs, snapshots and engines: a node would take those for damage.
+/// The format of configurations, and of the data directories of a ring. Also the earliest format
+/// with which a node of a cluster starts.
 pub(crate) const FORMAT: u32 = 2;
+/// The format of a cluster's data directories. Raise it with any change that an earlier release
+/// cannot read, also inside logs, snapshots and engines: a node would take those for damage. Format
+/// 3 is format 2 with extended operations in the log.
+pub(crate) const NODE_FORMAT: u32 = 3;
 
 pub(crate) const UPGRADE_PAGE: &str = "docs/how-to/upgrade.md";
 

@@ -1,6 +1,7 @@
 //! Answers the admin requests to a node of a cluster.
 
 use super::event_recorder::EventRecorder;
+use super::rollout::NodeRollout;
 use crate::cluster::admin::{self, AdminReply, AdminRequest, MembershipChangeReply};
 use crate::cluster::config::NodeRole;
 use crate::cluster::load::LoadRecorder;
@@ -29,11 +30,12 @@ pub(super) struct Admin {
     pub registry: Registry,
     pub load: LoadRecorder,
     pub recorder: Arc<EventRecorder>,
+    pub rollout: Arc<NodeRollout>,
 }
 
 impl Admin {
     pub async fn serve(self, requests: AdminRequests, stop_requested: Arc<AtomicBool>) {
-        let Admin { host, own, server, registry, load, recorder } = self;
+        let Admin { host, own, server, registry, load, recorder, rollout } = self;
         let (env, scrubber) = (host.env(), Scrubber::default());
         let silent = SilentPeers::default();
         env.spawn(silent.clone().monitor(env.clone(), registry.clone()));
@@ -82,6 +84,13 @@ impl Admin {
                     host.env().spawn(async move {
                         let events = env.run_blocking(move || recorder.last_minute()).await;
                         reply(&env, &request, &AdminReply::RecentEvents(events));
+                    });
+                }
+                Ok(AdminRequest::Rollout(stage)) => {
+                    let (env, rollout, nodes) = (env.clone(), rollout.clone(), registry.entries());
+                    host.env().spawn(async move {
+                        let reached = rollout.reach(stage).await;
+                        reply(&env, &request, &AdminReply::Rollout(reached, nodes));
                     });
                 }
                 // The request may come from a newer version. Its sender gets no reply and times

@@ -4,6 +4,7 @@ use super::admin_server::Admin;
 use super::event_recorder::EventRecorder;
 use super::listeners;
 use super::planted_bug::PlantedBug;
+use super::rollout::NodeRollout;
 use super::shell::{self, NodeError, NodeService, NodeShell, ShellConfig};
 use crate::client::{Client, ClientOptions};
 use crate::cluster::admin::{self, AdminReply, AdminRequest};
@@ -140,11 +141,13 @@ impl NodeService for ClusterService<'_> {
     ) -> Result<Self::Server, NodeError> {
         let ClusterService { cluster, node, bug, .. } = *self;
         data_dir.record_identity()?;
+        let rollout = NodeRollout::resume(host.clone(), &node.dir);
         let (env, load) = (host.env(), LoadRecorder::new());
         let own = NodeInfo { boot: env.boot().0, ..own_info(cluster, node) };
         // The gateways forward requests, so they need not wait for this node's server.
-        let start =
-            |bound| start_gateway(cluster, (&own, host), (metrics, load.clone()), bound, &options);
+        let start = |bound| {
+            start_gateway(cluster, (&own, host, &rollout), (metrics, load.clone()), bound, &options)
+        };
         *gateway = listeners.map(start).transpose()?;
         let registry = Registry::from_config(cluster);
         registry.merge(vec![own.clone()]);
@@ -152,8 +155,16 @@ impl NodeService for ClusterService<'_> {
         let members = data_dir.initial_members();
         let server = boot_service(cluster, node, bug, &env, &registry, members).await?;
         let booted = (server.node().clone(), recorder.clone());
-        let admin =
-            Admin { host: host.clone(), own, server, registry: registry.clone(), load, recorder };
+        env.spawn(rollout.clone().drive(registry.clone()));
+        let admin = Admin {
+            host: host.clone(),
+            own,
+            server,
+            registry: registry.clone(),
+            load,
+            recorder,
+            rollout,
+        };
         env.spawn(admin.serve(requests, self.stop_requested.clone()));
         env.spawn(registry.clone().exchange_with_role(host.clone(), node.role));
         env.spawn(registry.synchronize(Arc::downgrade(host), env.clone(), true));
@@ -199,7 +210,7 @@ fn limits(cluster: &ClusterConfig, node: &NodeConfig) -> Limits {
 
 fn start_gateway(
     cluster: &ClusterConfig,
-    (own, host): (&NodeInfo, &Host),
+    (own, host, rollout): (&NodeInfo, &Host, &NodeRollout),
     (metrics, load): (Arc<Metrics>, LoadRecorder),
     (listeners, access, limits): (Listeners, Access, ClientLimits),
     options: &ClientOptions,
@@ -208,7 +219,8 @@ fn start_gateway(
     // With the current boot, so that a peer's outdated address of this node cannot end the link.
     nodes.push(own.clone());
     let client = Client::for_gateways(cluster.cluster, nodes, options)?
-        .with_max_idle_sessions(limits.writes);
+        .with_max_idle_sessions(limits.writes)
+        .with_rollout(rollout.gate.clone());
     client.link_to(host);
     let (scans, turns) = (limits.scan_permits(), WriteTurns::new(limits));
     let http = (!own.http.is_empty()).then_some(("HTTP", &own.http));

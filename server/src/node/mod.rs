@@ -16,6 +16,7 @@ mod cluster_service;
 mod event_recorder;
 mod listeners;
 pub(crate) mod planted_bug;
+mod rollout;
 pub(crate) mod shell;
 
 pub use cluster_service::run;

@@ -4,4 +4,5 @@ pub mod fixture;
 mod interrupted;
 mod newer;
 mod releases;
+mod rollout;
 mod upgrade;

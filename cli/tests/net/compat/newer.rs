@@ -4,20 +4,24 @@ use super::fixture::{Fixture, SECOND, files};
 use crate::sandbox::{Sandbox, args};
 use std::fs;
 
-fn assert_refused(sandbox: &Sandbox, commands: &[&str]) {
+fn assert_refused(sandbox: &Sandbox, format: u32, commands: &[&str]) {
     let before = files(&sandbox.root);
     for command in commands {
         let (_, error) = sandbox.run_err(&args(command));
-        assert!(error.contains("format 3 of a newer release"), "{command}: {error}");
+        assert!(
+            error.contains(&format!("format {format} of a newer release")),
+            "{command}: {error}"
+        );
         assert!(!error.contains("replace") && !error.contains("damaged"), "{command}: {error}");
     }
     assert!(files(&sandbox.root) == before);
 }
 
 /// Gives a TOML file a newer format, with a key that this release does not know.
-fn make_newer(sandbox: &Sandbox, file: &str) {
+fn make_newer(sandbox: &Sandbox, file: &str, format: u32) {
     let text = sandbox.read(file).replace("format = 2\n", "");
-    fs::write(sandbox.root.join(file), format!("future = true\nformat = 3\n{text}")).unwrap();
+    fs::write(sandbox.root.join(file), format!("future = true\nformat = {format}\n{text}"))
+        .unwrap();
 }
 
 #[test]
@@ -30,11 +34,12 @@ fn a_newer_cluster_is_refused() {
         "node start --config data/cluster.toml --name g1-1",
         "inspect data/g1-1",
     ];
-    for (file, commands) in [("data/cluster.toml", &commands[..4]), ("data/g1-1/owner", &commands)]
+    for (file, format, commands) in
+        [("data/cluster.toml", 3, &commands[..4]), ("data/g1-1/owner", 4, &commands)]
     {
         Fixture::of(SECOND, "no-groups").unpack(&sandbox, "data");
-        make_newer(&sandbox, file);
-        assert_refused(&sandbox, commands);
+        make_newer(&sandbox, file, format);
+        assert_refused(&sandbox, format, commands);
     }
 }
 
@@ -43,8 +48,8 @@ fn a_newer_ring_is_refused() {
     let sandbox = Sandbox::new("newer-ring");
     for file in ["ring/ring.toml", "ring/S1/format"] {
         Fixture::of(SECOND, "ring").unpack(&sandbox, "ring");
-        make_newer(&sandbox, file);
-        assert_refused(&sandbox, &["ring run S1 --dir ring"]);
+        make_newer(&sandbox, file, 3);
+        assert_refused(&sandbox, 3, &["ring run S1 --dir ring"]);
     }
 }
 
@@ -55,5 +60,5 @@ fn a_newer_backup_is_refused() {
     // Part 0 is a header.
     labgob::frame::append(&mut backup, &labgob::encode(&(0, 0, "shardlab backup 3")).unwrap());
     fs::write(sandbox.root.join("backup"), backup).unwrap();
-    assert_refused(&sandbox, &["cluster restore backup --dir data"]);
+    assert_refused(&sandbox, 3, &["cluster restore backup --dir data"]);
 }

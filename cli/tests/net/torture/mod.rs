@@ -13,6 +13,7 @@
 
 mod append_check;
 mod expiry_check;
+mod extended;
 pub mod links;
 mod load;
 mod nemesis;

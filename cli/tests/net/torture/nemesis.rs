@@ -79,6 +79,15 @@ impl Nodes {
         assert_eq!(status.signal(), Some(9), "{} exited with {status}", node.name);
     }
 
+    /// Kills all running nodes, starts them again, and returns them.
+    pub fn crash_all(&mut self) -> Vec<NodeConfig> {
+        let named = self.children.keys().filter_map(|name| self.config.find(name));
+        let nodes: Vec<NodeConfig> = named.cloned().collect();
+        nodes.iter().for_each(|node| self.kill(node));
+        nodes.iter().for_each(|node| self.start_node(node));
+        nodes
+    }
+
     /// Starts a graceful stop.
     fn terminate(&mut self, node: &NodeConfig) {
         self.signal(node, Signal::TERM);

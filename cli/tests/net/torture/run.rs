@@ -9,6 +9,7 @@ use super::nemesis::{Nemesis, Nodes};
 use super::plan::{GROUPS, SERVERS, SHARDS, SPARES, generate, roles};
 use super::shared_keys::{self, ClientInterface, LEASE_TTL, is_lease};
 use super::small_disk::SmallDisk;
+use super::text_client::{TextClient, TextProtocol};
 use super::{append_check, expiry_check};
 use crate::recorder::{Recorder, RecordingClient, find_violation};
 use crate::sandbox::{Sandbox, TIMEOUT};
@@ -122,6 +123,7 @@ async fn faults_and_load(root: &Path, torture: &Torture, recorder: &Recorder) {
         memcached: all.flat_map(|node| node.protocols.memcached.clone()).collect(),
     };
     let client = connect_and_join(&endpoints.native).await;
+    client.complete_rollout(TIMEOUT).await;
     let mut nemesis = Nemesis::new(nodes, recorder).await;
     let kinds = CLIENTS.iter().flat_map(|&(kind, count)| std::iter::repeat_n(kind, count));
     let progress: Vec<Arc<Progress>> = kinds.map(Progress::of).collect();
@@ -155,8 +157,23 @@ async fn faults_and_load(root: &Path, torture: &Torture, recorder: &Recorder) {
     println!("completed writes, or reads of readers: {done:?}");
     read_all(&endpoints.native, recorder).await;
     wait_until("all shards are settled", async || is_settled(&client).await.then_some(())).await;
+    if torture.bug.is_none() {
+        flush_and_crash(&client, endpoints, &mut nemesis.nodes).await;
+    }
     client.close().await;
     nemesis.close().await.stop().await;
+}
+
+/// No key may return after a flush. The history has ended before.
+async fn flush_and_crash(client: &Client, endpoints: Endpoints, nodes: &mut Nodes) {
+    let protocol = TextProtocol::Redis { password: TOKEN };
+    let mut redis = TextClient::new(protocol, endpoints.redis, TIMEOUT);
+    wait_until("a flush succeeds", async || redis.flush().await.then_some(())).await;
+    let running = nodes.crash_all();
+    for node in running {
+        wait_until("the node is back", async || client.status(node.id, STATUS_TIMEOUT).await).await;
+    }
+    assert_eq!(wait_until("all groups serve", async || client.count().await.ok()).await, 0);
 }
 
 fn names() -> Vec<String> {

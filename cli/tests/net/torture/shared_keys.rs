@@ -3,6 +3,7 @@
 //! Each shard has four such keys with the same hash tag: two counters, which transactions increment
 //! together, a text, and a lease, which is never deleted and always has the same time to live.
 
+use super::extended;
 use super::plan::SHARDS;
 use bytes::Bytes;
 use kvapi::{OpKind, Precondition, Ttl, Txn, TxnOp};
@@ -27,21 +28,29 @@ pub fn is_lease(key: &Bytes) -> bool {
     key.starts_with(b"lease")
 }
 
-fn keys_of_shard(round: u32, shard: u32) -> [Bytes; 4] {
+const KINDS: [&str; 4] = ["count", "twin", "text", "lease"];
+
+fn keys_of_shard(kinds: [&str; 4], round: u32, shard: u32) -> [Bytes; 4] {
     let mut tags = (0..).map(|nth| format!("{{{round}-{nth}}}"));
     let tag = tags.find(|tag| shard_of(tag.as_bytes(), SHARDS).0 == shard);
     let tag = tag.expect("the hash reaches every shard");
-    ["count", "twin", "text", "lease"].map(|kind| format!("{kind}{tag}").into())
+    kinds.map(|kind| format!("{kind}{tag}").into())
 }
 
 /// The keys of a round.
 pub fn keys(round: u32) -> impl Iterator<Item = Bytes> {
-    (0..SHARDS).flat_map(move |shard| keys_of_shard(round, shard))
+    let of_kinds = move |kinds| (0..SHARDS).flat_map(move |it| keys_of_shard(kinds, round, it));
+    [KINDS, extended::KINDS].into_iter().flat_map(of_kinds)
 }
 
 /// Draws an operation that the interface supports. `word` is a unique value.
 pub fn draw(rng: &mut Rng, interface: ClientInterface, round: u32, word: Bytes) -> Call {
-    let keys = keys_of_shard(round, rng.below(SHARDS.into()) as u32);
+    let shard = rng.below(SHARDS.into()) as u32;
+    if interface == ClientInterface::Redis && rng.chance(300_000) {
+        let ops = extended::draw(rng, keys_of_shard(extended::KINDS, round, shard), word);
+        return Call::Txn(Txn { guards: Vec::new(), ops });
+    }
+    let keys = keys_of_shard(KINDS, round, shard);
     let (any, chance) = (rng.pick(&keys).clone(), rng.below(100));
     let [count, twin, text, lease] = keys;
     let set = |flags, ttl| OpKind::Set { value: word.clone(), flags, ttl };

@@ -1,6 +1,7 @@
 //! Minimal clients for the protocols of Redis and memcached. They send transactions as commands,
 //! and report only what the replies reveal. Keys and values must be text without line breaks.
 
+use super::extended;
 use crate::recorder::{KvBackend, OperationError};
 use bytes::Bytes;
 use kvapi::{OpKind, OpResult, OpStatus, Precondition, Ttl, TxnOp, TxnReply};
@@ -39,6 +40,14 @@ impl TextClient {
             assert!(reply == "+OK" || reply.contains("without any password"), "{reply}");
         }
         Some(stream)
+    }
+
+    /// Sends `FLUSHALL`, and returns whether it has succeeded.
+    pub async fn flush(&mut self) -> bool {
+        self.nodes.rotate_left(1);
+        let Some(mut stream) = self.connect().await else { return false };
+        stream.send(&resp(&["FLUSHALL"])).await.is_ok()
+            && stream.line().await.is_ok_and(|it| it == "+OK")
     }
 
     async fn execute(&mut self, ops: &[TxnOp]) -> Result<Vec<OpResult>, OperationError> {
@@ -87,19 +96,31 @@ impl LineStream {
         }
     }
 
-    /// Sends one command, or several between `MULTI` and `EXEC`.
-    async fn redis(&mut self, ops: &[TxnOp]) -> Result<Vec<OpResult>, OperationError> {
-        let commands: String = ops.iter().map(redis_command).collect();
-        if ops.len() == 1 {
-            self.send(&commands).await?;
-        } else {
-            self.send(&[resp(&["MULTI"]), commands, resp(&["EXEC"])].concat()).await?;
-            assert_eq!(self.line().await?, "+OK");
-            for _ in ops {
-                assert_eq!(self.line().await?, "+QUEUED");
-            }
-            assert_eq!(self.line().await?, format!("*{}", ops.len()));
+    /// Sends one command, or several between `MULTI` and `EXEC`. Reads up to their replies.
+    async fn send_together(&mut self, commands: &[String]) -> Result<(), OperationError> {
+        if let [only] = commands {
+            return self.send(only).await;
         }
+        self.send(&[resp(&["MULTI"]), commands.concat(), resp(&["EXEC"])].concat()).await?;
+        assert_eq!(self.line().await?, "+OK");
+        for _ in commands {
+            assert_eq!(self.line().await?, "+QUEUED");
+        }
+        assert_eq!(self.line().await?, format!("*{}", commands.len()));
+        Ok(())
+    }
+
+    async fn redis(&mut self, ops: &[TxnOp]) -> Result<Vec<OpResult>, OperationError> {
+        if let Some(command) = extended::command(ops) {
+            // The reply to `MSETNX` does not say which key exists.
+            self.send_together(&[resp(&["EXISTS", text(&ops[0].key)]), command]).await?;
+            let (existed, mut reply) = (self.line().await? == ":1", self.line().await?);
+            if reply.starts_with('$') && reply != "$-1" {
+                reply = self.line().await?;
+            }
+            return Ok(extended::results(ops, existed, &reply));
+        }
+        self.send_together(&Vec::from_iter(ops.iter().map(redis_command))).await?;
         let mut results = Vec::new();
         for op in ops {
             let line = self.line().await?;
@@ -144,24 +165,24 @@ impl LineStream {
     }
 }
 
-fn ended(status: OpStatus) -> OpResult {
+pub fn ended(status: OpStatus) -> OpResult {
     OpResult { status, before: ReportedKey::Nothing.before(), value: None }
 }
 
-fn done(key: ReportedKey) -> OpResult {
+pub fn done(key: ReportedKey) -> OpResult {
     OpResult { status: OpStatus::Done, before: key.before(), value: None }
 }
 
-fn found(key: ReportedKey, value: String) -> OpResult {
+pub fn found(key: ReportedKey, value: String) -> OpResult {
     OpResult { value: Some(value.into()), ..done(key) }
 }
 
-fn text(bytes: &Bytes) -> &str {
+pub fn text(bytes: &Bytes) -> &str {
     str::from_utf8(bytes).expect("the load has only text")
 }
 
 /// A command in the encoding of Redis.
-fn resp(words: &[&str]) -> String {
+pub fn resp(words: &[&str]) -> String {
     let strings = words.iter().map(|word| format!("${}\r\n{word}\r\n", word.len()));
     format!("*{}\r\n{}", words.len(), strings.collect::<String>())
 }

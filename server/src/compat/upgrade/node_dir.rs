@@ -4,7 +4,7 @@
 use super::UpgradeError;
 use crate::cluster::config::{ClusterConfig, NodeConfig};
 use crate::cluster::data_dir::{self, DataDir, IDENTITY, NodeIdentity, RETIRED, STAGED};
-use crate::files::format::FORMAT;
+use crate::files::format::{FORMAT, NODE_FORMAT};
 use crate::files::{DISK, DataDirError, running_pid};
 use labrpc::net::create_dir_durably;
 use std::collections::BTreeMap;
@@ -70,10 +70,10 @@ impl NodeDir {
         let (owner, staged) = (path.join(IDENTITY), path.join(STAGED));
         let found = read_owner(&if owner.exists() { owner.clone() } else { retired(&owner) });
         let stage = match (&found, owner.exists()) {
-            (_, true) if data_dir::format_in(&path) > Some(FORMAT) => {
+            (_, true) if data_dir::format_in(&path) > Some(NODE_FORMAT) => {
                 return Err(DataDir::check_format(&path).expect_err("it is newer").into());
             }
-            (Ok(found), true) if found.format == FORMAT => Stage::Current,
+            (Ok(found), true) if found.format >= FORMAT => Stage::Current,
             (Ok(_), true) => Stage::Old,
             (_, false) if staged.join(IDENTITY).exists() && staged.join(DISK).exists() => {
                 Stage::Staged

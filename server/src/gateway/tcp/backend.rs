@@ -97,6 +97,10 @@ impl Backend for NodeBackend {
         })
     }
 
+    fn check_extended_ops(&self) -> Result<(), String> {
+        self.store.context.client.rollout.check()
+    }
+
     fn keys(
         &self,
         prefix: Bytes,

@@ -26,6 +26,8 @@ impl RequestObserver {
     /// A transaction counts for its first key.
     pub fn record_load<'a>(&self, answered: impl Iterator<Item = &'a Submission>, now: Instant) {
         let Some(group) = self.group else { return };
+        // No client has chosen the key of a flush.
+        let answered = answered.filter(|submission| submission.txn.as_clear().is_none());
         let requests = answered.filter_map(|Submission { txn, since, .. }| {
             Some((&txn.keys().next()?[..], !txn.is_read_only(), now - *since))
         });
@@ -55,6 +57,7 @@ impl RequestObserver {
 pub fn command_name(txn: &Txn) -> &'static str {
     let [only] = &txn.ops[..] else { return "transaction" };
     match only.kind {
+        _ if only.extended().is_some() => "transaction",
         OpKind::Read => "get",
         OpKind::Set { .. } => "put",
         OpKind::Append(_) | OpKind::Prepend(_) => "append",
