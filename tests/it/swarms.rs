@@ -126,10 +126,12 @@ fn the_swarms_of_the_stores_expire_keys_abort_transactions_and_watch() {
 fn first_detection(suite: &Suite, bug: &str, seeds: usize) -> Option<u64> {
     let fails =
         |plan: &Plan| execute_plan(&suite.system, plan, Record::Nothing).violation().is_some();
-    // Most of these bugs need a focus, so those seeds go first.
-    let is_focused = |plan: &Plan| plan.sampled.iter().any(|choice| choice.starts_with("focus"));
-    let plans = |focus| {
-        plans_with(suite, "", Some(bug)).take(seeds).filter(move |it| is_focused(it) == focus)
+    // Most of these bugs need a focus, and some a command. Those seeds go first.
+    let needs_command = ["rename-", "flush-"].iter().any(|command| bug.starts_with(command));
+    let needed = if needs_command { "commands of Redis" } else { "focus " };
+    let is_likely = |plan: &Plan| plan.sampled.iter().any(|choice| choice.contains(needed));
+    let plans = |likely| {
+        plans_with(suite, "", Some(bug)).take(seeds).filter(move |it| is_likely(it) == likely)
     };
     let plan = plans(true).chain(plans(false)).find(fails)?;
     assert!(!fails(&Plan { bug: None, ..plan.clone() }), "{bug}, seed {}", plan.seed);
