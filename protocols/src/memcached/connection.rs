@@ -8,7 +8,7 @@ use super::stats::MemcachedNode;
 use crate::{Backend, BackendError, Connection, Flow, TxnFuture};
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
-use kvapi::{OpKind, OpResult, TxnOp, TxnReply};
+use kvapi::{OpKind, OpResult, Requirement, Ttl, Txn, TxnOp, TxnReply};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -177,8 +177,8 @@ async fn flush_page(
 ) -> Result<Option<Bytes>, BackendError> {
     let (keys, has_more) = backend.keys(Bytes::new(), flush.after.clone(), FLUSH_PAGE).await?;
     for window in keys.chunks(WINDOW) {
-        let touch = |key: &Bytes| TxnOp::new(key.clone(), OpKind::Touch(flush.ttl));
-        let results: Vec<_> = window.iter().map(|key| backend.submit(touch(key).into())).collect();
+        let touch = |key| backend.submit(expire_within(key, flush.ttl, backend));
+        let results: Vec<_> = window.iter().map(touch).collect();
         let mut outcome = Ok(());
         for result in results {
             match result.await {
@@ -191,6 +191,18 @@ async fn flush_page(
         outcome?;
     }
     Ok(keys.last().filter(|_| has_more).cloned())
+}
+
+/// Gives a key this time to live. It keeps a shorter one, if the store can compare the two.
+fn expire_within(key: &Bytes, ttl: Ttl, backend: &dyn Backend) -> Txn {
+    let touch = TxnOp::new(key.clone(), OpKind::Touch(ttl));
+    match ttl {
+        Ttl::Millis(millis @ 1..) if backend.check_extended_ops().is_ok() => {
+            let test = Requirement::TtlAbove(millis).of(key.clone(), 1);
+            Txn { guards: Vec::new(), ops: vec![test, touch] }
+        }
+        _ => touch.into(),
+    }
 }
 
 /// The result of a transaction with one operation and no guard.

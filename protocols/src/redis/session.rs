@@ -15,12 +15,15 @@ pub struct RedisSession {
     pub watched: WatchedKeys,
     /// Present between `MULTI` and `EXEC`.
     pub queue: Option<MultiQueue>,
+    /// The last `SELECT` named another database than 0. Some clients continue despite the error.
+    pub wants_other_database: bool,
 }
 
 impl RedisSession {
     pub fn new(id: u64, backend: &dyn Backend) -> RedisSession {
         let (permission, watched) = (backend.permission(None), WatchedKeys::default());
-        RedisSession { id, permission, name: Vec::new(), watched, queue: None }
+        let name = Vec::new();
+        RedisSession { id, permission, name, watched, queue: None, wants_other_database: false }
     }
 
     pub fn discard_transaction(&mut self) {
@@ -54,6 +57,7 @@ pub fn echo(words: &[&[u8]], call: &mut LocalCall<'_, '_>) -> LocalResult {
 }
 
 pub fn select(words: &[&[u8]], call: &mut LocalCall<'_, '_>) -> LocalResult {
+    call.session.wants_other_database = words[1] != b"0";
     match i32::try_from(integer_argument(words[1])?) {
         Ok(0) => call.out.ok(),
         Ok(_) if call.node.options.redirects => {

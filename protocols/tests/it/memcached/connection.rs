@@ -263,6 +263,17 @@ fn flush_all_reaches_every_earlier_key_and_no_later_one() {
 }
 
 #[test]
+fn a_delayed_flush_all_lets_no_key_live_longer() {
+    let backend = MemoryBackend::new(2);
+    let mut client = LocalClient::new(&backend);
+    client.say("set a 0 5 0\r\n\r\nset b 0 0 0\r\n\r\nset c 0 90 0\r\n\r\nflush_all 30\r\n");
+    backend.advance(5_000);
+    assert_eq!(client.say("get a b c\r\n"), "VALUE b 0 0\r\n\r\nVALUE c 0 0\r\n\r\nEND\r\n");
+    backend.advance(25_000);
+    assert_eq!(client.say("get a b c\r\n"), "END\r\n");
+}
+
+#[test]
 fn a_failed_flush_all_reports_its_worst_outcome() {
     let backend = ObservedBackend::new();
     for (key, error, is_closed) in [("refused", NOT_EXECUTED, false), ("unknown", UNKNOWN, true)] {

@@ -210,6 +210,10 @@ impl ScriptWriter {
             atomic if self.spans_shards && ATOMIC.iter().any(|it| atomic.starts_with(it)) => return,
             template => template,
         };
+        // Row "`SELECT`".
+        if template.starts_with("flushdb") {
+            self.script.push(&["SELECT", "0"]);
+        }
         let mut words = self.expand(template);
         match self.below(40) {
             // Without their last word, `scan`, `info` and `command info` have other replies.

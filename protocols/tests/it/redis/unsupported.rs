@@ -23,3 +23,12 @@ fn a_missing_feature_is_named_and_aborts_its_transaction() {
     assert_eq!(backend.submitted(), []);
     assert_eq!(client.ask("multi;select 0;set ifdeq ifdeq;exec"), "+OK +QUEUED +QUEUED *2 +OK +OK");
 }
+
+#[test]
+fn a_flush_of_another_database_does_not_empty_the_only_one() {
+    let backend = MemoryBackend::new(2);
+    let mut client = RedisClient::new(&backend);
+    let replies = client.ask("set a 1;select 1;flushdb;dbsize");
+    assert!(replies.ends_with("send `SELECT 0` first :1"), "{replies}");
+    assert_eq!(client.ask("select 0;flushdb;dbsize"), "+OK +OK :0");
+}
