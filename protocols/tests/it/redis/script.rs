@@ -127,6 +127,11 @@ pub fn array(words: &[impl AsRef<[u8]>]) -> Vec<u8> {
     bytes
 }
 
+/// Whether Redis allocates a further buffer for the reply, however short the reply is.
+fn takes_a_buffer(command: &[u8]) -> bool {
+    command.eq_ignore_ascii_case(b"keys")
+}
+
 #[derive(Default)]
 struct ScriptWriter {
     seed: u64,
@@ -208,6 +213,8 @@ impl ScriptWriter {
             // Row "`SELECT`".
             "select V" if self.may_be_in_multi => self.pick("select 0|select -1|select x"),
             atomic if self.spans_shards && ATOMIC.iter().any(|it| atomic.starts_with(it)) => return,
+            // Row "`RESET`".
+            "reset" if self.script.commands.iter().any(|words| takes_a_buffer(&words[0])) => return,
             template => template,
         };
         // Row "`SELECT`".
