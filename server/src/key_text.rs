@@ -28,7 +28,8 @@ fn encode_except(key: &[u8], keeps: fn(char) -> bool) -> String {
     };
     for chunk in key.utf8_chunks() {
         for it in chunk.valid().chars() {
-            let is_plain = it.is_ascii_alphanumeric() || "-._~!$&'()*+,;=:@".contains(it);
+            // Not `;`, which Python's `urljoin` drops at the end of a path.
+            let is_plain = it.is_ascii_alphanumeric() || "-._~!$&'()*+,=:@".contains(it);
             if is_plain || keeps(it) || (it == '/' && keeps_slashes) {
                 text.push(it);
             } else {

@@ -125,7 +125,7 @@ fn a_printed_key_reaches_only_that_key() {
     let cluster = HttpCluster::small("http-keys", 1);
     let keys =
         b"tmp/../keep|keep|d/../../../delete/keep||.|..|./a|a/|/a|a//b|%2e%2e|?key=.|a\\..\\b|\
-                 {a}[1-2]#b |\xff|\xfe|a\nkeep|a\0b|\x1b[2J|\xc2\x9b2J";
+                 {a}[1-2]#b |\xff|\xfe|a\nkeep|a\0b|keep;|\x1b[2J|\xc2\x9b2J";
     let keys = Vec::from_iter(keys.split(|byte| *byte == b'|'));
     with_client(&cluster, async |client| {
         for (nth, key) in keys.iter().enumerate() {
@@ -175,12 +175,16 @@ fn check_commands(sandbox: &Sandbox, listed: &[&str], values: &str) {
     let output = sandbox.run_with_input(&args("kv shell --encoded --dir data"), &reads);
     assert_eq!(text(&output.stdout), values);
     sandbox.run_ok(&args("kv put keep \x1b[1m --dir data"));
-    assert_eq!(sandbox.run_ok(&args("kv scan keep --dir data")), "keep\t\x1b[1m\n", "in a pipe");
+    assert_eq!(
+        sandbox.run_ok(&args("kv scan keep --limit 1 --dir data")),
+        "keep\t\x1b[1m\n",
+        "in a pipe"
+    );
     for (command, expected) in [
         ("kv scan --dir data", "\na%0Akeep\t"),
         ("kv scan --json --dir data", "\\u009b2J"),
         ("kv watch %1B --encoded --from 0 --limit 1 --dir data", "put\t%1B%5B2J\t"),
-        ("kv watch keep --from 0 --limit 2 --dir data", "put\tkeep\t\\x1b[1m"),
+        ("kv watch keep --from 0 --limit 3 --dir data", "put\tkeep\t\\x1b[1m"),
         ("kv get keep --dir data", "\\x1b[1m"),
         ("kv cas keep x --absent --dir data", "`\\x1b[1m`"),
         ("kv get '\x07' --dir data", "`%07`"),
