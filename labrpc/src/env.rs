@@ -10,6 +10,7 @@ use crate::id::{Boot, NodeId};
 use crate::message::{CallError, Kind, OneWayMessage, Request};
 #[cfg(feature = "net")]
 use crate::net::{NetBlockingDisk, NetEnv, NetSleep};
+use crate::pending_call::{CallBackend, PendingCall};
 use crate::rng::Rng;
 #[cfg(feature = "sim")]
 use crate::sim::{SimBlockingDisk, SimEnv, SimSleep};
@@ -254,11 +255,35 @@ impl Env {
         body: impl Into<Bytes>,
         deadline: Time,
     ) -> Result<Bytes, CallError> {
+        self.start_call(to, kind, body, deadline).await
+    }
+
+    /// Like [`call`](Self::call), but sends the request at once, and lets the caller move the
+    /// deadline.
+    #[inline]
+    pub fn start_call(
+        &self,
+        to: NodeId,
+        kind: Kind,
+        body: impl Into<Bytes>,
+        deadline: Time,
+    ) -> PendingCall<'_> {
+        PendingCall(match &self.backend {
+            #[cfg(feature = "sim")]
+            Backend::Sim(env) => env.call(to, kind, body.into(), deadline).map(CallBackend::Sim),
+            #[cfg(feature = "net")]
+            Backend::Net(env) => env.call(to, kind, body.into(), deadline).map(CallBackend::Net),
+        })
+    }
+
+    /// The nodes of which a message has arrived in part, and still makes progress. Their later
+    /// messages wait behind it. This is a hint for timers: it may lag by a moment.
+    pub fn receiving_from(&self) -> Vec<NodeId> {
         match &self.backend {
             #[cfg(feature = "sim")]
-            Backend::Sim(env) => env.call(to, kind, body.into(), deadline).await,
+            Backend::Sim(env) => env.shared.lock().receiving_from(env.boot_id.node),
             #[cfg(feature = "net")]
-            Backend::Net(env) => env.call(to, kind, body.into(), deadline).await,
+            Backend::Net(env) => env.router.partial_messages.senders(env.now()),
         }
     }
 

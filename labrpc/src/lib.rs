@@ -69,6 +69,7 @@ mod locks;
 mod message;
 #[cfg(feature = "net")]
 pub mod net;
+mod pending_call;
 pub mod persister;
 mod rng;
 #[cfg(feature = "sim")]
@@ -87,6 +88,7 @@ pub use event::{
 pub use id::{Boot, NodeId};
 pub use locks::lock;
 pub use message::{CallError, Direction, Kind, OneWayMessage, Request};
+pub use pending_call::PendingCall;
 pub use rng::{Reseed, Rng};
 pub use time::Time;
 pub use tuning::Tuning;

@@ -28,7 +28,7 @@ const WRITE: usize = 256 << 10;
 const MIN_PROGRESS: usize = 64 << 10;
 
 /// Which end of the connection this is.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Side {
     /// Sends one-way messages and requests, and receives replies.
     Dialled,
@@ -48,16 +48,22 @@ pub(crate) async fn run<S: AsyncRead + AsyncWrite>(
     let frames = MessageCodec::new(env.limits.frame);
     let mut incoming = FramedRead::with_capacity(read, frames, READ);
     let mut stall_detector = StallDetector::new(env.limits.stalled);
+    let mut progress = env.router.partial_messages.reporter(remote, side);
+    let mut poll_next = |context: &mut Context<'_>| {
+        let next = stall_detector.poll_next(&mut incoming, context);
+        let partial = if next.is_pending() { incoming.read_buffer().len() } else { 0 };
+        progress.report(partial, || env.now());
+        next
+    };
     let reading = pin!(async {
         loop {
-            let delivered =
-                match poll_fn(|context| stall_detector.poll_next(&mut incoming, context)).await {
-                    Some(message) => message.and_then(|message| {
-                        env.note_arrival(remote, &message);
-                        env.router.deliver(remote, side, outbox, message)
-                    }),
-                    None => Err(io::Error::from(io::ErrorKind::ConnectionAborted).into()),
-                };
+            let delivered = match poll_fn(&mut poll_next).await {
+                Some(message) => message.and_then(|message| {
+                    env.note_arrival(remote, &message);
+                    env.router.deliver(remote, side, outbox, message)
+                }),
+                None => Err(io::Error::from(io::ErrorKind::ConnectionAborted).into()),
+            };
             match delivered {
                 Ok(()) => {}
                 // Drop the error text of the TLS library, which does not help an operator.

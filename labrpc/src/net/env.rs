@@ -277,15 +277,15 @@ impl NetEnv {
         self.router.requests.poll_pop(context)
     }
 
-    pub async fn call(
+    pub fn call(
         self: &Arc<Self>,
         to: NodeId,
         kind: Kind,
         body: Bytes,
         deadline: Time,
-    ) -> Result<Bytes, CallError> {
+    ) -> Option<OpenCall<'_>> {
         if !self.is_running() {
-            return std::future::pending().await;
+            return None;
         }
         let call = self.router.calls.open(to);
         let open = OpenCall { env: self, call, deadline: self.sleep_until(deadline) };
@@ -294,7 +294,7 @@ impl NetEnv {
         } else {
             self.transmit(to, FramedMessage { direction: Direction::Request, call, kind, body });
         }
-        open.await
+        Some(open)
     }
 
     // --- observation and disk
@@ -332,10 +332,10 @@ impl NetEnv {
 }
 
 /// A call that waits for its reply. Dropping the call cancels the wait.
-struct OpenCall<'a> {
+pub(crate) struct OpenCall<'a> {
     env: &'a NetEnv,
     call: u64,
-    deadline: NetSleep,
+    pub deadline: NetSleep,
 }
 
 impl Future for OpenCall<'_> {

@@ -74,6 +74,7 @@ mod latest_boots;
 mod listener;
 mod local_link;
 mod message_counts;
+mod partial_messages;
 mod peer;
 mod queue;
 mod rate_limiter;
@@ -93,7 +94,7 @@ pub use counters::{
     Counters, DiskCounters, DiskLatencies, MessageCounters, PeerCounters, QueueLengths,
 };
 pub use disk_directory::create_dir_durably;
-pub(crate) use env::NetEnv;
+pub(crate) use env::{NetEnv, OpenCall};
 pub use handshake::PeerInfo;
 pub use histogram::{Durations, Histogram};
 pub use latest_boots::LatestBoots;

@@ -4,6 +4,7 @@
 use super::config::{Limits, QueueLimit};
 use super::connection;
 use super::frame::{FramedMessage, WireError};
+use super::partial_messages::PartialMessages;
 use super::queue::Queue;
 use crate::id::{Boot, NodeId};
 use crate::locks::{lock, read, write};
@@ -45,6 +46,7 @@ pub(crate) struct Router {
     queues: RwLock<BTreeMap<u64, Arc<Queue<Request>>>>,
     inbox_limit: QueueLimit,
     pub calls: Calls,
+    pub partial_messages: PartialMessages,
     pub received: AtomicU64,
     pub overflowed: AtomicU64,
     pub late: AtomicU64,
@@ -58,6 +60,7 @@ impl Router {
             queues: RwLock::default(),
             inbox_limit: limits.inbox,
             calls: Calls::default(),
+            partial_messages: PartialMessages::default(),
             received: AtomicU64::new(0),
             overflowed: AtomicU64::new(0),
             late: AtomicU64::new(0),

@@ -130,20 +130,13 @@ impl SimEnv {
         }
     }
 
-    pub async fn call(
-        self: &Arc<Self>,
+    pub fn call(
+        &self,
         to: NodeId,
         kind: Kind,
         body: Bytes,
         deadline: Time,
-    ) -> Result<Bytes, CallError> {
-        let Some(call) = self.open_call(to, kind, body) else {
-            return std::future::pending().await;
-        };
-        OpenCall { env: self, call, deadline, slot: None }.await
-    }
-
-    fn open_call(&self, to: NodeId, kind: Kind, body: Bytes) -> Option<u64> {
+    ) -> Option<OpenCall<'_>> {
         let mut world = self.shared.lock();
         if !world.before_effect(self.boot_id, Effect::Call, kind.name()) {
             return None;
@@ -151,7 +144,7 @@ impl SimEnv {
         let call = world.nodes[self.boot_id.node.slot()].calls.open(self.boot_id.boot);
         world.transmit(self.boot_id.node, to, kind, Direction::Request, call, body);
         world.after_effect(self.boot_id, Effect::Call, kind.name());
-        Some(call)
+        Some(OpenCall { env: self, call, deadline, slot: None })
     }
 
     pub fn sleep_until(self: &Arc<Self>, until: Time) -> SimSleep {
@@ -236,10 +229,10 @@ impl World {
 }
 
 /// A call that waits for its reply. Dropping the call cancels the wait.
-struct OpenCall<'a> {
+pub(crate) struct OpenCall<'a> {
     env: &'a SimEnv,
     call: u64,
-    deadline: Time,
+    pub deadline: Time,
     slot: Option<usize>,
 }
 

@@ -55,7 +55,7 @@ pub use conditions::{DiskConditions, LatencyTail, NetConditions};
 pub use digest::Digest;
 pub use disk::{DiskVersion, DiskView};
 pub use duration::{DurationRange, SimDuration};
-pub(crate) use env::{SimEnv, SimSleep};
+pub(crate) use env::{OpenCall, SimEnv, SimSleep};
 pub use fork::{Fork, ForkChoice};
 pub use identity::REFUSED_BY_PEER;
 pub use limits::{Counters, Ending, RunLimits};

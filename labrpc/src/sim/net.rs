@@ -9,8 +9,11 @@ use super::rule::{MessageAction, NodeSet, Rules};
 use super::world::{Scheduled, World};
 use crate::id::NodeId;
 use crate::message::{Direction, Kind, OneWayMessage, Request};
-use crate::time::Time;
+use crate::time::{Time, nanos};
 use bytes::Bytes;
+
+/// A message up to this size arrives all at once, like one segment of TCP.
+const SEGMENT: usize = 1_460;
 
 /// The state of all links.
 pub(crate) struct Network {
@@ -33,6 +36,8 @@ struct Link {
     counts: Vec<(u64, u64)>,
     /// When the link finishes transmitting all bytes sent so far, if bandwidth is limited.
     busy_until: u64,
+    /// From when and until when the receiver sees parts of larger messages.
+    partial: std::ops::Range<u64>,
     /// Both nodes know each other's latest boot, so they need not compare their boots again.
     has_handshake: bool,
 }
@@ -143,6 +148,12 @@ impl Network {
                 let transfer =
                     (packet.body.len() as u64).saturating_mul(1_000_000_000) / rate.max(1);
                 link.busy_until = link.busy_until.max(now) + transfer;
+                if packet.body.len() > SEGMENT {
+                    if link.partial.end <= now {
+                        link.partial.start = now + nanos(conditions.delay.min.0);
+                    }
+                    link.partial.end = link.busy_until + nanos(conditions.delay.max.0);
+                }
                 link.busy_until
             }
             None => now,
@@ -244,6 +255,19 @@ fn travel(conditions: &NetConditions, direction: Direction, rng: &mut HashRng) -
 }
 
 impl World {
+    /// See [`crate::Env::receiving_from`].
+    pub fn receiving_from(&self, node: NodeId) -> Vec<NodeId> {
+        if self.net.conditions.bandwidth.is_none() {
+            return Vec::new();
+        }
+        let is_sending = |from: &NodeId| {
+            self.net.links[from.slot()][node.slot()].partial.contains(&self.now)
+                && !self.net.is_cut(*from, node)
+        };
+        let all = (0..self.net.links.len() as u32).map(NodeId);
+        all.filter(is_sending).map(|from| self.identity(from)).collect()
+    }
+
     pub fn transmit(
         &mut self,
         from: NodeId,
