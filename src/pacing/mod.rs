@@ -2,8 +2,12 @@
 
 #![allow(dead_code, unused_imports)]
 
-mod pace;
+pub(crate) mod limits;
+pub(crate) mod pace;
+mod replies;
 mod transfer_log;
 
+pub(crate) use limits::{LARGE_MESSAGE, LONGEST_DELAY, longest_crossing};
 pub(crate) use pace::{Pace, SMALLEST_PIECE};
+pub(crate) use replies::await_reply;
 pub(crate) use transfer_log::TransferLog;

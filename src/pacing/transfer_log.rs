@@ -23,6 +23,11 @@ impl<S: Display> TransferLog<S> {
         TransferLog { subject, started: now, logged: now, bytes: 0 }
     }
 
+    /// For a transfer that is known only when its first piece has arrived.
+    pub fn since(self, started: Time) -> Self {
+        TransferLog { started, ..self }
+    }
+
     /// This many bytes have arrived in total.
     pub fn advance(&mut self, env: &Env, bytes: u64) {
         self.bytes = bytes;

@@ -4,11 +4,14 @@
 //! deadline passes, the clerk reports whether the command *may* have been executed; it never
 //! guesses.
 
+mod large_request;
+
 use super::bugs::{Bug, bug};
 use super::machine::{StateMachine, TooLarge};
 use super::message::{Consistency, Kinds, ReplicaAnswer, Request, Response};
 use super::servers::SharedServers;
 use super::sessions::SessionId;
+use crate::pacing::{LARGE_MESSAGE, await_reply};
 use bytes::Bytes;
 use labrpc::{Env, Event, Index, NodeId, Time};
 use std::marker::PhantomData;
@@ -30,7 +33,8 @@ const QUERIES_PER_REPLICA: u32 = 1_000;
 pub struct RetryPolicy {
     /// The time for a whole operation, including all retries. The last pause may end later.
     pub deadline: Duration,
-    /// The time for one request to one server.
+    /// The time for one request to one server. A clerk waits longer while a large request or reply
+    /// is on its way.
     pub attempt_timeout: Duration,
     /// The pause after all servers have failed once. It doubles with every further round, up to
     /// [`MAX_BACKOFF_FACTOR`] times this value. Otherwise many clients would overload the servers
@@ -106,6 +110,8 @@ pub struct ServiceClerk<M: StateMachine> {
     pub(crate) config: RetryPolicy,
     /// The presumed leader, as an index into `servers`.
     leader: usize,
+    /// The server that answered the last attempt, and when that attempt began.
+    last_answered: Option<(NodeId, Time)>,
     /// The server that answered the last [`Request::ReplicaQuery`].
     replica: NodeId,
     /// The number of these queries.
@@ -143,6 +149,7 @@ impl<M: StateMachine> ServiceClerk<M> {
             kinds,
             config,
             leader: 0,
+            last_answered: None,
             session: None,
             seq: 0,
             machine: PhantomData,
@@ -234,6 +241,11 @@ impl<M: StateMachine> ServiceClerk<M> {
         self.servers[self.leader]
     }
 
+    /// The time since the start of the last attempt, if that attempt was answered.
+    pub(crate) fn round_trip(&self) -> Option<Duration> {
+        self.last_answered.map(|(_, asked_at)| self.env.now().since(asked_at))
+    }
+
     /// Sends the next request to `server`, if that server is in the list.
     pub fn presume_leader(&mut self, server: NodeId) {
         self.leader = self.servers.iter().position(|&other| other == server).unwrap_or(self.leader);
@@ -278,22 +290,32 @@ impl<M: StateMachine> ServiceClerk<M> {
     /// # Errors
     /// If the deadline passes first: [`Failure::Unknown`], or [`Failure::Unavailable`] if nothing
     /// was sent.
-    pub(crate) async fn request(
+    pub(crate) fn request(
         &mut self,
         request: Request<M::Command, M::Query>,
         deadline: Time,
+    ) -> impl Future<Output = Result<FinalResponse<M>, Failure>> {
+        self.request_with_overtime(request, deadline, deadline)
+    }
+
+    /// Like [`ServiceClerk::request`], but an attempt that makes progress may last until `end`.
+    pub(crate) async fn request_with_overtime(
+        &mut self,
+        request: Request<M::Command, M::Query>,
+        deadline: Time,
+        end: Time,
     ) -> Result<FinalResponse<M>, Failure> {
         if !matches!(request, Request::ReplicaQuery { .. }) {
-            return self.send(request, deadline).await;
+            return self.send(request, deadline, end).await;
         }
         let leader = self.presumed_leader();
         self.select_replica();
         let first_attempt = deadline.min(self.env.now() + self.config.attempt_timeout);
-        let response = self.send(request.clone(), first_attempt).await;
+        let response = self.send(request.clone(), first_attempt, end).await;
         self.replica = self.presumed_leader();
         self.presume_leader(leader);
         // If the replica does not answer, the leader probably does.
-        if response.is_ok() { response } else { self.send(request, deadline).await }
+        if response.is_ok() { response } else { self.send(request, deadline, end).await }
     }
 
     /// Directs the next request to a replica: usually to the last one that answered. After every
@@ -317,9 +339,12 @@ impl<M: StateMachine> ServiceClerk<M> {
         &mut self,
         request: Request<M::Command, M::Query>,
         deadline: Time,
+        end: Time,
     ) -> Result<FinalResponse<M>, Failure> {
         let kind = self.kinds.for_request(&request);
         let body = encoded(&request);
+        let is_large =
+            body.len() as u64 >= LARGE_MESSAGE && !matches!(request, Request::ReplicaQuery { .. });
         // After the first attempt the outcome is unknown, even if all servers reject the request:
         // the network may deliver a duplicate to a server that leads by then.
         let mut was_sent = false;
@@ -335,35 +360,42 @@ impl<M: StateMachine> ServiceClerk<M> {
             let until = deadline.min(now + self.config.attempt_timeout);
             self.refresh_servers();
             let body = match &request {
-                Request::Operate { session, command, .. }
+                &Request::Operate { session, ref command, .. }
                     if bug!(self, RetryNewSeq) && was_sent =>
                 {
                     self.seq += 1;
-                    encoded::<_, M::Query>(&Request::Operate {
-                        session: *session,
-                        seq: self.seq,
-                        command,
-                    })
+                    encoded::<_, M::Query>(&Request::Operate { session, seq: self.seq, command })
                 }
                 _ => body.clone(),
             };
-            was_sent = true;
-            let answer = self.env.call(self.servers[self.leader], kind, body, until).await;
-            let hint = match answer.ok().and_then(|bytes| labgob::decode(&bytes).ok()) {
+            let server = self.presumed_leader();
+            let response = if is_large {
+                Box::pin(self.attempt_large((kind, body), end, &mut was_sent)).await
+            } else {
+                was_sent = true;
+                let mut call = self.env.start_call(server, kind, body, until);
+                let reply = await_reply(&self.env, &mut call, server, end).await;
+                reply.and_then(|bytes| labgob::decode(&bytes).ok())
+            };
+            let hint = match response {
                 Some(Response::NotLeader(hint) | Response::Unknown(hint)) => {
                     hint.filter(|leader| !silent_servers.contains(leader))
                 }
                 Some(Response::Busy) => {
                     self.env.sleep(self.config.backoff).await;
-                    Some(self.servers[self.leader])
+                    Some(server)
                 }
                 // No response, or an invalid one.
                 None | Some(Response::Malformed) => {
-                    silent_servers.push(self.servers[self.leader]);
+                    silent_servers.push(server);
                     None
                 }
-                Some(response) => return Ok(response),
+                Some(response) => {
+                    self.last_answered = Some((server, now));
+                    return Ok(response);
+                }
             };
+            self.last_answered = None;
             failed_servers += 1;
             self.select_server(hint);
             if failed_servers % self.servers.len() == 0 {

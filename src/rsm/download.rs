@@ -1,10 +1,11 @@
 //! Reads a checkpoint from a server, chunk by chunk, while the server continues to work.
 
 use super::message::{EXPORT, ExportedChunk, Request, Response};
-use labrpc::{Env, Index, NodeId};
+use crate::pacing::{Pace, SMALLEST_PIECE, TransferLog, await_reply};
+use labrpc::{Env, Index, NodeId, Time};
 use std::time::Duration;
 
-/// The time for one request.
+/// The least time for one request.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause before a request is repeated.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -20,17 +21,28 @@ pub struct Download {
     servers: Vec<NodeId>,
     /// The checkpoint must cover this entry.
     covers: Index,
-    /// How long to wait for a chunk.
+    /// How long to wait for the start of a chunk.
     patience: Duration,
     /// The position in `servers` of the server to ask.
     server: usize,
     /// The index of the checkpoint, and the offset of its next chunk.
     next: Option<(Index, u64)>,
+    pace: Pace,
+    log: Option<TransferLog<String>>,
 }
 
 impl Download {
     pub fn new(env: Env, servers: Vec<NodeId>, covers: Index, patience: Duration) -> Download {
-        Download { env, servers, covers, patience, server: 0, next: None }
+        Download {
+            env,
+            servers,
+            covers,
+            patience,
+            server: 0,
+            next: None,
+            pace: Pace::default(),
+            log: None,
+        }
     }
 
     /// Lets the group commit a new entry, which the checkpoint then covers too. Call this first.
@@ -59,10 +71,10 @@ impl Download {
         let start = self.env.now();
         while !self.servers.is_empty() && self.env.now().since(start) < self.patience {
             let (index, offset) = self.next.unwrap_or((self.covers, 0));
+            let asked_at = self.env.now();
             match self.ask(&Request::Export { index, offset }).await {
                 Some(Response::Exported(chunk)) => {
-                    let end = chunk.offset + chunk.data.len() as u64;
-                    self.next = Some((chunk.snapshot.last.index, end));
+                    self.advance(&chunk, asked_at);
                     return Ok(*chunk);
                 }
                 // A lost message is no reason to discard what has arrived.
@@ -71,12 +83,37 @@ impl Download {
             }
             self.env.sleep(PAUSE).await;
         }
+        self.end_log(TransferLog::abandon);
         Err(Unavailable)
     }
 
+    fn advance(&mut self, chunk: &ExportedChunk, asked_at: Time) {
+        let (index, size) = (chunk.snapshot.last.index, chunk.data.len() as u64);
+        self.next = Some((index, chunk.offset + size));
+        if size >= SMALLEST_PIECE {
+            self.pace.measure(size, self.env.now().since(asked_at), ATTEMPT_TIMEOUT);
+        }
+        if chunk.offset == 0 {
+            self.end_log(TransferLog::abandon);
+            let subject = format!("downloading a checkpoint from {}", self.servers[self.server]);
+            self.log = Some(TransferLog::start(&self.env, subject).since(asked_at));
+        }
+        self.log.iter_mut().for_each(|log| log.advance(&self.env, chunk.offset + size));
+        if chunk.done {
+            self.end_log(TransferLog::finish);
+        }
+    }
+
+    fn end_log(&mut self, end: fn(TransferLog<String>, &Env)) {
+        self.log.take().into_iter().for_each(|log| end(log, &self.env));
+    }
+
     async fn ask(&self, request: &Request<(), ()>) -> Option<Response<(), ()>> {
-        let request = labgob::encode(request).expect("it is small");
-        let (server, deadline) = (self.servers[self.server], self.env.now() + ATTEMPT_TIMEOUT);
-        labgob::decode(&self.env.call(server, EXPORT, request, deadline).await.ok()?).ok()
+        let (server, request) =
+            (self.servers[self.server], labgob::encode(request).expect("it is small"));
+        // The patience must suffice for a second request, and then for other servers.
+        let timeout = self.pace.timeout().min(self.patience / 4).max(ATTEMPT_TIMEOUT);
+        let mut call = self.env.start_call(server, EXPORT, request, self.env.now() + timeout);
+        labgob::decode(&await_reply(&self.env, &mut call, server, Time::NEVER).await?).ok()
     }
 }

@@ -37,7 +37,8 @@ pub enum Request<C, Q> {
     /// Read a chunk of a checkpoint, for a backup or for a damaged server. At offset 0, the server
     /// chooses a checkpoint that covers `index`. Later chunks name the index of that checkpoint.
     Export { index: Index, offset: u64 },
-    /// Commit a new entry without a command, for a server that has lost its log.
+    /// Commit a new entry without a command, for a server that has lost its log, and for a clerk
+    /// that looks for the leader on behalf of a large request.
     Barrier,
 }
 

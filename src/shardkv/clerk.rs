@@ -4,7 +4,9 @@
 //! A command keeps its serial number on every try, in every group. It is executed at most once,
 //! because the sessions of a shard move with the shard.
 
-use super::bugs::bug;
+mod scan;
+
+pub use self::scan::{ScanCursor, Scanned};
 use super::machine::ShardKv;
 use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply, GroupStatus};
 use super::server_config::KINDS;
@@ -20,7 +22,6 @@ use crate::shardmaster::{self, ConfigNum, GroupId, ShardConfig, ShardId, ShardMa
 use bytes::Bytes;
 use kvapi::{ChangePage, Txn, TxnReply};
 use labrpc::{Env, Event, Index, NodeId, Time};
-use std::collections::BTreeMap;
 
 /// An entry of a group's log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -40,17 +41,6 @@ pub struct ReplicaRead {
     pub version: u64,
     /// `None` if the read is linearizable.
     pub staleness: Option<Staleness>,
-}
-
-/// The result of a scan.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Scanned {
-    /// Keys and values, sorted by key.
-    pub items: Vec<(Bytes, Bytes)>,
-    /// True if there may be more keys with the prefix.
-    pub more: bool,
-    /// For each shard, the last log entry that the server had applied when it read the shard.
-    pub positions: BTreeMap<ShardId, LogPosition>,
 }
 
 /// A response from [`rsm::ServiceClerk::request`]. The group may still have rejected the request.
@@ -246,67 +236,6 @@ impl Clerk {
         Ok(self.read(key).await?.1)
     }
 
-    /// The first keys with this prefix in all shards, and their values: at most `limit` keys, and
-    /// never more than [`kvraft::MAX_SCAN`].
-    ///
-    /// The scan is not atomic: it reads each shard at one instant, but one shard after another. So
-    /// it may see a write in one shard and miss an earlier write in another.
-    pub async fn scan(&mut self, prefix: impl Into<Bytes>, limit: u64) -> Result<Scanned, Failure> {
-        self.scan_after(prefix, None, limit).await
-    }
-
-    /// Like [`Clerk::scan`], but only for keys after `after`. To continue a scan, pass its last
-    /// key.
-    pub async fn scan_after(
-        &mut self,
-        prefix: impl Into<Bytes>,
-        after: Option<Bytes>,
-        limit: u64,
-    ) -> Result<Scanned, Failure> {
-        let deadline = self.env.now() + self.retry_policy.deadline;
-        let prefix = prefix.into();
-        while self.config.is_none() {
-            self.refresh_config(deadline).await?;
-        }
-        let shards = self.config.as_ref().map_or(0, |config| config.shards.len() as u32);
-        let (mut all, mut positions) = (Vec::new(), BTreeMap::new());
-        // If a shard has more keys than it returned, the result is complete only up to the last key
-        // that this shard returned.
-        let (mut more, mut complete_until) = (false, None::<Bytes>);
-        for shard in (0..shards).map(ShardId) {
-            let (prefix, after) = (prefix.clone(), after.clone());
-            let request = Request::Query(match after {
-                None => GroupQuery::Scan { shard, prefix, limit },
-                Some(after) => GroupQuery::ScanAfter { shard, prefix, after, limit },
-            });
-            let answer = self.request(Target::Shard(shard), &request, deadline).await?;
-            let (group, Response::Read { index, answer: GroupAnswer::Found(found) }) = answer
-            else {
-                return Err(Failure::Unknown);
-            };
-            let kvraft::KvAnswer::Entries { items, more: shard_has_more } = found else {
-                return Err(Failure::Unknown);
-            };
-            if shard_has_more {
-                more = true;
-                let last = items.last().map(|(key, _)| key.clone()).unwrap_or_default();
-                complete_until = Some(complete_until.map_or(last.clone(), |until| until.min(last)));
-            }
-            positions.insert(shard, LogPosition { group, index });
-            all.extend(items);
-        }
-        all.sort();
-        if let Some(until) = complete_until
-            && !bug!(self.env.tuning(), limits::SHORT_PAGE_MERGED)
-        {
-            all.retain(|(key, _)| *key <= until);
-        }
-        let limit = limit.min(kvraft::operation::page_limits(&self.env.tuning()).0) as usize;
-        more |= all.len() > limit;
-        all.truncate(limit);
-        Ok(Scanned { items: all, more, positions })
-    }
-
     /// Executes transactions on the keys of one shard in order, as one command, or as a query if
     /// they only read. Returns the log position and the replies, which can be fewer: see
     /// [`kvraft::KvReply::Batch`].
@@ -418,6 +347,11 @@ impl Clerk {
         request: &Request<GroupCommand, GroupQuery>,
         deadline: Time,
     ) -> Result<(GroupId, GroupResponse), Failure> {
+        // The caller of a scan cannot know how large a page is.
+        let end = match request {
+            Request::Query(GroupQuery::Scan { .. } | GroupQuery::ScanAfter { .. }) => Time::NEVER,
+            _ => deadline,
+        };
         let mut may_be_executed = false;
         let mut backoff_factor = 1;
         self.older = None;
@@ -437,7 +371,7 @@ impl Clerk {
                 // Do not wait for a dead group until the deadline: another group may own the shard
                 // by now.
                 let until = deadline.min(now + policy.attempt_timeout * servers + policy.backoff);
-                let answer = clerk.request(request.clone(), until).await;
+                let answer = clerk.request_with_overtime(request.clone(), until, end).await;
                 if let Some(failure) = answer
                     .as_ref()
                     .ok()

@@ -8,38 +8,33 @@
 //! it, so a new leader continues the work of the previous one, even after a restart from a
 //! snapshot.
 
+mod source;
+
+use self::source::{SourceClient, backoff};
 use super::bugs::bug;
 use super::machine::ShardKv;
-use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply};
+use super::operation::GroupCommand;
 use super::server_config::MIGRATION_KINDS;
 use super::settings::{GroupSettings, MAX_PIECE};
 use super::shard::ShardSource;
 use crate::few::map::QueueMap;
 use crate::few::sort_few;
+use crate::pacing::{Pace, SMALLEST_PIECE, TransferLog, longest_crossing};
 use crate::rsm::servers::SharedServers;
 use crate::rsm::{Kinds, Reconciler, RetryPolicy, ServiceClerk, StateMachine};
 use crate::shardmaster::{self, ConfigNum, GroupId, ShardConfig, ShardId, ShardMaster};
-use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::{AbortHandle, Abortable, BoxFuture};
 use futures::stream::FuturesUnordered;
 use labrpc::{Env, Event, NodeId, Term};
 use std::collections::BTreeSet;
+use std::fmt;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 /// Maximum number of deletions in flight per source group. The limit is per group, so that a dead
 /// group does not delay deletions in others.
 const MAX_DELETIONS: usize = 4;
-
-/// The longest pause before the next attempt to fetch a shard that could not be decoded, or that
-/// the source did not have.
-const MAX_BACKOFF: Duration = Duration::from_secs(60);
-
-/// After this number of answers without a valid piece, [`Event::ShardMissing`] is emitted. The
-/// first few are normal: a new leader may ask for a shard that its group has already received,
-/// because the leader has not yet applied the entry with the last piece.
-const MISSING_REPORT_AFTER: u32 = 7;
 
 /// Intervals and limits of the migration.
 #[derive(Clone, Copy, Debug)]
@@ -135,6 +130,29 @@ struct Completed {
     leader: NodeId,
     /// To be proposed to the log.
     command: GroupCommand,
+    /// The duration of the last attempt.
+    round_trip: Option<Duration>,
+}
+
+impl Completed {
+    fn new<M: StateMachine>(
+        task: Task,
+        group: Option<GroupId>,
+        clerk: &ServiceClerk<M>,
+        command: GroupCommand,
+    ) -> Completed {
+        let (leader, round_trip) = (clerk.presumed_leader(), clerk.round_trip());
+        Completed { task, group, leader, command, round_trip }
+    }
+}
+
+/// Names a transfer in the log.
+struct ShardFetch(ShardId, GroupId);
+
+impl fmt::Display for ShardFetch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "fetching shard {} from group {}", self.0.0, self.1.0)
+    }
 }
 
 /// The part of the reconciler that moves shards.
@@ -157,6 +175,9 @@ pub(super) struct Migration {
     /// shard could not be decoded. Such shards are fetched last, and with increasing back-off: a
     /// frozen shard never changes.
     failed_fetches: QueueMap<(ShardId, ConfigNum), u32>,
+    /// The round trips of large pieces from each group.
+    paces: QueueMap<GroupId, Pace>,
+    logs: QueueMap<ShardId, TransferLog<ShardFetch>>,
 }
 
 impl Migration {
@@ -179,6 +200,8 @@ impl Migration {
             totals: QueueMap::new(),
             leaders: QueueMap::new(),
             failed_fetches: QueueMap::new(),
+            paces: QueueMap::new(),
+            logs: QueueMap::new(),
         }
     }
 
@@ -193,7 +216,6 @@ impl Migration {
         {
             tasks.insert(Task::DeleteSource(shard, source.clone()));
         }
-        let mut fetches = GroupLimit::new(self.timing.window);
         let mut incoming: Vec<_> = machine.incoming().collect();
         if bug!(self, MigrationTaskLost) && !self.leaders.contains_key(&None) {
             incoming.clear();
@@ -202,18 +224,7 @@ impl Migration {
         let priority =
             |shard: &ShardId| (self.failed_fetches.get(&(*shard, num)), !buffered.contains(shard));
         sort_few(&mut incoming, |(shard, ..)| priority(shard));
-        for (shard, source, mut offset) in incoming {
-            let total = self.totals.get(&(shard, num)).copied().unwrap_or(0);
-            while fetches.admits(source) {
-                tasks.insert(Task::FetchPiece(shard, num, offset, source.clone()));
-                offset += self.config.piece;
-                // The size of the shard is unknown until a piece has arrived, so there is only one
-                // task until then. After a failed fetch, the first piece must arrive again.
-                if offset >= total || self.is_backing_off(shard, num, offset - self.config.piece) {
-                    break;
-                }
-            }
-        }
+        self.add_fetches(&mut tasks, num, &incoming);
         if machine.incoming().next().is_none() {
             tasks.insert(Task::NextConfig(num));
         }
@@ -224,6 +235,58 @@ impl Migration {
             tasks.remove(&Task::NextConfig(num));
         }
         tasks
+    }
+
+    /// Fills the window of each source group with pieces of these shards, from these offsets on.
+    fn add_fetches(
+        &self,
+        tasks: &mut BTreeSet<Task>,
+        num: ConfigNum,
+        incoming: &[(ShardId, &ShardSource, u64)],
+    ) {
+        let (mut fetches, piece) = (GroupLimit::new(self.timing.window), self.config.piece);
+        // A large piece keeps its place once it is requested, or it would cross the link again.
+        for task in self.stages.keys().filter(|_| piece >= SMALLEST_PIECE) {
+            if let Task::FetchPiece(shard, config, offset, source) = task
+                && *config == num
+                && !self.failed_fetches.contains_key(&(*shard, num))
+                && let Some((.., received)) = incoming.iter().find(|(of, ..)| of == shard)
+                && offset.checked_sub(*received).is_some_and(|ahead| ahead.is_multiple_of(piece))
+                && fetches.admits(source)
+            {
+                tasks.insert(task.clone());
+            }
+        }
+        for &(shard, source, mut offset) in incoming {
+            let total = self.totals.get(&(shard, num)).copied().unwrap_or(0);
+            loop {
+                let task = Task::FetchPiece(shard, num, offset, source.clone());
+                if !tasks.contains(&task) && !fetches.admits(source) {
+                    break;
+                }
+                tasks.insert(task);
+                // The size of the shard is unknown until a piece has arrived, so there is only one
+                // task until then. After a failed fetch, the first piece must arrive again.
+                if offset + piece >= total || self.is_backing_off(shard, num, offset) {
+                    break;
+                }
+                offset += piece;
+            }
+        }
+    }
+
+    /// Logs how much of each shard the group has applied.
+    fn log_progress(&mut self, machine: &ShardKv) {
+        for (shard, mut log) in std::mem::take(&mut self.logs) {
+            if let Some((.., received)) = machine.incoming().find(|(of, ..)| *of == shard) {
+                log.advance(&self.env, received);
+                self.logs.insert(shard, log);
+            } else {
+                let total = self.totals.get(&(shard, machine.current().num));
+                total.into_iter().for_each(|total| log.advance(&self.env, *total));
+                log.finish(&self.env);
+            }
+        }
     }
 
     /// True if `offset` is 0, the last fetch of the shard failed, and the first piece has not
@@ -276,6 +339,7 @@ impl Migration {
         }
         let num = machine.current().num;
         self.failed_fetches.retain(|(_, config), _| *config == num);
+        self.log_progress(machine);
         let required = self.required_tasks(machine);
         self.stages.retain(|task, stage| {
             let keep = required.contains(task);
@@ -287,6 +351,10 @@ impl Migration {
         self.totals.retain(|(_, config), _| *config == num);
         for task in required {
             if !self.stages.contains_key(&task) {
+                if let Task::FetchPiece(shard, .., source) = &task {
+                    let start = || TransferLog::start(&self.env, ShardFetch(*shard, source.group));
+                    self.logs.get_or_insert_with(*shard, start);
+                }
                 let (handle, registration) = AbortHandle::new_pair();
                 let running = self.start(task.clone(), machine.current().shards.len());
                 self.running.push(Abortable::new(running, registration));
@@ -327,11 +395,11 @@ impl Migration {
                 Box::pin(async move {
                     let command =
                         GroupCommand::AdoptConfig(poller.wait_for(num.next(), shard_count).await);
-                    Completed { task, group: None, leader: poller.clerk.presumed_leader(), command }
+                    Completed::new(task, None, &poller.clerk, command)
                 })
             }
             Task::FetchPiece(shard, config, offset, source) => {
-                let (group, mut source) = (Some(source.group), self.source_client(source));
+                let (group, mut source) = (Some(source.group), self.fetch_client(source));
                 let backoff = self.fetch_backoff(shard, config, offset);
                 Box::pin(async move {
                     if let Some(backoff) = backoff {
@@ -343,7 +411,7 @@ impl Migration {
                     }
                     let command =
                         GroupCommand::InstallPiece { shard, config, offset, total, piece };
-                    Completed { task, group, leader: source.clerk.presumed_leader(), command }
+                    Completed::new(task, group, &source.clerk, command)
                 })
             }
             Task::DeleteSource(shard, source) => {
@@ -352,7 +420,7 @@ impl Migration {
                 Box::pin(async move {
                     source.delete(shard).await;
                     let command = GroupCommand::ConfirmDeletion { shard, config };
-                    Completed { task, group, leader: source.clerk.presumed_leader(), command }
+                    Completed::new(task, group, &source.clerk, command)
                 })
             }
         }
@@ -385,6 +453,19 @@ impl Migration {
         }
     }
 
+    /// A large piece gets as much time as the earlier ones took, or as a slow link would take.
+    fn fetch_client(&self, source: ShardSource) -> SourceClient {
+        let mut client = self.source_client(source);
+        if self.config.piece >= SMALLEST_PIECE {
+            let policy = &mut client.timing.retry_policy;
+            let guess = policy.attempt_timeout + longest_crossing(self.config.piece);
+            let timeout = self.paces.get(&client.source.group).map_or(guess, Pace::timeout);
+            policy.attempt_timeout = policy.attempt_timeout.max(timeout);
+            client.clerk.set_retry_policy(*policy);
+        }
+        client
+    }
+
     /// The back-off before the first piece of a shard whose last fetch failed.
     fn fetch_backoff(&self, shard: ShardId, config: ConfigNum, offset: u64) -> Option<Duration> {
         let failures = self.failed_fetches.get(&(shard, config)).filter(|_| offset == 0)?;
@@ -392,6 +473,7 @@ impl Migration {
     }
 
     fn stop(&mut self) {
+        std::mem::take(&mut self.logs).into_values().for_each(|log| log.abandon(&self.env));
         self.stages.clear();
         self.aligned = None;
         self.totals.clear();
@@ -421,9 +503,17 @@ impl Reconciler<ShardKv> for Migration {
         self.align_tasks(machine);
         while let Poll::Ready(Some(result)) = self.running.poll_next_unpin(context) {
             // Aborted tasks return an error.
-            let Ok(Completed { task, group, leader, command }) = result else { continue };
+            let Ok(Completed { task, group, leader, command, round_trip }) = result else {
+                continue;
+            };
             self.leaders.insert(group, leader);
-            if let GroupCommand::InstallPiece { shard, config, total, .. } = &command {
+            if let GroupCommand::InstallPiece { shard, config, total, piece, .. } = &command {
+                if let Some((group, elapsed)) = group.zip(round_trip)
+                    && piece.len() as u64 >= SMALLEST_PIECE
+                {
+                    let pace = self.paces.get_or_insert_with(group, Pace::default);
+                    pace.measure(piece.len() as u64, elapsed, self.timing.poll_interval);
+                }
                 self.totals.insert((*shard, *config), *total);
             }
             self.stages.insert(task, Stage::Ready(command));
@@ -480,104 +570,4 @@ fn adoption_error(config: &ShardConfig, shard_count: usize) -> Option<String> {
     } else {
         None
     }
-}
-
-/// A client of the group that has the frozen copy of a shard.
-struct SourceClient {
-    env: Env,
-    config: GroupSettings,
-    clerk: ServiceClerk<ShardKv>,
-    /// Asked for the new servers of the source group if the old ones do not answer.
-    master: ServiceClerk<ShardMaster>,
-    source: ShardSource,
-    timing: Timing,
-}
-
-impl SourceClient {
-    /// Fetches a piece of a frozen shard. Also returns the size of the whole encoded shard.
-    async fn pull(&mut self, shard: ShardId, offset: u64) -> (u64, Bytes) {
-        let query = GroupQuery::Pull {
-            shard,
-            config: self.source.config,
-            offset,
-            max_bytes: self.config.piece,
-        };
-        let mut missing = 0;
-        loop {
-            match self.clerk.query(query.clone()).await {
-                Ok((_, GroupAnswer::Chunk { total, piece }))
-                    if is_valid_piece(offset, total, &piece) =>
-                {
-                    return (total, piece);
-                }
-                Ok((_, GroupAnswer::Gone | GroupAnswer::Chunk { .. })) => {
-                    missing += 1;
-                    self.on_missing(shard, missing).await;
-                }
-                Ok(_) => {}
-                Err(_) => self.on_timeout().await,
-            }
-            self.env.sleep(backoff(self.timing.backoff, missing)).await;
-        }
-    }
-
-    /// The source does not have the shard, or sent an invalid piece, for the `times`th time.
-    async fn on_missing(&mut self, shard: ShardId, times: u32) {
-        if times == MISSING_REPORT_AFTER {
-            let (group, from, frozen) =
-                (self.config.group.0, self.source.group.0, self.source.config.0);
-            self.env.emit(&Event::ShardMissing { group, shard: shard.0, from, frozen });
-        }
-        self.refresh_servers().await;
-    }
-
-    /// Repeats the delete command until the source acknowledges it.
-    async fn delete(&mut self, shard: ShardId) {
-        let command = GroupCommand::DeleteFrozenCopy { shard, config: self.source.config };
-        loop {
-            match self.clerk.apply_idempotent(command.clone()).await {
-                Ok((_, GroupReply::Changed(_))) => return,
-                Ok(_) => {}
-                Err(_) if bug!(self, DeletionPresumed) => return,
-                Err(_) => self.on_timeout().await,
-            }
-            self.env.sleep(self.timing.backoff).await;
-        }
-    }
-
-    async fn on_timeout(&mut self) {
-        self.timing.extend_attempts(&mut self.clerk);
-        self.refresh_servers().await;
-    }
-
-    /// Adds the servers that the source group has in the latest configuration. They may be new: the
-    /// members of the group may have changed, or the group may have left and joined again.
-    async fn refresh_servers(&mut self) {
-        let Ok((_, latest)) = self.master.query(shardmaster::MasterQuery(None)).await else {
-            return;
-        };
-        let current = latest.groups.get(&self.source.group).into_iter().flatten();
-        let known = self.source.servers.len();
-        let added: Vec<NodeId> =
-            current.copied().filter(|server| !self.source.servers.contains(server)).collect();
-        self.source.servers.extend(added);
-        if let Some(&server) = self.source.servers.get(known) {
-            let (env, servers) = (self.env.clone(), self.source.servers.clone());
-            self.clerk = ServiceClerk::new(env, servers, MIGRATION_KINDS, self.timing.retry_policy);
-            self.clerk.presume_leader(server);
-        }
-    }
-}
-
-/// Exponential back-off: doubles with each failure, up to [`MAX_BACKOFF`].
-fn backoff(initial: Duration, failures: u32) -> Duration {
-    initial.saturating_mul(1 << failures.min(20)).min(MAX_BACKOFF.max(initial))
-}
-
-/// Checks that a piece is neither empty nor too large, and fits into a shard of this size. A source
-/// that runs another version may answer with anything, and an empty piece would be proposed to the
-/// log again and again.
-fn is_valid_piece(offset: u64, total: u64, piece: &[u8]) -> bool {
-    let (size, end) = (piece.len() as u64, offset.saturating_add(piece.len() as u64));
-    (1..=MAX_PIECE).contains(&size) && end <= total
 }

@@ -38,7 +38,7 @@ pub(crate) mod shard;
 
 pub use crate::rsm::{Consistency, Failure, Observation, Observer, Reads, RetryPolicy, Server};
 pub use bugs::Bug;
-pub use clerk::{Clerk, LogPosition, ReplicaRead, Scanned};
+pub use clerk::{Clerk, LogPosition, ReplicaRead, ScanCursor, Scanned};
 pub use machine::ShardKv;
 pub use migration::Timing;
 pub use operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply, GroupStatus};

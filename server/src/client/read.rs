@@ -1,4 +1,4 @@
-//! Reads that any server of a group may answer.
+//! Reads that any server of a group may answer, and scans of many pages.
 
 use super::clerks::Purpose;
 use super::{Client, ClientError};
@@ -7,7 +7,7 @@ use kvapi::{TxnOp, TxnReply};
 use labrpc::Index;
 use shardlab::kvraft::KvAnswer;
 use shardlab::rsm::Consistency;
-use shardlab::shardkv::GroupQuery;
+use shardlab::shardkv::{GroupQuery, ScanCursor};
 use std::time::Duration;
 
 /// The result of [`Client::read_with`].
@@ -64,5 +64,22 @@ impl Client {
         let (version, revision) = info.map_or((0, 0), |info| (info.version, info.value_revision));
         let age = staleness.map(|staleness| staleness.age);
         Ok((ReadResult { value, version, index: position.index, age }, revision))
+    }
+
+    /// The next keys of a long scan, and whether there are more. Unlike repeated calls of
+    /// [`Client::scan_after`], this fetches each key once. A page is often shorter than `limit`.
+    ///
+    /// # Errors
+    /// As for [`Client::scan`].
+    pub async fn scan_next(
+        &self,
+        cursor: &mut ScanCursor,
+        limit: u64,
+    ) -> Result<(Vec<(Bytes, Bytes)>, bool), ClientError> {
+        let found = self.take_clerk(Purpose::Read).scan_next(cursor, limit).await;
+        match found {
+            Ok(found) => Ok((found.items, found.more)),
+            Err(failure) => Err(self.read_error(failure).await),
+        }
     }
 }

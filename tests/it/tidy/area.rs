@@ -96,7 +96,7 @@ const AREAS: &[Area] = &[
         ..INSIDE
     },
     Area {
-        places: &["labrpc/src/env.rs"],
+        places: &["labrpc/src/env.rs", "labrpc/src/pending_call.rs"],
         may_name: &["labgob", "labrpc", "labrpc::net", "labrpc::sim", "futures"],
         ..INSIDE
     },
@@ -264,8 +264,10 @@ const AREAS: &[Area] = &[
             "src/*/server/",
             "src/*/server_config.rs",
             "src/*/clerk.rs",
+            "src/*/clerk/",
             "src/*/reconciler.rs",
             "src/*/migration.rs",
+            "src/*/migration/",
             "src/*/ticker.rs",
             "src/*/recovery.rs",
             "src/*/snapshot_store.rs",
@@ -274,6 +276,7 @@ const AREAS: &[Area] = &[
             "src/engine/disk.rs",
             "src/engine/pages.rs",
             "src/engine/tests.rs",
+            "src/pacing/replies.rs",
         ],
         may_name: &["labgob", "labrpc", "shardlab", "futures"],
         ..INSIDE

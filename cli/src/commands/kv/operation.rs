@@ -10,6 +10,7 @@ use server::client::{CasResult, Client, ClientError, Consistency};
 use server::json_text;
 use server::key_text::{escape, json_line, show};
 use shardlab::kvraft::Expect;
+use shardlab::shardkv::ScanCursor;
 use std::time::Duration;
 
 #[derive(Subcommand)]
@@ -232,7 +233,7 @@ async fn get(
 async fn scan(
     client: &Client,
     prefix: Bytes,
-    mut after: Option<Bytes>,
+    after: Option<Bytes>,
     limit: u64,
     format: KeyFormat,
 ) -> Result<Vec<Bytes>, CliError> {
@@ -240,10 +241,10 @@ async fn scan(
         true => json_line(&json!({ "key": json_text(key), "value": json_text(value) })).into(),
         false => format.line(key, Some(value)),
     };
-    let mut found = Vec::new();
+    let (mut found, mut cursor) = (Vec::new(), ScanCursor::new(prefix, after));
     loop {
         let missing = limit - found.len() as u64;
-        let (items, more) = client.scan_after(prefix.clone(), after, missing).await?;
+        let (items, more) = client.scan_next(&mut cursor, missing).await?;
         print(items.iter().flat_map(line).collect::<Vec<u8>>())?;
         found.extend(items.into_iter().map(|(key, _)| key));
         if !more {
@@ -253,7 +254,6 @@ async fn scan(
             eprintln!("there are more keys: use a higher --limit, or continue with --after KEY");
             return Ok(found);
         }
-        after = found.last().cloned();
     }
 }
 

@@ -1,0 +1,104 @@
+//! Sends a large request only to a leader, and only once unless it is lost.
+//!
+//! Where a clerk would repeat a small request, it sends a *probe*: a [`Request::Barrier`]. The
+//! probe follows the request through the link and through the log. So if the probe is answered
+//! first, the request or its reply is lost. Probes to the other servers find a new leader.
+
+use super::{FinalResponse, ServiceClerk, encoded};
+use crate::pacing::{await_reply, longest_crossing};
+use crate::rsm::machine::StateMachine;
+use crate::rsm::message::{EXPORT, Request, Response};
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::future::{Either, select};
+use futures::stream::FuturesUnordered;
+use labrpc::{Kind, NodeId, Time};
+
+fn probe_body() -> Bytes {
+    encoded::<(), ()>(&Request::Barrier)
+}
+
+impl<M: StateMachine> ServiceClerk<M> {
+    /// One attempt at the presumed leader. Sets `was_sent` if it gets as far as the request.
+    pub(super) async fn attempt_large(
+        &self,
+        (kind, body): (Kind, Bytes),
+        end: Time,
+        was_sent: &mut bool,
+    ) -> Option<FinalResponse<M>> {
+        if self.should_probe_first(body.len() as u64) {
+            match self.call_with_probes(EXPORT, probe_body(), end).await? {
+                Response::Committed(_) => {}
+                refusal => return Some(refusal),
+            }
+        }
+        *was_sent = true;
+        self.call_with_probes(kind, body, end).await
+    }
+
+    /// A probe costs a commit. That is worth it if the server has not answered the last request,
+    /// or if that was a while ago and a mistake would cost more than a timeout.
+    fn should_probe_first(&self, bytes: u64) -> bool {
+        let timeout = self.config.attempt_timeout;
+        self.last_answered.is_none_or(|(server, asked_at)| {
+            server != self.presumed_leader()
+                || self.env.now().since(asked_at).min(longest_crossing(bytes)) > timeout
+        })
+    }
+
+    async fn call_with_probes(
+        &self,
+        kind: Kind,
+        body: Bytes,
+        end: Time,
+    ) -> Option<FinalResponse<M>> {
+        let (env, server, timeout) =
+            (&self.env, self.presumed_leader(), self.config.attempt_timeout);
+        let after = |span| end.min(env.now() + span);
+        let patience = 2 * timeout + longest_crossing(body.len() as u64);
+        let mut give_up = after(patience);
+        let mut call = env.start_call(server, kind, body, after(timeout));
+        let (mut probes, mut is_overtaken) = (FuturesUnordered::new(), false);
+        let verdict = loop {
+            let event = if probes.is_empty() {
+                Either::Left((&mut call).await)
+            } else {
+                match select(&mut call, probes.select_next_some()).await {
+                    Either::Left((reply, _)) => Either::Left(reply),
+                    Either::Right((answer, _)) => Either::Right(answer),
+                }
+            };
+            match event {
+                Either::Left(Ok(reply)) => return labgob::decode(&reply).ok(),
+                Either::Left(Err(_)) if env.now() >= give_up => break None,
+                Either::Left(Err(_)) => {
+                    probes.extend(self.servers.iter().map(|server| self.probe(*server, end)));
+                    call.reset(after(timeout));
+                }
+                Either::Right((from, response)) => match response {
+                    // Neighbours in a queue may swap places. A new probe is well behind.
+                    Some(Response::Committed(_)) if from == server && !is_overtaken => {
+                        is_overtaken = true;
+                        probes.clear();
+                        probes.push(self.probe(server, end));
+                    }
+                    Some(Response::Committed(_)) => break Some(Response::Unknown(Some(from))),
+                    Some(Response::NotLeader(_)) if from == server => break response,
+                    Some(Response::NotLeader(hint)) if hint == Some(server) => {
+                        give_up = after(patience)
+                    }
+                    _ => {}
+                },
+            }
+        };
+        // The answer to a probe may have overtaken the reply.
+        call.reset(after(self.config.backoff));
+        let reply = await_reply(env, &mut call, server, end).await;
+        reply.map_or(verdict, |reply| labgob::decode(&reply).ok())
+    }
+
+    async fn probe(&self, server: NodeId, end: Time) -> (NodeId, Option<FinalResponse<M>>) {
+        let reply = self.env.call(server, EXPORT, probe_body(), end).await;
+        (server, reply.ok().and_then(|reply| labgob::decode(&reply).ok()))
+    }
+}
