@@ -7,8 +7,10 @@ use super::message::{RingError, RingReply, RingRequest, Versions, WriteRequest, 
 use super::status::RingStatus;
 use crate::few::map::QueueMap;
 use crate::few::sort_few;
+use crate::pacing::{LARGE_MESSAGE, LONGEST_DELAY, await_reply, longest_crossing};
 use bytes::Bytes;
-use labrpc::{Env, NodeId, Rng, Time, lock};
+use futures::future::{Either, select};
+use labrpc::{Env, NodeId, PendingCall, Rng, Time, lock};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -16,6 +18,8 @@ use std::time::Duration;
 const TICKET_TIMEOUT: Duration = Duration::from_millis(150);
 const READ_TIMEOUT: Duration = Duration::from_millis(500);
 const REPLY_TIMEOUT: Duration = Duration::from_millis(1_200);
+/// This long before it gives up on a node, the clerk asks whether the node makes progress.
+const PROGRESS_TIMEOUT: Duration = Duration::from_millis(250);
 /// The pause before the next node, so that a node that refuses at once is not flooded.
 const PAUSE: Duration = Duration::from_millis(20);
 /// After a node has not replied, the clerk prefers the others for this long.
@@ -29,25 +33,37 @@ pub struct RingClerk {
     /// Until when the clerk avoids each node that was silent.
     avoided: Arc<Mutex<QueueMap<NodeId, Time>>>,
     rng: Rng,
+    /// How long after its deadline an operation may wait for a busy link.
+    overtime: Duration,
 }
 
 impl RingClerk {
     /// A client that may contact these nodes.
     pub fn new(env: Env, nodes: Vec<NodeId>) -> RingClerk {
         let rng = env.rng(&format!("ring clerk {}", env.next_id_in_boot()));
-        RingClerk { env, nodes, view: None, avoided: Arc::default(), rng }
+        RingClerk { env, nodes, view: None, avoided: Arc::default(), rng, overtime: Duration::ZERO }
     }
 
     /// A clerk for another task. Both share what they learn about silent nodes.
     pub fn another(&self) -> RingClerk {
         let (view, avoided) = (self.view.clone(), self.avoided.clone());
-        RingClerk { view, avoided, ..RingClerk::new(self.env.clone(), self.nodes.clone()) }
+        RingClerk {
+            view,
+            avoided,
+            overtime: self.overtime,
+            ..RingClerk::new(self.env.clone(), self.nodes.clone())
+        }
     }
 
     /// Lets the clerk try the homes of a key first, which saves a proxy (§6.4). An outdated view
     /// costs only time.
     pub fn with_view(self, view: Arc<RingView>) -> RingClerk {
         RingClerk { view: Some(view), ..self }
+    }
+
+    /// Lets an operation last up to 30 s beyond its deadline while large values are on their way.
+    pub fn with_overtime(self) -> RingClerk {
+        RingClerk { overtime: LONGEST_DELAY, ..self }
     }
 
     /// Asks a node what it knows about the ring. `None` if it does not reply.
@@ -148,13 +164,51 @@ impl RingClerk {
         timeout: Duration,
         deadline: Time,
     ) -> Option<RingReply> {
-        let deadline = deadline.min(self.env.now() + timeout);
-        let reply = self.env.call(node, kind::CLIENT, encode(request), deadline).await;
-        match reply {
-            Ok(_) => lock(&self.avoided).remove(&node),
-            Err(_) => lock(&self.avoided).insert(node, self.env.now() + AVOIDANCE),
+        let (body, now, end) = (encode(request), self.env.now(), deadline + self.overtime);
+        let until = match body.len() as u64 {
+            // A write is never repeated, so giving up early gains nothing.
+            size @ LARGE_MESSAGE.. if matches!(request, RingRequest::Write(..)) => {
+                end.min(now + timeout + longest_crossing(size))
+            }
+            _ => deadline.min(now + timeout),
         };
-        labgob::decode(&reply.ok()?).ok()
+        let mut call = self.env.start_call(node, kind::CLIENT, body, until);
+        let reply = if matches!(request, RingRequest::Get(..) | RingRequest::Write(..)) {
+            self.await_coordinator(&mut call, node, until, end).await
+        } else {
+            await_reply(&self.env, &mut call, node, end).await
+        };
+        match reply {
+            Some(_) => lock(&self.avoided).remove(&node),
+            None => lock(&self.avoided).insert(node, self.env.now() + AVOIDANCE),
+        };
+        labgob::decode(&reply?).ok()
+    }
+
+    /// Waits until `until`, and longer while the node says that it waits for a busy link.
+    async fn await_coordinator(
+        &self,
+        call: &mut PendingCall<'_>,
+        node: NodeId,
+        mut until: Time,
+        end: Time,
+    ) -> Option<Bytes> {
+        while until < end {
+            call.reset(until - PROGRESS_TIMEOUT);
+            if let Ok(reply) = (&mut *call).await {
+                return Some(reply);
+            }
+            call.reset(until);
+            let probe =
+                self.env.start_call(node, kind::PROGRESS, encode(&RingRequest::Ticket), until);
+            match select(&mut *call, probe).await {
+                Either::Left((Ok(reply), _)) => return Some(reply),
+                Either::Right((Ok(_), _)) => until = end.min(until + REPLY_TIMEOUT),
+                _ => break,
+            }
+        }
+        call.reset(until);
+        await_reply(&self.env, call, node, end).await
     }
 
     /// Returns whether there is time for another attempt.

@@ -40,10 +40,9 @@ pub struct RingConfig {
     pub round: Duration,
     /// A coordinator asks again after this time. With a sloppy quorum, it also asks more nodes.
     pub retry: Duration,
-    /// A coordinator gives up after this time.
+    /// A coordinator gives up after this time, not counting the time in which a link is busy.
     pub timeout: Duration,
-    /// Bytes that handoff and anti-entropy may each send in a round, plus one message. Anti-entropy
-    /// may add one more for each level of its Merkle tree.
+    /// About the bytes that handoff and anti-entropy may send in a round. A slow link gets fewer.
     pub round_bytes: u64,
     /// The number of members to which a node sends each report of its load.
     pub load_fanout: usize,

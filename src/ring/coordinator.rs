@@ -7,14 +7,17 @@
 use super::bugs::bug;
 use super::config::Quorums;
 use super::core::{RingEvent, RingNode};
+use super::links::{Cargo, NO_TICKET};
 use super::membership::Homes;
 use super::message::{RingError, RingMessage, RingReply, StoreReason, Versions, WriteRequest};
 use super::proxy::Requester;
 use super::version::{Actor, Object, Versioning};
 use crate::few::{inserted, sort_few};
+use crate::pacing::limits::{LARGE_MESSAGE, LONGEST_DELAY};
 use bytes::Bytes;
 use labrpc::{NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// A coordinator refuses a write that would make a key and its object larger than this, in bytes.
 const MAX_OBJECT: u64 = 1 << 20;
@@ -26,7 +29,11 @@ pub(super) struct QuorumCall {
     /// `None` after the reply.
     requester: Option<Requester>,
     deadline: Time,
+    /// By how much busy links have postponed the deadline.
+    overtime: Duration,
     asked_at: Time,
+    /// When the call last asked a further node.
+    widened_at: Time,
     homes: Homes,
     asked: BTreeSet<NodeId>,
     answered: BTreeSet<NodeId>,
@@ -114,7 +121,9 @@ impl RingNode {
             quorums,
             requester,
             deadline,
+            overtime: Duration::ZERO,
             asked_at,
+            widened_at: asked_at,
             homes,
             asked,
             answered,
@@ -130,7 +139,7 @@ impl RingNode {
         } else {
             self.new_id()
         };
-        call.homes = self.view.homes(&call.key);
+        (call.homes, call.widened_at) = (self.view.homes(&call.key), self.now);
         (call.asked, call.answered) = (inserted(call.homes.all()), BTreeSet::new());
         if let Some(read) = &mut call.read {
             let known = call.asked.iter().filter_map(|home| self.generations.get_key_value(home));
@@ -162,6 +171,9 @@ impl RingNode {
             let mut fallbacks = self.view.preference_list(&call.key);
             fallbacks.retain(|node| !call.asked.contains(node));
             sort_few(&mut fallbacks, |node| self.is_dead(*node));
+            if !fallbacks.is_empty() {
+                call.widened_at = self.now;
+            }
             call.asked.extend(fallbacks.into_iter().take(count));
         }
     }
@@ -189,15 +201,46 @@ impl RingNode {
             if self.now < due {
                 self.next_retry = self.next_retry.min(due);
                 self.calls.insert(id, call);
-            } else if self.now >= call.deadline || call.requester.is_none() {
+                continue;
+            }
+            let delayed = self.wait_for_links(&mut call);
+            // After the reply, only a read has a use for late answers.
+            let is_useful = call.requester.is_some() || delayed > 0 && call.read.is_some();
+            if self.now >= call.deadline || !is_useful {
                 self.end_call(*call);
             } else {
-                let missing = call.homes.all().len().saturating_sub(call.answered.len());
+                let missing = call.homes.all().len().saturating_sub(call.answered.len() + delayed);
+                let missing = if call.requester.is_some() { missing } else { 0 };
                 let missing = if bug!(self, FallbackOnlyForTheDead) { 0 } else { missing };
                 self.add_fallbacks(&mut call, missing);
                 self.ask_silent_nodes(id, call);
             }
         }
+    }
+
+    /// Counts the nodes whose answers a busy link delays. Meanwhile, the time of the call
+    /// does not run out.
+    fn wait_for_links(&mut self, call: &mut QuorumCall) -> usize {
+        let silent = call.asked.difference(&call.answered);
+        let delayed = silent.filter(|node| self.is_delayed(**node, call.widened_at)).count();
+        if delayed > 0 && call.overtime < LONGEST_DELAY {
+            let waited = self.now.since(call.asked_at);
+            call.deadline += waited;
+            call.overtime += waited;
+            if let Some(Requester::Proxy(proxy, id)) = call.requester {
+                self.send(proxy, RingMessage::Ticket { id, ticket: NO_TICKET });
+            }
+        }
+        delayed
+    }
+
+    /// The numbers of the clients' requests that a busy link has delayed.
+    pub(super) fn delayed_requests(&self) -> impl Iterator<Item = u64> {
+        let calls = self.calls.values().filter_map(|call| match call.requester {
+            Some(Requester::Client(number)) if !call.overtime.is_zero() => Some(number),
+            _ => None,
+        });
+        calls.chain(self.forwarded.values().filter_map(|write| write.delayed_request()))
     }
 
     pub(super) fn on_read_reply(&mut self, from: NodeId, id: u64, object: &Object) {
@@ -269,7 +312,14 @@ impl RingNode {
         let (key, digest) = (call.key.clone(), merged.digest(&call.key));
         let merged = if bug!(self, ReadRepairPrunes) { merged.without_history() } else { merged };
         for home in call.homes.all() {
-            if digests.get(&home).is_some_and(|theirs| *theirs != digest) {
+            if digests.get(&home).is_none_or(|theirs| *theirs == digest) {
+                continue;
+            }
+            if merged.size() >= LARGE_MESSAGE && self.store.digest(&key) == Some(digest) {
+                // Other coordinators may repair the same home.
+                self.deliver(home, &key, StoreReason::ReadRepair);
+                self.advance_transfer(home);
+            } else if self.may_send(home, Cargo::ReadRepair(digest), merged.size()) {
                 let (reason, generation) =
                     (StoreReason::ReadRepair, generations.get(&home).copied());
                 let (key, object) = (key.clone(), merged.clone());

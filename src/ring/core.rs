@@ -6,9 +6,10 @@ use super::bugs::bug;
 use super::config::RingConfig;
 use super::coordinator::QuorumCall;
 use super::gossip::FailureDetector;
+use super::links::{Cargo, NO_TICKET, PeerLink};
 use super::load::LoadTable;
 use super::membership::{MemberTable, RingView};
-use super::merkle::MerkleTree;
+use super::merkle::{KeyRange, MerkleTree};
 use super::message::{Envelope, RingMessage, RingRequest, StoreReason};
 use super::outbox::{Output, RingOutbox, RingReady};
 use super::placement::position;
@@ -16,12 +17,14 @@ use super::proxy::ForwardedWrite;
 use super::repair::RepairBudget;
 use super::store::{ObjectStore, StoreRecord};
 use super::tombstones::Collection;
+use super::transfer::{ExpectedKeys, ObjectTransfer};
 use super::version::{Dot, Object, Versioning};
 use crate::few::inserted;
 use crate::few::map::QueueMap;
+use crate::pacing::limits::LONGEST_DELAY;
 use bytes::Bytes;
 use labrpc::{NodeId, Rng, Time, Tuning};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// Something that happens to a node.
@@ -66,7 +69,7 @@ pub struct RingNode {
     pub(super) outbox: RingOutbox,
     /// Random for each boot. Ids count from here, so those of different boots differ.
     pub(super) first_id: u64,
-    ids_used: u64,
+    pub(super) ids_used: u64,
     next_round: Time,
     pub(super) next_retry: Time,
 
@@ -97,6 +100,20 @@ pub struct RingNode {
     /// The keys whose objects are tombstones.
     pub(super) tombstones: BTreeSet<Bytes>,
     pub(super) collection: Option<Collection>,
+    /// How often the size of a collection is halved, because earlier ones took too long.
+    pub(super) collection_halvings: u32,
+    /// The latest past generations, each with the position of the key whose removal ended it.
+    pub(super) past_generations: VecDeque<(u64, u64)>,
+
+    pub(super) links: QueueMap<NodeId, PeerLink>,
+    /// See [`RingNode::set_receiving_from`].
+    pub(super) receiving_from: Vec<NodeId>,
+    /// When that list was last empty.
+    pub(super) quiet_at: Time,
+    pub(super) transfers: QueueMap<NodeId, ObjectTransfer>,
+    pub(super) expected: QueueMap<NodeId, ExpectedKeys>,
+    /// The size of the objects that handoff and repairs have sent without an offer in this round.
+    pub(super) unoffered_bytes: u64,
 }
 
 impl RingNode {
@@ -147,6 +164,14 @@ impl RingNode {
             generations: inserted([(config.me, first_id)]),
             tombstones: inserted(tombstones.map(|(key, _)| key.clone())),
             collection: None,
+            collection_halvings: 0,
+            past_generations: VecDeque::new(),
+            links: QueueMap::new(),
+            receiving_from: Vec::new(),
+            quiet_at: now,
+            transfers: QueueMap::new(),
+            expected: QueueMap::new(),
+            unoffered_bytes: 0,
             loads,
             store,
             rng,
@@ -218,7 +243,11 @@ impl RingNode {
         }
         if self.now >= self.next_round {
             self.next_round = self.now + self.config.round;
-            self.tickets.retain(|_, expires| *expires > self.now);
+            // A write that is still arriving needs its ticket.
+            let overtime = LONGEST_DELAY * u32::from(!self.receiving_from.is_empty());
+            self.tickets.retain(|_, expires| *expires + overtime > self.now);
+            self.watch_links();
+            self.begin_transfer_round();
             let others = Vec::from_iter(self.view.members().filter(|node| *node != self.config.me));
             for (to, ping) in self.detector.round(&others, &mut self.rng) {
                 self.send(to, RingMessage::Gossip(ping));
@@ -232,6 +261,7 @@ impl RingNode {
             self.start_anti_entropy();
             self.advance_collection();
         }
+        self.advance_transfers();
     }
 
     /// Sends the member table to a contact that is not in it. The contact answers with its own.
@@ -284,19 +314,33 @@ impl RingNode {
                 let ticket = self.new_ticket();
                 self.send(from, Ticket { id, ticket });
             }
-            Ticket { id, ticket } => self.on_ticket(from, id, ticket),
+            Ticket { id, ticket } => {
+                self.on_link_progress(from, id);
+                match ticket {
+                    NO_TICKET => self.on_coordinator_progress(id),
+                    _ => self.on_ticket(from, id, ticket),
+                }
+            }
             Forward { id, ticket, write } => self.on_forward(from, id, ticket, write),
             Read { id, key } => {
                 self.loads.count_request(&key);
-                self.send(from, ReadReply { id, object: self.store.object(&key) });
+                let object = self.store.object(&key);
+                if self.may_send(from, Cargo::ReadReply(id), object.size()) {
+                    self.send(from, ReadReply { id, object });
+                }
             }
             ReadReply { id, object } => self.on_read_reply(from, id, &object),
-            Store { reason, generation, .. } if !self.is_current_generation(generation) => {
+            Store { reason, generation, key, object }
+                if !self.accepts(generation, &key, &object) =>
+            {
                 self.send(from, Outdated { reason });
             }
             Store { reason, key, object, .. } => self.on_store(from, reason, key, object),
             Stored { id } => self.on_answer(from, id),
-            Outdated { reason: StoreReason::Write(id) } => self.ask_again(from, id),
+            Outdated { reason: StoreReason::Write(id) } => {
+                self.untrack(from, Cargo::Request(id));
+                self.ask_again(from, id);
+            }
             // Handoff and anti-entropy repeat in the next round.
             Outdated { .. } => {}
             HandedOff { key, digest } => self.on_handed_off(from, &key, digest),
@@ -304,6 +348,12 @@ impl RingNode {
             Drain => {}
             Drained => _ = self.drained.insert(from),
             Compare(ranges) => self.on_compare(from, ranges),
+            Keys(range @ (KeyRange::OFFER | KeyRange::PATIENT_OFFER), keys) => {
+                self.on_offer(from, range, keys);
+            }
+            Keys(KeyRange::CONFIRMATION, keys) => {
+                keys.iter().for_each(|(key, digest)| self.on_handed_off(from, key, *digest));
+            }
             Keys(range, keys) => self.on_keys(from, range, keys),
             Fetch(keys) => self.on_fetch(from, keys),
             Pin { id, tombstones } => self.on_pin(from, id, tombstones),
@@ -315,6 +365,7 @@ impl RingNode {
     }
 
     fn on_store(&mut self, from: NodeId, reason: StoreReason, key: Bytes, object: Object) {
+        self.note_arrival(from, &key);
         if (bug!(self, ReadRepairOverwrites) && reason == StoreReason::ReadRepair)
             || (bug!(self, StaleTombstoneWins) && object.is_tombstone())
         {
@@ -390,8 +441,7 @@ impl RingNode {
         self.handoffs.remove(key);
         self.outbox.ready.records.push(StoreRecord::Remove(key.clone()));
         self.index(key, old_digest);
-        let generation = self.new_id();
-        self.generations.insert(self.config.me, generation);
+        self.end_generation(key);
         true
     }
 
@@ -466,6 +516,11 @@ impl RingNode {
         self.outbox.when_durable(output);
     }
 
+    /// About the size of a message with the object of a key.
+    pub(super) fn size_of(&self, key: &Bytes) -> u64 {
+        self.store.get(key).map_or(0, |stored| key.len() as u64 + stored.object.size())
+    }
+
     /// Sends the current object of a key, if there is one. Returns about the size of the message.
     pub(super) fn send_object(&mut self, to: NodeId, key: &Bytes, reason: StoreReason) -> u64 {
         let Some(object) = self.store.get(key).map(|stored| stored.object.clone()) else {
@@ -473,6 +528,11 @@ impl RingNode {
         };
         let (size, generation) =
             (key.len() as u64 + object.size(), self.generations.get(&to).copied());
+        if let StoreReason::Write(id) = reason
+            && !self.may_send(to, Cargo::Request(id), size)
+        {
+            return 0;
+        }
         self.send(to, RingMessage::Store { reason, generation, key: key.clone(), object });
         size
     }

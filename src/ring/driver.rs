@@ -2,13 +2,16 @@
 
 use super::config::RingConfig;
 use super::core::{RingEvent, RingInput, RingNode};
+use super::links::NO_TICKET;
+use super::message::{RingReply, kind};
 use super::outbox::{Output, RingReady};
 use super::store::StoreRecord;
 use crate::few::map::QueueMap;
+use crate::pacing::TransferLog;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use labrpc::persister::Persister;
-use labrpc::{DiskError, Env, Request, Sleep, lock};
+use labrpc::{DiskError, Env, NodeId, Request, Sleep, lock};
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Context, Poll};
@@ -63,6 +66,7 @@ impl RingServer {
             log,
             writing,
             requests,
+            transfer_logs: QueueMap::new(),
         };
         env.spawn(driver.run());
         Ok(server)
@@ -123,6 +127,7 @@ struct RingDriver {
     writing: Option<BoxFuture<'static, Result<ObjectLog, DiskError>>>,
     /// The requests that wait for their replies, by number.
     requests: QueueMap<u64, Request>,
+    transfer_logs: QueueMap<NodeId, TransferLog<String>>,
 }
 
 impl RingDriver {
@@ -158,7 +163,9 @@ impl RingDriver {
         for _ in 0..self.batch {
             let Poll::Ready(request) = self.env.poll_accept(context) else { break };
             has_received = true;
-            if let Ok(decoded) = labgob::decode(&request.body) {
+            if request.kind == kind::PROGRESS {
+                self.report_progress(&request);
+            } else if let Ok(decoded) = labgob::decode(&request.body) {
                 let number = self.env.next_id_in_boot();
                 self.requests.insert(number, request);
                 inputs.push(RingInput::Request(number, decoded));
@@ -170,13 +177,27 @@ impl RingDriver {
         if inputs.is_empty() && !has_received { Poll::Pending } else { Poll::Ready(Ok(inputs)) }
     }
 
+    fn report_progress(&self, probe: &Request) {
+        let is_its = |number| self.requests.get(&number).is_some_and(|it| it.from == probe.from);
+        let is_delayed = lock(&self.node).delayed_requests().any(is_its);
+        if is_delayed {
+            self.env.reply(probe, encode(&RingReply::Ticket(NO_TICKET)));
+        }
+    }
+
     fn process(&mut self, inputs: Vec<RingInput>) {
         let now = self.env.now();
         let mut node = lock(&self.node);
         if let Some(read) = self.wall_clock.get() {
             node.set_wall_clock(read());
         }
+        if inputs.iter().any(depends_on_links) {
+            node.set_receiving_from(self.env.receiving_from());
+        }
         inputs.into_iter().for_each(|input| node.step(now, input));
+        if !(node.transfers.is_empty() && self.transfer_logs.is_empty()) {
+            log_transfers(&self.env, &node, &mut self.transfer_logs);
+        }
         let RingReady { events, outputs, records } = node.ready();
         if !records.is_empty() {
             let log = self.log.take().expect("the core begins one write at a time");
@@ -201,5 +222,25 @@ impl RingDriver {
                 }
             }
         }
+    }
+}
+
+fn depends_on_links(input: &RingInput) -> bool {
+    match input {
+        RingInput::Alarm => true,
+        RingInput::Message(_, envelope) => envelope.is_patient_offer(),
+        RingInput::Request(..) | RingInput::Durable => false,
+    }
+}
+
+fn log_transfers(env: &Env, node: &RingNode, logs: &mut QueueMap<NodeId, TransferLog<String>>) {
+    for (peer, transfer) in node.transfers.iter().filter(|(_, transfer)| transfer.has_sent()) {
+        let start = || TransferLog::start(env, format!("sending missing keys to {peer}"));
+        logs.get_or_insert_with(*peer, start).advance(env, transfer.bytes);
+    }
+    let has_ended = |peer: &NodeId| !node.transfers.get(peer).is_some_and(|it| it.has_sent());
+    for peer in Vec::from_iter(logs.keys().copied().filter(has_ended)) {
+        let end = if node.is_dead(peer) { TransferLog::abandon } else { TransferLog::finish };
+        logs.remove(&peer).into_iter().for_each(|log| end(log, env));
     }
 }

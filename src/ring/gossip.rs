@@ -67,6 +67,16 @@ impl FailureDetector {
         self.rumor(node).liveness == Liveness::Dead
     }
 
+    /// The member that has not answered its ping yet.
+    pub fn awaited(&self) -> Option<NodeId> {
+        self.awaited.map(|(target, _)| target)
+    }
+
+    /// Draws no conclusion from the current ping.
+    pub fn excuse(&mut self) {
+        self.awaited = None;
+    }
+
     fn rumor(&self, node: NodeId) -> Rumor {
         self.rumors.get(&node).copied().unwrap_or_default()
     }

@@ -31,7 +31,7 @@ impl RingNode {
             }
             for home in self.handoffs[&key].clone() {
                 if !self.is_dead(home) {
-                    sent += self.send_object(home, &key, StoreReason::Handoff);
+                    sent += self.deliver(home, &key, StoreReason::Handoff);
                 }
             }
             if self.handoffs[&key].is_empty()

@@ -22,6 +22,12 @@ pub struct KeyRange {
 impl KeyRange {
     /// The whole circle.
     pub const ROOT: KeyRange = KeyRange { depth: 0, prefix: 0 };
+    /// No part of the tree: it marks a list of keys as an offer. See `transfer`.
+    pub(super) const OFFER: KeyRange = KeyRange { depth: DEPTH + 1, prefix: 0 };
+    /// An offer of which the receiver fetches nothing while other large messages arrive.
+    pub(super) const PATIENT_OFFER: KeyRange = KeyRange { depth: DEPTH + 1, prefix: 1 };
+    /// The keys of an offer of which the receiver has a durable copy.
+    pub(super) const CONFIRMATION: KeyRange = KeyRange { depth: DEPTH + 1, prefix: 2 };
 
     pub(super) fn depth(self) -> u32 {
         self.depth.min(DEPTH)

@@ -16,6 +16,9 @@ pub mod kind {
     use labrpc::Kind;
 
     pub const CLIENT: Kind = Kind::new("ring request");
+    /// A request for a ticket that a node answers only while a busy link delays another request of
+    /// the same client.
+    pub const PROGRESS: Kind = Kind::new("ring progress");
     pub const PING: Kind = Kind::new("ping");
     pub const PING_ACK: Kind = Kind::new("ping ack");
     pub const MEMBERS: Kind = Kind::new("members");
@@ -215,6 +218,10 @@ pub(super) enum RingMessage {
 }
 
 impl Envelope {
+    pub(super) fn is_patient_offer(&self) -> bool {
+        matches!(self.message, RingMessage::Keys(KeyRange::PATIENT_OFFER, _))
+    }
+
     /// The kind under which the message is sent.
     pub fn kind(&self) -> Kind {
         use RingMessage::*;
@@ -233,7 +240,7 @@ impl Envelope {
             Store { reason: StoreReason::Handoff, .. } => kind::HANDOFF,
             Stored { .. } => kind::REPLICATE_ACK,
             Outdated { .. } => kind::OUTDATED,
-            HandedOff { .. } => kind::HANDOFF_ACK,
+            HandedOff { .. } | Keys(KeyRange::CONFIRMATION, _) => kind::HANDOFF_ACK,
             Drain | Drained => kind::MOVE,
             Store { reason: StoreReason::AntiEntropy, .. } | Compare(_) | Keys(..) | Fetch(_) => {
                 kind::ANTI_ENTROPY

@@ -12,11 +12,13 @@
 //! | `gossip` | who is reachable: the failure detector of SWIM |
 //! | `store`, `merkle` | the objects of a node, and their digests |
 //! | `load` | the keys, bytes and requests of each node and range |
-//! | `core` | [`RingNode`], the pure state of a node; the next six files extend it |
+//! | `core` | [`RingNode`], the pure state of a node; the next eight files extend it |
 //! | `coordinator` | reads, writes, sloppy quorums and read repair |
 //! | `proxy` | how a write reaches its coordinator, at most once |
 //! | `hints` | hinted handoff, and the move of ranges |
 //! | `repair` | anti-entropy |
+//! | `transfer` | how handoff and repairs send much data: offers and pieces |
+//! | `links` | which large messages are still on their way |
 //! | `tombstones` | when a deleted key can be forgotten |
 //! | `status` | what a node tells an operator |
 //! | `driver`, `clerk` | the parts that wait: [`RingServer`] and [`RingClerk`] |
@@ -31,6 +33,7 @@ mod gossip;
 mod hints;
 #[cfg(feature = "sim")]
 pub mod lab;
+mod links;
 mod load;
 mod membership;
 mod merkle;
@@ -44,6 +47,7 @@ mod repair;
 mod status;
 mod store;
 mod tombstones;
+mod transfer;
 mod version;
 #[cfg(test)]
 mod version_tests;

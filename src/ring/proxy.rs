@@ -10,10 +10,13 @@
 use super::bugs::bug;
 use super::config::Quorums;
 use super::core::RingNode;
+use super::links::Cargo;
 use super::message::{RingError, RingMessage, RingReply, RingRequest, WriteRequest};
 use super::outbox::Output;
 use super::version::CausalContext;
+use crate::pacing::limits::LONGEST_DELAY;
 use labrpc::{NodeId, Time};
+use std::time::Duration;
 
 /// The maximum size of a key, in bytes.
 const MAX_KEY: usize = 4 << 10;
@@ -35,6 +38,21 @@ pub(super) struct ForwardedWrite {
     coordinator: Option<(NodeId, u64)>,
     sent_at: Time,
     deadline: Time,
+    /// By how much busy links have postponed the deadline.
+    overtime: Duration,
+}
+
+impl ForwardedWrite {
+    pub fn delayed_request(&self) -> Option<u64> {
+        (!self.overtime.is_zero()).then_some(self.number)
+    }
+
+    fn postpone(&mut self, span: Duration) {
+        if self.overtime < LONGEST_DELAY {
+            self.deadline += span;
+            self.overtime += span;
+        }
+    }
 }
 
 impl RingNode {
@@ -90,7 +108,11 @@ impl RingNode {
             return self.coordinate_write(Requester::Client(number), write);
         }
         let (id, sent_at, deadline) = (self.new_id(), self.now, self.now + self.config.timeout);
-        self.forward(id, ForwardedWrite { number, write, coordinator: None, sent_at, deadline });
+        let (coordinator, overtime) = (None, Duration::ZERO);
+        self.forward(
+            id,
+            ForwardedWrite { number, write, coordinator, sent_at, deadline, overtime },
+        );
     }
 
     fn forward(&mut self, id: u64, mut forwarded: ForwardedWrite) {
@@ -100,7 +122,10 @@ impl RingNode {
             } else {
                 forwarded.write.clone()
             };
-            self.send(coordinator, RingMessage::Forward { id, ticket, write });
+            let size = write.value.as_ref().map_or(0, |value| value.len() as u64);
+            if self.may_send(coordinator, Cargo::Request(id), size) {
+                self.send(coordinator, RingMessage::Forward { id, ticket, write });
+            }
         } else {
             for home in self.view.homes(&forwarded.write.key).all() {
                 self.send(home, RingMessage::NeedTicket { id });
@@ -112,7 +137,7 @@ impl RingNode {
     }
 
     pub(super) fn retry_forwarded_writes(&mut self) {
-        for (id, forwarded) in std::mem::take(&mut self.forwarded) {
+        for (id, mut forwarded) in std::mem::take(&mut self.forwarded) {
             let client = Requester::Client(forwarded.number);
             let (due, is_sent) =
                 (forwarded.sent_at + self.config.retry, forwarded.coordinator.is_some());
@@ -123,6 +148,12 @@ impl RingNode {
                 // No home answers, so this node is the first fallback.
                 self.coordinate_write(client, forwarded.write);
             } else if self.now < forwarded.deadline {
+                if forwarded
+                    .coordinator
+                    .is_some_and(|(it, _)| self.is_delayed(it, forwarded.sent_at))
+                {
+                    forwarded.postpone(self.config.retry);
+                }
                 self.forward(id, forwarded);
             } else {
                 let error = if is_sent { RingError::Unknown } else { RingError::Unavailable };
@@ -136,6 +167,15 @@ impl RingNode {
             && let Some(forwarded) = self.forwarded.remove(&id)
         {
             self.forward(id, ForwardedWrite { coordinator: Some((from, ticket)), ..forwarded });
+        }
+    }
+
+    /// The coordinator has the write and waits for a busy link. It says so at each of its retries.
+    pub(super) fn on_coordinator_progress(&mut self, id: u64) {
+        if let Some(forwarded) = self.forwarded.get_mut(&id) {
+            forwarded.postpone(self.config.retry);
+            // Another copy is of no use, so the next retry is the end.
+            forwarded.sent_at = forwarded.deadline;
         }
     }
 

@@ -6,13 +6,16 @@
 
 use super::bugs::bug;
 use super::core::RingNode;
+use super::links::Cargo;
 use super::merkle::{KeyRange, RangeDigest};
 use super::message::{RingMessage, StoreReason};
 use super::version::CausalContext;
 use crate::few::inserted;
+use crate::pacing::limits::LARGE_MESSAGE;
 use bytes::Bytes;
 use labrpc::NodeId;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// A list of this many keys is no larger than the digests of the children.
 const FEW_KEYS: u64 = 16;
@@ -46,7 +49,8 @@ impl RingNode {
     pub(super) fn start_anti_entropy(&mut self) {
         self.repair_budget = RepairBudget::new(self.config.round_bytes);
         // A peer that has more than this node starts the exchange itself.
-        let peers = Vec::from_iter(self.trees.keys().copied().filter(|peer| !self.is_dead(*peer)));
+        let is_ready = |peer: &NodeId| !self.is_dead(*peer) && !self.is_repairing(*peer);
+        let peers = Vec::from_iter(self.trees.keys().copied().filter(is_ready));
         if !peers.is_empty() {
             let peer = *self.rng.pick(&peers);
             let root = self.range_digest(peer, KeyRange::ROOT);
@@ -71,12 +75,16 @@ impl RingNode {
         let few_keys = self.tuning.limit("ring_listed_keys", FEW_KEYS);
         for (range, theirs) in ranges {
             let own = self.range_digest(peer, range);
-            if own == theirs || !self.repair_budget.admits(range) {
+            if own == theirs
+                || range == KeyRange::ROOT && self.is_repairing(peer)
+                || !self.repair_budget.admits(range)
+            {
                 continue;
             }
             if range.is_leaf() || own.keys.max(theirs.keys) <= few_keys {
                 let keys = self.shared_keys(peer, range);
                 self.spend_on_digests(
+                    peer,
                     keys.iter().map(|(key, _)| key.len() as u64 + DIGEST_SIZE).sum(),
                 );
                 self.send(peer, RingMessage::Keys(range, keys));
@@ -87,7 +95,7 @@ impl RingNode {
                 } else {
                     children.collect()
                 };
-                self.spend_on_digests(children.len() as u64 * DIGEST_SIZE);
+                self.spend_on_digests(peer, children.len() as u64 * DIGEST_SIZE);
                 self.send(peer, RingMessage::Compare(children));
             }
         }
@@ -104,6 +112,7 @@ impl RingNode {
         }
         self.fetch(peer, wanted);
         own.keys().for_each(|key| self.send_repair(peer, key));
+        self.advance_transfer(peer);
     }
 
     /// Digests do not show which side is ahead, but version vectors do. So an object travels in
@@ -111,6 +120,9 @@ impl RingNode {
     pub(super) fn on_fetch(&mut self, peer: NodeId, keys: Vec<(Bytes, CausalContext)>) {
         let mut wanted = Vec::new();
         for (key, theirs) in keys {
+            if self.take_offered(peer, &key) {
+                continue;
+            }
             let own = self.store.object(&key).context;
             if own == theirs || !theirs.includes(&own) {
                 self.send_repair(peer, &key);
@@ -121,23 +133,40 @@ impl RingNode {
             }
         }
         self.fetch(peer, wanted);
+        self.advance_transfer(peer);
     }
 
-    fn fetch(&mut self, peer: NodeId, keys: Vec<(Bytes, CausalContext)>) {
+    fn fetch(&mut self, peer: NodeId, mut keys: Vec<(Bytes, CausalContext)>) {
+        keys.retain(|(key, _)| self.expected_from(key).is_none());
         if !keys.is_empty() {
-            self.spend_on_digests(keys.iter().map(|(key, it)| key.len() as u64 + it.size()).sum());
+            self.spend_on_digests(
+                peer,
+                keys.iter().map(|(key, it)| key.len() as u64 + it.size()).sum(),
+            );
             self.send(peer, RingMessage::Fetch(keys));
         }
     }
 
     fn send_repair(&mut self, peer: NodeId, key: &Bytes) {
-        if self.repair_budget.objects > 0 {
-            let size = self.send_object(peer, key, StoreReason::AntiEntropy);
+        // A transfer keeps to the budget itself. Its queue saves finding the key again.
+        if self.repair_budget.objects > 0 || self.is_transferring(peer) {
+            let size = self.deliver(peer, key, StoreReason::AntiEntropy);
             self.repair_budget.objects = self.repair_budget.objects.saturating_sub(size);
         }
     }
 
-    fn spend_on_digests(&mut self, bytes: u64) {
+    fn spend_on_digests(&mut self, peer: NodeId, bytes: u64) {
+        self.withdraw_offers(peer);
         self.repair_budget.digests = self.repair_budget.digests.saturating_sub(bytes);
+        if self.config.round_bytes / 4 - self.repair_budget.digests >= LARGE_MESSAGE {
+            self.track(peer, Cargo::Digests, Duration::ZERO);
+        }
+    }
+
+    /// Whether a new exchange would only find what an earlier one, or a move, is still working on.
+    fn is_repairing(&self, peer: NodeId) -> bool {
+        self.is_transferring(peer)
+            || self.is_in_flight(peer, Cargo::Digests)
+            || !self.transfers.is_empty() && self.view.active_mover().is_some()
     }
 }

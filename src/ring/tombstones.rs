@@ -10,16 +10,20 @@
 //!
 //! A message from before that instant may still be on its way. So each node has a *generation*,
 //! which changes when it starts or forgets a key. It accepts an object only from a sender that knew
-//! the current generation before it had the object.
+//! the current generation before it had the object. For bulk data, an earlier generation of the
+//! same boot is enough if the node has forgotten only other keys since.
 //!
 //! While a member is unreachable, tombstones stay. A disk that is restored from before a collection
 //! brings its deleted values back: start such a node with an empty disk instead.
 
 use super::bugs::bug;
 use super::core::{RingEvent, RingNode};
+use super::links::Cargo;
 use super::message::RingMessage;
+use super::placement::position;
 use super::store::TombstonePin;
 use super::version::Object;
+use crate::pacing::limits::LARGE_MESSAGE;
 use bytes::Bytes;
 use labrpc::{NodeId, Time};
 use std::collections::btree_map::Entry;
@@ -27,6 +31,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A collection takes tombstones until they have this many bytes.
 const BATCH_BYTES: u64 = 256 << 10;
+/// Slow links reduce that to 4 KiB at most.
+const MAX_HALVINGS: u32 = 6;
+/// The number of past generations that a node remembers.
+const PAST_GENERATIONS: usize = 8 << 10;
 
 /// A collection that this node has begun.
 pub(super) struct Collection {
@@ -40,14 +48,36 @@ pub(super) struct Collection {
 }
 
 impl RingNode {
-    pub(super) fn is_current_generation(&self, generation: Option<u64>) -> bool {
-        generation == Some(self.generations[&self.config.me]) || bug!(self, GenerationIgnored)
+    /// Whether this node accepts an object from a sender that knew this generation.
+    pub(super) fn accepts(&self, generation: Option<u64>, key: &Bytes, object: &Object) -> bool {
+        if generation == Some(self.generations[&self.config.me]) || bug!(self, GenerationIgnored) {
+            return true;
+        }
+        // Bulk data can take longer than any generation lasts. Only its own key matters to it.
+        let (own, past) = (position(key), self.past_generations.iter().rev());
+        (object.size() >= LARGE_MESSAGE || self.expected_from(key).is_some())
+            && past
+                .take_while(|(_, removed)| *removed != own)
+                .any(|(it, _)| Some(*it) == generation)
+    }
+
+    /// This node has forgotten a key.
+    pub(super) fn end_generation(&mut self, key: &Bytes) {
+        if self.past_generations.len() == PAST_GENERATIONS {
+            self.past_generations.pop_front();
+        }
+        let next = self.new_id();
+        let ended = self.generations.insert(self.config.me, next);
+        self.past_generations.extend(ended.map(|ended| (ended, position(key))));
     }
 
     pub(super) fn advance_collection(&mut self) {
         if self.collection.as_ref().is_none_or(|collection| self.now >= collection.deadline) {
             if bug!(self, ReapedByTime) && self.collection.is_some() {
                 return self.reap();
+            }
+            if self.collection.is_some() {
+                self.collection_halvings = MAX_HALVINGS.min(self.collection_halvings + 2);
             }
             self.collection = self.new_collection();
         }
@@ -63,7 +93,12 @@ impl RingNode {
             let tombstone = self.store.object(key);
             bytes += key.len() as u64 + tombstone.size();
             tombstones.push((key.clone(), tombstone));
-            if bytes >= self.tuning.limit("ring_collection_bytes", BATCH_BYTES) {
+            if bytes
+                >= self
+                    .tuning
+                    .limit("ring_collection_bytes", BATCH_BYTES)
+                    .min(BATCH_BYTES >> self.collection_halvings)
+            {
                 break;
             }
         }
@@ -99,7 +134,13 @@ impl RingNode {
             Some(_) => None,
         };
         let requests = Vec::from_iter(members.iter().filter_map(|to| Some((*to, request(to)?))));
-        requests.into_iter().for_each(|(to, request)| self.send(to, request));
+        let cargo = Cargo::Request(*id);
+        let size = tombstones.iter().map(|(key, it)| key.len() as u64 + it.size()).sum();
+        for (to, request) in requests {
+            if self.may_send(to, cargo, size) {
+                self.send(to, request);
+            }
+        }
     }
 
     pub(super) fn on_pin(&mut self, from: NodeId, id: u64, tombstones: Vec<(Bytes, Object)>) {
@@ -123,7 +164,9 @@ impl RingNode {
         // Only a receipt from before the last member's answer proves the common instant.
         if let Entry::Vacant(entry) = collection.receipts.entry(from) {
             entry.insert(receipt);
-            if collection.receipts.len() == collection.members.len() {
+            let is_complete = collection.receipts.len() == collection.members.len();
+            self.untrack(from, Cargo::Request(id));
+            if is_complete {
                 self.ask_members();
             }
         }
@@ -142,6 +185,9 @@ impl RingNode {
         let Some(collection) = self.collection.as_mut().filter(|it| it.id == id) else { return };
         collection.confirmed.insert(from);
         if collection.confirmed.len() == collection.members.len() {
+            if self.now + self.config.timeout * 2 / 3 < collection.deadline {
+                self.collection_halvings = self.collection_halvings.saturating_sub(1);
+            }
             self.reap();
         }
     }

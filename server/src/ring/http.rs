@@ -62,7 +62,10 @@ pub(super) fn router(context: RingContext, limits: ClientLimits) -> Router {
 
 impl RingContext {
     fn clerk(&self) -> (RingClerk, Time) {
-        (RingClerk::new(self.env.clone(), vec![self.env.id()]), self.env.now() + TIMEOUT)
+        (
+            RingClerk::new(self.env.clone(), vec![self.env.id()]).with_overtime(),
+            self.env.now() + TIMEOUT,
+        )
     }
 
     /// The key, and the quorums of the ring as the query changes them. `count` is the name of the

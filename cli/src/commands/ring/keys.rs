@@ -81,7 +81,7 @@ impl RingKeyArgs {
 
 pub async fn get(ring: &LocalRing, GetArgs { key: args, json }: GetArgs) -> CliResult {
     let (key, connection) = (args.key()?, ring.connect(args.via)?.with_placement().await?);
-    let (mut clerk, quorums) = (connection.clerk(), args.quorums(ring, None));
+    let (mut clerk, quorums) = (connection.clerk().with_overtime(), args.quorums(ring, None));
     let Versions { values, context } =
         clerk.get(key.clone(), quorums, connection.deadline()).await?;
     if json {
@@ -113,7 +113,7 @@ pub async fn put(
 pub async fn write(ring: &LocalRing, args: WriteArgs, value: Option<Bytes>) -> CliResult {
     let (key, quorums) = (args.key.key()?, args.key.quorums(ring, args.w));
     let connection = ring.connect(args.key.via)?.with_placement().await?;
-    let mut clerk = connection.clerk();
+    let mut clerk = connection.clerk().with_overtime();
     let context = match &args.context {
         Some(token) => CausalContext::from_token(token, &key).ok_or_else(|| {
             CliError::usage(
