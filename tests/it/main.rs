@@ -38,6 +38,7 @@ mod shardkv_misconfiguration;
 mod shardkv_requests;
 mod shardmaster_basic;
 mod shardmaster_rebalance;
+mod slow_transfers;
 mod swarms;
 mod tidy;
 mod triggers;

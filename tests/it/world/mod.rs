@@ -51,13 +51,23 @@ where
     T: Send + 'static,
     F: Future<Output = T>,
 {
+    run_observed(seed, net, NoObserver, main)
+}
+
+/// Like [`run`], with an observer of all events.
+pub fn run_observed<T: Send + 'static, F: Future<Output = T>>(
+    seed: u64,
+    net: NetConditions,
+    observer: impl labrpc::sim::Observer,
+    main: impl FnOnce(SimHandle) -> F + Send + 'static,
+) -> T {
     let thread = std::thread::spawn(move || {
         let setup = Setup {
             seed,
             schedule: seed,
             net,
             limits: RunLimits::default(),
-            observer: Box::new(NoObserver),
+            observer: Box::new(observer),
         };
         let Finished { outcome, .. } = simulate(setup, main);
         outcome.unwrap_or_else(|ending| panic!("seed {seed}: {ending:?}"))
