@@ -8,7 +8,8 @@ use super::operation::{
 };
 use crate::rsm::config::ServiceConfig;
 use crate::rsm::machine::StateMachine;
-use crate::rsm::replica::through_snapshot;
+use crate::rsm::replica::{LogCommand, Replica, through_snapshot};
+use crate::rsm::sessions::SessionId;
 use bytes::Bytes;
 use kvapi::{
     ChangeKind, ChangePage, ClockTick, KeyGuard, MAX_BATCH_OPS, MAX_TTL_MILLIS, OpKind, OpResult,
@@ -246,4 +247,14 @@ fn a_restored_store_equals_the_original() {
         // The next commands read their keys from the engine.
         kv = restored;
     }
+}
+
+#[test]
+fn the_zeros_of_a_small_command_count_towards_a_checkpoint() {
+    let mut replica = Replica::<Kv>::new(ServiceConfig::default(), ServiceConfig::default());
+    let write = kvapi::ExtendedOp::SetRange { offset: 9_000, bytes: "x".into() }.on("k");
+    let command = KvCommand::Batch(vec![write.into()]);
+    let entry = LogCommand::Operate { session: SessionId(1), seq: 1, command };
+    replica.apply(Index(2), &labgob::encode(&entry).unwrap());
+    assert_eq!(replica.row_bytes(), 9_000);
 }

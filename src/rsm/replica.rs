@@ -188,7 +188,7 @@ impl<M: StateMachine> Replica<M> {
     }
 
     /// Grows by the bytes of rows that commands read or generate.
-    pub(super) fn row_bytes(&self) -> u64 {
+    pub(crate) fn row_bytes(&self) -> u64 {
         self.view.bytes_read() + self.generated_bytes
     }
 
@@ -315,20 +315,4 @@ pub(crate) fn through_snapshot<M: StateMachine + Clone>(
     let snapshot = Replica::with_state(settings.clone(), machine.clone()).snapshot();
     let restored = Replica::<M>::restore(config, settings, Index(0), &snapshot);
     (restored.expect("the snapshot is valid").machine, snapshot)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::kvraft::{Kv, KvCommand};
-
-    #[test]
-    fn the_zeros_of_a_small_command_count_towards_a_checkpoint() {
-        let mut replica = Replica::<Kv>::new(ServiceConfig::default(), ServiceConfig::default());
-        let write = kvapi::ExtendedOp::SetRange { offset: 9_000, bytes: "x".into() }.on("k");
-        let command = KvCommand::Batch(vec![write.into()]);
-        let entry = LogCommand::Operate { session: SessionId(1), seq: 1, command };
-        replica.apply(Index(2), &labgob::encode(&entry).unwrap());
-        assert_eq!(replica.row_bytes(), 9_000);
-    }
 }

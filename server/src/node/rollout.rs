@@ -3,11 +3,11 @@
 use crate::cluster::data_dir::{self, RolloutStage};
 use crate::cluster::registry::Registry;
 use crate::cluster::rollout::{RolloutGate, advance};
+use futures::lock::Mutex;
 use labrpc::net::Host;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Mutex;
 
 /// Timeout for the replies of the nodes, which may sync a file first.
 const TIMEOUT: Duration = Duration::from_secs(1);
