@@ -185,7 +185,10 @@ impl History {
     pub fn save(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         match self.proposed {
-            Some(_) => codec::put(&mut bytes, &(HAS_PROPOSAL, self.config.shards, self.proposed)),
+            Some(_) => {
+                codec::put(&mut bytes, &HAS_PROPOSAL);
+                codec::put(&mut bytes, &(self.config.shards, self.proposed));
+            }
             None => codec::put(&mut bytes, &self.config.shards),
         }
         for delta in &self.deltas {
