@@ -21,6 +21,9 @@ use std::time::Duration;
 
 /// A coordinator refuses a write that would make a key and its object larger than this, in bytes.
 const MAX_OBJECT: u64 = 1 << 20;
+/// A larger object goes to a node that seems dead only if the others give no quorum in time. It
+/// would wait for a connection, and arrive beside its hint when the node returns.
+const MAX_SENT_TO_THE_DEAD: u64 = 1 << 10;
 
 /// A read or a write that waits for replicas.
 pub(super) struct QuorumCall {
@@ -152,7 +155,9 @@ impl RingNode {
             // This node has a copy, even if it is no home.
             call.asked.insert(self.config.me);
         }
-        self.ask_silent_nodes(id, call);
+        let skips_dead =
+            dead > 0 && call.read.is_none() && self.size_of(&call.key) > MAX_SENT_TO_THE_DEAD;
+        self.ask_silent_nodes(id, call, skips_dead);
     }
 
     /// Answers from another view do not count.
@@ -178,10 +183,13 @@ impl RingNode {
         }
     }
 
-    fn ask_silent_nodes(&mut self, id: u64, mut call: Box<QuorumCall>) {
+    fn ask_silent_nodes(&mut self, id: u64, mut call: Box<QuorumCall>, skips_dead: bool) {
         call.asked_at = self.now;
         self.next_retry = self.next_retry.min(self.now + self.config.retry);
-        let silent = Vec::from_iter(call.asked.difference(&call.answered).copied());
+        let mut silent = Vec::from_iter(call.asked.difference(&call.answered).copied());
+        if skips_dead {
+            silent.retain(|node| !self.is_dead(*node));
+        }
         self.calls.insert(id, call);
         silent.into_iter().for_each(|node| self.ask_again(node, id));
     }
@@ -213,7 +221,7 @@ impl RingNode {
                 let missing = if call.requester.is_some() { missing } else { 0 };
                 let missing = if bug!(self, FallbackOnlyForTheDead) { 0 } else { missing };
                 self.add_fallbacks(&mut call, missing);
-                self.ask_silent_nodes(id, call);
+                self.ask_silent_nodes(id, call, false);
             }
         }
     }

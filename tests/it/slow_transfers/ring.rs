@@ -189,3 +189,16 @@ fn a_late_large_object_does_not_return_after_its_own_key_is_collected() {
         assert_eq!(ring.copies(), 0);
     });
 }
+
+/// A real node would queue the copy for the dead home, and deliver it beside the hint.
+#[test]
+fn a_large_write_with_a_quorum_sends_nothing_to_a_dead_home() {
+    at_both_rates(|links| async move {
+        let mut ring = SlowRing::start(links, 3).await;
+        ring.links.lab.execute(SimCommand::Crash { node: NodeId(3), power: false });
+        ring.links.pause(5).await;
+        ring.links.slow_down();
+        ring.write(1, key(0), Some(value(30_000))).await;
+        ring.links.assert_carried(30_000, |from, _| from == 1).await;
+    });
+}
