@@ -141,6 +141,9 @@ impl RingNode {
 
     /// The work of a round.
     pub(super) fn watch_links(&mut self) {
+        if self.links.is_empty() && self.receiving_from.is_empty() {
+            return;
+        }
         let now = self.now;
         self.links.retain(|_, link| {
             link.passed.retain(|_, until| now < *until);

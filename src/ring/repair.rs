@@ -165,6 +165,9 @@ impl RingNode {
 
     /// Whether a new exchange would only find what an earlier one, or a move, is still working on.
     fn is_repairing(&self, peer: NodeId) -> bool {
+        if self.links.is_empty() && self.transfers.is_empty() {
+            return false;
+        }
         self.is_transferring(peer)
             || self.is_in_flight(peer, Cargo::Digests)
             || !self.transfers.is_empty() && self.view.active_mover().is_some()

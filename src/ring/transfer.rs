@@ -172,6 +172,9 @@ impl RingNode {
 
     /// Starts the transfers that wait, and repeats the probes of the others.
     pub(super) fn advance_transfers(&mut self) {
+        if self.transfers.is_empty() {
+            return;
+        }
         for peer in Vec::from_iter(self.transfers.keys().copied()) {
             self.advance_transfer(peer);
             if self.is_in_flight(peer, Cargo::Transfer) {
@@ -185,6 +188,9 @@ impl RingNode {
     pub(super) fn begin_transfer_round(&mut self) {
         let (now, timeout) = (self.now, self.config.timeout);
         self.unoffered_bytes = if self.handoffs.len() < OFFER_KEYS { 0 } else { LARGE_MESSAGE };
+        if self.transfers.is_empty() && self.expected.is_empty() {
+            return;
+        }
         self.transfers.values_mut().for_each(|transfer| transfer.bytes_in_round = 0);
         for (peer, active_at) in
             Vec::from_iter(self.transfers.iter().map(|(peer, it)| (*peer, it.active_at)))
