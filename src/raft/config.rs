@@ -32,7 +32,7 @@ pub struct Config {
     /// The maximum number of entries in one AppendEntries, from 1 to 65,536.
     pub max_entries: usize,
     /// The maximum size of all commands in one AppendEntries, in bytes. A single command may be
-    /// larger.
+    /// larger. On a slow link, messages and chunks stay below their maximum.
     pub max_bytes: usize,
     /// The maximum number of unacknowledged AppendEntries to one follower, not counting empty ones.
     pub max_inflight: usize,
@@ -62,8 +62,9 @@ pub struct Config {
     /// How many bytes of its latest entries a server keeps in memory even if a snapshot covers
     /// them. A follower that lags by less needs no snapshot. Worthwhile if the state is large.
     pub retained_bytes: u64,
-    /// How many bytes of entries a leader keeps in memory for a follower that receives a snapshot.
-    /// If more arrive meanwhile, the follower needs another one. `None`: `max_uncommitted` entries.
+    /// How many bytes of entries a leader keeps in memory for a follower that catches up. A
+    /// [`Node`](super::Node) keeps further ones on its disk, while the follower gains ground.
+    /// `None`: `max_uncommitted` entries, only in memory, and only after a snapshot.
     pub transfer_log_bytes: Option<u64>,
     /// The number of heartbeats for which a leader continues a snapshot of which the follower has a
     /// part, if the follower acknowledges no chunk. A large snapshot deserves more patience.

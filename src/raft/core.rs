@@ -8,8 +8,11 @@
 //! The state of Figure 2 is in [`super::state`]. This file passes each input to its rule, and
 //! contains what the rules share. The rules are in `election`, `replication` and `commit`.
 
+use super::archive::Segment;
 use super::bugs::bug;
 use super::config::Config;
+use super::errand::Errand;
+use super::link::Link;
 use super::log::Log;
 use super::membership::MembershipChange;
 use super::message::Message;
@@ -23,6 +26,7 @@ use super::writes::Writes;
 use crate::few::map::QueueMap;
 use bytes::Bytes;
 use labrpc::{EntryPayload, Event, NodeId, Rng, Time, Tuning};
+use std::collections::VecDeque;
 
 /// Something that happened to a server.
 #[derive(Clone, Debug)]
@@ -132,14 +136,14 @@ pub struct Raft {
     pub(super) volatile: VolatileState,
     pub(super) candidate: CandidateState,
     pub(super) leader: LeaderState,
-    /// For each follower, the time before which no heartbeat repeats a chunk of a snapshot.
-    pub(super) next_chunk_repeat: QueueMap<NodeId, Time>,
-    /// A follower gets one AppendEntries at a time until it has the entry at this index.
-    pub(super) resending_until: QueueMap<NodeId, Index>,
+    pub(super) links: QueueMap<NodeId, Link>,
+    pub(super) archive: VecDeque<Segment>,
 
     // The work for the driver.
     pub(super) outbox: Outbox,
     pub(super) writes: Writes,
+    pub(super) errands: Vec<Errand>,
+    pub(super) has_errand_runner: bool,
     /// The next [`Ready`], still incomplete.
     pub(super) output: Box<Ready>,
     /// An empty [`Ready`] for the next use. Its lists have kept their memory.
@@ -166,8 +170,10 @@ impl Raft {
             rng,
             candidate: CandidateState::new(),
             leader: LeaderState::new(),
-            next_chunk_repeat: QueueMap::new(),
-            resending_until: QueueMap::new(),
+            links: QueueMap::new(),
+            archive: VecDeque::new(),
+            errands: Vec::new(),
+            has_errand_runner: false,
             outbox: Outbox::new(hard_state),
             writes: Writes::new(hard_state),
             output: Box::default(),
@@ -342,7 +348,9 @@ impl Raft {
         }
         if self.volatile.role == Role::Leader {
             self.leader.transfer = None;
-            self.resending_until = QueueMap::new();
+            self.links.clear();
+            self.remove_segments_up_to(self.last_log().index);
+            self.ask_driver(Errand::AbandonAll);
             self.fail_reads(leader);
             self.reset_election_timer();
         }

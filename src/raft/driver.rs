@@ -8,6 +8,7 @@
 use super::bugs::bug;
 use super::config::Config;
 use super::core::{Input, Raft, View};
+use super::errand_runner::ErrandRunner;
 use super::mailbox::lock;
 use super::message::{InstallSnapshot, Message};
 use super::node::{Call, Delivery, DriverOptions, Shared};
@@ -67,7 +68,8 @@ pub(super) struct Driver {
     /// Completes when the store has room for another chunk from the leader.
     receiving: Option<BoxFuture<'static, ()>>,
     /// The latest chunk that has arrived while the store had no room.
-    waiting_chunk: Option<Input>,
+    waiting_chunk: Option<(NodeId, InstallSnapshot)>,
+    errands: ErrandRunner,
     calls: PendingCalls,
     /// The version of the membership that the service sees.
     membership_version: u64,
@@ -109,6 +111,7 @@ impl Driver {
             reading: QueueMap::new(),
             receiving: None,
             waiting_chunk: None,
+            errands: ErrandRunner::default(),
             calls: PendingCalls::default(),
             membership_version: 0,
             applied: Index(0),
@@ -291,19 +294,25 @@ impl Driver {
         let Ok(message) = labgob::decode(body) else { return };
         // The reply to a chunk asks for the next one. So a chunk that waits slows the leader to the
         // speed of the disk.
-        let waits = self.receiving.is_some()
-            && matches!(&message, Message::InstallSnapshot(it) if it.term == self.raft.term());
-        if waits {
-            self.waiting_chunk = Some(Input::Message { from, message });
-            self.step(Input::LeaderIsAlive { leader: from });
-        } else {
-            self.step(Input::Message { from, message });
+        match message {
+            Message::InstallSnapshot(chunk)
+                if self.receiving.is_some() && chunk.term == self.raft.term() =>
+            {
+                // A repetition is shorter than its first copy.
+                let place = |it: &InstallSnapshot| (it.term, it.snapshot.last, it.offset);
+                if self.waiting_chunk.as_ref().is_none_or(|(_, it)| place(it) != place(&chunk)) {
+                    self.waiting_chunk = Some((from, chunk));
+                }
+                self.step(Input::LeaderIsAlive { leader: from });
+            }
+            message => self.step(Input::Message { from, message }),
         }
     }
 
     fn poll_waiting_chunk(&mut self, context: &mut Context<'_>) -> Option<Input> {
         self.receiving.take_if(|room| room.as_mut().poll(context).is_ready()).map(drop)?;
-        self.waiting_chunk.take()
+        let (from, chunk) = self.waiting_chunk.take()?;
+        Some(Input::Message { from, message: Message::InstallSnapshot(chunk) })
     }
 
     /// Sends the chunks that the store has read, unless their leadership has ended meanwhile.
@@ -348,6 +357,10 @@ impl Driver {
                 Input::ChangeMembership { id, change }
             }
             Call::Transfer(to) => Input::Transfer { to },
+            Call::SegmentLoaded(prev, entries) => {
+                self.raft.on_segment_loaded(prev, entries);
+                return true;
+            }
         };
         self.step(input);
         true
@@ -380,6 +393,7 @@ impl Driver {
                 _ = caller.send(result);
             }
         });
+        drain(&mut self.raft.errands, |errand| self.errands.run(errand, &self.env, &self.shared));
         self.raft.recycle(ready);
     }
 
@@ -390,7 +404,7 @@ impl Driver {
             Outgoing::Chunk { to, term, ref snapshot, offset, length } => {
                 let (last, snapshot, data) = (snapshot.last, snapshot.clone(), Bytes::new());
                 let request = InstallSnapshot { term, snapshot, offset, done: false, data };
-                // The core repeats a chunk with each heartbeat, even while the store reads it.
+                // The core repeats an overdue chunk, even while the store reads it.
                 if self.reading.get(&to).is_some_and(|(reading, _)| *reading == request) {
                     return;
                 }

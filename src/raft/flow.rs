@@ -1,8 +1,9 @@
 //! Flow control: when a leader sends entries and heartbeats, and how many.
 
 use super::core::Raft;
+use super::message::{AppendEntries, Message};
 use super::progress::{Mode, Progress};
-use super::types::{Index, Role};
+use super::types::{EntryId, Index, Role, Term};
 use labrpc::NodeId;
 
 impl Raft {
@@ -33,29 +34,25 @@ impl Raft {
     }
 
     fn can_send(&self, peer: NodeId, progress: &Progress) -> bool {
-        let is_resending =
-            self.resending_until.get(&peer).is_some_and(|until| progress.match_index < *until);
-        progress.can_send(if is_resending { 1 } else { self.config.max_inflight })
+        let (most, link) = (self.config.max_inflight, self.links.get(&peer));
+        progress.can_send(link.map_or(most, |link| link.window(progress.match_index, most)))
     }
 
-    /// The leader is about to send the entries after `after`, up to `until`, again. Their first
-    /// copies may still wait on a narrow link. If each rejection added a whole window of large
-    /// messages, the link would soon carry only copies.
-    pub(super) fn pace_resending(&mut self, peer: NodeId, after: Index, until: Index) {
-        let log = &self.persistent.log;
-        let bytes = log.bytes_after(after).saturating_sub(log.bytes_after(until));
-        if bytes > self.config.max_bytes as u64 {
-            let known = self.resending_until.get_or_insert_with(peer, || until);
-            *known = until.max(*known);
-        }
+    /// Whether the entry at `next_index` is neither in the log nor in a loaded segment.
+    #[inline(always)]
+    fn is_out_of_reach(&self, peer: NodeId, next_index: Index) -> bool {
+        self.needs_snapshot(next_index) && self.loaded_segment(peer, next_index).is_none()
     }
 
     fn replicate_to(&mut self, peer: NodeId) {
         while let Some(progress) = self.leader.progress.get(&peer)
             && self.can_send(peer, progress)
         {
-            if self.needs_snapshot(progress.next_index) {
-                return self.start_snapshot(peer);
+            if self.is_out_of_reach(peer, progress.next_index) {
+                if !self.load_segment(peer, progress.next_index) {
+                    self.start_snapshot(peer);
+                }
+                return;
             }
             if progress.next_index > self.last_log().index {
                 return;
@@ -70,16 +67,34 @@ impl Raft {
     pub(super) fn send_heartbeat(&mut self, peer: NodeId) {
         let Some(progress) = self.leader.progress.get(&peer) else { return };
         if matches!(progress.mode, Mode::Snapshot { .. }) {
-            return self.send_heartbeat_during_snapshot(peer);
+            self.send_bare_heartbeat(peer);
+            return self.repeat_chunk(peer);
         }
         let with_entries = !self.config.empty_heartbeats && self.can_send(peer, progress);
         let count = if with_entries { self.config.max_entries } else { 0 };
         // The entry at `next_index` may have been compacted since the last AppendEntries.
-        if self.needs_snapshot(progress.next_index) {
-            self.start_snapshot(peer);
-        } else {
+        if !self.is_out_of_reach(peer, progress.next_index) {
             self.send_append_entries(peer, count);
+        } else if self.load_segment(peer, progress.next_index) {
+            self.send_bare_heartbeat(peer);
+        } else {
+            self.start_snapshot(peer);
         }
+    }
+
+    /// This heartbeat refers to the position before the first entry. Every log matches there, so
+    /// the reply says nothing about the follower's log.
+    fn send_bare_heartbeat(&mut self, peer: NodeId) {
+        let heartbeat = AppendEntries {
+            term: self.term(),
+            prev_log: EntryId::ZERO,
+            leader_commit: Index(0),
+            round: self.leader.reads.round(),
+            match_index: Index(0),
+            entries: Vec::new(),
+            match_term: Term(0),
+        };
+        self.outbox.send_now(peer, Message::AppendEntries(heartbeat));
     }
 
     /// Whether the entries up to `index` that the service has not applied take too much memory.

@@ -110,6 +110,8 @@ pub(super) struct Shared {
     /// Whether to wake the driver when `applied` increases. If not, the driver reads `applied` when
     /// it wakes for another reason.
     pub wants_applied: AtomicBool,
+    /// Whether Raft has asked the service for a snapshot.
+    pub wants_snapshot: AtomicBool,
     pub calls: Mailbox<Call>,
     pub deliveries: Mailbox<Delivery>,
     /// The commit index with which this server started.
@@ -128,6 +130,8 @@ pub(super) enum Call {
     Snapshot(Index, Bytes),
     ChangeMembership(MembershipChange, oneshot::Sender<Result<EntryId, ProposeError>>),
     Transfer(NodeId),
+    /// From the task that reads the archive.
+    SegmentLoaded(EntryId, Option<Vec<Entry>>),
 }
 
 impl Node {
@@ -159,6 +163,7 @@ impl Node {
         let config = config.tuned(&env.tuning());
         let mut raft = Raft::new(config.clone(), saved, env.now(), env.rng("raft"));
         raft.tuning = env.tuning();
+        raft.has_errand_runner = true;
         raft.volatile.incoming = incoming;
         // A peer that has forgotten its vote or its log must not take part (thesis 3.8).
         if !bug!(raft, OutdatedPeersHeard) {
@@ -172,6 +177,7 @@ impl Node {
             membership: Mutex::new(Arc::new(raft.volatile.memberships.latest().clone())),
             applied: AtomicU64::new(0),
             wants_applied: AtomicBool::new(false),
+            wants_snapshot: AtomicBool::new(false),
             calls: Mailbox::new(),
             deliveries: Mailbox::new(),
             first_commit: raft.view().commit,
@@ -259,6 +265,14 @@ impl Node {
     /// compacted. Has no effect if this server already has a snapshot at `index` or later.
     pub fn snapshot(&self, index: Index, content: Bytes) {
         self.call(Call::Snapshot(index, content));
+    }
+
+    /// True once for each follower that would gain from a snapshot of the current state. The task
+    /// that polls [`Node::poll_deliver`] wakes for it. Only with [`Config::transfer_log_bytes`].
+    #[inline]
+    pub fn take_snapshot_request(&self) -> bool {
+        let wanted = &self.shared.wants_snapshot;
+        wanted.load(Ordering::Relaxed) && wanted.swap(false, Ordering::Relaxed)
     }
 
     /// Reports that the service has applied everything up to `index`.

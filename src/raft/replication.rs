@@ -61,19 +61,26 @@ impl Raft {
     pub(super) fn send_append_entries(&mut self, peer: NodeId, count: usize) {
         let log = &self.persistent.log;
         let next_index = self.leader.progress[&peer].next_index;
-        let prev_log =
-            log.id_at(next_index.prev()).expect("compacted entries are sent as a snapshot");
+        let source = if self.needs_snapshot(next_index) {
+            self.loaded_segment(peer, next_index).expect("otherwise the follower gets a snapshot")
+        } else {
+            log
+        };
+        let prev_log = source.id_at(next_index.prev()).expect("the log has no gap");
         let bytes = if bug!(self.tuning, links::BACKLOG_IN_ONE_MESSAGE) {
             MAX_COMMAND
         } else {
-            self.config.max_bytes
+            self.append_bytes(peer)
         };
-        let entries = log.slice(next_index, count, bytes);
+        let entries = source.slice(next_index, count, bytes);
+        let match_index = self.leader.match_index(peer);
+        let match_term = log.term_at(match_index).unwrap_or(log.last_compacted().term);
         if let Some(last) = entries.last() {
             let progress = self.leader.progress.get_mut(&peer).expect("the follower is known");
             progress.record_sent(last.id.index);
+            let bytes = entries.iter().map(|entry| entry.payload.size() as u64).sum();
+            self.time_entries(peer, last.id.index, bytes);
         }
-        let match_index = self.leader.match_index(peer);
         let request = AppendEntries {
             term: self.term(),
             prev_log,
@@ -81,7 +88,7 @@ impl Raft {
             round: self.leader.reads.round(),
             match_index,
             entries,
-            match_term: log.term_at(match_index).unwrap_or(log.last_compacted().term),
+            match_term,
         };
         // This message does not wait until the leader's own write is done: the leader counts its
         // own copy only when that copy is durable (thesis 10.2.1).
@@ -129,6 +136,9 @@ impl Raft {
         progress.acknowledge(match_index);
         progress.update_catch_up(last, self.now, self.config.election_timeout.0);
         if progress.match_index > before {
+            if !self.links.is_empty() {
+                self.measure_entries(from, match_index);
+            }
             self.report_progress(from);
             self.advance_commit_index();
         }
@@ -143,6 +153,8 @@ impl Raft {
         let in_flight = matches!(progress.mode, Mode::Replicate { .. })
             .then(|| (progress.match_index, progress.next_index.prev()));
         if progress.reject(prev, conflict) {
+            let next_index = progress.next_index;
+            self.restart_link(from, next_index);
             if let Some((after, until)) = in_flight {
                 self.pace_resending(from, after, until);
             }

@@ -5,10 +5,12 @@
 
 use super::bugs::bug;
 use super::core::Raft;
-use super::message::{AppendEntries, InstallSnapshot, InstallSnapshotReply, Message};
+use super::errand::{Cargo, Errand};
+use super::link::Freshness;
+use super::message::{InstallSnapshot, InstallSnapshotReply, Message};
 use super::progress::{Mode, Progress};
 use super::ready::{Outgoing, Promise, ReceivedChunk, SnapshotSource, SnapshotWrite};
-use super::types::{EntryId, Index, Role, SnapshotMeta, Term};
+use super::types::{EntryId, Index, Role, SnapshotMeta};
 use labrpc::{Event, NodeId};
 
 /// The number of heartbeats for which a leader waits for a follower that needs a snapshot. If the
@@ -16,6 +18,13 @@ use labrpc::{Event, NodeId};
 /// follower acknowledges no chunk for this long, the leader starts again with a newer snapshot, if
 /// there is one.
 pub(super) const MAX_UNANSWERED: u32 = 20;
+
+/// The size of a repeated chunk. If the first copy is only slow, the repetition wastes almost
+/// nothing. If that copy is lost, the reply to the repetition continues the transfer.
+const REPEATED_BYTES: u64 = 1 << 10;
+
+/// With more bytes of entries after a snapshot, a follower gets a newer one.
+const STALE_SNAPSHOT_BYTES: u64 = 256 << 10;
 
 /// A snapshot that a leader is sending to this server.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -61,27 +70,14 @@ impl Raft {
         self.writes.snapshot = Some(SnapshotWrite { meta, source });
     }
 
-    /// Removes the entries that the durable snapshot covers.
-    ///
-    /// While a follower receives a snapshot, the leader keeps the entries after that snapshot.
-    /// Otherwise the leader would compact them before the follower has installed the snapshot, and
-    /// the follower would need the next snapshot, again and again.
+    /// Removes the entries that the durable snapshot covers, unless a follower still needs them.
     pub(super) fn compact_log(&mut self) {
-        let (leads, last) = (self.volatile.role == Role::Leader, self.last_log().index);
-        let patience = self.config.heartbeat * self.max_unanswered();
-        let is_alive = |progress: &&Progress| leads && self.now < progress.last_contact + patience;
-        // A follower that falls too far behind will need a newer snapshot anyway.
-        let log = &self.persistent.log;
-        let is_close = |index: &Index| match self.config.transfer_log_bytes {
-            Some(bytes) => *index >= log.before_last_bytes(bytes),
-            None => last.0.saturating_sub(index.0) < self.config.max_uncommitted,
-        };
-        let followers = self.leader.progress.values().filter(is_alive);
-        let kept_after = followers.filter_map(Progress::keeps_after).filter(is_close).min();
+        let (log, kept_after) = (&self.persistent.log, self.kept_in_memory_after());
         let covered = self.persistent.durable_snapshot.last.index;
         let retained_after = log.before_last_bytes(self.config.retained_bytes);
         let index = kept_after.map_or(covered, |kept| kept.min(covered)).min(retained_after);
         if let Some(last) = self.persistent.log.id_at(index) {
+            self.archive_up_to(index);
             self.persistent.log.compact(if bug!(self, BoundaryTermWrong) {
                 EntryId { index, ..EntryId::ZERO }
             } else {
@@ -109,7 +105,7 @@ impl Raft {
 
     // --- the leader
 
-    fn max_unanswered(&self) -> u32 {
+    pub(super) fn max_unanswered(&self) -> u32 {
         self.tuning.limit("snapshot_patience", MAX_UNANSWERED)
     }
 
@@ -130,14 +126,33 @@ impl Raft {
             return;
         }
         self.output.emit(Event::SnapshotSent { to: peer, index: snapshot.last.index });
+        let lag = self.lag_bytes(snapshot.last.index);
+        let link = self.link(peer);
+        link.restart(lag);
+        (link.freshness, link.segment) = (Freshness::Undecided, None);
         let progress = self.leader.progress.get_mut(&peer).expect("the follower is known");
         progress.mode = Mode::Snapshot { snapshot, offset: 0, unanswered: 0 };
         progress.is_trailing = true;
-        self.send_chunk(peer);
+        self.send_next_chunk(peer);
     }
 
-    fn send_chunk(&mut self, peer: NodeId) {
-        let (term, length) = (self.term(), self.config.chunk);
+    /// Starts again with the latest snapshot, and compacts the entries that were kept for the old
+    /// one.
+    fn restart_snapshot(&mut self, peer: NodeId) {
+        let progress = self.leader.progress.get_mut(&peer).expect("the follower is known");
+        progress.mode = Mode::Probe { is_waiting: false };
+        self.start_snapshot(peer);
+        self.compact_log();
+    }
+
+    fn send_next_chunk(&mut self, peer: NodeId) {
+        self.link(peer).chunk_sent = self.now;
+        let length = self.link(peer).pace.piece();
+        self.send_chunk(peer, length);
+    }
+
+    fn send_chunk(&mut self, peer: NodeId, length: u64) {
+        let (term, length) = (self.term(), length.min(self.config.chunk));
         let Some(progress) = self.leader.progress.get(&peer) else { return };
         if let Mode::Snapshot { snapshot, offset, .. } = &progress.mode {
             let (snapshot, offset) = (snapshot.clone(), *offset);
@@ -145,39 +160,28 @@ impl Raft {
         }
     }
 
-    /// Sends a heartbeat to a follower that is receiving a snapshot, and repeats the last chunk in
-    /// case it was lost. The heartbeat refers to the position before the first entry. Every log
-    /// matches there, so the reply says nothing about the follower's log.
-    pub(super) fn send_heartbeat_during_snapshot(&mut self, peer: NodeId) {
-        let heartbeat = AppendEntries {
-            term: self.term(),
-            prev_log: EntryId::ZERO,
-            leader_commit: Index(0),
-            round: self.leader.reads.round(),
-            match_index: Index(0),
-            entries: Vec::new(),
-            match_term: Term(0),
-        };
-        self.outbox.send_now(peer, Message::AppendEntries(heartbeat));
+    /// With a heartbeat: repeats the start of the last chunk, if its reply is overdue.
+    pub(super) fn repeat_chunk(&mut self, peer: NodeId) {
+        let (now, heartbeat, at_first) = (self.now, self.config.heartbeat, self.max_unanswered());
+        let link = self.link(peer);
         // Each round of reads sends heartbeats too. Their chunks would fill the link, and they
         // would use up the patience before any reply can arrive.
-        if self.next_chunk_repeat.get(&peer).is_some_and(|due| self.now < *due) {
+        if now < link.next_chunk_repeat {
             return;
         }
-        self.next_chunk_repeat.insert(peer, self.now + self.config.heartbeat);
-        let (latest, at_first) = (self.persistent.durable_snapshot.last, self.max_unanswered());
+        link.next_chunk_repeat = now + heartbeat;
+        // Several repetitions must fit into the patience.
+        let is_overdue = now >= link.chunk_sent + link.pace.timeout().min(heartbeat * at_first / 4);
+        let latest = self.persistent.durable_snapshot.last;
         let Some(progress) = self.leader.progress.get_mut(&peer) else { return };
         let Mode::Snapshot { snapshot, offset, unanswered } = &mut progress.mode else { return };
         *unanswered = unanswered.saturating_add(1);
         let patience = if *offset > 0 { self.config.snapshot_patience } else { at_first };
-        if *unanswered < patience || snapshot.last == latest {
-            return self.send_chunk(peer);
+        if *unanswered >= patience && snapshot.last != latest {
+            self.restart_snapshot(peer);
+        } else if is_overdue {
+            self.send_chunk(peer, REPEATED_BYTES);
         }
-        // Start again with the latest snapshot, and compact the entries that were kept for the old
-        // one.
-        progress.mode = Mode::Probe { is_waiting: false };
-        self.start_snapshot(peer);
-        self.compact_log();
     }
 
     pub(super) fn on_install_snapshot_reply(&mut self, from: NodeId, reply: &InstallSnapshotReply) {
@@ -196,7 +200,11 @@ impl Raft {
         if reply.done {
             progress.mode = Mode::Probe { is_waiting: false };
             progress.next_index = progress.next_index.max(reply.snapshot.index.next());
-            self.on_accepted(from, reply.snapshot.index);
+            let (index, bytes) = (reply.snapshot.index, reply.next.max(reply.offset));
+            self.report_transfer(from, Cargo::SnapshotTo(from, index), bytes, true);
+            let lag = self.lag_bytes(index);
+            self.link(from).begin_entries(lag);
+            self.on_accepted(from, index);
         } else if reply.offset == *offset {
             // Replies with another offset are ignored: they acknowledge an earlier chunk.
             *offset = if bug!(self, FollowerOffsetIgnored) {
@@ -204,7 +212,55 @@ impl Raft {
             } else {
                 reply.next
             };
-            self.send_chunk(from);
+            self.continue_snapshot(from, reply);
+        }
+    }
+
+    fn continue_snapshot(&mut self, peer: NodeId, reply: &InstallSnapshotReply) {
+        let (now, heartbeat, index) = (self.now, self.config.heartbeat, reply.snapshot.index);
+        let (link, bytes) = (self.link(peer), reply.next.saturating_sub(reply.offset));
+        link.allowance = link.allowance.saturating_add(reply.next).saturating_sub(reply.offset);
+        // The size shows that the reply answers the first copy.
+        if bytes > REPEATED_BYTES && bytes <= link.pace.piece() {
+            link.pace.measure(bytes, now.since(link.chunk_sent), heartbeat);
+        }
+        if !self.turns_to_newer_snapshot(peer, index, reply.next) {
+            self.report_transfer(peer, Cargo::SnapshotTo(peer, index), reply.next, false);
+            self.send_next_chunk(peer);
+        }
+    }
+
+    /// The entries after a snapshot can be as large as the state, even if they only overwrite it.
+    /// So at the follower's first reply, the leader asks for a new snapshot, and sends that one
+    /// unless the transfer has come too far. Returns whether the transfer idles or has restarted.
+    fn turns_to_newer_snapshot(&mut self, peer: NodeId, sent: Index, received: u64) -> bool {
+        let is_worthwhile = |saved: u64| saved / 4 > received;
+        let latest = self.persistent.durable_snapshot.last.index;
+        match std::mem::replace(&mut self.link(peer).freshness, Freshness::Decided) {
+            Freshness::Undecided if self.can_archive() => {
+                let stale = self.tuning.limit("stale_snapshot_bytes", STALE_SNAPSHOT_BYTES);
+                let lag = self.lag_bytes(sent);
+                if lag <= stale || !is_worthwhile(lag) {
+                    return false;
+                }
+                let index = self.volatile.last_applied;
+                let deadline = self.now + self.config.heartbeat * self.max_unanswered();
+                self.link(peer).freshness = Freshness::Awaited { index, deadline };
+                self.ask_driver(Errand::TakeSnapshot);
+                true
+            }
+            awaited @ Freshness::Awaited { index, deadline } if latest < index => {
+                self.link(peer).freshness = awaited;
+                self.now < deadline
+            }
+            Freshness::Awaited { .. }
+                if is_worthwhile(self.lag_bytes(sent).saturating_sub(self.lag_bytes(latest))) =>
+            {
+                self.restart_snapshot(peer);
+                self.link(peer).freshness = Freshness::Decided;
+                true
+            }
+            _ => false,
         }
     }
 
@@ -240,6 +296,8 @@ impl Raft {
         let chunk =
             ReceivedChunk { snapshot: last, offset, done: request.done, data: request.data };
         self.output.chunks.push(chunk);
+        let cargo = Cargo::SnapshotFrom(from, last.index);
+        self.report_transfer(self.config.me, cargo, received, request.done);
         if request.done {
             self.install(request.snapshot);
         }

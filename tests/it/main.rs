@@ -19,6 +19,7 @@ mod own_checks;
 mod paper;
 #[cfg(feature = "zoo")]
 mod raft_bugs;
+mod raft_catch_up;
 mod raft_course;
 mod raft_disk;
 mod raft_faults;

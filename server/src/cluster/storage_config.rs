@@ -15,7 +15,10 @@ const MIN_MEMORY: ByteSize = ByteSize::mib(64);
 const FIXED_MEMORY: u64 = 64 << 20;
 /// The bytes per second at which a node sends snapshots and backups.
 const TRANSFER_RATE: u64 = 200_000_000;
-/// The size of a chunk of a snapshot, with the disk engine.
+/// The log that the memory engine keeps in memory: always, and for a follower that catches up.
+const RETAINED_LOG: u64 = 256 << 10;
+const TRANSFER_LOG: u64 = 8 << 20;
+/// The largest size of a chunk of a snapshot, with the disk engine.
 const CHUNK: u64 = 256 << 10;
 /// The heartbeats for which a leader waits in the middle of a snapshot: 30 s, enough for a restart.
 const SNAPSHOT_PATIENCE: u32 = 300;
@@ -102,6 +105,8 @@ impl StorageConfig {
     pub(crate) fn configure(&self, raft: &mut raft::Config, service: &mut ServiceConfig) {
         let transfer_rate = Some(TRANSFER_RATE);
         service.engine.transfer_rate = transfer_rate;
+        (raft.retained_bytes, raft.transfer_log_bytes) = (RETAINED_LOG, Some(TRANSFER_LOG));
+        raft.snapshot_patience = SNAPSHOT_PATIENCE;
         let Some(memory) = self.budget() else { return };
         // The pages that a commit changes should fit into half of the cache. Otherwise `redb`
         // writes some of them twice.
@@ -114,7 +119,7 @@ impl StorageConfig {
         service.snapshot_after = Some(buffer_bytes.min(32 << 20));
         (raft.retained_bytes, raft.chunk) = (2 * buffer_bytes, CHUNK);
         raft.transfer_log_bytes = Some(memory / 8);
-        (raft.snapshot_patience, raft.max_backlog_bytes) = (SNAPSHOT_PATIENCE, memory / 16);
+        raft.max_backlog_bytes = memory / 16;
     }
 
     /// The limits of the queues of a group's server.

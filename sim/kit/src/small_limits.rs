@@ -70,6 +70,9 @@ pub fn lower(builder: &PlanBuilder, plan: &mut Plan) {
     if builder.ring.is_none() && builder.supports("append_bytes") && rng.chance(400_000) {
         plan.knobs.max_pending = Some(size_between(&mut rng, 1, 16) as u32);
     }
+    if builder.abilities.engines && builder.supports("stale_snapshot_bytes") {
+        plan.set("stale_snapshot_bytes", size_between(&mut rng, 64, 4_000));
+    }
 }
 
 /// For some seeds, lowers the limits or narrows the links of a plan that has all its other faults.

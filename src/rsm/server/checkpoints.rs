@@ -41,7 +41,7 @@ pub(super) struct Checkpoints {
     buffered_bytes: u64,
     /// A snapshot must name the members of the group. A new server does not know them at first.
     knows_members: bool,
-    /// An export waits for the next checkpoint.
+    /// An export or a follower waits for the next checkpoint.
     is_requested: bool,
     /// The checkpoints that are being exported, with the time of the last request.
     exports: QueueMap<Index, (SnapshotMeta, Arc<Stored>, Time)>,
@@ -114,6 +114,10 @@ impl<M: StateMachine> Driver<M> {
 
     /// Compacts the log when the engine has committed a batch.
     pub(super) fn poll_checkpoint(&mut self, context: &mut Context<'_>) -> bool {
+        if self.node.take_snapshot_request() && self.checkpoints.log_bytes > 0 {
+            self.checkpoints.is_requested = true;
+            self.checkpoint_if_due();
+        }
         let Some(committing) = &mut self.checkpoints.committing else { return false };
         let Poll::Ready(stored) = committing.as_mut().poll(context) else { return false };
         self.replica.attach(&stored.checkpoint.view);

@@ -259,6 +259,8 @@ const AREAS: &[Area] = &[
             "src/*/node.rs",
             "src/*/driver.rs",
             "src/*/mailbox.rs",
+            "src/*/errand_runner.rs",
+            "src/pacing/transfer_log.rs",
             "src/*/servers.rs",
             "src/*/server.rs",
             "src/*/server/",

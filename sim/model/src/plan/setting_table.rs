@@ -37,6 +37,11 @@ pub const SETTINGS: &[SettingInfo] = &[
         2..=20,
         "heartbeats for which a leader waits for the reply to a chunk",
     ),
+    setting(
+        "stale_snapshot_bytes",
+        0..=256 << 10,
+        "bytes of entries after a snapshot above which a follower gets a newer one",
+    ),
     setting("log_rewrite_bytes", 0..=16 << 10, "size above which Raft may rewrite its log file"),
     setting("snapshot_frame_bytes", 16..=1 << 20, "bytes in one frame of a snapshot file"),
     setting("head_piece_bytes", 16..=64 << 10, "bytes in one piece of the disk engine's head"),
