@@ -40,6 +40,7 @@ impl Raft {
         let needs = |(peer, progress): (&NodeId, &Progress)| {
             let is_bulk = self.can_archive() && self.links.contains_key(peer);
             let (index, patience) = match (progress.keeps_after(), &progress.mode) {
+                (Some(index), Mode::Snapshot { offset: 0, .. }) => (index, self.max_unanswered()),
                 (Some(index), _) if is_bulk => (index, self.config.snapshot_patience),
                 (Some(index), _) => (index, self.max_unanswered()),
                 _ if !is_bulk => return None,

@@ -348,9 +348,10 @@ impl Raft {
         }
         if self.volatile.role == Role::Leader {
             self.leader.transfer = None;
-            self.links.clear();
+            for (peer, _) in std::mem::take(&mut self.links) {
+                self.ask_driver(Errand::Abandon(peer));
+            }
             self.remove_segments_up_to(self.last_log().index);
-            self.ask_driver(Errand::AbandonAll);
             self.fail_reads(leader);
             self.reset_election_timer();
         }

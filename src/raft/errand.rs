@@ -14,8 +14,7 @@ pub(super) enum Errand {
     /// The transfer to this server has carried this many bytes.
     Advanced(NodeId, Cargo, u64),
     Finished(NodeId),
-    /// This server has stopped leading.
-    AbandonAll,
+    Abandon(NodeId),
 }
 
 /// A job for a segment of the [archive](super::archive). The entry before a segment names it.

@@ -47,9 +47,7 @@ impl ErrandRunner {
                 log.advance(env, bytes);
             }
             Errand::Finished(to) => transfers.remove(&to).into_iter().for_each(|it| it.finish(env)),
-            Errand::AbandonAll => {
-                std::mem::take(transfers).into_values().for_each(|log| log.abandon(env));
-            }
+            Errand::Abandon(to) => transfers.remove(&to).into_iter().for_each(|it| it.abandon(env)),
         }
     }
 }

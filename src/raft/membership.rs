@@ -17,6 +17,7 @@
 
 use super::bugs::bug;
 use super::core::Raft;
+use super::errand::Errand;
 use super::message::{Message, RequestVote, TimeoutNow};
 use super::progress::{CatchUpRound, Progress};
 use super::quorum::Quorum;
@@ -297,6 +298,8 @@ impl Raft {
         for peer in removed {
             self.send_heartbeat(peer);
             self.leader.progress.remove(&peer);
+            self.links.remove(&peer);
+            self.ask_driver(Errand::Abandon(peer));
         }
         if membership.voters.contains(&self.config.me) {
             return;

@@ -6,11 +6,12 @@
 use super::bugs::bug;
 use super::core::Raft;
 use super::errand::{Cargo, Errand};
-use super::link::Freshness;
+use super::link::{Freshness, Link};
 use super::message::{InstallSnapshot, InstallSnapshotReply, Message};
 use super::progress::{Mode, Progress};
 use super::ready::{Outgoing, Promise, ReceivedChunk, SnapshotSource, SnapshotWrite};
 use super::types::{EntryId, Index, Role, SnapshotMeta};
+use crate::pacing::SMALLEST_PIECE;
 use labrpc::{Event, NodeId};
 
 /// The number of heartbeats for which a leader waits for a follower that needs a snapshot. If the
@@ -230,6 +231,20 @@ impl Raft {
         }
     }
 
+    /// A new snapshot is durable. The transfers that wait for it turn to it before the log is
+    /// compacted, so their old entries need not be archived.
+    pub(super) fn renew_waiting_transfers(&mut self) {
+        let waits = |(peer, link): (&NodeId, &Link)| {
+            let mode = &self.leader.progress.get(peer)?.mode;
+            let Mode::Snapshot { snapshot, offset, .. } = mode else { return None };
+            let is_waiting = matches!(link.freshness, Freshness::Awaited { .. });
+            is_waiting.then_some((*peer, snapshot.last.index, *offset))
+        };
+        for (peer, sent, received) in self.links.iter().filter_map(waits).collect::<Vec<_>>() {
+            self.turns_to_newer_snapshot(peer, sent, received);
+        }
+    }
+
     /// The entries after a snapshot can be as large as the state, even if they only overwrite it.
     /// So at the follower's first reply, the leader asks for a new snapshot, and sends that one
     /// unless the transfer has come too far. Returns whether the transfer idles or has restarted.
@@ -296,8 +311,11 @@ impl Raft {
         let chunk =
             ReceivedChunk { snapshot: last, offset, done: request.done, data: request.data };
         self.output.chunks.push(chunk);
-        let cargo = Cargo::SnapshotFrom(from, last.index);
-        self.report_transfer(self.config.me, cargo, received, request.done);
+        // At first, the leader may still turn to a newer snapshot.
+        if request.done || received > 4 * SMALLEST_PIECE {
+            let cargo = Cargo::SnapshotFrom(from, last.index);
+            self.report_transfer(self.config.me, cargo, received, request.done);
+        }
         if request.done {
             self.install(request.snapshot);
         }

@@ -70,6 +70,7 @@ impl Raft {
         if let Some(meta) = done.snapshot {
             self.persistent.log.mark_snapshot_durable(meta.last.index);
             self.persistent.durable_snapshot = meta;
+            self.renew_waiting_transfers();
             self.compact_log();
         }
         self.persistent.log.mark_durable(done.last);

@@ -165,7 +165,8 @@ fn a_snapshot_travels_once() {
 #[test]
 fn overwritten_values_do_not_travel_beside_the_snapshot() {
     for missed in [KEYS * 3 / 2, KEYS * 2] {
-        catches_up_smoothly(Case { missed, ..cases().next().unwrap() });
+        let tally = catches_up_smoothly(Case { missed, ..cases().next().unwrap() });
+        assert_eq!(tally.largest_archive, 0);
     }
 }
 
