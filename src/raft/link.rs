@@ -8,7 +8,7 @@ use super::types::{EntryId, Index};
 use crate::pacing::{Pace, SMALLEST_PIECE};
 use labrpc::{NodeId, Time};
 
-/// From this lag on, in bytes, the entries for a follower after a rejection count as a transfer.
+/// If a follower lacks this many bytes of committed entries, sending them counts as a transfer.
 const LONG_LAG: u64 = 1 << 20;
 
 #[derive(Debug, Default)]
@@ -118,13 +118,14 @@ impl Raft {
     /// After a rejection, the follower gets the entries from `next_index` on.
     pub(super) fn restart_link(&mut self, peer: NodeId, next_index: Index) {
         let lag = self.lag_bytes(next_index.prev());
+        let committed = lag.saturating_sub(self.lag_bytes(self.volatile.commit_index));
         let is_archived = !self.archive.is_empty() && self.needs_snapshot(next_index);
         if lag >= SMALLEST_PIECE || self.links.contains_key(&peer) {
             let link = self.link(peer);
             // If each rejection could raise the allowance, the archive would have no bound.
             link.restart(if is_archived { link.allowance } else { lag });
             if link.transferred.is_none() {
-                link.begin_entries(lag);
+                link.begin_entries(committed);
             }
         }
     }
