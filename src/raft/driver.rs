@@ -9,6 +9,7 @@ use super::bugs::bug;
 use super::config::Config;
 use super::core::{Input, Raft, View};
 use super::errand_runner::ErrandRunner;
+use super::keepalive::Keepalive;
 use super::mailbox::lock;
 use super::message::{InstallSnapshot, Message};
 use super::node::{Call, Delivery, DriverOptions, Shared};
@@ -70,6 +71,7 @@ pub(super) struct Driver {
     /// The latest chunk that has arrived while the store had no room.
     waiting_chunk: Option<(NodeId, InstallSnapshot)>,
     errands: ErrandRunner,
+    keepalive: Option<Keepalive>,
     calls: PendingCalls,
     /// The version of the membership that the service sees.
     membership_version: u64,
@@ -112,6 +114,7 @@ impl Driver {
             receiving: None,
             waiting_chunk: None,
             errands: ErrandRunner::default(),
+            keepalive: None,
             calls: PendingCalls::default(),
             membership_version: 0,
             applied: Index(0),
@@ -193,6 +196,13 @@ impl Driver {
         }
         if let Some(chunk) = self.poll_waiting_chunk(context) {
             self.step(chunk);
+            count += 1;
+        }
+        if self.keepalive.is_some()
+            && let Some(heartbeat) =
+                Keepalive::poll(&mut self.keepalive, context, &self.env, self.config.heartbeat)
+        {
+            self.step(heartbeat);
             count += 1;
         }
         if self.is_drained && count == 0 && !self.is_write_new && self.is_timer_set() {
@@ -292,6 +302,7 @@ impl Driver {
     fn receive(&mut self, from: NodeId, body: &[u8]) {
         // Ignore a message that does not decode: its sender runs another version.
         let Ok(message) = labgob::decode(body) else { return };
+        Keepalive::observe(&mut self.keepalive, (from, &message), &self.env, self.config.heartbeat);
         // The reply to a chunk asks for the next one. So a chunk that waits slows the leader to the
         // speed of the disk.
         match message {

@@ -3,8 +3,19 @@
 use super::core::Raft;
 use super::message::{AppendEntries, Message};
 use super::progress::{Mode, Progress};
-use super::types::{EntryId, Index, Role, Term};
+use super::types::{Entry, EntryId, Index, Role, Term};
+use crate::pacing::SMALLEST_PIECE;
 use labrpc::NodeId;
+
+impl AppendEntries {
+    /// Whether a large entry follows. With `match_index` 0, `match_term` has no other use.
+    #[inline(always)]
+    pub(super) fn is_announcement(&self) -> bool {
+        self.match_index == Index(0)
+            && (self.prev_log, self.match_term) == (EntryId::ZERO, self.term)
+            && self.entries.is_empty()
+    }
+}
 
 impl Raft {
     /// Sends each follower the entries that it lacks, or a snapshot if these entries are compacted.
@@ -67,7 +78,7 @@ impl Raft {
     pub(super) fn send_heartbeat(&mut self, peer: NodeId) {
         let Some(progress) = self.leader.progress.get(&peer) else { return };
         if matches!(progress.mode, Mode::Snapshot { .. }) {
-            self.send_bare_heartbeat(peer);
+            self.send_bare_heartbeat(peer, Term(0));
             return self.repeat_chunk(peer);
         }
         let with_entries = !self.config.empty_heartbeats && self.can_send(peer, progress);
@@ -76,15 +87,23 @@ impl Raft {
         if !self.is_out_of_reach(peer, progress.next_index) {
             self.send_append_entries(peer, count);
         } else if self.load_segment(peer, progress.next_index) {
-            self.send_bare_heartbeat(peer);
+            self.send_bare_heartbeat(peer, Term(0));
         } else {
             self.start_snapshot(peer);
         }
     }
 
+    /// An entry that no piece can hold begins its message. See [`super::keepalive`].
+    #[inline(always)]
+    pub(super) fn announce_if_large(&mut self, peer: NodeId, first: &Entry) {
+        if first.payload.size() as u64 > 2 * SMALLEST_PIECE && self.has_errand_runner {
+            self.send_bare_heartbeat(peer, self.term());
+        }
+    }
+
     /// This heartbeat refers to the position before the first entry. Every log matches there, so
     /// the reply says nothing about the follower's log.
-    fn send_bare_heartbeat(&mut self, peer: NodeId) {
+    fn send_bare_heartbeat(&mut self, peer: NodeId, match_term: Term) {
         let heartbeat = AppendEntries {
             term: self.term(),
             prev_log: EntryId::ZERO,
@@ -92,7 +111,7 @@ impl Raft {
             round: self.leader.reads.round(),
             match_index: Index(0),
             entries: Vec::new(),
-            match_term: Term(0),
+            match_term,
         };
         self.outbox.send_now(peer, Message::AppendEntries(heartbeat));
     }

@@ -23,14 +23,14 @@
 //!
 //! * Each extension has its file: `pre_vote`, `check_quorum`, `flow`, `snapshot`, `reads`,
 //!   `stale_reads`, `transfer`, `membership` and `repair`.
-//! * `link`, `archive` and `errand`: how a follower catches up over a slow link.
+//! * `link`, `keepalive`, `archive` and `errand`: how a follower keeps up over a slow link.
 //! * [`ready`] and `writes`: the work that the rules leave to the driver.
 //! * `driver` and [`Node`]: a running server, and the interface for its service.
 //! * [`storage`], `recovery` and `snapshot_store`: the log and the snapshots on disk.
 //! * `lab`: the adapter for the laboratory, with the oracle's decoder of disks.
 //!
-//! Everything except `driver`, `errand_runner`, `node`, `mailbox`, `recovery`, `snapshot_store` and
-//! `lab` is pure: the same inputs always give the same outputs.
+//! Everything except `driver`, `errand_runner`, `keepalive`, `node`, `mailbox`, `recovery`,
+//! `snapshot_store` and `lab` is pure: the same inputs always give the same outputs.
 
 mod archive;
 pub(crate) mod bugs;
@@ -43,6 +43,7 @@ mod election;
 mod errand;
 mod errand_runner;
 mod flow;
+mod keepalive;
 #[cfg(feature = "sim")]
 pub mod lab;
 mod link;

@@ -80,6 +80,7 @@ impl Raft {
             progress.record_sent(last.id.index);
             let bytes = entries.iter().map(|entry| entry.payload.size() as u64).sum();
             self.time_entries(peer, last.id.index, bytes);
+            self.announce_if_large(peer, &entries[0]);
         }
         let request = AppendEntries {
             term: self.term(),

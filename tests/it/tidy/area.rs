@@ -259,6 +259,7 @@ const AREAS: &[Area] = &[
             "src/*/node.rs",
             "src/*/driver.rs",
             "src/*/mailbox.rs",
+            "src/*/keepalive.rs",
             "src/*/errand_runner.rs",
             "src/pacing/transfer_log.rs",
             "src/*/servers.rs",
