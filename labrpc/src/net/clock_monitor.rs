@@ -1,7 +1,6 @@
-//! Monitors the clocks of this machine and logs anomalies. Nodes use only the monotonic clock, and
-//! the wall clock only matters for the validity of certificates and for log timestamps. But a
-//! paused process can explain a leader change, and a changed clock can explain log lines that are
-//! out of order.
+//! Monitors the clocks of this machine and logs anomalies. All timeouts use the monotonic clock.
+//! But a paused process can explain a leader change, and a changed wall clock can explain log lines
+//! that are out of order, or the winner among the writes to a ring.
 
 use super::env::NetEnv;
 use std::fmt;
@@ -38,7 +37,8 @@ enum ClockAnomaly {
 impl fmt::Display for ClockAnomaly {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let whole = |span: &Duration| Duration::from_millis(span.as_millis() as u64);
-        let harmless = "this affects only log timestamps and the validity of certificates";
+        let effects = "this affects only log timestamps, the validity of certificates, absolute \
+                       expiry times, and which write wins in a ring";
         match self {
             ClockAnomaly::Paused(span) => write!(
                 f,
@@ -47,11 +47,11 @@ impl fmt::Display for ClockAnomaly {
             ),
             ClockAnomaly::JumpedForward(span) => write!(
                 f,
-                "the wall clock jumped forward by {:?}: it was set, or the machine was suspended; {harmless}",
+                "the wall clock jumped forward by {:?}: it was set, or the machine was suspended; {effects}",
                 whole(span)
             ),
             ClockAnomaly::SetBack(span) => {
-                write!(f, "the wall clock was set back by {:?}; {harmless}", whole(span))
+                write!(f, "the wall clock was set back by {:?}; {effects}", whole(span))
             }
         }
     }
