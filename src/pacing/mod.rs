@@ -1,7 +1,5 @@
 //! What all transfers of bulk data share. This module knows none of their protocols.
 
-#![allow(dead_code, unused_imports)]
-
 pub(crate) mod limits;
 pub(crate) mod pace;
 mod replies;

@@ -43,14 +43,21 @@ impl Pace {
                 ((7 * mean + elapsed) / 8, (3 * deviation + mean.abs_diff(elapsed)) / 4)
             }
         });
-        self.latency = if bytes <= SMALLEST_PIECE { elapsed } else { self.latency.min(elapsed) };
+        self.latency = if bytes <= SMALLEST_PIECE {
+            elapsed
+        } else if self.piece == SMALLEST_PIECE {
+            // The sender cannot split its items, so no smaller one will show the latency.
+            elapsed.min(3 * delay)
+        } else {
+            self.latency.min(elapsed)
+        };
         let allowed = self.latency + delay;
         let fitting = u128::from(bytes) * allowed.as_nanos() / elapsed.as_nanos().max(1);
         let fitting = u64::try_from(fitting).unwrap_or(u64::MAX);
         let piece = if elapsed > allowed {
             fitting.clamp(self.piece / 2, self.piece)
         } else {
-            fitting.min(2 * bytes).max(self.piece)
+            fitting.min(2 * bytes).clamp(self.piece, 2 * self.piece)
         };
         self.piece = piece.clamp(SMALLEST_PIECE, LARGEST_PIECE);
     }
@@ -80,6 +87,15 @@ mod tests {
             let elapsed = send(&mut pace, rate, 1);
             assert!((DELAY..2 * DELAY).contains(&elapsed), "{elapsed:?} at {rate} bytes/s");
             assert!((elapsed..4 * elapsed).contains(&pace.timeout()), "{pace:?}");
+        }
+    }
+
+    #[test]
+    fn items_that_exceed_a_piece_let_it_grow_on_a_distant_link_but_not_on_a_narrow_one() {
+        for (bytes, millis, grows) in [(70_000, 120, true), (1_000_000, 2_000, false)] {
+            let mut pace = Pace::default();
+            (0..10).for_each(|_| pace.measure(bytes, Duration::from_millis(millis), DELAY));
+            assert_eq!(pace.piece() >= bytes, grows, "{pace:?}");
         }
     }
 

@@ -64,11 +64,21 @@ async fn work(env: Env, shared: Arc<Shared>, mut queue: mpsc::UnboundedReceiver<
 
 fn execute(job: FileJob, disk: &BlockingDisk, shared: &Shared) -> Result<(), DiskError> {
     let name = |prev: EntryId| format!("archive-{:08x}.tmp", prev.index.0);
+    let report = |prev, entries| {
+        shared.calls.change(|calls| calls.push_back(Call::SegmentLoaded(prev, entries)))
+    };
     match job {
-        FileJob::Store(prev, entries) => disk.create(&name(prev))?.write_at(0, &encode(&entries)),
+        FileJob::Store(prev, entries) => {
+            match disk.create(&name(prev)).and_then(|file| file.write_at(0, &encode(&entries))) {
+                // The core then removes the whole archive, which leaves room for the log.
+                Err(DiskError::Full(_)) => report(prev, None),
+                stored => stored?,
+            }
+            Ok(())
+        }
         FileJob::Load(prev) => {
             let entries = disk.read(&name(prev)).ok().and_then(|bytes| decode(&bytes, prev));
-            shared.calls.change(|calls| calls.push_back(Call::SegmentLoaded(prev, entries)));
+            report(prev, entries);
             Ok(())
         }
         FileJob::Remove(prev) => match disk.remove(&name(prev)) {

@@ -4,7 +4,7 @@ use super::core::Raft;
 use super::message::{AppendEntries, Message};
 use super::progress::{Mode, Progress};
 use super::types::{Entry, EntryId, Index, Role, Term};
-use crate::pacing::SMALLEST_PIECE;
+use crate::pacing::pace::SMALLEST_PIECE;
 use labrpc::NodeId;
 
 impl AppendEntries {

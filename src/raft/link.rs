@@ -5,7 +5,7 @@ use super::core::Raft;
 use super::errand::Cargo;
 use super::log::Log;
 use super::types::{EntryId, Index};
-use crate::pacing::{Pace, SMALLEST_PIECE};
+use crate::pacing::pace::{Pace, SMALLEST_PIECE};
 use labrpc::{NodeId, Time};
 
 /// If a follower lacks this many bytes of committed entries, sending them counts as a transfer.

@@ -11,7 +11,7 @@ use super::message::{InstallSnapshot, InstallSnapshotReply, Message};
 use super::progress::{Mode, Progress};
 use super::ready::{Outgoing, Promise, ReceivedChunk, SnapshotSource, SnapshotWrite};
 use super::types::{EntryId, Index, Role, SnapshotMeta};
-use crate::pacing::SMALLEST_PIECE;
+use crate::pacing::pace::SMALLEST_PIECE;
 use labrpc::{Event, NodeId};
 
 /// The number of heartbeats for which a leader waits for a follower that needs a snapshot. If the

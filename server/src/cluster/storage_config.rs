@@ -18,7 +18,7 @@ const TRANSFER_RATE: u64 = 200_000_000;
 /// The log that the memory engine keeps in memory: always, and for a follower that catches up.
 const RETAINED_LOG: u64 = 256 << 10;
 const TRANSFER_LOG: u64 = 8 << 20;
-/// The largest size of a chunk of a snapshot, with the disk engine.
+/// The largest size of a chunk of a snapshot.
 const CHUNK: u64 = 256 << 10;
 /// The heartbeats for which a leader waits in the middle of a snapshot: 30 s, enough for a restart.
 const SNAPSHOT_PATIENCE: u32 = 300;
@@ -106,7 +106,7 @@ impl StorageConfig {
         let transfer_rate = Some(TRANSFER_RATE);
         service.engine.transfer_rate = transfer_rate;
         (raft.retained_bytes, raft.transfer_log_bytes) = (RETAINED_LOG, Some(TRANSFER_LOG));
-        raft.snapshot_patience = SNAPSHOT_PATIENCE;
+        (raft.snapshot_patience, raft.chunk) = (SNAPSHOT_PATIENCE, CHUNK);
         let Some(memory) = self.budget() else { return };
         // The pages that a commit changes should fit into half of the cache. Otherwise `redb`
         // writes some of them twice.
@@ -117,7 +117,7 @@ impl StorageConfig {
         service.engine = EngineConfig { kind, cache_bytes, buffer_bytes, transfer_rate };
         // A restart replays the log since the last checkpoint.
         service.snapshot_after = Some(buffer_bytes.min(32 << 20));
-        (raft.retained_bytes, raft.chunk) = (2 * buffer_bytes, CHUNK);
+        raft.retained_bytes = 2 * buffer_bytes;
         raft.transfer_log_bytes = Some(memory / 8);
         raft.max_backlog_bytes = memory / 16;
     }

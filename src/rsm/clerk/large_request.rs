@@ -5,7 +5,7 @@
 //! first, the request or its reply is lost. Probes to the other servers find a new leader.
 
 use super::{FinalResponse, ServiceClerk, encoded};
-use crate::pacing::{await_reply, longest_crossing};
+use crate::pacing::{LONGEST_DELAY, await_reply, longest_crossing};
 use crate::rsm::machine::StateMachine;
 use crate::rsm::message::{EXPORT, Request, Response};
 use bytes::Bytes;
@@ -54,6 +54,8 @@ impl<M: StateMachine> ServiceClerk<M> {
     ) -> Option<FinalResponse<M>> {
         let (env, server, timeout) =
             (&self.env, self.presumed_leader(), self.config.attempt_timeout);
+        // Followers may name a leader forever that this clerk cannot reach.
+        let end = end.min(env.now() + LONGEST_DELAY + longest_crossing(body.len() as u64));
         let after = |span| end.min(env.now() + span);
         let patience = 2 * timeout + longest_crossing(body.len() as u64);
         let mut give_up = after(patience);
