@@ -1,6 +1,6 @@
 //! The incarnation of a cluster: a number that a client draws before the first group joins.
 //!
-//! Revisions start again in a cluster that is restored or created anew, even with the same id. The
+//! Revisions start again in a cluster that is restored or recreated, even with the same id. The
 //! incarnation tells its revisions from those of its predecessor. It is 0 if no client has set it,
 //! and never changes after configuration 0.
 //!
@@ -53,8 +53,9 @@ impl MasterCommand {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rsm::StateMachine;
-    use crate::shardmaster::{MasterSettings, ShardMaster};
+    use crate::rsm::machine::StateMachine;
+    use crate::shardmaster::machine::ShardMaster;
+    use crate::shardmaster::settings::MasterSettings;
     use labrpc::Index;
 
     #[test]

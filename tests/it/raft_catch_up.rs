@@ -19,9 +19,9 @@ const STATE: u64 = KEYS * VALUE;
 const RATES: [u64; 2] = [500_000, 2_500_000];
 
 /// A store with the chunks of a real node, and little memory for its log.
-struct Store;
+struct PacedStore;
 
-impl Service for Store {
+impl Service for PacedStore {
     type Clerk = Clerk;
     type Bug = Bug;
 
@@ -81,7 +81,7 @@ impl Observer for Tally {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Case {
+struct CatchUp {
     engine: EngineKind,
     /// In bytes per second: the link, and the client's writes.
     rate: u64,
@@ -93,11 +93,11 @@ struct Case {
     transfer_rate: Option<u64>,
 }
 
-fn cases() -> impl Iterator<Item = Case> {
+fn cases() -> impl Iterator<Item = CatchUp> {
     let (load, missed, has_snapshots, transfer_rate) = (0, KEYS, true, None);
     let engines = [EngineKind::Memory, EngineKind::Disk].into_iter();
     engines.flat_map(move |engine| {
-        RATES.map(|rate| Case { engine, rate, load, missed, has_snapshots, transfer_rate })
+        RATES.map(|rate| CatchUp { engine, rate, load, missed, has_snapshots, transfer_rate })
     })
 }
 
@@ -121,9 +121,9 @@ async fn write_steadily(lab: SimHandle, mut clerk: Clerk, load: u64) {
 }
 
 /// Runs for as long as the link needs for 2.5 times the state.
-fn catch_up(case: Case) -> Tally {
+fn catch_up(case: CatchUp) -> Tally {
     run_observed(1, links(None), Tally::default(), move |lab| async move {
-        let mut cluster = Cluster::<Store>::of(&lab, 3);
+        let mut cluster = Cluster::<PacedStore>::of(&lab, 3);
         cluster.service.engine.kind = case.engine;
         cluster.service.engine.transfer_rate = case.transfer_rate;
         cluster.service.snapshot_after = case.has_snapshots.then_some(300_000);
@@ -148,7 +148,7 @@ fn catch_up(case: Case) -> Tally {
     })
 }
 
-fn catches_up_smoothly(case: Case) -> Tally {
+fn catches_up_smoothly(case: CatchUp) -> Tally {
     let tally = catch_up(case);
     println!("{case:?}: {tally:?}");
     assert!(tally.sent <= STATE * 11 / 10 + tally.written && tally.has_caught_up);
@@ -165,20 +165,22 @@ fn a_snapshot_travels_once() {
 #[test]
 fn overwritten_values_do_not_travel_beside_the_snapshot() {
     for missed in [KEYS * 3 / 2, KEYS * 2] {
-        let tally = catches_up_smoothly(Case { missed, ..cases().next().unwrap() });
+        let tally = catches_up_smoothly(CatchUp { missed, ..cases().next().unwrap() });
         assert_eq!(tally.largest_archive, 0);
     }
 }
 
 #[test]
 fn missed_entries_travel_once_and_leave_room_for_heartbeats() {
-    cases().take(2).for_each(|case| _ = catches_up_smoothly(Case { has_snapshots: false, ..case }));
+    cases()
+        .take(2)
+        .for_each(|case| _ = catches_up_smoothly(CatchUp { has_snapshots: false, ..case }));
 }
 
 #[test]
 fn a_follower_catches_up_while_clients_use_a_quarter_of_the_link() {
     for case in cases() {
-        let tally = catches_up_smoothly(Case { load: case.rate / 4, ..case });
+        let tally = catches_up_smoothly(CatchUp { load: case.rate / 4, ..case });
         assert!(tally.written >= STATE * 6 / 10, "the client keeps its rate");
         assert!(case.engine == EngineKind::Memory || tally.largest_archive > 0);
     }
@@ -187,7 +189,8 @@ fn a_follower_catches_up_while_clients_use_a_quarter_of_the_link() {
 #[test]
 fn a_leader_does_not_fill_its_disk_for_a_follower_that_loses_ground() {
     let case = cases().last().unwrap();
-    let tally = catch_up(Case { load: case.rate / 4, transfer_rate: Some(case.rate / 6), ..case });
+    let tally =
+        catch_up(CatchUp { load: case.rate / 4, transfer_rate: Some(case.rate / 6), ..case });
     assert!(!tally.has_caught_up && tally.written > STATE / 2, "{tally:?}");
     assert!(tally.largest_archive < tally.written / 2 && tally.archive == 0, "{tally:?}");
 }
@@ -195,7 +198,7 @@ fn a_leader_does_not_fill_its_disk_for_a_follower_that_loses_ground() {
 #[test]
 fn a_value_that_takes_seconds_on_the_links_causes_no_election() {
     run_observed(1, links(Some(RATES[0])), Tally::default(), |lab| async move {
-        let cluster = Cluster::<Store>::of(&lab, 3);
+        let cluster = Cluster::<PacedStore>::of(&lab, 3);
         cluster.start();
         lab.sleep(Duration::from_secs(2)).await;
         lab.with_observer(|tally: &mut Tally| tally.timeouts = 0);

@@ -74,8 +74,7 @@ impl Sandbox {
     }
 
     pub fn command(&self, args: &[&str]) -> Command {
-        let tested = std::env::var("SHARDLAB_TESTED");
-        let mut command = self.program(tested.as_deref().unwrap_or(env!("CARGO_BIN_EXE_shardlab")));
+        let mut command = self.program(env!("CARGO_BIN_EXE_shardlab"));
         command.args(args);
         command
     }

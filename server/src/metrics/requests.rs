@@ -43,16 +43,16 @@ impl Requests {
 /// the list stays short.
 #[derive(Debug, Default)]
 struct NameTable<const N: usize, V> {
-    first: Link<N, V>,
+    first: NextRow<N, V>,
 }
 
-type Link<const N: usize, V> = OnceLock<Box<Row<N, V>>>;
+type NextRow<const N: usize, V> = OnceLock<Box<Row<N, V>>>;
 
 #[derive(Debug)]
 struct Row<const N: usize, V> {
     names: [&'static str; N],
     value: V,
-    next: Link<N, V>,
+    next: NextRow<N, V>,
 }
 
 impl<const N: usize, V: Default> NameTable<N, V> {

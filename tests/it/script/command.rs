@@ -102,12 +102,12 @@ pub enum Command {
     Snapshot(NodeId, Index),
 
     /// `disk S2 slow`: writes of S2 wait for `sync`. `disk S2 fast`: they are durable at once.
-    Disk(Who, Pace),
+    Disk(Who, ScriptedPace),
     /// `sync S2`: make the write of S2 durable.
     Sync(NodeId),
     /// `service S2 slow`: committed entries wait for `apply`. `service S2 fast`: they are applied
     /// at once.
-    Service(Who, Pace),
+    Service(Who, ScriptedPace),
     /// `apply S2`: the service of S2 applies what it has received.
     Apply(NodeId),
 
@@ -125,7 +125,7 @@ pub enum Command {
 
 /// The speed of a disk or a service.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Pace {
+pub enum ScriptedPace {
     Slow,
     Fast,
 }
@@ -228,10 +228,10 @@ fn who(word: &str) -> Parsed<Who> {
     if word == "all" { Ok(Who::All) } else { node(word).map(Who::One) }
 }
 
-fn pace(word: &str) -> Parsed<Pace> {
+fn pace(word: &str) -> Parsed<ScriptedPace> {
     match word {
-        "slow" => Ok(Pace::Slow),
-        "fast" => Ok(Pace::Fast),
+        "slow" => Ok(ScriptedPace::Slow),
+        "fast" => Ok(ScriptedPace::Fast),
         _ => Err(format!("`{word}` is not a speed: use slow or fast")),
     }
 }

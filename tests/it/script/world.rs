@@ -1,6 +1,6 @@
 //! The servers of a script, the network between them, and the time. Executes the commands.
 
-use super::command::{Command, Pace, Selection, Who};
+use super::command::{Command, ScriptedPace, Selection, Who};
 use super::judge::Judge;
 use super::network::{Envelope, Network};
 use super::say;
@@ -160,10 +160,10 @@ impl ScriptWorld {
                 Ok(())
             }
             Command::Disk(who, pace) => {
-                self.each(*who, |server| server.slow_disk = *pace == Pace::Slow)
+                self.each(*who, |server| server.slow_disk = *pace == ScriptedPace::Slow)
             }
             Command::Service(who, pace) => {
-                self.each(*who, |server| server.slow_service = *pace == Pace::Slow)
+                self.each(*who, |server| server.slow_service = *pace == ScriptedPace::Slow)
             }
             Command::Crash(node) => self.stop(*node, false),
             Command::PowerFail(node) => self.stop(*node, true),

@@ -11,14 +11,10 @@ use shardlab::shardkv::{Clerk, GroupConfig, GroupSettings, RetryPolicy, ScanCurs
 use shardlab::shardmaster::{GroupId, MasterClerk};
 use std::time::Duration;
 
-async fn server(env: Env, timeout: Duration) -> Server {
+async fn server(env: Env) -> Server {
     let group = u64::from(env.id().0 / 10);
     let config = GroupConfig {
-        raft: raft::Config {
-            chunk: 1 << 20,
-            election_timeout: (timeout, 2 * timeout),
-            ..raft::Config::new(env.id(), servers_of(group))
-        },
+        raft: raft::Config { chunk: 1 << 20, ..raft::Config::new(env.id(), servers_of(group)) },
         options: raft::DriverOptions::new(env.id().to_string()),
         service: Default::default(),
         settings: GroupSettings { group: GroupId(group), ..Default::default() },
@@ -35,9 +31,9 @@ impl SlowLinks {
 
     /// Starts a group and returns its leader, which is not the server that clerks ask first.
     async fn join(&self, group: u64) -> NodeId {
-        let (mut servers, timeout) = (Vec::new(), self.election_timeout);
+        let mut servers = Vec::new();
         for id in servers_of(group).into_iter().rev() {
-            servers.push((id, boot(&self.lab, id.0, move |env| server(env, timeout)).await));
+            servers.push((id, boot(&self.lab, id.0, server).await));
             if servers.len() == 2 {
                 self.lab.sleep(6 * timeout).await;
             }
@@ -102,8 +98,6 @@ fn a_clerk_receives_a_large_value_once() {
 fn clerks_send_each_large_value_once() {
     for count in [1, 50] {
         at_both_rates(move |mut links| async move {
-            // The entry delays the heartbeats by two seconds, and each new leader needs a copy.
-            links.election_timeout = Duration::from_secs(3);
             links.store(1, 1).await;
             let put = async |nth| links.clerk().put(key(nth), value(MEGABYTE / count)).await;
             futures::future::try_join_all((0..count).map(put)).await.unwrap();

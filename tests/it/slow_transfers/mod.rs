@@ -46,8 +46,6 @@ struct SlowLinks {
     rate: u64,
     since: Time,
     client: Env,
-    /// The shortest election timeout of the groups that start from now on.
-    election_timeout: Duration,
 }
 
 /// Runs a test at both rates. At the higher one, links also drop what exceeds a queue.
@@ -57,8 +55,7 @@ fn at_both_rates<F: Future<Output = ()>>(test: impl Fn(SlowLinks) -> F + Copy + 
             lab.tune(Tuning::new(vec![("link_queue_bytes", queue)], None));
             let client = boot(&lab, CLIENT, std::future::ready).await;
             let client = client.lock().unwrap().take().unwrap();
-            let election_timeout = Duration::from_millis(300);
-            test(SlowLinks { since: lab.now(), lab, rate, client, election_timeout }).await;
+            test(SlowLinks { since: lab.now(), lab, rate, client }).await;
         };
         run_observed(rate, NetConditions::default(), CarriedBytes::default(), main);
     }
