@@ -10,6 +10,9 @@ use bytes::Bytes;
 
 /// The first 3 bytes of the version. A tag of 1 byte and a number of 4 bytes follow.
 const MARK: u64 = 0xff_6f_70;
+/// The least weight of a small operation that rewrites a value of any size, in bytes. It limits
+/// how long one log entry can occupy its group.
+const REWRITE_WEIGHT: usize = 64 << 10;
 
 /// An operation on the key of its [`TxnOp`]. Its result describes the key as for any other.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -123,6 +126,15 @@ impl TxnOp {
     pub fn padding(&self) -> usize {
         match self.extended() {
             Some(ExtendedOp::SetRange { offset, .. }) => offset as usize,
+            _ => 0,
+        }
+    }
+
+    /// What [`Txn::size`] charges for the operation besides its key and its value.
+    pub(crate) fn weight(&self) -> usize {
+        match self.extended() {
+            Some(ExtendedOp::SetRange { offset, .. }) => REWRITE_WEIGHT.max(offset as usize),
+            Some(ExtendedOp::CopyPrevious) => REWRITE_WEIGHT,
             _ => 0,
         }
     }

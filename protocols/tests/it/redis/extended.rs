@@ -58,6 +58,12 @@ fn a_command_beyond_a_shard_or_a_limit_aborts_its_transaction() {
     let replies = client.ask(&format!("multi;{}exec;dbsize", "setrange a 1048575 x;".repeat(4)));
     assert!(replies.contains("transaction is too large") && replies.ends_with(":0"), "{replies}");
     assert_eq!(client.ask("setrange a 1048575 x"), ":1048576");
+    for command in ["setrange b 0 x;", "rename {c}1 {c}2;"] {
+        for count in [63, 64] {
+            let replies = client.ask(&format!("multi;{}exec", command.repeat(count)));
+            assert_eq!(replies.contains("transaction is too large"), count == 64, "{command}");
+        }
+    }
 }
 
 #[test]

@@ -84,7 +84,7 @@ struct QueuedBytes {
 
 impl QueuedBytes {
     fn of(txn: &Txn) -> usize {
-        txn.size() + txn.op_count() * OP_OVERHEAD
+        txn.content_bytes() + txn.op_count() * OP_OVERHEAD
     }
 
     /// Counts these bytes and returns true, unless they exceed a limit.
