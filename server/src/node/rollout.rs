@@ -61,8 +61,20 @@ impl NodeRollout {
 
     /// Drives the rollout until this node has completed it.
     pub async fn drive(self: Arc<Self>, registry: Registry) {
+        let (node, mut has_logged) = (self.host.env().id(), false);
         while self.gate.check().is_err() {
-            self.gate.wait_for(&advance(&self.host, &registry, TIMEOUT).await);
+            let awaited = advance(&self.host, &registry, TIMEOUT).await;
+            self.gate.wait_for(&awaited);
+            if !has_logged
+                && !awaited.is_empty()
+                && let Err(reason) = self.gate.check()
+            {
+                tracing::info!(
+                    target: "shardlab::node", %node,
+                    "some Redis commands are unavailable: {reason}"
+                );
+                has_logged = true;
+            }
             self.host.env().sleep(INTERVAL).await;
         }
     }
