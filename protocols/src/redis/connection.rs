@@ -8,7 +8,7 @@ use super::keyspace::KeyspaceQuery;
 use super::multi::{self, MultiQueue, QueuedCommand};
 use super::reply::{ErrorLine, ReplyWriter};
 use super::request::{ParsedRequest, RequestParser, RequestWords, is_option};
-use super::routing::{check_keys, check_sizes, spans_shards};
+use super::routing::{check_keys, check_sizes, check_sizes_by_shard, spans_shards};
 use super::session::{LocalCall, RedisSession};
 use super::split::{SplitCommand, SplitFailure};
 use super::strings::{ReplyForm, Translation};
@@ -29,7 +29,7 @@ const WINDOW_BYTES: usize = MAX_VALUE;
 const OUTPUT_BYTES: usize = 64 << 10;
 
 const REQUEST_TOO_LARGE: &str = "ERR request is too large: the limits are 1 MiB for an argument, \
-                                 4 MiB in total, and 8192 arguments";
+                                 4 MiB in total, and 32768 arguments";
 
 /// The connection of one Redis client.
 pub struct RedisConnection {
@@ -238,7 +238,10 @@ fn admit(
         let (keys, options) = (command.keys.select(words), call.node.options);
         // A cluster client splits its commands itself, and `MULTI` asks for atomicity.
         if command.is_splittable && !options.redirects && call.session.queue.is_none() {
-            return check_sizes(keys);
+            return match name {
+                "del" | "unlink" => check_sizes_by_shard(keys, call.backend),
+                _ => check_sizes(keys),
+            };
         }
         check_keys(keys, call.backend, options)
     } else if permission == Permission::Nothing {

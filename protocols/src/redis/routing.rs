@@ -4,6 +4,7 @@ use super::RedisOptions;
 use super::reply::ErrorLine;
 use crate::Backend;
 use kvapi::{MAX_BATCH_OPS, MAX_KEY, Txn, shard_of_slot, slot_of};
+use std::collections::BTreeMap;
 
 /// Begins with the error of Redis Cluster, which clients know.
 const CROSSSLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot: only one shard \
@@ -28,6 +29,21 @@ pub fn check_sizes<'a>(keys: impl Iterator<Item = &'a [u8]> + Clone) -> Result<(
         return Err(ErrorLine::too_large("request", MAX_BATCH_OPS, "keys"));
     }
     Ok(())
+}
+
+/// Applies [`check_sizes`] to the keys of each shard.
+pub fn check_sizes_by_shard<'a>(
+    keys: impl Iterator<Item = &'a [u8]> + Clone,
+    backend: &dyn Backend,
+) -> Result<(), ErrorLine> {
+    if keys.clone().count() <= MAX_BATCH_OPS {
+        return check_sizes(keys);
+    }
+    let mut parts: BTreeMap<u32, Vec<&[u8]>> = BTreeMap::new();
+    for key in keys {
+        parts.entry(shard_of(key, backend)).or_default().push(key);
+    }
+    parts.values().try_for_each(|part| check_sizes(part.iter().copied()))
 }
 
 /// Checks that the keys fit into one transaction, and that the client has asked the right node.

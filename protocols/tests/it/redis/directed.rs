@@ -286,7 +286,6 @@ fn sizes_beyond_the_limits_get_an_error_and_the_connection_continues() {
         (format!("mget {key} {key} {key} {key} {key}"), "reply"),
         (format!("keys {key}*"), "pattern"),
         (format!("del{}", many(MAX_BATCH_OPS + 1)), "request"),
-        (format!("echo{}", many(2 * MAX_BATCH_OPS + 1)), "request"),
         (format!("command info{}", many(1_025)), "request"),
         (format!("watch{};watch a;unwatch", many(MAX_BATCH_OPS)), "set of watched keys"),
         (format!("watch{};multi;incr a;exec", many(MAX_BATCH_OPS)), "transaction"),
@@ -296,6 +295,8 @@ fn sizes_beyond_the_limits_get_an_error_and_the_connection_continues() {
         assert!(reply.contains(&format!("-ERR {what} is too large")), "{what}: {reply:.200}");
         assert!(reply.ends_with("+PONG"), "{what}");
     }
+    let reply = client.send(&array(&["echo"].repeat(8 * MAX_BATCH_OPS + 2)));
+    assert!(reply.starts_with("-ERR request is too large"), "{reply}");
     client.ask("multi");
     let replies = client.send(&array(&["set", "a", &value]).repeat(4));
     assert!(replies.starts_with("+QUEUED +QUEUED +QUEUED -ERR transaction is too large"));

@@ -3,7 +3,7 @@
 use super::directed::{RedisClient, no_leader};
 use super::script::array;
 use crate::backend::MemoryBackend;
-use kvapi::{MAX_KEY, MAX_VALUE, Txn};
+use kvapi::{MAX_BATCH_OPS, MAX_KEY, MAX_VALUE, Txn};
 use protocols::BackendError;
 
 #[test]
@@ -47,4 +47,17 @@ fn the_limits_apply_to_the_whole_command() {
     assert_eq!(client.send(&array(&["mset", "a", &value, "b", &value])), "+OK");
     assert!(client.ask("mget a b a b d").starts_with("*5 "));
     assert!(client.ask("mget a b a b a").starts_with("-ERR reply is too large"));
+}
+
+#[test]
+fn a_deletion_has_the_limit_of_keys_for_each_shard() {
+    // Of four shards, `a`, `b` and `c` each have their own.
+    let backend = MemoryBackend::new(4);
+    let mut client = RedisClient::new(&backend);
+    let keys = " a b c".repeat(MAX_BATCH_OPS);
+    for name in ["del", "unlink"] {
+        assert_eq!(client.ask("mset a 1 b 1 c 1"), "+OK");
+        assert!(client.ask(&format!("{name}{keys} a")).starts_with("-ERR request is too large"));
+        assert_eq!(client.ask(&format!("{name}{keys}")), ":3");
+    }
 }
