@@ -43,7 +43,7 @@ fn encode_except(key: &[u8], keeps: fn(char) -> bool) -> String {
 
 /// Clients remove the segments `.` and `..` (RFC 3986, §5.2.4). Python's `urljoin` removes empty
 /// ones, and `curl -T` adds the name of its file after a final slash.
-pub(crate) fn has_fragile_segment(key: &[u8]) -> bool {
+fn has_fragile_segment(key: &[u8]) -> bool {
     key.split(|byte| *byte == b'/').any(|segment| PATHLESS.contains(&segment))
 }
 

@@ -13,7 +13,8 @@ use tokio::runtime::Runtime;
 
 const KEY: &str = "/v1/kv/k";
 /// No write honours these headers. Each comes with the status of its refusal.
-const REFUSED: [(&str, u16); 12] = [
+const REFUSED: [(&str, u16); 13] = [
+    ("Content-Range: bytes 0-4/5", 400),
     ("Content-Range: bytes 6-6/10", 400),
     ("Range: bytes=6-", 400),
     ("Content-Encoding: gzip", 415),
@@ -103,7 +104,17 @@ fn a_header_or_parameter_is_honoured_or_changes_nothing() {
     cluster.check(1, KEY, &["-r", "10-"], 416, "{");
     cluster.check(1, KEY, &["-r", "2-3", "-H", "If-Range: \"9\""], 200, "0123456789");
     cluster.check(1, &format!("{KEY}{}", "k".repeat(2_000)), &[], 404, "{");
-    assert_eq!(cluster.sandbox.run_err(&args("kv get k --raw --json --dir data")).0, 2);
+    let output = cluster.sandbox.run(&args("kv get k --raw --json --dir data"));
+    assert!(output.stdout.starts_with(b"{") && text(&output.stderr).contains("--raw"));
+    let tag = cluster.header(KEY, &[], "etag");
+    let cas = format!("kv cas k x --version {} --dir data", tag.trim_matches('"'));
+    assert!(cluster.sandbox.run_err(&args(&cas)).1.contains("Shardlab-Version"));
+    for path in ["/write?_=1", "/update?_=1"] {
+        cluster.check(1, path, &["-d", "key=k&value=x"], 200, "{");
+    }
+    for header in ["Content-Encoding: UTF-8", "Content-Range: bytes 0-2/3"] {
+        cluster.check(1, KEY, &["-X", "PUT", "-d", "abc", "-H", header], 204, "");
+    }
 }
 
 /// What a command prints on a terminal.
@@ -156,7 +167,7 @@ fn a_printed_key_reaches_only_that_key() {
     assert!(listed.iter().all(|key| changes.contains(&format!("\"key\":\"{key}\""))), "{changes}");
     let pairs = json("/read");
     let with_path = pairs.as_array().unwrap().iter().filter(|pair| pair["path"].is_string());
-    assert_eq!(with_path.clone().count(), 11);
+    assert_eq!(with_path.clone().count(), keys.len() - 1);
     for pair in with_path {
         let (_, found) = cluster.curl(1, &format!("/read/{}", pair["path"].as_str().unwrap()), &[]);
         assert_eq!(found.parse::<Value>().unwrap(), *pair);
@@ -184,7 +195,7 @@ fn check_commands(sandbox: &Sandbox, listed: &[&str], values: &str) {
         ("kv scan --dir data", "\na%0Akeep\t"),
         ("kv scan --json --dir data", "\\u009b2J"),
         ("kv watch %1B --encoded --from 0 --limit 1 --dir data", "put\t%1B%5B2J\t"),
-        ("kv watch keep --from 0 --limit 3 --dir data", "put\tkeep\t\\x1b[1m"),
+        ("kv watch keep --from 0 --limit 4 --dir data", "put\tkeep\t\\x1b[1m"),
         ("kv get keep --dir data", "\\x1b[1m"),
         ("kv cas keep x --absent --dir data", "`\\x1b[1m`"),
         ("kv get '\x07' --dir data", "`%07`"),

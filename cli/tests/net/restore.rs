@@ -131,7 +131,8 @@ fn a_partial_backup_has_the_healthy_groups_and_never_passes_for_a_complete_one()
         scope.spawn(|| fails(&sandbox, &backup("full --partial"), 1, "does not replace"));
         assert!(run(&sandbox, &backup("half --partial")).contains(gap));
     });
-    assert!(run(&sandbox, "cluster backup --verify half").contains(gap));
+    fails(&sandbox, "cluster backup --verify half", 1, gap);
+    assert!(run(&sandbox, "cluster backup --verify half --partial").contains(gap));
     sandbox.run_script("test ! -e none; head -c -1 half > cut; grep -q 'backup 2' half");
     fails(&sandbox, "cluster backup --verify cut", 1, "is damaged");
     fails(&sandbox, "cluster restore half --dir new", 1, gap);
@@ -143,4 +144,6 @@ fn a_partial_backup_has_the_healthy_groups_and_never_passes_for_a_complete_one()
     sandbox.start_cluster(&args("cluster up --dir new"), "new-up");
     let scanned = run(&sandbox, "kv scan --dir new");
     assert_eq!(["old", "new"].map(|value| scanned.matches(value).count()), [2, 2], "{scanned}");
+    run(&sandbox, "cluster backup other --dir new");
+    fails(&sandbox, "cluster restore half --rest-from other --dir mix", 1, "of the same cluster");
 }

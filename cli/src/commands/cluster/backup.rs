@@ -18,9 +18,10 @@ pub struct BackupArgs {
     /// Write the backup to this file. It replaces an existing file only when it is finished.
     file: PathBuf,
     /// Write nothing: verify the checksums of FILE, and say what it contains. Needs no cluster.
-    #[arg(long, conflicts_with = "partial")]
+    #[arg(long)]
     verify: bool,
-    /// Leave out the shards that are unavailable, and then mark the backup as partial.
+    /// Leave out the shards that are unavailable, and then mark the backup as partial. With
+    /// --verify, accept a partial backup.
     #[arg(long)]
     partial: bool,
     #[command(flatten)]
@@ -116,6 +117,9 @@ fn print_gap(coverage: &Coverage) -> CliResult {
 pub async fn backup(BackupArgs { file, verify, partial, cluster }: &BackupArgs) -> CliResult {
     if *verify {
         let coverage = backup::examine(file)?;
+        if !*partial && let Some(gap) = describe_gap(&coverage) {
+            return Err(CliError::failed(format!("{gap}; accept that with --partial")));
+        }
         print(format!("`{}` is intact: {}\n", file.display(), describe(coverage.summary)))?;
         return print_gap(&coverage);
     }
@@ -159,7 +163,17 @@ impl RestoreArgs {
                 "{gap}; take them from an older backup with --rest-from FILE, or do without them \
                  with --partial"
             ))),
-            (_, Some(rest)) => Ok(backup::verify(rest).map(|_| coverage)?),
+            (_, Some(rest)) => {
+                let (own, other) = (coverage.summary.cluster, backup::verify(rest)?.cluster);
+                if own == other {
+                    return Ok(coverage);
+                }
+                let (file, rest) = (self.file.display(), rest.display());
+                Err(CliError::failed(format!(
+                    "`{file}` is of cluster {own}, but `{rest}` is of cluster {other}: --rest-from \
+                     needs a backup of the same cluster"
+                )))
+            }
             (_, None) => Ok(coverage),
         }
     }

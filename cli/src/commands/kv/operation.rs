@@ -110,6 +110,22 @@ struct Condition {
     version: Option<u64>,
 }
 
+/// Numbers from this one on are entity tags of HTTP. No version gets so large.
+const FIRST_TAG: u64 = 1 << 51;
+
+impl Condition {
+    fn to_expect(&self, expected: Option<Bytes>) -> Result<Expect, CliError> {
+        match self.version {
+            Some(tag @ FIRST_TAG..) => Err(CliError::usage(format!(
+                "{tag} is an ETag: --version takes the number in the header `Shardlab-Version`"
+            ))),
+            Some(version) => Ok(Expect::Version(version)),
+            // With `--absent` there is no expected value.
+            None => Ok(Expect::Value(expected)),
+        }
+    }
+}
+
 impl KvOperation {
     /// Returns the key of the operation, or `None` for a scan.
     pub fn key(&self) -> Option<&str> {
@@ -157,10 +173,10 @@ pub async fn execute(
         })
     };
     match operation {
-        KvOperation::Get { raw: true, .. } if json => {
-            return Err(CliError::usage("--raw prints only the value: omit it or --json"));
-        }
         KvOperation::Get { raw, stale, .. } => {
+            if raw && json {
+                eprintln!("note: --raw has no effect with --json");
+            }
             let (found, version) = get(client, key.clone(), stale).await?;
             let found = found.ok_or_else(|| absent(&key))?;
             if json {
@@ -191,9 +207,7 @@ pub async fn execute(
             }
         }
         KvOperation::Cas(CasArgs { condition, .. }) => {
-            // With `--absent` there is no expected value.
-            let expect = condition.version.map_or(Expect::Value(expected), Expect::Version);
-            match client.cas(key.clone(), expect, value).await? {
+            match client.cas(key.clone(), condition.to_expect(expected)?, value).await? {
                 CasResult::Written { version } => written(version)?,
                 CasResult::Mismatch { value: None, .. } => return Err(absent(&key)),
                 CasResult::Mismatch { value: Some(value), version } => {

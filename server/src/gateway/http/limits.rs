@@ -9,7 +9,7 @@
 //! | does not read its reply | the reply, for [`ClientLimits::unread`] |
 
 use super::problem::Problem;
-use super::screening::check_digests;
+use super::screening::{check_content_range, check_digests};
 use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::http::StatusCode;
@@ -119,7 +119,10 @@ pub async fn read_body(request: Request, time: Duration) -> Result<Request, Prob
         }
     };
     check_digests(&parts.headers, &body)?;
-    Ok(Request::from_parts(parts, Body::from(body)))
+    let length = body.len();
+    let request = Request::from_parts(parts, Body::from(body));
+    check_content_range(&request, length)?;
+    Ok(request)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use super::conditions::Validators;
 use super::problem::Problem;
-use crate::client::{Client, ClientError, Consistency, ReadResult};
+use crate::client::{Client, ClientError, Consistency, Incarnation, ReadResult};
 use crate::gateway::Context;
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use bytes::Bytes;
@@ -30,7 +30,7 @@ pub async fn read(
     let reading = async {
         let incarnation = context.client.incarnation().await?;
         let (found, revision) = context.client.read_with_revision(key.clone(), consistency).await?;
-        let validators = Validators::new(incarnation, found.version, revision);
+        let validators = issue(&context.client, incarnation, found.version, revision);
         match found.value {
             Some(_) => Ok((found, validators)),
             None => Err(absent().with_headers(staleness_headers(&found, consistency))),
@@ -103,25 +103,60 @@ pub async fn write(
     observe(context, name, Some(&op.key), writing).await
 }
 
+/// Whether the next request of a program may reach a node of release 6f36aba7.
+fn may_have_old_nodes(client: &Client, incarnation: Incarnation) -> bool {
+    incarnation.0 == 0 && client.rollout.check().is_err()
+}
+
+/// Returns validators that all nodes understand.
+fn issue(client: &Client, incarnation: Incarnation, version: u64, revision: u64) -> Validators {
+    match may_have_old_nodes(client, incarnation) {
+        true => Validators::of_version(version),
+        false => Validators::new(incarnation, version, revision),
+    }
+}
+
+/// A write has two forms, and its token belongs to the one that came first. An old node knows only
+/// the plain command.
 async fn execute(client: &Client, op: &TxnOp, token: Option<Bytes>) -> Result<Validators, Problem> {
     let incarnation = client.incarnation().await?;
+    let is_plain_first = may_have_old_nodes(client, incarnation);
+    for is_plain in [is_plain_first, !is_plain_first] {
+        let executed = match is_plain {
+            true => execute_as_command(client, op.clone(), token.clone()).await?,
+            false => execute_as_batch(client, incarnation, op, token.clone()).await?,
+        };
+        if let Some(validators) = executed {
+            return Ok(validators);
+        }
+    }
+    let detail = "not executed: another write had this `Idempotency-Key`";
+    Err(Problem::refused(StatusCode::UNPROCESSABLE_ENTITY, detail))
+}
+
+/// Returns `None` if the token belongs to another command.
+async fn execute_as_batch(
+    client: &Client,
+    incarnation: Incarnation,
+    op: &TxnOp,
+    token: Option<Bytes>,
+) -> Result<Option<Validators>, Problem> {
     // The read tells the revision of the write.
     let ops = vec![op.clone(), TxnOp::new(op.key.clone(), OpKind::Read)];
     let mut txn = Txn { guards: Vec::new(), ops };
     incarnation.resolve_uniques(&mut txn);
-    let replies = match client.execute(KvCommand::Batch(vec![txn]), token.clone()).await? {
+    let replies = match client.execute(KvCommand::Batch(vec![txn]), token).await? {
         KvReply::Batch(replies) => replies,
-        KvReply::TokenReused => return repeat_as_command(client, op.clone(), token).await,
+        KvReply::TokenReused => return Ok(None),
         _ => Vec::new(),
     };
-    let unfit = || Problem::unknown("outcome unknown: the reply does not fit the command");
     let [TxnReply::Committed(results)] = &replies[..] else { return Err(unfit()) };
     let [written, read] = &results[..] else { return Err(unfit()) };
-    let validators = |key: KeyInfo| Validators::new(incarnation, key.version, key.value_revision);
+    let validators = |key: KeyInfo| issue(client, incarnation, key.version, key.value_revision);
     let validators = read.before.map(validators).unwrap_or_default();
     match written.status {
         OpStatus::Done if op.kind == OpKind::Delete && written.before.is_none() => Err(absent()),
-        OpStatus::Done => Ok(validators),
+        OpStatus::Done => Ok(Some(validators)),
         OpStatus::ConditionFailed => Err(validators.mismatch()),
         OpStatus::ValueTooLarge => {
             let added = op.kind.value().map_or(0, Bytes::len) as u64;
@@ -132,36 +167,38 @@ async fn execute(client: &Client, op: &TxnOp, token: Option<Bytes>) -> Result<Va
     }
 }
 
-/// The token belongs to another command. That can still be the same write: a node of an earlier
-/// release sends a plain command instead of a transaction.
-async fn repeat_as_command(
+/// Returns `None` if the token belongs to another command, or if no plain command fits the write.
+async fn execute_as_command(
     client: &Client,
     TxnOp { key, condition, kind, .. }: TxnOp,
     token: Option<Bytes>,
-) -> Result<Validators, Problem> {
-    let detail = "not executed: another write had this `Idempotency-Key`";
-    let reused = Err(Problem::refused(StatusCode::UNPROCESSABLE_ENTITY, detail));
+) -> Result<Option<Validators>, Problem> {
     let expect = match condition {
         Precondition::Always => None,
         Precondition::Absent => Some(Expect::Value(None)),
         Precondition::Present => Some(Expect::Present),
         Precondition::Version(version) => Some(Expect::Version(version)),
-        Precondition::ValueRevision(_) => return reused,
+        Precondition::ValueRevision(_) => return Ok(None),
     };
     let command = match (kind, expect) {
         (OpKind::Set { value, .. }, None) => KvCommand::Put { key, value },
         (OpKind::Set { value, .. }, Some(expect)) => KvCommand::Cas { key, expect, value },
         (OpKind::Append(value), None) => KvCommand::Append { key, value },
         (OpKind::Delete, None) => KvCommand::Delete { key },
-        _ => return reused,
+        _ => return Ok(None),
     };
     match client.execute(command, token).await? {
-        KvReply::Written { version } => Ok(Validators::of_version(version)),
-        KvReply::Deleted { existed: true } => Ok(Validators::default()),
+        KvReply::Written { version } => Ok(Some(Validators::of_version(version))),
+        KvReply::Deleted { existed: true } => Ok(Some(Validators::default())),
         KvReply::Deleted { existed: false } => Err(absent()),
         KvReply::CasFailed { version, .. } => Err(Validators::of_version(version).mismatch()),
-        _ => reused,
+        KvReply::TokenReused => Ok(None),
+        _ => Err(unfit()),
     }
+}
+
+fn unfit() -> Problem {
+    Problem::unknown("outcome unknown: the reply does not fit the command")
 }
 
 fn absent() -> Problem {

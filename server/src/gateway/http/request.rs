@@ -97,6 +97,26 @@ impl Parameters {
     }
 }
 
+/// The first words of the names of parameters with which a client asks for another kind of write.
+const WRITE_OPTIONS: &str = "absent append cas consistency create delete dry dryrun etag ex expect \
+    expire expires expiry exptime flags idempotency if key lease nx offset prev prevexist \
+    previndex prevvalue px range revision ttl value version xx";
+
+/// For a write that takes no parameters. Refuses those that would change its meaning, and ignores
+/// the others, such as the `_` with which libraries bypass caches.
+pub fn refuse_options(uri: &Uri) -> Result<(), Problem> {
+    for part in uri.query().unwrap_or_default().split('&') {
+        let name = part.split_once('=').map_or(part, |(name, _)| name);
+        let decoded = decode(name.as_bytes()).unwrap_or_default();
+        let word = decoded.split(|byte| b"-_".contains(byte)).next().unwrap_or_default();
+        if WRITE_OPTIONS.split(' ').any(|option| word.eq_ignore_ascii_case(option.as_bytes())) {
+            let detail = format!("not executed: cannot honour the parameter `{name}`");
+            return Err(Problem::invalid(detail));
+        }
+    }
+    Ok(())
+}
+
 /// Returns the value of a header that may occur once.
 pub fn single(headers: &HeaderMap, name: HeaderName) -> Result<Option<&str>, Problem> {
     let mut values = headers.get_all(&name).iter();

@@ -2,7 +2,7 @@
 //! honour. All requests to a cluster or a ring pass here, so a new path ignores none by accident.
 
 use super::problem::Problem;
-use super::request::{Parameters, has_effect};
+use super::request::{has_effect, refuse_options};
 use super::rest_kv::to_base64;
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
@@ -17,7 +17,7 @@ fn elements<'a>(headers: &'a HeaderMap, name: &str) -> impl Iterator<Item = &'a 
 /// Returns why a request is refused.
 pub fn check(request: &Request) -> Result<(), Problem> {
     if request.uri().path() == "/v1/control" && has_effect(request) {
-        Parameters::of_query(request.uri(), &[])?;
+        refuse_options(request.uri())?;
     }
     request.headers().keys().try_for_each(|name| {
         let Some(advice) = objection(request, name) else { return Ok(()) };
@@ -52,10 +52,10 @@ fn objection(request: &Request, name: &HeaderName) -> Option<&'static str> {
         "if-unmodified-since" if !headers.contains_key(header::IF_MATCH) => no_dates,
         "if-modified-since" if writes && !headers.contains_key(header::IF_NONE_MATCH) => no_dates,
         "if" => "the conditions of WebDAV are not supported",
-        "content-range" | "range" | "if-range" | "x-update-range" if writes => {
+        "range" | "if-range" | "x-update-range" if writes => {
             "a write cannot change a part of a value; send the whole value"
         }
-        "content-encoding" if writes && !is_only("identity") => {
+        "content-encoding" if writes && !elements(headers, name).all(is_identity) => {
             "the store would forget the encoding; omit the header to store the bytes as they are"
         }
         "transfer-encoding" if !is_only("chunked") => "only `chunked` is supported",
@@ -71,6 +71,25 @@ fn objection(request: &Request, name: &HeaderName) -> Option<&'static str> {
         "ring-context" if writes && !is_ring => "this is no key of a ring; use `If-Match`",
         _ => return None,
     })
+}
+
+/// Whether a content coding leaves the bytes as they are. Some clients name a charset instead.
+fn is_identity(coding: &str) -> bool {
+    let coding = coding.to_ascii_lowercase().replace(['-', '_'], "");
+    let families = ["utf", "iso8859", "latin", "windows125", "cp125", "koi8", "euc", "gb"];
+    matches!(&*coding, "identity" | "ascii" | "usascii" | "shiftjis" | "big5")
+        || families.into_iter().any(|family| coding.starts_with(family))
+}
+
+/// Refuses a write whose `Content-Range` does not say that its `length` bytes are the whole value.
+pub fn check_content_range(request: &Request, length: usize) -> Result<(), Problem> {
+    let is_whole = |range: &str| {
+        length > 0 && range.eq_ignore_ascii_case(&format!("bytes 0-{}/{length}", length - 1))
+    };
+    if !has_effect(request) || elements(request.headers(), "content-range").all(is_whole) {
+        return Ok(());
+    }
+    Err(Problem::invalid("not executed: cannot honour `content-range`: send the whole value"))
 }
 
 /// Verifies the checksums that a client has sent for a body (RFC 9530, 3230 and 1864).

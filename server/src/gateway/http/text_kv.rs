@@ -1,13 +1,13 @@
 //! The plain key/value interface: `/read`, `/write`, `/update` and `/delete`, with text as JSON or
-//! as a form. Bytes that are not UTF-8 become U+FFFD in a value: use the conventional interface for
-//! binary data.
+//! as a form. Bytes that are not UTF-8 become U+FFFD: use the conventional interface for binary
+//! data.
 
 use super::operations::{Page, read, scan, write};
 use super::problem::{HandlerResult, Problem, json_line};
-use super::request::{Parameters, idempotency_key, key};
+use super::request::{Parameters, idempotency_key, key, refuse_options};
 use crate::client::Consistency;
 use crate::gateway::Context;
-use crate::key_text::{decode, encode, has_fragile_segment};
+use crate::key_text::{decode, encode};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
@@ -30,12 +30,10 @@ struct Pair<'a> {
     path: Option<String>,
 }
 
-/// The text of a key, and the end of its URL if a client cannot derive that from the text.
+/// The text of a key, and the end of its URL if that differs from the key.
 fn names(key: &[u8]) -> (Cow<'_, str>, Option<String>) {
-    match str::from_utf8(key) {
-        Ok(text) => (text.into(), has_fragile_segment(key).then(|| encode(key))),
-        Err(_) => (encode(key).into(), Some(encode(key))),
-    }
+    let path = encode(key);
+    (String::from_utf8_lossy(key), (path.as_bytes() != key).then_some(path))
 }
 
 impl<'a> Pair<'a> {
@@ -144,7 +142,7 @@ pub async fn set(
     headers: HeaderMap,
     body: Bytes,
 ) -> HandlerResult {
-    Parameters::of_query(&uri, &[])?;
+    refuse_options(&uri)?;
     let ((key, value), token) = (pair(&body)?, idempotency_key(&headers)?);
     let after = write(&context, TxnOp::new(key.clone(), OpKind::set(value)), token).await?;
     Ok(written(&key, after.version))
@@ -157,7 +155,7 @@ pub async fn update(
     headers: HeaderMap,
     body: Bytes,
 ) -> HandlerResult {
-    Parameters::of_query(&uri, &[])?;
+    refuse_options(&uri)?;
     let ((key, value), token) = (pair(&body)?, idempotency_key(&headers)?);
     let op = TxnOp::new(key.clone(), OpKind::set(value)).only_if(Precondition::Present);
     let after = write(&context, op, token).await.map_err(|problem| match problem.outcome {
@@ -197,6 +195,12 @@ mod tests {
         for invalid in ["", "{}", "{\"key\":\"a\",\"value\":1}", "key=a", "key=&value=1", "a=b"] {
             assert!(parse(invalid).is_err(), "{invalid}");
         }
+    }
+
+    #[test]
+    fn a_byte_and_the_text_of_its_encoding_have_different_names() {
+        assert_eq!(names(b"\xff"), (Cow::from("\u{fffd}"), Some("%FF".to_string())));
+        assert_eq!(names(b"%FF"), (Cow::from("%FF"), Some("%25FF".to_string())));
     }
 
     #[test]
