@@ -1,7 +1,7 @@
 //! Which machine an address belongs to. Nodes and commands of both stores decide with this module
 //! what may run here. It imports no other one, and its functions may wait for DNS.
 
-use std::net::{IpAddr, ToSocketAddrs, UdpSocket};
+use std::net::{IpAddr, Ipv6Addr, ToSocketAddrs, UdpSocket};
 
 /// The host of nodes that only this machine uses.
 pub const LOOPBACK: &str = "127.0.0.1";
@@ -16,8 +16,18 @@ pub(crate) fn ips_of(address: &str) -> Vec<IpAddr> {
     address.to_socket_addrs().into_iter().flatten().map(|address| address.ip()).collect()
 }
 
+/// With `ip_nonlocal_bind`, a socket binds to any address. So this also asks for a route from the
+/// address to itself, which sends no packet.
 fn is_local_ip(ip: IpAddr) -> bool {
-    UdpSocket::bind((ip, 0)).is_ok()
+    let ip = ip.to_canonical();
+    if stays_here(ip) {
+        return UdpSocket::bind((ip, 0)).is_ok();
+    }
+    // Linux refuses a foreign IPv4 source, but never chooses a secondary address as the source.
+    let source = if ip.is_ipv4() { ip } else { Ipv6Addr::UNSPECIFIED.into() };
+    UdpSocket::bind((source, 0)).is_ok_and(|socket| {
+        socket.connect((ip, 9)).is_ok() && socket.local_addr().is_ok_and(|it| it.ip() == ip)
+    })
 }
 
 /// The address of a name on which a node listens: the first one that this machine has.

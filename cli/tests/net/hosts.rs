@@ -125,6 +125,7 @@ fn a_cluster_changes_its_members_on_three_machines() {
         site.command("h1", "cluster status g2-1").output().unwrap().status.success().then_some(())
     });
     site.check("h1", "cluster join 2", 0, "group 2 has joined");
+    site.check("h1", "cluster join 2", 1, "has already joined, and has all its shards");
     site.check("h2", "cluster move 0 2", 0, "shard 0 is assigned to group 2");
     site.check("h2", "cluster leave 1", 0, "safe to switch off");
     site.check("h1", "cluster kill g1-1", 0, "was killed");

@@ -19,6 +19,8 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+/// On a slow link, a status waits behind the pieces of shards.
+const SLOW_REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a drained group gets to delete its spare copies. The new owners ask until it has.
 const DELETION_TIME: Duration = Duration::from_secs(3);
@@ -88,6 +90,23 @@ impl HandoverMeter {
 }
 
 impl Client {
+    /// Like [`Client::join`], but returns the latest configuration if the group has joined and may
+    /// still lack shards. So a caller that has stopped waiting for them can begin again.
+    ///
+    /// # Errors
+    /// As for [`Client::join`] and [`Client::configuration`]. [`Refusal::AlreadyJoined`] means that
+    /// the group has all its shards.
+    pub async fn join_or_resume(&self, group: GroupId) -> Result<ConfigNum, ClientError> {
+        match self.join(group).await {
+            Err(refused @ ClientError::Refused(Refusal::AlreadyJoined(_))) => {
+                let (goal, latest) = (HandoverGoal::Joined(group), self.configuration().await?.num);
+                let is_complete = self.wait_for_handover(goal, latest, |_| false).await.is_ok();
+                if is_complete { Err(refused) } else { Ok(latest) }
+            }
+            result => result,
+        }
+    }
+
     /// Like [`Client::leave`], but returns the latest configuration if a known group is not in it.
     /// So a caller that has stopped waiting for the shards can begin again.
     ///
@@ -172,15 +191,19 @@ impl Client {
         mut keeps_waiting: impl FnMut(&PendingHandover) -> bool,
     ) -> Result<(), PendingHandover> {
         let (mut meter, mut advanced_at) = (HandoverMeter::default(), Instant::now());
+        let mut is_slow = false;
         loop {
-            // On a slow link, a status waits behind the pieces of shards.
-            let nodes = self.statuses(3 * REPLY_TIMEOUT).await;
+            let timeout = if is_slow { SLOW_REPLY_TIMEOUT } else { REPLY_TIMEOUT };
+            let nodes = self.statuses(timeout).await;
             if meter.has_advanced(&nodes) {
                 advanced_at = Instant::now();
             }
             let stalled_for = advanced_at.elapsed();
             match (self.remaining(goal, num, &nodes).await, goal) {
+                // A needed group gets more time before it counts as an obstacle.
+                (Some((_, obstacles)), _) if !is_slow && !obstacles.is_empty() => is_slow = true,
                 (Some((mut work, obstacles)), _) => {
+                    is_slow = !obstacles.is_empty();
                     if meter.bytes > 0 {
                         work += &format!(" ({} copied)", ByteSize(meter.bytes));
                     }

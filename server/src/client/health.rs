@@ -10,12 +10,13 @@ use crate::cluster::registry::NodeInfo;
 use crate::cluster::status::Status;
 use crate::cluster::survey::{Survey, survey};
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, Either, select};
 use labrpc::{Env, NodeId, lock};
 use shardlab::rsm::Request;
 use shardlab::shardkv::{self, GroupQuery, ShardKv};
-use shardlab::shardmaster::{self, MasterQuery, ShardConfig, ShardMaster};
+use shardlab::shardmaster::{self, ConfigNum, MasterQuery, ShardConfig, ShardMaster};
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::time::Duration;
 
 /// Timeout for one attempt to read from a group.
@@ -97,12 +98,16 @@ impl Client {
         GroupHealth { role, nodes: self.survey_statuses(self.nodes_of(role), timeout).await.0 }
     }
 
-    /// The latest configuration that a server of the controller has applied. It needs no majority,
-    /// and so can be outdated.
-    pub(crate) async fn applied_configuration(&self, timeout: Duration) -> Option<ShardConfig> {
+    /// The configuration `num`, or else the latest one that a server of the controller has applied.
+    /// It needs no majority, and so can be outdated.
+    pub(crate) async fn applied_configuration(
+        &self,
+        num: Option<ConfigNum>,
+        timeout: Duration,
+    ) -> Option<ShardConfig> {
         let (env, nodes) = (self.env(), self.nodes_of(NodeRole::Controller));
         let ask = |node| {
-            let (kind, request) = (shardmaster::KINDS.query, Request::LocalRead(MasterQuery(None)));
+            let (kind, request) = (shardmaster::KINDS.query, Request::LocalRead(MasterQuery(num)));
             admin::query::<ShardMaster>(&env, node, kind, request, timeout).boxed()
         };
         let configs = self.survey(&nodes, timeout, ask, |_| false).await.replies.into_values();
@@ -128,7 +133,7 @@ impl Client {
             }
             true
         };
-        if tokio::time::timeout(timeout, attempts).await == Ok(true) {
+        if within(self.env(), timeout, attempts).await == Some(true) {
             return Ok(());
         }
         Err(format!("{role} {}", outage.as_deref().unwrap_or("answers no linearizable read")))
@@ -158,6 +163,15 @@ impl Client {
 }
 
 type NodeStatuses = Vec<(NodeInfo, Option<Status>)>;
+
+/// `None` if the future is not ready in time.
+pub(super) async fn within<F: Future>(env: Env, timeout: Duration, future: F) -> Option<F::Output> {
+    let (future, timer) = (pin!(future), pin!(env.sleep(timeout)));
+    match select(future, timer).await {
+        Either::Left((output, _)) => Some(output),
+        Either::Right(_) => None,
+    }
+}
 
 async fn silent_peers(env: Env, node: NodeId, timeout: Duration) -> Option<Vec<NodeId>> {
     match admin::call(&env, node, &AdminRequest::SilentPeers, env.now() + timeout).await? {

@@ -42,9 +42,8 @@ use crate::cluster::rollout::RolloutGate;
 use crate::files::{ConfigError, read_secret, read_tls};
 use bytes::Bytes;
 use clerks::{BusyClerk, Clerks, Purpose};
-use futures::StreamExt;
 use futures::future::BoxFuture;
-use futures::stream::FuturesUnordered;
+use futures::stream::{FuturesUnordered, StreamExt};
 use labrpc::net::{FIRST_CLIENT, Host, HostConfig, Secret, StartError, Tls, TlsFiles, probe};
 use labrpc::{Env, NodeId};
 use shardlab::kvraft::{self, Expect};
@@ -200,12 +199,13 @@ impl Client {
         endpoints: &[String],
         options: ClientOptions,
     ) -> Result<Client, ClientError> {
+        let clock = start_host(0, Default::default(), &ClientOptions::default())?;
         let mut reasons = Vec::new();
         let (mut untried, mut attempts) = (endpoints.iter(), FuturesUnordered::new());
         while reasons.len() < endpoints.len() {
             attempts.extend(untried.next().map(|endpoint| Client::connect_to(endpoint, &options)));
-            if let Ok(Some(attempt)) = tokio::time::timeout(HEAD_START, attempts.next()).await {
-                match attempt? {
+            if let Some(Some(it)) = health::within(clock.env(), HEAD_START, attempts.next()).await {
+                match it? {
                     Ok(client) => return Ok(client),
                     Err(reason) => reasons.push(reason),
                 }

@@ -164,3 +164,15 @@ fn write(path: &Path, text: &str, mode: u32) -> Result<(), CertificateError> {
     file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()))
         .map_err(failed)
 }
+
+/// A key, and its certificates that expire at the start of these years, as PEM.
+#[cfg(test)]
+pub(crate) fn self_signed_until(years: [i32; 2]) -> (String, String) {
+    let key = KeyPair::generate().unwrap();
+    let until = |year| {
+        let mut parameters = CertificateParams::default();
+        parameters.not_after = rcgen::date_time_ymd(year, 1, 1);
+        parameters.self_signed(&key).unwrap().pem()
+    };
+    (key.serialize_pem(), years.map(until).concat())
+}

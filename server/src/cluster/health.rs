@@ -67,7 +67,7 @@ impl GroupHealth {
         })
     }
 
-    /// Why the group serves no requests, in words that follow its name.
+    /// Why the group serves no requests, as text that follows its name.
     pub fn outage(&self) -> Option<String> {
         if self.lacks_majority() {
             let (replying, voters) = (self.replying_voters(), self.voters().len());

@@ -2,6 +2,7 @@
 
 use super::Metrics;
 use super::catalogue::METRICS;
+use crate::cluster::certificate_authority::self_signed_until;
 use crate::cluster::config::NodeRole;
 use crate::cluster::registry::NodeInfo;
 use crate::cluster::status::{
@@ -45,15 +46,10 @@ impl TestDir {
 
     /// Each file has two certificates. From 2050 on, a certificate has another format for times.
     fn certificates(&self) -> TlsFiles {
-        let key = rcgen::KeyPair::generate().unwrap();
-        let until = |year| {
-            let mut parameters = rcgen::CertificateParams::default();
-            parameters.not_after = rcgen::date_time_ymd(year, 1, 1);
-            parameters.self_signed(&key).unwrap().pem()
-        };
         let [ca, cert] = ["ca.pem", "node.pem"].map(|name| self.0.join(name));
-        std::fs::write(&ca, until(2000) + &until(2050)).unwrap();
-        std::fs::write(&cert, key.serialize_pem() + &until(2030) + &until(2040)).unwrap();
+        std::fs::write(&ca, self_signed_until([2000, 2050]).1).unwrap();
+        let (key, chain) = self_signed_until([2030, 2040]);
+        std::fs::write(&cert, key + &chain).unwrap();
         TlsFiles { ca, key: cert.clone(), cert }
     }
 }

@@ -20,8 +20,9 @@ pub(crate) struct NodeAddresses {
 pub(crate) struct AddressPlan {
     pub own: NodeAddresses,
     pub others: Vec<NodeAddresses>,
-    /// Whether the node may replace a listed node that is down for good, on the same ports.
-    pub may_inherit_ports: bool,
+    /// Whether the ports of a listed node may be free: this node replaces it, or each node has its
+    /// own file, whose defaults do not apply to the others.
+    pub may_share_ports: bool,
     /// How the operator chooses the address for other nodes, for messages.
     pub remedy: &'static str,
 }
@@ -52,7 +53,7 @@ impl AddressPlan {
                 {
                     report(
                         problem,
-                        is_new && !self.may_inherit_ports || TcpListener::bind(listen).is_err(),
+                        is_new && !self.may_share_ports || TcpListener::bind(listen).is_err(),
                     )?;
                 }
             }

@@ -21,7 +21,7 @@ pub(super) fn plan(cluster: &ClusterConfig, node: &NodeConfig) -> AddressPlan {
     AddressPlan {
         own: addresses(node),
         others: cluster.nodes.values().filter(|it| it.id != node.id).map(addresses).collect(),
-        may_inherit_ports: node.joins,
+        may_share_ports: node.joins || cluster.this_node.is_some(),
         remedy: "set `listen` to choose the address",
     }
 }

@@ -52,7 +52,7 @@ fn run_boxed(
                 own: addresses(node),
                 others: file.members().filter(|it| it.id != id).map(addresses).collect(),
                 // A node of a ring keeps its ports until it has left.
-                may_inherit_ports: false,
+                may_share_ports: false,
                 remedy: "put an IP address into `address` to choose another",
             },
             data_dir: file.data_dir(id),

@@ -71,15 +71,12 @@ pub async fn join(args: &JoinArgs) -> CliResult {
         None => {}
     }
     require_reachable(&client, |node| node.role == NodeRole::Group(group))?;
-    let config = match client.join(group).await {
-        // An earlier command may have stopped waiting.
-        Err(refused @ ClientError::Refused(Refusal::AlreadyJoined(_))) => {
-            let latest = client.configuration().await?.num;
-            let is_complete = client.wait_for_handover(goal, latest, |_| false).await.is_ok();
-            if is_complete { Err(refused) } else { Ok(latest) }
+    let config = client.join_or_resume(group).await.map_err(|error| match error {
+        ClientError::Refused(Refusal::AlreadyJoined(_)) => {
+            CliError::failed(format!("{error}, and has all its shards"))
         }
-        result => result,
-    }?;
+        _ => CliError::from(error),
+    })?;
     change.wait(&client, goal, config, &format!("{group} does not have its shards yet")).await?;
     let state = if change.no_wait { "is joining" } else { "has joined" };
     change.report(&format!("{group} {state}"), config)

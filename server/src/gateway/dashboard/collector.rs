@@ -62,7 +62,7 @@ impl Collector {
         let ((nodes, down), loads, config) = join3(
             client.survey_statuses(client.nodes(), REPLY_TIMEOUT),
             client.loads(REPLY_TIMEOUT),
-            client.applied_configuration(REPLY_TIMEOUT),
+            client.applied_configuration(None, REPLY_TIMEOUT),
         )
         .await;
         let has_left = |(node, _): &(NodeInfo, _)| match (node.role, &config) {

@@ -98,7 +98,7 @@ async fn execute(context: &Context, control: Control) -> Result<(StatusCode, Str
             if let Some(problem) = unreachable {
                 return Err(Problem::refused(StatusCode::CONFLICT, problem));
             }
-            let config = client.join(group).await?;
+            let config = client.join_or_resume(group).await?;
             let done = format!("{group} has joined ({config})");
             follow(client, HandoverGoal::Joined(group), config, done).await
         }

@@ -5,11 +5,12 @@
 
 use crate::client::Client;
 use crate::cluster::config::NodeRole;
+use crate::cluster::handover::Holdings;
 use crate::cluster::health::GroupHealth;
 use crate::cluster::registry::NodeInfo;
 use crate::cluster::status::{ServiceStatus, Status};
 use crate::gateway::Context;
-use futures::future::join;
+use futures::future::{join, join_all};
 use labrpc::NodeId;
 use protocols::{Availability, ClusterHealth, Endpoint, ShardOwner};
 use shardlab::shardmaster::{ConfigNum, GroupId, ShardConfig, ShardId};
@@ -26,11 +27,15 @@ const MAX_AGE: Duration = Duration::from_millis(1_250);
 const FIRST_TIMEOUT: Duration = Duration::from_millis(250);
 /// The second chance for the nodes that have missed [`FIRST_TIMEOUT`], but may not be down.
 const SECOND_TIMEOUT: Duration = Duration::from_secs(1);
+/// The most configurations that are searched for stuck shards.
+const MAX_HISTORY: usize = 16;
 
 /// What the nodes have replied so far.
 #[derive(Default)]
 struct TopologyFacts {
     config: Option<ShardConfig>,
+    /// The configurations around unfinished moves. They are fetched only while a node is down.
+    history: BTreeMap<ConfigNum, ShardConfig>,
     /// The last status of each node that is not in `silent`.
     statuses: BTreeMap<NodeId, Status>,
     silent: BTreeSet<NodeId>,
@@ -42,8 +47,15 @@ impl TopologyFacts {
     /// Returns the nodes that are late. They keep their state.
     async fn refresh(&mut self, client: &Client, timeout: Duration) -> Vec<NodeId> {
         let statuses = client.survey_statuses(client.nodes(), timeout);
-        let (config, (nodes, down)) = join(client.applied_configuration(timeout), statuses).await;
+        let (config, (nodes, down)) =
+            join(client.applied_configuration(None, timeout), statuses).await;
         self.config = self.config.take().into_iter().chain(config).max_by_key(|config| config.num);
+        let unfinished = Holdings::of(&nodes).unfinished().min();
+        if let Some(oldest) = unfinished
+            && !down.is_empty()
+        {
+            self.fetch_history(client, oldest.0.saturating_sub(1), timeout).await;
+        }
         let mut late = Vec::new();
         for (NodeInfo { id, .. }, status) in nodes {
             match status {
@@ -57,6 +69,36 @@ impl TopologyFacts {
         }
         self.down = down;
         late
+    }
+
+    async fn fetch_history(&mut self, client: &Client, first: u64, timeout: Duration) {
+        self.history.retain(|num, _| num.0 >= first);
+        let latest = self.config.as_ref().map_or(0, |config| config.num.0);
+        let mut queries = Vec::new();
+        for num in (first..=latest).take(MAX_HISTORY) {
+            if !self.history.contains_key(&ConfigNum(num)) {
+                queries.push(client.applied_configuration(Some(ConfigNum(num)), timeout));
+            }
+        }
+        let configs = join_all(queries).await;
+        self.history.extend(configs.into_iter().flatten().map(|config| (config.num, config)));
+    }
+
+    /// A shard that cannot leave a group that is down still counts as a shard of that group.
+    fn attribute_stuck_shards(&self, holdings: &Holdings<'_>, view: &mut TopologyView) {
+        for before in self.history.values() {
+            let Some(after) = self.history.get(&ConfigNum(before.num.0 + 1)) else { continue };
+            for shard in holdings.missing(after) {
+                if let Some((from, to)) = before.owner(shard).zip(after.owner(shard))
+                    && view.health.of_group(from.0) == Availability::Down
+                    && view.health.groups.get(&to.0) == Some(&Availability::Available)
+                    && let Some((_, owner)) = view.owners.get_mut(&shard)
+                    && !holdings.serves(*owner, shard)
+                {
+                    *owner = from;
+                }
+            }
+        }
     }
 
     fn mark_silent(&mut self, node: NodeId) {
@@ -104,7 +146,8 @@ impl TopologyFacts {
         let live = nodes.iter().filter(|node| !self.silent.contains(&node.id));
         view.memcached = live.filter_map(|node| node.protocols.memcached.clone()).collect();
         let nodes = nodes.iter().map(|node| (node.clone(), self.statuses.get(&node.id).cloned()));
-        for group in GroupHealth::of(nodes) {
+        let nodes = Vec::from_iter(nodes);
+        for group in GroupHealth::of(nodes.iter().cloned()) {
             let health = &mut view.health;
             let NodeRole::Group(id) = group.role else {
                 health.controller = self.availability(&group);
@@ -120,6 +163,7 @@ impl TopologyFacts {
                 view.groups.insert(id, ShardOwner { group: id.0, nodes });
             }
         }
+        self.attribute_stuck_shards(&Holdings::of(&nodes), &mut view);
         view
     }
 }
