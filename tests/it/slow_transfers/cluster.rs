@@ -35,7 +35,7 @@ impl SlowLinks {
         for id in servers_of(group).into_iter().rev() {
             servers.push((id, boot(&self.lab, id.0, server).await));
             if servers.len() == 2 {
-                self.lab.sleep(6 * timeout).await;
+                self.lab.sleep(Duration::from_millis(1_800)).await;
             }
         }
         let mut master = MasterClerk::new(self.client.clone(), masters(), RetryPolicy::default());
