@@ -96,7 +96,9 @@ impl Raft {
     /// An entry that no piece can hold begins its message. See [`super::keepalive`].
     #[inline(always)]
     pub(super) fn announce_if_large(&mut self, peer: NodeId, first: &Entry) {
-        if first.payload.size() as u64 > 2 * SMALLEST_PIECE && self.has_errand_runner {
+        let size = first.payload.size() as u64;
+        if size > 2 * SMALLEST_PIECE && self.has_errand_runner && size > self.link(peer).quick_bytes
+        {
             self.send_bare_heartbeat(peer, self.term());
         }
     }

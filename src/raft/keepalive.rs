@@ -1,7 +1,9 @@
 //! Keeps a leader in office while one large entry fills its link to a follower.
 //!
 //! Heartbeats wait behind such an entry, perhaps for seconds. So the leader first announces it with
-//! a heartbeat. The follower's driver delivers this heartbeat again and again, as long as bytes of
+//! a heartbeat, unless the link has just proved fast.
+//!
+//! The follower's driver delivers this heartbeat again and again, as long as bytes of
 //! the entry arrive. That is safe, because the network may duplicate any message too.
 
 use super::core::Input;

@@ -18,6 +18,8 @@ pub(super) struct Link {
     timed: Option<(Index, u64, Time)>,
     /// The size of the latest AppendEntries with entries.
     latest_bytes: u64,
+    /// By the latest measurement, an entry of this size arrives between two heartbeats.
+    pub quick_bytes: u64,
     /// The follower gets one AppendEntries at a time until it has the entry at this index.
     resending_until: Index,
     /// The bytes of entries that the current transfer has sent; `None` outside a transfer.
@@ -66,6 +68,7 @@ impl Link {
     /// The follower begins to catch up. Its link may have changed while it was away.
     pub fn restart(&mut self, lag: u64) {
         (self.pace, self.timed, self.allowance) = (Pace::default(), None, lag);
+        self.quick_bytes = 0;
     }
 
     pub fn begin_entries(&mut self, lag: u64) {
@@ -102,7 +105,9 @@ impl Raft {
     pub(super) fn measure_entries(&mut self, peer: NodeId, index: Index) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         if let Some((_, bytes, sent)) = link.timed.take_if(|(last, ..)| *last <= index) {
-            link.pace.measure(bytes, self.now.since(sent), self.config.heartbeat);
+            let (elapsed, heartbeat) = (self.now.since(sent), self.config.heartbeat);
+            link.pace.measure(bytes, elapsed, heartbeat);
+            link.quick_bytes = if 2 * elapsed < heartbeat { 2 * bytes } else { 0 };
         }
         link.segment.take_if(|segment| segment.last().index <= index);
         if let Some(sent) = link.transferred {
