@@ -192,11 +192,17 @@ impl Client {
         let deadline = env.now() + self.retry_policy.deadline;
         let request = AdminRequest::ReconcileMembership(voters.to_vec());
         let (mut last, mut leader) = (String::from("there is no leader"), None);
+        let mut settled = None;
         loop {
             if leader.is_none() {
-                leader = self.leader_status(role).await.map(|status| status.id);
+                (leader, settled) = (self.leader_status(role).await.map(|status| status.id), None);
             }
             if let Some(current) = leader {
+                // A leader counts a server as reachable for an election timeout after its last
+                // reply, and after the election. Before that, it could accept dead voters.
+                if settled.replace(current) != Some(current) {
+                    env.sleep(shardlab::raft::Config::new(current, []).election_timeout.0).await;
+                }
                 match admin::call(&env, current, &request, env.now() + ADMIN_TIMEOUT).await {
                     Some(AdminReply::Step(MembershipChangeReply::Done)) => return Ok(()),
                     Some(AdminReply::Step(MembershipChangeReply::Started)) => {}
