@@ -97,7 +97,9 @@ impl Raft {
     #[inline(always)]
     pub(super) fn announce_if_large(&mut self, peer: NodeId, first: &Entry) {
         let size = first.payload.size() as u64;
-        if size > 2 * SMALLEST_PIECE && self.has_errand_runner && size > self.link(peer).quick_bytes
+        if size > 2 * SMALLEST_PIECE
+            && self.has_errand_runner
+            && !self.links.get(&peer).is_some_and(|link| link.is_quick_for(size, self.now))
         {
             self.send_bare_heartbeat(peer, self.term());
         }

@@ -19,7 +19,9 @@ pub(super) struct Link {
     /// The size of the latest AppendEntries with entries.
     latest_bytes: u64,
     /// By the latest measurement, an entry of this size arrives between two heartbeats.
-    pub quick_bytes: u64,
+    quick_bytes: u64,
+    /// That measurement counts until this time.
+    quick_until: Time,
     /// The follower gets one AppendEntries at a time until it has the entry at this index.
     resending_until: Index,
     /// The bytes of entries that the current transfer has sent; `None` outside a transfer.
@@ -71,6 +73,10 @@ impl Link {
         self.quick_bytes = 0;
     }
 
+    pub fn is_quick_for(&self, bytes: u64, now: Time) -> bool {
+        bytes <= self.quick_bytes && now < self.quick_until
+    }
+
     pub fn begin_entries(&mut self, lag: u64) {
         self.transferred = (lag >= LONG_LAG).then_some(0);
     }
@@ -108,6 +114,7 @@ impl Raft {
             let (elapsed, heartbeat) = (self.now.since(sent), self.config.heartbeat);
             link.pace.measure(bytes, elapsed, heartbeat);
             link.quick_bytes = if 2 * elapsed < heartbeat { 2 * bytes } else { 0 };
+            link.quick_until = self.now + self.config.election_timeout.0;
         }
         link.segment.take_if(|segment| segment.last().index <= index);
         if let Some(sent) = link.transferred {

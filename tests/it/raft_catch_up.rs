@@ -197,13 +197,16 @@ fn a_leader_does_not_fill_its_disk_for_a_follower_that_loses_ground() {
 
 #[test]
 fn a_value_that_takes_seconds_on_the_links_causes_no_election() {
-    run_observed(1, links(Some(RATES[0])), Tally::default(), |lab| async move {
+    run_observed(1, links(None), Tally::default(), |lab| async move {
         let cluster = Cluster::<PacedStore>::of(&lab, 3);
         cluster.start();
-        lab.sleep(Duration::from_secs(2)).await;
-        lab.with_observer(|tally: &mut Tally| tally.timeouts = 0);
         let retry = RetryPolicy { attempt_timeout: Duration::from_secs(9), ..Default::default() };
         let put = |mut clerk: Clerk| async move { clerk.put("key", vec![7; 1_000_000]).await };
+        // The links were fast a moment ago.
+        cluster.client(retry, put).await.unwrap();
+        lab.sleep(Duration::from_secs(1)).await;
+        lab.execute(SimCommand::Net(links(Some(RATES[0]))));
+        lab.with_observer(|tally: &mut Tally| tally.timeouts = 0);
         let written = cluster.client(retry, put);
         lab.sleep(Duration::from_secs(9)).await;
         assert_eq!(lab.with_observer(|tally: &mut Tally| tally.timeouts), 0);
