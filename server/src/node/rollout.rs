@@ -71,7 +71,8 @@ impl NodeRollout {
             {
                 tracing::info!(
                     target: "shardlab::node", %node,
-                    "some Redis commands are unavailable: {reason}"
+                    "some Redis commands are unavailable, and an upgraded cluster's ETags are \
+                     only versions: {reason}"
                 );
                 has_logged = true;
             }
