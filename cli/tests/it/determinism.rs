@@ -19,11 +19,14 @@ enum Proof {
     Mark(Mark),
     /// Without hints, the linearizability checker needs much memory for the history.
     HardHistory,
+    /// The trace has the second text after the first.
+    Order(&'static str, &'static str),
 }
 
 /// The regression plans. Code changes can alter a run so that its situation no longer occurs. Such
 /// a plan would always pass and test nothing, so each one has a proof.
 const KEPT: &[(&str, Proof)] = &[
+    ("disk-error-arrives-after-the-faults-end", Proof::Order("PHASE converge", "STOPS")),
     ("old-member-outruns-an-unknown-candidate", Proof::Bug("vote-for-members-only", "progress")),
     ("log-compacted-while-follower-catches-up", Proof::Mark(Mark::SnapshotSent)),
     ("full-log-refuses-the-first-command-of-a-term", Proof::Mark(Mark::OldTermCommittedIndirectly)),
@@ -108,6 +111,12 @@ fn regression_plans_pass_and_still_cover_their_situations() {
         match proof {
             Proof::Mark(mark) => {
                 assert!(report.marks[*mark as usize] > 0, "{name}: {mark:?} is not reached")
+            }
+            Proof::Order(first, second) => {
+                let mut replay = Command::new(env!("CARGO_BIN_EXE_shardlab"));
+                replay.args(["replay", &format!("../tests/plans/{name}.json"), "--trace"]);
+                let trace = String::from_utf8(replay.output().unwrap().stdout).unwrap();
+                assert!(trace.split_once(first).is_some_and(|it| it.1.contains(second)), "{trace}");
             }
             Proof::HardHistory => {
                 let verdict = lin::check(&report.history, &Kv, Limits { memory: 32 << 20 });

@@ -35,6 +35,21 @@ impl PlanRunner {
             self.lab.execute(SimCommand::Resume { node });
             self.lab.execute(SimCommand::Boot { node });
         }
+        let failed = self.lab.with_ledger(|ledger| ledger.disk_faults.failed_since_boot());
+        failed.and(nodes).iter().for_each(|node| self.restart_once(node));
+    }
+
+    /// An error that a disk returned just before its repair stops the server only afterwards.
+    fn restart_once(&self, node: NodeId) {
+        let lab = self.lab.clone();
+        self.lab.spawn(async move {
+            while lab.with_ledger(|ledger| ledger.disk_faults.failed_since_boot()).contains(node) {
+                if !lab.view(|view| view.up()).contains(node) {
+                    return lab.execute(SimCommand::Boot { node });
+                }
+                lab.sleep(std::time::Duration::from_millis(100)).await;
+            }
+        });
     }
 
     /// Rules are faults too. The messages that they hold back are lost.

@@ -53,6 +53,10 @@ impl DiskFaults {
         self.failing = self.failing.minus(nodes);
     }
 
+    pub fn failed_since_boot(&self) -> NodeSet {
+        self.failed_since_boot
+    }
+
     pub fn booting(&mut self, node: NodeId) {
         self.refused.remove(node);
         self.failed_since_boot =
