@@ -39,11 +39,12 @@ impl PlanRunner {
         failed.and(nodes).iter().for_each(|node| self.restart_once(node));
     }
 
-    /// An error that a disk returned just before its repair stops the server only afterwards.
+    /// An error that a disk returned just before its repair stops the server only afterwards. A
+    /// server that stops more than a second later has no such excuse, and stays down.
     fn restart_once(&self, node: NodeId) {
         let lab = self.lab.clone();
         self.lab.spawn(async move {
-            while lab.with_ledger(|ledger| ledger.disk_faults.failed_since_boot()).contains(node) {
+            for _ in 0..=10 {
                 if !lab.view(|view| view.up()).contains(node) {
                     return lab.execute(SimCommand::Boot { node });
                 }
