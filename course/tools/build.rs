@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
 /// This package, and all of ours that it depends on.
-const PACKAGES: [&str; 18] = [
+const PACKAGES: [&str; 19] = [
+    "cli/userio",
     "course/labs",
     "course/solution",
     "course/std",

@@ -1,0 +1,25 @@
+//! Paths that no shell has expanded: in files, in variables, and after `--option=`.
+
+use std::path::{Path, PathBuf};
+
+/// Replaces a first component `~` with the home directory. `~name` and `./~` stay as they are.
+pub fn expand(path: impl AsRef<Path>) -> PathBuf {
+    resolve(Path::new(""), path)
+}
+
+/// Like [`expand`], for a path that is relative to the directory `base`.
+///
+/// If the path exists as it is written, in a directory named `~`, it stays: a node that keeps its
+/// data there must not start with an empty directory.
+pub fn resolve(base: &Path, path: impl AsRef<Path>) -> PathBuf {
+    let literal = base.join(&path);
+    match (path.as_ref().strip_prefix("~"), std::env::home_dir()) {
+        (Ok(rest), Some(home)) if !literal.exists() => home.iter().chain(rest).collect(),
+        _ => literal,
+    }
+}
+
+/// The expanded path in an environment variable, unless the variable is unset or empty.
+pub fn from_env(name: &str) -> Option<PathBuf> {
+    std::env::var_os(name).filter(|value| !value.is_empty()).map(expand)
+}
