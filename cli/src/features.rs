@@ -34,7 +34,7 @@ pub fn accept_missing(program: Command) -> Command {
 
 /// Refuses a command that [`accept_missing`] has added, as a usage error.
 pub fn refuse(matches: &ArgMatches) -> ExitCode {
-    eprintln!("error: {}", advice(matches.subcommand_name().expect("a command is required")));
+    userio::errln!("error: {}", advice(matches.subcommand_name().expect("a command is required")));
     ExitCode::from(2)
 }
 

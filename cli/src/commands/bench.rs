@@ -125,7 +125,7 @@ async fn run(args: BenchArgs) -> CliResult {
         None => BenchStore::Cluster(cluster.connect().await?.0),
     };
     let duration = humantime::format_duration(settings.duration);
-    eprintln!("measuring for {duration}; Ctrl-C stops the test and prints the results so far");
+    userio::errln!("measuring for {duration}; Ctrl-C stops the test and prints the results so far");
     let BenchResult { report, history } =
         bench::bench(store, settings, stop).await.map_err(bench_error)?;
     print(format!("{}\n{report}", report.settings))?;

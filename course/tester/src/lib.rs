@@ -77,7 +77,7 @@ pub fn main_with_sources(submission: Submission, sources: &[(&str, &str)]) -> Ex
     let sources = sources.iter().filter(|_| !is_worker);
     match sources.map(|(name, text)| scan::check(name, text)).find_map(Result::err) {
         Some(refusal) => {
-            eprintln!("error: the grader would refuse this submission: {refusal}");
+            userio::errln!("error: the grader would refuse this submission: {refusal}");
             ExitCode::from(sim::cli::USAGE)
         }
         None => main(submission),

@@ -40,7 +40,7 @@ pub(crate) fn build(args: &BookArgs) -> Result<u8, String> {
     if problem.is_some() || !output.status.success() {
         return Err(format!("mdbook has failed: {}", problem.unwrap_or("see `mdbook build`")));
     }
-    println!("the book is in `{}`", directory.join("html/index.html").display());
+    userio::outln!("the book is in `{}`", directory.join("html/index.html").display());
     Ok(sim::cli::OK)
 }
 

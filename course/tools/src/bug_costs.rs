@@ -85,16 +85,16 @@ pub fn compare(args: &BugCostsArgs) -> Result<u8, String> {
     let mut table = "| part | bug | our grade | Go tests | unnoticed | our checks that fail |\n\
                      |---|---|--:|--:|--:|---|\n"
         .to_owned();
-    print!("{table}");
+    userio::out!("{table}");
     let mut costs = Vec::new();
     for bug in bugs {
         let cost = BugCost::of(bug)?;
-        print!("{}", cost.row(bug));
+        userio::out!("{}", cost.row(bug));
         table += &cost.row(bug);
         costs.push(cost);
     }
     let summary = wrap(&summary(&costs), "");
-    print!("\n{summary}");
+    userio::out!("\n{summary}");
     if let Some(out) = &args.out {
         let page = format!(
             "# What each planted bug costs\n\n`shardlab course bugs --out FILE` writes this \

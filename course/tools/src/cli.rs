@@ -51,7 +51,7 @@ pub fn execute(matches: &ArgMatches) -> Option<ExitCode> {
         TeacherCommand::Course(CourseCommand::Book(args)) => crate::book::build(&args),
     };
     Some(ExitCode::from(outcome.unwrap_or_else(|why| {
-        eprintln!("error: {why}");
+        userio::errln!("error: {why}");
         sim::cli::USAGE
     })))
 }
@@ -59,7 +59,7 @@ pub fn execute(matches: &ArgMatches) -> Option<ExitCode> {
 fn list_parts() -> u8 {
     for part in tester::PARTS {
         let tests = part.suite(solution::submission()).scenarios.len();
-        println!("{:<3} {tests:>2} tests  {}", part.name, part.title);
+        userio::outln!("{:<3} {tests:>2} tests  {}", part.name, part.title);
     }
     sim::cli::OK
 }

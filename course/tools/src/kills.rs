@@ -52,7 +52,7 @@ pub fn score(args: &KillsArgs) -> Result<u8, String> {
             Ok(plan) => plans.push(plan),
             Err(why) => {
                 let line = format!("REFUSED   {}: {why}", file.display());
-                println!("{}", sim::timeline::text::printable(&line));
+                userio::outln!("{}", sim::timeline::text::printable(&line));
             }
         }
     }
@@ -70,10 +70,10 @@ pub fn score(args: &KillsArgs) -> Result<u8, String> {
         let how = failures.first().map_or("no plan fails".to_owned(), |(_, check)| {
             format!("{plan} fails for {} of {SEEDS} seeds, first `{check}`", failures.len())
         });
-        println!("{:<9} {}: {how}", if is_killed { "KILLED" } else { "SURVIVED" }, bug.name);
+        userio::outln!("{:<9} {}: {how}", if is_killed { "KILLED" } else { "SURVIVED" }, bug.name);
         kills += usize::from(is_killed);
     }
-    println!("Score: {kills} of {}", bugs.len());
+    userio::outln!("Score: {kills} of {}", bugs.len());
     Ok(if kills == bugs.len() { sim::cli::OK } else { sim::cli::VIOLATION })
 }
 

@@ -81,7 +81,7 @@ pub fn create(args: &QuizArgs) -> Result<u8, String> {
     files.insert("quiz.md".into(), quiz.into());
     files.insert("answers/key.md".into(), key.into());
     write_tree(&args.out, &files)?;
-    println!("Wrote `{0}/quiz.md`. Keep `{0}/answers` to yourself.", args.out.display());
+    userio::outln!("Wrote `{0}/quiz.md`. Keep `{0}/answers` to yourself.", args.out.display());
     Ok(sim::cli::OK)
 }
 

@@ -41,7 +41,7 @@ fn main() -> ExitCode {
         ["mutants", "run", ref options @ ..] => mutants::run::all(root(), options),
         ["mutants", "report"] => mutants::report::write(root()),
         ["help" | "--help" | "-h"] => {
-            print!("{HELP}");
+            userio::out!("{HELP}");
             Ok(())
         }
         _ => Err(format!("unknown command or wrong arguments\n\n{HELP}")),
@@ -49,7 +49,7 @@ fn main() -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {
-            eprintln!("error: {}", why.trim_end());
+            userio::errln!("error: {}", why.trim_end());
             ExitCode::FAILURE
         }
     }

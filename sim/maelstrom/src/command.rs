@@ -72,7 +72,7 @@ pub fn execute(matches: &ArgMatches) -> Option<ExitCode> {
         }
     };
     Some(ExitCode::from(outcome.unwrap_or_else(|error| {
-        eprintln!("error: {error}");
+        userio::errln!("error: {error}");
         USAGE
     })))
 }

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     maelstrom::main().unwrap_or_else(|| {
-        eprintln!("{}", maelstrom::ABOUT);
+        userio::errln!("{}", maelstrom::ABOUT);
         ExitCode::from(sim::cli::USAGE)
     })
 }

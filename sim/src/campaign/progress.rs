@@ -62,7 +62,7 @@ impl CampaignProgress {
         );
         self.bar.set_message(text.clone());
         if !self.is_terminal {
-            eprintln!("{text}");
+            userio::errln!("{text}");
         }
     }
 

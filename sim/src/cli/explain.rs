@@ -52,12 +52,12 @@ pub fn explain(suites: &[Suite], args: &ExplainArgs) -> Result<u8, Usage> {
         ));
     }
     if std::io::stderr().is_terminal() {
-        eprintln!("Forking the run up to {} times...\n", args.forks);
+        userio::errln!("Forking the run up to {} times...\n", args.forks);
     }
     let explanation = match explain::explain(&run.suite.system, &run.plan, &timeline, options) {
         Ok(explanation) => explanation,
         Err(error) => {
-            eprintln!("error: {error}");
+            userio::errln!("error: {error}");
             return Ok(INCONCLUSIVE);
         }
     };
@@ -71,7 +71,7 @@ pub fn explain(suites: &[Suite], args: &ExplainArgs) -> Result<u8, Usage> {
     if let Some(path) = &args.out {
         let (explanation, commands) = (Some(&explanation), run.commands.for_page(&timeline));
         write(path, RunPage { explanation, commands, ..RunPage::of(&timeline) }.to_html())?;
-        eprintln!("Wrote {}", path.display());
+        userio::errln!("Wrote {}", path.display());
     }
     Ok(OK)
 }

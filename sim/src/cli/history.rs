@@ -57,7 +57,7 @@ pub fn check_history(args: &CheckHistoryArgs) -> Result<u8, Usage> {
         let history = match read(file, args) {
             Ok(history) => history,
             Err(why) => {
-                eprintln!("error: {}", one_line(&format!("{name}: {why}")));
+                userio::errln!("error: {}", one_line(&format!("{name}: {why}")));
                 worst = worse(worst, USAGE);
                 continue;
             }
@@ -73,7 +73,7 @@ pub fn check_history(args: &CheckHistoryArgs) -> Result<u8, Usage> {
         match page {
             Some((page, passes)) if !passes || worst == OK => super::write(path, &page)?,
             // The page must not show a history that passes as the reason for the exit code.
-            _ => eprintln!(
+            _ => userio::errln!(
                 "error: did not write `{}`: a file is unreadable, and all other histories pass",
                 path.display()
             ),

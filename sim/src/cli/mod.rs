@@ -36,7 +36,6 @@ use crate::compat::files::options;
 use crate::scenario::Suite;
 use clap::{Arg, ArgMatches, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::fmt;
-use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -139,7 +138,7 @@ pub fn parse(program: Command) -> ArgMatches {
     let worker = Command::new(campaign::WORKER).hide(true).arg(Arg::new("words").num_args(0..));
     let matches = options::accept(program).subcommand(worker).get_matches();
     if let Some(notice) = options::notice(&matches) {
-        eprintln!("note: {notice}");
+        userio::errln!("note: {notice}");
     }
     matches
 }
@@ -167,7 +166,7 @@ pub fn execute(suites: &[Suite], matches: &ArgMatches) -> Option<ExitCode> {
         LabCommand::Zoo(args) => zoo::zoo(suites, &args),
     };
     Some(ExitCode::from(outcome.unwrap_or_else(|Usage(why)| {
-        eprintln!("error: {}", one_line(&why));
+        userio::errln!("error: {}", one_line(&why));
         USAGE
     })))
 }
@@ -193,13 +192,7 @@ fn show(text: impl fmt::Display) {
 /// Prints text as it is. If that fails, exits the process: without a message if the reader has
 /// closed the pipe, as `head` does.
 fn print(text: &str) {
-    let mut out = std::io::stdout().lock();
-    if let Err(error) = write!(out, "{text}").and_then(|()| out.flush()) {
-        if error.kind() != std::io::ErrorKind::BrokenPipe {
-            eprintln!("error: cannot write to standard output: {error}");
-        }
-        std::process::exit(USAGE.into());
-    }
+    userio::out!("{text}");
 }
 
 fn write(path: &Path, content: impl AsRef<[u8]>) -> Result<(), Usage> {

@@ -190,7 +190,7 @@ pub(super) fn run_campaign(
     let ends = duration.map(|duration| Instant::now() + duration);
     let in_time = jobs.iter().take_while(|_| {
         if let Some(text) = introduction.take() {
-            eprintln!("{text}");
+            userio::errln!("{text}");
         }
         ends.is_none_or(|ends| Instant::now() < ends)
     });

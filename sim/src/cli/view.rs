@@ -151,7 +151,7 @@ fn input<'a>(
     };
     let files = what.iter().map(read).collect::<Result<Vec<_>, _>>()?;
     let (timeline, warnings) = lines::read(&files).map_err(|error| Usage(error.to_string()))?;
-    warnings.iter().for_each(|warning| eprintln!("warning: {}", one_line(warning)));
+    warnings.iter().for_each(|warning| userio::errln!("warning: {}", one_line(warning)));
     Ok(ViewInput::Events(Box::new(timeline)))
 }
 

@@ -45,7 +45,7 @@ impl ShrinkProgress {
         self.bar.set_message(text.clone());
         self.bar.tick();
         if !self.is_terminal {
-            eprintln!("{text}");
+            userio::errln!("{text}");
         }
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// Prints the problems of a group on stderr, because scripts read the other output.
 fn warn(group: &GroupHealth) {
-    group.problems().iter().for_each(|problem| eprintln!("warning: {problem}"));
+    group.problems().iter().for_each(|problem| userio::errln!("warning: {problem}"));
 }
 
 /// Omits the groups that are safe to switch off.

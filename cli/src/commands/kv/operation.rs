@@ -175,7 +175,7 @@ pub async fn execute(
     match operation {
         KvOperation::Get { raw, stale, .. } => {
             if raw && json {
-                eprintln!("note: --raw has no effect with --json");
+                userio::errln!("note: --raw has no effect with --json");
             }
             let (found, version) = get(client, key.clone(), stale).await?;
             let found = found.ok_or_else(|| absent(&key))?;
@@ -238,7 +238,7 @@ async fn get(
     let read = client.read_with(key, Consistency::Stale).await?;
     if let Some(age) = read.age {
         let index = read.index.0;
-        eprintln!("as of log entry {index}; writes of the last {age:?} may be missing");
+        userio::errln!("as of log entry {index}; writes of the last {age:?} may be missing");
     }
     Ok((read.value, read.version))
 }
@@ -265,7 +265,9 @@ async fn scan(
             return Ok(found);
         }
         if found.len() as u64 >= limit {
-            eprintln!("there are more keys: use a higher --limit, or continue with --after KEY");
+            userio::errln!(
+                "there are more keys: use a higher --limit, or continue with --after KEY"
+            );
             return Ok(found);
         }
     }

@@ -109,7 +109,7 @@ async fn from_pipe(client: &Client, format: KeyFormat) -> CliResult {
             Ok(true) => {}
             Ok(false) => break,
             Err(error) => {
-                eprintln!("error: line {number}: {}", error.message());
+                userio::errln!("error: line {number}: {}", error.message());
                 first_error.get_or_insert(error.without_message());
             }
         }

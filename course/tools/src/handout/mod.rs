@@ -44,14 +44,14 @@ pub fn create(args: &NewCourseArgs) -> Result<u8, String> {
     write_tree(&args.dir, &course_files(&Kit::sources()?, &assigned, &solved)?)?;
     prune_lock_file(&args.dir).map_err(|why| format!("cannot write the lock file: {why}"))?;
     if !solved.is_empty() {
-        eprintln!(
+        userio::errln!(
             "warning: students get the solution of {}, because the assigned parts build on it",
             listed(&solved)
         );
     }
     let (dir, first) = (args.dir.display(), assigned.first().unwrap_or(&""));
-    println!("Created a course with {}. Try it:", listed(&assigned));
-    println!("  cd {dir} && cargo run -- run {first}");
+    userio::outln!("Created a course with {}. Try it:", listed(&assigned));
+    userio::outln!("  cd {dir} && cargo run -- run {first}");
     Ok(sim::cli::OK)
 }
 

@@ -61,7 +61,7 @@ pub fn measure(
             return Err(format!("no test name begins with `{start}`: correct `baseline.rs`"));
         }
     }
-    eprintln!("{} scenarios, hunts and tests run without a mutant", all.len());
+    userio::errln!("{} scenarios, hunts and tests run without a mutant", all.len());
     let useful = Mutex::new(Vec::new());
     in_parallel(cores(), &all, |job, detector| {
         if let Some(detector) = measured(directory, job, detector)? {
@@ -100,7 +100,7 @@ fn measured(directory: &Path, job: usize, detector: &Detector) -> Result<Option<
         Some(NO_RESULT) => Err(format!("`{name}` has no result: see `{}`", log.display())),
         // For example, some tests need cargo.
         Some(how) => {
-            eprintln!("not used ({how} without a mutant): {name}");
+            userio::errln!("not used ({how} without a mutant): {name}");
             Ok(None)
         }
     }

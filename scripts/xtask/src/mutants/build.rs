@@ -124,7 +124,7 @@ pub fn create(root: &Path) -> Result<()> {
     let library = source.join("labrpc/src/lib.rs");
     strip::write(&library, &(strip::read(&library)? + SWITCH))?;
     let (mutants, tests) = compile(&directory)?;
-    eprintln!("the program contains {} mutants", mutants.len());
+    userio::errln!("the program contains {} mutants", mutants.len());
     let laboratory = directory.join("build/release/shardlab");
     let detectors = baseline::measure(&directory, &laboratory, &tests)?;
     let build = Build { commit: commit.trim().into(), mutants, detectors };
@@ -169,7 +169,7 @@ fn compile(directory: &Path) -> Result<(Vec<Mutant>, Vec<TestProgram>)> {
             let errors = errors.filter(|text| text.starts_with("error")).collect::<String>();
             return Err(format!("{errors}\nno mutant causes these errors in the copy"));
         }
-        eprintln!("{} mutants do not compile: dropped", invalid.len());
+        userio::errln!("{} mutants do not compile: dropped", invalid.len());
         dropped.extend(invalid);
     }
 }

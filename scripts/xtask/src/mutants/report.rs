@@ -18,7 +18,7 @@ pub fn write(root: &Path) -> Result<()> {
     let proofs: Proofs = toml::from_str(&strip::read(&root.join("docs/internals/mutants.toml"))?)
         .map_err(|why| format!("docs/internals/mutants.toml: {why}"))?;
     let page = page(&build, &results(&directory, &build), &proofs)?;
-    println!("{}", page.split("\n## Survivors").next().unwrap_or_default());
+    userio::outln!("{}", page.split("\n## Survivors").next().unwrap_or_default());
     strip::write(&root.join("docs/internals/mutants.md"), &page)
 }
 

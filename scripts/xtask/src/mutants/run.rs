@@ -121,7 +121,7 @@ pub fn all(root: &Path, arguments: &[&str]) -> Result<()> {
         let earlier = tested.get(&mutant.number);
         earlier.is_none_or(|earlier| !due(&build, mutant.number, earlier).is_empty())
     });
-    eprintln!("{} mutants to test", left.len());
+    userio::errln!("{} mutants to test", left.len());
     in_parallel(choice.jobs, &left, |job, mutant| {
         let Mutant { number, file, line, change } = mutant;
         let new = || Tested { file: file.clone(), change: change.clone(), ..Tested::default() };
@@ -135,7 +135,7 @@ pub fn all(root: &Path, arguments: &[&str]) -> Result<()> {
             None if build.reaches(*number) => "SURVIVED".into(),
             None => "NOT REACHED".into(),
         };
-        eprintln!("{outcome} ({:.1} s): {file}:{line}: {change}", result.cpu_seconds);
+        userio::errln!("{outcome} ({:.1} s): {file}:{line}: {change}", result.cpu_seconds);
         Ok(())
     })
 }
@@ -230,7 +230,7 @@ pub fn judge(
     let again = if is_clean && first != NO_RESULT { failure(mutant)? } else { None };
     let again = again.filter(|how| *how != NO_RESULT);
     if again.is_none() {
-        eprintln!("not counted, mutant {mutant}: {first} of `{}`", detector.name);
+        userio::errln!("not counted, mutant {mutant}: {first} of `{}`", detector.name);
     }
     Ok(again)
 }

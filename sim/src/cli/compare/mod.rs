@@ -47,7 +47,11 @@ pub fn compare(suites: &[Suite], args: &CompareArgs) -> Result<u8, Usage> {
         if let Some(violation) = report.violation().filter(|_| exit_code == OK) {
             let file = PathBuf::from("compare-failure.json");
             write(&file, plan.to_json())?;
-            eprintln!("error: a run violates `{}`: replay `{}`", violation.check, file.display());
+            userio::errln!(
+                "error: a run violates `{}`: replay `{}`",
+                violation.check,
+                file.display()
+            );
             exit_code = VIOLATION;
         }
         Ok(report.history)

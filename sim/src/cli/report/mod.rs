@@ -135,10 +135,10 @@ fn read(paths: &[PathBuf]) -> Result<(Merged, bool), Usage> {
 
 fn print_bad_lines(path: &Path, read: &FileSummary) {
     for bad in read.bad.iter().take(BAD_SHOWN) {
-        eprintln!("{}:{}: {}", path.display(), bad.line, one_line(&bad.why));
+        userio::errln!("{}:{}: {}", path.display(), bad.line, one_line(&bad.why));
     }
     if let more @ 1.. = read.bad.len().saturating_sub(BAD_SHOWN) {
-        eprintln!("{}: and {}", path.display(), format_count(more, "more line"));
+        userio::errln!("{}: and {}", path.display(), format_count(more, "more line"));
     }
 }
 
