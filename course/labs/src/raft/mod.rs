@@ -16,6 +16,8 @@ pub use message::{
     Message, RequestVote, RequestVoteReply,
 };
 pub use node::{Applies, Io, RaftNode};
+#[doc(hidden)]
+pub use node::{StepPhase, boot_for_tester};
 
 use bytes::Bytes;
 use labrpc::{Index, NodeId, Term, Time};

@@ -33,6 +33,17 @@ pub struct Io {
     now: Time,
     changes: ChangeTracker,
     effects: Vec<RaftEffect>,
+    deferred: Vec<(StepPhase, Box<dyn FnOnce() + Send>)>,
+}
+
+/// A moment after a method of the server has returned. Events show its new state, and then its
+/// effects happen.
+#[doc(hidden)]
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum StepPhase {
+    BeforeEvents,
+    BeforeEffects,
+    AfterEffects,
 }
 
 enum RaftEffect {
@@ -82,6 +93,35 @@ impl Io {
     pub fn bug(&self, name: &str) -> bool {
         self.env.bug(name)
     }
+
+    /// For the tester: the messages of this step so far, with their receivers.
+    #[doc(hidden)]
+    pub fn sent(&self) -> impl Iterator<Item = (NodeId, &Message)> {
+        self.effects.iter().filter_map(|effect| match effect {
+            RaftEffect::Send(to, message, _) => Some((*to, message)),
+            _ => None,
+        })
+    }
+
+    /// For the tester: reports on this step once the trace shows it.
+    #[doc(hidden)]
+    pub fn defer(&mut self, until: StepPhase, report: impl FnOnce() + Send + 'static) {
+        self.deferred.push((until, Box::new(report)));
+    }
+
+    fn reach(&mut self, phase: StepPhase) {
+        self.deferred.extract_if(.., |(until, _)| *until == phase).for_each(|(_, report)| report());
+    }
+}
+
+/// [`RaftNode::boot_for_tester`] with a closure. It has this name so that the grader refuses it.
+#[doc(hidden)]
+pub fn boot_for_tester(
+    env: &Env,
+    config: RaftConfig,
+    new: impl FnOnce(RaftConfig, Persistent, &mut Io) -> Box<dyn Raft>,
+) -> Result<(RaftNode, Applies), String> {
+    RaftNode::boot(env, config, new)
 }
 
 /// A running server of Raft, as its service sees it. A clone is the same server.
@@ -98,11 +138,20 @@ impl RaftNode {
         config: RaftConfig,
         new: NewRaft,
     ) -> Result<(RaftNode, Applies), String> {
+        RaftNode::boot(env, config, new)
+    }
+
+    fn boot(
+        env: &Env,
+        config: RaftConfig,
+        new: impl FnOnce(RaftConfig, Persistent, &mut Io) -> Box<dyn Raft>,
+    ) -> Result<(RaftNode, Applies), String> {
         let node = env.node.clone();
         let (file, saved) = StateFile::open(node.blocking_disk()).map_err(|why| why.to_string())?;
         let reported = ReportedStatus::of_recovery(&node, &saved);
         let (rng, changes) = (node.rng("raft"), ChangeTracker::new(&saved));
-        let mut io = Io { env: env.clone(), rng, now: node.now(), changes, effects: Vec::new() };
+        let (effects, deferred) = Default::default();
+        let mut io = Io { env: env.clone(), rng, now: node.now(), changes, effects, deferred };
         let raft = new(config, saved, &mut io);
         let (service, applies) = mpsc::unbounded();
         let mut driver = NodeDriver { raft, io, file: Some(file), reported, service, timer: None };
@@ -192,12 +241,14 @@ impl NodeDriver {
 
     fn finish_step(&mut self, is_install: bool) {
         let (status, io) = (self.raft.status(), &mut self.io);
-        let node = &io.env.node;
+        io.reach(StepPhase::BeforeEvents);
         // A single server wins in the step in which it campaigns. Its vote counts once it is saved.
         let wins_at_once =
             status.role == ServerRole::Leader && status.state.term != self.reported.term;
         let role = if wins_at_once { ServerRole::Candidate } else { status.role };
-        self.reported.report_state(node, RaftStatus { role, ..status }, is_install);
+        self.reported.report_state(&io.env.node, RaftStatus { role, ..status }, is_install);
+        io.reach(StepPhase::BeforeEffects);
+        let node = &io.env.node;
         let saves_itself = io.env.is_tested(PERSISTENCE);
         let implicit = if saves_itself { None } else { io.changes.next_record(status.state) };
         for effect in implicit.map(RaftEffect::Save).into_iter().chain(io.effects.drain(..)) {
@@ -220,6 +271,7 @@ impl NodeDriver {
             self.reported.report_state(node, status, false);
         }
         self.reported.report_commit(node, status.commit_index);
+        io.reach(StepPhase::AfterEffects);
     }
 }
 

@@ -1,5 +1,6 @@
 //! How a server and the service on top of it interact.
 
+use crate::checks::CheckInfo;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use labrpc::{Index, Members, NodeId, Term};
@@ -88,17 +89,38 @@ pub enum ApplyMsg {
 ///
 /// The server reports each step when it happens, before any client can see its effect.
 #[derive(Clone)]
-pub struct ServiceObserver(Arc<dyn Fn(ServiceEvent<'_>) + Send + Sync>);
+pub struct ServiceObserver {
+    observe: Arc<dyn Fn(ServiceEvent<'_>) + Send + Sync>,
+    violate: Arc<dyn Fn(&'static CheckInfo, String) + Send + Sync>,
+}
 
 impl ServiceObserver {
     #[doc(hidden)]
     pub fn new(observe: impl Fn(ServiceEvent<'_>) + Send + Sync + 'static) -> ServiceObserver {
-        ServiceObserver(Arc::new(observe))
+        let violate = |check: &'static CheckInfo, detail: String| panic!("{}: {detail}", check.id);
+        ServiceObserver { observe: Arc::new(observe), violate: Arc::new(violate) }
+    }
+
+    #[doc(hidden)]
+    pub fn on_violation(
+        self,
+        violate: impl Fn(&'static CheckInfo, String) + Send + Sync + 'static,
+    ) -> ServiceObserver {
+        ServiceObserver { violate: Arc::new(violate), ..self }
+    }
+
+    /// Reports a violation that only the node can see, at the latest event. The run ends unless
+    /// the plan disables the check. A [checker](super::RunChecker) of the system must list it.
+    ///
+    /// # Panics
+    /// If the observer belongs to no run.
+    pub fn violate(&self, check: &'static CheckInfo, detail: String) {
+        (self.violate)(check, detail);
     }
 
     /// Reports a step.
     pub fn notify(&self, event: ServiceEvent<'_>) {
-        (self.0)(event);
+        (self.observe)(event);
     }
 }
 

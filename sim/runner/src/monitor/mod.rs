@@ -21,6 +21,7 @@ pub use triggers::Fired;
 pub use waiters::Interest;
 
 use labrpc::sim::{EventTime, Observed, Observer, SimCommand, SimHandle, View};
+use sim_oracle::{CheckInfo, Violation};
 use std::any::Any;
 
 /// The observer of a run. It has one type for all protocols, so that any task can find it.
@@ -52,6 +53,17 @@ pub trait Monitored {
             let monitor: &mut dyn Any = monitor;
             talk(monitor.downcast_mut().expect("a protocol asks only for its own monitor"))
         })
+    }
+}
+
+/// Reports a violation at the latest event, and ends the run unless the plan disables the check.
+pub fn end_with_violation(lab: &SimHandle, check: &'static CheckInfo, detail: String) {
+    let ends = lab.with_ledger(|ledger| {
+        ledger.violate(Violation::of(check, detail, ledger.stamp));
+        ledger.violation.is_some()
+    });
+    if ends {
+        lab.execute(SimCommand::End);
     }
 }
 

@@ -1,15 +1,15 @@
 //! Passes the reports of a black box to the run.
 
 use crate::execution::Shared;
-use crate::monitor::Monitored;
+use crate::monitor::end_with_violation;
 use crate::reports::ClientReport;
 use history::{Call, Reply};
-use labrpc::sim::{SimCommand, SimHandle};
+use labrpc::sim::SimHandle;
 use labrpc::{Env, NodeId, Time};
 use sim_model::system::LogStep;
 use sim_model::system::black_box::Referee;
 use sim_model::system::kv::{CallError, ClerkReply};
-use sim_oracle::{CheckInfo, Violation};
+use sim_oracle::CheckInfo;
 use std::sync::Weak;
 
 pub struct RunReferee {
@@ -26,13 +26,7 @@ impl Referee for RunReferee {
     fn violate(&self, check: &'static CheckInfo, detail: String) {
         // An event is one line. The report has the whole text.
         self.lab.note(None, detail.lines().next().unwrap_or_default());
-        let ends = self.lab.with_ledger(|ledger| {
-            ledger.violate(Violation::of(check, detail, ledger.stamp));
-            ledger.violation.is_some()
-        });
-        if ends {
-            self.lab.execute(SimCommand::End);
-        }
+        end_with_violation(&self.lab, check, detail);
     }
 
     fn note(&self, node: Option<NodeId>, text: &str) {

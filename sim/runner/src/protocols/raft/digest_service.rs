@@ -7,7 +7,7 @@
 use super::RaftRun;
 use super::monitor::RaftMonitor;
 use crate::execution::refuse_to_start;
-use crate::monitor::Monitored;
+use crate::monitor::{Monitored, end_with_violation};
 use crate::reports::ServiceReport;
 use bytes::Bytes;
 use futures::StreamExt;
@@ -39,7 +39,7 @@ pub(super) async fn boot(raft: Arc<RaftRun>, env: Env) {
 
 /// Reports the steps of a server with its own state machine.
 fn observer(env: &Env, lab: &SimHandle) -> ServiceObserver {
-    let (env, lab) = (env.clone(), lab.clone());
+    let (env, lab, run) = (env.clone(), lab.clone(), lab.clone());
     ServiceObserver::new(move |event| match event {
         ServiceEvent::Applied { index, term, command, executed, digest } => {
             let command = command.cloned();
@@ -71,6 +71,7 @@ fn observer(env: &Env, lab: &SimHandle) -> ServiceObserver {
             lab.report_from(&env, &ServiceReport::State { index, state: digest });
         }
     })
+    .on_violation(move |check, detail| end_with_violation(&run, check, detail))
 }
 
 /// The state of the runner's service.
