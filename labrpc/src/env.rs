@@ -168,6 +168,7 @@ impl Env {
 
     /// Spawns a task that runs until it completes or the boot ends. If the task panics, a real node
     /// halts, and a simulation ends.
+    #[track_caller]
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         match &self.backend {
             #[cfg(feature = "sim")]

@@ -3,13 +3,12 @@
 //!
 //! `SHARDLAB_SEEDS=1000` selects the seeds 0 to 999, and `SHARDLAB_SEEDS=17..18` only seed 17.
 
-use crate::campaign::{
-    Finding, Job, RunCommands, Seeds, cargo_run, failure_report, run_with_timeout,
-};
+use crate::campaign::{Finding, Job, RunCommands, Seeds, cargo_run, failure_report, run_or_stop};
 use crate::plan::Plan;
 use crate::runner::{Record, RunReport};
 use crate::scenario::Suite;
 use crate::system::SystemUnderTest;
+use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +19,7 @@ pub use crate::compat::api::items::testing::*;
 const SEEDS: u64 = 50;
 /// Targeted scenarios whose crash point is reached only with the planted bug.
 const ONLY_WITH_THE_BUG: [&str; 1] = ["crash-while-the-log-is-rewritten"];
-/// Real time after which a run counts as hung.
+/// The limit of a run: see [`run_or_stop`].
 const HANG_AFTER: Duration = Duration::from_secs(60);
 
 /// The seeds that `SHARDLAB_SEEDS` selects, or else 0 to 49.
@@ -45,21 +44,18 @@ pub fn seeds_or(default: u64) -> std::ops::Range<u64> {
 /// Executes a run.
 ///
 /// # Panics
-/// If the run does not end within 60 seconds of real time. Its thread keeps running: code that
-/// loops without yielding cannot be stopped from inside its process.
+/// With the last events, if the run hangs or crashes: see [`run_or_stop`]. If other tests cannot go
+/// on after that, for example after endless allocation, the report ends the process.
 pub fn execute_plan(system: &Arc<dyn SystemUnderTest>, plan: &Plan, record: Record) -> RunReport {
-    run_with_timeout(system, plan, record, HANG_AFTER).unwrap_or_else(|| {
-        panic!(
-            "HUNG  {} {}, seed {}: the run did not end within {HANG_AFTER:?} of real time, because \
-             some code loops without yielding; `{} run {} --seeds {}..{}` shows its last output",
-            plan.suite,
-            plan.scenario,
-            plan.seed,
-            program(),
-            plan.scenario,
-            plan.seed,
-            plan.seed + 1
-        )
+    run_or_stop(system, &Arc::new(plan.clone()), record, HANG_AFTER).unwrap_or_else(|stuck| {
+        let commands = RunCommands::of_job(&program(), &Job::of(plan));
+        let report = stuck.report(&commands, Some(timeline::text::Screen::PLAIN));
+        if stuck.has_spoiled_process() {
+            // The harness would keep the message of a panic until all tests have ended.
+            _ = writeln!(std::io::stderr(), "\n{report}");
+            std::process::exit(101);
+        }
+        panic!("{report}")
     })
 }
 

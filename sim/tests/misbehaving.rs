@@ -23,8 +23,17 @@ struct Misbehaving;
 
 struct Silent;
 
-const BUGS: [&str; 7] =
-    ["does-nothing", "prints", "panics", "dies", "never-waits", "goes-round", "looks-at-addresses"];
+const BUGS: [&str; 9] = [
+    "does-nothing",
+    "prints",
+    "panics",
+    "dies",
+    "never-waits",
+    "goes-round",
+    "looks-at-addresses",
+    "locks-twice",
+    "recurses",
+];
 
 /// With this argument the program deletes its own executable and continues.
 const LOSES_ITS_FILE: &str = "loses-its-file";
@@ -87,6 +96,11 @@ async fn misbehave(env: Env, bug: String) {
                 std::hint::spin_loop();
             }
         }
+        "locks-twice" if env.id() == NodeId(2) => {
+            let mutex = std::sync::Mutex::new(());
+            let _guards = [mutex.lock(), mutex.lock()];
+        }
+        "recurses" if env.id() == NodeId(2) => recurse(&env, &[0; 3_000]),
         "goes-round" => loop {
             env.sleep(Duration::from_nanos(1)).await;
         },
@@ -96,6 +110,13 @@ async fn misbehave(env: Env, bug: String) {
             env.sleep(Duration::from_nanos(address % 1_000_003)).await;
         }
         _ => {}
+    }
+}
+
+/// Overflows the stack inside the allocator or the simulator, whose lock then stays taken.
+fn recurse(env: &Env, bytes: &[u8]) {
+    if env.now() != labrpc::Time::NEVER {
+        recurse(env, &std::hint::black_box(bytes.to_vec()));
     }
 }
 
@@ -193,6 +214,33 @@ fn hung_and_died_runs_are_inconclusive() {
         lines.lines().any(|line| line.starts_with(r#"{"found":"died","suite":"misbehaving""#)),
         "{lines}"
     );
+}
+
+fn each_command_names_the_task_that_did_not_return_and_shows_the_last_events() {
+    let page = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join("stuck.html");
+    let check = |command: &str, bug: &str, why: &str| {
+        let line = format!("{command} --bug {bug} --hang-after 1");
+        let (code, says) = run_command(&Vec::from_iter(line.split(' ')));
+        let task = "S2 did not return from the task spawned at sim/tests/misbehaving.rs:";
+        assert!(code == Some(3) && says.contains(task) && says.contains(why), "{line}: {says}");
+        assert!(says.contains(" e1 ") && says.contains("BOOT no. 1"), "{line}: {says}");
+    };
+    _ = std::fs::remove_file(&page);
+    std::thread::scope(|scope| {
+        for command in [
+            "run initial-election --jobs 1",
+            "replay initial-election",
+            "replay initial-election --trace",
+            "view initial-election --out stuck.html",
+            "explain initial-election",
+            "shrink initial-election",
+        ] {
+            let blocked = if cfg!(target_os = "linux") { "still blocked" } else { "still" };
+            scope.spawn(move || check(command, "locks-twice", blocked));
+            scope.spawn(move || check(command, "recurses", "overflowed its stack"));
+        }
+    });
+    assert!(page.exists());
 }
 
 /// Every run fails, including those that are in progress when the campaign has enough failures.
@@ -310,7 +358,9 @@ fn a_campaign_continues_after_its_executable_was_removed() {
 fn main() -> ExitCode {
     let suites: [Suite; 1] = [sim::scenario::raft::suite(Arc::new(Misbehaving))];
     match std::env::args().nth(1).as_deref() {
-        Some(WORKER | "run" | "replay") => return sim::cli::main(&suites),
+        Some(WORKER | "run" | "replay" | "view" | "explain" | "shrink") => {
+            return sim::cli::main(&suites);
+        }
         Some(LOSES_ITS_FILE) => {
             let file = std::env::current_exe().expect("this program has a file");
             std::fs::remove_file(file).expect("it can be removed");
@@ -345,6 +395,7 @@ fn main() -> ExitCode {
         "addresses differ between processes"
     );
     hung_and_died_runs_are_inconclusive();
+    each_command_names_the_task_that_did_not_return_and_shows_the_last_events();
     no_more_failures_are_reported_than_asked_for();
     an_interrupted_campaign_reports_its_results();
     a_failure_that_also_occurs_without_the_bug_is_not_a_detection();

@@ -29,7 +29,7 @@ pub mod text;
 pub use causality::{CausalPast, Causality};
 pub use explanation::{Counterfactual, Curve, CurvePoint, Explanation, Jump};
 pub use model::{
-    DeliveryOutcome, EventKind, FailedCheck, LogCopy, NodeLane, StateChange, Timeline,
+    DeliveryOutcome, EventKind, FailedCheck, LogCopy, NodeLane, PRINTS, StateChange, Timeline,
     TimelineEvent,
 };
 pub use story::story;

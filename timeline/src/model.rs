@@ -6,6 +6,9 @@ use std::sync::Arc;
 /// A message that travels this long is late, in nanoseconds.
 const LATE_AFTER: u64 = 100_000_000;
 
+/// The text of a note begins with this if the note is a line that its node has printed.
+pub const PRINTS: &str = "prints: ";
+
 /// The events of one run.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Timeline {
@@ -165,6 +168,11 @@ impl TimelineEvent {
         TimelineEvent { lane, kind, text: text.into(), ..TimelineEvent::default() }
     }
 
+    /// Whether the event is a line that its node has printed.
+    pub fn is_output(&self) -> bool {
+        self.kind == EventKind::Note && self.text.starts_with(PRINTS)
+    }
+
     /// The value to which the event sets a field of its node.
     pub fn sets(&self, name: &str) -> Option<&str> {
         self.changes.iter().rev().find_map(|change| match change {
@@ -195,6 +203,11 @@ pub struct FailedCheck<E = usize> {
 }
 
 impl<E> FailedCheck<E> {
+    /// Whether the run was stopped because it hung or died. No property is then known to fail.
+    pub fn is_stop(&self) -> bool {
+        matches!(&*self.check, "hung" | "died")
+    }
+
     pub(crate) fn map_events<T>(self, mut convert: impl FnMut(E) -> T) -> FailedCheck<T> {
         let FailedCheck { check, detail, property, source, lesson, event, conflict } = self;
         let (event, conflict) = (convert(event), conflict.into_iter().map(convert).collect());

@@ -6,10 +6,12 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use labrpc::{Kind, NodeId, Rng, Time, lock};
+use labrpc::sim::{Activity, within};
+use labrpc::{Kind, NodeId, Rng, SourceLine, Time, lock};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::future::poll_fn;
+use std::panic::Location;
 use std::sync::{Arc, Mutex, Weak};
 use std::task::Poll;
 use std::time::Duration;
@@ -36,7 +38,7 @@ pub type CallGate = Arc<dyn Fn(NodeId, Kind) -> BoxFuture<'static, bool> + Send 
 
 /// Decodes a request and starts its handler. `None`: the request cannot be decoded.
 type Handler = Arc<dyn Fn(&[u8]) -> Option<BoxFuture<'static, Bytes>> + Send + Sync>;
-type Handlers = Mutex<Vec<(Kind, Handler)>>;
+type Handlers = Mutex<Vec<(Kind, Handler, SourceLine)>>;
 
 /// The access of a node to the outside world, until its next crash. A clone is the same
 /// environment.
@@ -97,6 +99,7 @@ impl Env {
     }
 
     /// Starts a task. It ends when it completes or the node crashes.
+    #[track_caller]
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.node.spawn(task);
     }
@@ -124,6 +127,7 @@ impl Env {
 
     /// Answers each call of `A` with `handler`, from now on. While a handler waits, the node
     /// handles other calls. A call without a handler gets no reply.
+    #[track_caller]
     pub fn handle<A: Rpc, F>(&self, handler: impl Fn(A) -> F + Send + Sync + 'static)
     where
         F: Future<Output = A::Reply> + Send + 'static,
@@ -135,6 +139,7 @@ impl Env {
         self.add_handler(A::KIND, erased);
     }
 
+    #[track_caller]
     fn add_handler(&self, kind: Kind, handler: Handler) {
         let mut known = lock(&self.state.handlers);
         let handlers = known.upgrade().unwrap_or_else(|| {
@@ -144,8 +149,8 @@ impl Env {
             handlers
         });
         let mut handlers = lock(&handlers);
-        assert!(handlers.iter().all(|(other, _)| *other != kind), "`{kind}` has two handlers");
-        handlers.push((kind, handler));
+        assert!(handlers.iter().all(|(other, ..)| *other != kind), "`{kind}` has two handlers");
+        handlers.push((kind, handler, Location::caller()));
     }
 
     /// Whether this part or a later one is tested. Parts are ordered like their names.
@@ -164,8 +169,12 @@ async fn serve(node: labrpc::Env, handlers: Arc<Handlers>) {
     let mut running = FuturesUnordered::new();
     poll_fn(|context| {
         while let Poll::Ready(request) = node.poll_accept(context) {
-            let handler = lock(&handlers).iter().find(|(kind, _)| *kind == request.kind).cloned();
-            if let Some(reply) = handler.and_then(|(_, handler)| handler(&request.body)) {
+            let handler = lock(&handlers).iter().find(|(kind, ..)| *kind == request.kind).cloned();
+            let Some((kind, handler, source)) = handler else { continue };
+            let (me, from) = (node.id(), request.from);
+            let activity = move || Activity::task(me, Some(source)).handling(kind, from);
+            if let Some(mut reply) = within(activity, || handler(&request.body)) {
+                let reply = poll_fn(move |context| within(activity, || reply.poll_unpin(context)));
                 running.push(reply.map(|reply| (request, reply)));
             }
         }

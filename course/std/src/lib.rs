@@ -4,18 +4,34 @@
 //! thread or a process, or open a file does not compile. Such code makes runs nondeterministic, and
 //! could deceive the grader. The environment of a node has a replacement for each of them.
 
+#[doc(hidden)]
+pub mod output;
+
 pub use std::{
     any, array, borrow, boxed, cell, char, clone, cmp, convert, default, error, fmt, future, iter,
-    marker, mem, num, ops, option, pin, prelude, primitive, rc, result, slice, str, string, task,
-    vec,
+    marker, mem, num, ops, option, pin, primitive, rc, result, slice, str, string, task, vec,
 };
 pub use std::{
-    assert, assert_eq, assert_ne, cfg, concat, dbg, debug_assert, debug_assert_eq, debug_assert_ne,
-    eprint, eprintln, file, format, format_args, line, matches, print, println, stringify, todo,
-    unimplemented, unreachable, write, writeln,
+    assert, assert_eq, assert_ne, cfg, concat, debug_assert, debug_assert_eq, debug_assert_ne,
+    file, format, format_args, line, matches, stringify, todo, unimplemented, unreachable, write,
+    writeln,
 };
 // The module `core::panic` has no panic hook, unlike `std::panic`.
 pub use core::panic;
+
+/// The names that need no import, with the printing macros of this crate.
+pub mod prelude {
+    macro_rules! editions {
+        ($($edition:ident)*) => {$(
+            /// The prelude of an edition.
+            pub mod $edition {
+                pub use crate::{dbg, eprint, eprintln, print, println};
+                pub use std::prelude::$edition::*;
+            }
+        )*};
+    }
+    editions!(v1 rust_2015 rust_2018 rust_2021 rust_2024);
+}
 
 /// The ordered collections. The order of a hash table could differ between machines.
 pub mod collections {

@@ -9,11 +9,12 @@ pub use crate::sandbox::MEMORY_LIMIT;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use shardlab_labs::Submission;
-use sim::campaign::{Finding, Job, RunCommands, failure_report};
+use sim::campaign::{Finding, Job, RunCommands, failure_report, run_or_stop};
 use sim::plan::Plan;
 use sim::runner::{Record, RunOutcome, run_plan};
 use sim::scenario::Suite;
 use sim::shrink::{Options, Runner, shrink};
+use sim::timeline::Timeline;
 use sim::timeline::page::RunPage;
 use sim::timeline::text::Screen;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -34,6 +35,17 @@ pub enum GraderRequest {
     /// Shrink a failing plan with at most this many runs, and describe the result. The reply is
     /// [`WorkerReply::Explained`].
     Explain(#[serde(deserialize_with = "plan_from_text")] Plan, u64),
+}
+
+/// Asks a worker whether the code gets stuck in the run of a plan. The reply is
+/// [`WorkerReply::Verdict`] if the run ends, and otherwise [`WorkerReply::Explained`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct WatchRequest {
+    /// The plan.
+    #[serde(deserialize_with = "plan_from_text")]
+    pub watch: Plan,
+    /// The limit of the run.
+    pub limit: Duration,
 }
 
 /// Calls the compiled parser of plans. Another copy of it would be two fifths of this package.
@@ -77,7 +89,13 @@ fn serve(submission: Submission) -> Option<()> {
     let suites = crate::suites(submission);
     let suite_of = |plan: &Plan| suites.iter().find(|suite| suite.name == plan.suite);
     for line in std::io::stdin().lines() {
-        send(&match serde_json::from_str(&line.ok()?).ok()? {
+        let line = line.ok()?;
+        let Ok(request) = serde_json::from_str(&line) else {
+            let request: WatchRequest = serde_json::from_str(&line).ok()?;
+            send(&watch(suite_of(&request.watch)?, request)?)?;
+            continue;
+        };
+        send(&match request {
             GraderRequest::Run(plan) => WorkerReply::Verdict(verdict(suite_of(&plan)?, &plan)),
             GraderRequest::Explain(plan, runs) => {
                 WorkerReply::Explained(explain(suite_of(&plan)?, plan, runs))
@@ -116,12 +134,31 @@ fn explain(suite: &Suite, mut plan: Plan, budget: u64) -> Option<ShownFailure> {
     let RunOutcome::Violated(violation) = &mut run.outcome else { return None };
     violation.detail = portable(&violation.detail).chars().take(MAX_DETAIL_CHARS).collect();
     let finding = Finding::Violation(violation.clone());
-    let commands = RunCommands::new("cargo run --", &format!("{}.json", plan.scenario));
+    let commands = commands_of(&plan);
     let report = failure_report(&commands, &Job::of(&plan), &finding, Some(&run), Screen::PLAIN);
-    let timeline = run.timeline();
-    let commands = vec![("Replay", commands.of("replay") + " --trace")];
-    let page = RunPage { commands, ..RunPage::of(&timeline) }.to_html();
-    Some(ShownFailure { report, plan: serde_json::to_string(&plan).ok()?, page })
+    shown(&plan, report, &run.timeline())
+}
+
+fn watch(suite: &Suite, request: WatchRequest) -> Option<WorkerReply> {
+    let plan = std::sync::Arc::new(request.watch);
+    let stuck = match run_or_stop(&suite.system, &plan, Record::Everything, request.limit) {
+        Ok(run) => return Some(WorkerReply::Verdict(run.violation().map(|it| it.check.clone()))),
+        // Where a slow run stops depends on the machine.
+        Err(stuck) if stuck.was_advancing() => return Some(WorkerReply::Explained(None)),
+        Err(stuck) => stuck,
+    };
+    let report = stuck.report(&commands_of(&plan), Some(Screen::PLAIN));
+    Some(WorkerReply::Explained(shown(&plan, report, &stuck.timeline)))
+}
+
+fn commands_of(plan: &Plan) -> RunCommands {
+    RunCommands::new("cargo run --", &format!("{}.json", plan.scenario))
+}
+
+fn shown(plan: &Plan, report: String, timeline: &Timeline) -> Option<ShownFailure> {
+    let commands = vec![("Replay", commands_of(plan).of("replay") + " --trace")];
+    let page = RunPage { commands, ..RunPage::of(timeline) }.to_html();
+    Some(ShownFailure { report, plan: serde_json::to_string(plan).ok()?, page })
 }
 
 /// Removes the directories of this machine from the location of a panic in a library.

@@ -2,6 +2,7 @@
 //! or inside a timer callback.
 
 use super::env::SimEnv;
+use super::probe::Activity;
 use super::tasks;
 use super::world::{Deferred, SharedWorld};
 use crate::env::Env;
@@ -68,5 +69,5 @@ fn start(node: NodeId, shared: &Arc<SharedWorld>, handle: &Handle) {
     });
     // The task also calls `boot_fn`, so a panic before the first await is caught as well.
     let boot = async move { boot_fn(env).await };
-    tasks::spawn(shared, &machine, Some(node), Box::pin(boot));
+    tasks::spawn(shared, &machine, Some(Activity::task(node, None)), Box::pin(boot));
 }

@@ -6,6 +6,7 @@
 
 use super::disk_ops::Issued;
 use super::observe::{Effect, Observed};
+use super::probe::Activity;
 use super::tasks;
 use super::world::{BootId, SharedWorld, World};
 use crate::disk_op::{DiskError, DiskOp};
@@ -62,10 +63,12 @@ impl SimEnv {
     }
 
     /// Spawns a boxed task, so that the executor is compiled only once.
+    #[track_caller]
     pub fn spawn(&self, task: BoxFuture<'static, ()>) {
         let is_running = self.shared.lock().is_running(self.boot_id);
         if is_running {
-            tasks::spawn(&self.shared, &self.machine, Some(self.boot_id.node), task);
+            let activity = Activity::task(self.boot_id.node, Some(Location::caller()));
+            tasks::spawn(&self.shared, &self.machine, Some(activity), task);
         }
     }
 

@@ -101,6 +101,7 @@ impl SharedWorld {
         let clock = world.timer.now();
         let now = clock.max(world.timer.jumped_to);
         (world.now, world.timer.is_polling) = (now, true);
+        self.probe.begin_poll(world.counters.events);
         drop(world);
         if now > clock {
             // Stale timers fire here, and take the lock.

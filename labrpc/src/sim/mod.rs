@@ -41,7 +41,9 @@ mod madsim_timer;
 mod net;
 mod node;
 mod observe;
+mod output;
 mod panic_guard;
+mod probe;
 mod queue;
 mod rule;
 mod tasks;
@@ -64,6 +66,8 @@ pub use observe::{
     CrashPoint, CrashTiming, DiskAct, DropReason, Effect, EventTime, LazyText, NoObserver,
     Observed, Observer, Packet, SendOutcome, SimCommand,
 };
+pub use output::print;
+pub use probe::{Activity, RunProbe, within};
 pub use rule::{MessageAction, NodeSet, Rule};
 pub use view::View;
 
@@ -142,9 +146,10 @@ type Main<'a> = Box<dyn FnOnce(SimHandle) -> LocalBoxFuture<'a, ()> + 'a>;
 
 fn run_boxed(setup: Setup, main: Main<'_>) -> Finished<()> {
     let watch = panic_guard::watch_this_thread();
+    let probe = probe::ProbeInUse::begin();
     let runtime = Runtime::with_seed_and_config(setup.schedule, madsim::Config::default());
-    let outcome =
-        std::panic::catch_unwind(AssertUnwindSafe(|| runtime.block_on(run_world(setup, main))));
+    let world = run_world(setup, main, probe.0.clone());
+    let outcome = std::panic::catch_unwind(AssertUnwindSafe(|| runtime.block_on(world)));
     drop(watch);
     match outcome {
         Ok(finished) => finished,
@@ -154,7 +159,7 @@ fn run_boxed(setup: Setup, main: Main<'_>) -> Finished<()> {
     }
 }
 
-async fn run_world(setup: Setup, main: Main<'_>) -> Finished<()> {
+async fn run_world(setup: Setup, main: Main<'_>, probe: Arc<RunProbe>) -> Finished<()> {
     let handle = Handle::current();
     let machine = handle.create_node().build();
     let world = World::new(
@@ -164,7 +169,7 @@ async fn run_world(setup: Setup, main: Main<'_>) -> Finished<()> {
         setup.limits,
         setup.observer,
     );
-    let shared = SharedWorld::new(world);
+    let shared = SharedWorld::new(world, probe);
     let boot_id = {
         let mut world = shared.lock();
         // This event guarantees that madsim always has a timer and never reports a deadlock.
@@ -186,7 +191,8 @@ async fn run_world(setup: Setup, main: Main<'_>) -> Finished<()> {
     };
     let outcome = {
         let mut main = main(sim);
-        let task = tasks::CountedTask::new(shared.clone(), None);
+        let task =
+            tasks::CountedTask::new(shared.clone(), None, Some(Activity::task(NodeId(0), None)));
         let mut poll = |context: &mut Context<'_>| {
             {
                 let mut world = shared.lock();
@@ -297,7 +303,13 @@ impl SimHandle {
     /// Spawns a task alongside the main one. If the task panics, the run ends with
     /// [`Ending::Panic`] for node 0, which stands for the driver.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        tasks::spawn(&self.env.shared, &self.env.machine, Some(NodeId(0)), Box::pin(task));
+        let activity = Activity::task(NodeId(0), None);
+        tasks::spawn(&self.env.shared, &self.env.machine, Some(activity), Box::pin(task));
+    }
+
+    /// Keeps track of the [`Activity`] from now on, which takes a little time at each poll.
+    pub fn trace_activity(&self) {
+        self.env.shared.probe.is_traced.store(true, std::sync::atomic::Ordering::Relaxed);
     }
 
     /// Adds a note to the trace.

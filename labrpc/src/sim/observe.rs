@@ -10,7 +10,7 @@ use super::conditions::{DiskConditions, NetConditions};
 use super::duration::SimDuration;
 use super::rule::{NodeSet, Rule};
 use super::view::View;
-use crate::event::Event;
+use crate::event::{Event, SourceLine};
 use crate::id::NodeId;
 use crate::message::{Direction, Kind};
 use crate::time::Time;
@@ -470,6 +470,10 @@ pub trait Observer: Any + Send {
         world: &View<'_>,
         commands: &mut Vec<SimCommand>,
     );
+
+    /// Handles a line that a node [prints](super::print()). `node` is 0 unless the run
+    /// [traces its activity](super::SimHandle::trace_activity).
+    fn printed(&mut self, _stamp: EventTime, _node: NodeId, _line: &str, _source: SourceLine) {}
 }
 
 /// An observer that ignores all events.

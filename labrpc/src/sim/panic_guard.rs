@@ -72,6 +72,7 @@ pub(crate) fn end_run_on_panic(
     catch_unwind(AssertUnwindSafe(poll)).unwrap_or_else(|payload| {
         let Some(node) = node else { resume_unwind(payload) };
         let message = describe(&*payload);
+        shared.probe.output.end_poll(shared);
         shared.lock().end(Ending::Panic { node, message });
         Poll::Ready(())
     })

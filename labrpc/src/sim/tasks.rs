@@ -5,8 +5,8 @@
 //! the atomics here, so a load and a store suffice for a change.
 
 use super::panic_guard::end_run_on_panic;
+use super::probe::{Activity, within};
 use super::world::SharedWorld;
-use crate::id::NodeId;
 use futures::future::BoxFuture;
 use madsim::runtime::NodeHandle;
 use madsim::task::NodeId as MachineId;
@@ -122,11 +122,16 @@ pub(crate) struct CountedTask {
     shared: Arc<SharedWorld>,
     state: Arc<TaskWaker>,
     waker: Waker,
+    activity: Option<Activity>,
 }
 
 impl CountedTask {
     /// A task that is ready for its first poll. The main task has no machine.
-    pub fn new(shared: Arc<SharedWorld>, machine: Option<MachineId>) -> CountedTask {
+    pub fn new(
+        shared: Arc<SharedWorld>,
+        machine: Option<MachineId>,
+        activity: Option<Activity>,
+    ) -> CountedTask {
         shared.ready.add_task_of(machine);
         let state = Arc::new(TaskWaker {
             ready: shared.ready.clone(),
@@ -135,7 +140,7 @@ impl CountedTask {
             is_woken: AtomicBool::new(true),
             is_ending_poll: AtomicBool::new(false),
         });
-        CountedTask { shared, waker: state.clone().into(), state }
+        CountedTask { shared, waker: state.clone().into(), state, activity }
     }
 
     #[inline(always)]
@@ -149,7 +154,13 @@ impl CountedTask {
         shared.begin_poll();
         state.is_woken.store(false, Relaxed);
         shared.ready.add(-1);
+        let probe = &*shared.probe;
+        if probe.is_traced() {
+            probe.replace(self.activity);
+        }
         let outcome = poll(&mut Context::from_waker(&self.waker));
+        probe.output.end_poll(shared);
+        probe.is_between_tasks.store(true, Relaxed);
         if outcome.is_ready() {
             // The main task continues, to end the run. madsim forgets any other, even if woken.
             let was_woken = state.is_woken.swap(true, Relaxed);
@@ -168,20 +179,39 @@ impl Drop for CountedTask {
     }
 }
 
+/// A task with its code. A crash drops the code outside any poll.
+struct SpawnedTask {
+    counted: CountedTask,
+    code: Option<BoxFuture<'static, ()>>,
+}
+
+impl Drop for SpawnedTask {
+    fn drop(&mut self) {
+        // The destructors of the code must not wake its own task.
+        self.counted.state.is_woken.store(true, Relaxed);
+        if let (Some(code), Some(task)) = (self.code.take(), self.counted.activity) {
+            within(|| Activity::function(task.node, "drop"), || drop(code));
+        }
+    }
+}
+
 /// Spawns a task. No other way may be used, or time could advance while the task is ready.
-/// `node` is as for [`end_run_on_panic`].
+/// A task without an activity belongs to the simulator: see [`end_run_on_panic`].
 pub(crate) fn spawn(
     shared: &Arc<SharedWorld>,
     machine: &NodeHandle,
-    node: Option<NodeId>,
+    activity: Option<Activity>,
     task: BoxFuture<'static, ()>,
 ) {
-    let (counted, mut task) = (CountedTask::new(shared.clone(), Some(machine.id())), Some(task));
+    let counted = CountedTask::new(shared.clone(), Some(machine.id()), activity);
+    let (mut spawned, node) =
+        (SpawnedTask { counted, code: Some(task) }, activity.map(|it| it.node));
     drop(machine.spawn(poll_fn(move |context| {
+        let SpawnedTask { counted, code: task } = &mut spawned;
         counted.poll(context, |context| {
             let poll = || task.as_mut().map_or(Poll::Ready(()), |task| task.as_mut().poll(context));
             // The drop can wake other tasks, so it belongs to the poll.
-            end_run_on_panic(&counted.shared, node, poll).map(|()| task = None)
+            end_run_on_panic(&counted.shared, node, poll).map(|()| *task = None)
         })
     })));
 }

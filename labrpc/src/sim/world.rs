@@ -17,6 +17,7 @@ use super::node::{Node, NodeState};
 use super::observe::{
     CrashPoint, CrashTiming, Effect, EventTime, Observed, Observer, Packet, SimCommand,
 };
+use super::probe::RunProbe;
 use super::queue::{EventQueue, Ticket, Timing};
 use super::tasks::ReadyTasks;
 use super::view::View;
@@ -37,18 +38,25 @@ pub(crate) struct SharedWorld {
     world: Mutex<World>,
     pub ready: Arc<ReadyTasks>,
     pub clock: TimeHandle,
+    pub probe: Arc<RunProbe>,
 }
 
 impl SharedWorld {
-    pub fn new(world: World) -> Arc<SharedWorld> {
+    pub fn new(world: World, probe: Arc<RunProbe>) -> Arc<SharedWorld> {
         let shared = Arc::new(SharedWorld {
             world: Mutex::new(world),
             ready: Arc::default(),
             clock: TimeHandle::current(),
+            probe,
         });
+        _ = shared.probe.world.set(Arc::downgrade(&shared));
         let timer_waker = Waker::from(Arc::new(TimerWaker(Arc::downgrade(&shared))));
         shared.lock().timer.set_timer_waker(timer_waker);
         shared
+    }
+
+    pub fn is_locked(&self) -> bool {
+        self.world.is_locked()
     }
 
     /// Locks the world and updates its time.
@@ -144,6 +152,8 @@ pub(crate) struct World {
     commands: VecDeque<SimCommand>,
     pub crash_points: Vec<(CrashPoint, u32)>,
     limits: RunLimits,
+    /// The limit of events, plus the printed lines.
+    last_event: u64,
     /// The end of the current millisecond, and the number of events in it.
     current_ms: (u64, u64),
 }
@@ -183,6 +193,7 @@ impl World {
             commands: VecDeque::new(),
             crash_points: Vec::new(),
             limits,
+            last_event: limits.events,
             current_ms: (0, 0),
         }
     }
@@ -304,6 +315,17 @@ impl World {
         self.check_limits(u64::from(counts));
     }
 
+    /// Shows the observer a printed line: see [`super::output`].
+    pub fn record_output(&mut self, node: NodeId, line: &str, source: SourceLine) {
+        if let (None, Some(hook)) = (&self.ended, &mut self.hook) {
+            self.counters.events += 1;
+            self.last_event = self.last_event.saturating_add(1);
+            let stamp = EventTime { at: Time::from_nanos(self.now), nth: self.counters.events };
+            hook.printed(stamp, node, line, source);
+            self.fork_if_due();
+        }
+    }
+
     #[inline(always)]
     fn check_limits(&mut self, events: u64) {
         if self.now >= self.current_ms.0 {
@@ -311,7 +333,7 @@ impl World {
         }
         self.current_ms.1 += events;
         if self.current_ms.1 > self.limits.events_per_ms
-            || self.counters.events > self.limits.events
+            || self.counters.events > self.last_event
             || self.counters.bytes_sent > self.limits.bytes
         {
             self.end_at_limit();
@@ -322,7 +344,7 @@ impl World {
     fn end_at_limit(&mut self) {
         let spent = if self.current_ms.1 > self.limits.events_per_ms {
             format!("more than {} events within one millisecond", self.limits.events_per_ms)
-        } else if self.counters.events > self.limits.events {
+        } else if self.counters.events > self.last_event {
             format!("more than {} events", self.limits.events)
         } else {
             format!("more than {} bytes sent", self.limits.bytes)

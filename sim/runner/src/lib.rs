@@ -29,7 +29,7 @@ use self::protocols::protocol_of;
 use execution::{Notes, PlanRunner, Shared};
 use history::History;
 use labrpc::Time;
-use labrpc::sim::{Ending, EventTime, Finished, Fork, ForkChoice, Setup, run};
+use labrpc::sim::{Ending, EventTime, Finished, Fork, ForkChoice, Observer, RunProbe, Setup, run};
 use monitor::{Monitor, RunLedger};
 use sim_model::plan::Plan;
 use sim_model::system::SystemUnderTest;
@@ -113,6 +113,9 @@ fn simulate(
     };
     run(setup, move |lab| async move {
         lab.tune(plan.tuning());
+        if record != Record::Nothing {
+            lab.trace_activity();
+        }
         let redraw = fork.and_then(|(it, choice)| {
             Some(lab.fork_by(it.fork, choice)).filter(|_| it.redraws_plan)
         });
@@ -137,6 +140,28 @@ pub fn run_plan(system: &Arc<dyn SystemUnderTest>, plan: &Plan, record: Record) 
             .expect("a thread can be started");
         run.join().unwrap_or_else(|payload| std::panic::resume_unwind(payload))
     })
+}
+
+/// The events of a recorded run whose thread has stopped for good, and its virtual time. `None` if
+/// the thread has stopped inside the simulator or a check.
+#[doc(hidden)]
+pub fn events_of_stopped_run(probe: &RunProbe) -> Option<(timeline::Timeline, Time)> {
+    let (observer, now) = probe.take_observer()?;
+    // The thread may hold a lock that a destructor needs.
+    let observer: &mut dyn std::any::Any = Box::<dyn Observer>::leak(observer);
+    let Monitor(monitor) = observer.downcast_mut()?;
+    Some((monitor.ledger().recording.as_ref()?.to_timeline(), now))
+}
+
+/// Like [`run_here`], but ends the run at this event, and records it.
+#[doc(hidden)]
+pub fn record_here_until(
+    system: &Arc<dyn SystemUnderTest>,
+    plan: Arc<Plan>,
+    event: u64,
+) -> RunReport {
+    let fork = RunFork { fork: Fork { after: event, ..Fork::default() }, redraws_plan: false };
+    run_and_report(system, plan, Record::Everything, Some((fork, Some(Box::new(|| None)))))
 }
 
 /// What [`RunReport::commits`] counts for this system, as text. `None`: it counts nothing.

@@ -54,7 +54,8 @@ impl RunCommands {
             ("Shrink", "shrink", ""),
             ("Explain", "explain", " --out run.html"),
         ];
-        let useful = all.into_iter().take(if run.violation.is_some() { 3 } else { 1 });
+        let has_failed = run.violation.as_ref().is_some_and(|it| !it.is_stop());
+        let useful = all.into_iter().take(if has_failed { 3 } else { 1 });
         useful
             .map(|(purpose, command, more)| {
                 (purpose, format!("{program} {command} {}{more}", self.arguments))

@@ -76,8 +76,12 @@ impl DeterminismCheck {
 
 /// Repeats the runs of a batch in other processes, in reverse order.
 fn check_batch(batch: &[Pending], timeout: Duration) -> Findings {
-    let task =
-        |Pending { nth, job, .. }: &Pending| Task { id: *nth, job: job.clone(), trace_file: None };
+    let task = |Pending { nth, job, .. }: &Pending| Task {
+        id: *nth,
+        job: job.clone(),
+        trace_file: None,
+        watch: None,
+    };
     let tasks: Vec<Task> = batch.iter().rev().map(task).collect();
     let digests = repeat(&tasks, |tasks| digests_from_fresh_process(tasks, timeout))?;
     let mut found = Vec::new();
@@ -138,7 +142,7 @@ fn digests_from_fresh_process(tasks: &[Task], timeout: Duration) -> std::io::Res
 fn find_divergence(job: &Job, timeout: Duration) -> std::io::Result<Divergence> {
     let path = std::env::temp_dir().join(format!("shardlab-{}.lines", std::process::id()));
     compare_traces(|| {
-        let task = Task { id: 0, job: job.clone(), trace_file: Some(path.clone()) };
+        let task = Task { id: 0, job: job.clone(), trace_file: Some(path.clone()), watch: None };
         digests_from_fresh_process(&[task], timeout)?;
         let text = std::fs::read_to_string(&path).unwrap_or_default();
         let _ = std::fs::remove_file(&path);
@@ -191,6 +195,7 @@ mod tests {
                 disabled_checks: Vec::new(),
             },
             trace_file: None,
+            watch: None,
         };
         let tasks: Vec<Task> = (0..5).map(task).collect();
         let digests = repeat(&tasks, |tasks| {

@@ -3,7 +3,7 @@
 
 use super::finding::Finding;
 use super::statistics::format_count;
-use super::{Divergence, Job, RunCommands};
+use super::{Divergence, Job, RunCommands, StuckRun};
 use crate::oracle::Violation;
 use crate::runner::RunReport;
 use std::fmt::Write as _;
@@ -11,8 +11,10 @@ use std::time::Duration;
 use timeline::text::{Screen, TraceLevel, columns, sentences};
 use timeline::{Timeline, story};
 
-/// The maximum number of events in a report.
+/// The maximum number of events in a report, and that of printed lines among them.
 const LAST: usize = 40;
+/// Of the lines that are printed in a row, a report shows this many at each end.
+const OUTPUT_ENDS: usize = 6;
 
 /// The report of a finding. The events come from `report`, a recorded repetition of the run.
 pub fn failure_report(
@@ -67,18 +69,56 @@ pub fn finding_text(
 }
 
 /// The last events before the violation, and the few that explain it.
-fn events_text(timeline: &Timeline, level: TraceLevel, screen: Screen) -> String {
+pub(super) fn events_text(timeline: &Timeline, level: TraceLevel, screen: Screen) -> String {
     let Some(violation) = &timeline.violation else { return String::new() };
     let shown =
         Vec::from_iter((0..=violation.event).filter(|at| level.shows(&timeline.events[*at])));
-    let shown = &shown[shown.len().saturating_sub(LAST)..];
+    let (shown, omitted) = last_events(timeline, &shown);
+    let omitted = match omitted {
+        0 => String::new(),
+        _ => format!(
+            "  The full trace has {} among these.\n",
+            format_count(omitted, "more printed line")
+        ),
+    };
+    let end = if violation.is_stop() { "stopped" } else { "violation detected" };
     format!(
-        "  Last {} (violation detected at {:.6} s):\n\n{}\n  Key events:\n\n{}",
+        "  Last {} ({end} at {:.6} s):\n\n{}{omitted}\n  Key events:\n\n{}",
         format_count(shown.len(), "event"),
         timeline.events[violation.event].time as f64 / 1e9,
-        columns(timeline, shown, screen),
+        columns(timeline, &shown, screen),
         sentences(timeline, &story(timeline)),
     )
+}
+
+/// The end of `events`, and the number of printed lines that it lacks. Output must not crowd out
+/// the other events.
+fn last_events(timeline: &Timeline, events: &[usize]) -> (Vec<usize>, usize) {
+    let is_output = |at: &usize| timeline.events[*at].is_output();
+    let others = events.iter().enumerate().rev().filter(|(_, at)| !is_output(at));
+    let events = &events[others.map(|(nth, _)| nth + 1).nth(LAST).unwrap_or(0)..];
+    let (mut shown, mut printed) = (Vec::new(), 0);
+    for row in events.chunk_by(|one, next| is_output(one) && is_output(next)).rev() {
+        for (nth, at) in row.iter().rev().enumerate() {
+            let is_at_end = nth < OUTPUT_ENDS || row.len() - nth <= OUTPUT_ENDS;
+            if !is_output(at) || is_at_end && printed < LAST {
+                printed += usize::from(is_output(at));
+                shown.push(*at);
+            }
+        }
+    }
+    shown.reverse();
+    let omitted = events.len() - shown.len();
+    (shown, omitted)
+}
+
+/// The report of a run that hung or died, with the `text` in which its worker has described it.
+pub fn stuck_report(commands: &RunCommands, job: &Job, found: &Finding, text: &str) -> String {
+    let stderr = match found {
+        Finding::Hung { stderr, .. } | Finding::Died { stderr, .. } => stderr_text(stderr),
+        _ => String::new(),
+    };
+    format!("{}\n{text}{stderr}{}", heading(job, found), StuckRun::commands_text(commands))
 }
 
 /// The first line of a report: the finding and the run.

@@ -1,8 +1,7 @@
 //! Campaigns: many runs on all cores, and a verdict.
 //!
-//! Runs execute in worker *processes*, each run on a fresh thread. Code under test that loops
-//! without ever yielding cannot be stopped from inside its process, but the process can be killed,
-//! and the campaign knows the seed. A worker that dies loses one run.
+//! Runs execute in worker *processes*, each run on a fresh thread. A worker whose run hangs
+//! describes that run, and is replaced. A worker that dies loses one run.
 //!
 //! Runs of real processes need no such guard, and execute in the process of the campaign.
 
@@ -10,6 +9,7 @@ mod commands;
 mod determinism;
 mod failure_report;
 mod finding;
+mod hang;
 mod interrupt;
 mod merge;
 mod parallel;
@@ -20,18 +20,17 @@ mod result_line;
 mod seeds;
 mod statistics;
 mod summary;
-mod timeout;
 mod worker;
 
 pub use commands::RunCommands;
 pub use failure_report::failure_report;
 pub use finding::{Divergence, Finding};
+pub use hang::{StuckRun, run_or_stop, run_with_timeout};
 pub use interrupt::handle_interrupts;
 pub use pool::{Options, run};
 pub use seeds::{Partition, Seeds};
 pub(crate) use summary::idle_note;
 pub use summary::{CampaignSummary, CutShort};
-pub use timeout::run_with_timeout;
 pub use worker::{WORKER, run_worker};
 
 #[doc(hidden)]
@@ -45,11 +44,11 @@ pub use {
 };
 
 pub(crate) use commands::cargo_run;
-pub(crate) use failure_report::finding_text;
+pub(crate) use failure_report::{finding_text, stuck_report};
+pub(crate) use hang::{HangLimits, watch, with_timeout};
 pub(crate) use interrupt::is_interrupted;
-pub(crate) use pool::{RunPlace, run_in};
+pub(crate) use pool::{HangPolicy, RunPlace, describe_crash, run_in};
 pub(crate) use statistics::failure_bound;
-pub(crate) use timeout::with_timeout;
 
 use crate::scenario::{Scenario, Suite};
 use serde::{Deserialize, Serialize};

@@ -3,21 +3,27 @@
 use super::Job;
 use super::determinism::DeterminismCheck;
 use super::finding::Finding;
+use super::hang::HangCause;
 use super::interrupt::is_interrupted;
 use super::process::Process;
 use super::progress::CampaignProgress;
 use super::summary::{CampaignSummary, CutShort};
-use super::worker::{Task, WorkerMessage};
+use super::worker::{Task, TaskWatch, WorkerMessage};
 use crate::runner::RunSummary;
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
+use timeline::text::Screen;
 
 /// A worker is replaced after this many runs, so that leaks in the code under test cannot add up.
 const RUNS_PER_WORKER: u64 = 2_000;
 /// The maximum number of unfinished tasks of a worker. With several tasks, the worker does not wait
 /// for its parent.
 const IN_HAND: usize = 16;
+/// A worker watches its own run, and does not count the time that it waits for a core. It is killed
+/// only if it is silent for this many times the limit of a run, and at least for [`MIN_SILENCE`].
+const SILENCE_FACTOR: u32 = 20;
+const MIN_SILENCE: Duration = Duration::from_secs(120);
 
 /// The options of a campaign.
 #[derive(Clone, Debug)]
@@ -26,7 +32,7 @@ pub struct Options {
     pub jobs: usize,
     /// Stop after this many findings. Zero counts as one. Findings of later jobs are not reported.
     pub max_failures: usize,
-    /// Real time after which a run counts as hung.
+    /// The limit of a run: see [`run_or_stop`](super::run_or_stop).
     pub hang_after: Duration,
     /// Repeat completed runs in another process, and compare the digests.
     pub check_determinism: bool,
@@ -53,10 +59,23 @@ type WorkerEvent = (usize, u64, Option<WorkerMessage>);
 
 type OnFinding<'a> = dyn FnMut(&Job, &Finding) + 'a;
 
+/// What a campaign does about a run that hangs.
+#[derive(Clone, Copy)]
+pub struct HangPolicy {
+    /// Whether code that is stuck ends the campaign. Each further run could take seconds.
+    pub stops: bool,
+    /// For the last events.
+    pub screen: Screen,
+}
+
+impl HangPolicy {
+    const CONTINUES: HangPolicy = HangPolicy { stops: false, screen: Screen::PLAIN };
+}
+
 /// Where the runs of a campaign execute.
 pub enum RunPlace<'a> {
     /// In worker processes.
-    Workers,
+    Workers(HangPolicy),
     /// In this function, one after another and without a time limit.
     Here(&'a dyn Fn(&Job) -> std::io::Result<RunSummary>),
 }
@@ -74,7 +93,7 @@ pub fn run(
     options: &Options,
     mut on_finding: impl FnMut(&Job, &Finding),
 ) -> std::io::Result<CampaignSummary> {
-    run_in(&RunPlace::Workers, &mut jobs, total, options, &mut on_finding)
+    run_in(&RunPlace::Workers(HangPolicy::CONTINUES), &mut jobs, total, options, &mut on_finding)
 }
 
 /// Like [`run`], in any place.
@@ -97,9 +116,12 @@ pub fn run_in(
         determinism: options.check_determinism.then(|| DeterminismCheck::new(options.hang_after)),
         progress: CampaignProgress::new(total, options.quiet),
         waiting: Vec::new(),
+        hangs: HangPolicy::CONTINUES,
+        stuck_job: None,
         on_finding,
     };
-    if let RunPlace::Workers = place {
+    if let RunPlace::Workers(hangs) = place {
+        pool.hangs = *hangs;
         for slot in 0..options.jobs.max(1) {
             let worker = pool.start(slot)?;
             pool.workers.push(worker);
@@ -115,6 +137,20 @@ pub fn run_in(
     Ok(pool.results)
 }
 
+/// Repeats a run that died in a fresh process, and returns what that says about the crash.
+pub fn describe_crash(job: &Job, limit: Duration, screen: Screen) -> Option<String> {
+    let (sender, messages) = channel();
+    let mut process = Process::start(move |message| sender.send(message).is_ok()).ok()?;
+    let watch = Some(TaskWatch { limit, width: screen.width, expects_crash: true });
+    process.send(&Task { id: 0, job: job.clone(), trace_file: None, watch }).ok()?;
+    process.close();
+    loop {
+        if let WorkerMessage::Stuck { text, .. } = messages.recv_timeout(MIN_SILENCE).ok()?? {
+            return Some(text);
+        }
+    }
+}
+
 struct Pool<'a> {
     jobs: &'a mut dyn Iterator<Item = Job>,
     next_id: u64,
@@ -125,6 +161,9 @@ struct Pool<'a> {
     options: Options,
     determinism: Option<DeterminismCheck>,
     progress: CampaignProgress,
+    hangs: HangPolicy,
+    /// The first job that ends the campaign under that policy, with its number.
+    stuck_job: Option<(u64, Job)>,
     /// Findings that have not been reported yet, with the numbers of their jobs, in the order of
     /// the jobs.
     waiting: Vec<(u64, Job, Finding)>,
@@ -144,6 +183,7 @@ impl Pool<'_> {
     /// Whether workers get no new tasks.
     fn is_paused(&self) -> bool {
         self.results.failures.len() + self.waiting.len() >= self.max_failures()
+            || self.stuck_job.is_some()
             || self.determinism.as_ref().is_some_and(DeterminismCheck::is_full)
     }
 
@@ -155,7 +195,15 @@ impl Pool<'_> {
     /// seed, so one such finding is enough.
     fn is_over(&self) -> bool {
         let failures = &self.results.failures;
-        failures.len() >= self.max_failures() || failures.iter().any(|it| it.1.is_not_written())
+        let is_stuck = |(_, job): &(u64, Job)| failures.last().is_some_and(|it| it.0 == *job);
+        failures.len() >= self.max_failures()
+            || self.stuck_job.as_ref().is_some_and(is_stuck)
+            || failures.iter().any(|it| it.1.is_not_written())
+    }
+
+    fn watch(&self) -> Option<TaskWatch> {
+        let (limit, width) = (self.options.hang_after, self.hangs.screen.width);
+        Some(TaskWatch { limit, width, expects_crash: false })
     }
 
     fn is_idle(&self) -> bool {
@@ -170,7 +218,7 @@ impl Pool<'_> {
         {
             let Some(job) = self.jobs.next() else { return };
             self.next_id += 1;
-            let task = Task { id: self.next_id, job, trace_file: None };
+            let task = Task { id: self.next_id, job, trace_file: None, watch: self.watch() };
             let worker = &mut self.workers[slot];
             if worker.tasks.is_empty() {
                 worker.since = Instant::now();
@@ -203,13 +251,13 @@ impl Pool<'_> {
                 return Ok(Some(CutShort::Failures(self.results.failures.len())));
             }
             match place {
-                RunPlace::Workers => {
+                RunPlace::Workers(_) => {
                     (0..self.workers.len()).for_each(|slot| self.send_tasks(slot));
                     if self.is_idle() {
                         return Ok(None);
                     }
                     self.receive(events)?;
-                    self.kill_hung()?;
+                    self.kill_silent()?;
                 }
                 RunPlace::Here(execute) => {
                     let Some(job) = self.jobs.next() else { return Ok(None) };
@@ -233,6 +281,9 @@ impl Pool<'_> {
                     Some(WorkerMessage::Started(_)) => self.workers[slot].since = Instant::now(),
                     Some(WorkerMessage::Finished(id, summary)) => {
                         self.finished(slot, id, &summary)?
+                    }
+                    Some(WorkerMessage::Stuck { cause, limit, text }) => {
+                        self.stuck(slot, cause, limit, text)?
                     }
                     None => self.worker_exited(slot)?,
                 }
@@ -289,21 +340,38 @@ impl Pool<'_> {
         }
     }
 
-    /// Kills the workers that have worked on one run for too long, and reports these runs.
-    fn kill_hung(&mut self) -> std::io::Result<()> {
-        let timeout = self.options.hang_after;
+    fn stuck(
+        &mut self,
+        slot: usize,
+        cause: HangCause,
+        limit: Duration,
+        text: String,
+    ) -> std::io::Result<()> {
+        let Some((nth, job)) = self.workers[slot].tasks.front().cloned() else { return Ok(()) };
+        self.results.stuck.push((job.clone(), text));
+        let is_first = self.stuck_job.as_ref().is_none_or(|(other, _)| nth < *other);
+        if self.hangs.stops && cause != HangCause::LongRun && is_first {
+            self.stuck_job = Some((nth, job));
+        }
+        self.kill_hung(slot, limit)
+    }
+
+    fn kill_silent(&mut self) -> std::io::Result<()> {
+        let timeout = self.options.hang_after.saturating_mul(SILENCE_FACTOR).max(MIN_SILENCE);
         for slot in 0..self.workers.len() {
-            let worker = &mut self.workers[slot];
-            if worker.since.elapsed() <= timeout {
-                continue;
-            }
-            if let Some((nth, job)) = worker.tasks.pop_front() {
-                let stderr = worker.process.kill();
-                self.add_finding(nth, job, Finding::Hung { timeout, stderr })?;
-                self.reassign_tasks(slot)?;
+            if self.workers[slot].since.elapsed() > timeout {
+                self.kill_hung(slot, timeout)?;
             }
         }
         Ok(())
+    }
+
+    fn kill_hung(&mut self, slot: usize, timeout: Duration) -> std::io::Result<()> {
+        let worker = &mut self.workers[slot];
+        let Some((nth, job)) = worker.tasks.pop_front() else { return Ok(()) };
+        let stderr = worker.process.kill();
+        self.add_finding(nth, job, Finding::Hung { timeout, stderr })?;
+        self.reassign_tasks(slot)
     }
 
     fn worker_exited(&mut self, slot: usize) -> std::io::Result<()> {
@@ -319,9 +387,10 @@ impl Pool<'_> {
     fn reassign_tasks(&mut self, slot: usize) -> std::io::Result<()> {
         let left = std::mem::take(&mut self.workers[slot].tasks);
         self.replace(slot)?;
+        let watch = self.watch();
         let worker = &mut self.workers[slot];
         for (id, job) in left {
-            let task = Task { id, job, trace_file: None };
+            let task = Task { id, job, trace_file: None, watch };
             let _ = worker.process.send(&task); // If the worker died, its reader will report that.
             worker.runs += 1;
             worker.tasks.push_back((id, task.job));

@@ -48,6 +48,8 @@ pub struct CampaignSummary {
     pub checked: bool,
     /// For each finding, the number of its job.
     job_numbers: Vec<u64>,
+    /// What the workers have said about runs that hung.
+    pub(crate) stuck: Vec<(Job, String)>,
     started: Instant,
     json: Option<Lines>,
 }
@@ -81,6 +83,7 @@ impl CampaignSummary {
             total,
             cut_short: None,
             job_numbers: Vec::new(),
+            stuck: Vec::new(),
             messages: 0,
             virtual_seconds: 0.0,
             marks: vec![(0, 0); MARKS.len()],
@@ -114,10 +117,13 @@ impl CampaignSummary {
     /// Counts the run of a finding and writes the finding to the JSON file, unless the summary of
     /// the run does that.
     pub(super) fn record(&mut self, job: &Job, found: &Finding) -> std::io::Result<()> {
+        let described = self.stuck.last().filter(|(stuck, _)| stuck == job);
+        let place = described.and_then(|(_, text)| text.lines().next());
+        let place = place.map_or(String::new(), |line| format!("{}; ", line.trim()));
         let detail = match found {
             Finding::Violation(_) => None, // The summary has it.
             Finding::Hung { timeout, stderr } => {
-                Some(format!("did not end within {timeout:?}; {stderr}"))
+                Some(format!("did not end within {timeout:?}; {place}{stderr}"))
             }
             Finding::Died { status, stderr } => Some(format!("{status}; {stderr}")),
             Finding::Diverged(_) => Some("the repeated run has a different digest".into()),

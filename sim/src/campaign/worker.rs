@@ -3,13 +3,17 @@
 //! The code under test may print to the same pipes from other threads. So a worker locks standard
 //! output for only one line at a time, and its messages start with a prefix from the parent.
 
-use super::Job;
+use super::hang::{HangCause, HangLimits, WatchedRun};
 use super::interrupt::handle_interrupts;
+use super::{Job, StuckRun};
 use crate::runner::{Record, run_plan};
 use crate::scenario::Suite;
 use serde::{Deserialize, Serialize};
 use std::io::{BufRead, Write};
+use std::sync::Arc;
+use std::time::Duration;
 use timeline::Timeline;
+use timeline::text::Screen;
 
 /// The hidden argument that starts a program as a worker. The next argument is the prefix of the
 /// worker's messages.
@@ -28,6 +32,20 @@ pub(super) struct Task {
     /// Write the trace to this file.
     #[serde(default)]
     pub trace_file: Option<std::path::PathBuf>,
+    /// `None`: the parent decides that the run hangs.
+    #[serde(default)]
+    pub watch: Option<TaskWatch>,
+}
+
+/// How a worker watches its run.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct TaskWatch {
+    pub limit: Duration,
+    /// Of the report, in characters.
+    pub width: usize,
+    /// Whether to describe a crash, instead of dying. A crash can leave the heap of its thread
+    /// locked, and only a fresh process has nothing else there.
+    pub expects_crash: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -36,10 +54,12 @@ pub(super) enum WorkerMessage {
     Started(u64),
     /// The worker finished the task with this id.
     Finished(u64, Box<crate::runner::RunSummary>),
+    /// The current run hung or crashed. The worker ends after this message.
+    Stuck { cause: HangCause, limit: Duration, text: String },
 }
 
 /// Executes tasks until the parent closes the pipe. Returns false if the prefix is missing, a task
-/// is malformed, a result cannot be written, or the handler of Ctrl-C cannot be installed.
+/// is malformed or hangs, a result cannot be written, or the handler of Ctrl-C cannot be installed.
 ///
 /// # Panics
 /// If the suites do not have the scenario of a task.
@@ -59,10 +79,26 @@ pub fn run_worker(suites: &[Suite]) -> bool {
         if announce(&prefix, task.id).is_err() {
             return false;
         }
-        let plan = task.job.plan(suites);
+        let plan = Arc::new(task.job.plan(suites));
         let system = &task.job.find(suites).expect("the parent knows the same suites").0.system;
-        let record = if task.trace_file.is_some() { Record::Everything } else { Record::Nothing };
-        let report = run_plan(system, &plan, record);
+        let records = task.trace_file.is_some() || task.watch.is_some_and(|it| it.expects_crash);
+        let record = if records { Record::Everything } else { Record::Nothing };
+        let report = match task.watch {
+            None => run_plan(system, &plan, record),
+            Some(TaskWatch { limit, width, expects_crash }) => {
+                let limits = HangLimits { survives_crash: expects_crash, ..HangLimits::of(limit) };
+                let run = WatchedRun { system, plan: &plan, limits };
+                match run.execute(record) {
+                    Ok(report) => report,
+                    Err(stopped) => {
+                        // The repetition writes the same to standard error again.
+                        _ = announce(&prefix, task.id);
+                        report_stuck(&prefix, &run.examine(stopped, record), width);
+                        return false;
+                    }
+                }
+            }
+        };
         if let Some(path) = task.trace_file {
             let lines = trace_lines(&report.timeline());
             if std::fs::write(path, lines).is_err() {
@@ -74,6 +110,11 @@ pub fn run_worker(suites: &[Suite]) -> bool {
         }
     }
     true
+}
+
+fn report_stuck(prefix: &str, stuck: &StuckRun, width: usize) {
+    let text = stuck.text(Some(Screen { width, ..Screen::PLAIN }));
+    _ = send(prefix, &WorkerMessage::Stuck { cause: stuck.cause, limit: stuck.limit, text });
 }
 
 /// Announces a run. On standard error, the prefix separates the output of different runs.

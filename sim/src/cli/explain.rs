@@ -39,7 +39,10 @@ pub fn explain(suites: &[Suite], args: &ExplainArgs) -> Result<u8, Usage> {
     }
     let options =
         ExplainOptions { forks: args.forks, jobs: jobs(args.jobs)?, hang_after: run.timeout };
-    let Some(report) = run.record() else { return Ok(run.report_hang()) };
+    let report = match run.record() {
+        Ok(report) => report,
+        Err(stuck) => return Ok(run.report_hang(&stuck)),
+    };
     let timeline = report.timeline();
     let Some(violation) = &timeline.violation else {
         return Err(Usage(format!("{}: {}", timeline.title, ExplainError::Passes)));

@@ -2,11 +2,12 @@
 
 use super::source::{ChosenRun, SourceArgs, find, protect};
 use super::terminal::{page, plain_screen, screen};
-use super::{OK, Usage, VIOLATION, print, printable, show, write};
+use super::{INCONCLUSIVE, OK, Usage, VIOLATION, print, printable, show, write};
 use crate::campaign::{Finding, Job, failure_report};
 use crate::runner::{RunReport, commit_unit, missing_history};
 use crate::scenario::Suite;
 use clap::ValueEnum;
+use std::borrow::Cow;
 use std::path::PathBuf;
 use timeline::page::RunPage;
 use timeline::text::{TraceLevel, columns};
@@ -85,24 +86,19 @@ pub fn replay(suites: &[Suite], args: &ReplayArgs) -> Result<u8, Usage> {
     }
     let run = args.source.choose(suites, &args.what)?;
     args.html.iter().chain(&args.history).try_for_each(|out| protect(&args.what, out))?;
-    let Some(report) = run.record() else { return Ok(run.report_hang()) };
-    // A program ends after its command. Freeing the events one by one would only take time.
-    let report = std::mem::ManuallyDrop::new(report);
-    if args.trace == Some(Level::Json) {
-        print(&lines::write(&report.timeline()));
-    } else if is_selection || args.trace.is_some() {
-        let timeline = report.timeline();
-        let trace = columns(&timeline, &selection(&timeline, args)?, screen());
-        let text = format!("{trace}\n{}", printable(&verdict(&run, &report, None)));
-        if args.no_pager { print(&text) } else { page(&text) }
-    } else {
-        show(verdict(&run, &report, Some(&report)));
-    }
-    if let Some(path) = &args.html {
-        let timeline = report.timeline();
-        let commands = run.commands.for_page(&timeline);
-        write(path, RunPage { commands, ..RunPage::of(&timeline) }.to_html())?;
-    }
+    let report = match run.record() {
+        // A program ends after its command. Freeing the events one by one would only take time.
+        Ok(report) => std::mem::ManuallyDrop::new(report),
+        Err(stuck) => {
+            let verdict = |has_events: bool| {
+                stuck.report(&run.commands, has_events.then(plain_screen)) + "\n"
+            };
+            present(args, &run, || Cow::Borrowed(&stuck.timeline), verdict)?;
+            return Ok(INCONCLUSIVE);
+        }
+    };
+    let verdict = |has_events: bool| verdict(&run, &report, has_events.then_some(&report));
+    present(args, &run, || Cow::Owned(report.timeline()), verdict)?;
     if let Some(path) = &args.history {
         if let Some(why) = missing_history(&*run.suite.system, &report.history) {
             return Err(Usage(format!("cannot write a history of `{}`: {why}", report.scenario)));
@@ -110,6 +106,31 @@ pub fn replay(suites: &[Suite], args: &ReplayArgs) -> Result<u8, Usage> {
         write(path, report.history.to_lines())?;
     }
     Ok(if report.violation().is_some() { VIOLATION } else { OK })
+}
+
+/// Prints the trace and the verdict, and writes the page. Without a trace, the verdict has events.
+fn present<'a>(
+    args: &ReplayArgs,
+    run: &ChosenRun<'_>,
+    timeline: impl Fn() -> Cow<'a, Timeline>,
+    verdict: impl Fn(bool) -> String,
+) -> Result<(), Usage> {
+    if args.trace == Some(Level::Json) {
+        print(&lines::write(&timeline()));
+    } else if args.around.is_some() || args.cause.is_some() || args.trace.is_some() {
+        let timeline = timeline();
+        let trace = columns(&timeline, &selection(&timeline, args)?, screen());
+        let text = format!("{trace}\n{}", printable(&verdict(false)));
+        if args.no_pager { print(&text) } else { page(&text) }
+    } else {
+        show(verdict(true));
+    }
+    if let Some(path) = &args.html {
+        let timeline = timeline();
+        let commands = run.commands.for_page(&timeline);
+        write(path, RunPage { commands, ..RunPage::of(&timeline) }.to_html())?;
+    }
+    Ok(())
 }
 
 /// The events that the options ask for, in order.

@@ -6,8 +6,8 @@ use super::terminal::plain_screen;
 use super::unrepeatable::{RunArchive, UnrepeatableSuite, tell};
 use super::{INCONCLUSIVE, INTERRUPTED, OK, Usage, VIOLATION, program, show, suggest};
 use crate::campaign::{
-    self, CampaignSummary, CutShort, Finding, Job, Options, Partition, RunCommands, RunPlace,
-    Seeds, failure_report, format_count, heading, run_with_timeout,
+    self, CampaignSummary, CutShort, Finding, HangPolicy, Job, Options, Partition, RunCommands,
+    RunPlace, Seeds, failure_report, format_count, heading, run_with_timeout, stuck_report,
 };
 use crate::runner::{Record, RunReport};
 use crate::scenario::{Origin, Scenario, Suite, older_parts};
@@ -73,10 +73,11 @@ pub(super) struct CommonArgs {
     /// Save no failures.
     #[arg(long, conflicts_with = "save_to")]
     no_save: bool,
-    /// Stop after N failures [default: 10; in `hunt` and with --bug: 1].
+    /// Stop after N failures [default: 10; in `hunt`, with --bug and if code is stuck: 1].
     #[arg(long, value_name = "N")]
     max_failures: Option<usize>,
-    /// Count a run as hung after this many seconds of real time.
+    /// Count a run as hung when it has computed or been blocked for this many seconds. One step of
+    /// a task gets a twentieth of that, but at least 3 s.
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     hang_after: u64,
     /// Show how many times each coverage mark was reached.
@@ -188,17 +189,23 @@ pub(super) fn run_campaign(
     common.disabled_checks.iter().try_for_each(|name| suggest::require_check(suites, name))?;
     let jobs = common.runs(chosen.iter().map(|(suite, it)| (*suite, it.name)).collect(), seeds)?;
     let ends = duration.map(|duration| Instant::now() + duration);
-    let in_time = jobs.iter().take_while(|_| {
+    let mut in_time = jobs.iter().take_while(|_| {
         if let Some(text) = introduction.take() {
             userio::errln!("{text}");
         }
         ends.is_none_or(|ends| Instant::now() < ends)
     });
     let options = options(common, default_failures)?;
+    let place = RunPlace::Workers(HangPolicy {
+        stops: common.max_failures.is_none(),
+        screen: plain_screen(),
+    });
     let results = campaign::handle_interrupts()
-        .and_then(|()| campaign::run(in_time, jobs.count(), &options, print_finding))
+        .and_then(|()| {
+            campaign::run_in(&place, &mut in_time, jobs.count(), &options, &mut print_finding)
+        })
         .map_err(|error| Usage(format!("cannot run the campaign: {error}")))?;
-    print_reports(suites, &results.failures, options.hang_after);
+    print_reports(suites, &results, options.hang_after);
     // Unwritten code leaves nothing to debug.
     if matches!(&*results.failures, [(_, found)] if found.is_not_written()) {
         return Ok(results);
@@ -213,9 +220,18 @@ pub(super) fn run_campaign(
 }
 
 /// Prints full reports of the first failures, and a line for each of the others.
-fn print_reports(suites: &[Suite], failures: &[(Job, Finding)], timeout: Duration) {
+fn print_reports(suites: &[Suite], results: &CampaignSummary, timeout: Duration) {
+    let failures = &results.failures;
     let (first, others) = failures.split_at(failures.len().min(FULL_REPORTS));
     for (job, found) in first {
+        let described = match found {
+            Finding::Died { .. } => campaign::describe_crash(job, timeout, plain_screen()),
+            _ => results.stuck.iter().find(|(stuck, _)| stuck == job).map(|it| it.1.clone()),
+        };
+        if let Some(text) = &described {
+            show(stuck_report(&RunCommands::of_job(&program(), job), job, found, text) + "\n");
+            continue;
+        }
         let report = recorded(suites, job, found, timeout);
         show(format_args!(
             "{}\n",

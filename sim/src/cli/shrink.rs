@@ -3,7 +3,9 @@
 use super::source::{ChosenRun, SourceArgs, plan_file};
 use super::terminal::plain_screen;
 use super::{INCONCLUSIVE, OK, Usage, VIOLATION, program, show};
-use crate::campaign::{Finding, Job, RunCommands, failure_report, format_count, run_with_timeout};
+use crate::campaign::{
+    Finding, Job, RunCommands, failure_report, format_count, run_or_stop, run_with_timeout,
+};
 use crate::oracle::Violation;
 use crate::plan::Plan;
 use crate::runner::Record;
@@ -49,7 +51,7 @@ fn time(text: &str) -> Result<Duration, String> {
 }
 
 pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
-    let ChosenRun { suite, plan, timeout, .. } = args.source.choose(suites, &args.what)?;
+    let ChosenRun { suite, plan, timeout, commands } = args.source.choose(suites, &args.what)?;
     let mut plan = std::sync::Arc::unwrap_or_clone(plan);
     plan.schedule = args.schedule_seed.unwrap_or(plan.schedule);
     let out = args.out.clone().unwrap_or_else(|| default_output(args, &plan));
@@ -66,6 +68,13 @@ pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
         )));
     }
     let options = options(args, timeout)?;
+    if let Err(stuck) =
+        run_or_stop(&suite.system, &plan.clone().into(), Record::Everything, timeout)
+    {
+        show(stuck.report(&commands, Some(plain_screen())));
+        show("\nOnly a run that violates a check can be shrunk.\n");
+        return Ok(INCONCLUSIVE);
+    }
     let started = Instant::now();
     let mut runner = Runner::new(&suite.system, &plan, options).map_err(|error| match error {
         ShrinkError::Passes => {

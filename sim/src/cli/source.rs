@@ -1,15 +1,15 @@
 //! The run that a command line names: a scenario with a seed, a plan, or a failure's directory.
 
 use super::failures::PLAN_FILE;
+use super::terminal::plain_screen;
 use super::{INCONCLUSIVE, Usage, program, show, suggest};
-use crate::campaign::{Finding, Job, RunCommands, failure_report, with_timeout};
+use crate::campaign::{RunCommands, StuckRun, run_or_stop};
 use crate::plan::Plan;
-use crate::runner::{Record, RunReport, run_fork_here};
+use crate::runner::{Record, RunReport};
 use crate::scenario::Suite;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use timeline::text::Screen;
 
 /// The options that select a run, beside its name.
 #[derive(clap::Args)]
@@ -23,7 +23,8 @@ pub struct SourceArgs {
     /// Disable a check (see `list checks`).
     #[arg(long = "disable", value_name = "CHECK")]
     pub disabled_checks: Vec<String>,
-    /// Count a run as hung after this many seconds of real time.
+    /// Count a run as hung when it has computed or been blocked for this many seconds. One step of
+    /// a task gets a twentieth of that, but at least 3 s.
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     hang_after: u64,
 }
@@ -72,18 +73,14 @@ impl SourceArgs {
 }
 
 impl ChosenRun<'_> {
-    /// Executes and records the run. Returns `None` if it hangs.
-    pub fn record(&self) -> Option<RunReport> {
-        let (system, plan) = (self.suite.system.clone(), self.plan.clone());
-        with_timeout(self.timeout, move || run_fork_here(&system, plan, Record::Everything, None))
+    /// Executes and records the run.
+    pub fn record(&self) -> Result<RunReport, Box<StuckRun>> {
+        run_or_stop(&self.suite.system, &self.plan, Record::Everything, self.timeout)
     }
 
     /// Reports that the run hangs. Returns the exit code.
-    pub fn report_hang(&self) -> u8 {
-        let hung = Finding::Hung { timeout: self.timeout, stderr: String::new() };
-        show(
-            failure_report(&self.commands, &Job::of(&self.plan), &hung, None, Screen::PLAIN) + "\n",
-        );
+    pub fn report_hang(&self, stuck: &StuckRun) -> u8 {
+        show(stuck.report(&self.commands, Some(plain_screen())) + "\n");
         INCONCLUSIVE
     }
 }

@@ -45,11 +45,17 @@ enum ViewInput<'a> {
 }
 
 impl ViewInput<'_> {
-    /// Returns the exit code if the run hangs.
-    fn into_timeline(self) -> Result<Timeline, u8> {
+    /// If the run hangs, reports that and sets the exit code.
+    fn into_timeline(self, code: &mut u8) -> Timeline {
         match self {
-            ViewInput::Events(timeline) => Ok(*timeline),
-            ViewInput::Run(run) => Ok(run.record().ok_or_else(|| run.report_hang())?.timeline()),
+            ViewInput::Events(timeline) => *timeline,
+            ViewInput::Run(run) => match run.record() {
+                Ok(report) => report.timeline(),
+                Err(stuck) => {
+                    *code = run.report_hang(&stuck);
+                    stuck.timeline
+                }
+            },
         }
     }
 }
@@ -60,11 +66,9 @@ pub fn view(suites: &[Suite], args: &ViewArgs) -> Result<u8, Usage> {
     let seed = if let ViewInput::Run(run) = &first { Some(run.plan.seed) } else { None };
     let second = second_input(suites, args, seed)?;
     let commands = if let ViewInput::Run(run) = &first { Some(run.commands.clone()) } else { None };
-    let (run, against) =
-        match (first.into_timeline(), second.map(ViewInput::into_timeline).transpose()) {
-            (Ok(run), Ok(against)) => (run, against),
-            (Err(code), _) | (_, Err(code)) => return Ok(code),
-        };
+    let mut code = OK;
+    let run = first.into_timeline(&mut code);
+    let against = second.map(|second| second.into_timeline(&mut code));
     let commands = commands.map_or(Vec::new(), |commands| commands.for_page(&run));
     let page = RunPage { against: against.as_ref(), commands, ..RunPage::of(&run) };
     let bytes = match args.format {
@@ -75,6 +79,7 @@ pub fn view(suites: &[Suite], args: &ViewArgs) -> Result<u8, Usage> {
     };
     write(&out, &bytes)?;
     let verdict = match &run.violation {
+        Some(stop) if stop.is_stop() => stop.check.to_uppercase(),
         Some(violation) => format!("VIOLATED {}", violation.check),
         None => if run.is_checked { "ok" } else { "not checked" }.into(),
     };
@@ -88,7 +93,7 @@ pub fn view(suites: &[Suite], args: &ViewArgs) -> Result<u8, Usage> {
     let (events, size) = (format_count(run.events.len(), "event"), bytes.len().div_ceil(1_000));
     let last = if run.skipped > 0 { "the last " } else { "" };
     show(format_args!("Wrote {}: {last}{events}, {size} kB\n", out.display()));
-    Ok(OK)
+    Ok(code)
 }
 
 fn output(args: &ViewArgs) -> Result<PathBuf, Usage> {

@@ -7,7 +7,7 @@
 #![allow(unsafe_code, reason = "no safe function copies a process")]
 
 use super::ExplainOptions;
-use crate::campaign::with_timeout;
+use crate::campaign::{HangLimits, watch};
 use crate::plan::Plan;
 use crate::runner::{RunFork, RunReport};
 use crate::system::SystemUnderTest;
@@ -32,7 +32,9 @@ pub fn run(
     let (first, futures) = (forks[0], Vec::from_iter(forks.iter().map(|it| it.fork)));
     let (sender, answers) = channel();
     let choose = Box::new(move || copy_for_each(&futures, options, &sender));
-    with_timeout(options.hang_after.saturating_mul(forks.len() as u32 + 1), move || {
+    // The original waits for all its copies in one step.
+    let limit = options.hang_after.saturating_mul(forks.len() as u32 + 1);
+    _ = watch(HangLimits { step: limit, ..HangLimits::of(limit) }, false, move || {
         let mut exit = ExitOfCopy { original: std::process::id(), code: 1 };
         let report = run_chosen_fork_here(&system, plan, first, choose);
         exit.code = ANSWERED + i32::from(judge(&report));
@@ -62,13 +64,19 @@ fn copy_for_each(
     options: ExplainOptions,
     answers: &Sender<Option<u8>>,
 ) -> Option<Fork> {
-    let seconds = u32::try_from(options.hang_after.as_secs().max(1)).unwrap_or(u32::MAX);
+    // Nothing watches a copy. One that takes this long may hang, and so may the next ones.
+    let limit = HangLimits::of(options.hang_after).step;
+    let seconds = u32::try_from(limit.as_secs().max(1)).unwrap_or(u32::MAX);
     let mut running = VecDeque::new();
     for fork in forks {
         if running.len() >= options.jobs
             && let Some(oldest) = running.pop_front()
         {
-            _ = answers.send(answer_of(oldest));
+            let answer = answer_of(oldest);
+            _ = answers.send(answer);
+            if answer.is_none() {
+                break;
+            }
         }
         // SAFETY: the copy only continues the simulation, which shares no mutable state with other
         // threads except the allocator and the standard streams. Locks guard those.

@@ -65,7 +65,7 @@ impl Failed {
     }
 }
 
-/// Hung runs occupy their threads until the process ends, so the search stops after this many.
+/// Each hung run takes seconds and keeps its memory, so the search stops after this many.
 const MOST_HUNG: usize = 4;
 /// A run may take a quarter longer than the failed run of the smallest plan so far, plus this time.
 /// A run that passes would take much longer, and need not be completed.

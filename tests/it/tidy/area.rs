@@ -292,8 +292,12 @@ const AREAS: &[Area] = &[
     },
     // The course. A solution knows only the facade, and the facade knows nothing of the tests.
     Area { places: &["course/solution/", "tests/foreign/submission/"], may_name: &[], ..INSIDE },
-    Area { places: &["course/labs/"], may_name: &["labgob", "labrpc", "futures"], ..INSIDE },
-    Area { places: &["course/std/"], may_name: &[], prints: true, ..AROUND },
+    Area {
+        places: &["course/labs/"],
+        may_name: &["labgob", "labrpc", "labrpc::sim", "futures"],
+        ..INSIDE
+    },
+    Area { places: &["course/std/"], may_name: &["labrpc", "labrpc::sim"], prints: true, ..AROUND },
     Area {
         places: &[
             "course/tester/src/lib.rs",

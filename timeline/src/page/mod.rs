@@ -48,7 +48,11 @@ impl<'a> RunPage<'a> {
 
     /// The file. Equal content gives equal bytes.
     pub fn to_html(&self) -> String {
-        let verdict = self.run.violation.as_ref().map(|it| format!("{} violated: ", it.check));
+        let verdict = self
+            .run
+            .violation
+            .as_ref()
+            .map(|it| format!("{}{}: ", it.check, if it.is_stop() { "" } else { " violated" }));
         let title = verdict.unwrap_or_default() + &self.run.title;
         format!(
             include_str!("page.html"),

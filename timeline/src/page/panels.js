@@ -35,7 +35,8 @@ function showStory({ runs, difference, explanation, commands }) {
   const [run] = runs;
   const { violation, story } = run;
   const verdict = run.checked ? "All checks passed" : "No verdict";
-  fill("verdict", violation ? `Violated: ${violation.check}` : verdict);
+  const failure = ["hung", "died"].includes(violation?.check) ? "The run" : "Violated:";
+  fill("verdict", violation ? `${failure} ${violation.check}` : verdict);
   find("verdict").className = violation ? "bad" : run.checked ? "good" : "";
   fill(
     "title",

@@ -10,6 +10,7 @@ use crate::Env;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::channel::mpsc;
+use labrpc::sim::{Activity, within};
 use labrpc::{EntryPayload, Event, Index, NodeId, Rng, Role, SourceLine, Term, Time, lock};
 use std::future::poll_fn;
 use std::panic::Location;
@@ -152,7 +153,7 @@ impl RaftNode {
         let (rng, changes) = (node.rng("raft"), ChangeTracker::new(&saved));
         let (effects, deferred) = Default::default();
         let mut io = Io { env: env.clone(), rng, now: node.now(), changes, effects, deferred };
-        let raft = new(config, saved, &mut io);
+        let raft = within(|| Activity::function(node.id(), "new"), || new(config, saved, &mut io));
         let (service, applies) = mpsc::unbounded();
         let mut driver = NodeDriver { raft, io, file: Some(file), reported, service, timer: None };
         driver.finish_step(false);
@@ -164,7 +165,7 @@ impl RaftNode {
     /// Appends a command if this server leads. Returns the index and the term that the command has
     /// if it is ever committed.
     pub fn start(&self, command: Bytes) -> Option<(Index, Term)> {
-        let index = self.call(|raft, io| raft.start(command, io))?;
+        let index = self.call("start", |raft, io| raft.start(command, io))?;
         Some((index, self.state().0))
     }
 
@@ -176,7 +177,7 @@ impl RaftNode {
 
     /// Hands over the state of the service after the entry `index`, so that the log can shrink.
     pub fn snapshot(&self, index: Index, data: Bytes) {
-        self.call(|raft, io| raft.snapshot(index, data, io));
+        self.call("snapshot", |raft, io| raft.snapshot(index, data, io));
     }
 
     /// The approximate size of the log on the disk, without the snapshot, in bytes.
@@ -185,9 +186,10 @@ impl RaftNode {
     }
 
     /// A step on behalf of the service.
-    fn call<T>(&self, step: impl FnOnce(&mut dyn Raft, &mut Io) -> T) -> T {
+    fn call<T>(&self, name: &'static str, step: impl FnOnce(&mut dyn Raft, &mut Io) -> T) -> T {
         let mut driver = lock(&self.0);
-        let result = driver.step(false, step);
+        let me = driver.io.env.me();
+        let result = within(|| Activity::function(me, name), || driver.step(false, step));
         let deadline = driver.raft.deadline();
         if let Some((_, task)) = driver.timer.take_if(|(armed, _)| deadline < *armed) {
             task.wake();
@@ -203,16 +205,24 @@ impl RaftNode {
             while let Poll::Ready(received) = node.poll_recv(context) {
                 let Ok(message) = labgob::decode::<Message>(&received.body) else { continue };
                 let is_install = matches!(message, Message::InstallSnapshot(_));
-                driver.step(is_install, |raft, io| raft.on_message(received.from, message, io));
+                let (kind, from) = (received.kind, received.from);
+                within(
+                    || Activity::function(node.id(), "on_message").handling(kind, from),
+                    || driver.step(is_install, |raft, io| raft.on_message(from, message, io)),
+                );
             }
             for _ in 0..MAX_TIMEOUTS_AT_ONCE {
-                let deadline = driver.raft.deadline();
+                let deadline =
+                    within(|| Activity::function(node.id(), "deadline"), || driver.raft.deadline());
                 alarm.reset(deadline);
                 if alarm.poll_unpin(context).is_pending() {
                     driver.timer = Some((deadline, context.waker().clone()));
                     return Poll::Pending;
                 }
-                driver.step(false, |raft, io| raft.on_timeout(io));
+                within(
+                    || Activity::function(node.id(), "on_timeout"),
+                    || driver.step(false, |raft, io| raft.on_timeout(io)),
+                );
             }
             panic!("`on_timeout` leaves the deadline in the past, so the time cannot advance");
         })

@@ -3,6 +3,7 @@
 mod false_errors;
 mod reference;
 mod shard;
+mod stuck;
 #[cfg(feature = "net")]
 mod tcp;
 mod txn;

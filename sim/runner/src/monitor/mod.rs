@@ -21,6 +21,7 @@ pub use triggers::Fired;
 pub use waiters::Interest;
 
 use labrpc::sim::{EventTime, Observed, Observer, SimCommand, SimHandle, View};
+use labrpc::{NodeId, SourceLine};
 use sim_oracle::{CheckInfo, Violation};
 use std::any::Any;
 
@@ -36,6 +37,12 @@ impl Observer for Monitor {
         commands: &mut Vec<SimCommand>,
     ) {
         self.0.on_event(stamp, seen, world, commands);
+    }
+
+    fn printed(&mut self, stamp: EventTime, node: NodeId, line: &str, source: SourceLine) {
+        if let Some(recording) = &mut self.0.ledger().recording {
+            recording.add_output(stamp.at, node, line, source);
+        }
     }
 }
 

@@ -197,6 +197,11 @@ impl Recording {
         }
     }
 
+    /// Adds a printed line as the next event.
+    pub(super) fn add_output(&mut self, at: Time, node: NodeId, line: &str, source: SourceLine) {
+        self.push(at, node, Some(source), Occurrence::Note([timeline::PRINTS, line].concat()));
+    }
+
     fn add_other(&mut self, at: Time, seen: &Observed<'_>, source: Option<SourceLine>) {
         let lab = NodeId(0);
         let (node, what) = match *seen {

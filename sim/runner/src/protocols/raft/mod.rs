@@ -15,12 +15,13 @@ use crate::recording::Narrator;
 use bytes::Bytes;
 use client::{RaftClient, read_index};
 use futures::future::{BoxFuture, LocalBoxFuture};
-use labrpc::sim::{NodeSet, SimHandle};
-use labrpc::{Env, Index, NodeId, Time};
+use labrpc::sim::{Activity, NodeSet, SimHandle, within};
+use labrpc::{Env, Index, NodeId, Term, Time};
 use monitor::RaftMonitor;
 use sim_model::plan::Client;
 use sim_model::system::RaftPeer;
 use sim_oracle::GhostState;
+use std::future::poll_fn;
 use std::sync::Arc;
 
 pub struct RaftProtocol;
@@ -48,12 +49,29 @@ struct RaftRun {
 impl RaftRun {
     fn register(&self, env: &Env, peer: Arc<dyn RaftPeer>) {
         self.peers.register(env, peer.clone());
-        self.shared.roles.register(env, Arc::new(move || peer.state()));
+        let node = env.id();
+        self.shared.roles.register(env, Arc::new(move || state_of(node, &*peer)));
     }
 
     fn peer(&self, node: NodeId) -> Option<Arc<dyn RaftPeer>> {
         self.peers.get(&self.lab, node)
     }
+}
+
+// The runner calls these functions of a server from its own tasks. A hang must name the server.
+
+fn state_of(node: NodeId, peer: &dyn RaftPeer) -> (Term, bool) {
+    within(|| Activity::function(node, "state"), || peer.state())
+}
+
+fn start_at(
+    node: NodeId,
+    peer: &dyn RaftPeer,
+    command: Bytes,
+) -> impl Future<Output = Option<(Index, Term)>> + Unpin {
+    let activity = move || Activity::function(node, "start");
+    let mut started = within(activity, || peer.start(command));
+    poll_fn(move |context| within(activity, || started.as_mut().poll(context)))
 }
 
 impl ProtocolRun for RaftRun {
@@ -84,8 +102,9 @@ impl ProtocolRun for RaftRun {
         deadline: Time,
     ) -> BoxFuture<'_, Option<Index>> {
         Box::pin(async move {
-            let peer = self.peer(node).filter(|peer| peer.state().1)?;
-            let (index, _) = with_deadline(&self.lab, deadline, peer.start(command)).await??;
+            let peer = self.peer(node).filter(|peer| state_of(node, &**peer).1)?;
+            let (index, _) =
+                with_deadline(&self.lab, deadline, start_at(node, &*peer, command)).await??;
             Some(index)
         })
     }

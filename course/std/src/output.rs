@@ -1,0 +1,85 @@
+//! The printing macros. In a simulated run, each line becomes an event of the node that prints it.
+//! Anywhere else, they do what those of the standard library do.
+
+use std::fmt::Arguments;
+
+#[track_caller]
+pub fn to_stdout(text: Arguments<'_>) {
+    if !labrpc::sim::print(text) {
+        // tidy: allow(macros): the caller asks for this output.
+        std::print!("{text}");
+    }
+}
+
+/// Prints text among the events of the run.
+#[macro_export]
+macro_rules! print {
+    ($($text:tt)*) => {{
+        $crate::output::to_stdout($crate::format_args!($($text)*));
+    }};
+}
+
+/// Prints a line among the events of the run.
+#[macro_export]
+macro_rules! println {
+    () => {{
+        $crate::output::to_stdout($crate::format_args!("\n"));
+    }};
+    ($($text:tt)*) => {{
+        $crate::output::to_stdout($crate::format_args!("{}\n", $crate::format_args!($($text)*)));
+    }};
+}
+
+#[track_caller]
+pub fn to_stderr(text: Arguments<'_>) {
+    if !labrpc::sim::print(text) {
+        // tidy: allow(macros): the caller asks for this output.
+        std::eprint!("{text}");
+    }
+}
+
+/// Prints text among the events of the run.
+#[macro_export]
+macro_rules! eprint {
+    ($($text:tt)*) => {{
+        $crate::output::to_stderr($crate::format_args!($($text)*));
+    }};
+}
+
+/// Prints a line among the events of the run.
+#[macro_export]
+macro_rules! eprintln {
+    () => {{
+        $crate::output::to_stderr($crate::format_args!("\n"));
+    }};
+    ($($text:tt)*) => {{
+        $crate::output::to_stderr($crate::format_args!("{}\n", $crate::format_args!($($text)*)));
+    }};
+}
+
+#[track_caller]
+pub fn with_place(text: Arguments<'_>) {
+    to_stderr(format_args!("[{}]{text}\n", std::panic::Location::caller()));
+}
+
+/// Prints an expression and its value among the events of the run, and returns the value.
+#[macro_export]
+macro_rules! dbg {
+    () => {{
+        $crate::output::with_place($crate::format_args!(""));
+    }};
+    ($value:expr $(,)?) => {
+        // A `match` keeps the temporaries of the expression alive.
+        match $value {
+            value => {
+                let name = $crate::stringify!($value);
+                $crate::output::with_place($crate::format_args!(" {} = {:#?}", name, &value));
+                value
+            }
+        }
+    };
+    ($($value:expr),+ $(,)?) => {
+        // tidy: allow(macros): this defines the macro.
+        ($($crate::dbg!($value)),+,)
+    };
+}
