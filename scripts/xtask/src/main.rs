@@ -22,6 +22,14 @@ Commands:
     --shard i/n              Test only one of n parts of the mutants
     --jobs N                 Test N mutants at the same time [default: the number of cores]
   mutants report             Write the results to docs/internals/mutants.md
+  mutants course [OPTIONS]   Grade the mutants of both solutions of the course
+    --part PART              Grade only those of this part or lab
+    --only TEXT              Grade only those whose description contains this text
+    --unexplained            Skip those whose survival has a reason
+    --sample N               Grade only N of each part, chosen at random
+    --seeds A..B             Run each test with these seeds [default: 0..50]
+    --jobs N                 Grade N at the same time [default: the number of cores]
+  mutants course-report      Write the results to docs/internals/course-mutants.md
 ";
 
 type Result<T> = std::result::Result<T, String>;
@@ -40,6 +48,8 @@ fn main() -> ExitCode {
         ["mutants", "build"] => mutants::build::create(root()),
         ["mutants", "run", ref options @ ..] => mutants::run::all(root(), options),
         ["mutants", "report"] => mutants::report::write(root()),
+        ["mutants", "course", ref options @ ..] => mutants::course::measure(root(), options),
+        ["mutants", "course-report"] => mutants::course::report::write(root()),
         ["help" | "--help" | "-h"] => {
             userio::out!("{HELP}");
             Ok(())

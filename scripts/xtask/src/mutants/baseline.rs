@@ -118,8 +118,8 @@ fn scenarios(directory: &Path, laboratory: &Path) -> Result<Vec<Detector>> {
         Detector { stage, name, program, directory, arguments, cpu_seconds, reached }
     };
     let mut all = Vec::new();
-    // The parts of the course have no swarm, and do not run the labs.
-    let is_lab = |(_, names): &(&str, Vec<&str>)| names.iter().any(|name| name.ends_with("swarm"));
+    // The parts of the course do not run the labs.
+    let is_lab = |(suite, _): &(&str, Vec<&str>)| !suite.starts_with(char::is_numeric);
     for (suite, scenarios) in suites.into_iter().filter(is_lab) {
         let seeds = if suite == "raft" { RAFT_SEEDS } else { SCENARIO_SEEDS };
         all.extend(scenarios.iter().map(|name| detector(Stage::Scenarios, "run", name, seeds)));

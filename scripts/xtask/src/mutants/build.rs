@@ -2,7 +2,7 @@
 
 use super::baseline::{self, TestProgram, output};
 use super::detector::Detector;
-use super::rewrite::{Mutant, mutant_at, rewrite};
+use super::rewrite::{Changes, Mutant, mutant_at, rewrite};
 use super::{directory, lock};
 use crate::{Result, strip};
 use serde::{Deserialize, Serialize};
@@ -51,7 +51,7 @@ overflow-checks = true
 
 /// The code that selects a mutant. The build appends it to `labrpc`, because all mutants can import
 /// this package.
-const SWITCH: &str = r#"
+pub const SWITCH: &str = r#"
 extern crate self as labrpc;
 
 /// Whether this process runs the mutant.
@@ -123,7 +123,7 @@ pub fn create(root: &Path) -> Result<()> {
     let commit = output(revision.current_dir(&source).args(["rev-parse", "--short", "HEAD"]))?;
     let library = source.join("labrpc/src/lib.rs");
     strip::write(&library, &(strip::read(&library)? + SWITCH))?;
-    let (mutants, tests) = compile(&directory)?;
+    let (mutants, tests) = compile_copy(&directory)?;
     userio::errln!("the program contains {} mutants", mutants.len());
     let laboratory = directory.join("build/release/shardlab");
     let detectors = baseline::measure(&directory, &laboratory, &tests)?;
@@ -132,40 +132,50 @@ pub fn create(root: &Path) -> Result<()> {
     strip::write(&directory.join(FILE), &text)
 }
 
-/// Adds the mutants to the copy, and compiles it. Drops mutants that do not compile. Returns the
-/// other mutants, and the programs with the tests.
-fn compile(directory: &Path) -> Result<(Vec<Mutant>, Vec<TestProgram>)> {
+/// Builds the copy. Returns the mutants, and the programs with the tests.
+fn compile_copy(directory: &Path) -> Result<(Vec<Mutant>, Vec<TestProgram>)> {
     let source = directory.join("source");
-    let originals = originals(&source)?;
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(TESTS.split_whitespace()).current_dir(&source).stderr(Stdio::inherit());
+    cargo.env("CARGO_TARGET_DIR", directory.join("build"));
+    let (mutants, messages) =
+        compile(&source, &originals(&source)?, Changes::Replacements, &mut cargo)?;
+    Ok((mutants, messages.iter().filter_map(test_program).collect()))
+}
+
+/// Writes the files with their mutants to `source`, and runs cargo or rustc. Drops mutants that do
+/// not compile. Returns the other mutants, and the compiler's messages.
+pub fn compile(
+    source: &Path,
+    originals: &[(String, String)],
+    wanted: Changes,
+    compiler: &mut Command,
+) -> Result<(Vec<Mutant>, Vec<Value>)> {
     let mut dropped = BTreeSet::new();
     loop {
         let (mut mutants, mut texts) = (Vec::new(), BTreeMap::new());
-        for (file, text) in &originals {
-            let new = rewrite(file, text, &dropped, &mut mutants)?;
+        for (file, text) in originals {
+            let new = rewrite(file, text, wanted, &dropped, &mut mutants)?;
             // Cargo compiles a package again if one of its files is newer.
-            if strip::read(&source.join(file))? != new {
+            if strip::read(&source.join(file)).as_ref() != Ok(&new) {
                 strip::write(&source.join(file), &new)?;
             }
             texts.insert(file.as_str(), new);
         }
-        let compiled = Command::new(env!("CARGO"))
-            .args(TESTS.split_whitespace())
-            .current_dir(&source)
-            .env("CARGO_TARGET_DIR", directory.join("build"))
-            .stderr(Stdio::inherit())
-            .output()
-            .map_err(|why| format!("cannot run cargo: {why}"))?;
-        let messages = String::from_utf8_lossy(&compiled.stdout);
+        let compiled =
+            compiler.output().map_err(|why| format!("cannot run the compiler: {why}"))?;
+        let messages = [compiled.stdout, compiled.stderr].concat();
+        let messages = String::from_utf8_lossy(&messages);
         let messages: Vec<Value> =
             messages.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
         if compiled.status.success() {
             mutants.retain(|mutant| !dropped.contains(&mutant.number));
-            return Ok((mutants, messages.iter().filter_map(test_program).collect()));
+            return Ok((mutants, messages));
         }
         let invalid: BTreeSet<u32> =
             messages.iter().filter_map(|message| invalid_mutant(message, &texts)).collect();
-        if invalid.is_empty() {
-            let errors = messages.iter().filter_map(|it| it["message"]["rendered"].as_str());
+        if invalid.is_subset(&dropped) {
+            let errors = messages.iter().filter_map(|it| diagnostic(it)["rendered"].as_str());
             let errors = errors.filter(|text| text.starts_with("error")).collect::<String>();
             return Err(format!("{errors}\nno mutant causes these errors in the copy"));
         }
@@ -198,11 +208,16 @@ fn originals(source: &Path) -> Result<Vec<(String, String)>> {
 
 /// The mutant that causes a compile error.
 fn invalid_mutant(message: &Value, texts: &BTreeMap<&str, String>) -> Option<u32> {
-    if message["message"]["level"] != "error" {
+    if diagnostic(message)["level"] != "error" {
         return None;
     }
-    let mut spans = message["message"]["spans"].as_array()?.iter();
+    let mut spans = diagnostic(message)["spans"].as_array()?.iter();
     let place = spans.find(|span| span["is_primary"] == true)?;
     let text = texts.get(place["file_name"].as_str()?)?;
     mutant_at(text, place["byte_start"].as_u64()? as usize)
+}
+
+/// Cargo wraps the messages of rustc.
+fn diagnostic(message: &Value) -> &Value {
+    if message["message"].is_object() { &message["message"] } else { message }
 }

@@ -9,6 +9,7 @@
 
 mod baseline;
 pub mod build;
+pub mod course;
 mod detector;
 pub mod report;
 mod rewrite;

@@ -102,7 +102,7 @@ fn has_mutants(path: &str) -> bool {
 }
 
 /// Returns a pseudorandom number for each number, with the function SplitMix64.
-fn random(number: u32) -> u64 {
+pub fn random(number: u32) -> u64 {
     let bits = u64::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -123,7 +123,7 @@ pub fn all(root: &Path, arguments: &[&str]) -> Result<()> {
     });
     userio::errln!("{} mutants to test", left.len());
     in_parallel(choice.jobs, &left, |job, mutant| {
-        let Mutant { number, file, line, change } = mutant;
+        let Mutant { number, file, line, change, .. } = mutant;
         let new = || Tested { file: file.clone(), change: change.clone(), ..Tested::default() };
         let mut result = tested.get(number).cloned().unwrap_or_else(new);
         test(&build, *number, &mut result, &directory.join(format!("output-{job}.txt")))?;

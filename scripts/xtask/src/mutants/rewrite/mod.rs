@@ -6,6 +6,8 @@
 //! wrong type in the mutant. Other mutants never take an arm of a `match`, or return from a
 //! function at once.
 
+mod omissions;
+
 use crate::Result;
 use crate::strip::edit::{Source, parse, range};
 use crate::strip::is_left_out;
@@ -16,7 +18,7 @@ use std::ops::Range;
 use syn::visit::{self, Visit};
 use syn::{
     Attribute, BinOp, Block, Expr, ExprBinary, ExprMatch, ImplItem, Item, ItemFn, ItemImpl, Pat,
-    Path, ReturnType, Signature, Type, UnOp,
+    Path, ReturnType, Signature, Stmt, Type, UnOp,
 };
 
 /// A small change to the code, made by a rule.
@@ -28,6 +30,18 @@ pub struct Mutant {
     pub line: usize,
     /// The function and the change. No other mutant of the file has the same text.
     pub change: String,
+    /// Whether only [`Changes::AlsoOmissions`] makes this mutant.
+    #[serde(default)]
+    pub is_omission: bool,
+}
+
+/// Which mutants a file gets.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Changes {
+    /// Other operators, arms that are never taken, and functions that return at once.
+    Replacements,
+    /// These, and what students forget: a statement, a condition, a bound, or a step by one.
+    AlsoOmissions,
 }
 
 /// Precedes the code of a mutant, with its number.
@@ -38,12 +52,14 @@ const MARK: &str = "/* mutant ";
 pub fn rewrite(
     file: &str,
     text: &str,
+    wanted: Changes,
     dropped: &BTreeSet<u32>,
     mutants: &mut Vec<Mutant>,
 ) -> Result<String> {
     let (source, changes) = (Source::new(text), BTreeMap::new());
     let (owner, function) = (String::new(), String::new());
-    let mut rewriter = Rewriter { file, text, source, dropped, mutants, owner, function, changes };
+    let mut rewriter =
+        Rewriter { file, text, wanted, source, dropped, mutants, owner, function, changes };
     rewriter.visit_file(&parse(text)?);
     Ok(rewriter.source.finish())
 }
@@ -58,6 +74,7 @@ pub fn mutant_at(text: &str, byte: usize) -> Option<u32> {
 struct Rewriter<'a> {
     file: &'a str,
     text: &'a str,
+    wanted: Changes,
     source: Source<'a>,
     dropped: &'a BTreeSet<u32>,
     mutants: &'a mut Vec<Mutant>,
@@ -80,7 +97,13 @@ impl Rewriter<'_> {
         }
         let number = self.mutants.len() as u32 + 1;
         let line = self.text[..at].matches('\n').count() + 1;
-        self.mutants.push(Mutant { number, file: self.file.into(), line, change });
+        self.mutants.push(Mutant {
+            number,
+            file: self.file.into(),
+            line,
+            change,
+            is_omission: false,
+        });
         (!self.dropped.contains(&number)).then_some(number)
     }
 
@@ -109,7 +132,10 @@ impl Rewriter<'_> {
     fn binary(&mut self, expression: &Expr, it: &ExprBinary) {
         // Without its planted bug, the condition consists only of the other side.
         match (without_bugs(&it.left), without_bugs(&it.right)) {
-            (None, None) => visit::visit_expr_binary(self, it),
+            (None, None) => {
+                visit::visit_expr_binary(self, it);
+                self.omit_operands(it);
+            }
             (None, Some(_)) => return self.visit_expr(&it.left),
             (Some(_), _) => return self.visit_expr(&it.right),
         }
@@ -352,6 +378,12 @@ impl<'ast> Visit<'ast> for Rewriter<'_> {
             Expr::Const(_) => {}
             _ => visit::visit_expr(self, expression),
         }
+        self.omit_within(expression);
+    }
+
+    fn visit_stmt(&mut self, statement: &'ast Stmt) {
+        visit::visit_stmt(self, statement);
+        self.omit_statement(statement);
     }
 
     // The constants in these parts of the syntax are not code that runs.
