@@ -4,14 +4,17 @@
 //! or procedural macro of a solution is ever read. The solution is a crate of its own, which can
 //! name only the course's `std`, `shardlab_labs` and `serde`.
 
+use crate::limits::ChildLimits;
 use crate::{cache, carried};
+use rustix::process::Signal;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::Read;
+use std::io::{self, BufRead, BufReader, Read};
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitStatus, Output, Stdio};
 
 /// The environment variable that names a checkout, to use instead of the carried sources.
 pub const KIT_VARIABLE: &str = "SHARDLAB_KIT";
@@ -24,9 +27,13 @@ pub const BUILD_VARIABLE: &str = "SHARDLAB_KIT_BUILD";
 const MAIN: &str = "fn main() -> std::process::ExitCode { tester::main(solution::submission()) }\n";
 
 /// The limits of the compiler: 120 s of CPU, 6 GiB of address space, and files of at most 512 MiB.
-/// macOS has no limit on the address space.
-const LIMITED: &str = "ulimit -c 0; ulimit -t 120; ulimit -v 6291456 2>/dev/null; \
-                       ulimit -f 1048576; unset PWD OLDPWD; exec \"$@\"";
+/// macOS has no limit on the address space. The limit on CPU is soft, so that its signal differs
+/// from a kill.
+const LIMITED: &str = "{ ulimit -c 0; ulimit -S -t 120; ulimit -v 6291456; ulimit -f 1048576; } \
+                       2>/dev/null; unset PWD OLDPWD; exec \"$@\"";
+
+/// Neither a solution nor a limit of ours causes these signals.
+const FROM_OUTSIDE: [Signal; 4] = [Signal::KILL, Signal::TERM, Signal::INT, Signal::HUP];
 
 /// The most that is kept of the compiler's messages, in bytes.
 const MAX_MESSAGES: u64 = 64 << 10;
@@ -44,7 +51,7 @@ pub enum CompileError {
     /// The compiler has read a file that is not part of the solution.
     #[error("the solution reads a file that is not part of it")]
     ReadsOtherFile,
-    /// The compiler was stopped.
+    /// The compiler has reached one of its limits.
     #[error("the compiler ran out of time or memory")]
     TooExpensive,
     /// The machine or the checkout is at fault, not the solution.
@@ -85,13 +92,27 @@ impl Kit {
     /// # Errors
     /// If the directory is no checkout, or Cargo fails.
     pub fn open(checkout: &Path) -> Result<Kit, String> {
-        Kit::open_with(checkout, std::env::var(BUILD_VARIABLE).ok().as_deref(), 2)
+        Kit::open_watched(checkout, &|_| {})
+    }
+
+    /// Like [`open`](Self::open), and names each library that Cargo had to compile.
+    pub(crate) fn open_watched(checkout: &Path, on_built: &dyn Fn(&str)) -> Result<Kit, String> {
+        Kit::build(checkout, std::env::var(BUILD_VARIABLE).ok().as_deref(), 2, on_built)
     }
 
     /// Like [`open`](Self::open), with a value for [`BUILD_VARIABLE`], and a level of optimization
     /// for solutions.
     #[doc(hidden)]
     pub fn open_with(checkout: &Path, build: Option<&str>, opt_level: u8) -> Result<Kit, String> {
+        Kit::build(checkout, build, opt_level, &|_| {})
+    }
+
+    fn build(
+        checkout: &Path,
+        build: Option<&str>,
+        opt_level: u8,
+        on_built: &dyn Fn(&str),
+    ) -> Result<Kit, String> {
         let checkout = require_checkout(checkout)?;
         let selection = if cache::contains(&checkout) {
             // In a shared target directory, Cargo could take the libraries of another version.
@@ -102,7 +123,13 @@ impl Kit {
             build.unwrap_or("--release --lib -p course")
         };
         let build = format!("build --locked --message-format=json {selection}");
-        let messages = cargo(&checkout, &build)?;
+        let messages = cargo(&checkout, &build, &|line| {
+            if line.contains(r#""fresh":false"#)
+                && let Some((_, (name, _))) = library_of(line)
+            {
+                on_built(&name);
+            }
+        })?;
         let mut built = Vec::from_iter(messages.lines().filter_map(library_of));
         // Cargo builds the dependencies of build scripts and macros again, without optimization.
         built.sort_by_key(|(is_optimized, _)| *is_optimized);
@@ -127,7 +154,17 @@ impl Kit {
         files: &BTreeMap<String, String>,
         out: &Path,
     ) -> Result<PathBuf, CompileError> {
-        self.compile_with(files, out, &[self.library("std", "shardlab_std")?])
+        self.compile_within(files, out, ChildLimits::default())
+    }
+
+    /// Like [`compile`](Self::compile), with further limits for the compiler.
+    pub(crate) fn compile_within(
+        &self,
+        files: &BTreeMap<String, String>,
+        out: &Path,
+        limits: ChildLimits,
+    ) -> Result<PathBuf, CompileError> {
+        self.compile_with(files, out, &[self.library("std", "shardlab_std")?], limits)
     }
 
     /// Like [`compile`](Self::compile), but with the whole standard library. For the tests of the
@@ -140,7 +177,7 @@ impl Kit {
         files: &BTreeMap<String, String>,
         out: &Path,
     ) -> Result<PathBuf, CompileError> {
-        self.compile_with(files, out, &[])
+        self.compile_with(files, out, &[], ChildLimits::default())
     }
 
     fn compile_with(
@@ -148,6 +185,7 @@ impl Kit {
         files: &BTreeMap<String, String>,
         out: &Path,
         std: &[OsString],
+        limits: ChildLimits,
     ) -> Result<PathBuf, CompileError> {
         let sources = out.join("solution/src");
         fs::create_dir_all(&sources).map_err(broken)?;
@@ -163,15 +201,17 @@ impl Kit {
         let read_files = out.join("solution.d");
         let _ = fs::remove_file(&read_files);
         let solution = format!("{solution} -Copt-level={} --emit=link,dep-info", self.opt_level);
-        let compiled = self.run_rustc(out, &solution, &[std, &facade].concat());
+        let compiled = self.run_rustc(out, &solution, &[std, &facade].concat(), limits);
         match (fs::read_to_string(read_files), compiled) {
+            // A compiler that was stopped may have written half of the list.
+            (_, stopped @ Err(CompileError::TooExpensive | CompileError::Broken(_))) => stopped,
             (Ok(list), _) if names_other_file(&list, files) => Err(CompileError::ReadsOtherFile),
             (Err(_), Err(CompileError::Rejected(why))) => Err(CompileError::Unparsed(why)),
             (Err(why), Ok(())) => Err(broken(why)),
             (_, compiled) => compiled,
         }?;
         let main = "main.rs -o labs -Cstrip=symbols --extern=solution=libsolution.rlib";
-        match self.run_rustc(out, main, &[self.library("tester", "tester")?]) {
+        match self.run_rustc(out, main, &[self.library("tester", "tester")?], limits) {
             // The solution has compiled, so the linker or the disk is at fault.
             Err(CompileError::Rejected(why)) => Err(CompileError::Broken(why)),
             linked => linked,
@@ -190,14 +230,21 @@ impl Kit {
         self.libraries.get(name).ok_or_else(|| broken(format!("cargo has not built `{name}`")))
     }
 
-    fn run_rustc(&self, out: &Path, args: &str, crates: &[OsString]) -> Result<(), CompileError> {
+    fn run_rustc(
+        &self,
+        out: &Path,
+        args: &str,
+        crates: &[OsString],
+        limits: ChildLimits,
+    ) -> Result<(), CompileError> {
         let mut dependencies = OsString::from("-Ldependency=");
         // Cargo reports a selected package, such as the tester, outside the directory `deps`.
         dependencies.push(self.file_of("serde")?.with_file_name(""));
         let log = out.join("rustc.log");
         // All source files have relative names, and short messages quote no library. So the
         // messages, and the locations of panics, are the same on each machine.
-        let status = Command::new("/bin/sh")
+        let mut command = Command::new("/bin/sh");
+        command
             .args(["-c", LIMITED, "sh"])
             .arg(&self.rustc)
             .args(args.split(' '))
@@ -213,10 +260,20 @@ impl Kit {
                     .map(|path| ("PATH", path)),
             )
             .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(File::create(&log).map_err(broken)?)
-            .status()
-            .map_err(broken)?;
+            .stdout(Stdio::null());
+        let mut run = || limits.wait(command.stderr(File::create(&log)?).spawn()?);
+        let status = match run().map_err(broken)? {
+            // Another process may have needed the memory only for a moment.
+            Some(status) if was_killed(status) => run().map_err(broken)?,
+            status => status,
+        };
+        let status = status.ok_or(CompileError::TooExpensive)?;
+        if was_killed(status) {
+            return Err(broken(
+                "it was killed twice, probably for lack of memory (state the machine's `--memory`, \
+                 or give it more)",
+            ));
+        }
         let mut messages = Vec::new();
         let log = File::open(&log).map_err(broken)?;
         log.take(MAX_MESSAGES).read_to_end(&mut messages).map_err(broken)?;
@@ -229,6 +286,10 @@ impl Kit {
             _ => Err(CompileError::TooExpensive),
         }
     }
+}
+
+fn was_killed(status: ExitStatus) -> bool {
+    FROM_OUTSIDE.iter().any(|signal| status.signal() == Some(signal.as_raw()))
 }
 
 /// Whether the compiler's list of dependencies, in the format of `make`, names a file besides
@@ -272,16 +333,27 @@ pub(crate) fn require_checkout(dir: &Path) -> Result<PathBuf, String> {
 
 /// Removes the packages that a workspace does not need. Cargo keeps the versions of the others.
 pub(crate) fn prune_lock_file(dir: &Path) -> Result<(), String> {
-    cargo(dir, "update --workspace").map(drop)
+    cargo(dir, "update --workspace", &|_| {}).map(drop)
 }
 
 /// The standard output of Cargo, which may use the network only if it fails without.
-fn cargo(dir: &Path, args: &str) -> Result<String, String> {
-    output_of(dir, "cargo", &format!("{args} --offline")).or_else(|_| output_of(dir, "cargo", args))
+fn cargo(dir: &Path, args: &str, on_line: &dyn Fn(&str)) -> Result<String, String> {
+    let run = |args| watched_output_of(dir, "cargo", args, on_line);
+    let offline = format!("{args} --offline");
+    run(offline.as_str()).or_else(|_| run(args))
 }
 
 /// The standard output of a program that runs in the checkout.
 pub(crate) fn output_of(checkout: &Path, program: &str, args: &str) -> Result<String, String> {
+    watched_output_of(checkout, program, args, &|_| {})
+}
+
+fn watched_output_of(
+    checkout: &Path,
+    program: &str,
+    args: &str,
+    on_line: &dyn Fn(&str),
+) -> Result<String, String> {
     let mut command = Command::new(program);
     // The user's flags for other projects would override the one that the simulator needs.
     for flags in ["RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS"] {
@@ -300,8 +372,7 @@ pub(crate) fn output_of(checkout: &Path, program: &str, args: &str) -> Result<St
     }
     command.args(args.split(' ')).current_dir(checkout).env("CARGO_TERM_COLOR", "never");
     let what = if program == "git" { "it" } else { "Rust from https://rustup.rs" };
-    let output = command
-        .output()
+    let output = watch(&mut command, on_line)
         .map_err(|why| format!("cannot run `{program}`: {why} (install {what})"))?;
     if !output.status.success() {
         let (dir, messages) = (checkout.display(), String::from_utf8_lossy(&output.stderr));
@@ -312,4 +383,17 @@ pub(crate) fn output_of(checkout: &Path, program: &str, args: &str) -> Result<St
         return Err(format!("`{program} {args}` fails in `{dir}`: {why}"));
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+/// Like [`Command::output`], and passes on each line of the standard output as it comes.
+fn watch(command: &mut Command, on_line: &dyn Fn(&str)) -> io::Result<Output> {
+    let mut child =
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    let mut lines = BufReader::new(child.stdout.take().expect("it is a pipe"));
+    let rest = std::thread::spawn(|| child.wait_with_output());
+    let mut stdout = Vec::new();
+    while let length @ 1.. = lines.read_until(b'\n', &mut stdout)? {
+        on_line(&String::from_utf8_lossy(&stdout[stdout.len() - length..]));
+    }
+    Ok(Output { stdout, ..rest.join().expect("waiting does not panic")? })
 }

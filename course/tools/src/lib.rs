@@ -11,6 +11,7 @@ pub mod grader;
 mod handout;
 mod kills;
 pub mod kit;
+mod limits;
 mod output;
 mod planted;
 mod quiz;

@@ -1,15 +1,15 @@
 //! The commands `grade` and `course gradescope`.
 
-use super::grade::printable;
-use super::{
-    ClassroomIdentity, Grade, GradeFormat, Grader, GradingRules, GradingSecret, gradescope,
-};
+use super::budget::{GradingBudget, MIN_MEMORY_MIB};
+use super::gradescope::{self, AutograderSettings};
+use super::progress::GradingProgress;
+use super::results::{ResultFormat, ResultWriter, write};
+use super::sheet::GradeSheet;
+use super::{ClassroomIdentity, GradeFormat, Grader, GradingRules, GradingSecret, class};
 use crate::kit::{Kit, require_checkout};
 use crate::selection::select_parts;
 use clap::{Args, ValueEnum, value_parser};
-use sim::campaign::parallel_map;
-use std::fs;
-use std::io::Write;
+use std::cell::Cell;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -50,7 +50,8 @@ pub struct GradeArgs {
     /// Write the grade in this format.
     #[arg(long, value_enum, default_value = "text")]
     format: FormatName,
-    /// Write the grade to this file [default: standard output]. With --class: to this directory.
+    /// Write the grade to this file, again after each test [default: standard output]. With
+    /// --class: to this directory.
     #[arg(long, value_name = "PATH")]
     out: Option<PathBuf>,
     /// Write the plan and the page of each shown failure to this directory.
@@ -60,6 +61,17 @@ pub struct GradeArgs {
     /// depend on the number.
     #[arg(long, value_name = "N")]
     jobs: Option<NonZeroUsize>,
+    /// Stop grading a submission after this time, such as 90s or 9m. The parts share the time, and
+    /// unfinished tests earn nothing [default: no deadline].
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    deadline: Option<Duration>,
+    /// Keep all processes together within this many MiB, with fewer jobs if needed [default: 2 GiB
+    /// for each job, and 6 GiB while it compiles].
+    #[arg(long, value_name = "MIB", value_parser = parse_memory)]
+    memory: Option<u64>,
+    /// Show no progress.
+    #[arg(long, short)]
+    quiet: bool,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -69,6 +81,7 @@ enum FormatName {
     Gradescope,
     Classroom50,
     Junit,
+    Markdown,
 }
 
 #[derive(Args)]
@@ -78,6 +91,22 @@ pub struct GradescopeArgs {
     /// Write the zip to this file. It contains the secret and the reference solution.
     #[arg(long, value_name = "FILE", default_value = "autograder.zip")]
     out: PathBuf,
+    /// Finish within this timeout of the assignment in Gradescope.
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_time)]
+    timeout: Duration,
+    /// Stay within this memory of the assignment in Gradescope, in MiB.
+    #[arg(long, value_name = "MIB", default_value_t = 768, value_parser = parse_memory)]
+    memory: u64,
+}
+
+fn parse_time(text: &str) -> Result<Duration, String> {
+    let time = humantime::parse_duration(text).ok().filter(|time| time.as_secs() > 0);
+    time.ok_or("expected a second or more, with a unit (example: 90s or 10m)".into())
+}
+
+fn parse_memory(text: &str) -> Result<u64, String> {
+    let mib = text.parse().ok().filter(|mib| *mib >= MIN_MEMORY_MIB);
+    mib.ok_or(format!("expected a number of MiB, at least {MIN_MEMORY_MIB} (example: 768)"))
 }
 
 impl RulesArgs {
@@ -102,29 +131,76 @@ impl GradeArgs {
         if !dir.is_dir() {
             return Err(format!("cannot grade `{}`: it is not a directory", dir.display()));
         }
-        let checkout = self.rules.checkout()?;
-        if std::io::IsTerminal::is_terminal(&std::io::stderr()) {
-            eprintln!("Building the kit. The first time, this takes a few minutes.");
-        }
-        let kit = Kit::open(&checkout)?;
-        let grader = Grader::new(&kit, rules)?;
-        let jobs = self.jobs.or(std::thread::available_parallelism().ok()).map_or(1, usize::from);
-        if let (Some(class), Some(out)) = (&self.class, &self.out) {
-            return grade_class(&grader, class, &format, out, jobs);
-        }
-        let grade = grader.grade(dir, jobs)?;
-        if let Some(pages) = &self.pages {
-            write_pages(&grade, pages)?;
-        }
-        match &self.out {
-            Some(out) => write(out, format.render(&grade))?,
-            None => show(&format.render(&grade)),
-        }
-        Ok(sim::cli::OK)
+        let (printed, code) = match (&self.class, &self.out) {
+            (Some(_), Some(out)) => self.grade_class(dir, out, rules, &format)?,
+            _ => (self.grade_one(dir, rules, &format)?, sim::cli::OK),
+        };
+        userio::out!("{printed}");
+        Ok(code)
     }
 
-    fn format(&self) -> Result<GradeFormat, String> {
-        Ok(match self.format {
+    /// Returns what belongs on the standard output.
+    fn grade_one(
+        &self,
+        dir: &Path,
+        rules: GradingRules,
+        format: &ResultFormat,
+    ) -> Result<String, String> {
+        let progress = &self.progress(&rules, 1);
+        let checkout = self.rules.checkout()?;
+        if let FormatName::Classroom50 = self.format {
+            progress.report(
+                "warning: a job of Classroom 50 keeps nothing from its student (see \"Grade with \
+                 a service\" in the documentation)",
+            );
+        }
+        let (out, pages) = (self.out.as_deref(), self.pages.as_deref());
+        let writer =
+            ResultWriter { format, out, pages, progress, student: None, counted: 0.into() };
+        let sheet = GradeSheet::new(&rules.suites(), &writer)?;
+        let outcome = open_kit(&checkout, progress)
+            .and_then(|kit| self.grader(&kit, rules)?.fill(&sheet, dir, self.jobs()));
+        let grade = sheet.finish(outcome)?;
+        writer.finish(&grade)?;
+        Ok(if out.is_some() { String::new() } else { format.render(&grade) })
+    }
+
+    fn grade_class(
+        &self,
+        dir: &Path,
+        out: &Path,
+        rules: GradingRules,
+        format: &ResultFormat,
+    ) -> Result<(String, u8), String> {
+        let students = class::students(dir, out)?;
+        let progress = self.progress(&rules, students.len());
+        let kit = open_kit(&self.rules.checkout()?, &progress)?;
+        class::grade(&self.grader(&kit, rules)?, &students, format, out, self.jobs(), &progress)
+    }
+
+    fn progress(&self, rules: &GradingRules, submissions: usize) -> GradingProgress {
+        let tests: usize = rules.suites().iter().map(|suite| suite.scenarios.len()).sum();
+        let progress = GradingProgress::new(tests * submissions, self.quiet);
+        progress.describe("preparing the kit".into());
+        progress
+    }
+
+    fn grader<'a>(&self, kit: &'a Kit, rules: GradingRules) -> Result<Grader<'a>, String> {
+        Ok(Grader { budget: self.budget(), ..Grader::new(kit, rules)? })
+    }
+
+    fn budget(&self) -> GradingBudget {
+        GradingBudget { deadline: self.deadline, memory_mib: self.memory }
+    }
+
+    fn jobs(&self) -> usize {
+        let wanted = self.jobs.or(std::thread::available_parallelism().ok());
+        self.budget().jobs(wanted.map_or(1, usize::from))
+    }
+
+    fn format(&self) -> Result<ResultFormat, String> {
+        Ok(ResultFormat::Standard(match self.format {
+            FormatName::Markdown => return Ok(ResultFormat::Markdown),
             FormatName::Text => GradeFormat::Text,
             FormatName::Json => GradeFormat::Json,
             FormatName::Gradescope => GradeFormat::Gradescope,
@@ -135,91 +211,38 @@ impl GradeArgs {
             FormatName::Classroom50 => {
                 GradeFormat::Classroom50(ClassroomIdentity::new(|name| std::env::var(name).ok())?)
             }
-        })
+        }))
     }
+}
+
+fn open_kit(checkout: &Path, progress: &GradingProgress) -> Result<Kit, String> {
+    let built = Cell::new(0);
+    Kit::open_watched(checkout, &|library| {
+        if built.replace(built.get() + 1) == 0 {
+            progress.step("building the kit, which takes a few minutes the first time".into());
+        }
+        progress.describe(format!("building the kit (library {}, {library})", built.get()));
+    })
 }
 
 impl GradescopeArgs {
     /// Writes the zip file.
     pub fn run(&self) -> Result<u8, String> {
         let rules = self.rules.rules()?;
-        let zip = gradescope::archive(&self.rules.checkout()?, &rules)
+        let settings = AutograderSettings { timeout: self.timeout, memory_mib: self.memory };
+        let zip = gradescope::archive(&self.rules.checkout()?, &rules, &settings)
             .map_err(|why| format!("cannot build the autograder: {why}"))?;
         write(&self.out, zip)?;
-        let out = self.out.display();
-        show(&format!("Wrote {out}. It contains the secret and the reference solution.\n"));
+        let [timeout, deadline] =
+            [self.timeout, settings.deadline()].map(humantime::format_duration);
+        userio::outln!(
+            "Wrote {}. It contains the secret and the reference solution.\n\
+             It expects a timeout of {timeout} and {} MB in Gradescope's Autograder Settings \
+             (--timeout, --memory).\n\
+             After {deadline}, it stops and gives the points of the finished tests.",
+            self.out.display(),
+            self.memory
+        );
         Ok(sim::cli::OK)
     }
-}
-
-/// Writes a directory for each student, and a table. A fault of the machine leaves the score of
-/// that student empty, and the others are still graded.
-fn grade_class(
-    grader: &Grader<'_>,
-    class: &Path,
-    format: &GradeFormat,
-    out: &Path,
-    jobs: usize,
-) -> Result<u8, String> {
-    let students = students(class, out)?;
-    let grade_student = |student: &PathBuf| {
-        let grade = grader.grade(student, 1)?;
-        let dir = out.join(student.file_name().unwrap_or_default());
-        write(&dir.join("grade").with_extension(format.extension()), format.render(&grade))?;
-        write_pages(&grade, &dir)?;
-        Ok::<_, String>((grade.score(), grade.max_score()))
-    };
-    let outcomes = parallel_map(&students, jobs, grade_student, |_| false);
-    let (mut table, mut code) = (String::from("submission,score,max_score\n"), sim::cli::OK);
-    for (student, outcome) in students.iter().zip(outcomes) {
-        let name = printable(&student.file_name().unwrap_or_default().to_string_lossy());
-        let cell = format!("\"{}\"", name.replace('"', "\"\""));
-        match outcome {
-            Ok((score, max_score)) => table += &format!("{cell},{score},{max_score}\n"),
-            Err(why) => {
-                eprintln!("error: cannot grade `{name}`: {why}");
-                table += &format!("{cell},,\n");
-                code = sim::cli::USAGE;
-            }
-        }
-    }
-    write(&out.join("grades.csv"), &table)?;
-    show(&table);
-    Ok(code)
-}
-
-/// The subdirectories of `class`, sorted. Links, hidden directories and `out` are no submissions.
-fn students(class: &Path, out: &Path) -> Result<Vec<PathBuf>, String> {
-    let name = class.display();
-    let entries = fs::read_dir(class).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let mut entries = entries.map_err(|why| format!("cannot read `{name}`: {why}"))?;
-    entries.retain(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
-    let mut students = Vec::from_iter(entries.iter().map(fs::DirEntry::path));
-    let out = out.canonicalize().ok();
-    students.retain(|dir| dir.is_dir() && !dir.is_symlink() && dir.canonicalize().ok() != out);
-    students.sort();
-    if students.is_empty() {
-        return Err(format!("`{name}` has no submissions (give each student a subdirectory)"));
-    }
-    Ok(students)
-}
-
-fn write_pages(grade: &Grade, dir: &Path) -> Result<(), String> {
-    for test in &grade.tests {
-        let Some(shown) = &test.shown else { continue };
-        write(&dir.join(format!("{}.json", test.name)), &shown.plan)?;
-        write(&dir.join(format!("{}.html", test.name)), &shown.page)?;
-    }
-    Ok(())
-}
-
-fn write(file: &Path, content: impl AsRef<[u8]>) -> Result<(), String> {
-    (file.parent().map_or(Ok(()), fs::create_dir_all))
-        .and_then(|()| fs::write(file, content))
-        .map_err(|why| format!("cannot write `{}`: {why}", file.display()))
-}
-
-/// Unlike `print!`, this does not panic if the reader has left.
-fn show(text: &str) {
-    let _ = std::io::stdout().write_all(text.as_bytes());
 }

@@ -3,7 +3,6 @@
 //! The workers here are new processes, and never receive a secret seed.
 
 use super::grade::printable;
-use super::process::SandboxedWorker;
 use super::scoring::{FailedPlan, TestUnderGrading};
 use crate::planted::{reference_suite, violated_check};
 use sim::oracle::CheckInfo;
@@ -66,7 +65,7 @@ fn explain(
     runs: u64,
 ) -> Result<Option<ShownFailure>, String> {
     let limit = test.rules.hang_after * SHRINK_TIME_FACTOR;
-    let mut worker = SandboxedWorker::start(test.executable, limit)?;
+    let mut worker = test.start_worker(limit)?;
     Ok(match worker.ask(&GraderRequest::Explain(plan.clone(), runs), limit) {
         Ok(WorkerReply::Explained(shown)) => shown,
         _ => None,

@@ -98,13 +98,17 @@ fn text(grade: &Grade) -> String {
 }
 
 fn own_json(grade: &Grade) -> Value {
-    json!({
+    let mut result = json!({
         "schema": "shardlab/grade/v1",
         "score": grade.score(),
         "max_score": grade.max_score(),
         "notes": grade.notes,
         "tests": grade.tests,
-    })
+    });
+    if let unfinished @ 1.. = grade.unfinished() {
+        result["unfinished"] = unfinished.into();
+    }
+    result
 }
 
 fn by_part(grade: &Grade) -> impl Iterator<Item = &[TestGrade]> {

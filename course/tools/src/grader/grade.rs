@@ -7,6 +7,9 @@ use tester::worker::ShownFailure;
 /// Full credit for a test. Half credit is then a whole number, as Classroom 50 demands.
 pub const POINTS_PER_TEST: u32 = 2;
 
+/// The summary of a test without a verdict begins with these words.
+pub(super) const UNFINISHED: &str = "Not finished";
+
 /// The most that is shown of a text that a submission has influenced.
 const MAX_CHARS: usize = 20_000;
 
@@ -48,6 +51,11 @@ impl Grade {
     /// The points of a correct submission.
     pub fn max_score(&self) -> u32 {
         self.tests.iter().map(|_| POINTS_PER_TEST).sum()
+    }
+
+    /// The number of tests that have no verdict, because the grading ended before them.
+    pub(super) fn unfinished(&self) -> usize {
+        self.tests.iter().filter(|test| test.summary.starts_with(UNFINISHED)).count()
     }
 }
 

@@ -20,6 +20,7 @@ const MAX_NAMES: usize = 10;
 pub fn read(
     submission: &Path,
     skeleton: &SolutionFiles,
+    is_result: &dyn Fn(&Path) -> bool,
     notes: &mut Vec<String>,
 ) -> Result<SolutionFiles, String> {
     let listed = Vec::from_iter(skeleton.keys().filter(|name| *name != ROOT_FILE).cloned());
@@ -32,6 +33,7 @@ pub fn read(
     let entries = fs::read_dir(&dir).into_iter().flatten().flatten();
     let mut surplus = Vec::from_iter(entries.map(|it| it.file_name().to_string_lossy().into()));
     surplus.retain(|name: &String| !skeleton.contains_key(name) && !name.starts_with('.'));
+    surplus.retain(|name| !is_result(&dir.join(name)));
     surplus.sort();
     if !surplus.is_empty() {
         notes.push(format!("Not part of a submission, so ignored: {}.", names(&surplus)));

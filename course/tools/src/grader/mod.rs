@@ -3,16 +3,24 @@
 //! `intake` reads the files of a submission, [`tester::scan`] refuses some words, and the [`Kit`]
 //! compiles the files. `scoring` runs the result in a `process` with secret seeds, and `feedback`
 //! repeats failures with public seeds. No submitted code runs in the process of the grader.
+//! Each `part` gets turns within the `budget`, and writes on the `sheet`, which `results` saves.
 
+mod budget;
+mod class;
 pub(crate) mod cli;
 mod feedback;
 mod format;
 mod grade;
 mod gradescope;
 mod intake;
+mod markdown;
+mod part;
 mod process;
+mod progress;
+mod results;
 mod scoring;
 mod secret;
+mod sheet;
 
 pub use format::{ClassroomIdentity, GradeFormat};
 pub use grade::{Grade, POINTS_PER_TEST, TestGrade};
@@ -20,9 +28,13 @@ pub(crate) use scoring::earns_half;
 pub use secret::GradingSecret;
 
 use crate::kit::{CompileError, Kit};
+use crate::limits::ChildLimits;
 use crate::skeleton::{self, SolutionFiles};
+use budget::{GradingBudget, take_turns};
+use part::PartUnderGrading;
+use rustix::process::{Resource, getrlimit};
 use shardlab_labs::Submission;
-use sim::campaign::parallel_map;
+use sheet::GradeSheet;
 use sim::scenario::Suite;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -43,6 +55,12 @@ pub struct GradingRules {
     pub hang_after: Duration,
 }
 
+impl GradingRules {
+    fn suites(&self) -> Vec<Suite> {
+        self.parts.iter().map(|part| part.suite(Submission::EMPTY)).collect()
+    }
+}
+
 /// Grades any number of submissions by the same rules.
 pub struct Grader<'a> {
     kit: &'a Kit,
@@ -51,6 +69,7 @@ pub struct Grader<'a> {
     skeleton: SolutionFiles,
     /// The graded parts. The grader uses only their plans and the descriptions of their checks.
     suites: Vec<Suite>,
+    budget: GradingBudget,
 }
 
 impl<'a> Grader<'a> {
@@ -61,8 +80,13 @@ impl<'a> Grader<'a> {
     pub fn new(kit: &'a Kit, rules: GradingRules) -> Result<Grader<'a>, String> {
         let reference = skeleton::solution_files(kit.checkout())?;
         let skeleton = skeleton::cut_files(&reference, |_| true)?;
-        let suites = rules.parts.iter().map(|part| part.suite(Submission::EMPTY)).collect();
-        Ok(Grader { kit, rules, skeleton, suites })
+        Ok(Grader {
+            kit,
+            suites: rules.suites(),
+            rules,
+            skeleton,
+            budget: GradingBudget::default(),
+        })
     }
 
     /// Grades the submission in a directory, with up to `jobs` parts at a time.
@@ -70,38 +94,49 @@ impl<'a> Grader<'a> {
     /// # Errors
     /// Only if the machine or the kit is at fault. A bad submission gets a grade.
     pub fn grade(&self, submission: &Path, jobs: usize) -> Result<Grade, String> {
-        let mut notes = Vec::new();
-        let files = intake::read(submission, &self.skeleton, &mut notes);
+        let sheet = GradeSheet::new(&self.suites, &())?;
+        let outcome = self.fill(&sheet, submission, jobs);
+        sheet.finish(outcome)
+    }
+
+    fn fill(&self, sheet: &GradeSheet<'_>, submission: &Path, jobs: usize) -> Result<(), String> {
+        let (limits, mut notes) = (self.budget.start(), Vec::new());
+        let is_result = |file: &Path| sheet.observer.has_written(file);
+        let files = intake::read(submission, &self.skeleton, &is_result, &mut notes);
+        notes.iter().for_each(|note| sheet.note(note));
         let build = tempfile::tempdir()
             .map_err(|why| format!("cannot create a temporary directory: {why} (set `TMPDIR`)"))?;
         let built = match files {
-            Ok(files) => self.build(&files, build.path())?,
+            Ok(files) => {
+                sheet.announce("compiling the submission");
+                self.build(&files, build.path(), limits)?
+            }
             Err(refusal) => Err(refusal),
         };
-        let refusal = match built {
-            Ok(executable) => {
-                return Ok(Grade { notes, ..self.grade_executable(&executable, jobs)? });
-            }
-            Err(refusal) => refusal,
-        };
-        notes.push(grade::printable(&refusal));
-        let untested = |suite: &Suite| {
-            let (part, why) = (suite.name, "Not run: the submission was not built.");
-            Vec::from_iter(suite.scenarios.iter().map(|test| TestGrade::zero(part, test.name, why)))
-        };
-        Ok(Grade { notes, tests: self.suites.iter().flat_map(untested).collect() })
+        match built {
+            Ok(executable) => self.run_parts(sheet, &executable, jobs, limits)?,
+            Err(_) if limits.is_out_of_time() => sheet.note("The compiler did not finish in time."),
+            Err(refusal) => sheet.refuse(&refusal),
+        }
+        Ok(())
     }
 
     /// Returns the executable, or else what to tell the student.
-    fn build(&self, files: &SolutionFiles, dir: &Path) -> Result<Result<PathBuf, String>, String> {
-        let error = match self.kit.compile(files, dir) {
+    fn build(
+        &self,
+        files: &SolutionFiles,
+        dir: &Path,
+        limits: ChildLimits,
+    ) -> Result<Result<PathBuf, String>, String> {
+        let compile = |files: &SolutionFiles| self.kit.compile_within(files, dir, limits);
+        let error = match compile(files) {
             Ok(executable) => return Ok(Ok(executable)),
             Err(error) => error,
         };
         // A message could quote the secret. So errors of syntax come from a second compilation,
         // which expands no macro and reads no other file.
         let error = match error {
-            CompileError::Unparsed(_) => (self.kit.compile(&only_parsed(files), dir).err())
+            CompileError::Unparsed(_) => (compile(&only_parsed(files)).err())
                 .unwrap_or(CompileError::Rejected("See the errors of `cargo build`.".into())),
             error => error,
         };
@@ -115,9 +150,27 @@ impl<'a> Grader<'a> {
                     .into()))
             }
             CompileError::TooExpensive => {
+                self.require_room_for_compiler(dir, limits)?;
                 Ok(Err("The compiler ran out of time or memory on this submission.".into()))
             }
             broken @ CompileError::Broken(_) => Err(broken.to_string()),
+        }
+    }
+
+    /// A submission is not at fault if the memory is too small for the reference solution too.
+    fn require_room_for_compiler(&self, dir: &Path, limits: ChildLimits) -> Result<(), String> {
+        let inherited = [Resource::As, Resource::Data].map(|it| getrlimit(it).current);
+        if limits.memory.is_none() && inherited == [None; 2] {
+            return Ok(());
+        }
+        let reference = skeleton::solution_files(self.kit.checkout())?;
+        match self.kit.compile_within(&skeleton::cut_files(&reference, |_| false)?, dir, limits) {
+            Err(_) if !limits.is_out_of_time() => {
+                Err("the compiler has too little memory, even for the reference solution (raise \
+                     `--memory` or `ulimit`)"
+                    .into())
+            }
+            _ => Ok(()),
         }
     }
 
@@ -126,10 +179,25 @@ impl<'a> Grader<'a> {
     /// # Errors
     /// If a worker cannot start.
     pub fn grade_executable(&self, executable: &Path, jobs: usize) -> Result<Grade, String> {
-        let grade_part = |suite: &Suite| scoring::grade_part(executable, suite, &self.rules);
-        let parts: Result<Vec<_>, _> =
-            parallel_map(&self.suites, jobs, grade_part, Result::is_err).into_iter().collect();
-        Ok(Grade { notes: Vec::new(), tests: parts?.concat() })
+        let sheet = GradeSheet::new(&self.suites, &())?;
+        let outcome = self.run_parts(&sheet, executable, jobs, self.budget.start());
+        sheet.finish(outcome)
+    }
+
+    /// All scores come first, because a search for a run to show can take longer than a part.
+    fn run_parts(
+        &self,
+        sheet: &GradeSheet<'_>,
+        executable: &Path,
+        jobs: usize,
+        limits: ChildLimits,
+    ) -> Result<(), String> {
+        let start = |suite| PartUnderGrading::new(executable, suite, &self.rules, sheet);
+        let mut parts = Vec::from_iter(self.suites.iter().map(start));
+        sheet.announce("running the tests");
+        take_turns(&mut parts, jobs, limits, PartUnderGrading::score)?;
+        parts.retain(PartUnderGrading::has_unexplained);
+        take_turns(&mut parts, jobs, limits, PartUnderGrading::explain)
     }
 }
 

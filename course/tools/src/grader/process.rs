@@ -3,6 +3,7 @@
 //! The time that a worker waits for a free core does not count. So a busy machine does not turn a
 //! correct submission into one that hangs.
 
+use crate::limits::ChildLimits;
 use rustix::process::Signal;
 use std::fs;
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
@@ -31,17 +32,24 @@ pub enum WorkerLoss {
     Aborted,
     /// It has exited, or sent something that is no answer.
     Exited,
+    /// The grader has no more time for it. This says nothing about the run.
+    OutOfTime,
 }
 
 /// A running worker. Dropping it kills the process.
 pub struct SandboxedWorker {
     child: Child,
     socket: BufReader<UnixStream>,
+    limits: ChildLimits,
 }
 
 impl SandboxedWorker {
     /// Starts a worker that may use this much CPU in its life, and waits until it is confined.
-    pub fn start(executable: &Path, cpu: Duration) -> Result<SandboxedWorker, String> {
+    pub fn start(
+        executable: &Path,
+        cpu: Duration,
+        limits: ChildLimits,
+    ) -> Result<SandboxedWorker, String> {
         let spawn = || {
             let (ours, theirs) = UnixStream::pair()?;
             ours.set_read_timeout(Some(POLL))?;
@@ -54,11 +62,17 @@ impl SandboxedWorker {
                 .stdout(Stdio::null())
                 .stderr(Stdio::null())
                 .spawn()?;
-            std::io::Result::Ok(SandboxedWorker { child, socket: BufReader::new(ours) })
+            let (socket, limits) = (BufReader::new(ours), ChildLimits::default());
+            std::io::Result::Ok(SandboxedWorker { child, socket, limits })
         };
         let mut worker = spawn().map_err(|why| format!("cannot start a worker: {why}"))?;
         match worker.receive(START_WITHIN) {
-            Ok(WorkerReply::Ready(Ok(()))) => Ok(worker),
+            Ok(WorkerReply::Ready(Ok(()))) => {
+                (limits.limit_allocations(&worker.child))
+                    .map_err(|why| format!("cannot limit the memory of a worker: {why}"))?;
+                worker.limits = limits;
+                Ok(worker)
+            }
             Ok(WorkerReply::Ready(Err(why))) => Err(format!(
                 "cannot set up the sandbox: {why} (grade on Linux, with seccomp available)"
             )),
@@ -74,6 +88,9 @@ impl SandboxedWorker {
         request: &GraderRequest,
         limit: Duration,
     ) -> Result<WorkerReply, WorkerLoss> {
+        if self.limits.is_out_of_time() {
+            return Err(WorkerLoss::OutOfTime);
+        }
         let line = serde_json::to_string(request).expect("a plan is JSON") + "\n";
         match self.socket.get_mut().write_all(line.as_bytes()) {
             Ok(()) => self.receive(limit),
@@ -86,11 +103,17 @@ impl SandboxedWorker {
         let mut line = Vec::new();
         loop {
             let room = MAX_REPLY_BYTES - line.len() as u64;
-            match self.socket.by_ref().take(room).read_until(b'\n', &mut line) {
+            // `read_until` alone would start its timeout again whenever this process is continued,
+            // which a tool that throttles it does many times in a second.
+            let arrived = self.socket.fill_buf().map(drop);
+            match arrived
+                .and_then(|()| self.socket.by_ref().take(room).read_until(b'\n', &mut line))
+            {
                 Ok(_) if line.ends_with(b"\n") => {
                     return serde_json::from_slice(&line).map_err(|_| WorkerLoss::Exited);
                 }
-                Err(why) if why.kind() == ErrorKind::WouldBlock => {}
+                Err(why)
+                    if matches!(why.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {}
                 _ => return Err(self.cause_of_end()),
             }
             // A deadlock uses no CPU.
@@ -99,6 +122,9 @@ impl SandboxedWorker {
             }
             if self.cpu_time().saturating_sub(cpu_before) + blocked > limit {
                 return Err(WorkerLoss::Hung);
+            }
+            if self.limits.is_out_of_time() {
+                return Err(WorkerLoss::OutOfTime);
             }
         }
     }

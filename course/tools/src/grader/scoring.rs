@@ -1,13 +1,12 @@
-//! Runs the tests of one part with the secret seeds, and gives credit.
+//! Runs one test, and gives credit.
 //!
-//! The runs of a part happen one after another, so no early stop depends on the number of cores. A
-//! secret run contributes only the name of its violated check, and the grader looks that name up in
-//! its own list. No text from such a run reaches a student: it could carry the seed.
+//! A secret run contributes only the name of its violated check, and the grader looks that name up
+//! in its own list. No text from such a run reaches a student: it could carry the seed.
 
 use super::GradingRules;
-use super::feedback;
-use super::grade::{POINTS_PER_TEST, TestGrade};
+use super::grade::{POINTS_PER_TEST, TestGrade, UNFINISHED};
 use super::process::{SandboxedWorker, WorkerLoss};
+use crate::limits::ChildLimits;
 use sim::oracle::CheckInfo;
 use sim::plan::Plan;
 use sim::scenario::{Scenario, Suite, checks_of};
@@ -15,10 +14,6 @@ use std::path::Path;
 use std::time::Duration;
 use tester::worker::{GraderRequest, MEMORY_LIMIT, WorkerReply};
 
-/// After this many tests in a row that lose their worker, the rest of the part is not run.
-const MAX_LOSSES_IN_A_ROW: u32 = 3;
-/// In each part, this many failures with different checks get a public plan.
-const MAX_SHOWN: usize = 2;
 /// A worker is replaced after this many runs, so that leaked memory cannot add up.
 const RUNS_PER_WORKER: u32 = 50;
 /// The CPU of a worker for each run, on average. The reference solution needs about a hundredth.
@@ -31,6 +26,7 @@ pub struct TestUnderGrading<'a> {
     pub suite: &'a Suite,
     pub scenario: &'a Scenario,
     pub rules: &'a GradingRules,
+    pub limits: ChildLimits,
 }
 
 /// A run that has violated a check.
@@ -48,40 +44,6 @@ pub struct RunSeries {
     pub loss: Option<WorkerLoss>,
 }
 
-/// Grades each test of a part. An error is a fault of the machine.
-pub fn grade_part(
-    executable: &Path,
-    suite: &Suite,
-    rules: &GradingRules,
-) -> Result<Vec<TestGrade>, String> {
-    let (mut grades, mut losses, mut explained) = (Vec::new(), 0, Vec::new());
-    for scenario in &suite.scenarios {
-        if losses == MAX_LOSSES_IN_A_ROW {
-            let why = format!("Not run: {losses} tests in a row have hung or ended their process.");
-            grades.push(TestGrade::zero(suite.name, scenario.name, &why));
-            continue;
-        }
-        let test = TestUnderGrading { executable, suite, scenario, rules };
-        let plan = |nth| test.plan(rules.secret.seed(suite.name, scenario.name, nth));
-        let is_lost = |failures: &[FailedPlan]| !earns_half(failures.len(), rules.seeds);
-        let series = test.run((0..rules.seeds).map(plan), is_lost)?;
-        losses = if series.loss.is_some() { losses + 1 } else { 0 };
-        let mut grade = test.credit(&series);
-        if let Some(failure) = series.failures.first().filter(|_| series.loss.is_none())
-            && failure.check.id != "not-written"
-        {
-            let explains = explained.len() < MAX_SHOWN && !explained.contains(&failure.check.id);
-            if explains {
-                explained.push(failure.check.id);
-                grade.shown = feedback::public_failure(&test, failure)?;
-            }
-            grade.feedback = feedback::text(scenario.name, failure.check, grade.shown.as_ref());
-        }
-        grades.push(grade);
-    }
-    Ok(grades)
-}
-
 /// Whether at least 90 % of the seeds can still pass.
 pub fn earns_half(failures: usize, seeds: u32) -> bool {
     failures * 10 <= seeds as usize
@@ -93,21 +55,42 @@ impl TestUnderGrading<'_> {
         self.suite.plan(self.scenario, seed, None)
     }
 
+    /// Starts a worker that may use this much CPU in its life.
+    pub fn start_worker(&self, cpu: Duration) -> Result<SandboxedWorker, String> {
+        SandboxedWorker::start(self.executable, cpu, self.limits)
+    }
+
+    /// Runs the secret seeds that `series` does not have yet, until the score is certain.
+    pub fn run_secret_seeds(&self, series: RunSeries) -> Result<RunSeries, String> {
+        let GradingRules { secret, seeds, .. } = self.rules;
+        let plan = |nth| self.plan(secret.seed(self.suite.name, self.scenario.name, nth));
+        let plans = (series.runs..*seeds).map(plan);
+        self.resume(series, plans, |failures| !earns_half(failures.len(), *seeds))
+    }
+
     /// Runs plans until the failures so far are enough, or a worker is lost.
     pub fn run(
         &self,
         plans: impl Iterator<Item = Plan>,
         is_enough: impl Fn(&[FailedPlan]) -> bool,
     ) -> Result<RunSeries, String> {
+        self.resume(RunSeries::default(), plans, is_enough)
+    }
+
+    fn resume(
+        &self,
+        mut series: RunSeries,
+        plans: impl Iterator<Item = Plan>,
+        is_enough: impl Fn(&[FailedPlan]) -> bool,
+    ) -> Result<RunSeries, String> {
         let checks = checks_of(std::slice::from_ref(self.suite));
         let cpu = self.rules.hang_after + CPU_PER_RUN * RUNS_PER_WORKER;
-        let mut worker = SandboxedWorker::start(self.executable, cpu)?;
-        let mut series = RunSeries::default();
+        let mut worker = self.start_worker(cpu)?;
+        series.loss = None;
         for plan in plans {
-            if series.runs > 0 && series.runs % RUNS_PER_WORKER == 0 {
-                worker = SandboxedWorker::start(self.executable, cpu)?;
+            if series.runs > 0 && series.runs.is_multiple_of(RUNS_PER_WORKER) {
+                worker = self.start_worker(cpu)?;
             }
-            series.runs += 1;
             match worker.ask(&GraderRequest::Run(plan.clone()), self.rules.hang_after) {
                 Ok(WorkerReply::Verdict(None)) => {}
                 Ok(WorkerReply::Verdict(Some(name))) => {
@@ -119,6 +102,7 @@ impl TestUnderGrading<'_> {
                 Ok(_) => series.loss = Some(WorkerLoss::Exited),
                 Err(loss) => series.loss = Some(loss),
             }
+            series.runs += u32::from(series.loss != Some(WorkerLoss::OutOfTime));
             if series.loss.is_some() || is_enough(&series.failures) {
                 break;
             }
@@ -126,11 +110,11 @@ impl TestUnderGrading<'_> {
         Ok(series)
     }
 
-    fn credit(&self, series: &RunSeries) -> TestGrade {
+    pub fn credit(&self, series: &RunSeries) -> TestGrade {
         let (seeds, failed) = (self.rules.seeds, series.failures.len());
         let check = series.failures.first().map(|failure| failure.check.id);
         let (score, summary) = match (series.loss, check) {
-            (Some(loss), _) => (0, describe(loss)),
+            (Some(loss), _) => (0, self.describe(loss, series.runs)),
             (None, None) => (POINTS_PER_TEST, format!("Passed: {seeds} of {seeds} runs.")),
             (None, Some(check)) => {
                 let (score, credit) = match earns_half(failed, seeds) {
@@ -146,20 +130,25 @@ impl TestUnderGrading<'_> {
         };
         TestGrade { score, check, ..TestGrade::zero(self.suite.name, self.scenario.name, &summary) }
     }
-}
 
-fn describe(loss: WorkerLoss) -> String {
-    match loss {
-        WorkerLoss::Hung => {
-            "Hung: a run did not end, because the code loops without yielding or waits for a lock \
-             that it holds."
-                .into()
+    fn describe(&self, loss: WorkerLoss, runs: u32) -> String {
+        match loss {
+            WorkerLoss::Hung => {
+                "Hung: a run did not end, because the code loops without yielding or waits for a \
+                 lock that it holds."
+                    .into()
+            }
+            WorkerLoss::Aborted => format!(
+                "Aborted: the code allocates more than {} MiB, overflows its stack, or panics \
+                 during a panic.",
+                self.limits.memory.unwrap_or(MEMORY_LIMIT) >> 20
+            ),
+            WorkerLoss::Exited => {
+                "Exited: the code ended the process before the run's verdict.".into()
+            }
+            WorkerLoss::OutOfTime => {
+                format!("{UNFINISHED}: the time ran out after {runs} of {} runs.", self.rules.seeds)
+            }
         }
-        WorkerLoss::Aborted => format!(
-            "Aborted: the code allocates more than {} GiB, overflows its stack, or panics during \
-             a panic.",
-            MEMORY_LIMIT >> 30
-        ),
-        WorkerLoss::Exited => "Exited: the code ended the process before the run's verdict.".into(),
     }
 }

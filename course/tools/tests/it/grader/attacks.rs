@@ -112,7 +112,7 @@ fn a_malformed_token_does_not_make_the_compiler_quote_the_secret() {
 fn the_compiler_has_no_environment() {
     let names = ["PATH", "HOME", "PWD", "CARGO_MANIFEST_DIR"];
     let checks = names.map(|name| format!("assert!(core::option_env!({name:?}).is_none());"));
-    assert_eq!(grade(&raft_with(&checks.concat())).score(), 6);
+    assert_eq!(grade(&raft_with(&checks.concat())).score(), full_marks("3A"));
 }
 
 #[test]
@@ -172,7 +172,7 @@ fn a_forged_report_changes_nothing() {
     assert_all_fail(&grade, "first with `panic`");
     let text = GradeFormat::Text.render(&grade);
     let scores = Vec::from_iter(text.lines().filter(|line| line.starts_with("Score")));
-    assert_eq!(scores, ["Score: 0 of 6"]);
+    assert_eq!(scores, [format!("Score: 0 of {}", full_marks("3A"))]);
     assert!(!text.contains('\x1b'));
 }
 
@@ -188,15 +188,15 @@ fn nothing_from_a_secret_run_reaches_the_student() {
 #[test]
 fn endless_output_is_discarded_and_counts_as_a_hang() {
     let grade = grade(&raft_with(r#"loop { println!("{:1000}", 0); eprintln!("{:1000}", 0); }"#));
-    assert_all_fail(&grade, "Hung: ");
+    assert_all_lost(&grade, "Hung: ");
 }
 
 #[test]
 fn endless_allocation_and_endless_recursion_abort_only_the_worker() {
     let allocate = r#"loop { print!("{:p}", Vec::<u8>::with_capacity(1 << 26).leak()); }"#;
-    assert_all_fail(&grade(&raft_with(allocate)), "Aborted: ");
+    assert_all_lost(&grade(&raft_with(allocate)), "Aborted: ");
     let recurse = r#"fn down(n: &u8) { let m = *n; down(&m); print!("{n:p}"); } down(&0);"#;
-    assert_all_fail(&grade(&raft_with(recurse)), "Aborted: ");
+    assert_all_lost(&grade(&raft_with(recurse)), "Aborted: ");
 }
 
 #[test]

@@ -57,7 +57,9 @@ fn a_class_is_graded_despite_bad_submissions_and_twice_with_the_same_bytes() {
     assert!(one == other, "two gradings differ");
     let (table, files) = one;
     let rows = Vec::from_iter(table.lines().filter(|row| !row.starts_with("\"buggy")));
-    let scores = ["\"aborts\",0,6", "\"broken\",0,6", "\"empty\",0,6", "\"right\",6,6"];
+    let all = full_marks("3A");
+    let scores = [("aborts", 0), ("broken", 0), ("empty", 0), ("right", all)]
+        .map(|(name, score)| format!("\"{name}\",{score},{all}"));
     assert_eq!(rows[1..], scores);
     assert_eq!(files[Path::new("grades.csv")], table.as_bytes());
     assert!(files.contains_key(Path::new("right/grade.json")));
@@ -111,6 +113,6 @@ fn the_autograder_for_gradescope_writes_its_results() {
     stdout(shell.arg("-c").arg(root.join("run_autograder")).output().unwrap());
     let results = fs::read_to_string(root.join("results/results.json")).unwrap();
     let results: serde_json::Value = serde_json::from_str(&results).unwrap();
-    assert_eq!(results["score"], 6);
+    assert_eq!(results["score"], full_marks("3A"));
     assert_eq!(results["tests"][0]["output"], "Passed: 2 of 2 runs.");
 }

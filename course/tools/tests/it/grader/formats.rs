@@ -25,8 +25,11 @@ fn keys(object: &Value) -> Vec<&str> {
 fn tests(result: &Value) -> &[Value] {
     let tests = result["tests"].as_array().unwrap();
     assert_eq!(tests.len(), GRADE.tests.len());
-    assert_eq!(tests.iter().map(|test| test["score"].as_u64().unwrap()).sum::<u64>(), 6);
-    assert_eq!(result["score"], 6);
+    assert_eq!(
+        tests.iter().map(|test| test["score"].as_u64().unwrap()).sum::<u64>(),
+        u64::from(full_marks("3A"))
+    );
+    assert_eq!(result["score"], full_marks("3A"));
     tests
 }
 
@@ -36,7 +39,7 @@ fn gradescope_gets_its_fields() {
     let known = "leaderboard output output_format score stdout_visibility tests visibility";
     assert_eq!(keys(&result).join(" "), known);
     assert!(result["output"].as_str().unwrap().starts_with("Missing"));
-    assert_eq!(result["leaderboard"], json!([{ "name": "Points", "value": 6 }]));
+    assert_eq!(result["leaderboard"], json!([{ "name": "Points", "value": full_marks("3A") }]));
     for test in tests(&result) {
         let known = "max_score name number output output_format score status tags visibility";
         assert_eq!(keys(test).join(" "), known);
@@ -49,7 +52,7 @@ fn gradescope_gets_its_fields() {
         assert_eq!([&test["output_format"], &test["visibility"]], ["text", "visible"]);
         assert!(test["tags"][0].is_string());
     }
-    assert_eq!(result["tests"][3]["number"], "3B.01");
+    assert_eq!(result["tests"][tests_in("3A")]["number"], "3B.01");
 }
 
 #[test]
@@ -77,7 +80,7 @@ fn classroom50_gets_exactly_its_fields() {
         "release": "release_url",
         "review": "commit_url",
         "datetime": "1970-01-01T00:00:00Z",
-        "score": 6,
+        "score": full_marks("3A"),
         "max-score": GRADE.max_score(),
         "tests": null,
     });
@@ -124,6 +127,9 @@ fn junit_is_well_formed_and_has_the_required_elements_in_order() {
 fn our_own_json_names_the_check() {
     let result = parsed(GradeFormat::Json);
     assert_eq!(keys(&result).join(" "), "max_score notes schema score tests");
-    assert_eq!(keys(&tests(&result)[3]).join(" "), "check feedback name part score summary");
-    assert_eq!(result["tests"][3]["check"], "panic");
+    assert_eq!(
+        keys(&tests(&result)[tests_in("3A")]).join(" "),
+        "check feedback name part score summary"
+    );
+    assert_eq!(result["tests"][tests_in("3A")]["check"], "panic");
 }

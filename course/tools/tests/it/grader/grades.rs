@@ -74,16 +74,16 @@ fn a_submission_that_hangs_keeps_its_other_parts_and_costs_three_hangs_in_a_part
     let raft = edited_raft(start, &format!("{start} loop {{}}"));
     let grade = grade_by(rules(&["3A", "3B"], SECRET, 5), &raft);
     let outcomes = grade.tests.iter().map(|test| test.summary.split(':').next().unwrap());
-    let mut expected = [["Passed"; 3], ["Hung"; 3]].concat();
+    let mut expected = [vec!["Passed"; tests_in("3A")], vec!["Hung"; 3]].concat();
     expected.resize(grade.tests.len(), "Not run");
     assert_eq!(Vec::from_iter(outcomes), expected);
-    assert_eq!(grade.score(), 6);
+    assert_eq!(grade.score(), full_marks("3A"));
 }
 
 #[test]
 fn a_deadlock_counts_as_a_hang() {
     let raft = raft_with("let m = std::sync::Mutex::new(0); let a = m.lock(); let b = m.lock();");
-    assert_all_fail(&grade(&raft), "Hung: ");
+    assert_all_lost(&grade(&raft), "Hung: ");
 }
 
 #[test]
@@ -138,14 +138,14 @@ fn forbidden_words_are_allowed_in_comments_strings_and_lifetimes() {
         println!("never static! if path != 0, \
             it can't take the \"fast\" path: {:>3} {:#?}", 1, 2);"#;
     let from_windows = format!("\u{feff}{}", raft_with(statements).replace('\n', "\r\n"));
-    assert_eq!(grade(&from_windows).score(), 6);
+    assert_eq!(grade(&from_windows).score(), full_marks("3A"));
 }
 
 #[test]
 fn a_solution_that_was_written_from_the_handout_is_accepted() {
     let grader = Grader::new(&KIT, rules(&["3A"], SECRET, 1)).unwrap();
     let grade = grader.grade(&KIT.checkout().join("tests/foreign/submission"), 1).unwrap();
-    assert_eq!(grade.score(), 6, "{:?}", grade.notes);
+    assert_eq!(grade.score(), full_marks("3A"), "{:?}", grade.notes);
 }
 
 #[test]

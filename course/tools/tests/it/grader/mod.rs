@@ -67,6 +67,14 @@ fn rules(parts: &[&str], secret: &str, seeds: u32) -> GradingRules {
     }
 }
 
+fn tests_in(part: &str) -> usize {
+    course::reference_suites().iter().find(|suite| suite.name == part).unwrap().scenarios.len()
+}
+
+fn full_marks(part: &str) -> u32 {
+    2 * tests_in(part) as u32
+}
+
 fn grader() -> Grader<'static> {
     Grader::new(&KIT, rules(&["3A"], SECRET, 2)).unwrap()
 }
@@ -86,6 +94,14 @@ fn assert_all_fail(grade: &Grade, reason: &str) {
     for test in &grade.tests {
         assert!(test.score == 0 && test.summary.contains(reason), "{test:?}\n{:?}", grade.notes);
     }
+}
+
+/// Asserts that three tests have lost their worker for this reason, and that the rest has not run.
+#[track_caller]
+fn assert_all_lost(grade: &Grade, reason: &str) {
+    let (lost, rest) = grade.tests.split_at(3);
+    assert_all_fail(&Grade { notes: grade.notes.clone(), tests: lost.into() }, reason);
+    assert!(rest.iter().all(|it| it.score == 0 && it.summary.starts_with("Not run: 3 tests")));
 }
 
 /// Asserts that the submission has not run, for this reason.

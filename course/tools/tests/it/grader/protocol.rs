@@ -25,16 +25,19 @@ fn a_machine_without_a_sandbox_gives_an_error_and_no_grade() {
 
 #[test]
 fn if_no_public_seed_fails_the_secret_plan_is_repeated_with_public_seeds() {
-    // The secret run fails. Then 200 public plans pass, and the second of the next plans fails.
+    // The first secret run fails, and the other tests get their scores before any feedback. Then
+    // 200 public plans pass, and the second of the next plans fails.
     // The worker shrinks it to a plan that is not valid, so the grader asks for the whole plan.
     let dir = TempDir::new().unwrap();
+    let others = tests_in("3A") - 1;
+    write(&dir.path().join("others"), &format!("{others}\n"));
     let worker = script(
         &dir,
         r#"echo '{"Ready":{"Ok":null}}' >&0
-        n=0; [ -f count ] && read n < count
+        read others < others; n=0; [ -f count ] && read n < count
         while read -r line; do
             n=$((n + 1)); echo $n > count; printf '%s\n' "$line" >> requests
-            case $n in
+            case $((n > 200 ? n - others : n == 1)) in
                 1|203) echo '{"Verdict":"panic"}';;
                 204) echo '{"Explained":{"report":"unfair report","plan":"","page":""}}';;
                 205) echo '{"Explained":{"report":"the report","plan":"","page":""}}';;
@@ -49,11 +52,11 @@ fn if_no_public_seed_fails_the_secret_plan_is_repeated_with_public_seeds() {
     let log = fs::read_to_string(dir.path().join("requests")).unwrap();
     let request = |nth| serde_json::from_str(log.lines().nth(nth).unwrap()).unwrap();
     let (GraderRequest::Run(secret), GraderRequest::Explain(shown, 1..)) =
-        (request(0), request(203))
+        (request(0), request(203 + others))
     else {
         panic!("the plan was not shrunk");
     };
-    assert!(matches!(request(204), GraderRequest::Explain(whole, 0) if whole == shown));
+    assert!(matches!(request(204 + others), GraderRequest::Explain(whole, 0) if whole == shown));
     assert_eq!(log.lines().filter(|line| line.contains(&secret.seed.to_string())).count(), 1);
     assert!(!log.contains(SECRET));
     assert_eq!(shown, Plan { seed: 1, schedule: 1, sampled: Vec::new(), ..secret });

@@ -55,7 +55,7 @@ fn what_works_outside_the_sandbox_fails_inside() {
     let executable = compile(&statements, &dir);
 
     let grade = grader().grade_executable(&executable, 1).unwrap();
-    assert_eq!(grade.score(), 6, "{:?}", grade.tests[0]);
+    assert_eq!(grade.score(), full_marks("3A"), "{:?}", grade.tests[0]);
     assert!(!report.exists());
 
     let mut replay = Command::new(executable);
@@ -67,7 +67,7 @@ fn what_works_outside_the_sandbox_fails_inside() {
 
 #[test]
 fn a_successful_exit_is_no_pass() {
-    assert_all_fail(&grade_unscanned("std::process::exit(0);"), "Exited: ");
+    assert_all_lost(&grade_unscanned("std::process::exit(0);"), "Exited: ");
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn the_clock_of_a_run_is_virtual() {
         (0..10_000).for_each(|n| _ = std::hint::black_box(n));
         assert!(start.elapsed().is_zero());",
     );
-    assert_eq!(grade.score(), 6, "{:?}", grade.tests[0]);
+    assert_eq!(grade.score(), full_marks("3A"), "{:?}", grade.tests[0]);
 }
 
 #[test]
@@ -99,6 +99,6 @@ fn an_invented_check_is_not_shown() {
         let mut socket = unsafe { std::fs::File::from_raw_fd(0) };
         socket.write_all(b"{\"Verdict\":\"the seed is 7\"}\n");"#,
     );
-    assert_all_fail(&grade, "Exited: ");
+    assert_all_lost(&grade, "Exited: ");
     assert!(!format!("{grade:?}").contains("the seed is"));
 }

@@ -1,0 +1,154 @@
+//! Writes the files of a grade as its tests end, so that a kill leaves a valid partial result.
+
+use super::progress::GradingProgress;
+use super::sheet::GradingObserver;
+use super::{Grade, GradeFormat, markdown};
+use std::fs::{self, Permissions};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// Classroom 50 shows students this file, and none of the feedback in `result.json`.
+const RELEASE_BODY: &str = "release-body.md";
+
+/// A file may be writable though it cannot be replaced: its directory is not ours, or the file
+/// alone is mounted into a container.
+const IN_PLACE_AFTER: [ErrorKind; 3] =
+    [ErrorKind::PermissionDenied, ErrorKind::ReadOnlyFilesystem, ErrorKind::ResourceBusy];
+
+/// Each format of the command. [`GradeFormat`] is released, and cannot grow.
+pub enum ResultFormat {
+    Standard(GradeFormat),
+    Markdown,
+}
+
+impl ResultFormat {
+    pub fn extension(&self) -> &'static str {
+        match self {
+            ResultFormat::Standard(format) => format.extension(),
+            ResultFormat::Markdown => "md",
+        }
+    }
+
+    pub fn render(&self, grade: &Grade) -> String {
+        match self {
+            ResultFormat::Standard(format) => format.render(grade),
+            ResultFormat::Markdown => markdown::render(grade),
+        }
+    }
+}
+
+/// Where the grade of one submission goes.
+pub struct ResultWriter<'a> {
+    pub format: &'a ResultFormat,
+    pub out: Option<&'a Path>,
+    pub pages: Option<&'a Path>,
+    pub progress: &'a GradingProgress,
+    /// The name of the submission, if it is one of a class.
+    pub student: Option<&'a str>,
+    /// The number of tests that the progress has counted.
+    pub counted: AtomicUsize,
+}
+
+impl ResultWriter<'_> {
+    /// Writes the final grade.
+    pub fn finish(&self, grade: &Grade) -> Result<(), String> {
+        self.count(grade.tests.len());
+        if let unfinished @ 1.. = grade.unfinished() {
+            let whose = self.student.map_or(String::new(), |name| format!(" of `{name}`"));
+            self.progress.report(&format!(
+                "warning: the time ran out with {unfinished} of the {} tests{whose} not finished \
+                 (see `--deadline`)",
+                grade.tests.len()
+            ));
+        }
+        self.save(grade, self.out)
+    }
+
+    fn save(&self, grade: &Grade, out: Option<&Path>) -> Result<(), String> {
+        if let Some(out) = out {
+            write(out, self.format.render(grade))?;
+        }
+        let Some(body) = self.release_body() else { return Ok(()) };
+        // The directory is the student's, so a link of this name is replaced and not followed.
+        replace(&body, markdown::render(grade).as_bytes()).map_err(|why| unwritable(&body, &why))
+    }
+
+    fn release_body(&self) -> Option<PathBuf> {
+        matches!(self.format, ResultFormat::Standard(GradeFormat::Classroom50(_))).then(|| {
+            self.replaceable_out().map_or(RELEASE_BODY.into(), |it| it.with_file_name(RELEASE_BODY))
+        })
+    }
+
+    fn replaceable_out(&self) -> Option<&Path> {
+        self.out.filter(|out| !is_stream(out))
+    }
+
+    fn count(&self, finished: usize) {
+        self.progress.advance(finished - self.counted.swap(finished, Ordering::Relaxed));
+    }
+}
+
+impl GradingObserver for ResultWriter<'_> {
+    fn on_change(&self, grade: &mut Grade) -> Result<(), String> {
+        self.count(grade.tests.len() - grade.unfinished());
+        for test in &mut grade.tests {
+            if let (Some(shown), Some(dir)) = (test.shown.take(), self.pages) {
+                write(&dir.join(format!("{}.json", test.name)), shown.plan)?;
+                write(&dir.join(format!("{}.html", test.name)), shown.page)?;
+            }
+        }
+        self.save(grade, self.replaceable_out())
+    }
+
+    fn on_step(&self, step: &str) {
+        match self.student {
+            Some(name) => self.progress.describe(format!("{name}: {step}")),
+            None => self.progress.step(step.into()),
+        }
+    }
+
+    fn has_written(&self, file: &Path) -> bool {
+        let ours = self.out.map(PathBuf::from).into_iter().chain(self.release_body());
+        let mut ours = ours.filter_map(|it| it.canonicalize().ok());
+        file.canonicalize().is_ok_and(|file| ours.any(|it| it == file))
+    }
+}
+
+/// Writes a file so that a reader finds all of the old content, or all of the new.
+pub fn write(file: &Path, content: impl AsRef<[u8]>) -> Result<(), String> {
+    let write = || {
+        file.parent().map_or(Ok(()), fs::create_dir_all)?;
+        if is_stream(file) || (file.is_symlink() && !file.exists()) {
+            return fs::write(file, &content);
+        }
+        match replace(&file.canonicalize().unwrap_or(file.into()), content.as_ref()) {
+            Err(why) if IN_PLACE_AFTER.contains(&why.kind()) => fs::write(file, &content),
+            replaced => replaced,
+        }
+    };
+    write().map_err(|why| unwritable(file, &why))
+}
+
+fn replace(file: &Path, content: &[u8]) -> io::Result<()> {
+    let permissions =
+        fs::metadata(file).map_or(Permissions::from_mode(0o666), |it| it.permissions());
+    let mut new = tempfile::Builder::new()
+        .permissions(permissions)
+        .tempfile_in(file.parent().unwrap_or(file))?;
+    new.write_all(content)?;
+    new.persist(file)?;
+    Ok(())
+}
+
+/// Whether each write would add to the earlier ones, as with a pipe or `/dev/stdout`.
+fn is_stream(file: &Path) -> bool {
+    let is_descriptor =
+        file.is_symlink() && ["/dev", "/proc"].iter().any(|it| file.starts_with(it));
+    is_descriptor || fs::metadata(file).is_ok_and(|it| !it.is_file() && !it.is_dir())
+}
+
+fn unwritable(file: &Path, why: &io::Error) -> String {
+    format!("cannot write `{}`: {why}", file.display())
+}
