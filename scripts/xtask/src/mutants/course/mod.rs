@@ -4,6 +4,8 @@
 mod notes;
 mod program;
 pub mod report;
+#[cfg(test)]
+mod tests;
 
 use super::detector::{cores, in_parallel};
 use super::rewrite::Mutant;
