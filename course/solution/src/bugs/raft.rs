@@ -36,7 +36,7 @@ pub const BUGS: &[PlantedBug] = &[
         part: "3B",
         about: "A voter compares only the lengths of the logs, and not their last terms.",
         scenario: "3b-rejoin",
-        check: "leader-completeness",
+        check: "election-restriction",
     },
     PlantedBug {
         name: "prev-term-unchecked",

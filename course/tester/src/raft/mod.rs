@@ -1,7 +1,10 @@
 //! Lab 3: runs the Raft of a submission under all checks of the laboratory.
 
 mod disk;
+mod episodes;
+mod rules;
 mod scenarios;
+mod unreliable;
 
 use crate::common::{PartUnderTest, decode_raft, raft_config, raft_kinds};
 use bytes::Bytes;
@@ -12,17 +15,18 @@ use labrpc::persister::Directory;
 use labrpc::{Direction, Index, Kind, NodeId, Term};
 use shardlab_labs::Submission;
 use shardlab_labs::raft::{self, RaftNode};
+use sim::plan::Plan;
 use sim::scenario::Suite;
 use sim::system::{
     ApplyMsg, Booted, BugInfo, Capabilities, DiskTracker, MessageClass, MessageSummary, PeerSetup,
-    RaftPeer, Recovered, SystemUnderTest,
+    RaftPeer, Recovered, RunChecker, SystemUnderTest,
 };
 use std::sync::Arc;
 
 /// The suite of one of the parts 3A to 3D.
 pub fn suite(part: &'static str, submission: Submission) -> Suite {
     let system = Arc::new(SubmittedRaft(PartUnderTest { part, submission }));
-    Suite::of(system, scenarios::of_part(part).iter())
+    Suite::of(system, scenarios::of_part(part).iter().chain(unreliable::of_part(part)))
 }
 
 struct SubmittedRaft(PartUnderTest);
@@ -41,8 +45,15 @@ impl SystemUnderTest for SubmittedRaft {
         Box::pin(async move {
             let env = under_test.env(node.clone(), &setup.bug);
             let config = raft_config(setup.me, &setup.servers, &setup.knobs);
-            let (raft, applies) =
-                RaftNode::boot_for_tester(&env, config, under_test.submission.new_raft)?;
+            let booted = raft::boot_for_tester(&env, config, |config, saved, io| {
+                let new = under_test.submission.new_raft;
+                Box::new(rules::CheckedRaft::boot(new, setup.observer, config, saved, io))
+            });
+            if booted.is_err() {
+                // A crash during the boot fails the disk, but is no refusal: it ends this task.
+                node.sleep(std::time::Duration::from_micros(1)).await;
+            }
+            let (raft, applies) = booted?;
             let applies = applies.map(|message| match message {
                 raft::ApplyMsg::Command { index, command } => {
                     ApplyMsg::Command { index, term: None, command }
@@ -77,6 +88,10 @@ impl SystemUnderTest for SubmittedRaft {
 
     fn capabilities(&self) -> Capabilities {
         Capabilities { snapshots: self.0.part >= "3D", ..Capabilities::default() }
+    }
+
+    fn checkers(&self, _: &Plan) -> Vec<Box<dyn RunChecker>> {
+        vec![Box::new(rules::RulesOfPart(self.0.part))]
     }
 
     fn bugs(&self) -> Vec<BugInfo> {

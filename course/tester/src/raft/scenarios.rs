@@ -177,7 +177,7 @@ fn like(builder: &mut PlanBuilder, name: &str) -> Plan {
 }
 
 /// The leaders of the course append no no-op, so servers converge only with a new command (§5.4.2).
-fn without_silence(mut plan: Plan) -> Plan {
+pub fn without_silence(mut plan: Plan) -> Plan {
     plan.final_phase.converge = false;
     plan
 }

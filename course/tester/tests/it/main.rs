@@ -1,6 +1,7 @@
 //! Tests of the tester: the reference solution passes every part, and every planted bug fails one.
 
 mod false_errors;
+mod figure_2;
 mod reference;
 mod shard;
 mod stuck;

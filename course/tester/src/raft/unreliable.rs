@@ -1,0 +1,272 @@
+//! The tests of lab 3 with the faults that the chapters promise and the tests of the course lack.
+//!
+//! The runs are short, because the rules notice a mistake at its first occasion. Progress is due
+//! only on a calm network, so that a slow but correct design passes.
+
+use super::episodes::{self, EPISODES, Episode, EpisodeScript};
+use super::scenarios::without_silence;
+use labrpc::sim::{DurationRange, LatencyTail, NetConditions, SimDuration};
+use sim::plan::MessageClass::{Append, AppendReply, Install, VoteRequest};
+use sim::plan::Selector::{All, Followers, Leader};
+use sim::plan::{Action, Condition, OnTimeout, Plan, Selector, Step};
+use sim::scenario::{PlanBuilder, Scenario};
+
+/// A latency with which messages keep their order.
+const IN_ORDER: DurationRange = DurationRange::millis(1, 1);
+
+pub fn of_part(part: &str) -> &'static [Scenario] {
+    match part {
+        "3A" => ELECTION,
+        "3B" => REPLICATION,
+        "3C" => PERSISTENCE,
+        _ => COMPACTION,
+    }
+}
+
+const ELECTION: &[Scenario] = &[
+    Scenario::extended(
+        "3a-unreliable-elections",
+        "Leaders are cut off while messages are lost, late and duplicated; no term may have two.",
+        |builder| {
+            let faults = [episodes::isolated_leader, episodes::partition, episodes::split_vote];
+            play(lossy(cluster(builder, "3A", &[4, 5, 5, 7])), &faults, 6)
+        },
+    ),
+    Scenario::extended(
+        "3a-late-votes",
+        "Votes arrive twice, or after their election; a candidate must count only current voters.",
+        |builder| {
+            let faults = [episodes::late_votes, episodes::lost_heartbeats];
+            play(cluster(builder, "3A", &[3, 4, 5]), &faults, 6)
+        },
+    ),
+    Scenario::extended(
+        "3a-split-votes",
+        "Two to six servers are isolated, and campaign at once; a majority must elect a leader.",
+        split_votes,
+    ),
+    Scenario::extended(
+        "3a-stale-leader",
+        "A deposed leader can send but not receive; its heartbeats must not prevent an election.",
+        stale_leader,
+    ),
+    Scenario::swarm(
+        "3a-swarm",
+        "The cluster and its faults are drawn from the seed; afterwards it must elect a leader.",
+        |builder| swarm(builder, "3A"),
+    ),
+];
+
+const REPLICATION: &[Scenario] = &[
+    Scenario::extended(
+        "3b-unreliable-logs",
+        "Leaders change while messages are lost, late and duplicated; the logs must become equal.",
+        |builder| {
+            let faults = [episodes::partition, episodes::lost_heartbeats, episodes::late_requests];
+            play(lossy(cluster(builder, "3B", &[3, 4, 5])), &faults, 6)
+        },
+    ),
+    Scenario::extended(
+        "3b-leader-returns",
+        "A server leads again with another log; acknowledgements of its first term must not count.",
+        leader_returns,
+    ),
+    Scenario::swarm(
+        "3b-swarm",
+        "The cluster and its faults are drawn from the seed; afterwards it must commit a command.",
+        |builder| swarm(builder, "3B"),
+    ),
+];
+
+const PERSISTENCE: &[Scenario] = &[
+    Scenario::extended(
+        "3c-crash-within-step",
+        "The power fails between two effects of a step; each server must keep its promises.",
+        |builder| {
+            let faults =
+                [episodes::crash_within_step, episodes::power_failure, episodes::partition];
+            play(lossy(cluster(builder, "3C", &[3, 3, 4])), &faults, 6)
+        },
+    ),
+    Scenario::swarm(
+        "3c-swarm",
+        "Crashes and other faults are drawn from the seed; committed entries must survive.",
+        |builder| swarm(builder, "3C"),
+    ),
+];
+
+const COMPACTION: &[Scenario] = &[
+    Scenario::extended(
+        "3d-late-snapshots",
+        "Snapshots arrive late or twice, and overtake a slow service; no server may go back.",
+        |builder| {
+            let faults = [
+                episodes::late_snapshot,
+                episodes::slow_service,
+                episodes::snapshot_to_rival,
+                episodes::partition,
+            ];
+            play(lossy(cluster(builder, "3D", &[3])), &faults, 6)
+        },
+    ),
+    Scenario::extended(
+        "3d-snapshot-behind-log",
+        "Entries overtake a snapshot; the follower must keep those that it has acknowledged.",
+        snapshot_behind_log,
+    ),
+    Scenario::swarm(
+        "3d-swarm",
+        "Snapshots and faults are drawn from the seed; all services must reach the same state.",
+        |builder| swarm(builder, "3D"),
+    ),
+];
+
+/// A cluster of one of these sizes, with the load that a Raft can bear after this part.
+fn cluster<'a>(builder: &'a mut PlanBuilder, part: &str, sizes: &[u32]) -> EpisodeScript<'a> {
+    let servers = *builder.rng.pick(sizes);
+    let mut plan = without_silence(builder.plan_with_knobs(servers));
+    plan.final_phase.serve = part >= "3B";
+    plan.knobs.snapshot_every = (part >= "3D").then(|| *builder.rng.pick(&[1, 3, 5]));
+    plan.wait_leader(All);
+    EpisodeScript { plan, rng: &mut builder.rng, burst: if part >= "3B" { 4 } else { 0 } }
+}
+
+fn lossy(mut script: EpisodeScript<'_>) -> EpisodeScript<'_> {
+    let late = DurationRange::of(script.timeout(10), script.timeout(200));
+    script.plan.act(Action::Net(NetConditions {
+        delay: DurationRange::of(SimDuration::micros(200), script.timeout(4)),
+        drop: *script.rng.pick(&[20_000, 100_000]),
+        duplicate: *script.rng.pick(&[100_000, 200_000]),
+        tails: vec![LatencyTail { ppm: *script.rng.pick(&[50_000, 150_000]), delay: late }],
+        ..NetConditions::default()
+    }));
+    script
+}
+
+/// Plays random episodes. Then the faults end, and a bare majority must work.
+fn play(mut script: EpisodeScript<'_>, episodes: &[Episode], rounds: u32) -> Plan {
+    for _ in 0..rounds {
+        script.rng.pick(episodes)(&mut script);
+        script.work(5..=50);
+    }
+    if script.plan.final_phase.serve {
+        script.plan.final_phase.core = script.plan.default_core_servers();
+    } else {
+        let core = script.choose("core", script.plan.majority_selector());
+        script.plan.act(Action::Net(NetConditions::default())).disconnect(core.clone().not());
+        script.wait(200..=200);
+        script.plan.wait_leader(core);
+    }
+    script.plan
+}
+
+/// Leaves out most kinds of faults, because one kind can hide the effect of another.
+fn swarm(builder: &mut PlanBuilder, part: &str) -> Plan {
+    let mut script = cluster(builder, part, &[2, 3, 3, 3, 4, 4, 5, 5, 6]);
+    let mut kinds = Vec::from_iter(EPISODES.iter().filter(|(first, ..)| *first <= part));
+    script.rng.shuffle(&mut kinds);
+    let own = kinds.iter().position(|(first, ..)| *first == part);
+    kinds.swap(0, own.expect("each part adds a kind of fault"));
+    kinds.truncate(script.rng.in_range(2..=5) as usize);
+    script.plan.sampled.extend(kinds.iter().map(|(_, name, _)| format!("faults: {name}")));
+    if script.rng.chance(600_000) {
+        script = lossy(script);
+        script.plan.sampled.push("network: lost, late and duplicated messages".into());
+    }
+    play(script, &Vec::from_iter(kinds.iter().map(|(.., episode)| *episode)), 7)
+}
+
+fn split_votes(builder: &mut PlanBuilder) -> Plan {
+    let mut script = cluster(builder, "3A", &[2, 3, 4, 4, 5, 6]);
+    // No server wins its first elections. They are enough to show whether its timeouts vary.
+    script.plan.script.clear();
+    script.plan.disconnect(All);
+    script.wait(1_000..=1_000);
+    script.plan.connect(All);
+    script.wait(50..=50);
+    script.plan.wait_leader(All);
+    play(script, &[episodes::split_vote, episodes::partition], 4)
+}
+
+fn stale_leader(builder: &mut PlanBuilder) -> Plan {
+    let mut script = cluster(builder, "3A", &[5]);
+    let first = script.choose("first", Leader);
+    script.plan.split(first.clone(), All).wait_leader(first.clone().not());
+    script.wait(10..=30);
+    let second = script.choose("second", Leader);
+    script.plan.act(Action::Restore { from: first.clone(), to: All }).split(second.clone(), All);
+    script.plan.wait_leader(first.or(second).not()).act(Action::Heal);
+    script.wait(30..=50);
+    play(script, &[episodes::one_way_links], 2)
+}
+
+/// Lets only one server campaign until it leads. A design that resists skips the rest.
+fn elect(script: &mut EpisodeScript<'_>, who: &Selector) {
+    script.plan.lose("rivals", VoteRequest, who.clone().not(), All);
+    script.expire(who.clone());
+    let (condition, within) = (Condition::LeaderAmong(who.clone()), SimDuration::secs(10));
+    script.plan.then(Step::Await { condition, within, on_timeout: OnTimeout::SkipRest });
+    script.plan.remove_rule("rivals");
+}
+
+/// One follower acknowledges entries that the next leader overwrites. When the first leader is
+/// back, this follower would complete a majority for other entries at the same indexes.
+fn leader_returns(builder: &mut PlanBuilder) -> Plan {
+    let mut script = cluster(builder, "3B", &[5]);
+    script.plan.net.delay = IN_ORDER;
+    script.plan.agree(All);
+    let (first, mate) = (script.choose("first", Leader), script.choose("mate", Followers.any(1)));
+    let others = first.clone().or(mate.clone()).not();
+    script.plan.act(Action::Partition(vec![others.clone()]));
+    let is_late = script.rng.chance(500_000);
+    if is_late {
+        script.plan.hold("old replies", AppendReply, mate.clone(), first.clone());
+    }
+    script.plan.propose(first.clone(), 6, "lost").agree_among(1, others.clone());
+    if is_late {
+        script.plan.remove_rule("old replies");
+    }
+    script.plan.act(Action::Heal).agree(All).lose("slow", AppendReply, mate.or(others.any(2)), All);
+    elect(&mut script, &first);
+    script.plan.propose(first, 2, "new");
+    script.wait(5..=20);
+    if is_late {
+        script.plan.act(Action::Release("old replies".into()));
+    }
+    script.work(20..=40);
+    script.plan
+}
+
+/// The follower gets entries from old requests, whose commit index is below the snapshot. In the
+/// second round it also commits them before the snapshot arrives, but has not compacted them.
+fn snapshot_behind_log(builder: &mut PlanBuilder) -> Plan {
+    let mut script = cluster(builder, "3D", &[3]);
+    script.plan.knobs.snapshot_every = Some(5);
+    script.plan.net.delay = IN_ORDER;
+    for is_committed in [false, true] {
+        script.plan.agree(All);
+        let behind = script.choose("behind", Followers.any(1));
+        script.plan.hold("entries", Append, All, behind.clone());
+        script.plan.hold("snapshot", Install, All, behind.clone());
+        script.plan.propose(Leader, script.rng.in_range(6..=8) as u32, "overtaking");
+        script.wait(2..=5);
+        script.plan.remove_rule("entries");
+        let condition = Condition::Held { rule: "snapshot".into(), count: 1 };
+        let (within, on_timeout) = (script.timeout(100), OnTimeout::Continue);
+        script.plan.then(Step::Await { condition, within, on_timeout });
+        if is_committed {
+            let lag = DurationRange::of(script.timeout(30), script.timeout(40));
+            script.plan.act(Action::SlowService { who: behind, lag });
+        } else {
+            script.plan.lose("heartbeats", Append, All, behind);
+        }
+        script.plan.act(Action::Release("entries".into()));
+        script.wait(10..=60);
+        script.plan.release("snapshot");
+        script.wait(0..=40);
+        if !is_committed {
+            script.plan.remove_rule("heartbeats");
+        }
+    }
+    script.plan
+}
