@@ -60,7 +60,7 @@ pub struct Submission {
 pub struct PlantedBug {
     /// The name, as `--bug` expects it.
     pub name: &'static str,
-    /// The first part whose scenarios detect the bug.
+    /// The part that teaches this mistake. Its scenarios detect the bug.
     pub part: &'static str,
     /// The mistake, in one sentence.
     pub about: &'static str,

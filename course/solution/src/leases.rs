@@ -205,6 +205,10 @@ impl LeaseServer {
 
     /// A put needs the lease too, or the previous holder could serve the value that it replaces.
     async fn put(self: Arc<Self>, put: LeasedPut) -> Result<Result<(), PutError>, WrongLeader> {
+        //~ bug
+        if self.env.bug("put-needs-no-lease") {
+            return Ok(decode(&self.rsm.submit(encode(&LeaseCommand::Put(put))).await?));
+        }
         self.check_lease()?;
         Ok(decode(&self.rsm.submit(encode(&LeaseCommand::Put(put))).await?))
     }

@@ -96,6 +96,10 @@ async fn fail_calls_of_old_terms(env: Env, raft: RaftNode, submitters: Submitter
     }
     loop {
         env.sleep(TERM_POLL_INTERVAL).await;
+        //~ bug
+        if env.bug("submit-watches-role") && raft.state().1 {
+            continue;
+        }
         let (term, _) = raft.state();
         submitters.lock().unwrap().retain(|_, submitter| submitter.term >= term);
     }
@@ -118,6 +122,12 @@ impl CommandApplier {
         let submitter = self.submitters.lock().unwrap().remove(&index);
         //~ bug
         if self.env.bug("only-awaited-ops-applied") && submitter.is_none() {
+            return;
+        }
+        //~ bug
+        if self.env.bug("replaced-call-skips-op")
+            && submitter.as_ref().is_some_and(|it| it.id != id)
+        {
             return;
         }
         //~ bug
@@ -145,6 +155,10 @@ impl CommandApplier {
         //~ bug
         if self.env.bug("only-leader-snapshots") && !self.raft.state().1 {
             return;
+        }
+        //~ bug
+        if self.env.bug("snapshot-after-each-command") {
+            return self.raft.snapshot(applied, self.machine.snapshot());
         }
         if self.max_log_bytes.is_some_and(|limit| self.raft.log_bytes() >= limit) {
             self.raft.snapshot(applied, self.machine.snapshot());

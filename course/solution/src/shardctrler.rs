@@ -139,10 +139,16 @@ impl ConfigController {
                     break;
                 }
                 self.env.sleep(RETRY_PAUSE).await;
+                //~ bug
+                if self.env.bug("late-controller-never-returns") {
+                    continue;
+                }
+                //~ begin 5C silent "A silent group may have left. Is the change still under way?"
                 // If another controller has completed the change, the group may be gone for good.
                 if self.read(CURRENT).await.1 != version {
                     return;
                 }
+                //~ end
             }
         }
         //~ bug

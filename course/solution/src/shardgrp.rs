@@ -348,6 +348,10 @@ impl GroupMachine {
         if is_current && shard.phase == ShardPhase::Frozen {
             shard.phase = ShardPhase::Absent;
             //~ bug
+            if self.env.bug("delete-forgets-number") {
+                shard.num = 0;
+            }
+            //~ bug
             if self.env.bug("deleted-shard-keeps-keys") {
                 return;
             }

@@ -19,7 +19,7 @@ impl PartUnderTest {
         Env::new(node, RunSettings { part: self.part, bug: bug.clone() })
     }
 
-    /// The bugs that this part detects first.
+    /// The bugs that this part teaches.
     pub fn bugs(&self) -> Vec<BugInfo> {
         let all = self.submission.bugs.iter().copied().flatten();
         all.filter(|bug| bug.part == self.part)

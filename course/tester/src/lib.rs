@@ -11,6 +11,7 @@ mod kvsrv;
 mod raft;
 mod sandbox;
 pub mod scan;
+mod service_faults;
 mod shard;
 mod txn;
 pub mod worker;

@@ -79,6 +79,21 @@ impl KeyOp {
     }
 }
 
+/// A put whose value the plan chooses: the key, the value and the version.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct ExactPut(pub String, pub String, pub u32);
+
+impl ExactPut {
+    /// Puts that tempt a server to take a shortcut: empty and equal values, and similar keys.
+    pub fn unusual() -> impl Iterator<Item = ExactPut> {
+        let equal = [("e", "x", 0), ("e", "x", 0), ("e", "x", 1), ("e", "x", 1), ("e", "x", 9)];
+        let empty = [("e", "", 2), ("e", "y", 0), ("", "z", 0), ("never", "x", 1)];
+        let similar = [("E", " a b,c:d|\n", 0), ("e ", "é", 0), ("e:1", "1", 0)];
+        let all = equal.into_iter().chain(empty).chain(similar);
+        all.map(|(key, value, version)| ExactPut(key.into(), value.into(), version))
+    }
+}
+
 /// An operation of a black box, as a plan stores it.
 ///
 /// # Panics
@@ -277,7 +292,7 @@ impl KvJudge {
             PutError::NoKey => return None,
             PutError::Maybe if self.policy == MaybePolicy::Never => "no message was lost".into(),
             PutError::Maybe if calls < 2 => "the clerk has not sent it twice".into(),
-            PutError::Version if version > 0 && !may_exist => "the key does not exist".into(),
+            _ if version > 0 && !may_exist => "the key does not exist".into(),
             _ if floor != version => return None,
             _ if !has_rival && !explains_itself => {
                 "the key had this version, and no other put has replaced it".into()
@@ -335,6 +350,12 @@ impl JudgedClerk {
             KeyOp::Update(key) => self.update(key, 0).await,
             KeyOp::Fill(key, bytes) => self.update(key, *bytes).await,
         }
+    }
+
+    /// Puts, and then reads what the put has left.
+    pub(crate) async fn put_and_get(&mut self, ExactPut(key, value, version): &ExactPut) {
+        _ = self.put(key, value, (*version).into()).await;
+        self.get(key).await;
     }
 
     /// Reads each key that a client has used. For the last step of a run.

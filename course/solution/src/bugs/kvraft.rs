@@ -25,6 +25,20 @@ pub const BUGS: &[PlantedBug] = &[
         check: "submit-returns",
     },
     PlantedBug {
+        name: "replaced-call-skips-op",
+        part: "4A",
+        about: "A server skips a command if another call waits for its index.",
+        scenario: "4a-two-leaders",
+        check: "same-order",
+    },
+    PlantedBug {
+        name: "submit-watches-role",
+        part: "4A",
+        about: "A call of an earlier term keeps waiting if its server leads again.",
+        scenario: "4a-leader-returns",
+        check: "submit-returns",
+    },
+    PlantedBug {
         name: "get-skips-log",
         part: "4B",
         about: "A server that believes that it leads answers a get from its own state.",
@@ -56,8 +70,8 @@ pub const BUGS: &[PlantedBug] = &[
         name: "snapshot-before-apply",
         part: "4C",
         about: "A snapshot has the index of an entry that it does not contain.",
-        scenario: "4c-rsm-snapshot",
-        check: "same-order",
+        scenario: "4c-rsm-install",
+        check: "snapshot-state",
     },
     PlantedBug {
         name: "only-leader-snapshots",
@@ -72,5 +86,12 @@ pub const BUGS: &[PlantedBug] = &[
         about: "The state machine never receives the snapshots that Raft delivers.",
         scenario: "4c-snapshot-rpc",
         check: "linearizability",
+    },
+    PlantedBug {
+        name: "snapshot-after-each-command",
+        part: "4C",
+        about: "A server takes a snapshot after each command, whatever the size of the log.",
+        scenario: "4c-rsm-snapshot",
+        check: "snapshot-due",
     },
 ];

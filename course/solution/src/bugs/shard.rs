@@ -61,6 +61,13 @@ pub const BUGS: &[PlantedBug] = &[
         check: "config-sequence",
     },
     PlantedBug {
+        name: "delete-forgets-number",
+        part: "5A",
+        about: "A group deletes the number of a shard's latest move together with its keys.",
+        scenario: "5a-repeated-steps",
+        check: "step-effect",
+    },
+    PlantedBug {
         name: "controller-skips-silent-group",
         part: "5B",
         about: "The controller skips a shard whose group does not answer.",
@@ -73,7 +80,7 @@ pub const BUGS: &[PlantedBug] = &[
         about: "The controller deletes a shard at the old owner before it installs it at the new \
                 one.",
         scenario: "5b-recover-controller",
-        check: "one-owner",
+        check: "move-order",
     },
     PlantedBug {
         name: "successor-skips-moves",
@@ -88,7 +95,7 @@ pub const BUGS: &[PlantedBug] = &[
         part: "5B",
         about: "The controller stores the next configuration only after it has moved the shards.",
         scenario: "5b-recover-controller",
-        check: "one-owner",
+        check: "intent-stored",
     },
     PlantedBug {
         name: "repeated-freeze-refused",
@@ -102,7 +109,7 @@ pub const BUGS: &[PlantedBug] = &[
         part: "5C",
         about: "A controller replaces the next configuration of a rival with its own.",
         scenario: "5c-concurrent",
-        check: "one-owner",
+        check: "one-winner",
     },
     PlantedBug {
         name: "maybe-counts-as-posted",
@@ -110,7 +117,7 @@ pub const BUGS: &[PlantedBug] = &[
         about: "A controller assumes that it has won if its put of the next configuration ends \
                 with `Maybe`.",
         scenario: "5c-concurrent",
-        check: "one-owner",
+        check: "one-winner",
     },
     PlantedBug {
         name: "install-repeats",
@@ -141,5 +148,12 @@ pub const BUGS: &[PlantedBug] = &[
         about: "A group deletes a frozen shard for a request with an older number.",
         scenario: "5c-late-delete",
         check: "one-owner",
+    },
+    PlantedBug {
+        name: "late-controller-never-returns",
+        part: "5C",
+        about: "A controller keeps calling a group that has left, although its change is over.",
+        scenario: "5c-group-gone",
+        check: "availability",
     },
 ];

@@ -115,4 +115,11 @@ pub const BUGS: &[PlantedBug] = &[
         scenario: "5d-txn-snapshots",
         check: "disk-size",
     },
+    PlantedBug {
+        name: "put-needs-no-lease",
+        part: "5D",
+        about: "A new leader waits for the old lease before it reads, but not before it writes.",
+        scenario: "5d-lease-handover",
+        check: "linearizability",
+    },
 ];

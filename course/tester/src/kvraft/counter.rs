@@ -3,22 +3,23 @@
 //! The state is a counter. Each operation increments it, and carries a tag that identifies its call
 //! of `submit`. So the tester sees which call each replica executes at each position.
 
+use super::ledger::{CounterLedger, CounterReplica, UNTAGGED};
 use super::sizes::{self, StoredSizes};
 use crate::common::PartUnderTest;
 use crate::workload::{boot_raft, is_fault_free, ops_of, parse};
 use bytes::Bytes;
-use futures::FutureExt;
+use futures::channel::mpsc;
 use futures::future::{BoxFuture, join_all};
-use labrpc::{Kind, NodeId, Term, lock};
+use futures::{FutureExt, StreamExt};
+use labrpc::{Index, Kind, NodeId, Term, lock};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use shardlab_labs::raft::RaftNode;
+use shardlab_labs::raft::{Applies, ApplyMsg, RaftNode};
 use shardlab_labs::rsm::{Rsm, StateMachine};
 use shardlab_labs::{Env, Rpc, encode};
 use sim::oracle::{CheckInfo, runner_check};
 use sim::plan::Plan;
 use sim::system::black_box::{BlackBoxClient, BlackBoxRun, LeaderProbe, Referee};
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -42,20 +43,41 @@ pub const SUBMIT_RESULT: CheckInfo = CheckInfo::external(
 
 pub const SUBMIT_RETURNS: CheckInfo = CheckInfo::external(
     "submit-returns",
-    "`submit` returns within two seconds after its server has seen a later term",
+    "`submit` returns within two seconds after its server has executed the operation or seen a \
+     later term, and within two seconds on a server that does not lead",
     "the course, part 4A",
     "After a change of leader, the log may never grow to the index for which a call waits. Watch \
-     the term as well as the applied commands.",
+     the term as well as the applied commands. The role is not enough: a server can lead again in \
+     a later term. If the operation was executed, its result has not found the waiting call.",
 );
 
-const RETURN_LIMIT: Duration = Duration::from_secs(2);
+pub const SNAPSHOT_STATE: CheckInfo = CheckInfo::external(
+    "snapshot-state",
+    "A snapshot has the state after exactly the entries up to its index",
+    "§7; the course, part 4C",
+    "Take the snapshot after `do_op`, in the same task, and pass the index of the command that you \
+     have just executed. If you count the indexes yourself, set the count when you restore.",
+);
+
+pub const SNAPSHOT_DUE: CheckInfo = CheckInfo::external(
+    "snapshot-due",
+    "A server does not keep taking snapshots while its log is far below `max_log_bytes`",
+    "§7; the course, part 4C",
+    "Each snapshot writes the whole state. Compare `log_bytes()` with `max_log_bytes` after each \
+     command, and check the direction of this comparison.",
+);
+
+/// Two seconds, in units of [`CALL_TIMEOUT`]. A pause or a jump of the clock uses up only one.
+const RETURN_POLLS: u32 = 4;
 const CALL_TIMEOUT: Duration = Duration::from_millis(500);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a replica may lag behind the others, in polls.
 const CATCH_UP_POLLS: u32 = 60;
 const MAX_CALLS_AT_ONCE: u32 = 200;
-/// The tag of operations that are equal to each other.
-const UNTAGGED: u64 = 0;
+/// A design may leave a margin, so only a log below this fraction of the limit is too small.
+const EARLY_DIVISOR: u64 = 8;
+/// A snapshot from the leader can shrink the log just before the service takes its own.
+const EARLY_SNAPSHOTS_IN_A_ROW: u32 = 5;
 
 /// An operation of a client of the counter.
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -65,6 +87,8 @@ pub enum CounterOp {
     Increment(u32),
     /// Submit this many increments at each server, without retries, and do not wait for them.
     Offer(u32),
+    /// Like `Offer`, but only the servers that believe that they lead call `submit`.
+    OfferToLeaders(u32),
     /// From now on, this client's operations have equal bytes.
     OmitTags,
     /// Expect that this many replicas soon have executed all that any replica has.
@@ -75,7 +99,11 @@ pub enum CounterOp {
 
 pub fn check_plan(plan: &Plan) -> Result<(), String> {
     ops_of(plan)?.into_iter().try_for_each(|op| match op {
-        CounterOp::Increment(calls) | CounterOp::Offer(calls) if calls > MAX_CALLS_AT_ONCE => {
+        CounterOp::Increment(calls)
+        | CounterOp::Offer(calls)
+        | CounterOp::OfferToLeaders(calls)
+            if calls > MAX_CALLS_AT_ONCE =>
+        {
             Err(format!("an operation has {calls} calls: use at most {MAX_CALLS_AT_ONCE}"))
         }
         CounterOp::ExpectReplicas(count) if count > plan.servers => {
@@ -89,66 +117,12 @@ pub fn check_plan(plan: &Plan) -> Result<(), String> {
 #[derive(Serialize, Deserialize)]
 struct SubmitIncrement {
     is_tagged: bool,
+    is_for_leaders: bool,
 }
 
 impl Rpc for SubmitIncrement {
     const KIND: Kind = Kind::new("Submit");
     type Reply = bool;
-}
-
-/// What the replicas have done so far.
-#[derive(Default)]
-struct CounterLedger {
-    /// The tag of the operation at each position.
-    order: Vec<u64>,
-    /// By tag: how many calls have no position yet.
-    unexecuted: BTreeMap<u64, u32>,
-    /// The positions whose results `submit` has returned.
-    returned: BTreeSet<usize>,
-    /// The counter of each replica.
-    counts: BTreeMap<NodeId, usize>,
-    calls: u64,
-}
-
-impl CounterLedger {
-    fn execute(&mut self, server: NodeId, position: usize, op: &[u8]) -> Result<u64, String> {
-        let tag: u64 = labgob::decode(op)
-            .map_err(|_| format!("{server} executes bytes that no call submitted"))?;
-        self.counts.insert(server, position);
-        match (self.order.get(position - 1), self.unexecuted.get_mut(&tag)) {
-            (Some(known), _) if *known == tag => {}
-            (Some(known), _) => {
-                return Err(format!(
-                    "{server} executes call {tag} as operation {position}, which was call {known}"
-                ));
-            }
-            (None, Some(left @ 1..)) => {
-                *left -= 1;
-                self.order.push(tag);
-            }
-            (None, _) => {
-                return Err(format!(
-                    "{server} executes call {tag} more often than it was submitted"
-                ));
-            }
-        }
-        Ok(tag)
-    }
-
-    /// `earlier` operations were executed before the call began.
-    fn check_result(&mut self, tag: u64, earlier: usize, result: &[u8]) -> Result<(), String> {
-        let known = labgob::decode::<(usize, u64)>(result).ok().filter(|(position, owner)| {
-            position.checked_sub(1).and_then(|at| self.order.get(at)) == Some(owner)
-        });
-        match known {
-            None => Err("bytes that the state machine has not returned".into()),
-            Some((_, owner)) if owner != tag => Err(format!("the result of call {owner}")),
-            Some((position, _)) if position <= earlier || !self.returned.insert(position) => {
-                Err(format!("the result of operation {position}, which belongs to another call"))
-            }
-            Some(_) => Ok(()),
-        }
-    }
 }
 
 pub struct CounterRun {
@@ -167,6 +141,22 @@ impl CounterRun {
         CounterRun { under_test, plan, referee, ledger: Mutex::default() }
     }
 
+    /// Passes on what Raft delivers, and records its index.
+    fn watch_applies(self: Arc<Self>, env: &Env, mut applies: Applies) -> Applies {
+        let (server, (service, watched)) = (env.me(), mpsc::unbounded());
+        env.spawn(async move {
+            while let Some(message) = applies.next().await {
+                let index = match &message {
+                    ApplyMsg::Command { index, .. } => *index,
+                    ApplyMsg::Snapshot(snapshot) => snapshot.index,
+                };
+                lock(&self.ledger).deliver(server, index);
+                _ = service.unbounded_send(message);
+            }
+        });
+        watched
+    }
+
     fn new_client(
         self: Arc<Self>,
         node: labrpc::Env,
@@ -181,14 +171,22 @@ impl CounterRun {
 impl BlackBoxRun for CounterRun {
     fn boot(self: Arc<Self>, node: labrpc::Env) -> Result<Option<LeaderProbe>, String> {
         let env = self.under_test.env(node.clone(), &self.plan.bug);
-        let (link, probe) =
+        let (mut link, probe) =
             boot_raft(&self.under_test, &env, &self.plan.all_servers(), &self.plan)?;
-        lock(&self.ledger).counts.remove(&env.me());
+        *lock(&self.ledger).replica(env.me()) = CounterReplica::default();
+        link.applies = self.clone().watch_applies(&env, link.applies);
         let raft = link.raft.clone();
-        let machine = Box::new(CounterMachine { run: self.clone(), server: env.me(), count: 0 });
+        let (run, early) = (self.clone(), Mutex::default());
+        let audit = Arc::new(SnapshotAudit {
+            run: run.clone(),
+            node: node.clone(),
+            raft: raft.clone(),
+            early,
+        });
+        let machine = Box::new(CounterMachine { run, server: env.me(), count: 0, audit });
         let rsm = (self.under_test.submission.new_rsm)(env.clone(), link, machine);
         let server = CounterServer { run: self, env: env.clone(), raft, rsm };
-        env.handle(move |SubmitIncrement { is_tagged }| server.clone().submit(is_tagged));
+        env.handle(move |args: SubmitIncrement| server.clone().submit(args));
         sizes::serve(&node, &env);
         Ok(Some(probe))
     }
@@ -211,7 +209,7 @@ impl BlackBoxRun for CounterRun {
             for _ in 0..3 {
                 client.increment().await;
                 if client.await_replicas(all).await.is_ok() {
-                    return;
+                    return client.await_open_calls().await;
                 }
             }
             client.expect_replicas(all).await;
@@ -223,6 +221,7 @@ struct CounterMachine {
     run: Arc<CounterRun>,
     server: NodeId,
     count: usize,
+    audit: Arc<SnapshotAudit>,
 }
 
 impl StateMachine for CounterMachine {
@@ -239,18 +238,60 @@ impl StateMachine for CounterMachine {
     }
 
     fn snapshot(&self) -> Bytes {
+        self.audit.clone().begin(self.count);
         encode(&self.count)
     }
 
     fn restore(&mut self, snapshot: &[u8]) {
-        let (server, known) = (self.server, lock(&self.run.ledger).order.len());
+        let (server, known) = (self.server, lock(&self.run.ledger).executed());
         let Some(count) = labgob::decode(snapshot).ok().filter(|count| *count <= known) else {
             let detail = format!("{server} restores bytes that are no snapshot of a replica");
             return self.run.referee.violate(&SAME_ORDER, detail);
         };
         self.count = count;
-        lock(&self.run.ledger).counts.insert(server, count);
+        lock(&self.run.ledger).replica(server).count = count;
         self.run.referee.note(Some(server), &format!("restores the state after operation {count}"));
+    }
+}
+
+/// Reads from the disk what a server has made of a snapshot of its counter.
+struct SnapshotAudit {
+    run: Arc<CounterRun>,
+    node: labrpc::Env,
+    raft: RaftNode,
+    /// The index of the latest snapshot, and how many in a row have replaced a small log.
+    early: Mutex<(Index, u32)>,
+}
+
+impl SnapshotAudit {
+    /// The check runs when the task that takes the snapshot has handed it to Raft, and waits.
+    fn begin(self: Arc<Self>, count: usize) {
+        let (node, log_bytes) = (self.node.clone(), self.raft.log_bytes());
+        node.spawn(async move { self.check(count, log_bytes) });
+    }
+
+    fn check(&self, count: usize, log_bytes: u64) {
+        let Some(log) = sizes::stored_log(&self.node) else { return };
+        let (index, server, referee) = (log.snapshot().index, self.node.id(), &self.run.referee);
+        let (latest, in_a_row) = &mut *lock(&self.early);
+        // A submission may wrap the state. Then only a restore shows a mistake, as `same-order`.
+        if log.snapshot().data != encode(&count) || index <= *latest {
+            return;
+        }
+        if let Err(why) = lock(&self.run.ledger).check_snapshot(index, count) {
+            let detail = format!("the snapshot of {server} has index {}, but {why}", index.0);
+            referee.violate(&SNAPSHOT_STATE, detail);
+        }
+        let limit = self.run.plan.knobs.snapshot_bytes.map_or(0, u64::from);
+        *latest = index;
+        *in_a_row = if log_bytes < limit / EARLY_DIVISOR { *in_a_row + 1 } else { 0 };
+        if *in_a_row == EARLY_SNAPSHOTS_IN_A_ROW {
+            let detail = format!(
+                "{server} takes one snapshot after another, although its log has only \
+                 {log_bytes} of {limit} bytes"
+            );
+            referee.violate(&SNAPSHOT_DUE, detail);
+        }
     }
 }
 
@@ -263,20 +304,23 @@ struct CounterServer {
 }
 
 impl CounterServer {
-    async fn submit(self, is_tagged: bool) -> bool {
-        let (tag, earlier) = {
-            let mut ledger = lock(&self.run.ledger);
-            ledger.calls += 1;
-            let tag = if is_tagged { ledger.calls } else { UNTAGGED };
-            *ledger.unexecuted.entry(tag).or_default() += 1;
-            (tag, ledger.order.len())
-        };
+    async fn submit(self, args: SubmitIncrement) -> bool {
         let (server, referee, before) = (self.env.me(), &self.run.referee, self.raft.state());
-        let (term, was_leader) = before;
-        let result = futures::select_biased! {
-            result = self.rsm.submit(encode(&tag)).fuse() => result,
-            () = self.overdue(term).fuse() => {
-                let detail = format!("call {tag} still waits at {server} after {term} has ended");
+        let (_, was_leader) = before;
+        if args.is_for_leaders && !was_leader {
+            return false;
+        }
+        let tag = lock(&self.run.ledger).begin_call(server, args.is_tagged);
+        let earlier = lock(&self.run.ledger).executed();
+        let outcome = futures::select_biased! {
+            result = self.rsm.submit(encode(&tag)).fuse() => Ok(result),
+            why = self.overdue(tag, before).fuse() => Err(why),
+        };
+        lock(&self.run.ledger).replica(server).open_calls -= 1;
+        let result = match outcome {
+            Ok(result) => result,
+            Err(why) => {
+                let detail = format!("call {tag} still waits at {server} {why}");
                 referee.violate(&SUBMIT_RETURNS, detail);
                 return false;
             }
@@ -296,12 +340,22 @@ impl CounterServer {
         result.is_ok()
     }
 
-    /// Completes when a call that began in `term` should have returned.
-    async fn overdue(&self, term: Term) {
-        while self.raft.state().0 == term {
+    /// Completes when a call that began in this state of Raft should have returned, and says why.
+    async fn overdue(&self, tag: u64, (term, was_leader): (Term, bool)) -> String {
+        let why = loop {
+            self.env.sleep(CALL_TIMEOUT).await;
+            if !was_leader {
+                break "although this server did not lead".into();
+            } else if self.raft.state().0 != term {
+                break format!("after {term} has ended");
+            } else if lock(&self.run.ledger).has_executed(self.env.me(), tag) {
+                break "after this server has executed it".into();
+            }
+        };
+        for _ in 0..RETURN_POLLS {
             self.env.sleep(CALL_TIMEOUT).await;
         }
-        self.env.sleep(RETURN_LIMIT).await;
+        why
     }
 }
 
@@ -315,7 +369,7 @@ struct CounterClient {
 
 impl CounterClient {
     async fn increment(&self) {
-        let args = SubmitIncrement { is_tagged: self.is_tagged };
+        let args = SubmitIncrement { is_tagged: self.is_tagged, is_for_leaders: false };
         loop {
             for server in &self.servers {
                 if self.env.call(*server, &args, CALL_TIMEOUT).await == Some(true) {
@@ -326,16 +380,25 @@ impl CounterClient {
         }
     }
 
-    async fn offer(&self, calls: u32) {
-        let args = SubmitIncrement { is_tagged: self.is_tagged };
+    async fn offer(&self, calls: u32, is_for_leaders: bool) {
+        let args = SubmitIncrement { is_tagged: self.is_tagged, is_for_leaders };
         let targets = (0..calls).flat_map(|_| &self.servers);
         join_all(targets.map(|server| self.env.call(*server, &args, Duration::from_millis(1))))
             .await;
     }
 
+    /// Clients retry, so they hide a call that hangs. This leaves [`SUBMIT_RETURNS`] its time.
+    async fn await_open_calls(&self) {
+        for _ in 0..CATCH_UP_POLLS {
+            if lock(&self.run.ledger).has_open_calls() {
+                self.env.sleep(POLL_INTERVAL).await;
+            }
+        }
+    }
+
     async fn await_replicas(&self, wanted: u32) -> Result<(), String> {
-        let target = lock(&self.run.ledger).order.len();
-        let count_of = |server| lock(&self.run.ledger).counts.get(&server).copied().unwrap_or(0);
+        let target = lock(&self.run.ledger).executed();
+        let count_of = |server| lock(&self.run.ledger).replica(server).count;
         let servers = self.run.plan.all_servers();
         let behind = || servers.iter().copied().filter(|server| count_of(*server) < target);
         for _ in 0..CATCH_UP_POLLS {
@@ -365,7 +428,8 @@ impl BlackBoxClient for CounterClient {
                 CounterOp::Increment(calls) => {
                     _ = join_all((0..calls).map(|_| self.increment())).await
                 }
-                CounterOp::Offer(calls) => self.offer(calls).await,
+                CounterOp::Offer(calls) => self.offer(calls, false).await,
+                CounterOp::OfferToLeaders(calls) => self.offer(calls, true).await,
                 CounterOp::OmitTags => self.is_tagged = false,
                 CounterOp::ExpectReplicas(count) => self.expect_replicas(count).await,
                 CounterOp::ExpectStored(limit) => {

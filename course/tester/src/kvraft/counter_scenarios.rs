@@ -1,13 +1,17 @@
 //! The tests of the replicated state machine: part 4A, and its snapshots in part 4C.
 
 use super::MAX_LOG_BYTES;
-use super::counter::CounterOp::{self, ExpectReplicas, ExpectStored, Increment, Offer, OmitTags};
+use super::counter::CounterOp::{
+    self, ExpectReplicas, ExpectStored, Increment, Offer, OfferToLeaders, OmitTags,
+};
 use super::sizes::StoredSizes;
+use crate::service_faults::{FaultSeries, MOMENT, hurry, millis_in};
 use crate::workload::{black_box_plan, custom};
-use labrpc::sim::SimDuration;
-use sim::plan::{Action, Plan, Selector, Step};
+use labrpc::sim::{DurationRange, NetConditions, SimDuration};
+use sim::plan::{Action, Client, Condition, OnTimeout, Op, Plan, Selector, Step};
 use sim::scenario::dsl::idle_client;
 use sim::scenario::{PlanBuilder, Scenario};
+use sim::system::MessageClass;
 
 pub const SCENARIOS: &[Scenario] = &[
     Scenario::course(
@@ -68,10 +72,43 @@ pub const SCENARIOS: &[Scenario] = &[
             plan
         },
     ),
+    Scenario::extended(
+        "4a-two-leaders",
+        "Two leaders give the same indexes to their first calls; no call may get a wrong result.",
+        two_leaders,
+    ),
+    Scenario::extended(
+        "4a-leader-returns",
+        "A leader is deposed and at once elected again; its calls of the old term must return.",
+        leader_returns,
+    ),
+    Scenario::extended(
+        "4a-slow-commits",
+        "Messages are slow, and calls overlap; each call must wait for its result.",
+        slow_commits,
+    ),
+    Scenario::swarm(
+        "4a-swarm",
+        "Calls run while each seed draws its own partitions, crashes, pauses and network.",
+        |builder| swarm(builder, None),
+    ),
     Scenario::course(
         "4c-rsm-snapshot",
         "The log of a counter must stay small, and the counter must survive a restart.",
         snapshot,
+    ),
+    Scenario::extended(
+        "4c-rsm-install",
+        "Snapshots overtake the calls of deposed leaders, which must then take their own.",
+        install,
+    ),
+    Scenario::swarm(
+        "4c-rsm-swarm",
+        "The counter takes snapshots while each seed draws its own faults and limit of the log.",
+        |builder| {
+            let limit = *builder.rng.pick(&[1, 100, 300]);
+            swarm(builder, Some(limit))
+        },
     ),
 ];
 
@@ -141,5 +178,108 @@ fn snapshot(builder: &mut PlanBuilder) -> Plan {
     let limit = StoredSizes { log: 2 * u64::from(MAX_LOG_BYTES), snapshot: 500 };
     run(&mut plan, &[ExpectReplicas(3), ExpectStored(limit)]);
     restart_all(&mut plan);
+    plan
+}
+
+/// Cuts the leader off as `$old`, and lets the others elect a leader at once.
+fn replace_leader(plan: &mut Plan) {
+    plan.wait_leader(Selector::All);
+    plan.bind("old", Selector::Leader).disconnect(Selector::bound("old"));
+    plan.act(hurry(Selector::Followers.any(1))).wait_leader(Selector::bound("old").not());
+}
+
+/// Both leaders have had the same number of calls since their boots, so ids from a counter collide.
+fn two_leaders(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = counter_plan(builder);
+    let calls = builder.rng.in_range(1..=4) as u32;
+    if builder.rng.chance(300_000) {
+        run(&mut plan, &[OmitTags]);
+    }
+    for _ in 0..2 {
+        replace_leader(&mut plan);
+        run(&mut plan, &[OfferToLeaders(calls)]);
+        plan.sleep(MOMENT).connect(Selector::All);
+        // The old leader learns of the new term and of the new entries from one message.
+        run(&mut plan, &[OfferToLeaders(1), Increment(1)]);
+        plan.sleep(SimDuration::millis(200)).crash(Selector::All).restart(Selector::All);
+    }
+    // These calls wait while their server executes the calls of earlier boots again.
+    plan.wait_leader(Selector::All);
+    run(&mut plan, &[OfferToLeaders(calls)]);
+    plan
+}
+
+/// The leader is a follower for too short a time to notice that by polling.
+fn leader_returns(builder: &mut PlanBuilder) -> Plan {
+    let (mut plan, old) = (counter_plan(builder), || Selector::bound("old"));
+    plan.knobs.election = DurationRange::millis(30, 50);
+    plan.knobs.heartbeat = SimDuration::millis(12);
+    run(&mut plan, &[Increment(1)]);
+    plan.sleep(millis_in(&mut builder.rng, 10..=100)).bind("old", Selector::Leader);
+    // The followers get the entries or not, so the next leader keeps them or replaces them.
+    let class = *builder.rng.pick(&[MessageClass::Append, MessageClass::AppendReply]);
+    plan.lose("entries", class, Selector::All, Selector::All);
+    run(&mut plan, &[OfferToLeaders(5)]);
+    plan.sleep(MOMENT).act(hurry(old().not().any(1))).sleep(MOMENT).remove_rule("entries");
+    if builder.rng.chance(500_000) {
+        run(&mut plan, &[OfferToLeaders(1)]);
+    }
+    // A jump of its own clock would also wake the task that polls. So it waits for its timeout.
+    plan.sleep(MOMENT).lose("votes", MessageClass::VoteRequest, old().not(), Selector::All);
+    plan.lose("heartbeats", MessageClass::Append, old().not(), old()).then(Step::Await {
+        condition: Condition::LeaderAmong(old()),
+        within: SimDuration::secs(1),
+        on_timeout: OnTimeout::Continue,
+    });
+    plan.remove_rule("votes").remove_rule("heartbeats");
+    if builder.rng.chance(500_000) {
+        run(&mut plan, &[OfferToLeaders(2)]);
+    }
+    plan.sleep(SimDuration::secs(3));
+    plan
+}
+
+/// A commit takes more than 100 ms, but the heartbeats still come in time.
+fn slow_commits(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = counter_plan(builder);
+    let delay = DurationRange::millis(55, 60);
+    plan.act(Action::Net(NetConditions { delay, ..NetConditions::default() }));
+    run(&mut plan, &[Increment(1), Increment(3), Increment(3)]);
+    plan
+}
+
+fn install(builder: &mut PlanBuilder) -> Plan {
+    const LIMIT: u32 = 150;
+    let mut plan = counter_plan(builder);
+    plan.knobs.snapshot_bytes = Some(LIMIT);
+    // Single calls tell the tester the exact index of each operation.
+    run(&mut plan, &vec![Increment(1); builder.rng.in_range(1..=16) as usize]);
+    for _ in 0..2 {
+        replace_leader(&mut plan);
+        run(&mut plan, &[OfferToLeaders(builder.rng.in_range(8..=16) as u32)]);
+        plan.sleep(MOMENT).connect(Selector::All);
+        run(&mut plan, &[Increment(1); 3]);
+    }
+    run(&mut plan, &vec![Increment(1); builder.rng.in_range(3..=20) as usize]);
+    let limit = StoredSizes { log: 2 * u64::from(LIMIT), snapshot: 500 };
+    run(&mut plan, &[ExpectStored(limit)]);
+    plan.power_off(Selector::All).restart(Selector::All);
+    plan
+}
+
+fn swarm(builder: &mut PlanBuilder, max_log_bytes: Option<u32>) -> Plan {
+    let servers = *builder.rng.pick(&[3, 3, 4, 5]);
+    let (mut plan, rng) = (black_box_plan(builder, servers), &mut builder.rng);
+    (plan.knobs.snapshot_bytes, plan.final_phase.within) = (max_log_bytes, SimDuration::secs(60));
+    for kind in [Increment, OfferToLeaders] {
+        let first = rng.chance(200_000).then_some(OmitTags);
+        let rest = Vec::from_iter((0..16).map(|_| kind(rng.in_range(1..=2) as u32)));
+        let paced = |op| Op::Kv { after: millis_in(rng, 0..=250), op: custom(&op) };
+        let ops = first.into_iter().chain(rest).map(paced).collect();
+        plan.clients.push(Client { talks_to: Selector::All, from: SimDuration::millis(400), ops });
+    }
+    plan.sleep(SimDuration::millis(400));
+    FaultSeries { groups: 1..=1, count: 4, longest: 500, hurries_elections: true }
+        .add_to(&mut plan, rng);
     plan
 }

@@ -5,6 +5,7 @@
 
 mod counter;
 mod counter_scenarios;
+mod ledger;
 pub mod sizes;
 mod store;
 mod store_scenarios;
@@ -53,8 +54,11 @@ impl BlackBox for ReplicatedLab {
         if self.0.part < "4C" && plan.knobs.snapshot_bytes.is_some() {
             return Err("snapshots begin in part 4C: remove `snapshot_bytes`".into());
         }
+        if self.runs_counter(plan) {
+            return counter::check_plan(plan);
+        }
         check_no_duplicates(plan)?;
-        if self.runs_counter(plan) { counter::check_plan(plan) } else { store::check_plan(plan) }
+        store::check_plan(plan)
     }
 
     fn begin(&self, plan: Arc<Plan>, referee: Arc<dyn Referee>) -> Arc<dyn BlackBoxRun> {
@@ -66,7 +70,12 @@ impl BlackBox for ReplicatedLab {
 
     fn checks(&self) -> Vec<&'static CheckInfo> {
         let of_counter = [&counter::SAME_ORDER, &counter::SUBMIT_RESULT, &counter::SUBMIT_RETURNS];
-        of_counter.into_iter().chain([&ERROR_JUSTIFIED, &store::SPEED]).collect()
+        let of_snapshots = [&counter::SNAPSHOT_STATE, &counter::SNAPSHOT_DUE];
+        of_counter
+            .into_iter()
+            .chain(of_snapshots)
+            .chain([&ERROR_JUSTIFIED, &store::SPEED])
+            .collect()
     }
 
     fn kinds(&self, class: MessageClass) -> &'static [Kind] {

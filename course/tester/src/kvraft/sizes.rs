@@ -5,7 +5,7 @@
 use futures::future;
 use labrpc::{Kind, NodeId};
 use serde::{Deserialize, Serialize};
-use shardlab_labs::raft::storage;
+use shardlab_labs::raft::{Log, storage};
 use shardlab_labs::{Env, Rpc};
 use sim::oracle::runner_check;
 use sim::system::black_box::Referee;
@@ -33,12 +33,16 @@ impl Rpc for MeasureDisk {
     type Reply = Option<StoredSizes>;
 }
 
+/// The log that this server would recover, with its snapshot.
+pub fn stored_log(node: &labrpc::Env) -> Option<Log> {
+    node.blocking_disk().read(storage::FILE).ok().map(|content| storage::recover(&content).log)
+}
+
 /// Lets [`expect_at_most`] measure this server.
 pub fn serve(node: &labrpc::Env, env: &Env) {
-    let disk = node.blocking_disk();
+    let node = node.clone();
     env.handle(move |MeasureDisk| {
-        future::ready(disk.read(storage::FILE).ok().map(|content| {
-            let log = storage::recover(&content).log;
+        future::ready(stored_log(&node).map(|log| {
             let entries = log.entries_from(log.snapshot().index.next());
             let sizes = entries.iter().map(|entry| entry.command.len() as u64 + ENTRY_OVERHEAD);
             StoredSizes { log: sizes.sum(), snapshot: log.snapshot().data.len() as u64 }

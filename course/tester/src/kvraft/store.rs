@@ -3,7 +3,7 @@
 use super::sizes::{self, StoredSizes};
 use crate::common::PartUnderTest;
 use crate::workload::{
-    JudgedClerk, KeyOp, KvJudge, MaybePolicy, boot_raft, is_fault_free, ops_of, parse,
+    ExactPut, JudgedClerk, KeyOp, KvJudge, MaybePolicy, boot_raft, is_fault_free, ops_of, parse,
 };
 use futures::future::BoxFuture;
 use labrpc::NodeId;
@@ -37,6 +37,7 @@ pub enum ReplicatedKvOp {
     TimedPuts(u32),
     /// Expect that no server stores more.
     ExpectStored(StoredSizes),
+    PutAndGet(ExactPut),
     #[serde(untagged)]
     Key(KeyOp),
 }
@@ -133,6 +134,7 @@ impl BlackBoxClient for ReplicatedKvClient {
         Box::pin(async move {
             match parse(op) {
                 ReplicatedKvOp::Key(op) => self.clerk.run(&op).await,
+                ReplicatedKvOp::PutAndGet(put) => self.clerk.put_and_get(&put).await,
                 ReplicatedKvOp::TimedPuts(puts) => self.timed_puts(puts).await,
                 ReplicatedKvOp::ExpectStored(limit) => {
                     // A new leader commits the entries of earlier terms only with a new one.

@@ -3,9 +3,10 @@
 use super::MAX_LOG_BYTES;
 use super::sizes::StoredSizes;
 use super::store::ReplicatedKvOp;
-use crate::workload::{KeyLoad, KeyOp, black_box_plan, client_with, custom};
+use crate::service_faults::{FaultSeries, MOMENT, hurry, millis_in, without_replies};
+use crate::workload::{ExactPut, KeyLoad, KeyOp, black_box_plan, client_with, custom};
 use Ingredient::{Losses, Partitions, Restarts, Snapshots, Wide};
-use labrpc::sim::SimDuration;
+use labrpc::sim::{NetConditions, SimDuration};
 use sim::plan::{Action, KvOp, Plan, Selector};
 use sim::scenario::dsl::idle_client;
 use sim::scenario::{ELECTION_TIMEOUT, PlanBuilder, Scenario, unreliable_network};
@@ -82,6 +83,26 @@ pub const SCENARIOS: &[Scenario] = &[
         "Leaders are deposed while puts wait; a put that is committed anyway must not fail.",
         leader_changes,
     ),
+    Scenario::extended(
+        "4b-unusual-puts",
+        "Puts have wrong versions, missing keys and equal values; each result must be exact.",
+        |builder| unusual_puts(builder, None),
+    ),
+    Scenario::extended(
+        "4b-stale-leader",
+        "A leader is replaced without knowing; it must neither read nor refuse on its own.",
+        stale_leader,
+    ),
+    Scenario::extended(
+        "4b-outage",
+        "Servers crash before they answer a put, some for many seconds; no clerk may give up.",
+        outage,
+    ),
+    Scenario::swarm(
+        "4b-swarm",
+        "Clients work while each seed draws its own partitions, crashes, pauses and network.",
+        |builder| swarm(builder, None),
+    ),
     Scenario::course(
         "4c-snapshot-rpc",
         "A disconnected server must catch up from a snapshot, and then serve as the leader.",
@@ -126,6 +147,19 @@ pub const SCENARIOS: &[Scenario] = &[
         "4c-snapshot-unreliable-recover-partition-linearizable",
         "Seven servers restart from snapshots under partitions and losses, with 15 clients.",
         |builder| rounds(builder, 15, &[Losses, Restarts, Partitions, Snapshots, Wide]),
+    ),
+    Scenario::extended(
+        "4c-restore-replaces",
+        "A server with old values installs a snapshot and leads; it must have the exact state.",
+        |builder| unusual_puts(builder, Some(100)),
+    ),
+    Scenario::swarm(
+        "4c-swarm",
+        "The service takes snapshots while each seed draws its own faults and limit of the log.",
+        |builder| {
+            let limit = *builder.rng.pick(&[1, 200, 500]);
+            swarm(builder, Some(limit))
+        },
     ),
 ];
 
@@ -271,5 +305,74 @@ fn snapshot_size(builder: &mut PlanBuilder) -> Plan {
     let mut plan = store_plan(builder, 3, Some(MAX_LOG_BYTES));
     plan.clients = vec![client_with(vec![KeyOp::Fill("k".into(), 50); 150])];
     expect_stored(&mut plan, SMALL);
+    plan
+}
+
+/// A follower misses most of the puts. It catches up, and then answers the last reads.
+fn unusual_puts(builder: &mut PlanBuilder, max_log_bytes: Option<u32>) -> Plan {
+    let (mut plan, late) = (store_plan(builder, 3, max_log_bytes), || Selector::bound("late"));
+    plan.clients = vec![idle_client(Selector::All)];
+    // The clerk searches for the leader, so this refusal may be that of a later attempt.
+    plan.invoke(1, custom(&KeyOp::PutAt("never".into(), 1)));
+    for (put, count) in ExactPut::unusual().zip(2..) {
+        plan.invoke(1, custom(&ReplicatedKvOp::PutAndGet(put))).await_completed(1, count);
+        if count == 3 {
+            plan.bind("late", Selector::Followers.any(1)).disconnect(late());
+        }
+    }
+    plan.connect(late()).sleep(SimDuration::millis(300)).act(hurry(late())).sleep(MOMENT);
+    plan
+}
+
+/// The old leader has just committed an entry, and three clients still try it first.
+fn stale_leader(builder: &mut PlanBuilder) -> Plan {
+    let (mut plan, old) = (store_plan(builder, 3, None), || Selector::bound("old"));
+    let put_at = |key: &str, version| custom(&KeyOp::PutAt(key.into(), version));
+    plan.clients = vec![idle_client(Selector::All); 4];
+    plan.invoke(2, update("a")).await_completed(2, 1);
+    plan.invoke(3, get("a")).invoke(4, get("a")).await_completed(3, 1).await_completed(4, 1);
+    plan.bind("old", Selector::Leader).act(match builder.rng.chance(500_000) {
+        true => Action::DisconnectFromServers(old()),
+        false => Action::Cut { from: old().not(), to: old() },
+    });
+    plan.act(hurry(Selector::Followers.any(1))).wait_leader(old().not());
+    plan.invoke(1, put_at("a", 1)).invoke(1, put_at("b", 0)).await_completed(1, 2);
+    plan.invoke(2, get(builder.rng.pick::<&str>(&["a", "b"])));
+    plan.invoke(3, put_at("a", 2)).invoke(4, put_at("b", 1));
+    plan.await_completed(2, 2).await_completed(3, 2).await_completed(4, 2);
+    plan
+}
+
+/// The clerk's next answer comes from the very next server, or only after many rounds.
+fn outage(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = store_plan(builder, 3, None);
+    plan.clients = vec![idle_client(Selector::All); 2];
+    for (who, round) in [(Selector::Leader, 0), (Selector::All, 1)] {
+        plan.invoke(1, update("k")).await_completed(1, 2 * round + 1);
+        plan.act(without_replies(&NetConditions::default()));
+        plan.invoke(1, custom(&KeyOp::Put("k".into())));
+        if builder.rng.chance(700_000) {
+            plan.sleep(MOMENT);
+        }
+        plan.power_off(who).act(Action::Net(NetConditions::default())).invoke(2, get("k"));
+        if round == 0 {
+            plan.act(hurry(Selector::Up.any(1))).await_completed(1, 2).await_completed(2, 1);
+        } else {
+            plan.sleep(millis_in(&mut builder.rng, 500..=40_000));
+        }
+        plan.restart(Selector::All);
+    }
+    plan
+}
+
+fn swarm(builder: &mut PlanBuilder, max_log_bytes: Option<u32>) -> Plan {
+    let servers = *builder.rng.pick(&[3, 3, 4, 5]);
+    let mut plan = store_plan(builder, servers, max_log_bytes);
+    let [clients, keys] = [2..=4, 1..=4].map(|range| builder.rng.in_range(range) as u32);
+    let pause = SimDuration::millis(40 * u64::from(clients));
+    plan.clients = KeyLoad { clients, ops: 48 / clients, keys, pause }.draw(builder);
+    plan.sleep(SimDuration::millis(400));
+    FaultSeries { groups: 1..=1, count: 5, longest: 500, hurries_elections: true }
+        .add_to(&mut plan, &mut builder.rng);
     plan
 }

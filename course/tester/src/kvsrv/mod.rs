@@ -4,8 +4,8 @@ mod scenarios;
 
 use crate::common::PartUnderTest;
 use crate::workload::{
-    ERROR_JUSTIFIED, JudgedClerk, KeyOp, KvJudge, MaybePolicy, check_no_duplicates, is_fault_free,
-    ops_of, parse,
+    ERROR_JUSTIFIED, ExactPut, JudgedClerk, KeyOp, KvJudge, MaybePolicy, check_no_duplicates,
+    is_fault_free, ops_of, parse,
 };
 use futures::future::BoxFuture;
 use labrpc::sim::SimDuration;
@@ -52,6 +52,7 @@ enum SingleKvOp {
     NewClerk,
     /// A critical section. It is one operation, so that no smaller plan leaves a lock held.
     Section(Vec<LockStep>),
+    PutAndGet(ExactPut),
     #[serde(untagged)]
     Key(KeyOp),
 }
@@ -80,11 +81,11 @@ impl BlackBox for SingleKvLab {
     fn check_plan(&self, plan: &Plan) -> Result<(), String> {
         let has_faults = !plan.faults.is_empty() || !plan.triggers.is_empty();
         if plan.server_count() != 1 || has_faults || plan.script.iter().any(disturbs_server) {
-            return Err("lab 2 has one server, and no faults but those of `net`".into());
+            return Err("lab 2 has one server, and no faults but losses and delays".into());
         }
         check_no_duplicates(plan)?;
         ops_of(plan)?.iter().try_for_each(|op| match op {
-            SingleKvOp::NewClerk => Ok(()),
+            SingleKvOp::NewClerk | SingleKvOp::PutAndGet(_) => Ok(()),
             SingleKvOp::Section(steps) => check_section(steps, plan.clients.len() > 1),
             SingleKvOp::Key(op) => op.check(),
         })
@@ -109,6 +110,7 @@ impl BlackBox for SingleKvLab {
 
 fn disturbs_server(step: &Step) -> bool {
     match step {
+        Step::Do(Action::Net(net)) => net.duplicate > 0,
         Step::Do(action) => !matches!(action, Action::Invoke { .. } | Action::Count(_)),
         Step::Repeat { steps, .. } => steps.iter().any(disturbs_server),
         _ => false,
@@ -220,6 +222,7 @@ impl SingleKvClient {
     async fn perform(&mut self, op: SingleKvOp) {
         match op {
             SingleKvOp::NewClerk => self.clerk = self.run.clerk(self.number, &self.env),
+            SingleKvOp::PutAndGet(put) => self.clerk.put_and_get(&put).await,
             SingleKvOp::Key(op) => self.clerk.run(&op).await,
             SingleKvOp::Section(steps) => {
                 for step in &steps {

@@ -1,10 +1,12 @@
 //! The tests of lab 2.
 
 use super::LockStep::{self, Acquire, Release, Work};
-use super::SingleKvOp;
-use crate::workload::{KeyLoad, KeyOp, black_box_plan, client_with};
-use labrpc::sim::SimDuration;
-use sim::plan::{Action, Client, Plan};
+use super::{OPERATION_LIMIT, SingleKvOp};
+use crate::service_faults::{draw_network, late_messages, millis_in, without_replies};
+use crate::workload::{ExactPut, KeyLoad, KeyOp, black_box_plan, client_with, custom};
+use labrpc::sim::{DurationRange, NetConditions, SimDuration};
+use sim::plan::{Action, Client, Plan, Selector};
+use sim::scenario::dsl::idle_client;
 use sim::scenario::{PlanBuilder, Scenario, unreliable_network};
 
 pub const SCENARIOS: &[Scenario] = &[
@@ -64,6 +66,36 @@ pub const SCENARIOS: &[Scenario] = &[
         "2-lock-many-clients-unreliable",
         "Ten clients compete for a lock on a lossy network; only one may hold it.",
         |builder| lossy(contend(builder, 10, 4)),
+    ),
+    Scenario::extended(
+        "2-unusual-puts",
+        "Keys and values are empty, equal or similar; only the version may decide a put.",
+        unusual_puts,
+    ),
+    Scenario::extended(
+        "2-late-messages",
+        "Requests arrive after their retransmissions; each result must still be true.",
+        late_requests,
+    ),
+    Scenario::extended(
+        "2-outage",
+        "Requests or replies are lost for up to 30 seconds; no clerk may give up.",
+        outage,
+    ),
+    Scenario::extended(
+        "2-lock-long-hold",
+        "A client holds a lock for up to 40 seconds; a newcomer must wait for all that time.",
+        long_hold,
+    ),
+    Scenario::extended(
+        "2-lock-late-messages",
+        "The reply to a put of a lock is lost or late, while other clients take their turns.",
+        |builder| Plan { net: tardy_network(), ..contend(builder, 3, 4) },
+    ),
+    Scenario::swarm(
+        "2-swarm",
+        "Clients use keys and locks, and each seed draws its own losses, delays and outages.",
+        swarm,
     ),
 ];
 
@@ -126,4 +158,75 @@ fn contend(builder: &mut PlanBuilder, clients: u32, turns: u32) -> Plan {
     let client = |_| client_with((0..=turns).map(|turn| section(names(turn))));
     let clients = (0..clients).map(client).collect();
     plan_of(builder, clients)
+}
+
+fn unusual_puts(builder: &mut PlanBuilder) -> Plan {
+    let plan = plan_of(builder, vec![client_with(ExactPut::unusual().map(SingleKvOp::PutAndGet))]);
+    if builder.rng.chance(500_000) { lossy(plan) } else { plan }
+}
+
+/// Most messages are fast, so much happens while one client waits for its timeout.
+fn tardy_network() -> NetConditions {
+    let delay = DurationRange::millis(1, 8);
+    NetConditions { delay, tails: late_messages(150_000), ..unreliable_network() }
+}
+
+/// No put names a version that its key reaches later: a late copy could succeed after `NoKey`.
+fn late_requests(builder: &mut PlanBuilder) -> Plan {
+    let load = KeyLoad { clients: 2, ops: 25, keys: 3, pause: SimDuration::millis(30) };
+    let mut clients = load.draw(builder);
+    clients.push(client_with(vec![KeyOp::PutAt("never".into(), 1); 5]));
+    Plan { net: tardy_network(), ..plan_of(builder, clients) }
+}
+
+/// Loses all requests or all replies.
+fn blackout(builder: &mut PlanBuilder, net: &NetConditions) -> Action {
+    match builder.rng.chance(500_000) {
+        true => without_replies(net),
+        false => Action::Net(NetConditions { drop: 1_000_000, ..net.clone() }),
+    }
+}
+
+fn outage(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = black_box_plan(builder, 1);
+    (plan.clients, plan.final_phase.within) =
+        (vec![idle_client(Selector::All); 2], OPERATION_LIMIT);
+    let [put, get] = [KeyOp::Put, KeyOp::Get].map(|op| custom(&op("k".into())));
+    let blackout = blackout(builder, &plan.net);
+    plan.invoke(1, put.clone()).await_completed(1, 1).act(blackout).invoke(1, put).invoke(2, get);
+    plan.sleep(millis_in(&mut builder.rng, 200..=30_000));
+    plan
+}
+
+fn long_hold(builder: &mut PlanBuilder) -> Plan {
+    let hold = |span| {
+        let steps = vec![Acquire("a".into()), Work(span), Release("a".into())];
+        client_with([SingleKvOp::Section(steps)])
+    };
+    let longest = *builder.rng.pick(&[4_000, 40_000]);
+    let holder = hold(millis_in(&mut builder.rng, 1_000..=longest));
+    let newcomer = Client { from: SimDuration::millis(500), ..hold(SimDuration::millis(1)) };
+    let mut plan = plan_of(builder, vec![holder, newcomer]);
+    // A lock that never sleeps would need too many events on a fast network.
+    plan.net.delay = unreliable_network().delay;
+    plan
+}
+
+fn swarm(builder: &mut PlanBuilder) -> Plan {
+    let [rivals, clients, keys] = [2..=4, 1..=4, 1..=3].map(|it| builder.rng.in_range(it) as u32);
+    let mut plan = black_box_plan(builder, 1);
+    plan.net = draw_network(&mut builder.rng);
+    plan.clients = contend(builder, rivals, 3).clients;
+    let load = KeyLoad { clients, ops: 12, keys, pause: SimDuration::millis(100) };
+    plan.clients.extend(load.draw(builder));
+    for client in &mut plan.clients {
+        client.from = SimDuration::millis(*builder.rng.pick(&[0, 0, 30, 300]));
+    }
+    for _ in 0..builder.rng.below(5) {
+        let (blackout, remedy) = (blackout(builder, &plan.net), Action::Net(plan.net.clone()));
+        plan.sleep(millis_in(&mut builder.rng, 0..=300)).act(blackout);
+        plan.sleep(millis_in(&mut builder.rng, 10..=1_000)).act(remedy);
+    }
+    plan.await_clients();
+    plan
 }

@@ -45,7 +45,7 @@ impl ConfigLedger {
         self.proposed.push(config.clone());
     }
 
-    fn latest(&self) -> ConfigNum {
+    pub fn latest(&self) -> ConfigNum {
         self.seen.last_key_value().map_or(0, |(num, _)| *num)
     }
 

@@ -1,6 +1,7 @@
 //! A client of lab 5: executes the operations of a plan, and reports those that never end.
 
 use super::ops::{ControllerJob, ShardOp, key_in};
+use super::shuttle::Shuttle;
 use super::{FIRST_GROUP, ShardRun};
 use crate::workload::{JudgedClerk, KeyOp, parse};
 use futures::future::BoxFuture;
@@ -23,6 +24,7 @@ pub struct ShardClient {
     env: Env,
     number: u32,
     clerk: JudgedClerk,
+    shuttle: Option<Shuttle>,
 }
 
 impl ShardClient {
@@ -33,7 +35,7 @@ impl ShardClient {
                 (run.controller(&env, run.connect(&env)), run.connect(&env));
             (run.under_test.submission.sharded_kv_clerk)(env, controller, connect)
         });
-        ShardClient { run, env, number, clerk }
+        ShardClient { run, env, number, clerk, shuttle: None }
     }
 
     /// Completes what the plan has left unfinished, and then examines the whole store.
@@ -56,6 +58,7 @@ impl ShardClient {
         self.watch("`init_config`", run.initialize(&env)).await;
         match op {
             ShardOp::Key(op) => self.clerk.run(op).await,
+            ShardOp::PutAndGet(put) => self.clerk.put_and_get(put).await,
             ShardOp::WriteShards { bytes } => {
                 self.on_shards(&[], |key| KeyOp::Fill(key, *bytes)).await
             }
@@ -73,6 +76,12 @@ impl ShardClient {
                 };
                 self.report(&name, run.control(&env, *job, *interrupt)).await;
             }
+            ShardOp::NextStep => {
+                watch(&run, &env, "a step of a move", self.shuttle().advance()).await
+            }
+            ShardOp::RepeatSteps => {
+                watch(&run, &env, "a repeated step", self.shuttle().repeat()).await
+            }
             ShardOp::Resume => {
                 let resume = async {
                     run.resume_controllers(&env).await;
@@ -81,6 +90,10 @@ impl ShardClient {
                 self.report("interrupted controllers continue", resume).await;
             }
         }
+    }
+
+    fn shuttle(&mut self) -> &mut Shuttle {
+        self.shuttle.get_or_insert_with(|| Shuttle::new(self.run.clone(), self.env.clone()))
     }
 
     /// Runs an operation on one key of each shard that must be available.

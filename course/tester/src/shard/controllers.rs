@@ -3,14 +3,15 @@
 //! The checks must not blame a controller for the unfinished change of another. So a roster records
 //! what each controller is doing.
 
-use super::ShardRun;
 use super::ops::{ControllerJob, Interruption};
+use super::steps::{MoveStep, MoveVerb};
+use super::{CONFIG_STORE, ShardRun};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::channel::oneshot;
-use futures::future::{self, Either, Shared, join_all};
+use futures::future::{self, BoxFuture, Either, Shared, join_all};
 use labrpc::{NodeId, lock};
-use shardlab_labs::kv::{PutError, Version};
+use shardlab_labs::kv::{KvClerk, PutError, Version};
 use shardlab_labs::shard::{ConfigNum, ConnectGroup, GroupCall, GroupClerk, SHARDS, ShardConfig};
 use shardlab_labs::{CallGate, Env};
 use std::collections::BTreeSet;
@@ -18,7 +19,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// Longer than any delay of the network, so that a successor sees all that a controller has sent.
+/// Longer than the usual delay of the network. A successor also waits for the late messages of the
+/// plan, so that it sees all that a controller has sent.
 const TAKEOVER_DELAY: Duration = Duration::from_millis(100);
 /// How long a resumed controller runs before the next one resumes. It may be waiting for that one.
 const HEAD_START: Duration = Duration::from_secs(2);
@@ -38,7 +40,7 @@ struct RosterEntry {
     /// The shards that its change moves.
     moves: Vec<usize>,
     /// The kinds of steps of a move that it has begun.
-    steps: BTreeSet<&'static str>,
+    steps: BTreeSet<MoveVerb>,
     /// Ends a pause or a partition.
     resume: Option<oneshot::Sender<()>>,
     returned: Shared<oneshot::Receiver<()>>,
@@ -110,7 +112,8 @@ impl ShardRun {
     ) -> String {
         let predecessors = lock(&self.roster).with(ControllerActivity::Interrupted);
         if !predecessors.is_empty() {
-            env.sleep(TAKEOVER_DELAY).await;
+            let latest = self.plan.net.tails.iter().map(|tail| tail.delay.max.0).max();
+            env.sleep(TAKEOVER_DELAY + latest.unwrap_or_default()).await;
         }
         let current = self.query(env).await;
         let next = self.next_config(&current, job);
@@ -200,7 +203,14 @@ impl ShardRun {
         let note: ControllerNote = Arc::new(move |text| {
             referee.note(Some(node), &format!("controller {}: {text}", id + 1));
         });
-        let mut controller = self.controller(env, self.narrated_connect(id, env, note.clone()));
+        let submission = &self.under_test.submission;
+        let mut store = (submission.single_kv_clerk)(env.clone(), CONFIG_STORE);
+        if let Some(next) = next {
+            lock(&self.steps).begin_change(next, env.is_tested("5B"));
+            store = Box::new(WatchedStore { inner: store, run: self.clone(), num: next.num });
+        }
+        let connect = self.narrated_connect(id, env, note.clone());
+        let mut controller = (submission.new_controller)(env.clone(), store, connect);
         if let Some(next) = next {
             note(&format!("change_config_to({next})"));
             controller.change_config_to(next.clone()).await;
@@ -227,7 +237,9 @@ impl ShardRun {
     ) -> CallGate {
         let verb = match fault {
             Interruption::Crash(_) | Interruption::CrashAtInstall => "crashes",
-            Interruption::Pause(_) | Interruption::PauseAtDelete => "pauses",
+            Interruption::Pause(_) | Interruption::PauseAtInstall | Interruption::PauseAtDelete => {
+                "pauses"
+            }
             Interruption::Partition(_) => "is partitioned",
         };
         let (resume, resumed) = oneshot::channel();
@@ -236,13 +248,15 @@ impl ShardRun {
         let crashes = matches!(fault, Interruption::Crash(_) | Interruption::CrashAtInstall);
         Arc::new(move |to, kind| {
             let call = calls.fetch_add(1, Ordering::Relaxed) + 1;
-            let has_begun = |step| lock(&run.roster).entries[id].steps.contains(step);
+            let has_begun = |step| lock(&run.roster).entries[id].steps.contains(&step);
             let is_due = match fault {
                 Interruption::Crash(nth)
                 | Interruption::Pause(nth)
                 | Interruption::Partition(nth) => call >= nth,
-                Interruption::CrashAtInstall => has_begun("install"),
-                Interruption::PauseAtDelete => has_begun("delete"),
+                Interruption::CrashAtInstall | Interruption::PauseAtInstall => {
+                    has_begun(MoveVerb::Install)
+                }
+                Interruption::PauseAtDelete => has_begun(MoveVerb::Delete),
             };
             if !is_due {
                 return future::ready(true).boxed();
@@ -259,9 +273,9 @@ impl ShardRun {
             }
             match fault {
                 Interruption::Crash(_) | Interruption::CrashAtInstall => future::pending().boxed(),
-                Interruption::Pause(_) | Interruption::PauseAtDelete => {
-                    resumed.clone().map(|_| true).boxed()
-                }
+                Interruption::Pause(_)
+                | Interruption::PauseAtInstall
+                | Interruption::PauseAtDelete => resumed.clone().map(|_| true).boxed(),
                 Interruption::Partition(_) => {
                     future::ready(resumed.clone().now_or_never().is_some()).boxed()
                 }
@@ -289,9 +303,34 @@ impl ShardRun {
     }
 }
 
+/// The store of a controller that was given the number `num`.
+struct WatchedStore {
+    inner: Box<dyn KvClerk>,
+    run: Arc<ShardRun>,
+    num: ConfigNum,
+}
+
+impl KvClerk for WatchedStore {
+    fn get<'a>(&'a mut self, key: &'a str) -> BoxFuture<'a, Option<(String, Version)>> {
+        self.inner.get(key)
+    }
+
+    fn put<'a>(
+        &'a mut self,
+        key: &'a str,
+        value: &'a str,
+        version: Version,
+    ) -> BoxFuture<'a, Result<(), PutError>> {
+        Box::pin(async move {
+            lock(&self.run.steps).begin_put(self.num);
+            self.inner.put(key, value, version).await
+        })
+    }
+}
+
 type ControllerNote = Arc<dyn Fn(&str) + Send + Sync>;
 
-/// Writes the steps of a move to the trace, which cannot decode the calls of a submission.
+/// Checks the steps of a move and writes them to the trace, which cannot decode their calls.
 struct NarratedClerk {
     inner: Box<dyn GroupClerk>,
     gid: u32,
@@ -302,9 +341,15 @@ struct NarratedClerk {
 }
 
 impl NarratedClerk {
-    fn narrate(&self, step: &'static str, shard: usize, num: ConfigNum) {
-        lock(&self.run.roster).entries[self.id].steps.insert(step);
-        (self.note)(&format!("{step} shard {shard} at group {} for configuration {num}", self.gid));
+    fn narrate(&self, verb: MoveVerb, shard: usize, num: ConfigNum) {
+        let step = MoveStep { verb, shard, gid: self.gid, num };
+        lock(&self.run.roster).entries[self.id].steps.insert(verb);
+        (self.note)(&step.to_string());
+        let current = lock(&self.run.configs).latest();
+        if let Some((check, why)) = lock(&self.run.steps).begin_step(step, current) {
+            let detail = format!("controller {} wants to {step}, but {why}", self.id + 1);
+            self.run.referee.violate(check, detail);
+        }
     }
 }
 
@@ -323,17 +368,17 @@ impl GroupClerk for NarratedClerk {
     }
 
     fn freeze_shard(&mut self, shard: usize, num: ConfigNum) -> GroupCall<'_, Option<Bytes>> {
-        self.narrate("freeze", shard, num);
+        self.narrate(MoveVerb::Freeze, shard, num);
         self.inner.freeze_shard(shard, num)
     }
 
     fn install_shard(&mut self, shard: usize, content: Bytes, num: ConfigNum) -> GroupCall<'_, ()> {
-        self.narrate("install", shard, num);
+        self.narrate(MoveVerb::Install, shard, num);
         self.inner.install_shard(shard, content, num)
     }
 
     fn delete_shard(&mut self, shard: usize, num: ConfigNum) -> GroupCall<'_, ()> {
-        self.narrate("delete", shard, num);
+        self.narrate(MoveVerb::Delete, shard, num);
         self.inner.delete_shard(shard, num)
     }
 }

@@ -9,6 +9,8 @@ mod client;
 mod controllers;
 mod ops;
 mod scenarios;
+mod shuttle;
+mod steps;
 
 use crate::common::{PartUnderTest, decode_raft, raft_kinds};
 use crate::workload::{ERROR_JUSTIFIED, KvJudge, MaybePolicy, boot_raft};
@@ -28,6 +30,7 @@ use sim::system::black_box::{
 use sim::system::{BugInfo, MessageClass, MessageSummary};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use steps::{INTENT_STORED, MOVE_ORDER, ONE_WINNER, StepLedger};
 
 /// The server that stores the configurations.
 const CONFIG_STORE: NodeId = NodeId(1);
@@ -60,12 +63,14 @@ impl BlackBox for SubmittedShards {
             has_store_booted: AtomicBool::new(false),
             is_initialized: futures::lock::Mutex::new(false),
             configs: Mutex::default(),
+            steps: Mutex::default(),
             roster: Mutex::default(),
         })
     }
 
     fn checks(&self) -> Vec<&'static CheckInfo> {
-        vec![&CONFIG_SEQUENCE, &ONE_OWNER, &ERROR_JUSTIFIED]
+        let of_steps = [&shuttle::STEP_EFFECT, &MOVE_ORDER, &INTENT_STORED, &ONE_WINNER];
+        [&CONFIG_SEQUENCE, &ONE_OWNER, &ERROR_JUSTIFIED].into_iter().chain(of_steps).collect()
     }
 
     fn kinds(&self, class: MessageClass) -> &'static [Kind] {
@@ -91,6 +96,7 @@ struct ShardRun {
     /// Locked while a client stores the first configuration.
     is_initialized: futures::lock::Mutex<bool>,
     configs: Mutex<ConfigLedger>,
+    steps: Mutex<StepLedger>,
     roster: Mutex<ControllerRoster>,
 }
 

@@ -1,7 +1,7 @@
 //! The operations of clients in the plans of lab 5, and which plans a part accepts.
 
 use super::FIRST_GROUP;
-use crate::workload::{KeyOp, ops_of};
+use crate::workload::{ExactPut, KeyOp, ops_of};
 use serde::{Deserialize, Serialize};
 use shardlab_labs::shard::{Gid, key_to_shard};
 use sim::plan::Plan;
@@ -12,6 +12,8 @@ use sim::plan::Plan;
 pub enum ShardOp {
     /// An operation on one key.
     Key(KeyOp),
+    /// Put this value with this version, and read the key.
+    PutAndGet(ExactPut),
     /// Write one key of each shard, except the shards that an unfinished change moves.
     WriteShards { bytes: u32 },
     /// Read these keys, but not those of some groups.
@@ -29,6 +31,17 @@ pub enum ShardOp {
     },
     /// Let all paused and partitioned controllers continue, the oldest first. Wait for them.
     Resume,
+    /// Take the next step of the tester's own moves of one shard between the groups 2 and 3.
+    NextStep,
+    /// Repeat all of these steps so far.
+    RepeatSteps,
+}
+
+impl ShardOp {
+    /// Whether the operation moves a shard without a configuration that says so.
+    fn bypasses_controller(&self) -> bool {
+        matches!(self, ShardOp::NextStep | ShardOp::RepeatSteps)
+    }
 }
 
 /// What a controller does. A change that the current configuration does not allow is skipped.
@@ -58,6 +71,9 @@ pub enum Interruption {
     /// Like `Crash`, at the first call after the controller has begun to install a shard.
     #[serde(rename = "crash-at-install")]
     CrashAtInstall,
+    /// Like `Pause`, at the first call after the controller has begun to install a shard.
+    #[serde(rename = "pause-at-install")]
+    PauseAtInstall,
     /// Like `Pause`, at the first call after the controller has begun to delete a shard.
     #[serde(rename = "pause-at-delete")]
     PauseAtDelete,
@@ -71,16 +87,30 @@ pub fn key_in(shard: usize, prefix: char) -> String {
 
 /// Rejects operations on groups that do not exist, and faults that the part does not cover.
 pub fn check_plan(plan: &Plan, part: &str) -> Result<(), String> {
-    for op in ops_of::<ShardOp>(plan)? {
+    let ops = ops_of::<ShardOp>(plan)?;
+    let can_bypass = plan.groups > FIRST_GROUP
+        && plan.clients.len() == 1
+        && !plan.final_phase.serve
+        && ops.iter().all(ShardOp::bypasses_controller);
+    for op in ops {
         match op {
             ShardOp::Query => {}
+            ShardOp::NextStep | ShardOp::RepeatSteps if can_bypass => {}
+            ShardOp::NextStep | ShardOp::RepeatSteps => {
+                return Err("`next-step` and `repeat-steps` need 3 groups, one client without \
+                            other operations, and a final phase without `serve`"
+                    .into());
+            }
             _ if plan.groups < FIRST_GROUP => {
                 return Err("group 1 only stores configurations: use at least 2 groups".into());
             }
             ShardOp::Key(op) => op.check()?,
             ShardOp::WriteShards { bytes } => KeyOp::Fill(String::new(), bytes).check()?,
             ShardOp::Control { job, interrupt } => check_control(plan, part, job, interrupt)?,
-            ShardOp::ReadShards { .. } | ShardOp::CheckOwners | ShardOp::Resume => {}
+            ShardOp::PutAndGet(_)
+            | ShardOp::ReadShards { .. }
+            | ShardOp::CheckOwners
+            | ShardOp::Resume => {}
         }
     }
     Ok(())

@@ -2,11 +2,12 @@
 
 use super::transactions::{ClerkFault, KeyUse, TxnRequest};
 use super::{FASTEST_CLOCK, SLOWEST_CLOCK, StoreRequest};
+use crate::service_faults::{FaultSeries, millis_in};
 use crate::workload::{KeyOp, black_box_plan, custom};
 use labrpc::sim::{DurationRange, LatencyTail, NetConditions, SimDuration};
 use labrpc::{NodeId, Rng};
 use shardlab_labs::txn::RangeQuery;
-use sim::plan::{Action, Client, KvOp, Op, Plan, RuleAction, Selector, Step};
+use sim::plan::{Action, Client, Condition, KvOp, OnTimeout, Op, Plan, RuleAction, Selector, Step};
 use sim::scenario::dsl::idle_client;
 use sim::scenario::{PlanBuilder, Scenario, unreliable_network};
 use sim::system::MessageClass;
@@ -93,6 +94,23 @@ pub const ALL: &[Scenario] = &[
         "Servers restart from snapshots that they took during transactions; no promise may be \
          lost.",
         |builder| server_faults(builder, Some(200)),
+    ),
+    Scenario::extended(
+        "5d-lease-handover",
+        "A client keeps reading at the old holder, while puts wait for its successor to serve.",
+        handover,
+    ),
+    Scenario::extended(
+        "5d-txn-abandoned",
+        "A client stops with locks, and groups restart; its transaction must end, and only once.",
+        abandoned,
+    ),
+    Scenario::swarm(
+        "5d-swarm",
+        "Each seed draws one of the two stores, and its own faults of servers and network.",
+        |builder| {
+            if builder.rng.chance(400_000) { lease_swarm(builder) } else { txn_swarm(builder) }
+        },
     ),
 ];
 
@@ -224,7 +242,47 @@ fn late_renewal(builder: &mut PlanBuilder) -> Plan {
     plan
 }
 
-fn lease_faults(builder: &mut PlanBuilder) -> Plan {
+/// The writers do not read first, so only the rule for puts holds them back. The elections are
+/// fast, so they do not make up for a margin that is too small.
+fn handover(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = black_box_plan(builder, 3);
+    let (rng, old, reader) = (&mut builder.rng, || Selector::bound("old"), 1);
+    plan.knobs.election = DurationRange::millis(200, 300);
+    (plan.clients, plan.final_phase.within) =
+        (vec![idle_client(Selector::All); 4], SimDuration::secs(30));
+    let read = if rng.chance(500_000) { key_op(KeyOp::Get, "a") } else { custom(&whole_range()) };
+    for (key, version) in [("b", 1), ("c", 0), ("c", 0), ("c", 9)] {
+        plan.invoke(4, custom(&StoreRequest::Key(KeyOp::PutAt(key.into(), version))));
+    }
+    plan.invoke(reader, read.clone()).await_completed(reader, 1).bind("old", Selector::Leader);
+    plan.act(Action::ClockRate { who: old().not(), ppm: FASTEST_CLOCK });
+    plan.act(Action::ClockRate { who: old(), ppm: SLOWEST_CLOCK });
+    plan.sleep(millis_up_to(rng, 700)).disconnect(old());
+    if rng.chance(300_000) {
+        plan.crash(old().not()).restart(old().not());
+    }
+    let is_paused = rng.chance(300_000);
+    if is_paused {
+        plan.act(Action::Pause(old()));
+    }
+    for writer in 2..=4 {
+        plan.invoke(writer, key_op(KeyOp::Put, "a")).sleep(SimDuration::millis(90));
+    }
+    if is_paused {
+        plan.await_completed(2, 1).invoke(reader, read).sleep(SimDuration::millis(10));
+        plan.act(Action::Resume(old())).await_completed(reader, 2);
+    } else {
+        // On the slowest clock, the lease ends at most 2,667 ms after the cut.
+        for pause in [500; 3].into_iter().chain([40; 30]) {
+            plan.sleep(SimDuration::millis(pause)).invoke(reader, read.clone());
+        }
+        plan.await_completed(reader, 34);
+    }
+    plan
+}
+
+/// Three clients that read and write, on servers with drifting clocks and snapshots.
+fn lease_plan(builder: &mut PlanBuilder) -> Plan {
     let mut plan = black_box_plan(builder, 3);
     let rng = &mut builder.rng;
     (plan.net, plan.knobs.snapshot_bytes) = (unreliable_network(), Some(500));
@@ -236,6 +294,20 @@ fn lease_faults(builder: &mut PlanBuilder) -> Plan {
         _ => draw_range(rng),
     };
     plan.clients = (0..3).map(|_| draw_client(rng, 25, 400, draw)).collect();
+    plan
+}
+
+fn lease_swarm(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = lease_plan(builder);
+    plan.sleep(SimDuration::secs(3)).final_phase.within = SimDuration::secs(30);
+    FaultSeries { groups: 1..=1, count: 2, longest: 5_000, hurries_elections: false }
+        .add_to(&mut plan, &mut builder.rng);
+    plan
+}
+
+fn lease_faults(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = lease_plan(builder);
+    let rng = &mut builder.rng;
     plan.sleep(SimDuration::secs(5));
     for _ in 0..2 {
         let span = SimDuration::millis(rng.in_range(500..=6_000));
@@ -338,4 +410,62 @@ fn client_faults(builder: &mut PlanBuilder, fault: impl Fn(u32) -> ClerkFault) -
         plan.clients.push(draw_client(&mut builder.rng, 4, 100, draw));
     }
     finish(plan)
+}
+
+/// With two groups, the keys `a` and `b` are in different groups, and so are `c` and `d`.
+fn abandoned(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = Plan { groups: 2, ..three_groups(builder) };
+    let rng = &mut builder.rng;
+    (plan.clients, plan.knobs.snapshot_bytes) = (vec![idle_client(Selector::All); 2], Some(100));
+    let append = |keys: [&str; 2], fault| {
+        let steps = keys.map(|key| KeyUse::Append(key.into())).into();
+        custom(&StoreRequest::Txn(TxnRequest { steps, fault }))
+    };
+    let (after_calls, variant) = (*rng.pick(&[1, 2, 2, 3, 3, 3, 3, 5]), rng.below(4));
+    let fault = match variant {
+        0 => ClerkFault::Stall { after_calls, span: SimDuration::secs(12) },
+        _ => ClerkFault::Crash { after_calls },
+    };
+    plan.invoke(1, append(["a", "b"], None)).await_completed(1, 1);
+    plan.invoke(1, append(["a", "b"], Some(fault))).sleep(SimDuration::millis(100));
+    match variant {
+        // The stalled client returns to groups that have the outcome only in their snapshots.
+        0 => plan
+            .invoke(2, append(["a", "b"], None))
+            .await_completed(2, 1)
+            .power_off(Selector::All)
+            .restart(Selector::All),
+        // Ten seconds for the locks, and the rest for the pauses between the client's attempts.
+        1 => plan.invoke(2, append(["a", "b"], None)).then(Step::Await {
+            condition: Condition::Completed { client: 2, count: 1 },
+            within: SimDuration::secs(14),
+            on_timeout: OnTimeout::Violation,
+        }),
+        // The other group must keep its promise, however long it cannot learn the outcome.
+        _ => {
+            plan.invoke(2, append(["c", "d"], None)).await_completed(2, 1);
+            plan.power_off(Selector::Group(variant as u32 - 1))
+                .sleep(millis_in(rng, 6_000..=14_000))
+        }
+    };
+    plan
+}
+
+fn txn_swarm(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = three_groups(builder);
+    let rng = &mut builder.rng;
+    (plan.groups, plan.final_phase.within) = (rng.in_range(2..=3) as u32, SimDuration::secs(120));
+    plan.knobs.snapshot_bytes = *rng.pick(&[None, Some(200)]);
+    let (keys, faulty) = (rng.in_range(2..=6), *rng.pick(&[0, 200_000]));
+    let draw = |rng: &mut Rng| {
+        let (after_calls, span) = (rng.in_range(1..=6) as u32, millis_up_to(rng, 4_000));
+        let faults = [ClerkFault::Crash { after_calls }, ClerkFault::Stall { after_calls, span }];
+        let fault = rng.chance(faulty).then(|| *rng.pick(&faults));
+        StoreRequest::Txn(TxnRequest { fault, ..draw_txn(rng, keys) })
+    };
+    plan.clients = (0..3).map(|_| draw_client(rng, 6, 200, draw)).collect();
+    plan.sleep(SimDuration::millis(300));
+    FaultSeries { groups: 1..=plan.groups, count: 4, longest: 600, hurries_elections: true }
+        .add_to(&mut plan, rng);
+    plan
 }

@@ -102,14 +102,20 @@ impl<const FLAW: u8> ParallelController<FLAW> {
     }
 }
 
-async fn move_shard(connect: &ConnectGroup, shard: usize, from: &ShardConfig, to: &ShardConfig) {
+/// Returns whether the shard is at its new owner.
+async fn move_shard(
+    connect: &ConnectGroup,
+    shard: usize,
+    from: &ShardConfig,
+    to: &ShardConfig,
+) -> bool {
     let attempt = async || -> Result<(), GroupError> {
         let mut old = connect(from.servers_of(shard));
         let Some(content) = old.freeze_shard(shard, to.num).await? else { return Ok(()) };
         connect(to.servers_of(shard)).install_shard(shard, content, to.num).await?;
         old.delete_shard(shard, to.num).await
     };
-    while from.owners[shard] != to.owners[shard] && attempt().await.is_err() {}
+    from.owners[shard] == to.owners[shard] || attempt().await.is_ok()
 }
 
 impl<const FLAW: u8> ShardController for ParallelController<FLAW> {
@@ -125,7 +131,13 @@ impl<const FLAW: u8> ShardController for ParallelController<FLAW> {
         Box::pin(async move {
             let (now, version) = self.read("now").await.unwrap();
             let Some((next, _)) = self.read(&(now.num + 1).to_string()).await else { return };
-            join_all((0..SHARDS).map(|shard| move_shard(&self.connect, shard, &now, &next))).await;
+            let connect = self.connect.clone();
+            let move_all = || join_all((0..SHARDS).map(|at| move_shard(&connect, at, &now, &next)));
+            while move_all().await.contains(&false) {
+                if self.read("now").await.unwrap().1 != version {
+                    return;
+                }
+            }
             self.write("now", &next, version).await;
         })
     }

@@ -1,12 +1,14 @@
 //! The tests of parts 5A to 5C. They have fewer groups and keys than those of the course, because
 //! each runs with many seeds.
 
+mod faults;
+
 use super::FIRST_GROUP;
 use super::ops::ControllerJob::{self, Join, JoinOrLeave, Leave, Recover};
 use super::ops::Interruption::{self, Crash, Partition, Pause};
 use super::ops::ShardOp::{self, CheckOwners, Query, Resume};
 use super::ops::key_in;
-use crate::workload::{KeyLoad, KeyOp, black_box_plan, client_with, custom, parse};
+use crate::workload::{ExactPut, KeyLoad, KeyOp, black_box_plan, client_with, custom, parse};
 use ShardNetwork::{Lossy, Reliable};
 use labrpc::sim::SimDuration;
 use shardlab_labs::shard::{Gid, SHARDS};
@@ -94,6 +96,26 @@ const MOVING_SHARDS: &[Scenario] = &[
         "Five clerks work while shards move on a lossy network; the history must be linearizable.",
         |builder| clerks_during_changes(builder, 5, Lossy),
     ),
+    Scenario::extended(
+        "5a-unusual-puts",
+        "Puts have wrong versions and unusual keys and values; a move must keep each of them.",
+        unusual_puts,
+    ),
+    Scenario::extended(
+        "5a-repeated-steps",
+        "The tester moves a shard back and forth, and repeats old steps; they must do nothing.",
+        faults::repeated_steps,
+    ),
+    Scenario::extended(
+        "5a-silent-group",
+        "A group is down for seconds within a move; controller and clerks must try again.",
+        faults::silent_group,
+    ),
+    Scenario::swarm(
+        "5a-swarm",
+        "Shards move while each seed draws its own partitions, crashes, pauses and network.",
+        faults::swarm_of_moves,
+    ),
 ];
 
 const FAILED_CONTROLLER: &[Scenario] = &[
@@ -106,6 +128,16 @@ const FAILED_CONTROLLER: &[Scenario] = &[
         "5b-recover-controller",
         "Controllers crash between two calls; their successors must complete the changes.",
         recover_controller,
+    ),
+    Scenario::extended(
+        "5b-successor-waits",
+        "A controller crashes together with the groups; its successor must omit no step.",
+        faults::successor_waits,
+    ),
+    Scenario::swarm(
+        "5b-swarm",
+        "Controllers and their successors crash, while each seed draws its own other faults.",
+        faults::swarm_of_crashes,
     ),
 ];
 
@@ -149,6 +181,21 @@ const CONCURRENT_CONTROLLERS: &[Scenario] = &[
         "5c-late-delete",
         "An old delete arrives while a later move has frozen the shard; the shard must survive.",
         late_delete,
+    ),
+    Scenario::extended(
+        "5c-late-rival",
+        "A controller returns before it has stored anything; it must not displace a later change.",
+        late_rival,
+    ),
+    Scenario::extended(
+        "5c-group-gone",
+        "A superseded controller continues after a group has left for good; it must return.",
+        faults::group_gone,
+    ),
+    Scenario::swarm(
+        "5c-swarm",
+        "Rivals and successors are cut off and return, while each seed draws its own faults.",
+        faults::swarm_of_rivals,
     ),
 ];
 
@@ -290,6 +337,12 @@ fn delete(builder: &mut PlanBuilder) -> Plan {
     let at_most = u64::from(VALUE_BYTES) * SHARDS as u64 * 3 / 4;
     plan.then(Step::ExpectDiskUsage { on: Selector::All, at_most, within: SimDuration::secs(5) });
     plan
+}
+
+fn unusual_puts(builder: &mut PlanBuilder) -> Plan {
+    let puts = ExactPut::unusual().map(ShardOp::PutAndGet);
+    let ops = puts.chain([Join(3), Leave(2)].map(control));
+    with_first_client(cluster(builder, 3, Reliable), client_with(ops))
 }
 
 fn join_leave(builder: &mut PlanBuilder) -> Plan {
@@ -447,6 +500,22 @@ fn late_delete(builder: &mut PlanBuilder) -> Plan {
     let later = [interrupted(Join(3), Interruption::CrashAtInstall), Resume, control(Recover)];
     let ops = [&[WRITE], &earlier[..], &[control(Leave(3))], &later, &[CheckOwners, READ]].concat();
     with_first_client(cluster(builder, 3, Reliable), client_with(ops))
+}
+
+/// The store has the only record of a half-done change, with the rival's number or the next one.
+fn late_rival(builder: &mut PlanBuilder) -> Plan {
+    let nth = any_call(builder, 3);
+    let mut ops = vec![interrupted(Join(3), cut_off(builder, nth))];
+    if builder.rng.chance(600_000) {
+        ops.push(control(Join(4)));
+    }
+    ops.push(interrupted(JoinOrLeave(4), Interruption::CrashAtInstall));
+    let mut script = ShardScript::new(cluster(builder, 4, Reliable));
+    script.run(ops).clients.push(idle_client(Selector::All));
+    // A loser may wait for the winner's change, so another client starts the successor.
+    script.start([Resume]).sleep(SimDuration::millis(200)).invoke(2, custom(&control(Recover)));
+    script.run([]).await_completed(2, 1);
+    script.plan
 }
 
 fn partition_recovery(builder: &mut PlanBuilder, clerks: u32, network: ShardNetwork) -> Plan {
