@@ -24,6 +24,8 @@ pub fn confine(cpu_seconds: u64) -> Result<(), Box<dyn std::error::Error>> {
         (Resource::Nofile, 3),
     ];
     for (resource, limit) in limits {
+        // Only root could raise a lower limit that the grader has inherited.
+        let limit = limit.min(rustix::process::getrlimit(resource).maximum.unwrap_or(limit));
         setrlimit(resource, Rlimit { current: Some(limit), maximum: Some(limit) })?;
     }
     Ok(seccompiler::apply_filter(&filter()?)?)

@@ -8,16 +8,16 @@ use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::{Command, Output};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_shardlab-course");
+pub const PROGRAM: &str = env!("CARGO_BIN_EXE_shardlab-course");
 
 /// A directory with the file `secret`.
-fn with_secret() -> TempDir {
+pub fn with_secret() -> TempDir {
     let dir = TempDir::new().unwrap();
     write(&dir.path().join("secret"), SECRET);
     dir
 }
 
-fn run(dir: &TempDir, line: &str) -> Output {
+pub fn run(dir: &TempDir, line: &str) -> Output {
     let mut command = Command::new(PROGRAM);
     command
         .env(BUILD_VARIABLE, this_build())
@@ -27,7 +27,7 @@ fn run(dir: &TempDir, line: &str) -> Output {
         .unwrap()
 }
 
-fn stdout(output: Output) -> String {
+pub fn stdout(output: Output) -> String {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
 }
@@ -89,9 +89,9 @@ fn bad_arguments_get_one_line() {
 }
 
 #[test]
-fn the_autograder_for_gradescope_writes_its_results() {
+fn the_autograder_for_gradescope_grades_within_the_default_memory() {
     let dir = with_secret();
-    stdout(run(&dir, "course gradescope --part 3A --seeds 2 --secret secret"));
+    stdout(run(&dir, "course gradescope --part 3A,3B --seeds 2 --secret secret"));
     let (root, zip) = (dir.path(), fs::File::open(dir.path().join("autograder.zip")).unwrap());
     let source = root.join("source");
     zip::ZipArchive::new(zip).unwrap().extract(&source).unwrap();
@@ -107,12 +107,23 @@ fn the_autograder_for_gradescope_writes_its_results() {
     symlink(KIT.checkout(), source.join("kit")).unwrap();
     symlink(PROGRAM, source.join("shardlab-course")).unwrap();
     fs::rename(source.join("run_autograder"), root.join("run_autograder")).unwrap();
-    write(&root.join("submission/raft.rs"), &correct_raft());
+    // This fits into the container, but not beside the grader.
+    let greedy = r#"if io.is_tested("3B") {
+        print!("{:p}", Vec::<u8>::with_capacity(600 << 20).as_ptr()); }"#;
+    write(&root.join("submission/raft.rs"), &raft_with(greedy));
     let mut shell = Command::new("bash");
     shell.env(BUILD_VARIABLE, this_build());
-    stdout(shell.arg("-c").arg(root.join("run_autograder")).output().unwrap());
+    stdout(
+        shell
+            .args(["-c", "ulimit -d $((768 << 10)); exec \"$0\""])
+            .arg(root.join("run_autograder"))
+            .output()
+            .unwrap(),
+    );
     let results = fs::read_to_string(root.join("results/results.json")).unwrap();
     let results: serde_json::Value = serde_json::from_str(&results).unwrap();
-    assert_eq!(results["score"], full_marks("3A"));
+    assert_eq!(results["score"], full_marks("3A"), "{results:#}");
     assert_eq!(results["tests"][0]["output"], "Passed: 2 of 2 runs.");
+    let greedy = results["tests"][tests_in("3A")]["output"].as_str().unwrap();
+    assert!(greedy.starts_with("Aborted: the code allocates more than 512 MiB"), "{greedy}");
 }

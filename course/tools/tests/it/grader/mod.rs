@@ -6,6 +6,7 @@ mod formats;
 mod grades;
 mod protocol;
 mod sandbox;
+mod services;
 
 use crate::built::KIT;
 use course::grader::{Grade, Grader, GradingRules, GradingSecret};
@@ -48,6 +49,15 @@ fn raft_that_votes_twice() -> String {
 fn write(file: &Path, text: &str) {
     fs::create_dir_all(file.parent().unwrap()).unwrap();
     fs::write(file, text).unwrap();
+}
+
+/// Another process creates the executable. A file that this process has open for writing could be
+/// inherited by a child of another test, and could then not be executed.
+fn write_script(executable: &Path, body: &str) {
+    let text = executable.with_extension("txt");
+    write(&text, &format!("#!/bin/sh\n{body}\n"));
+    let mut install = std::process::Command::new("install");
+    assert!(install.arg(text).arg(executable).status().unwrap().success());
 }
 
 /// A course directory with only this file.

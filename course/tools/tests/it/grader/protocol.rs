@@ -3,15 +3,11 @@
 use super::*;
 use sim::plan::Plan;
 use std::path::PathBuf;
-use std::process::Command;
 use tester::worker::GraderRequest;
 
-/// Another process creates the executable. A file that this process has open for writing could be
-/// inherited by a child of another test, and could then not be executed.
 fn script(dir: &TempDir, body: &str) -> PathBuf {
-    let (text, executable) = (dir.path().join("text"), dir.path().join("worker"));
-    write(&text, &format!("#!/bin/sh\ncd {:?}\n{body}", dir.path()));
-    assert!(Command::new("install").arg(text).arg(&executable).status().unwrap().success());
+    let executable = dir.path().join("worker");
+    write_script(&executable, &format!("cd {:?}\n{body}", dir.path()));
     executable
 }
 
