@@ -64,7 +64,7 @@ fn test(bug: Option<&str>) {
         let file = std::env::temp_dir().join("own-scenario.json");
         match std::fs::write(&file, plan.to_json()) {
             Ok(()) => {
-                println!("    Replay:   cargo run --release -- replay {} --trace", file.display())
+                println!("    Replay:   cargo run --release -- replay {file:?} --trace")
             }
             Err(error) => println!("    cannot write `{}`: {error}", file.display()),
         }

@@ -135,7 +135,7 @@ async fn run(args: BenchArgs) -> CliResult {
     }
     if let (Some(file), Some(path), Some(history)) = (history_file, &args.history, history) {
         write(file, |file| history.write(file)).map_err(|error| not_writable(path, error))?;
-        let (path, count) = (path.display(), history.operations.len());
+        let (path, count) = (userio::path::quoted(path), history.operations.len());
         print(format!(
             "history {count} operations; check them with `shardlab check-history {path}`\n"
         ))?;

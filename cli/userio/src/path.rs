@@ -23,3 +23,11 @@ pub fn resolve(base: &Path, path: impl AsRef<Path>) -> PathBuf {
 pub fn from_env(name: &str) -> Option<PathBuf> {
     std::env::var_os(name).filter(|value| !value.is_empty()).map(expand)
 }
+
+/// A path as one word of a command that a person pastes into a shell.
+pub fn quoted(path: impl AsRef<Path>) -> String {
+    let text = path.as_ref().to_string_lossy();
+    // The program would read an option.
+    let text = if text.starts_with('-') { format!("./{text}").into() } else { text };
+    shlex::try_quote(&text).map_or_else(|_| text.to_string(), String::from)
+}

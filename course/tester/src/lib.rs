@@ -8,6 +8,8 @@
 mod common;
 mod kvraft;
 mod kvsrv;
+pub mod lessons;
+pub mod preflight;
 mod raft;
 mod sandbox;
 pub mod scan;
@@ -70,17 +72,32 @@ pub fn main(submission: Submission) -> ExitCode {
     sim::cli::main(&suites(submission))
 }
 
-/// Like [`main`], but first refuses the words that the grader would refuse. `sources` has the name
-/// and the text of each file of the submission.
+/// Like [`main`], but applies the grader's rules to the source, and `run` repeats its first seed.
+/// `sources` has the name and the text of each file of the submission.
 pub fn main_with_sources(submission: Submission, sources: &[(&str, &str)]) -> ExitCode {
-    // The workers of a campaign need not repeat the scan.
-    let is_worker = std::env::args_os().nth(1).is_some_and(|it| it == sim::campaign::WORKER);
-    let sources = sources.iter().filter(|_| !is_worker);
-    match sources.map(|(name, text)| scan::check(name, text)).find_map(Result::err) {
-        Some(refusal) => {
-            userio::errln!("error: the grader would refuse this submission: {refusal}");
-            ExitCode::from(sim::cli::USAGE)
-        }
-        None => main(submission),
+    let first = std::env::args_os().nth(1).unwrap_or_default();
+    if first == sim::campaign::WORKER || first == worker::ARGUMENT {
+        return main(submission);
     }
+    if let Err(refusal) = sources.iter().try_for_each(|(name, text)| scan::check(name, text)) {
+        userio::errln!("error: the grader would refuse this submission: {refusal}");
+        return ExitCode::from(sim::cli::USAGE);
+    }
+    let repeating = sim::cli::command_named_by_file()
+        .mut_subcommand("run", |run| run.mut_arg("repeat_seeds", |it| it.default_value("1")));
+    let code = sim::cli::execute(&suites(submission), &sim::cli::parse(repeating))
+        .expect("the program has only the laboratory's commands");
+    if first != "run" && first != "hunt" {
+        return code;
+    }
+    // The warnings come last, where a student looks for the result.
+    let warnings = preflight::warnings(preflight::course_directory().as_deref(), sources);
+    for warning in &warnings {
+        userio::errln!("warning: {}", warning.text);
+    }
+    if !warnings.iter().any(|warning| warning.is_fatal) {
+        return code;
+    }
+    userio::errln!("error: the grader could not build this submission, and would give no points");
+    if code == ExitCode::SUCCESS { ExitCode::from(sim::cli::VIOLATION) } else { code }
 }

@@ -7,6 +7,9 @@
 
 use proc_macro2::{Literal, TokenStream, TokenTree};
 
+/// The largest file of a submission, in bytes.
+pub const MAX_FILE_BYTES: u64 = 256 << 10;
+
 /// Words, and why a submission may not use them.
 const FORBIDDEN: &[(&[&str], &str)] = &[
     (&["static"], "all nodes and runs would share it; keep the state in a struct"),
@@ -31,6 +34,10 @@ struct PendingTokens {
 /// # Errors
 /// A sentence for the student, about the first line with a problem.
 pub fn check(name: &str, text: &str) -> Result<(), String> {
+    if text.len() as u64 > MAX_FILE_BYTES {
+        return Err(format!("`{name}` is larger than {} KiB.", MAX_FILE_BYTES >> 10));
+    }
+    let text = text.trim_start_matches('\u{feff}');
     // The compiler skips a shebang and front matter. There, `/*` would hide code from the scan.
     let is_shebang = text.starts_with("#!") && !text.starts_with("#![");
     if is_shebang || text.trim_start().starts_with("---") {

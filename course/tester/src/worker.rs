@@ -24,6 +24,9 @@ use std::time::Duration;
 /// The hidden argument that starts a worker. The next argument is its limit in seconds of CPU.
 pub const ARGUMENT: &str = "__grade";
 
+/// Starts the tester in the directory of a student.
+const STUDENT_PROGRAM: &str = "cargo run --";
+
 /// A panic can have a message of any length.
 const MAX_DETAIL_CHARS: usize = 2_000;
 
@@ -68,7 +71,8 @@ pub enum WorkerReply {
 /// A failing run that a student may see.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShownFailure {
-    /// The report, as `replay` prints it. Its commands expect the plan in `SCENARIO.json`.
+    /// The report, as `replay` prints it. Its commands name the seed, or else expect the plan in
+    /// `SCENARIO.json`.
     pub report: String,
     /// The plan, as JSON.
     pub plan: String,
@@ -123,6 +127,7 @@ fn verdict(suite: &Suite, plan: &Plan) -> Option<String> {
 }
 
 fn explain(suite: &Suite, mut plan: Plan, budget: u64) -> Option<ShownFailure> {
+    let commands = commands_of(suite, &plan);
     if budget > 0 {
         // The grader stops a worker that hangs. A timeout here would make the result depend on the
         // speed of the machine.
@@ -134,7 +139,6 @@ fn explain(suite: &Suite, mut plan: Plan, budget: u64) -> Option<ShownFailure> {
     let RunOutcome::Violated(violation) = &mut run.outcome else { return None };
     violation.detail = portable(&violation.detail).chars().take(MAX_DETAIL_CHARS).collect();
     let finding = Finding::Violation(violation.clone());
-    let commands = commands_of(&plan);
     let report = failure_report(&commands, &Job::of(&plan), &finding, Some(&run), Screen::PLAIN);
     shown(&plan, report, &run.timeline())
 }
@@ -147,18 +151,38 @@ fn watch(suite: &Suite, request: WatchRequest) -> Option<WorkerReply> {
         Err(stuck) if stuck.was_advancing() => return Some(WorkerReply::Explained(None)),
         Err(stuck) => stuck,
     };
-    let report = stuck.report(&commands_of(&plan), Some(Screen::PLAIN));
+    let report = stuck.report(&commands_of(suite, &plan), Some(Screen::PLAIN));
     Some(WorkerReply::Explained(shown(&plan, report, &stuck.timeline)))
 }
 
-fn commands_of(plan: &Plan) -> RunCommands {
-    RunCommands::new("cargo run --", &format!("{}.json", plan.scenario))
+/// Commands that need no file, if a seed gives this plan.
+fn commands_of(suite: &Suite, plan: &Plan) -> RunCommands {
+    match suite.scenario(&plan.scenario) {
+        Some(scenario) if suite.plan(scenario, plan.seed, None) == *plan => {
+            RunCommands::of_job(STUDENT_PROGRAM, &Job::of(plan))
+        }
+        _ => commands_by_file(plan),
+    }
+}
+
+fn commands_by_file(plan: &Plan) -> RunCommands {
+    RunCommands::new(STUDENT_PROGRAM, &format!("{}.json", plan.scenario))
 }
 
 fn shown(plan: &Plan, report: String, timeline: &Timeline) -> Option<ShownFailure> {
-    let commands = vec![("Replay", commands_of(plan).of("replay") + " --trace")];
+    let json = serde_json::to_string(plan).ok()?;
+    let commands = vec![
+        ("Save the plan", save_command(&plan.scenario, &json)),
+        ("Replay", commands_by_file(plan).of("replay") + " --trace"),
+    ];
     let page = RunPage { commands, ..RunPage::of(timeline) }.to_html();
-    Some(ShownFailure { report, plan: serde_json::to_string(plan).ok()?, page })
+    Some(ShownFailure { report, plan: json, page })
+}
+
+/// The shell command that writes a plan to `SCENARIO.json`.
+pub fn save_command(scenario: &str, plan: &str) -> String {
+    // One pair of quotes keeps the plan readable. In JSON, only a string can contain a quote.
+    format!("printf %s '{}' > {scenario}.json", plan.replace('\'', "\\u0027"))
 }
 
 /// Removes the directories of this machine from the location of a panic in a library.

@@ -110,7 +110,8 @@ impl QuizQuestion {
         let mut text = format!("\n## Question {number} (part {part})\n\n```text\n{trace}```\n\n");
         text += "Which rule was broken?\n\n";
         for (letter, check) in CHOICES.iter().zip(&self.choices) {
-            text += &wrap(&format!("- **{letter}.** {}", check.property), "  ");
+            let property = tester::lessons::texts_of(part, check).property;
+            text += &wrap(&format!("- **{letter}.** {property}"), "  ");
         }
         text
     }
@@ -166,8 +167,9 @@ fn choices(
     let mut others = all_bugs();
     others.retain(|bug| is_rule(bug.check) && !broken.disabled_checks.contains(&bug.check.into()));
     rng.shuffle(&mut others);
-    // A rule of another lab is easy to rule out, so such rules only fill up.
-    others.sort_by_key(|bug| lab_of(bug.part) != lab_of(suite.name));
+    // A rule of another lab is easy to rule out, and one of a later part is unknown. Such rules
+    // only fill up.
+    others.sort_by_key(|bug| (lab_of(bug.part) != lab_of(suite.name), bug.part > suite.name));
     let (known, mut seen) = (checks_of(&tester::suites(solution::submission())), BTreeSet::new());
     let ids = [right].into_iter().chain(others.iter().map(|bug| bug.check));
     let checks = ids.filter_map(|id| known.iter().copied().find(|check| check.id == id));

@@ -305,6 +305,8 @@ impl Suite {
     pub fn own_checks(&self) -> Vec<&'static CheckInfo> {
         let mut checks = front_end(&*self.system).reported_checks();
         checks.extend(self.system.checkers(&Plan::default()).iter().flat_map(|it| it.checks()));
+        let renamed = self.system.wording().into_iter().flat_map(|it| it.renamed_checks());
+        checks.extend(renamed.map(|(_, check)| *check));
         checks
     }
 

@@ -88,10 +88,16 @@ fn run_and_report(
     let mut omitted = system.inapplicable_checks();
     omitted.retain(|check| !plan.disables(check));
     let mut restricted = plan.clone();
-    for check in &omitted {
+    let renamed = system.wording().into_iter().flat_map(|it| it.renamed_checks());
+    let disabled = renamed.filter(|(_, shown)| plan.disables(shown.id)).map(|(name, _)| name);
+    for check in omitted.iter().chain(disabled) {
         Arc::make_mut(&mut restricted).disabled_checks.push(check.to_string());
     }
-    report(&plan, omitted, simulate(system.clone(), restricted, record, fork))
+    let report = report(&plan, omitted, simulate(system.clone(), restricted, record, fork));
+    match system.wording() {
+        Some(wording) => report.reworded(wording),
+        None => report,
+    }
 }
 
 fn simulate(
@@ -166,7 +172,8 @@ pub fn record_here_until(
 
 /// What [`RunReport::commits`] counts for this system, as text. `None`: it counts nothing.
 pub fn commit_unit(system: &dyn SystemUnderTest) -> Option<&'static str> {
-    protocol_of(system).narrator().commit_unit()
+    let unit = protocol_of(system).narrator().commit_unit();
+    unit.filter(|unit| system.wording().is_none_or(|it| it.is_familiar(unit)))
 }
 
 /// Why a run of this system has no history that a checker could read. `None`: it has one.

@@ -5,6 +5,7 @@ use history::History;
 use labrpc::{Event, Time};
 use serde::{Deserialize, Serialize};
 use sim_check::lin::{self, Verdict};
+use sim_model::system::Wording;
 use sim_oracle::Violation;
 use timeline::text::TraceLevel;
 use timeline::{FailedCheck, Timeline};
@@ -77,6 +78,15 @@ pub struct RunReport {
 }
 
 impl RunReport {
+    pub(crate) fn reworded(mut self, wording: &dyn Wording) -> RunReport {
+        if let RunOutcome::Violated(violation) = self.outcome {
+            self.outcome = RunOutcome::Violated(Box::new(wording.violation(*violation)));
+        }
+        self.sampled.retain(|choice| wording.is_familiar(choice));
+        self.unreached = self.unreached.into_iter().map(|it| wording.sentence(it)).collect();
+        self
+    }
+
     /// The violation, if a check failed.
     pub fn violation(&self) -> Option<&Violation> {
         match &self.outcome {

@@ -1,7 +1,9 @@
 //! The shell commands that reports and pages offer for a run.
 
 use super::Job;
+use std::path::{Path, PathBuf};
 use timeline::Timeline;
+use userio::path::quoted;
 
 /// The program, and the arguments that name one run.
 #[derive(Clone, Debug)]
@@ -13,8 +15,7 @@ pub struct RunCommands {
 impl RunCommands {
     /// `what` is a scenario, a plan or the directory of a failure.
     pub fn new(program: &str, what: &str) -> RunCommands {
-        let arguments = shlex::try_quote(what).unwrap_or(what.into()).into();
-        RunCommands { program: program.into(), arguments }
+        RunCommands { program: program.into(), arguments: quoted(what) }
     }
 
     /// The commands for a run of a campaign.
@@ -34,8 +35,8 @@ impl RunCommands {
         disabled: &[String],
     ) -> RunCommands {
         self.arguments.extend(seed.map(|seed| format!(" --seed {seed}")));
-        self.arguments.extend(bug.map(|bug| format!(" --bug {bug}")));
-        self.arguments.extend(disabled.iter().map(|check| format!(" --disable {check}")));
+        self.arguments.extend(bug.map(|bug| format!(" --bug {}", quoted(bug))));
+        self.arguments.extend(disabled.iter().map(|check| format!(" --disable {}", quoted(check))));
         self
     }
 
@@ -44,11 +45,8 @@ impl RunCommands {
         format!("{} {command} {}", self.program, self.arguments)
     }
 
-    /// The commands on the page of the run. They name the program without its path, so that the
-    /// page is the same on every machine.
+    /// The commands on the page of the run.
     pub fn for_page(&self, run: &Timeline) -> Vec<(&'static str, String)> {
-        let path = std::env::current_exe().unwrap_or_default();
-        let program = path.file_stem().unwrap_or_default().to_string_lossy();
         let all = [
             ("Replay", "replay", " --trace"),
             ("Shrink", "shrink", ""),
@@ -56,12 +54,38 @@ impl RunCommands {
         ];
         let has_failed = run.violation.as_ref().is_some_and(|it| !it.is_stop());
         let useful = all.into_iter().take(if has_failed { 3 } else { 1 });
-        useful
-            .map(|(purpose, command, more)| {
-                (purpose, format!("{program} {command} {}{more}", self.arguments))
-            })
-            .collect()
+        useful.map(|(purpose, command, more)| (purpose, self.of(command) + more)).collect()
     }
+}
+
+/// The shell command that starts this program in the current directory.
+pub fn program_command() -> String {
+    through_cargo().unwrap_or_else(|| quoted(std::env::args_os().next().unwrap_or_default()))
+}
+
+/// The command of Cargo that has built and started this program. It also compiles later edits.
+fn through_cargo() -> Option<String> {
+    std::env::var_os("CARGO")?;
+    let package = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR")?).canonicalize().ok()?;
+    let (program, here) = (std::env::current_exe().ok()?, std::env::current_dir().ok()?);
+    // An installed program can inherit the variables from a test or a task of another project.
+    program.ancestors().skip(1).take(2).find(|dir| dir.join(".cargo-lock").exists())?;
+    let workspace_of = |dir: &Path| {
+        dir.ancestors().find(|dir| dir.join("Cargo.lock").exists()).map(Path::to_owned)
+    };
+    if workspace_of(&here)? != workspace_of(&package)? {
+        return None;
+    }
+    let mut command = cargo_run().to_owned();
+    if here != package {
+        command += &format!(" -p {}", std::env::var("CARGO_PKG_NAME").ok()?);
+    }
+    if program.parent()?.ends_with("examples") {
+        command += &format!(" --example {}", quoted(program.file_stem()?));
+    } else if package.join("src/bin").exists() {
+        command += &format!(" --bin {}", quoted(program.file_stem()?));
+    }
+    Some(command + " --")
 }
 
 /// `cargo run` with the profile for simulations. In the directory of a course, that is the profile

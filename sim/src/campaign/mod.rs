@@ -35,6 +35,7 @@ pub use worker::{WORKER, run_worker};
 
 #[doc(hidden)]
 pub use {
+    commands::program_command,
     failure_report::heading,
     interrupt::INTERRUPTED,
     merge::{BadLine, FileSummary, Merged, Run, Series, gaps},

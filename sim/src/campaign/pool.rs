@@ -93,14 +93,15 @@ pub fn run(
     options: &Options,
     mut on_finding: impl FnMut(&Job, &Finding),
 ) -> std::io::Result<CampaignSummary> {
-    run_in(&RunPlace::Workers(HangPolicy::CONTINUES), &mut jobs, total, options, &mut on_finding)
+    run_in(&RunPlace::Workers(HangPolicy::CONTINUES), &mut jobs, total, 0, options, &mut on_finding)
 }
 
-/// Like [`run`], in any place.
+/// Like [`run`], in any place. Checks the determinism of at least the first `repeated` jobs.
 pub fn run_in(
     place: &RunPlace<'_>,
     jobs: &mut dyn Iterator<Item = Job>,
     total: u64,
+    repeated: u64,
     options: &Options,
     on_finding: &mut OnFinding<'_>,
 ) -> std::io::Result<CampaignSummary> {
@@ -113,7 +114,9 @@ pub fn run_in(
         sender,
         results: CampaignSummary::new(total, options.json.as_deref())?,
         options: options.clone(),
-        determinism: options.check_determinism.then(|| DeterminismCheck::new(options.hang_after)),
+        repeated: if options.check_determinism { u64::MAX } else { repeated },
+        determinism: (options.check_determinism || repeated > 0)
+            .then(|| DeterminismCheck::new(options.hang_after)),
         progress: CampaignProgress::new(total, options.quiet),
         waiting: Vec::new(),
         hangs: HangPolicy::CONTINUES,
@@ -159,6 +162,8 @@ struct Pool<'a> {
     sender: Sender<WorkerEvent>,
     results: CampaignSummary,
     options: Options,
+    /// The number of the last job that is repeated.
+    repeated: u64,
     determinism: Option<DeterminismCheck>,
     progress: CampaignProgress,
     hangs: HangPolicy,
@@ -266,7 +271,8 @@ impl Pool<'_> {
                     self.add_run(self.next_id, job, &summary)?;
                 }
             }
-            self.check_pending(false)?;
+            // Otherwise the failures that nondeterminism causes could end the campaign first.
+            self.check_pending(self.results.runs >= self.repeated)?;
             self.report_findings();
             self.results.tick()?;
             self.progress.tick(&self.results);
@@ -309,7 +315,7 @@ impl Pool<'_> {
     }
 
     fn add_run(&mut self, id: u64, job: Job, summary: &RunSummary) -> std::io::Result<()> {
-        if let Some(determinism) = &mut self.determinism {
+        if let Some(determinism) = self.determinism.as_mut().filter(|_| id <= self.repeated) {
             determinism.add(id, job.clone(), summary.digest.clone());
         }
         let written = self.results.add(summary);

@@ -90,11 +90,9 @@ impl FailureStore<'_> {
             let command = RunCommands::of_job(&program(), job).of("view");
             let saved = self.root.filter(|_| nth < MAX_SAVED && !is_interrupted());
             let next = match saved.map(|root| (root, self.save(root, suites, job))) {
-                Some((_, Ok(directory))) => {
-                    format!("open {}", directory.join("run.html").display())
-                }
+                Some((_, Ok(directory))) => how_to_open(&directory.join("run.html")),
                 Some((root, Err(why))) => {
-                    format!("{command}  (not saved in `{}`: {why})", root.display())
+                    format!("{command}\n{:12}(not saved in `{}`: {why})", "", root.display())
                 }
                 None => command,
             };
@@ -171,6 +169,18 @@ impl FailureStore<'_> {
         let found = Finding::Violation(Box::new(violation.clone()));
         let story = failure_report(&commands, &Job::of(plan), &found, Some(report), Screen::PLAIN);
         write(STORY_FILE, super::printable(&story) + &digest_line(report))
+    }
+}
+
+/// The command that shows a page in a browser, if this machine has one.
+fn how_to_open(page: &Path) -> String {
+    let (page, search) = (userio::path::quoted(page), std::env::var_os("PATH").unwrap_or_default());
+    let is_installed = |name| std::env::split_paths(&search).any(|dir| dir.join(name).is_file());
+    // On Linux, `open` can be another program.
+    let openers = if cfg!(target_os = "macos") { &["open"][..] } else { &["wslview", "xdg-open"] };
+    match openers.iter().copied().find(|name| is_installed(*name)) {
+        Some(opener) => format!("{opener} {page}"),
+        None => format!("in a browser, open {page}"),
     }
 }
 

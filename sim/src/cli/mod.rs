@@ -31,7 +31,7 @@ mod zoo;
 #[doc(hidden)]
 pub use {run::RunArgs, unrepeatable::UnrepeatableSuite};
 
-use crate::campaign;
+use crate::campaign::{self, program_command as program};
 use crate::compat::files::options;
 use crate::scenario::Suite;
 use clap::{Arg, ArgMatches, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -198,28 +198,6 @@ fn print(text: &str) {
 fn write(path: &Path, content: impl AsRef<[u8]>) -> Result<(), Usage> {
     std::fs::write(path, content)
         .map_err(|error| Usage(format!("cannot write `{}`: {error}", path.display())))
-}
-
-/// The shell command that starts this program, for the commands that it prints.
-fn program() -> String {
-    // Cargo runs the program from the target directory, where a shell would not find it.
-    match std::env::var_os("CARGO") {
-        Some(_) => {
-            format!(
-                "{}{} --",
-                campaign::cargo_run(),
-                member().map_or(String::new(), |name| format!(" -p {name}"))
-            )
-        }
-        None => std::env::args().next().unwrap_or_default(),
-    }
-}
-
-/// The name of the package that cargo runs. `None` if the current directory is that of the package.
-fn member() -> Option<String> {
-    let package = std::env::var_os("CARGO_MANIFEST_DIR")?;
-    let here = std::env::current_dir().ok()?;
-    if here == Path::new(&package) { None } else { std::env::var("CARGO_PKG_NAME").ok() }
 }
 
 /// The value of `--jobs`, or the number of cores.

@@ -54,6 +54,9 @@ pub(super) struct CommonArgs {
     /// Repeat each completed run in another process, and compare the digests.
     #[arg(long)]
     check_determinism: bool,
+    /// Check determinism only for the first N seeds of each scenario.
+    #[arg(long, default_value_t = 0, value_name = "N")]
+    repeat_seeds: u64,
     /// Run only partition i of n, to spread a campaign over machines.
     #[arg(long, value_name = "i/n")]
     partition: Option<Partition>,
@@ -112,8 +115,9 @@ impl RunArgs {
         let archive = RunArchive { suite, root, quiet: self.common.quiet };
         let record = |job: &Job| archive.record(job).map_err(|Usage(why)| io::Error::other(why));
         let (place, total) = (RunPlace::Here(&record), jobs.count());
-        let results = campaign::run_in(&place, &mut jobs.iter(), total, &options, &mut |_, _| {})
-            .map_err(|error| error.to_string())?;
+        let results =
+            campaign::run_in(&place, &mut jobs.iter(), total, 0, &options, &mut |_, _| {})
+                .map_err(|error| error.to_string())?;
         if let Some(CutShort::Error(error)) = &results.cut_short {
             return Err(error.to_string());
         }
@@ -200,9 +204,17 @@ pub(super) fn run_campaign(
         stops: common.max_failures.is_none(),
         screen: plain_screen(),
     });
+    let repeated = common.repeat_seeds.saturating_mul(chosen.len() as u64);
     let results = campaign::handle_interrupts()
         .and_then(|()| {
-            campaign::run_in(&place, &mut in_time, jobs.count(), &options, &mut print_finding)
+            campaign::run_in(
+                &place,
+                &mut in_time,
+                jobs.count(),
+                repeated,
+                &options,
+                &mut print_finding,
+            )
         })
         .map_err(|error| Usage(format!("cannot run the campaign: {error}")))?;
     print_reports(suites, &results, options.hang_after);

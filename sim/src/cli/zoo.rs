@@ -92,8 +92,11 @@ fn command(args: &ZooArgs) -> String {
     let bugs = args.bugs.iter().map(|bug| format!(" {bug}"));
     let quick = if args.quick { " --quick" } else { "" };
     let hunt = if args.only_hunt { " --only-hunt" } else { "" };
-    let out =
-        args.out.as_ref().map(|path| format!(" --out {}", path.display())).unwrap_or_default();
+    let out = args
+        .out
+        .as_ref()
+        .map(|path| format!(" --out {}", userio::path::quoted(path)))
+        .unwrap_or_default();
     format!("shardlab zoo{}{quick}{hunt}{out}", bugs.collect::<String>())
 }
 

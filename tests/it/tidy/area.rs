@@ -301,6 +301,7 @@ const AREAS: &[Area] = &[
     Area {
         places: &[
             "course/tester/src/lib.rs",
+            "course/tester/src/preflight/",
             "course/tester/src/sandbox.rs",
             "course/tester/src/worker.rs",
             "course/tester/examples/",

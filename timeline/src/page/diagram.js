@@ -386,7 +386,7 @@ function wholeOf(run) {
 }
 
 /** Returns the height of the legend. */
-function drawLegend(pen, top) {
+function drawLegend(pen, top, diagrams) {
   let [x, y] = [0, top + 10];
   const item = (name, draw) => {
     if (x + widthOf(name) + 26 > pen.width) [x, y] = [0, y + 19];
@@ -396,8 +396,10 @@ function drawLegend(pen, top) {
   };
   for (const name in ARROWS) item(name, () => drawArrow(pen, x, y, x + 18, y, name));
   item("partition", () => pen.box(x, y - 8, 22, 16, "bad", 0.15));
-  item("not durable", () => pen.box(x, y, 22, 2, "ink"));
-  item("sync", () => pen.box(x + 14, y - 3, 6, 6, "ink"));
+  if (diagrams.some(({ run }) => run.knowsDisks)) {
+    item("not durable", () => pen.box(x, y, 22, 2, "ink"));
+    item("sync", () => pen.box(x + 14, y - 3, 6, 6, "ink"));
+  }
   item("linearization point", () => drawPoint(pen, x + 15, y));
   item("rare situation", () => drawFlag(pen, x + 14, y - 6));
   return y + 14 - top;

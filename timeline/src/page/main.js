@@ -138,8 +138,8 @@ class Viewer {
   }
 
   drawAll() {
-    const height = drawLegend(new CanvasPen(find("legend"), 1), 0);
-    drawLegend(new CanvasPen(find("legend"), height), 0);
+    const height = drawLegend(new CanvasPen(find("legend"), 1), 0, this.diagrams);
+    drawLegend(new CanvasPen(find("legend"), height), 0, this.diagrams);
     this.showState();
     this.draw();
   }
@@ -163,7 +163,7 @@ class Viewer {
       diagram.draw(pen, top + 22, this.scene(diagram));
       top += diagram.height + 22;
     }
-    return pen.finish(top + drawLegend(pen, top));
+    return pen.finish(top + drawLegend(pen, top, this.diagrams));
   }
 
   zoom(factor, around = this.run.x[this.cursor]) {

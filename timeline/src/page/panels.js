@@ -125,7 +125,7 @@ function differences(run, e) {
     const fields = [...lane.fields.keys()].map((name) =>
       compare(name, (at) => run.field(lane, name, at)?.value),
     );
-    const logs = ["memory", "disk"].map((copy) => [
+    const logs = (run.knowsDisks ? ["memory", "disk"] : ["memory"]).map((copy) => [
       compare(`last entry (${copy})`, (at) => logEnd(lane[copy].at(at))),
       compare(`snapshot (${copy})`, (at) => `#${lane[copy].at(at)?.base ?? 0}`),
     ]);
@@ -166,7 +166,7 @@ function stateTable(run, e, title, shift, scrollLogs) {
   const servers = run.lanes.filter((lane) => lane.name && !lane.client);
   if (!servers.some((lane) => lane.fields.size || lane.memory.events.length)) return null;
   const columns = COLUMNS.filter((name) => servers.some((lane) => lane.fields.has(name)));
-  const hasLogs = servers.some((lane) => lane.memory.events.length || lane.disk.events.length);
+  const { hasLogs } = run;
   const own = run.lanes[run.shape(e).lane];
   const text = (e === run.violation?.event ? run.violation.detail : "") + run.text(e);
   const cells = clamp(Math.floor((find("state").clientWidth - 490) / 36), 8, 40);
@@ -193,7 +193,7 @@ function stateTable(run, e, title, shift, scrollLogs) {
       );
     const heads = hasLogs
       ? [
-          "snapshot",
+          run.hasSnapshots ? "snapshot" : "",
           ["last ", button("‹", -cells), button("›", cells)],
           make("div.log", indexes.map(number)),
         ]
@@ -217,7 +217,10 @@ function stateTable(run, e, title, shift, scrollLogs) {
     "entry.applied": "applied",
     "entry.conflict": "conflicts with the leader's log",
   };
-  if (!run.knowsDisks) samples.entry = "entry of term 2";
+  if (!run.knowsDisks) {
+    samples.entry = "entry of term 2";
+    delete samples["entry.volatile"];
+  }
   const legend = Object.entries(samples).map(([kind, name]) => [
     make(`span.cell.${kind}`, "T2"),
     ` ${name}\u2003`,

@@ -76,7 +76,15 @@ class Run {
     this.shapes.forEach((shape) => this.prepare(shape));
     this.decode(next);
     this.index();
-    this.knowsDisks = this.checked || this.lanes.some((lane) => lane.disk.events.length);
+    // A checked run without disk operations has readers who need not know of disks.
+    this.knowsDisks = this.checked
+      ? this.shapes.some((shape) => shape.kind === "disk") ||
+        this.lanes.some((lane) => lane.fields.has("durable term"))
+      : this.lanes.some((lane) => lane.disk.events.length);
+    const logs = this.lanes.flatMap((lane) => [lane.memory, lane.disk]);
+    const anyLog = (test) => logs.some((log) => log.values.some((it) => it && test(it)));
+    this.hasSnapshots = anyLog((log) => log.base > 0);
+    this.hasLogs = anyLog((log) => lastEntry(log).index > 0);
   }
 
   prepare(shape) {

@@ -151,7 +151,7 @@ pub async fn restore(mut args: RestoreArgs) -> CliResult {
     }
     args.cluster.shards = args.cluster.shards.or(Some(coverage.summary.shards));
     let id = up::restore(&args.cluster, async |client| args.fill(client, &coverage).await).await?;
-    let dir = args.cluster.dir.display();
+    let dir = userio::path::quoted(&args.cluster.dir);
     print(format!("restored {restored} as cluster {id}; start it with `cluster up --dir {dir}`\n"))
 }
 

@@ -339,10 +339,11 @@ fn connection_options(local: &LocalCluster) -> String {
     if let Some(TlsFiles { ca, cert, key }) = local.config.client_tls_files() {
         files.extend([("--ca-file", ca), ("--cert-file", cert), ("--key-file", key)]);
     }
-    let options = files.iter().map(|(option, file)| format!(" {option} {}", file.display()));
+    let options =
+        files.iter().map(|(option, file)| format!(" {option} {}", userio::path::quoted(file)));
     let options: String = options.collect();
     let with = if options.is_empty() { "" } else { " with" };
-    let dir = local.file.parent().unwrap_or(Path::new(".")).display();
+    let dir = userio::path::quoted(local.file.parent().unwrap_or(Path::new(".")));
     format!(
         "cluster {} is up: use --dir {dir} or --endpoint {}{with}{options}\n",
         local.config.cluster, first.address

@@ -54,8 +54,7 @@ pub async fn upgrade(UpgradeArgs { dir, dry_run }: &UpgradeArgs) -> CliResult {
         }
         _ => return print("the cluster has the format of this release: nothing to convert\n"),
     };
-    let dir = dir.to_string_lossy();
-    let dir = shlex::try_quote(&dir).map_err(CliError::usage)?;
+    let dir = userio::path::quoted(dir);
     if *dry_run {
         return print(format!(
             "{found}nothing has changed; convert with `cluster upgrade --dir {dir}`\n"

@@ -147,7 +147,11 @@ async fn serve(ring: &LocalRing, supervisor: &mut LocalNodes) -> CliResult {
         return Err(failures.into_iter().next().unwrap_or(none));
     }
     failures.iter().for_each(CliError::print);
-    print(format!("ring {} is up: use --dir {}\n", ring.file.ring, ring.file.dir.display()))?;
+    print(format!(
+        "ring {} is up: use --dir {}\n",
+        ring.file.ring,
+        userio::path::quoted(&ring.file.dir)
+    ))?;
     ring.status(None, false).await?;
     loop {
         supervisor.reap();

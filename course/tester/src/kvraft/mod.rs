@@ -47,6 +47,10 @@ impl BlackBox for ReplicatedLab {
         self.0.part
     }
 
+    fn wording(&self) -> Option<&dyn sim::system::Wording> {
+        Some(&self.0)
+    }
+
     fn check_plan(&self, plan: &Plan) -> Result<(), String> {
         if plan.groups != 1 {
             return Err("lab 4 has one group: remove `groups`".into());

@@ -78,6 +78,10 @@ impl BlackBox for SingleKvLab {
         self.0.part
     }
 
+    fn wording(&self) -> Option<&dyn sim::system::Wording> {
+        Some(&self.0)
+    }
+
     fn check_plan(&self, plan: &Plan) -> Result<(), String> {
         let has_faults = !plan.faults.is_empty() || !plan.triggers.is_empty();
         if plan.server_count() != 1 || has_faults || plan.script.iter().any(disturbs_server) {

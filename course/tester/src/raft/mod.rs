@@ -36,6 +36,10 @@ impl SystemUnderTest for SubmittedRaft {
         self.0.part
     }
 
+    fn wording(&self) -> Option<&dyn sim::system::Wording> {
+        Some(&self.0)
+    }
+
     fn boot(
         &self,
         node: labrpc::Env,

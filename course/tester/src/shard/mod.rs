@@ -50,6 +50,10 @@ impl BlackBox for SubmittedShards {
         self.0.part
     }
 
+    fn wording(&self) -> Option<&dyn sim::system::Wording> {
+        Some(&self.0)
+    }
+
     fn check_plan(&self, plan: &Plan) -> Result<(), String> {
         ops::check_plan(plan, self.0.part)
     }

@@ -65,6 +65,10 @@ impl BlackBox for SubmittedStores {
         self.0.part
     }
 
+    fn wording(&self) -> Option<&dyn sim::system::Wording> {
+        Some(&self.0)
+    }
+
     fn check_plan(&self, plan: &Plan) -> Result<(), String> {
         let ops = ops_of::<StoreRequest>(plan)?;
         ops.iter().try_for_each(StoreRequest::check)?;

@@ -2,6 +2,7 @@
 
 mod false_errors;
 mod figure_2;
+mod lessons;
 mod reference;
 mod shard;
 mod stuck;

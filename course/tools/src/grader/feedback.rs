@@ -5,9 +5,9 @@
 use super::grade::printable;
 use super::scoring::{FailedPlan, TestUnderGrading};
 use crate::planted::{reference_suite, violated_check};
-use sim::oracle::CheckInfo;
+use sim::oracle::{CheckInfo, Violation};
 use sim::plan::Plan;
-use tester::worker::{GraderRequest, ShownFailure, WorkerReply};
+use tester::worker::{GraderRequest, ShownFailure, WorkerReply, save_command};
 
 /// The search tries the seeds below this number. It then misses a bug that shows in one of 50 runs
 /// with a probability of 2 %.
@@ -75,15 +75,24 @@ fn explain(
 /// What a student reads about a failed test.
 pub fn text(scenario: &str, check: &CheckInfo, shown: Option<&ShownFailure>) -> String {
     let Some(ShownFailure { report, plan, .. }) = shown else {
-        let CheckInfo { property, source, lesson, .. } = check;
+        // The name of a test begins with its part.
+        let part = scenario.split('-').next().unwrap_or_default().to_uppercase();
+        let Violation { property, source, lesson, .. } = tester::lessons::texts_of(&part, check);
         return format!(
             "  Property: {property}\n  Source:   {source}\n  Lesson:   {lesson}\n\
              To find such a run: cargo run -- run {scenario} --seeds 1000\n"
         );
     };
-    let plan = match plan.len() <= MAX_INLINE_PLAN_BYTES {
-        true => format!("Save this plan as {scenario}.json:\n{}", printable(plan)),
-        false => format!("The plan is too long for this report: ask for {scenario}.json."),
+    let (report, file) = (printable(report), format!("{scenario}.json"));
+    let fits = plan.len() <= MAX_INLINE_PLAN_BYTES;
+    let save = match fits {
+        true => format!("Save its plan with:\n{}\n", save_command(scenario, &printable(plan))),
+        false => format!("Its plan is too long for this report: ask for {file}.\n"),
     };
-    format!("A run with a public seed fails in the same way:\n\n{}\n{plan}\n", printable(report))
+    let start = "A run with a public seed fails in the same way.";
+    if report.contains(&file) {
+        return format!("{start} {save}\n{report}");
+    }
+    let replay = if fits { format!("cargo run -- replay {file}\n") } else { String::new() };
+    format!("{start}\n\n{report}\nThe events above can be those of a shrunk run. {save}{replay}")
 }

@@ -5,13 +5,12 @@ use crate::skeleton::SolutionFiles;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use tester::scan;
+use tester::scan::{self, MAX_FILE_BYTES};
 
 /// Where the files can be: in a course directory, in its package `solution`, or uploaded alone.
 const PLACES: [&[&str]; 3] = [&["solution", "src"], &["src"], &[]];
 /// The file that always comes from the kit.
 pub const ROOT_FILE: &str = "lib.rs";
-const MAX_FILE_BYTES: u64 = 256 << 10;
 /// A note names at most this many files.
 const MAX_NAMES: usize = 10;
 

@@ -6,6 +6,7 @@
 //! Each `part` gets turns within the `budget`, and writes on the `sheet`, which `results` saves.
 
 mod budget;
+mod causes;
 mod class;
 pub(crate) mod cli;
 mod feedback;
@@ -143,7 +144,8 @@ impl<'a> Grader<'a> {
         match error {
             CompileError::Rejected(messages) | CompileError::Unparsed(messages) => {
                 let lines = Vec::from_iter(messages.lines().take(MAX_COMPILER_LINES));
-                Ok(Err(format!("The submission does not compile.\n{}", lines.join("\n"))))
+                let causes = causes::of_errors(&lines);
+                Ok(Err(format!("The submission does not compile.\n{causes}{}", lines.join("\n"))))
             }
             CompileError::ReadsOtherFile => {
                 Ok(Err("The submission does not compile: it reads a file that is not part of it."

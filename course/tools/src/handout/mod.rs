@@ -49,7 +49,7 @@ pub fn create(args: &NewCourseArgs) -> Result<u8, String> {
             listed(&solved)
         );
     }
-    let (dir, first) = (args.dir.display(), assigned.first().unwrap_or(&""));
+    let (dir, first) = (userio::path::quoted(&args.dir), assigned.first().unwrap_or(&""));
     userio::outln!("Created a course with {}. Try it:", listed(&assigned));
     userio::outln!("  cd {dir} && cargo run -- run {first}");
     Ok(sim::cli::OK)

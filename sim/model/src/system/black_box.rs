@@ -8,7 +8,7 @@
 
 use super::{
     Booted, BugInfo, Capabilities, LogStep, MessageClass, MessageSummary, PeerSetup, Recovered,
-    RunChecker, SystemUnderTest,
+    RunChecker, SystemUnderTest, Wording,
 };
 use crate::checks::CheckInfo;
 use crate::plan::Plan;
@@ -61,6 +61,11 @@ pub trait BlackBox: Send + Sync + 'static {
     fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
         let _ = plan;
         Vec::new()
+    }
+
+    /// See [`SystemUnderTest::wording`].
+    fn wording(&self) -> Option<&dyn Wording> {
+        None
     }
 
     /// The bugs that can be planted in the system.
@@ -178,6 +183,10 @@ impl<B: BlackBox> SystemUnderTest for BlackBoxUnderTest<B> {
 
     fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
         self.0.checkers(plan)
+    }
+
+    fn wording(&self) -> Option<&dyn Wording> {
+        self.0.wording()
     }
 
     fn as_black_box(&self) -> Option<&dyn BlackBox> {

@@ -17,6 +17,7 @@ pub mod kv;
 mod message;
 mod raft_peer;
 pub mod ring;
+mod wording;
 
 pub use crate::plan::{Engines, Knobs, MessageClass, ReadMode};
 pub use bugs::{BugClassification, BugInfo, Difficulty, Layer};
@@ -26,6 +27,7 @@ pub use disk::{
 };
 pub use message::MessageSummary;
 pub use raft_peer::{ApplyMsg, RaftPeer, ServiceEvent, ServiceObserver};
+pub use wording::Wording;
 
 use crate::plan::Plan;
 use controller::ControllerSystem;
@@ -145,6 +147,11 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
         let _ = plan;
         Vec::new()
+    }
+
+    /// Other words than the laboratory's for the reports, traces and pages of this system.
+    fn wording(&self) -> Option<&dyn Wording> {
+        None
     }
 
     /// The bugs that can be planted in the system.

@@ -8,9 +8,9 @@ use bytes::Bytes;
 use labrpc::sim::{DiskAct, DropReason};
 use labrpc::{Direction, Index, Kind, Members, NodeId, Term};
 use sim_model::plan::Plan;
-use sim_model::system::DurableChange;
 use sim_model::system::kv::LogPosition;
 use sim_model::system::ring::RingStep;
+use sim_model::system::{DurableChange, Wording};
 use sim_oracle::ring::{RingClientStep, describe};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,6 +49,9 @@ impl Recording {
             while let Some((_, insight)) = insights.next_if(|(of, _)| *of <= number) {
                 add_insight(plan, &mut event, insight);
             }
+            if let Some(wording) = self.system.wording() {
+                reword(wording, &recorded.what, &mut event);
+            }
             builder.timeline.events.push(event);
         }
         builder.timeline.derive_outcomes();
@@ -58,6 +61,25 @@ impl Recording {
     /// Whether the history of the clients must be linearizable.
     pub(crate) fn promises_linearizability(&self) -> bool {
         self.narrator.promises_linearizability(&*self.system)
+    }
+}
+
+fn reword(wording: &dyn Wording, what: &Occurrence, event: &mut TimelineEvent) {
+    event.marks.retain(|mark| wording.is_familiar(mark));
+    event.changes.retain(|change| match change {
+        StateChange::Set { field, .. } => wording.is_familiar(field),
+        _ => true,
+    });
+    let is_printed = event.text.starts_with(timeline::PRINTS);
+    if is_printed || event.peer.is_some() || event.kind == EventKind::Timer {
+        return;
+    }
+    event.text = wording.sentence(std::mem::take(&mut event.text));
+    let is_routine = matches!(what, Occurrence::Disk { .. } | Occurrence::Executed(_))
+        && event.kind != EventKind::Fault;
+    // The event stays, because its position is its number.
+    if is_routine && !wording.is_familiar(&event.text) {
+        (event.kind, event.text, event.source) = (EventKind::Detail, "bookkeeping".into(), None);
     }
 }
 
@@ -159,7 +181,10 @@ impl<'a> TimelineBuilder<'a> {
         // A reply has the kind of its request.
         let name = format!("{kind}{}", if direction == Direction::Reply { " reply" } else { "" });
         match &message.content {
-            MessageContent::Decoded(wire) => text::message(&name, wire),
+            MessageContent::Decoded(wire) => {
+                let own = self.recording.system.wording().and_then(|it| it.message(wire));
+                own.unwrap_or_else(|| text::message(&name, wire))
+            }
             MessageContent::Encoded(body) => {
                 match self.recording.system.describe(kind, direction, body) {
                     Some(content) => format!("{name}, {content}"),

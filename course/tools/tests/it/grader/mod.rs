@@ -7,6 +7,7 @@ mod grades;
 mod protocol;
 mod sandbox;
 mod services;
+mod students;
 
 use crate::built::KIT;
 use course::grader::{Grade, Grader, GradingRules, GradingSecret};

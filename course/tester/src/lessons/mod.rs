@@ -1,0 +1,118 @@
+//! What a student reads about a failure: only terms of the parts so far, the names of the skeleton,
+//! and the likely mistake. A check without a lesson here keeps its own texts.
+
+mod liveness;
+mod raft;
+mod sentences;
+mod services;
+mod vocabulary;
+
+pub use vocabulary::unknown_term;
+
+use crate::common::PartUnderTest;
+use sim::oracle::{CheckInfo, Violation};
+use sim::system::{MessageSummary, Wording};
+use std::ops::RangeInclusive;
+
+/// Before part 3C the node saves the state, so `persist-before-send` compares a message with the
+/// fields of its sender.
+const MESSAGE_MATCHES_STATE: CheckInfo = CheckInfo::external(
+    "message-matches-state",
+    "A server has the term, the vote and the entries that its messages state",
+    "Figure 2; §5.2",
+    "A message states something that `self.state` lacks. A candidate must increase `term` and vote \
+     for itself when it sends `RequestVote`. A server that grants a vote must set `voted_for` to \
+     the candidate. `Success` may name only an index that the log has.",
+);
+
+/// Advice for a check in some parts. A part gets the advice of all its lessons, the last one first:
+/// the newest code is the likeliest to be wrong. It gets the last property and source.
+struct Lesson {
+    check: &'static str,
+    parts: RangeInclusive<&'static str>,
+    advice: &'static str,
+    property: Option<&'static str>,
+    source: Option<&'static str>,
+}
+
+const fn lesson(
+    check: &'static str,
+    parts: RangeInclusive<&'static str>,
+    advice: &'static str,
+) -> Lesson {
+    Lesson { check, parts, advice, property: None, source: None }
+}
+
+impl Lesson {
+    const fn property(self, property: &'static str) -> Lesson {
+        Lesson { property: Some(property), ..self }
+    }
+
+    const fn source(self, source: &'static str) -> Lesson {
+        Lesson { source: Some(source), ..self }
+    }
+}
+
+/// The texts of a check as a part reports them, in a violation without a detail.
+pub fn texts_of(part: &str, check: &CheckInfo) -> Violation {
+    taught(part, without_detail(check))
+}
+
+fn without_detail(check: &CheckInfo) -> Violation {
+    let start = labrpc::sim::EventTime { at: labrpc::Time::from_nanos(0), nth: 0 };
+    Violation::of(check, String::new(), start)
+}
+
+fn renamed_in(part: &str) -> &'static [(&'static str, &'static CheckInfo)] {
+    match part {
+        "3A" | "3B" => &[("persist-before-send", &MESSAGE_MATCHES_STATE)],
+        _ => &[],
+    }
+}
+
+fn taught(part: &str, mut found: Violation) -> Violation {
+    if let Some((_, shown)) = renamed_in(part).iter().find(|(name, _)| *name == found.check) {
+        let Violation { detail, event, at, .. } = found;
+        found = Violation { detail, event, at, ..without_detail(shown) };
+    }
+    // The two differ only in when the tester stops waiting.
+    let check = if found.check == "availability" { "progress" } else { &found.check };
+    let all = [raft::LESSONS, services::LESSONS, liveness::LESSONS].into_iter().flatten();
+    let mut advice = Vec::new();
+    for lesson in all.filter(|it| it.check == check && it.parts.contains(&part)) {
+        advice.insert(0, lesson.advice);
+        found.property = lesson.property.map_or(found.property, String::from);
+        found.source = lesson.source.map_or(found.source, String::from);
+    }
+    if !advice.is_empty() {
+        found.lesson = advice.join(" ");
+    }
+    // The message of a panic is the student's own.
+    if check != "panic" {
+        let lines = found.detail.lines().map(|line| sentences::rewrite(part, line.into()));
+        found.detail = Vec::from_iter(lines).join("\n");
+    }
+    found
+}
+
+impl Wording for PartUnderTest {
+    fn renamed_checks(&self) -> &'static [(&'static str, &'static CheckInfo)] {
+        renamed_in(self.part)
+    }
+
+    fn violation(&self, violation: Violation) -> Violation {
+        taught(self.part, violation)
+    }
+
+    fn sentence(&self, text: String) -> String {
+        sentences::rewrite(self.part, text)
+    }
+
+    fn message(&self, message: &MessageSummary) -> Option<String> {
+        sentences::message(self.part, message)
+    }
+
+    fn is_familiar(&self, text: &str) -> bool {
+        unknown_term(self.part, text).is_none()
+    }
+}
