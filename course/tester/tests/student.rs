@@ -115,6 +115,8 @@ fn run_repeats_its_first_seed() {
     let (code, text) = dir.paste(PASSING);
     assert!(code == 1 && text.contains("DIVERGED  3A 3a-initial-election, seed 0"), "{text}");
     assert!(!text.contains("seed 1"), "{text}");
+    let again = text.lines().find_map(|line| line.strip_prefix("  Run twice:")).unwrap();
+    assert!(dir.paste(again).1.contains("DIVERGED"), "{again}");
     assert_eq!(dir.paste(&format!("{PASSING} --repeat-seeds 0")).0, 0);
 }
 

@@ -1,6 +1,6 @@
 //! The shell commands that reports and pages offer for a run.
 
-use super::Job;
+use super::{Finding, Job};
 use std::path::{Path, PathBuf};
 use timeline::Timeline;
 use userio::path::quoted;
@@ -43,6 +43,14 @@ impl RunCommands {
     /// A whole command, such as that for `replay`.
     pub fn of(&self, command: &str) -> String {
         format!("{} {command} {}", self.program, self.arguments)
+    }
+
+    /// The command that prints the report of a finding again. One run cannot show a divergence.
+    pub(crate) fn for_report(&self, job: &Job, found: &Finding) -> String {
+        let Finding::Diverged(_) = found else { return self.of("replay") };
+        let run = RunCommands::new(&self.program, &job.scenario);
+        let run = run.with_options(None, job.bug.as_deref(), &job.disabled_checks).of("run");
+        format!("{run} --seeds {}..{} --check-determinism", job.seed, job.seed.saturating_add(1))
     }
 
     /// The commands on the page of the run.

@@ -30,6 +30,9 @@ pub fn failure_report(
     }
     let replay = commands.of("replay");
     let _ = writeln!(text, "\n  Replay:      {replay}\n  Full trace:  {replay} --trace");
+    if let Finding::Diverged(_) = found {
+        let _ = writeln!(text, "  Run twice:   {}", commands.for_report(job, found));
+    }
     if let Finding::Violation(_) = found {
         let [view, explain] = ["view", "explain"].map(|command| commands.of(command));
         let _ = writeln!(text, "  View:        {view}\n  Explain:     {explain}");

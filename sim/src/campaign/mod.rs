@@ -35,7 +35,6 @@ pub use worker::{WORKER, run_worker};
 
 #[doc(hidden)]
 pub use {
-    commands::program_command,
     failure_report::heading,
     interrupt::INTERRUPTED,
     merge::{BadLine, FileSummary, Merged, Run, Series, gaps},
@@ -44,7 +43,7 @@ pub use {
     summary::{coverage_notes, marks_text},
 };
 
-pub(crate) use commands::cargo_run;
+pub(crate) use commands::{cargo_run, program_command};
 pub(crate) use failure_report::{finding_text, stuck_report};
 pub(crate) use hang::{HangLimits, watch, with_timeout};
 pub(crate) use interrupt::is_interrupted;

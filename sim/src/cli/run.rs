@@ -267,7 +267,7 @@ fn print_reports(suites: &[Suite], results: &CampaignSummary, timeout: Duration)
         show(format_args!(
             "{}: {}\n",
             heading(job, found),
-            RunCommands::of_job(&program(), job).of("replay")
+            RunCommands::of_job(&program(), job).for_report(job, found)
         ));
     }
     show("\n");
