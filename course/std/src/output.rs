@@ -6,7 +6,6 @@ use std::fmt::Arguments;
 #[track_caller]
 pub fn to_stdout(text: Arguments<'_>) {
     if !labrpc::sim::print(text) {
-        // tidy: allow(macros): the caller asks for this output.
         std::print!("{text}");
     }
 }
@@ -33,7 +32,6 @@ macro_rules! println {
 #[track_caller]
 pub fn to_stderr(text: Arguments<'_>) {
     if !labrpc::sim::print(text) {
-        // tidy: allow(macros): the caller asks for this output.
         std::eprint!("{text}");
     }
 }

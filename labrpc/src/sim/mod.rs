@@ -309,7 +309,7 @@ impl SimHandle {
 
     /// Keeps track of the [`Activity`] from now on, which takes a little time at each poll.
     pub fn trace_activity(&self) {
-        self.env.shared.probe.is_traced.store(true, std::sync::atomic::Ordering::Relaxed);
+        probe::IS_TRACED.set(true);
     }
 
     /// Adds a note to the trace.

@@ -11,7 +11,7 @@ use crate::id::NodeId;
 use crate::message::Kind;
 use crate::time::Time;
 use spin::Mutex;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock, Weak};
@@ -19,6 +19,8 @@ use std::sync::{Arc, OnceLock, Weak};
 // tidy: allow(pure): `println!` has no environment; each run has its own thread.
 thread_local! {
     static CURRENT: RefCell<Option<Arc<RunProbe>>> = const { RefCell::new(None) };
+    /// Whether the run keeps track of its activity. Reading this takes one instruction.
+    pub(super) static IS_TRACED: Cell<bool> = const { Cell::new(false) };
 }
 
 /// The code that a run executes: a task, or a handler that a task has called.
@@ -55,11 +57,14 @@ impl Activity {
 /// Calls `code`. If it hangs or prints, a recorded run attributes that to `activity`.
 #[inline(always)]
 pub fn within<T>(activity: impl FnOnce() -> Activity, code: impl FnOnce() -> T) -> T {
-    let outer = with_current(|probe| probe.is_traced().then(|| probe.replace(Some(activity()))));
+    if IS_TRACED.get() { traced(activity(), code) } else { code() }
+}
+
+#[inline(never)]
+fn traced<T>(activity: Activity, code: impl FnOnce() -> T) -> T {
+    let outer = with_current(|probe| probe.replace(Some(activity))).flatten();
     let result = code();
-    if let Some(Some(outer)) = outer {
-        with_current(|probe| probe.replace(outer));
-    }
+    with_current(|probe| probe.replace(outer));
     result
 }
 
@@ -76,7 +81,6 @@ pub struct RunProbe {
     pub(super) output: PrintedLines,
     polls: AtomicU64,
     events: AtomicU64,
-    pub(super) is_traced: AtomicBool,
     is_running: AtomicBool,
     /// Whether `activity` has returned.
     pub(super) is_between_tasks: AtomicBool,
@@ -135,11 +139,6 @@ impl RunProbe {
         self.events.store(events, Relaxed);
     }
 
-    #[inline(always)]
-    pub(super) fn is_traced(&self) -> bool {
-        self.is_traced.load(Relaxed)
-    }
-
     /// For the thread of the run, which waits for a reader.
     pub(super) fn node(&self) -> NodeId {
         self.activity.lock().map_or(NodeId(0), |activity| activity.node)
@@ -168,5 +167,6 @@ impl Drop for ProbeInUse {
     fn drop(&mut self) {
         self.0.is_running.store(false, Relaxed);
         CURRENT.set(None);
+        IS_TRACED.set(false);
     }
 }

@@ -5,7 +5,7 @@
 //! the atomics here, so a load and a store suffice for a change.
 
 use super::panic_guard::end_run_on_panic;
-use super::probe::{Activity, within};
+use super::probe::{Activity, IS_TRACED, within};
 use super::world::SharedWorld;
 use futures::future::BoxFuture;
 use madsim::runtime::NodeHandle;
@@ -155,7 +155,7 @@ impl CountedTask {
         state.is_woken.store(false, Relaxed);
         shared.ready.add(-1);
         let probe = &*shared.probe;
-        if probe.is_traced() {
+        if IS_TRACED.get() {
             probe.replace(self.activity);
         }
         let outcome = poll(&mut Context::from_waker(&self.waker));

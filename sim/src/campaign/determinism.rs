@@ -4,7 +4,7 @@
 use super::Job;
 use super::finding::{Divergence, Finding};
 use super::process::Process;
-use super::worker::{Task, WorkerMessage};
+use super::worker::{Task, TaskWatch, WorkerMessage};
 use std::sync::mpsc::channel;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -122,8 +122,9 @@ fn repeat(
 fn digests_from_fresh_process(tasks: &[Task], timeout: Duration) -> std::io::Result<Vec<String>> {
     let (sender, messages) = channel();
     let mut process = Process::start(move |message| sender.send(message).is_ok())?;
+    let watch = Some(TaskWatch { limit: timeout, width: 0, expects_crash: false });
     // If the process dies early, the remaining runs have no digests.
-    let _ = tasks.iter().try_for_each(|task| process.send(task));
+    let _ = tasks.iter().try_for_each(|task| process.send(&Task { watch, ..task.clone() }));
     process.close();
     let mut digests = Vec::new();
     while let Ok(Some(message)) = messages.recv_timeout(timeout) {

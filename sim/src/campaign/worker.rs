@@ -24,7 +24,7 @@ pub const WORKER: &str = "__worker";
 pub(super) const SURVIVES_INTERRUPT: &str = "survives-interrupt";
 
 /// A job for a worker.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Task {
     /// Identifies the task in messages.
     pub id: u64,

@@ -3,20 +3,22 @@
 use super::source::{ChosenRun, SourceArgs, find, protect};
 use super::terminal::{page, plain_screen, screen};
 use super::{INCONCLUSIVE, OK, Usage, VIOLATION, print, printable, show, write};
-use crate::campaign::{Finding, Job, failure_report};
+use crate::campaign::{Finding, Job, failure_report, format_count};
 use crate::runner::{RunReport, commit_unit, missing_history};
 use crate::scenario::Suite;
 use clap::ValueEnum;
 use std::borrow::Cow;
 use std::path::PathBuf;
 use timeline::page::RunPage;
-use timeline::text::{TraceLevel, columns};
+use timeline::text::{TraceLevel, columns, sentences};
 use timeline::{Causality, Timeline, lines};
 
 /// `--around` shows this many events on each side.
 const AROUND: usize = 20;
 /// `--cause` shows a chain of this many events.
 const CAUSES: usize = 25;
+/// Without a trace, a run that passes shows this many printed lines.
+const PRINTED: usize = 40;
 
 #[derive(clap::Args)]
 pub struct ReplayArgs {
@@ -174,7 +176,22 @@ fn verdict(run: &ChosenRun<'_>, report: &RunReport, events: Option<&RunReport>) 
         let (job, found) = (Job::of(&run.plan), Finding::Violation(Box::new(violation.clone())));
         format!("\n{}\n", failure_report(&run.commands, &job, &found, events, plain_screen()))
     });
-    summary(run.suite, report) + &failure.unwrap_or_default()
+    summary(run.suite, report) + &failure.or_else(|| output_text(run, events?)).unwrap_or_default()
+}
+
+/// The last lines that the nodes have printed, if there are any.
+fn output_text(run: &ChosenRun<'_>, report: &RunReport) -> Option<String> {
+    let timeline = report.recording.as_ref()?.has_output().then(|| report.timeline())?;
+    let all =
+        Vec::from_iter((0..timeline.events.len()).filter(|at| timeline.events[*at].is_output()));
+    let last = &all[all.len().saturating_sub(PRINTED)..];
+    Some(format!(
+        "  Last {} of {}:\n\n{}\n  Full trace:  {} --trace\n",
+        last.len(),
+        format_count(all.len(), "printed line"),
+        sentences(&timeline, last),
+        run.commands.of("replay")
+    ))
 }
 
 pub fn print_plan(suites: &[Suite], args: &PlanArgs) -> Result<u8, Usage> {

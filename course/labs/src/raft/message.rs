@@ -101,6 +101,18 @@ pub struct InstallSnapshotReply {
 }
 
 impl Message {
+    /// The name of the variant.
+    pub(super) fn name(&self) -> &'static str {
+        match self {
+            Message::RequestVote(_) => "RequestVote",
+            Message::RequestVoteReply(_) => "RequestVoteReply",
+            Message::AppendEntries(_) => "AppendEntries",
+            Message::AppendEntriesReply(_) => "AppendEntriesReply",
+            Message::InstallSnapshot(_) => "InstallSnapshot",
+            Message::InstallSnapshotReply(_) => "InstallSnapshotReply",
+        }
+    }
+
     /// The kinds of the variants, in their order. Traces and faults use them.
     pub const KINDS: [Kind; 6] = [
         Kind::new("vote"),

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::channel::mpsc;
 use labrpc::sim::{Activity, within};
-use labrpc::{EntryPayload, Event, Index, NodeId, Rng, Role, SourceLine, Term, Time, lock};
+use labrpc::{EntryPayload, Event, Index, Kind, NodeId, Rng, Role, SourceLine, Term, Time, lock};
 use std::future::poll_fn;
 use std::panic::Location;
 use std::sync::{Arc, Mutex};
@@ -205,9 +205,9 @@ impl RaftNode {
             while let Poll::Ready(received) = node.poll_recv(context) {
                 let Ok(message) = labgob::decode::<Message>(&received.body) else { continue };
                 let is_install = matches!(message, Message::InstallSnapshot(_));
-                let (kind, from) = (received.kind, received.from);
+                let (kind, from) = (message.name(), received.from);
                 within(
-                    || Activity::function(node.id(), "on_message").handling(kind, from),
+                    || Activity::function(node.id(), "on_message").handling(Kind::new(kind), from),
                     || driver.step(is_install, |raft, io| raft.on_message(from, message, io)),
                 );
             }

@@ -90,3 +90,24 @@ fn a_task_that_yields_and_never_waits_is_named() {
     };
     assert_stuck(serve, &[concat!("S1 never rests in the task spawned at ", file!())]);
 }
+
+#[test]
+fn a_run_that_is_only_long_shows_its_last_events_and_blames_no_code() {
+    let (system, mut plan) = lab_2(|env| {
+        SingleServer::serve(env.clone());
+        env.clone().spawn(async move {
+            loop {
+                env.sleep(Duration::from_micros(1)).await;
+            }
+        });
+    });
+    plan.script.push(sim::plan::Step::Sleep(labrpc::sim::SimDuration::secs(500)));
+    plan.limits.events = u64::MAX;
+    let limit = Duration::from_millis(200);
+    let stuck = run_or_stop(&system, &plan.into(), Record::Everything, limit).unwrap_err();
+    assert!(
+        stuck.was_advancing() && stuck.timeline.events.len() > 1,
+        "{:?}",
+        stuck.timeline.violation
+    );
+}

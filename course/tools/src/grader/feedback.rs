@@ -7,7 +7,8 @@ use super::scoring::{FailedPlan, TestUnderGrading};
 use crate::planted::{reference_suite, violated_check};
 use sim::oracle::{CheckInfo, Violation};
 use sim::plan::Plan;
-use tester::worker::{GraderRequest, ShownFailure, WorkerReply, save_command};
+use std::time::Duration;
+use tester::worker::{GraderRequest, ShownFailure, WatchRequest, WorkerReply, save_command};
 
 /// The search tries the seeds below this number. It then misses a bug that shows in one of 50 runs
 /// with a probability of 2 %.
@@ -18,6 +19,8 @@ const RESEEDS: u64 = 50;
 const SHRINK_RUNS: u64 = 200;
 /// Shrinking may take this many times as long as a run that hangs.
 const SHRINK_TIME_FACTOR: u32 = 6;
+/// A public run gets at most this time to show that it is stuck.
+const STUCK_AFTER: Duration = Duration::from_secs(3);
 /// A longer plan is only written to a file.
 const MAX_INLINE_PLAN_BYTES: usize = 16 << 10;
 
@@ -40,6 +43,22 @@ pub fn public_failure(
     let series = test.run((0..RESEEDS).map(reseeded), is_found)?;
     let found = series.failures.into_iter().find(is_same);
     found.map_or(Ok(None), |failure| explain_fairly(test, &failure.plan))
+}
+
+/// Finds a public run in which the code hangs or crashes.
+pub fn public_hang(test: &TestUnderGrading<'_>) -> Result<Option<ShownFailure>, String> {
+    let limit = test.rules.hang_after.min(STUCK_AFTER);
+    let patience = STUCK_AFTER * SHRINK_TIME_FACTOR;
+    for seed in 0..PUBLIC_SEEDS {
+        // Only a fresh process can always describe a crash.
+        let mut worker = test.start_worker(patience)?;
+        match worker.ask(&WatchRequest { watch: test.plan(seed), limit }, patience) {
+            Ok(WorkerReply::Verdict(_)) => {}
+            Ok(WorkerReply::Explained(shown)) => return Ok(shown),
+            _ => break,
+        }
+    }
+    Ok(None)
 }
 
 /// A smaller plan can make the submission hang. It can also lack a step that a later expectation
@@ -95,4 +114,12 @@ pub fn text(scenario: &str, check: &CheckInfo, shown: Option<&ShownFailure>) -> 
     }
     let replay = if fits { format!("cargo run -- replay {file}\n") } else { String::new() };
     format!("{start}\n\n{report}\nThe events above can be those of a shrunk run. {save}{replay}")
+}
+
+/// What a student reads about a test that has hung or aborted.
+pub fn hang_text(scenario: &str, shown: Option<&ShownFailure>) -> String {
+    match shown.map(|shown| printable(&shown.report)) {
+        Some(report) => format!("A run with a public seed does not end either.\n\n{report}"),
+        None => format!("To find such a run: cargo run -- run {scenario} --seeds 1000\n"),
+    }
 }

@@ -31,6 +31,8 @@ pub struct PartUnderGrading<'a> {
     interrupted: RunSeries,
     losses_in_a_row: u32,
     unexplained: VecDeque<(&'a Scenario, FailedPlan)>,
+    /// The first test that has hung or aborted, until it is explained.
+    stuck: Option<&'a Scenario>,
 }
 
 impl<'a> PartUnderGrading<'a> {
@@ -49,6 +51,7 @@ impl<'a> PartUnderGrading<'a> {
             interrupted: RunSeries::default(),
             losses_in_a_row: 0,
             unexplained: VecDeque::new(),
+            stuck: None,
         }
     }
 
@@ -77,6 +80,10 @@ impl<'a> PartUnderGrading<'a> {
             return self.sheet.record(grade).map(|()| false);
         }
         self.losses_in_a_row = if series.loss.is_some() { self.losses_in_a_row + 1 } else { 0 };
+        if matches!(series.loss, Some(WorkerLoss::Hung | WorkerLoss::Aborted)) {
+            grade.feedback = feedback::hang_text(test.scenario.name, None);
+            self.stuck.get_or_insert(test.scenario);
+        }
         if let Some(failure) = series.failures.into_iter().next().filter(|_| series.loss.is_none())
             && failure.check.id != "not-written"
         {
@@ -91,11 +98,23 @@ impl<'a> PartUnderGrading<'a> {
 
     /// Whether [`explain`](Self::explain) has work.
     pub fn has_unexplained(&self) -> bool {
-        !self.unexplained.is_empty()
+        !self.unexplained.is_empty() || self.stuck.is_some()
     }
 
     /// Repeats failures with public seeds. Returns whether none is left.
     pub fn explain(&mut self, limits: ChildLimits) -> Result<bool, String> {
+        if let Some(scenario) = self.stuck {
+            self.sheet.announce(&format!("looking for a hang to show for {}", scenario.name));
+            let shown = feedback::public_hang(&self.test(scenario, limits))?;
+            if shown.is_none() && limits.is_out_of_time() {
+                return Ok(false);
+            }
+            self.sheet.amend(scenario.name, |grade| {
+                grade.feedback = feedback::hang_text(scenario.name, shown.as_ref());
+                grade.shown = shown;
+            })?;
+            self.stuck = None;
+        }
         while let Some((scenario, failure)) = self.unexplained.front() {
             self.sheet.announce(&format!("looking for a run to show for {}", scenario.name));
             let shown = feedback::public_failure(&self.test(scenario, limits), failure)?;

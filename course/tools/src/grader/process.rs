@@ -13,7 +13,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
-use tester::worker::{self, GraderRequest, WorkerReply};
+use tester::worker::{self, WorkerReply};
 
 /// How often the grader looks at a silent worker.
 const POLL: Duration = Duration::from_millis(50);
@@ -85,7 +85,7 @@ impl SandboxedWorker {
     /// Sends a request, and waits until the worker has answered or has spent `limit`.
     pub fn ask(
         &mut self,
-        request: &GraderRequest,
+        request: &impl serde::Serialize,
         limit: Duration,
     ) -> Result<WorkerReply, WorkerLoss> {
         if self.limits.is_out_of_time() {

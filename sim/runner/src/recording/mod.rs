@@ -53,6 +53,7 @@ pub struct Recording {
     chunks: VecDeque<Vec<RecordedEvent>>,
     latest: Vec<RecordedEvent>,
     skipped: u64,
+    has_output: bool,
     /// With the numbers of their events, in order.
     insights: VecDeque<(u64, Insight)>,
     files: Vec<String>,
@@ -152,6 +153,7 @@ impl Recording {
             chunks,
             latest,
             skipped: 0,
+            has_output: false,
             insights,
             files,
             last_files,
@@ -197,8 +199,14 @@ impl Recording {
         }
     }
 
+    /// Whether a node has printed a line.
+    pub fn has_output(&self) -> bool {
+        self.has_output
+    }
+
     /// Adds a printed line as the next event.
     pub(super) fn add_output(&mut self, at: Time, node: NodeId, line: &str, source: SourceLine) {
+        self.has_output = true;
         self.push(at, node, Some(source), Occurrence::Note([timeline::PRINTS, line].concat()));
     }
 

@@ -23,7 +23,7 @@ const KNOWN_STEP_TIME: Duration = Duration::from_millis(100);
 const MAX_STEPS_PER_EVENT: u64 = 5_000;
 /// Address space for the report, in case the run uses up all the rest.
 const RESERVE_BYTES: usize = 32 << 20;
-/// A process that has lost one of its locks ends after this time, so that it cannot wait for ever.
+/// A process that has lost one of its locks ends after this time, so that it cannot wait forever.
 const LAST_WORDS: Duration = Duration::from_secs(30);
 
 /// Why a run was stopped.

@@ -71,13 +71,19 @@ fn a_rare_bug_gets_half_credit_and_a_public_plan_that_shows_it() {
 #[test]
 fn a_submission_that_hangs_keeps_its_other_parts_and_costs_three_hangs_in_a_part() {
     let start = "fn start(&mut self, command: Bytes, io: &mut Io) -> Option<Index> {";
-    let raft = edited_raft(start, &format!("{start} loop {{}}"));
+    let raft = edited_raft(start, &format!("{start} println!(\"at {{}}\", dbg!(7)); loop {{}}"));
     let grade = grade_by(rules(&["3A", "3B"], SECRET, 5), &raft);
     let outcomes = grade.tests.iter().map(|test| test.summary.split(':').next().unwrap());
     let mut expected = [vec!["Passed"; tests_in("3A")], vec!["Hung"; 3]].concat();
     expected.resize(grade.tests.len(), "Not run");
     assert_eq!(Vec::from_iter(outcomes), expected);
     assert_eq!(grade.score(), full_marks("3A"));
+    let feedback = &grade.tests[tests_in("3A")].feedback;
+    for part in
+        [", seed 0\n", "did not return from `start`", "LEADER", "prints: at 7", "prints: [sol"]
+    {
+        assert!(feedback.contains(part), "{part} is missing in {feedback}");
+    }
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Clients of a Raft without a service: they propose commands, and ask for an index at which they
 //! may read.
 
+use super::RaftRun;
 use super::monitor::RaftMonitor;
-use super::{RaftRun, start_at};
 use crate::execution::{command, monitor_change, with_deadline};
 use crate::monitor::{Interest, Monitored};
 use crate::reports::ClientReport;
@@ -92,13 +92,15 @@ impl RaftClient {
             let deadline = self.raft.lab.now() + self.raft.shared.plan.knobs.attempt_timeout.0;
             let node = self.pick_server();
             let peer = node.and_then(|node| self.raft.peer(node));
-            let started = match node.zip(peer.as_deref()) {
-                Some((node, peer)) => {
-                    with_deadline(&self.raft.lab, deadline, start_at(node, peer, command.clone()))
-                        .await
-                        .flatten()
-                }
-                None => None,
+            let started = match (node, &peer) {
+                (Some(node), Some(peer)) => with_deadline(
+                    &self.raft.lab,
+                    deadline,
+                    self.raft.start_at(node, &**peer, command.clone()),
+                )
+                .await
+                .flatten(),
+                _ => None,
             };
             let (Some(node), Some((index, _))) = (node, started) else {
                 self.raft.lab.sleep(RETRY_AFTER).await;

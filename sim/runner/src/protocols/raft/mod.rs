@@ -36,7 +36,13 @@ impl Protocol for RaftProtocol {
     }
 
     fn begin(&self, lab: SimHandle, shared: Arc<Shared>) -> Arc<dyn ProtocolRun> {
-        Arc::new(RaftRun { peers: Started::new(shared.plan.server_count()), lab, shared })
+        let is_recorded = lab.with_ledger(|ledger| ledger.recording.is_some());
+        Arc::new(RaftRun {
+            is_recorded,
+            peers: Started::new(shared.plan.server_count()),
+            lab,
+            shared,
+        })
     }
 }
 
@@ -44,13 +50,35 @@ struct RaftRun {
     lab: SimHandle,
     shared: Arc<Shared>,
     peers: Started<Arc<dyn RaftPeer>>,
+    /// The runner calls a server from its own tasks. If the call hangs or prints, a recording must
+    /// name the server. Other runs do not pay for that.
+    is_recorded: bool,
 }
 
 impl RaftRun {
     fn register(&self, env: &Env, peer: Arc<dyn RaftPeer>) {
         self.peers.register(env, peer.clone());
         let node = env.id();
-        self.shared.roles.register(env, Arc::new(move || state_of(node, &*peer)));
+        if self.is_recorded {
+            self.shared.roles.register(env, Arc::new(move || state_of(node, &*peer)));
+        } else {
+            self.shared.roles.register(env, Arc::new(move || peer.state()));
+        }
+    }
+
+    #[inline(always)]
+    fn start_at<'a>(
+        &self,
+        node: NodeId,
+        peer: &'a dyn RaftPeer,
+        command: Bytes,
+    ) -> BoxFuture<'a, Option<(Index, Term)>> {
+        if !self.is_recorded {
+            return peer.start(command);
+        }
+        let activity = move || Activity::function(node, "start");
+        let mut started = within(activity, || peer.start(command));
+        Box::pin(poll_fn(move |context| within(activity, || started.as_mut().poll(context))))
     }
 
     fn peer(&self, node: NodeId) -> Option<Arc<dyn RaftPeer>> {
@@ -58,20 +86,8 @@ impl RaftRun {
     }
 }
 
-// The runner calls these functions of a server from its own tasks. A hang must name the server.
-
 fn state_of(node: NodeId, peer: &dyn RaftPeer) -> (Term, bool) {
     within(|| Activity::function(node, "state"), || peer.state())
-}
-
-fn start_at(
-    node: NodeId,
-    peer: &dyn RaftPeer,
-    command: Bytes,
-) -> impl Future<Output = Option<(Index, Term)>> + Unpin {
-    let activity = move || Activity::function(node, "start");
-    let mut started = within(activity, || peer.start(command));
-    poll_fn(move |context| within(activity, || started.as_mut().poll(context)))
 }
 
 impl ProtocolRun for RaftRun {
@@ -104,7 +120,7 @@ impl ProtocolRun for RaftRun {
         Box::pin(async move {
             let peer = self.peer(node).filter(|peer| state_of(node, &**peer).1)?;
             let (index, _) =
-                with_deadline(&self.lab, deadline, start_at(node, &*peer, command)).await??;
+                with_deadline(&self.lab, deadline, self.start_at(node, &*peer, command)).await??;
             Some(index)
         })
     }
