@@ -2,7 +2,7 @@
 
 use super::baseline::{self, TestProgram, output};
 use super::detector::Detector;
-use super::rewrite::{Changes, Mutant, mutant_at, rewrite};
+use super::rewrite::{Mutant, MutationRules, mutant_at, rewrite};
 use super::{directory, lock};
 use crate::{Result, strip};
 use serde::{Deserialize, Serialize};
@@ -139,7 +139,7 @@ fn compile_copy(directory: &Path) -> Result<(Vec<Mutant>, Vec<TestProgram>)> {
     cargo.args(TESTS.split_whitespace()).current_dir(&source).stderr(Stdio::inherit());
     cargo.env("CARGO_TARGET_DIR", directory.join("build"));
     let (mutants, messages) =
-        compile(&source, &originals(&source)?, Changes::Replacements, &mut cargo)?;
+        compile(&source, &originals(&source)?, MutationRules::Replacements, &mut cargo)?;
     Ok((mutants, messages.iter().filter_map(test_program).collect()))
 }
 
@@ -148,7 +148,7 @@ fn compile_copy(directory: &Path) -> Result<(Vec<Mutant>, Vec<TestProgram>)> {
 pub fn compile(
     source: &Path,
     originals: &[(String, String)],
-    wanted: Changes,
+    wanted: MutationRules,
     compiler: &mut Command,
 ) -> Result<(Vec<Mutant>, Vec<Value>)> {
     let mut dropped = BTreeSet::new();

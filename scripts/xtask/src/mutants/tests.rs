@@ -4,7 +4,7 @@ use super::baseline::listed;
 use super::build::Build;
 use super::detector::{Detector, Execution, NO_RESULT, Stage};
 use super::report::{Proofs, page};
-use super::rewrite::{Changes, Mutant, mutant_at, rewrite};
+use super::rewrite::{Mutant, MutationRules, mutant_at, rewrite};
 use super::run::{Choice, Kill, Tested, due, judge, parse_results};
 use proc_macro2::TokenStream;
 use std::cell::RefCell;
@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 fn rewritten(text: &str, dropped: &[u32]) -> (String, Vec<Mutant>) {
     let (dropped, mut mutants) = (BTreeSet::from_iter(dropped.iter().copied()), Vec::new());
-    let text =
-        rewrite("src/raft/a.rs", text, Changes::Replacements, &dropped, &mut mutants).unwrap();
+    let text = rewrite("src/raft/a.rs", text, MutationRules::Replacements, &dropped, &mut mutants)
+        .unwrap();
     (text, mutants)
 }
 

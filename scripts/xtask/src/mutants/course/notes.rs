@@ -8,14 +8,14 @@ use std::path::Path;
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct MutantNotes {
-    written: Vec<Written>,
+    written: Vec<PartNote>,
     survivor: Vec<SurvivorNote>,
 }
 
 /// Gives mutants another part than that of their marker or their file. A later note wins.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Written {
+struct PartNote {
     part: String,
     mutants: Vec<String>,
 }
@@ -66,7 +66,7 @@ impl MutantNotes {
             }
         }
         for mutant in mutants {
-            let is_meant = |note: &&Written| note.mutants.iter().any(|it| mutant.matches(it));
+            let is_meant = |note: &&PartNote| note.mutants.iter().any(|it| mutant.matches(it));
             if let Some(note) = self.written.iter().rfind(is_meant) {
                 mutant.part.clone_from(&note.part);
             }

@@ -10,7 +10,7 @@ mod marker;
 use super::CourseMutant;
 use crate::mutants::baseline::output;
 use crate::mutants::build::{SWITCH, compile};
-use crate::mutants::rewrite::Changes;
+use crate::mutants::rewrite::MutationRules;
 use crate::{Result, strip};
 use marker::LineRole;
 use serde_json::Value;
@@ -50,7 +50,7 @@ pub fn build(root: &Path, directory: &Path) -> Result<(PathBuf, Vec<CourseMutant
         let main = format!("{solution}/lib.rs");
         let mut rustc = compiler.library(name, &main, &["shardlab_labs", "serde"]);
         rustc.args(["--extern", "labrpc=libswitch.rlib", "--error-format=json"]);
-        for mutant in compile(directory, &files, Changes::AlsoOmissions, &mut rustc)?.0 {
+        for mutant in compile(directory, &files, MutationRules::AlsoOmissions, &mut rustc)?.0 {
             let part = parts[&mutant.file][mutant.line - 1].clone();
             all.extend(part.map(|part| CourseMutant { mutant, part }));
         }

@@ -4,12 +4,12 @@ use super::notes::MutantNotes;
 use super::program::without_bugs;
 use super::report::page;
 use super::{CourseMutant, Marks, PartResults};
-use crate::mutants::rewrite::{Changes, rewrite};
+use crate::mutants::rewrite::{MutationRules, rewrite};
 use std::collections::BTreeSet;
 
 fn omissions(body: &str) -> Vec<CourseMutant> {
     let (text, mut mutants) = (format!("fn f() -> A {{\n{body}\n}}"), Vec::new());
-    let new = rewrite("a.rs", &text, Changes::AlsoOmissions, &BTreeSet::new(), &mut mutants);
+    let new = rewrite("a.rs", &text, MutationRules::AlsoOmissions, &BTreeSet::new(), &mut mutants);
     syn::parse_file(&new.unwrap()).unwrap();
     let omissions = mutants.into_iter().filter(|mutant| mutant.is_omission);
     omissions.map(|mutant| CourseMutant { mutant, part: "3A".into() }).collect()

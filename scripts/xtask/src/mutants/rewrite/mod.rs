@@ -30,14 +30,14 @@ pub struct Mutant {
     pub line: usize,
     /// The function and the change. No other mutant of the file has the same text.
     pub change: String,
-    /// Whether only [`Changes::AlsoOmissions`] makes this mutant.
+    /// Whether only [`MutationRules::AlsoOmissions`] makes this mutant.
     #[serde(default)]
     pub is_omission: bool,
 }
 
 /// Which mutants a file gets.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Changes {
+pub enum MutationRules {
     /// Other operators, arms that are never taken, and functions that return at once.
     Replacements,
     /// These, and what students forget: a statement, a condition, a bound, or a step by one.
@@ -52,7 +52,7 @@ const MARK: &str = "/* mutant ";
 pub fn rewrite(
     file: &str,
     text: &str,
-    wanted: Changes,
+    wanted: MutationRules,
     dropped: &BTreeSet<u32>,
     mutants: &mut Vec<Mutant>,
 ) -> Result<String> {
@@ -74,7 +74,7 @@ pub fn mutant_at(text: &str, byte: usize) -> Option<u32> {
 struct Rewriter<'a> {
     file: &'a str,
     text: &'a str,
-    wanted: Changes,
+    wanted: MutationRules,
     source: Source<'a>,
     dropped: &'a BTreeSet<u32>,
     mutants: &'a mut Vec<Mutant>,

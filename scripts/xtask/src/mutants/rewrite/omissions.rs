@@ -1,12 +1,12 @@
 //! The mutants that leave something out, as students do.
 
-use super::{Changes, Rewriter, has_let};
+use super::{MutationRules, Rewriter, has_let};
 use crate::strip::edit::range;
 use syn::{BinOp, Expr, ExprBinary, Stmt};
 
 impl Rewriter<'_> {
     fn omit(&mut self, expression: &Expr, rest: &str) {
-        if self.wanted == Changes::AlsoOmissions && !has_let(expression) {
+        if self.wanted == MutationRules::AlsoOmissions && !has_let(expression) {
             self.replace(expression, range(expression), rest, rest);
             self.mutants.last_mut().expect("a mutant was added").is_omission = true;
         }
@@ -18,7 +18,7 @@ impl Rewriter<'_> {
         let Stmt::Expr(effect, Some(_)) = statement else { return };
         let has_effect =
             matches!(effect, Assign(_) | Await(_) | Binary(_) | Call(_) | MethodCall(_));
-        if has_effect && self.wanted == Changes::AlsoOmissions {
+        if has_effect && self.wanted == MutationRules::AlsoOmissions {
             let place = range(effect);
             let words: Vec<&str> = self.text[place.clone()].split_whitespace().take(12).collect();
             if let Some(number) = self.add(place.start, &format!("without `{}`", words.join(" "))) {
