@@ -4,7 +4,7 @@
 //! A client never repeats a request, because the protocol has no way to detect a duplicate.
 
 use crate::cluster::{ENOUGH_OPERATIONS, NODE_PROTOCOL, ProcessCluster, TICK};
-use crate::wire::{self, JsonMessage, NO_SUCH_KEY, server_name};
+use crate::wire::{self, JsonMessage, NO_SUCH_KEY, VALUE_DIFFERS};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -20,8 +20,12 @@ use std::time::Duration;
 
 /// The load uses the keys below this number. The key with this number shows that a cluster serves.
 pub const KEYS: u64 = 4;
+/// No client writes this key.
+const ABSENT_KEY: u64 = KEYS + 1;
 /// After this time without a reply, the outcome of an operation is unknown.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+/// Without faults, an `echo` must succeed within this time, as in Maelstrom.
+const ECHO_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before a client that needs a success tries the next server.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// A run fails if fewer operations of its load succeed.
@@ -56,6 +60,44 @@ pub enum WorkloadOp {
     Read(u64),
     Write(u64),
     Cas(u64),
+    /// These two must fail. They count as successes if the reply is one that the checker can judge.
+    CasFromUnused(u64),
+    CasFromZero(u64),
+    /// Maelstrom writes 0, which many languages confuse with an absent value.
+    CasToZero(u64),
+    WriteZero(u64),
+    CasToSame(u64),
+}
+
+/// Every case of every operation, whatever the seed has drawn. The operations of a step must
+/// succeed in a row: a compare-and-set whose reply is lost changes what the next one expects.
+fn final_steps() -> Vec<Vec<WorkloadOp>> {
+    use WorkloadOp::*;
+    let mut steps = Vec::from_iter((0..KEYS).map(|key| vec![Read(key)]));
+    for step in [
+        vec![Write(KEYS), Cas(KEYS)],
+        vec![CasFromUnused(KEYS)],
+        vec![CasFromZero(KEYS)],
+        vec![Write(KEYS), CasToZero(KEYS)],
+        vec![Write(KEYS), CasToSame(KEYS)],
+        vec![WriteZero(KEYS)],
+        vec![WriteZero(KEYS), Cas(KEYS)],
+    ] {
+        steps.extend([step, vec![Read(KEYS)]]);
+    }
+    steps.extend([Read, CasFromZero, CasFromUnused, Read].map(|op| vec![op(ABSENT_KEY)]));
+    steps
+}
+
+/// The writes to one key. Error 22 does not name the current value, so the history cannot hold its
+/// claim. The clients test it when they know the value for certain.
+#[derive(Default)]
+struct KeyWrites {
+    begun: u64,
+    /// The writes that have taken effect, or never will.
+    settled: u64,
+    /// The value of the last write, if that succeeded and overlapped no other.
+    certain: Option<Value>,
 }
 
 /// What the clients of a run know together.
@@ -66,6 +108,9 @@ pub struct LoadRecord {
     successes: u64,
     last_value: u64,
     latest: BTreeMap<u64, Value>,
+    writes: BTreeMap<u64, KeyWrites>,
+    /// The first error 22 whose claim was false.
+    false_mismatch: Option<String>,
     /// The last operation that did not succeed, and why.
     last_failure: String,
 }
@@ -136,14 +181,15 @@ impl WorkloadClient {
         }
         let mut steps = vec![vec![WorkloadOp::Echo]];
         if self.cluster.workload == Workload::LinKv {
-            steps = Vec::from_iter((0..KEYS).map(|key| vec![WorkloadOp::Read(key)]));
-            // A compare-and-set whose reply is lost changes the value that the next one expects.
-            steps.push(vec![WorkloadOp::Write(KEYS), WorkloadOp::Cas(KEYS)]);
+            steps = final_steps();
         }
         for ops in steps {
             if !self.insist(&ops, "after all faults ended").await {
                 return;
             }
+        }
+        if let Some(detail) = lock(&self.cluster.load).false_mismatch.take() {
+            self.cluster.referee.violate(NODE_PROTOCOL, detail);
         }
     }
 
@@ -168,40 +214,104 @@ impl WorkloadClient {
 
     /// Executes an operation once, and returns whether it has succeeded.
     async fn attempt(&self, op: WorkloadOp) -> bool {
-        let value = {
-            let mut load = lock(&self.cluster.load);
-            load.last_value += 1;
-            json!(load.last_value)
+        let value = self.unused_value();
+        let latest = |key| lock(&self.cluster.load).latest.get(&key).cloned().unwrap_or(json!(0));
+        let (key, from, to) = match op {
+            WorkloadOp::WarmUp if self.cluster.workload == Workload::LinKv => (KEYS, None, value),
+            WorkloadOp::WarmUp => return self.echo(format!("payload {value}")).await,
+            WorkloadOp::Echo => return self.echo(format!("Please echo {value}")).await,
+            WorkloadOp::Read(key) => return self.read(key).await.is_some(),
+            WorkloadOp::Write(key) => (key, None, value),
+            WorkloadOp::WriteZero(key) => (key, None, json!(0)),
+            WorkloadOp::Cas(key) => (key, Some(latest(key)), value),
+            WorkloadOp::CasFromUnused(key) => (key, Some(value), self.unused_value()),
+            WorkloadOp::CasFromZero(key) => (key, Some(json!(0)), value),
+            WorkloadOp::CasToZero(key) => (key, Some(latest(key)), json!(0)),
+            WorkloadOp::CasToSame(key) => (key, Some(latest(key)), latest(key)),
         };
-        let put = |key| {
-            let call = Call::Put { key: text(&json!(key)), value: text(&value) };
-            (key, call, json!({ "type": "write", "key": key, "value": value }))
-        };
-        let (key, call, body) = match (op, self.cluster.workload) {
-            (WorkloadOp::Echo, _) | (_, Workload::Echo) => return self.echo(&value).await,
-            (WorkloadOp::WarmUp, _) => put(KEYS),
-            (WorkloadOp::Write(key), _) => put(key),
-            (WorkloadOp::Read(key), _) => {
-                (key, Call::Get { key: text(&json!(key)) }, json!({ "type": "read", "key": key }))
+        let must_fail = matches!(op, WorkloadOp::CasFromUnused(_) | WorkloadOp::CasFromZero(_));
+        match self.write(key, from, to).await {
+            RequestEnd::Confirmed(_) => true,
+            RequestEnd::ErrorCode(VALUE_DIFFERS) if key == ABSENT_KEY => {
+                let example = "a `cas` of an absent key got error 22";
+                self.cluster.warn(example, "Maelstrom accepts that, but specifies error 20");
+                true
             }
-            (WorkloadOp::Cas(key), _) => {
-                let from = lock(&self.cluster.load).latest.get(&key).cloned().unwrap_or(json!(0));
-                let expect = Expect::Value(Some(text(&from)));
-                let call = Call::Cas { key: text(&json!(key)), expect, value: text(&value) };
-                (key, call, json!({ "type": "cas", "key": key, "from": from, "to": value }))
+            RequestEnd::ErrorCode(NO_SUCH_KEY | VALUE_DIFFERS) => must_fail,
+            _ => {
+                if must_fail && key == KEYS {
+                    lock(&self.cluster.load).last_failure += "; a wrong `from` needs error 22";
+                }
+                false
             }
-        };
+        }
+    }
+
+    fn unused_value(&self) -> Value {
+        let mut load = lock(&self.cluster.load);
+        load.last_value += 1;
+        json!(load.last_value)
+    }
+
+    async fn read(&self, key: u64) -> Option<Reply> {
+        let call = Call::Get { key: text(&json!(key)) };
         self.cluster.referee.invoked(self.number, call.clone());
-        let result = self.outcome(self.request(body).await, &call, key, value);
-        let has_succeeded = matches!(result, Ok(Reply::Value { .. } | Reply::Written { .. }));
+        let end = self.request(json!({ "type": "read", "key": key })).await;
+        let result = self.outcome(&end, &call, key, Value::Null);
+        let reply = result.as_ref().ok().cloned();
         self.cluster.referee.returned(self.number, result);
-        has_succeeded
+        reply
+    }
+
+    /// A write, or with `from` a compare-and-set.
+    async fn write(&self, key: u64, from: Option<Value>, to: Value) -> RequestEnd {
+        let (name, value) = (text(&json!(key)), text(&to));
+        let (call, body) = match &from {
+            None => (
+                Call::Put { key: name, value },
+                json!({ "type": "write", "key": key, "value": to }),
+            ),
+            Some(from) => (
+                Call::Cas { key: name, expect: Expect::Value(Some(text(from))), value },
+                json!({ "type": "cas", "key": key, "from": from, "to": to }),
+            ),
+        };
+        let (settled, before) = self.with_writes(key, |writes| {
+            writes.begun += 1;
+            (writes.settled, writes.certain.take())
+        });
+        self.cluster.referee.invoked(self.number, call.clone());
+        let end = self.request(body).await;
+        let result = self.outcome(&end, &call, key, to.clone());
+        let was_alone = self.with_writes(key, |writes| {
+            let was_alone = writes.begun == settled + 1;
+            writes.settled += u64::from(!matches!(result, Err(CallError::Unknown)));
+            writes.certain = (was_alone && matches!(end, RequestEnd::Confirmed(_))).then_some(to);
+            was_alone
+        });
+        self.cluster.referee.returned(self.number, result);
+        // If the read finds another value, the checker explains that better.
+        if matches!(end, RequestEnd::ErrorCode(VALUE_DIFFERS))
+            && let Some(from) = from.filter(|from| was_alone && before.as_ref() == Some(from))
+            && self.read(key).await == Some(Reply::Value { value: Some(text(&from)), version: 0 })
+        {
+            let server = self.cluster.names.name_of(self.servers[0]);
+            lock(&self.cluster.load).false_mismatch.get_or_insert(format!(
+                "{server} answered a `cas` from {from} with error 22, but key {key} had this \
+                 value; to refuse a request for another reason, use error 11 or 30"
+            ));
+        }
+        end
+    }
+
+    fn with_writes<T>(&self, key: u64, change: impl FnOnce(&mut KeyWrites) -> T) -> T {
+        change(lock(&self.cluster.load).writes.entry(key).or_default())
     }
 
     /// The result for the history. Version 0 means that the store has no versions.
     fn outcome(
         &self,
-        end: RequestEnd,
+        end: &RequestEnd,
         call: &Call,
         key: u64,
         written: Value,
@@ -210,7 +320,7 @@ impl WorkloadClient {
         match (end, call) {
             (RequestEnd::Confirmed(reply), Call::Get { .. }) => {
                 let Some(value) = reply.body.get("value") else {
-                    self.reject("read", &reply, "`read_ok` has a `value`");
+                    self.reject("read", reply, "`read_ok` has a `value`");
                     return Err(CallError::Unknown);
                 };
                 let value = Some(value).filter(|value| !value.is_null());
@@ -228,13 +338,13 @@ impl WorkloadClient {
                 Ok(Reply::CasFailed { value: None, version: 0 })
             }
             // This includes a failed comparison, whose reply does not have the current value.
-            (RequestEnd::ErrorCode(code), _) if wire::is_definite(code) => Err(CallError::Refused),
+            (RequestEnd::ErrorCode(code), _) if wire::is_definite(*code) => Err(CallError::Refused),
             (RequestEnd::ErrorCode(_) | RequestEnd::NoValidReply, _) => Err(CallError::Unknown),
         }
     }
 
-    async fn echo(&self, number: &Value) -> bool {
-        let payload = json!(format!("payload {number}"));
+    async fn echo(&self, payload: String) -> bool {
+        let payload = json!(payload);
         self.cluster.referee.began(self.number, format!("echo {payload}"));
         let has_succeeded = match self.request(json!({ "type": "echo", "echo": payload })).await {
             RequestEnd::Confirmed(reply) if reply.body.get("echo") != Some(&payload) => {
@@ -243,32 +353,46 @@ impl WorkloadClient {
             }
             end => matches!(end, RequestEnd::Confirmed(_)),
         };
+        if !has_succeeded && self.needs_every_reply() {
+            let last = lock(&self.cluster.load).last_failure.clone();
+            let detail = format!("without faults, every `echo` must succeed{last}");
+            self.cluster.referee.violate(ENOUGH_OPERATIONS, detail);
+        }
         let result = if has_succeeded { "ok" } else { "no echo" };
         self.cluster.referee.ended(self.number, result.into());
         has_succeeded
     }
 
+    fn needs_every_reply(&self) -> bool {
+        self.cluster.workload == Workload::Echo && !self.cluster.has_faults
+    }
+
     async fn request(&self, mut body: Value) -> RequestEnd {
-        let (id, server) = (self.env.next_id_in_boot(), server_name(self.servers[0]));
+        let (id, server) =
+            (self.env.next_id_in_boot(), self.cluster.names.name_of(self.servers[0]));
         body["msg_id"] = id.into();
         let asked = body["type"].as_str().expect("a request has a type");
         let line = wire::encode(&self.name, &server, &body);
         self.env.send(self.servers[0], self.cluster.kind(Some(asked)), line);
         let failed = |how: &str| {
-            let failure = format!("; the last failure: `{asked}` at {server} got {how}");
+            let rule =
+                if body["key"] == ABSENT_KEY { "; an absent key needs error 20" } else { "" };
+            let failure = format!("; the last failure: `{asked}` at {server} got {how}{rule}");
             lock(&self.cluster.load).last_failure = failure;
         };
-        let Some(reply) = self.reply_to(id).await else {
+        let Some(reply) = self.reply_to(id, asked).await else {
             failed("no reply");
             return RequestEnd::NoValidReply;
         };
         match (reply.type_name(), reply.body.get("code").and_then(Value::as_u64)) {
             (Some(name), _) if name.strip_suffix("_ok") == Some(asked) => {
+                self.check_fields(asked, &reply);
                 RequestEnd::Confirmed(reply)
             }
-            (Some("error"), Some(code)) => {
+            (Some("error"), code) => {
                 failed(&format!("`{}`", reply.quoted_body()));
-                RequestEnd::ErrorCode(code)
+                // Maelstrom's library for Go leaves out the code 0.
+                RequestEnd::ErrorCode(code.unwrap_or(0))
             }
             _ => {
                 let rule = format!("the reply is `{asked}_ok`, or `error` with a number as `code`");
@@ -278,19 +402,36 @@ impl WorkloadClient {
         }
     }
 
-    /// Skips late replies to earlier requests. Any server may reply.
-    async fn reply_to(&self, id: u64) -> Option<JsonMessage> {
-        let mut timeout = self.env.sleep(REPLY_TIMEOUT).fuse();
+    fn check_fields(&self, asked: &str, reply: &JsonMessage) {
+        let is_known = |(name, value): (&String, &Value)| match (asked, name.as_str()) {
+            (_, "type" | "in_reply_to") | ("read", "value") | ("echo", "echo") => true,
+            (_, name) => name == "msg_id" && value.is_number(),
+        };
+        if !reply.body.iter().all(is_known) {
+            let example = format!("a node answered `{asked}` with `{}`", reply.quoted_body());
+            self.cluster.warn(&example, "Maelstrom refuses a reply with other fields than its own");
+        }
+    }
+
+    /// Skips all other messages, such as late replies. Any server may reply.
+    async fn reply_to(&self, id: u64, asked: &str) -> Option<JsonMessage> {
+        let limit = if self.needs_every_reply() { ECHO_TIMEOUT } else { REPLY_TIMEOUT };
+        let (mut timeout, mut unaddressed) = (self.env.sleep(limit).fuse(), None);
         loop {
             let message = futures::select_biased! {
                 message = self.env.recv().fuse() => message,
-                () = timeout => return None,
+                () = timeout => break,
             };
             let reply = JsonMessage::parse(&message.body).expect("the relay has parsed the line");
-            if reply.in_reply_to() == Some(id) {
-                return Some(reply);
+            let is_result = |name: &str| name == "error" || name.strip_suffix("_ok") == Some(asked);
+            match reply.in_reply_to() {
+                Some(request) if request == id => return Some(reply),
+                None if reply.type_name().is_some_and(is_result) => unaddressed = Some(reply),
+                _ => {}
             }
         }
+        self.reject(asked, &unaddressed?, "a reply has the request's `msg_id` as `in_reply_to`");
+        None
     }
 
     fn reject(&self, asked: &str, reply: &JsonMessage, rule: &str) {

@@ -2,7 +2,10 @@
 
 use crate::client::{LoadRecord, Workload, WorkloadClient};
 use crate::process::{MAX_LINE, NodeProcess, NodeProgram, StderrLog};
-use crate::wire::{self, INITIALIZER, JsonMessage, server_name};
+use crate::scenarios::ProcessScenario;
+use crate::services::{SERVICES, ServiceStates};
+use crate::wire::{self, FirstNode, INITIALIZER, JsonMessage};
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use labrpc::{Direction, Env, Kind, NodeId, Time, lock};
 use serde_json::{Value, json};
@@ -10,6 +13,7 @@ use sim::oracle::CheckInfo;
 use sim::plan::Plan;
 use sim::system::black_box::{BlackBox, BlackBoxClient, BlackBoxRun, LeaderProbe, Referee};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -39,6 +43,9 @@ pub const ENOUGH_OPERATIONS: &CheckInfo = &CheckInfo::external(
      errors the clients receive, or which request gets no reply.",
 );
 
+/// Deviations from Maelstrom that fail no run: the first example for each rule.
+pub type ProtocolWarnings = Arc<Mutex<BTreeMap<&'static str, String>>>;
+
 /// The program under test as a black box, for one run.
 pub struct ProgramUnderTest {
     pub program: Arc<NodeProgram>,
@@ -46,6 +53,8 @@ pub struct ProgramUnderTest {
     /// How long the program may take to start, and to serve again after the faults.
     pub wait: Duration,
     pub servers: Arc<ServerTable>,
+    pub names: FirstNode,
+    pub warnings: ProtocolWarnings,
 }
 
 /// The processes and logs of a run. The command holds the table too, so that it can end the
@@ -87,7 +96,7 @@ impl BlackBox for ProgramUnderTest {
     }
 
     fn begin(&self, plan: Arc<Plan>, referee: Arc<dyn Referee>) -> Arc<dyn BlackBoxRun> {
-        let servers = plan.all_servers().into_iter().map(|node| (server_name(node), node));
+        let servers = plan.all_servers().into_iter().map(|node| (self.names.name_of(node), node));
         Arc::new(ProcessCluster {
             program: self.program.clone(),
             workload: self.workload,
@@ -97,6 +106,11 @@ impl BlackBox for ProgramUnderTest {
             servers: plan.all_servers(),
             kinds: Mutex::default(),
             load: Mutex::default(),
+            services: Mutex::new(ServiceStates::new(Plan::rng("services", plan.seed))),
+            next_id: AtomicU64::new(0),
+            warnings: self.warnings.clone(),
+            names: self.names,
+            has_faults: plan.scenario != ProcessScenario::NoFaults.name(),
             referee,
         })
     }
@@ -121,6 +135,11 @@ pub struct ProcessCluster {
     /// The servers and clients, by their names in messages.
     addresses: Mutex<BTreeMap<String, NodeId>>,
     kinds: Mutex<BTreeSet<&'static str>>,
+    services: Mutex<ServiceStates>,
+    next_id: AtomicU64,
+    warnings: ProtocolWarnings,
+    pub names: FirstNode,
+    pub has_faults: bool,
     pub servers: Vec<NodeId>,
     pub workload: Workload,
     pub wait: Duration,
@@ -131,10 +150,17 @@ pub struct ProcessCluster {
 impl BlackBoxRun for ProcessCluster {
     fn boot(self: Arc<Self>, env: Env) -> Result<Option<LeaderProbe>, String> {
         let written = OutputBudget { since: self.referee.now(), lines: 0, bytes: 0 };
-        let mut relay = PipeRelay { cluster: self, env: env.clone(), is_ready: false, written };
+        let mut relay = PipeRelay {
+            cluster: self,
+            env: env.clone(),
+            is_ready: false,
+            has_sent: false,
+            held: Vec::new(),
+            written,
+        };
         env.spawn(async move {
             let Err(problem) = relay.run().await;
-            let detail = format!("{} {problem}", server_name(relay.env.id()));
+            let detail = format!("{} {problem}", relay.cluster.names.name_of(relay.env.id()));
             relay.cluster.referee.violate(NODE_PROTOCOL, detail);
         });
         Ok(None)
@@ -163,6 +189,14 @@ impl ProcessCluster {
     /// Lets servers send to a client.
     pub fn register(&self, name: &str, node: NodeId) {
         lock(&self.addresses).insert(name.into(), node);
+    }
+
+    pub fn warn(&self, example: &str, rule: &'static str) {
+        lock(&self.warnings).entry(rule).or_insert_with(|| format!("{example}; {rule}"));
+    }
+
+    fn deliver(&self, line: &[u8], process: &mut NodeProcess) {
+        process.queue_line(&wire::with_id(line, self.next_id.fetch_add(1, Ordering::Relaxed)));
     }
 
     /// The kind under which traces show a type of message.
@@ -232,6 +266,10 @@ struct PipeRelay {
     env: Env,
     /// Whether the process has answered `init`.
     is_ready: bool,
+    /// Whether the process has sent to a node. It may need the reply to answer `init`.
+    has_sent: bool,
+    /// Requests of clients that wait for the answer to `init`.
+    held: Vec<Bytes>,
     written: OutputBudget,
 }
 
@@ -253,7 +291,7 @@ impl PipeRelay {
                     ));
                 }
             }
-            if self.is_ready || self.env.boot().0 > 1 {
+            if self.is_ready || self.has_sent || self.env.boot().0 > 1 {
                 self.env.sleep(TICK).await;
             } else {
                 // Virtual time stands still, so the start of an interpreter is no part of the run.
@@ -263,7 +301,7 @@ impl PipeRelay {
     }
 
     fn start(&self) -> Result<(), String> {
-        let ProcessCluster { program, table, servers, .. } = &*self.cluster;
+        let ProcessCluster { program, table, servers, names, .. } = &*self.cluster;
         let mut slots = lock(&table.0);
         let slot = slots.entry(self.env.id()).or_default();
         if slot.process.is_some() {
@@ -274,10 +312,10 @@ impl PipeRelay {
             let file = program.file.display();
             format!("cannot start `{file}`: {error}; a script must name its interpreter after `#!`")
         })?;
-        let (name, all) = (server_name(self.env.id()), servers.iter().copied().map(server_name));
-        let all = Value::from_iter(all);
+        let name = names.name_of(self.env.id());
+        let all = Value::from_iter(servers.iter().map(|server| names.name_of(*server)));
         let init = json!({ "type": "init", "msg_id": 1, "node_id": name, "node_ids": all });
-        process.queue_line(&wire::encode(INITIALIZER, &name, &init));
+        self.cluster.deliver(&wire::encode(INITIALIZER, &name, &init), &mut process);
         process.flush();
         (slot.process, slot.last_polled) = (Some(process), None);
         Ok(())
@@ -290,18 +328,14 @@ impl PipeRelay {
         let process = slot.process.as_mut().expect("the server has started");
         slot.last_polled = Some(now);
         process.set_paused(false);
-        while self.is_ready
-            && let Some(message) = self.env.try_recv()
-        {
-            process.queue_line(&message.body);
-        }
+        self.deliver_inbox(process);
         process.flush();
         // The status comes first, so that the pipes have the last output of a process that ended.
         let status = process.exit_status();
         slot.log.push(&process.read_stderr());
         for line in process.read_lines() {
             self.written.spend(now, &line)?;
-            self.route(line)?;
+            self.route(line, process)?;
         }
         if process.partial_len() > MAX_LINE {
             let limit = MAX_LINE >> 20;
@@ -318,8 +352,51 @@ impl PipeRelay {
         })
     }
 
-    fn route(&mut self, line: Vec<u8>) -> Result<(), String> {
+    fn deliver_inbox(&mut self, process: &mut NodeProcess) {
+        if self.is_ready {
+            self.held.drain(..).for_each(|line| self.cluster.deliver(&line, process));
+        }
+        while (self.is_ready || self.has_sent)
+            && let Some(message) = self.env.try_recv()
+        {
+            if self.is_ready || self.cluster.servers.contains(&message.from) {
+                self.cluster.deliver(&message.body, process);
+            } else {
+                self.held.push(message.body);
+            }
+        }
+    }
+
+    /// As in Maelstrom, no partition cuts a node off from a service.
+    fn call_service(&self, request: &JsonMessage, process: &mut NodeProcess) -> Result<(), String> {
+        let (JsonMessage { src, dest, body, .. }, asked) = (request, request.quoted_body());
+        let reply = lock(&self.cluster.services).serve(dest, src, body).ok_or_else(|| {
+            let known = if dest == "lin-tso" { "`ts`" } else { "`read`, `write` and `cas`" };
+            format!("sent `{asked}` to the service `{dest}`, which answers only {known}")
+        })?;
+        let answer = wire::excerpt(reply.to_string().as_bytes());
+        self.cluster.referee.note(Some(self.env.id()), &format!("{dest}: {asked} -> {answer}"));
+        let line = wire::encode(dest, src, &reply);
+        match lock(&self.cluster.addresses).get(src).filter(|to| **to != self.env.id()) {
+            Some(to) => self.env.send(*to, self.cluster.kind(reply["type"].as_str()), line),
+            None => self.cluster.deliver(&line, process),
+        }
+        Ok(())
+    }
+
+    fn route(&mut self, line: Vec<u8>, process: &mut NodeProcess) -> Result<(), String> {
         let message = JsonMessage::parse(&line)?;
+        let warn =
+            |rule| self.cluster.warn(&format!("a node wrote `{}`", wire::excerpt(&line)), rule);
+        if message.other_fields.keys().any(|name| name != "id") {
+            warn("Maelstrom refuses fields other than `id`, `src`, `dest` and `body`");
+        }
+        if !lock(&self.cluster.addresses).contains_key(&message.src) {
+            warn("Maelstrom refuses a `src` that names no node");
+        }
+        if SERVICES.contains(&&*message.dest) {
+            return self.call_service(&message, process);
+        }
         if message.dest == INITIALIZER {
             if message.type_name() != Some("init_ok") || message.in_reply_to() != Some(1) {
                 let body = message.quoted_body();
@@ -331,17 +408,12 @@ impl PipeRelay {
             return Ok(());
         }
         let Some(to) = lock(&self.cluster.addresses).get(&message.dest).copied() else {
-            return Err(wire::unknown_destination(
-                &message.dest,
-                self.cluster.servers.len() as u32,
-            ));
+            return Err(self
+                .cluster
+                .names
+                .unknown_destination(&message.dest, self.cluster.servers.len() as u32));
         };
-        if !self.cluster.servers.contains(&to) && message.in_reply_to().is_none() {
-            let body = message.quoted_body();
-            return Err(format!(
-                "sent `{body}` to a client; a reply has the request's `msg_id` as `in_reply_to`"
-            ));
-        }
+        self.has_sent = true;
         self.env.send(to, self.cluster.kind(message.type_name()), line);
         Ok(())
     }

@@ -4,8 +4,9 @@ use crate::client::Workload;
 use crate::process::NodeProgram;
 use crate::scenarios::{ProcessScenario, RunShape};
 use crate::suite::ProgramSuite;
+use crate::wire::FirstNode;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Id, ValueEnum, value_parser};
-use sim::cli::{RunArgs, USAGE};
+use sim::cli::{OK, RunArgs, USAGE};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -30,6 +31,9 @@ struct ProgramArgs {
     /// Start this many servers.
     #[arg(long, default_value_t = 3, value_parser = value_parser!(u32).range(1..=15))]
     nodes: u32,
+    /// Give the first server this name.
+    #[arg(long, value_name = "NAME", default_value = "n1")]
+    first_node: FirstNode,
     /// Keep up the load and the faults of a run for this many seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 10)]
     #[arg(value_parser = value_parser!(u64).range(1..=600))]
@@ -67,7 +71,7 @@ pub fn execute(matches: &ArgMatches) -> Option<ExitCode> {
     let outcome = match run.targets.iter().find_map(|it| Workload::from_str(it, false).ok()) {
         Some(workload) => test_program(workload, &run, args),
         None => {
-            let option = matches.get_one::<Id>(GROUP)?;
+            let option = matches.get_one::<Id>(GROUP)?.as_str().replace('_', "-");
             Err(format!("--{option} needs one workload as the target: `run echo` or `run lin-kv`"))
         }
     };
@@ -89,7 +93,13 @@ fn test_program(workload: Workload, run: &RunArgs, args: ProgramArgs) -> Result<
     let program =
         Arc::new(NodeProgram { file: executable(file)?, arguments: run.arguments.clone() });
     let shape = RunShape { workload, servers: args.nodes, millis: args.time * 1_000, wait };
-    run.record_each(&ProgramSuite { program, shape, scenarios: args.scenario }, &args.out)
+    let (scenarios, names) = (args.scenario, args.first_node);
+    let suite = ProgramSuite { program, shape, scenarios, names, warnings: Arc::default() };
+    let code = run.record_each(&suite, &args.out)?;
+    if code == OK {
+        labrpc::lock(&suite.warnings).values().for_each(|text| userio::errln!("warning: {text}"));
+    }
+    Ok(code)
 }
 
 /// The absolute path, so that a bare name is not looked up in `PATH`.

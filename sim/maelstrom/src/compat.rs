@@ -20,5 +20,5 @@ pub fn main() -> Option<ExitCode> {
     if words.next()? != "run" || !words.any(|word| word.to_str().is_some_and(is_ours)) {
         return None;
     }
-    crate::execute(&crate::add_options(sim::cli::command()).get_matches())
+    crate::execute(&userio::expand_paths!(crate::add_options(sim::cli::command())).get_matches())
 }

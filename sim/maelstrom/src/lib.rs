@@ -5,7 +5,7 @@
 //! run. A process has real timers. So virtual time keeps pace with real time, and a seed repeats
 //! the faults of a run, but not the run. `docs/how-to/use-any-language.md` is the guide.
 //!
-//! * `wire`: the messages; `process`: one process and its pipes;
+//! * `wire`: the messages; `process`: one process and its pipes; `services`: stores for nodes;
 //! * `cluster`: the servers of a run, and the pace of time; `client`: the workloads;
 //! * `scenarios`: the plans; `suite`: one run and its files; `command`: the options of `run`.
 
@@ -15,6 +15,7 @@ mod command;
 mod compat;
 mod process;
 mod scenarios;
+mod services;
 mod suite;
 mod wire;
 

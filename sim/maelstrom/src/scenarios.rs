@@ -112,10 +112,11 @@ fn client(rng: &mut Rng, shape: &RunShape, server: u32, writes: bool) -> Client 
     let (mut ops, mut millis) = (Vec::new(), 0);
     while millis < shape.millis {
         let (pause, key) = (rng.in_range(1..=MAX_PAUSE), rng.below(KEYS));
-        let op = match (shape.workload, rng.below(4)) {
+        let op = match (shape.workload, rng.below(8)) {
             (Workload::Echo, _) => WorkloadOp::Echo,
-            (Workload::LinKv, 0) if writes => WorkloadOp::Write(key),
-            (Workload::LinKv, 1) if writes => WorkloadOp::Cas(key),
+            (Workload::LinKv, 0 | 1) if writes => WorkloadOp::Write(key),
+            (Workload::LinKv, 2 | 3) if writes => WorkloadOp::Cas(key),
+            (Workload::LinKv, 4) if writes => WorkloadOp::CasFromUnused(key),
             (Workload::LinKv, _) => WorkloadOp::Read(key),
         };
         ops.push(Op::Kv { after: SimDuration::millis(pause), op: custom(op) });

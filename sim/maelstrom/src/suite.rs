@@ -1,10 +1,12 @@
 //! A program and its workload as a suite whose runs do not repeat.
 
 use crate::client::Workload;
-use crate::cluster::{ENOUGH_OPERATIONS, NODE_PROTOCOL, ProgramUnderTest, ServerTable};
+use crate::cluster::{
+    ENOUGH_OPERATIONS, NODE_PROTOCOL, ProgramUnderTest, ProtocolWarnings, ServerTable,
+};
 use crate::process::NodeProgram;
 use crate::scenarios::{ProcessScenario, RunShape};
-use crate::wire::server_name;
+use crate::wire::FirstNode;
 use sim::cli::UnrepeatableSuite;
 use sim::runner::{Record, RunReport, run_plan};
 use sim::system::SystemUnderTest;
@@ -15,6 +17,8 @@ pub struct ProgramSuite {
     pub program: Arc<NodeProgram>,
     pub shape: RunShape,
     pub scenarios: Vec<ProcessScenario>,
+    pub names: FirstNode,
+    pub warnings: ProtocolWarnings,
 }
 
 impl UnrepeatableSuite for ProgramSuite {
@@ -35,11 +39,13 @@ impl UnrepeatableSuite for ProgramSuite {
             workload: self.shape.workload,
             wait: self.shape.wait,
             servers: servers.clone(),
+            names: self.names,
+            warnings: self.warnings.clone(),
         }));
         let report = run_plan(&system, &plan, Record::Everything);
         let logs = servers.shut_down().into_iter();
         let mut files =
-            Vec::from_iter(logs.map(|(server, log)| (server_name(server) + ".log", log)));
+            Vec::from_iter(logs.map(|(server, log)| (self.names.name_of(server) + ".log", log)));
         if self.shape.workload == Workload::LinKv {
             files.push(("history.jsonl".into(), report.history.to_lines().into()));
         }

@@ -3,13 +3,12 @@
 use bytes::Bytes;
 use labrpc::NodeId;
 use serde::Deserialize;
+use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 
 /// The sender of `init`. It is no node of the simulation.
 pub const INITIALIZER: &str = "c0";
-
-/// The stores that Maelstrom offers to nodes, and that the laboratory lacks.
-const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 
 /// The most characters of a program's output that an error quotes.
 const QUOTED_CHARS: usize = 100;
@@ -21,6 +20,8 @@ pub struct JsonMessage {
     pub src: String,
     pub dest: String,
     pub body: Map<String, Value>,
+    #[serde(flatten)]
+    pub other_fields: Map<String, Value>,
 }
 
 impl JsonMessage {
@@ -58,6 +59,16 @@ pub fn encode(src: &str, dest: &str, body: &Value) -> Bytes {
     json!({ "src": src, "dest": dest, "body": body }).to_string().into()
 }
 
+/// A valid message as Maelstrom delivers it: with an `id` first. The body keeps its text, and so
+/// the order of its keys and the digits of its numbers.
+pub fn with_id(line: &[u8], id: u64) -> Vec<u8> {
+    let mut fields: BTreeMap<String, &RawValue> =
+        serde_json::from_slice(line).expect("the line was parsed when it was sent");
+    fields.remove("id");
+    let fields = fields.iter().rev().map(|(name, value)| format!(",{}:{value}", json!(name)));
+    format!("{{\"id\":{id}{}}}", String::from_iter(fields)).into()
+}
+
 /// The start of a program's output, as one line that is safe for a terminal.
 pub fn excerpt(output: &[u8]) -> String {
     let text = String::from_utf8_lossy(output);
@@ -66,19 +77,29 @@ pub fn excerpt(output: &[u8]) -> String {
     shown.chain(rest.chars()).collect()
 }
 
-/// Maelstrom's name of the server that traces call S1 is `n1`.
-pub fn server_name(server: NodeId) -> String {
-    format!("n{}", server.0)
+/// The names of the servers in messages.
+#[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
+pub enum FirstNode {
+    /// As Maelstrom does with --node-count
+    N0 = 0,
+    /// As Maelstrom does without it, and as traces count
+    N1 = 1,
 }
 
-/// Explains why a message has no receiver. Completes a sentence like [`JsonMessage::parse`].
-pub fn unknown_destination(dest: &str, servers: u32) -> String {
-    let advice = if SERVICES.contains(&dest) {
-        "the laboratory does not have the services of Maelstrom".into()
-    } else {
-        format!("send to a server, `n1` to `n{servers}`, or to the `src` of a request")
-    };
-    format!("sent a message to the unknown node `{}`; {advice}", excerpt(dest.as_bytes()))
+impl FirstNode {
+    pub fn name_of(self, server: NodeId) -> String {
+        format!("n{}", server.0 - 1 + self as u32)
+    }
+
+    /// Explains why a message has no receiver. Completes a sentence like [`JsonMessage::parse`].
+    pub fn unknown_destination(self, dest: &str, servers: u32) -> String {
+        let (first, last) = (self.name_of(NodeId(1)), self.name_of(NodeId(servers)));
+        let advice = match dest {
+            "n0" => "add `--first-node n0` to count the nodes as Maelstrom does".into(),
+            _ => format!("send to a server, `{first}` to `{last}`, or to the `src` of a request"),
+        };
+        format!("sent a message to the unknown node `{}`; {advice}", excerpt(dest.as_bytes()))
+    }
 }
 
 /// Whether an error code promises that the operation has no effect, now or later. All other codes,
@@ -89,3 +110,5 @@ pub fn is_definite(code: u64) -> bool {
 
 /// The error code for a key that does not exist.
 pub const NO_SUCH_KEY: u64 = 20;
+/// The error code for a compare-and-set whose `from` is not the value.
+pub const VALUE_DIFFERS: u64 = 22;

@@ -3,5 +3,6 @@
 
 mod bad_input;
 mod harness;
+mod operations;
 mod processes;
 mod verdicts;
