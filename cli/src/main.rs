@@ -28,7 +28,7 @@ fn main() -> ExitCode {
     #[cfg(feature = "sim")]
     let matches = sim::cli::parse(program);
     #[cfg(not(feature = "sim"))]
-    let matches = program.get_matches();
+    let matches = userio::expand_paths!(program).get_matches();
     #[cfg(feature = "net")]
     if let Some(code) = commands::execute(&matches, command) {
         return code;

@@ -135,6 +135,11 @@ pub fn write(timeline: &Timeline) -> String {
     text
 }
 
+/// An upper bound for the number of JSON values in a text, without parsing it.
+pub fn most_values(text: &str) -> usize {
+    1 + text.bytes().filter(|byte| matches!(byte, b',' | b'{' | b'[')).count()
+}
+
 /// Why files of events cannot be read, as one line for the user.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
@@ -179,8 +184,9 @@ pub fn read(files: &[(String, String)]) -> Result<(Timeline, Vec<String>), Event
 
 struct Merger {
     timeline: Timeline,
-    /// For each lane, the events that wait for their place, with their ranks in the input.
-    queues: Vec<VecDeque<(usize, EventLine)>>,
+    /// For each lane, the events that wait for their place, with their ranks in the input. In
+    /// boxes, the spare capacity of a queue costs little.
+    queues: Vec<VecDeque<(usize, Box<EventLine>)>>,
     /// All ids, with the position of each event that has its place.
     positions: BTreeMap<String, Option<usize>>,
     violation: Option<FailedCheck<String>>,
@@ -233,7 +239,7 @@ impl Merger {
                 self.lane(node)?;
             }
         }
-        self.queues[lane].push_back((self.count, event));
+        self.queues[lane].push_back((self.count, Box::new(event)));
         self.count += 1;
         Ok(true)
     }
@@ -279,6 +285,7 @@ impl Merger {
         // How far the clock of each node is known to be behind.
         let mut lags = vec![0; self.queues.len()];
         let mut now = start;
+        self.timeline.events.reserve_exact(self.count);
         for position in 0..self.count {
             let (time, lane) = self.next(&lags)?;
             let (_, line) = self.queues[lane].pop_front().expect("the lane has an event");
@@ -286,7 +293,7 @@ impl Merger {
             lags[lane] += now - time;
             let find = |id: Option<String>| *self.positions.get(&id?)?;
             let (cause, point) = (find(line.cause), find(line.point));
-            let EventLine { id, kind, text, peer, outcome, changes, source, marks, .. } = line;
+            let EventLine { id, kind, text, peer, outcome, changes, source, marks, .. } = *line;
             self.positions.extend(id.map(|id| (id, Some(position))));
             let time = now - start;
             let event = TimelineEvent {

@@ -147,7 +147,7 @@ async fn run(args: BenchArgs) -> CliResult {
 impl BenchArgs {
     /// The ring, if the directory of the test has one.
     fn ring(&self) -> Result<Option<RingFile>, CliError> {
-        let dir = self.dir.clone().or_else(|| variable(DIR).map(PathBuf::from));
+        let dir = self.dir.clone().or_else(|| variable(DIR).map(userio::path::expand));
         let dir = dir.filter(|dir| self.endpoint.is_empty() && dir.join(RING_FILE).exists());
         dir.map(|dir| RingFile::load(&dir).map_err(CliError::usage)).transpose()
     }

@@ -54,7 +54,7 @@ impl ClusterArgs {
             return Ok(Location::Endpoints(self.endpoint.clone()));
         }
         match (variable(DIR), variable(ENDPOINT)) {
-            (Some(dir), None) => Ok(Location::Dir(dir.into())),
+            (Some(dir), None) => Ok(Location::Dir(userio::path::expand(dir))),
             (None, Some(endpoints)) => {
                 let endpoints = endpoints.to_string_lossy();
                 let endpoints = endpoints.split(',').map(|endpoint| endpoint.trim().into());
@@ -87,6 +87,7 @@ impl ClusterArgs {
         };
         let mut options = ClientOptions { timeout: self.timeout, ..ClientOptions::default() };
         if let Some(file) = &self.secret_file {
+            userio::secret::warn_of_mark(file);
             options = options.with_secret_file(file).map_err(CliError::usage)?;
         } else {
             options.secret = secret_from_environment()?;

@@ -2,7 +2,11 @@
 
 use super::CliError;
 use bytes::Bytes;
-use std::io::{Read, stdin};
+use std::io::stdin;
+use userio::text::{bytes_of, read_bytes};
+
+/// Far above what a store accepts, so that the store names its own limit.
+const MAX_BYTES: u64 = 64 << 20;
 
 #[derive(clap::Args)]
 pub struct ValueArgs {
@@ -41,7 +45,7 @@ impl ValueArgs {
             return Ok(Bytes::copy_from_slice(text.as_bytes()));
         }
         if let Some(file) = text.strip_prefix('@') {
-            let content = std::fs::read(file);
+            let content = read_bytes(userio::path::expand(file), MAX_BYTES);
             let content = content.map_err(|error| unreadable(&format!("`{file}`"), error));
             return content.map(Bytes::from);
         }
@@ -53,9 +57,9 @@ impl ValueArgs {
                 "standard input is already in use: use @FILE, or --raw for the value `-`",
             ));
         }
-        let mut content = Vec::new();
-        stdin().read_to_end(&mut content).map_err(|error| unreadable("standard input", error))?;
-        Ok(content.into())
+        bytes_of(stdin(), MAX_BYTES)
+            .map(Bytes::from)
+            .map_err(|error| unreadable("standard input", error))
     }
 }
 

@@ -20,3 +20,5 @@ mod report;
 mod shrink;
 #[cfg(feature = "zoo")]
 mod timelines;
+#[cfg(feature = "zoo")]
+mod user_files;

@@ -103,3 +103,15 @@ fn a_refused_file_gets_its_cause() {
         assert!(code == 2 && error.contains(expected), "{code} {error}");
     }
 }
+
+#[test]
+fn a_configuration_in_utf16_keeps_its_comments_and_its_tilde() {
+    let sandbox = Sandbox::new("utf16");
+    let (file, plain) = (sandbox.root.join("file.toml"), format!("secret_file = '~/s'\n{TABLES}"));
+    let saved = format!("\u{feff}{}", plain.replace('\n', "\r\n"));
+    fs::write(&file, Vec::from_iter(saved.encode_utf16().flat_map(u16::to_le_bytes))).unwrap();
+    let config = ClusterConfig::load(&file).unwrap();
+    assert_eq!(config.secret_file, std::env::home_dir().map(|home| home.join("s")));
+    config.save(&file).unwrap();
+    assert_eq!(sandbox.read("file.toml"), plain);
+}

@@ -5,4 +5,5 @@
 
 pub mod output;
 pub mod path;
+pub mod secret;
 pub mod text;

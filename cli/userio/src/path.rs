@@ -31,3 +31,23 @@ pub fn quoted(path: impl AsRef<Path>) -> String {
     let text = if text.starts_with('-') { format!("./{text}").into() } else { text };
     shlex::try_quote(&text).map_or_else(|_| text.to_string(), String::from)
 }
+
+/// Makes a `clap::Command` and its subcommands [`expand`] each argument that is a `PathBuf`. As a
+/// macro, it spares the libraries that read files a dependency on clap.
+#[macro_export]
+macro_rules! expand_paths {
+    ($command:expr) => {{
+        use ::clap::builder::{PathBufValueParser, TypedValueParser, ValueParser};
+        fn expanding(command: ::clap::Command) -> ::clap::Command {
+            // Only this text tells clap's parser from one that a program has chosen.
+            let plain = format!("{:?}", ValueParser::path_buf());
+            command.mut_subcommands(expanding).mut_args(|arg| {
+                match format!("{:?}", arg.get_value_parser()) == plain {
+                    true => arg.value_parser(PathBufValueParser::new().map($crate::path::expand)),
+                    false => arg,
+                }
+            })
+        }
+        expanding($command)
+    }};
+}

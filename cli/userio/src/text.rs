@@ -20,7 +20,7 @@ pub struct TextLimits {
 }
 
 impl TextLimits {
-    /// For configuration, secrets, certificates and the like.
+    /// For configuration, tokens, certificates and the like.
     pub const SMALL: TextLimits = TextLimits::mib(4, 4);
 
     /// Limits in MiB.
@@ -35,6 +35,14 @@ impl TextLimits {
 /// If the file cannot be read, exceeds a limit, or is not text.
 pub fn read(path: impl AsRef<Path>, limits: TextLimits) -> io::Result<String> {
     open(path, limits)?.into_string()
+}
+
+/// Like [`read`], for a format that ignores comments in any encoding.
+///
+/// # Errors
+/// If the file cannot be read, or exceeds a limit.
+pub fn read_lossy(path: impl AsRef<Path>, limits: TextLimits) -> io::Result<String> {
+    Ok(String::from_utf8_lossy(&bytes_of(open(path, limits)?, u64::MAX)?).into_owned())
 }
 
 /// Opens a file, a pipe or a device, to read it piece by piece.

@@ -12,6 +12,7 @@ use sim::timeline::{story, text};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use userio::text::TextLimits;
 
 const INCLUDE: &str = "{{#include ../generated/";
 
@@ -56,7 +57,7 @@ pub fn write_sources(checkout: &Path, directory: &Path) -> Result<(), String> {
         if entry.file_type().is_dir() || name.starts_with("answers") {
             continue;
         }
-        let text = fs::read_to_string(entry.path())
+        let text = userio::text::read(entry.path(), TextLimits::SMALL)
             .map_err(|error| format!("cannot read `{}`: {error}", entry.path().display()))?;
         write(&directory.join(name), &text)?;
         for bug in included_bugs(&text) {

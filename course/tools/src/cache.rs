@@ -45,7 +45,7 @@ pub fn files_of(dir: &Path) -> io::Result<FileTree> {
 
 /// The XDG Base Directory Specification ignores an empty or relative path.
 fn root() -> Result<PathBuf, String> {
-    let absolute = |name| std::env::var_os(name).map(PathBuf::from).filter(|it| it.is_absolute());
+    let absolute = |name| userio::path::from_env(name).filter(|it| it.is_absolute());
     let cache = absolute("XDG_CACHE_HOME").or_else(|| Some(absolute("HOME")?.join(".cache")));
     let cache = cache.ok_or("cannot find a cache directory (set `XDG_CACHE_HOME` or `HOME`)")?;
     Ok(cache.join("shardlab"))

@@ -17,5 +17,5 @@ pub fn command() -> clap::Command {
 /// Runs the command line. Returns `None` if it names none of these commands.
 pub fn main() -> Option<ExitCode> {
     command().find_subcommand(std::env::args_os().skip(1).find(|word| word != "help")?)?;
-    crate::execute(&command().get_matches())
+    crate::execute(&userio::expand_paths!(command()).get_matches())
 }

@@ -10,8 +10,8 @@ use shardlab_labs::PlantedBug;
 use sim::labrpc::sim::{RunLimits, SimDuration};
 use sim::plan::{Action, FinalPhase, Knobs, Plan, Step};
 use sim::scenario::Suite;
-use std::io::Read;
 use std::path::{Path, PathBuf};
+use userio::text::{self, TextLimits};
 
 const DEFAULT_BUGS: &str = "votes-twice,longest-log-wins,commits-older-term,\
                             snapshot-has-current-term,old-snapshot-installed";
@@ -21,7 +21,7 @@ const SEEDS_TO_KILL: usize = 18;
 const MAX_STEPS: usize = 12;
 const MAX_SERVERS: u32 = 5;
 const MAX_EVENTS: u64 = 20_000;
-const MAX_FILE_BYTES: u64 = 64 << 10;
+const LIMITS: TextLimits = TextLimits { line: 64 << 10, file: 64 << 10 };
 
 #[derive(clap::Args)]
 pub struct KillsArgs {
@@ -85,13 +85,8 @@ fn raft_bug(name: &str) -> Result<&'static PlantedBug, String> {
 
 impl FairPlan {
     fn read(file: &Path) -> Result<FairPlan, String> {
-        let mut text = String::new();
-        std::fs::File::open(file)
-            .and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_string(&mut text))
-            .map_err(|why| format!("cannot read the file: {why}"))?;
-        if text.len() as u64 > MAX_FILE_BYTES {
-            return Err(format!("the file has more than {MAX_FILE_BYTES} bytes"));
-        }
+        let text =
+            text::read(file, LIMITS).map_err(|why| format!("cannot read the file: {why}"))?;
         let mut plan = Plan::from_json(&text).map_err(|why| why.to_string())?;
         check_rules(&plan)?;
         let suite = reference_suite(&plan.suite)?;

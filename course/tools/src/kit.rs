@@ -316,8 +316,7 @@ fn library_of(line: &str) -> Option<(bool, (String, PathBuf))> {
 
 /// The checkout that [`KIT_VARIABLE`] names, if the variable is set and not empty.
 pub(crate) fn named_checkout() -> Option<Result<PathBuf, String>> {
-    let named = std::env::var_os(KIT_VARIABLE).filter(|name| !name.is_empty());
-    named.map(|name| require_checkout(name.as_ref()))
+    userio::path::from_env(KIT_VARIABLE).map(|dir| require_checkout(&dir))
 }
 
 pub(crate) fn require_checkout(dir: &Path) -> Result<PathBuf, String> {

@@ -43,6 +43,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 use tokio_util::either::Either;
+use userio::text::{self, TextLimits};
 
 #[doc(hidden)]
 pub use crate::compat::api::items::net_tls::*;
@@ -363,9 +364,13 @@ impl ServerCertVerifier for Authority {
     }
 }
 
+fn read_pem(path: &Path) -> Result<Vec<u8>, pem::Error> {
+    text::read_lossy(path, TextLimits::SMALL).map(String::into_bytes).map_err(pem::Error::Io)
+}
+
 fn certificates(path: &Path, wanted: &str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let read =
-        CertificateDer::pem_file_iter(path).and_then(|all| all.collect::<Result<Vec<_>, _>>());
+    let read = read_pem(path)
+        .and_then(|text| CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>());
     let read =
         read.and_then(|all| if all.is_empty() { Err(pem::Error::NoItemsFound) } else { Ok(all) });
     read.map_err(|why| TlsError::of_pem(path, wanted, why))
@@ -375,8 +380,9 @@ fn certificates(path: &Path, wanted: &str) -> Result<Vec<CertificateDer<'static>
 fn own(files: &TlsFiles, provider: &CryptoProvider) -> Result<CertifiedKey, TlsError> {
     let (cert, path) = (certificates(&files.cert, "certificate")?, files.key.as_path());
     let wanted = "private key";
-    let key =
-        PrivateKeyDer::from_pem_file(path).map_err(|why| TlsError::of_pem(path, wanted, why))?;
+    let key = read_pem(path)
+        .and_then(|text| PrivateKeyDer::from_pem_slice(&text))
+        .map_err(|why| TlsError::of_pem(path, wanted, why))?;
     let mode = std::fs::metadata(path)
         .map_err(|why| TlsError::of_pem(path, wanted, pem::Error::Io(why)))?;
     if mode.permissions().mode() & 0o007 != 0 {

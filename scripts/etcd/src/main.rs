@@ -153,7 +153,7 @@ fn main() -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {
-            eprintln!("error: {why}");
+            userio::errln!("error: {why}");
             ExitCode::FAILURE
         }
     }
@@ -201,12 +201,14 @@ async fn compare(args: &Args) -> Reply<()> {
                 both.measure(**interface, *kind, load, round, results.of(*kind)).await?;
             }
         }
-        eprintln!("round {} of {}", round + 1, args.rounds);
+        userio::errln!("round {} of {}", round + 1, args.rounds);
     }
     print(args, &syncs, &results, idle);
     if args.http {
         let (_, watched) = with_dashboard(&both.ours.http_address, both.idle()).await?;
-        println!("CPU cores used by shardlab while idle, with an open dashboard: {watched:.3}");
+        userio::outln!(
+            "CPU cores used by shardlab while idle, with an open dashboard: {watched:.3}"
+        );
     }
     failures(&results)
 }
@@ -277,12 +279,15 @@ fn print(
 ) {
     let ms = |percent| syncs.value_at_percentile(percent) as f64 / 1e3;
     let (clients, value_size, keys) = (args.clients, args.value_size, args.keys);
-    println!("three servers for each cluster on this machine, data in {}", args.dir.display());
-    println!(
+    userio::outln!(
+        "three servers for each cluster on this machine, data in {}",
+        args.dir.display()
+    );
+    userio::outln!(
         "{clients} clients in a closed loop, values of {value_size} bytes, {keys} keys, {} rounds",
         args.rounds
     );
-    println!(
+    userio::outln!(
         "fdatasync after an append of {} bytes, {} times: p50 {:.2} ms, p99 {:.2} ms",
         disk::APPENDED,
         syncs.len(),
@@ -290,20 +295,24 @@ fn print(
         ms(99.0)
     );
     for [base, ours] in args.comparisons() {
-        println!("\n{:<38}{:>12}{:>12}{:>10}", "", base.name(), ours.name(), "ratio");
+        userio::outln!("\n{:<38}{:>12}{:>12}{:>10}", "", base.name(), ours.name(), "ratio");
         let (base, ours) = (&results[base], &results[ours]);
         if args.mixed {
-            print!("{}", table::rows("operations", &base.mixed, &ours.mixed));
+            userio::out!("{}", table::rows("operations", &base.mixed, &ours.mixed));
             continue;
         }
-        print!("{}", table::rows("writes", &base.writes, &ours.writes));
-        print!("{}", table::rows("reads", &base.reads, &ours.reads));
+        userio::out!("{}", table::rows("writes", &base.writes, &ours.writes));
+        userio::out!("{}", table::rows("reads", &base.reads, &ours.reads));
         let ratio = |results: &Results| results.reads.rate() / results.writes.rate();
-        println!("{:<38}{:>12.2}{:>12.2}", "reads / writes", ratio(base), ratio(ours));
-        println!("{:<38}{:>24}", "disk operations during reads", ours.reads.disk_operations);
+        userio::outln!("{:<38}{:>12.2}{:>12.2}", "reads / writes", ratio(base), ratio(ours));
+        userio::outln!("{:<38}{:>24}", "disk operations during reads", ours.reads.disk_operations);
     }
     let etcd = version(&args.etcd);
-    println!("\nCPU cores used while idle: {:.3} by {etcd}, {:.3} by shardlab", idle.0, idle.1);
+    userio::outln!(
+        "\nCPU cores used while idle: {:.3} by {etcd}, {:.3} by shardlab",
+        idle.0,
+        idle.1
+    );
 }
 
 /// Fails if any operation failed, because fast failures would look like good performance.

@@ -25,6 +25,7 @@ use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use userio::text::{self, TextLimits};
 
 /// The name of the client certificate.
 pub(crate) const CLIENT: &str = "client";
@@ -87,7 +88,7 @@ impl CertificateAuthority {
     pub fn load(cluster: &ClusterConfig) -> Result<Option<CertificateAuthority>, CertificateError> {
         let Some(files) = &cluster.tls else { return Ok(None) };
         let path = ca_key_path(files);
-        let key = fs::read_to_string(&path).map_err(|error| error.to_string());
+        let key = text::read(&path, TextLimits::SMALL).map_err(|error| error.to_string());
         let key = key.and_then(|pem| KeyPair::from_pem(&pem).map_err(|error| error.to_string()));
         let key = key.map_err(|reason| CertificateError::Key { path, reason })?;
         let issuer = Issuer::new(ca_params(cluster.cluster), key);

@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use userio::text::{self, TextLimits};
 
 pub(crate) const IDENTITY: &str = "owner";
 /// What an interrupted [`write_atomically`] leaves behind.
@@ -240,7 +241,7 @@ fn has_others(path: &Path, expected: &[&str]) -> io::Result<bool> {
 
 /// The format of a data directory; `None` if it has no readable `owner`.
 pub(crate) fn format_in(path: &Path) -> Option<u32> {
-    format_of(&fs::read_to_string(path.join(IDENTITY)).ok()?)
+    format_of(&text::read(path.join(IDENTITY), TextLimits::SMALL).ok()?)
 }
 
 /// Reads the identity that a node has recorded in its data directory; `None` if there is none.
@@ -254,7 +255,7 @@ pub(crate) fn read_identity(path: &Path) -> Result<Option<NodeIdentity>, DataDir
 pub(crate) fn read_identity_file(path: &Path) -> Result<Option<NodeIdentity>, DataDirError> {
     let unreadable =
         |reason: String| DataDirError::UnreadableIdentity { path: path.into(), reason };
-    let text = match fs::read_to_string(path) {
+    let text = match text::read(path, TextLimits::SMALL) {
         Ok(text) => text,
         Err(missing) if missing.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(unreadable(error.to_string())),
@@ -286,7 +287,7 @@ struct RecordedStage {
 }
 
 pub(crate) fn read_stage(path: &Path) -> RolloutStage {
-    let text = fs::read_to_string(path.join(IDENTITY)).unwrap_or_default();
+    let text = text::read(path.join(IDENTITY), TextLimits::SMALL).unwrap_or_default();
     toml::from_str(&text).map_or(RolloutStage::Mixed, |it: RecordedStage| it.rollout)
 }
 

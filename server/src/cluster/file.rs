@@ -12,6 +12,8 @@ use labrpc::NodeId;
 use labrpc::net::TlsFiles;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
+use userio::path::resolve;
+use userio::text::{self, TextLimits};
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -113,7 +115,7 @@ impl ClusterConfig {
     /// Reads a configuration file. Fails if the file is unreadable or the configuration invalid.
     pub fn load(path: &Path) -> Result<ClusterConfig, ConfigError> {
         let location = path.display().to_string();
-        let text = std::fs::read_to_string(path).map_err(|error| ConfigError {
+        let text = text::read(path, TextLimits::SMALL).map_err(|error| ConfigError {
             location: location.clone(),
             problem: format!("cannot read the cluster configuration: {error}"),
         })?;
@@ -138,14 +140,14 @@ impl ClusterConfig {
             node,
             removed,
         } = file;
-        let secret_file = secret_file.map(|file| base.join(file));
+        let secret_file = secret_file.map(|file| resolve(base, file));
         let tls = tls.map(|TomlTls { ca_file, cert_file, key_file }| TlsFiles {
-            ca: base.join(ca_file),
-            cert: base.join(cert_file),
-            key: base.join(key_file),
+            ca: resolve(base, ca_file),
+            cert: resolve(base, cert_file),
+            key: resolve(base, key_file),
         });
         let TomlHttp { listen, token_file, tls: http_tls } = http;
-        let token_file = token_file.map(|file| base.join(file));
+        let token_file = token_file.map(|file| resolve(base, file));
         let http = HttpConfig { listen, token_file, tls: http_tls };
         let new = ClusterConfig { storage, ..ClusterConfig::new(cluster) };
         let mut config =
@@ -158,7 +160,7 @@ impl ClusterConfig {
             let TomlNode { name, role, id, address, listen, http, dir, joins, replaces, .. } = node;
             let TomlNode { redis, memcached, discovery, .. } = node;
             let (role, id) = role_and_id(&name, role, id)?;
-            let dir = base.join(dir.as_deref().unwrap_or(&name));
+            let dir = resolve(base, dir.as_deref().unwrap_or(&name));
             config.add(NodeConfig {
                 id,
                 name,

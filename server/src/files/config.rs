@@ -6,6 +6,7 @@ use serde::de::DeserializeOwned;
 use std::io::Write;
 use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::Path;
+use userio::text::{self, TextLimits};
 
 /// Why a configuration cannot be used, in one line.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -27,16 +28,15 @@ pub(crate) fn read_tls(files: &TlsFiles) -> Result<Tls, ConfigError> {
 /// Reads a shared secret. Ignores whitespace before and after the secret.
 pub(crate) fn read_secret(path: &Path) -> Result<Secret, ConfigError> {
     let invalid = |problem| ConfigError { location: path.display().to_string(), problem };
-    let bytes =
-        std::fs::read(path).map_err(|error| invalid(format!("cannot read the secret: {error}")))?;
-    let secret = bytes.trim_ascii();
+    let secret = userio::secret::read(path)
+        .map_err(|error| invalid(format!("cannot read the secret: {error}")))?;
     if secret.len() < Secret::MIN_LEN {
         let (length, min) = (secret.len(), Secret::MIN_LEN);
         return Err(invalid(format!(
             "the secret has {length} bytes: use at least {min} random bytes"
         )));
     }
-    Ok(Secret::new(secret))
+    Ok(Secret::new(&secret))
 }
 
 /// Parses a file. The error is one line, which refers to the `page` about its format.
@@ -54,6 +54,15 @@ pub(crate) fn parse_toml<T: DeserializeOwned>(text: &str, page: &str) -> Result<
         let problem = error.message().trim().replace('\n', ", ");
         format!("{line}{problem}{hint} (see {page})")
     })
+}
+
+/// The text of a file that will be written again. A file in UTF-8 keeps its mark and line ends.
+pub(crate) fn read_to_rewrite(path: &Path) -> std::io::Result<String> {
+    let bytes = text::read_bytes(path, TextLimits::SMALL.file)?;
+    match str::from_utf8(&bytes) {
+        Ok(text) if !text.contains('\0') && !text.contains("\n\u{feff}") => Ok(text.into()),
+        _ => text::decode(&bytes),
+    }
 }
 
 /// After a crash, the file has its old text or the new one.

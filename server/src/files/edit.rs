@@ -1,7 +1,7 @@
 //! Saves a configuration as an edit of its file, so that the operator's comments, order and
 //! spelling stay. This module does not know what the keys mean.
 
-use super::config::write_atomically;
+use super::config::{read_to_rewrite, write_atomically};
 use std::io;
 use std::path::Path;
 use toml_edit::{ArrayOfTables, Decor, DocumentMut, Item, RawString, Table, TableLike};
@@ -23,7 +23,7 @@ impl TomlLayout<'_> {
     pub fn save(&self, path: &Path, new: &str) -> io::Result<()> {
         // A link stays a link.
         let path = path.canonicalize().unwrap_or_else(|_| path.into());
-        let edited = std::fs::read_to_string(&path).ok().and_then(|old| self.edit(&old, new));
+        let edited = read_to_rewrite(&path).ok().and_then(|old| self.edit(&old, new));
         write_atomically(&path, edited.as_deref().unwrap_or(new))
     }
 

@@ -2,6 +2,7 @@
 //! `docs/how-to/upgrade.md` lists all formats.
 
 use serde::Deserialize;
+use userio::text::{self, TextLimits};
 
 /// The format of configurations, and of the data directories of a ring. Also the earliest format
 /// with which a node of a cluster starts.
@@ -45,5 +46,6 @@ pub(crate) fn check_config(text: &str) -> Result<(), String> {
 /// The key `format` for a configuration that is written to this path. A file without the key stays
 /// without it: its nodes may still run a release that refuses the key.
 pub(crate) fn to_write(path: &std::path::Path) -> Option<u32> {
-    std::fs::read_to_string(path).map_or(Some(FORMAT), |text| format_of(&text).and(Some(FORMAT)))
+    text::read(path, TextLimits::SMALL)
+        .map_or(Some(FORMAT), |text| format_of(&text).and(Some(FORMAT)))
 }

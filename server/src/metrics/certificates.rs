@@ -3,6 +3,7 @@
 
 use labrpc::net::TlsFiles;
 use std::path::Path;
+use userio::text::{self, TextLimits};
 use yasna::tags::TAG_UTCTIME;
 use yasna::{ASN1Result, BERReader, Tag};
 
@@ -23,7 +24,8 @@ pub(super) fn read(files: &TlsFiles) -> Vec<CertificateExpiry> {
 
 /// TLS has just loaded the file, and has reported any damage.
 fn read_file(path: &Path, kind: fn(usize) -> &'static str) -> Vec<CertificateExpiry> {
-    let blocks = pem::parse_many(std::fs::read(path).unwrap_or_default()).unwrap_or_default();
+    let text = text::read_lossy(path, TextLimits::SMALL).unwrap_or_default();
+    let blocks = pem::parse_many(text).unwrap_or_default();
     let certificates = blocks.iter().filter(|block| block.tag() == "CERTIFICATE");
     let expiries = (1..).zip(certificates).filter_map(|(position, block)| {
         let unix_seconds = not_after(block.contents()).ok()?.try_into().unwrap_or(0);

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use shardlab::ring::{Bug, MAX_VIRTUAL_NODES, Member, MemberTable, Quorums, RingConfig};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use userio::text::{self, TextLimits};
 
 /// The name of the file in the directory of a ring.
 pub const RING_FILE: &str = "ring.toml";
@@ -65,8 +66,10 @@ impl RingFile {
     pub fn load(dir: &Path) -> Result<RingFile, ConfigError> {
         let path = dir.join(RING_FILE);
         let invalid = |problem| ConfigError { location: path.display().to_string(), problem };
-        let text = std::fs::read_to_string(&path)
-            .map_err(|error| invalid(format!("{error}; create a ring with `ring up`")))?;
+        let text = text::read(&path, TextLimits::SMALL).map_err(|error| match path.exists() {
+            true => invalid(error.to_string()),
+            false => invalid(format!("{error}; create a ring with `ring up`")),
+        })?;
         format::check_config(&text).map_err(invalid)?;
         let file = parse_toml(&without_format(&text), "docs/reference/ring.md").map_err(invalid)?;
         let file = RingFile { dir: dir.into(), ..file };
@@ -159,7 +162,10 @@ impl RingFile {
 
     /// The settings of a host that can reach all nodes. Fails if the secret is unusable.
     pub(super) fn host_config(&self, id: NodeId) -> Result<HostConfig, ConfigError> {
-        let secret = self.secret_file.as_ref().map(|file| read_secret(&self.dir.join(file)));
+        let secret = self
+            .secret_file
+            .as_ref()
+            .map(|file| read_secret(&userio::path::resolve(&self.dir, file)));
         Ok(HostConfig {
             peers: self.nodes.iter().map(|node| (node.id, node.address.clone())).collect(),
             secret: secret.transpose()?,

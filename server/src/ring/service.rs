@@ -14,9 +14,9 @@ use futures::future::BoxFuture;
 use labrpc::NodeId;
 use labrpc::net::{Host, HostConfig, create_dir_durably};
 use shardlab::ring::{RingConfig, RingEvent, RingServer};
-use std::fs;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
+use userio::text::{self, TextLimits};
 
 /// The file with the format of a data directory. A directory without it has format 2.
 const FORMAT_FILE: &str = "format";
@@ -84,7 +84,7 @@ impl NodeService for RingService<'_> {
         let failed = |error| DataDirError::Io { path: dir.into(), error };
         create_dir_durably(dir).map_err(failed)?;
         let (lock, file) = (lock_pid(dir)?, dir.join(FORMAT_FILE));
-        match fs::read_to_string(&file).ok().and_then(|text| format_of(&text)) {
+        match text::read(&file, TextLimits::SMALL).ok().and_then(|text| format_of(&text)) {
             Some(found) if found > FORMAT => {
                 let difference = describe_newer(found, FORMAT);
                 return Err(DataDirError::WrongIdentity { path: dir.into(), difference });
@@ -98,7 +98,8 @@ impl NodeService for RingService<'_> {
     fn prepare(&self, _: &mut HostConfig) -> Result<Self::Prepared, NodeError> {
         let RingService { file, node } = self;
         let Some(address) = node.http.as_deref().map(resolve).transpose()? else { return Ok(None) };
-        let token_file = file.token_file.as_ref().map(|token| file.dir.join(token));
+        let token_file =
+            file.token_file.as_ref().map(|token| userio::path::resolve(&file.dir, token));
         let access = Access::for_ring(token_file.as_deref(), address)?;
         Ok(Some((Listener::bind(address, None, ClientLimits::default())?, access)))
     }

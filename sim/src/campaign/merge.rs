@@ -14,9 +14,23 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io::{BufRead, BufReader};
+use std::io::BufRead;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use userio::text::TextLimits;
+
+const LIMITS: TextLimits = TextLimits::mib(8, 16 << 10);
+const MAX_LINES: u64 = 20_000_000;
+const MAX_BAD_LINES: usize = 100_000;
+/// The memory for the runs of all files, and estimates of what a run and a series take of it.
+const MAX_KEPT_BYTES: usize = 1_536 << 20;
+const RUN_BYTES: usize = 256;
+const SERIES_BYTES: usize = 2_048;
+
+/// An estimate of the memory for these texts, each as an entry of a collection.
+fn kept_bytes<'a>(texts: impl IntoIterator<Item = &'a String>) -> usize {
+    texts.into_iter().map(|text| 192 + text.len()).sum()
+}
 
 /// Runs that differ only in their seed.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -38,9 +52,12 @@ impl Series {
         Job { suite, scenario, seed, bug, disabled_checks: mute }
     }
 
+    fn names(&self) -> impl Iterator<Item = &String> {
+        [&self.suite, &self.scenario].into_iter().chain(&self.bug).chain(&self.disabled_checks)
+    }
+
     fn check_names(&self) -> Result<(), String> {
-        let names = [&self.suite, &self.scenario].into_iter().chain(&self.bug);
-        names.chain(&self.disabled_checks).try_for_each(|name| check_printable(name))
+        self.names().try_for_each(|name| check_printable(name))
     }
 }
 
@@ -150,6 +167,7 @@ struct FindingLine {
 #[derive(Default)]
 pub struct Merged {
     files: Vec<PathBuf>,
+    kept_bytes: usize,
     runs: BTreeMap<Series, BTreeMap<u64, Run>>,
     /// For each mark: in how many runs it was reached, and how many times in total.
     pub marks: Vec<(u64, u64)>,
@@ -169,10 +187,22 @@ impl Merged {
     /// Adds the runs of a file.
     ///
     /// # Errors
-    /// If the file cannot be read, or has a newer format.
+    /// If the file cannot be read, exceeds a limit, or has a newer format.
     pub fn read(&mut self, path: &Path) -> std::io::Result<FileSummary> {
-        let file = std::fs::File::open(path)?;
-        self.take(path, BufReader::new(file))
+        self.take(path, userio::text::open(path, LIMITS)?)
+    }
+
+    fn check_limits(&self, line: u64, read: &FileSummary) -> std::io::Result<()> {
+        let limit = if line > MAX_LINES {
+            format!("{MAX_LINES} lines; split the file")
+        } else if read.bad.len() > MAX_BAD_LINES {
+            format!("{MAX_BAD_LINES} unreadable lines; name a file of `run --json`")
+        } else if self.kept_bytes > MAX_KEPT_BYTES {
+            format!("{} MiB of memory; report fewer runs at a time", MAX_KEPT_BYTES >> 20)
+        } else {
+            return Ok(());
+        };
+        Err(std::io::Error::other(format!("line {line}: the results exceed the limit of {limit}")))
     }
 
     fn take(&mut self, path: &Path, lines: impl BufRead) -> std::io::Result<FileSummary> {
@@ -181,6 +211,7 @@ impl Merged {
         let mut read = FileSummary::default();
         for (line, text) in (1..).zip(lines.split(b'\n')) {
             let (text, line_ref) = (text?, LineRef { file: self.files.len() as u32 - 1, line });
+            self.check_limits(line, &read)?;
             if text.iter().all(u8::is_ascii_whitespace) {
                 continue;
             }
@@ -188,7 +219,10 @@ impl Merged {
                 Ok(Some(true)) => read.fresh += 1,
                 Ok(Some(false)) => read.again += 1,
                 Ok(None) => {}
-                Err(LineError::Unreadable(why)) => read.bad.push(BadLine { line, why }),
+                Err(LineError::Unreadable(why)) => {
+                    self.kept_bytes += kept_bytes([&why]);
+                    read.bad.push(BadLine { line, why });
+                }
                 Err(LineError::Newer(format)) => {
                     let why = format!(
                         "line {line}: the results have format {format}, which is newer than this \
@@ -206,6 +240,11 @@ impl Merged {
     fn line(&mut self, line_ref: LineRef, text: &[u8]) -> Result<Option<bool>, LineError> {
         let (format, line) = result_line::read(text)?;
         if line.get("found").is_none_or(Value::is_null) {
+            if format < FORMAT {
+                // See `Run::counted`. Each text has two quotes.
+                let quotes = text.iter().filter(|byte| **byte == b'"').count();
+                self.kept_bytes += text.len() + 16 * quotes + 4 * MARKS.len();
+            }
             return Ok(Some(self.summary(
                 line_ref,
                 format,
@@ -222,6 +261,7 @@ impl Merged {
         };
         let (seed, series) = (job.seed, Series::from(job));
         series.check_names()?;
+        self.kept_bytes += kept_bytes([&detail]);
         let (is_fresh, run) = self.run(series, seed, line_ref);
         if word != "DIVERGED" {
             run.stopped_in = run.stopped_in.max(format);
@@ -259,6 +299,7 @@ impl Merged {
         let texts = summary.violation.iter().map(|violation| &violation.check);
         let mut texts = texts.chain(&summary.waived).chain(&summary.not_checked);
         texts.try_for_each(|text| check_printable(text))?;
+        self.kept_bytes += kept_bytes(summary.violation.iter().map(|it| &it.check));
         let (is_fresh, run) = self.run(series, summary.seed, line_ref.clone());
         let is_first = run.digests.is_empty();
         let is_newest = run.digests.iter().all(|known| known.format < format);
@@ -288,12 +329,16 @@ impl Merged {
     }
 
     fn run(&mut self, series: Series, seed: u64, line_ref: LineRef) -> (bool, &mut Run) {
-        let runs = self.runs.entry(series).or_default();
+        let runs = self.runs.entry(series).or_insert_with_key(|series| {
+            self.kept_bytes += SERIES_BYTES + kept_bytes(series.names());
+            BTreeMap::new()
+        });
         let is_fresh = !runs.contains_key(&seed);
+        self.kept_bytes += if is_fresh { RUN_BYTES } else { 2 * size_of::<ReportedDigest>() };
         let new = || Run {
             line_ref,
             findings: Vec::new(),
-            digests: Vec::new(),
+            digests: Vec::with_capacity(1),
             stopped_in: 0,
             counted: None,
         };
@@ -314,7 +359,10 @@ impl Merged {
             [(&mut self.waived, &summary.waived), (&mut self.not_checked, &summary.not_checked)]
         {
             for name in names {
-                let runs = totals.entry(name.clone()).or_default();
+                let runs = totals.entry(name.clone()).or_insert_with(|| {
+                    self.kept_bytes += kept_bytes([name]);
+                    0
+                });
                 *runs = change(*runs, 1);
             }
             totals.retain(|_, runs| *runs > 0);

@@ -115,7 +115,10 @@ impl FailureStore<'_> {
         for copy in 1..=MAX_ENTRIES {
             let directory =
                 root.join(if copy == 1 { name.clone() } else { format!("{name}-{copy}") });
-            let read = |file| fs::read_to_string(directory.join(file)).unwrap_or_default();
+            let read = |file| {
+                userio::text::read(directory.join(file), super::source::PLAN_LIMITS)
+                    .unwrap_or_default()
+            };
             let checks = Vec::from_iter(plan.disabled_checks.iter().map(String::as_str));
             let has_plan =
                 Plan::from_json_with(&read(PLAN_FILE), &checks).is_ok_and(|saved| saved == plan);

@@ -12,6 +12,7 @@
 
 mod campaign_runs;
 mod compare;
+mod event_files;
 mod explain;
 mod failures;
 mod history;
@@ -136,7 +137,7 @@ pub fn main_with_help(suites: &[Suite], others: &str) -> ExitCode {
 pub fn parse(program: Command) -> ArgMatches {
     // The worker and the earlier options join only here, because completions offer hidden names.
     let worker = Command::new(campaign::WORKER).hide(true).arg(Arg::new("words").num_args(0..));
-    let matches = options::accept(program).subcommand(worker).get_matches();
+    let matches = userio::expand_paths!(options::accept(program)).subcommand(worker).get_matches();
     if let Some(notice) = options::notice(&matches) {
         userio::errln!("note: {notice}");
     }

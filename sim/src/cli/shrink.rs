@@ -148,7 +148,7 @@ struct ShrunkFile<'a> {
 /// as the original plan, with equal digests.
 fn confirm(suite: &Suite, checks: &[&str], written: &ShrunkFile<'_>) -> Result<u8, Usage> {
     let name = written.out.display();
-    let text = std::fs::read_to_string(written.out)
+    let text = userio::text::read(written.out, super::source::PLAN_LIMITS)
         .map_err(|error| Usage(format!("cannot read `{name}`: {error}")))?;
     let plan =
         Plan::from_json_with(&text, checks).map_err(|error| Usage(format!("`{name}`: {error}")))?;

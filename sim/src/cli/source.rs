@@ -10,6 +10,11 @@ use crate::scenario::Suite;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use userio::text::{self, TextLimits};
+
+pub const PLAN_LIMITS: TextLimits = TextLimits::mib(64, 64);
+/// A short value takes many times its length in memory.
+const MAX_PLAN_VALUES: usize = 2_000_000;
 
 /// The options that select a run, beside its name.
 #[derive(clap::Args)]
@@ -87,9 +92,10 @@ impl ChosenRun<'_> {
 
 /// The file with the plan, unless `what` names a scenario.
 pub fn plan_file(what: &str) -> Option<PathBuf> {
-    let (path, inside) = (Path::new(what), Path::new(what).join(PLAN_FILE));
-    if what.ends_with(".json") || path.is_file() {
-        Some(path.into())
+    let path = userio::path::expand(what);
+    let inside = path.join(PLAN_FILE);
+    if what.ends_with(".json") || (path.exists() && !path.is_dir()) {
+        Some(path)
     } else {
         (inside.is_file() || what.contains('/')).then_some(inside)
     }
@@ -123,8 +129,11 @@ pub(super) fn find<'a>(
 
 /// Reads a plan, and finds the suite that it is for. The name of its scenario is only a label.
 fn read_plan<'a>(suites: &'a [Suite], file: &str) -> Result<(&'a Suite, Plan), Usage> {
-    let text = std::fs::read_to_string(file)
+    let text = text::read(file, PLAN_LIMITS)
         .map_err(|error| Usage(format!("cannot read `{file}`: {error}")))?;
+    if timeline::lines::most_values(&text) > MAX_PLAN_VALUES {
+        return Err(Usage(format!("`{file}` exceeds the limit of {MAX_PLAN_VALUES} values")));
+    }
     let invalid = |error| Usage(format!("`{file}`: {error}"));
     let plan = Plan::from_json_unchecked(&text).map_err(invalid)?;
     // Only a plan that disables checks needs their names.

@@ -1,11 +1,11 @@
 //! `view`: writes a run as a page, or in the format of another viewer.
 
+use super::event_files::{EventFiles, has_events};
 use super::source::{ChosenRun, SourceArgs, protect};
-use super::{OK, Usage, one_line, show, write};
+use super::{OK, Usage, show, write};
 use crate::campaign::format_count;
 use crate::scenario::Suite;
 use clap::ValueEnum;
-use std::io::BufRead;
 use std::path::PathBuf;
 use timeline::page::RunPage;
 use timeline::{Timeline, export, lines};
@@ -62,9 +62,10 @@ impl ViewInput<'_> {
 
 pub fn view(suites: &[Suite], args: &ViewArgs) -> Result<u8, Usage> {
     let out = output(args)?;
-    let first = input(suites, &args.what, &args.source)?;
+    let files = &mut EventFiles::default();
+    let first = input(suites, &args.what, &args.source, files)?;
     let seed = if let ViewInput::Run(run) = &first { Some(run.plan.seed) } else { None };
-    let second = second_input(suites, args, seed)?;
+    let second = second_input(suites, args, seed, files)?;
     let commands = if let ViewInput::Run(run) = &first { Some(run.commands.clone()) } else { None };
     let mut code = OK;
     let run = first.into_timeline(&mut code);
@@ -75,7 +76,7 @@ pub fn view(suites: &[Suite], args: &ViewArgs) -> Result<u8, Usage> {
         ViewFormat::Html => page.to_html().into(),
         ViewFormat::Json => lines::write(&run).into(),
         ViewFormat::Perfetto => export::perfetto(&run),
-        ViewFormat::Shiviz => export::shiviz(&run).into(),
+        ViewFormat::Shiviz => shiviz(&run)?.into(),
     };
     write(&out, &bytes)?;
     let verdict = match &run.violation {
@@ -112,17 +113,21 @@ fn second_input<'a>(
     suites: &'a [Suite],
     args: &ViewArgs,
     seed: Option<u64>,
+    files: &mut EventFiles,
 ) -> Result<Option<ViewInput<'a>>, Usage> {
     match &args.against {
         None => Ok(None),
         Some(_) if args.format != ViewFormat::Html => {
             Err(Usage("only a page can show two runs; leave out --against or --format".into()))
         }
-        Some(Some(other)) => {
-            input(suites, std::slice::from_ref(other), &args.source.for_other_run(other, seed))
-                .map(Some)
-        }
-        Some(None) => match input(suites, &args.what, &args.source)? {
+        Some(Some(other)) => input(
+            suites,
+            std::slice::from_ref(other),
+            &args.source.for_other_run(other, seed),
+            files,
+        )
+        .map(Some),
+        Some(None) => match input(suites, &args.what, &args.source, files)? {
             ViewInput::Run(mut run) if run.plan.bug.is_some() => {
                 std::sync::Arc::make_mut(&mut run.plan).bug = None;
                 Ok(Some(ViewInput::Run(run)))
@@ -138,6 +143,7 @@ fn input<'a>(
     suites: &'a [Suite],
     what: &[String],
     source: &SourceArgs,
+    files: &mut EventFiles,
 ) -> Result<ViewInput<'a>, Usage> {
     if let [what] = what
         && !has_events(what)
@@ -149,27 +155,17 @@ fn input<'a>(
             "files of events are not executed; leave out --seed, --bug and --disable".into(),
         ));
     }
-    let read = |name: &String| match std::fs::read(name) {
-        // A killed node can leave half a character.
-        Ok(bytes) => Ok((name.clone(), String::from_utf8_lossy(&bytes).into_owned())),
-        Err(error) => Err(Usage(format!("cannot read the events in `{name}`: {error}"))),
-    };
-    let files = what.iter().map(read).collect::<Result<Vec<_>, _>>()?;
-    let (timeline, warnings) = lines::read(&files).map_err(|error| Usage(error.to_string()))?;
-    warnings.iter().for_each(|warning| userio::errln!("warning: {}", one_line(warning)));
-    Ok(ViewInput::Events(Box::new(timeline)))
+    Ok(ViewInput::Events(Box::new(files.merge(what)?)))
 }
 
-/// Whether `what` is a file of events. Its first line is a whole object, and not a plan.
-fn has_events(what: &str) -> bool {
-    // A pipe can only be read once.
-    if std::fs::metadata(what).is_ok_and(|it| !it.is_file() && !it.is_dir()) {
-        return true;
+/// Each event of this format has a clock that names all nodes, so the log can dwarf its input.
+fn shiviz(run: &Timeline) -> Result<String, Usage> {
+    const MAX_CLOCK_BYTES: usize = 512 << 20;
+    let clock: usize = run.lanes.iter().map(|lane| lane.name.len() + 10).sum();
+    match MAX_CLOCK_BYTES / clock {
+        most if run.events.len() > most => Err(Usage(format!(
+            "with these nodes, the limit for ShiViz is {most} events; choose another --format"
+        ))),
+        _ => Ok(export::shiviz(run)),
     }
-    let file = std::fs::File::open(what).ok().map(std::io::BufReader::new);
-    let line = file.and_then(|file| file.lines().next()?.ok()).unwrap_or_default();
-    let first = serde_json::from_str::<serde_json::Value>(line.trim_start_matches('\u{feff}'));
-    let is_plan =
-        |first: serde_json::Value| first.get("suite").is_some() || first["format"].is_number();
-    what.ends_with(".jsonl") || first.is_ok_and(|first| !is_plan(first))
 }

@@ -107,7 +107,8 @@ fn key(cell: &Measurement) -> (String, String, Method) {
 
 /// The values in the lines of a file. Skips lines that do not parse. A missing file has no values.
 fn read<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>> {
-    let text = if path.exists() { std::fs::read_to_string(path)? } else { String::new() };
+    let limits = userio::text::TextLimits::mib(8, 512);
+    let text = if path.exists() { userio::text::read(path, limits)? } else { String::new() };
     Ok(text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
 }
 

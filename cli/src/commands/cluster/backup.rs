@@ -189,7 +189,7 @@ impl RestoreArgs {
     /// Returns the id of the cluster.
     async fn fill_running_cluster(&self, coverage: &Coverage) -> Result<u64, CliError> {
         // Not a conflict for clap, because an option takes precedence over the environment.
-        if self.cluster.dir.as_os_str() != variable(DIR).unwrap_or_else(|| NO_DIR.into()) {
+        if self.cluster.dir != variable(DIR).map_or(NO_DIR.into(), userio::path::expand) {
             return Err(CliError::usage("use either --dir or --endpoint"));
         }
         let target = ClusterArgs {

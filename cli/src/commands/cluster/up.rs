@@ -257,10 +257,9 @@ fn load_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError> {
 
 /// Reads a secret, to compare it with another one.
 fn read_secret(file: &Path) -> Result<Vec<u8>, CliError> {
-    let secret = fs::read(file).map_err(|error| {
+    userio::secret::read(file).map_err(|error| {
         CliError::usage(format!("cannot read the secret `{}`: {error}", file.display()))
-    })?;
-    Ok(secret.trim_ascii().to_vec())
+    })
 }
 
 /// Starts all nodes that are down and, in a new cluster, lets the groups join.

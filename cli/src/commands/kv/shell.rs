@@ -13,9 +13,10 @@ use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Context, Editor, Helper};
 use server::client::Client;
 use std::collections::BTreeSet;
-use std::io::{IsTerminal, stdin};
+use std::io::{BufRead, IsTerminal, stdin};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
+use userio::text::{TextLimits, TextReader};
 
 pub const HELP: &str = "\
 Commands: get KEY, put KEY VALUE, update KEY VALUE, append KEY VALUE, delete KEY,
@@ -93,12 +94,15 @@ async fn interactive(client: &Client, format: KeyFormat) -> CliResult {
 
 async fn from_pipe(client: &Client, format: KeyFormat) -> CliResult {
     let (keys, mut first_error, mut number) = (KnownKeys::default(), None, 0);
+    // Nothing of a line stays in memory, so a pipe may go on forever.
+    let mut input = TextReader::new(stdin(), TextLimits { line: 64 << 20, file: u64::MAX });
     loop {
-        let read = tokio::task::spawn_blocking(|| {
+        let read = tokio::task::spawn_blocking(move || {
             let mut line = String::new();
-            stdin().read_line(&mut line).map(|bytes| (bytes > 0).then_some(line))
+            (input.read_line(&mut line).map(|bytes| (bytes > 0).then_some(line)), input)
         });
-        let line = read.await.map_err(CliError::failed)?;
+        let (line, returned) = read.await.map_err(CliError::failed)?;
+        input = returned;
         number += 1;
         let Some(line) =
             line.map_err(|error| CliError::usage(format!("cannot read line {number}: {error}")))?
@@ -209,8 +213,7 @@ impl Prompt {
 /// The command history is in the XDG state directory: the history persists, but is neither
 /// configuration nor data.
 fn history_file() -> Option<PathBuf> {
-    let state =
-        std::env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|dir| dir.is_absolute());
+    let state = userio::path::from_env("XDG_STATE_HOME").filter(|dir| dir.is_absolute());
     let state = state.or_else(|| Some(std::env::home_dir()?.join(".local/state")))?;
     let dir = state.join("shardlab");
     std::fs::create_dir_all(&dir).ok()?;

@@ -14,11 +14,12 @@ use rustix::process::Signal;
 use server::client::{Client, ClientError, ClientOptions};
 use server::{DataDir, NodeConfig, Status, processes};
 use std::collections::BTreeSet;
-use std::fs::{self, OpenOptions};
+use std::fs::OpenOptions;
 use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Once;
 use std::time::{Duration, Instant};
+use userio::text::{self, TextLimits};
 
 /// Timeout for a graceful stop.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -191,7 +192,7 @@ fn started_nodes(config_file: &Path, cluster: u64) -> Result<BTreeSet<String>, C
     let path = config_file.with_file_name(STARTED_FILE);
     let failed =
         |problem: String| CliError::failed(format!("cannot read `{}`: {problem}", path.display()));
-    let text = match fs::read_to_string(&path) {
+    let text = match text::read(&path, TextLimits::SMALL) {
         Ok(text) => text,
         Err(missing) if missing.kind() == io::ErrorKind::NotFound => return Ok(BTreeSet::new()),
         Err(error) => return Err(failed(error.to_string())),

@@ -15,7 +15,7 @@ pub fn warnings(course: &Path, names: &NamesInUse) -> Vec<SourceWarning> {
     let mut warnings = Vec::new();
     for (file, allowed) in MANIFESTS {
         // Cargo reports a manifest that it cannot read.
-        let text = std::fs::read_to_string(course.join(file)).ok();
+        let text = userio::text::read(course.join(file), userio::text::TextLimits::SMALL).ok();
         let Some(manifest) = text.and_then(|text| text.parse::<Table>().ok()) else { continue };
         for name in dependencies(&manifest).filter(|name| !allowed.contains(&name.as_str())) {
             let place = names.use_of_crate(&name.replace('-', "_")).filter(|_| file == SOLUTION);

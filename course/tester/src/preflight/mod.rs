@@ -66,7 +66,7 @@ fn changed_root(course: &Path, names: &NamesInUse) -> Option<SourceWarning> {
             lines.filter_map(|it| it.split("//").next()).flat_map(str::split_whitespace),
         )
     };
-    if code(&fs::read_to_string(&file).ok()?) == code(ROOT_FILE) {
+    if code(&userio::text::read(&file, userio::text::TextLimits::SMALL).ok()?) == code(ROOT_FILE) {
         return None;
     }
     let added = names.of_root.iter().find(|(name, _)| !is_module(name) && *name != "submission");

@@ -2,8 +2,8 @@
 
 use super::grade::printable;
 use crate::skeleton::SolutionFiles;
-use std::fs::{self, File};
-use std::io::Read;
+use std::fs;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use tester::scan::{self, MAX_FILE_BYTES};
 
@@ -40,10 +40,8 @@ pub fn read(
     let mut files = skeleton.clone();
     for name in present {
         let text = read_source(&dir.join(&name)).map_err(|why| format!("`{name}` {why}."))?;
-        // Some editors begin a file with a byte order mark.
-        let text = text.trim_start_matches('\u{feff}');
-        scan::check(&name, text)?;
-        files.insert(name, text.into());
+        scan::check(&name, &text)?;
+        files.insert(name, text);
     }
     Ok(files)
 }
@@ -79,14 +77,12 @@ fn read_source(file: &Path) -> Result<String, String> {
     if !file.is_file() {
         return Err("is not a regular file".into());
     }
-    let mut bytes = Vec::new();
-    File::open(file)
-        .and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes))
-        .map_err(|why| format!("cannot be read: {}", why.kind()))?;
-    if bytes.len() as u64 > MAX_FILE_BYTES {
-        return Err(format!("is larger than {} KiB", MAX_FILE_BYTES >> 10));
-    }
-    String::from_utf8(bytes).map_err(|_| "is not text in UTF-8".into())
+    let limits = userio::text::TextLimits { line: u64::MAX, file: MAX_FILE_BYTES };
+    userio::text::read(file, limits).map_err(|why| match why.kind() {
+        ErrorKind::FileTooLarge => format!("is larger than {} KiB", MAX_FILE_BYTES >> 10),
+        ErrorKind::InvalidData => format!("cannot be read: {why}"),
+        kind => format!("cannot be read: {kind}"),
+    })
 }
 
 fn names(files: &[String]) -> String {

@@ -32,7 +32,8 @@ impl GradingSecret {
     /// If the file is unreadable or too short.
     pub fn read(file: &Path) -> Result<GradingSecret, String> {
         let unreadable = |why| format!("cannot read the secret `{}`: {why}", file.display());
-        GradingSecret::new(&std::fs::read(file).map_err(unreadable)?)
+        userio::secret::warn_of_mark(file);
+        GradingSecret::new(&userio::secret::read(file).map_err(unreadable)?)
     }
 
     /// The first eight bytes, big-endian, of HMAC-SHA256 of the text `PART/SCENARIO/NTH`.

@@ -10,6 +10,7 @@ pub use marker::MarkerError;
 use marker::{LineRole, Region};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use userio::text::{self, TextLimits};
 
 /// The text of each file of a solution, by its name, such as `raft.rs`.
 pub type SolutionFiles = BTreeMap<String, String>;
@@ -26,7 +27,7 @@ pub fn solution_files(checkout: &Path) -> Result<SolutionFiles, String> {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
             if name.ends_with(".rs") {
-                files.insert(name, std::fs::read_to_string(entry.path())?);
+                files.insert(name, text::read(entry.path(), TextLimits::SMALL)?);
             }
         }
         Ok(files)

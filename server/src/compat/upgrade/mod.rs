@@ -245,7 +245,7 @@ fn keep_config(file: &Path) -> Result<(), UpgradeError> {
     let mut copy = file.as_os_str().to_owned();
     copy.push(format!(".{RETIRED}"));
     let copied =
-        std::fs::read_to_string(file).and_then(|text| write_atomically(copy.as_ref(), &text));
+        crate::files::read_to_rewrite(file).and_then(|text| write_atomically(copy.as_ref(), &text));
     copied.map_err(node_dir::failed(copy.as_ref()))
 }
 

@@ -22,6 +22,7 @@ use axum::http::{HeaderMap, StatusCode, Version, header};
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use subtle::ConstantTimeEq;
+use userio::text::{self, TextLimits};
 
 /// Minimum length of a token, in bytes.
 const MIN_TOKEN: usize = 16;
@@ -143,9 +144,9 @@ impl Access {
 /// Reads the token from its file. Ignores whitespace before and after the token.
 fn read_token(path: &Path) -> Result<Vec<u8>, ConfigError> {
     let invalid = |problem| ConfigError { location: path.display().to_string(), problem };
-    let bytes =
-        std::fs::read(path).map_err(|error| invalid(format!("cannot read the token: {error}")))?;
-    let token = bytes.trim_ascii();
+    let text = text::read(path, TextLimits::SMALL)
+        .map_err(|error| invalid(format!("cannot read the token: {error}")))?;
+    let token = text.as_bytes().trim_ascii();
     if token.len() < MIN_TOKEN || !token.iter().all(u8::is_ascii_graphic) {
         return Err(invalid(format!(
             "the token must have at least {MIN_TOKEN} printable ASCII characters without spaces"

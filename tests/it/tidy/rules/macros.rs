@@ -1,5 +1,5 @@
 //! Forbids leftovers of development: `dbg!`, unfinished code and disabled tests. Also forbids
-//! printing in libraries.
+//! printing in libraries, and the macros that panic on a closed pipe in programs.
 
 use super::{Report, caught, each_attribute, each_name};
 use crate::tidy::area;
@@ -14,6 +14,13 @@ const NEVER: &[(&str, &str)] = &[
 
 const PRINTS: &[&str] = &["print", "println", "eprint", "eprintln"];
 
+const SAFE_PRINTS: &[&str] = &["out", "outln", "err", "errln"];
+
+/// Whether a file is part of a program for users, and not a test, an example or a student's `std`.
+fn is_in_program(path: &str) -> bool {
+    path.contains("/src/") && !["tests/", "course/std/"].iter().any(|it| path.starts_with(it))
+}
+
 /// Checks a file.
 pub fn check(source: &Source, code: &Code, report: Report<'_>) {
     let prints = area::of(&source.path).is_some_and(|area| area.prints);
@@ -25,7 +32,12 @@ pub fn check(source: &Source, code: &Code, report: Report<'_>) {
         if let Some((_, fix)) = NEVER.iter().find(|(never, _)| *never == text) {
             report(line, format!("`{text}!`: {fix}"));
         }
-        if !prints && PRINTS.contains(&&*text) {
+        let panics = PRINTS.iter().position(|it| *it == text);
+        if let Some(nth) = panics.filter(|_| prints && is_in_program(&source.path)) {
+            let safe = SAFE_PRINTS[nth];
+            report(line, format!("`{text}!` panics on a closed pipe: use `userio::{safe}!`"));
+        }
+        if !prints && (panics.is_some() || SAFE_PRINTS.contains(&&*text)) {
             report(
                 line,
                 format!(
@@ -50,8 +62,11 @@ fn leftovers_are_reported_everywhere_and_printing_only_in_libraries() {
     assert_eq!(caught("macros", "tests/raft.rs", code), [2, 3, 4, 7]);
     let prints = "fn f() {\nprintln!();\neprint!(\"a\");\n}";
     assert_eq!(caught("macros", "sim/oracle/src/lib.rs", prints), [2, 3]);
-    assert_eq!(caught("macros", "sim/src/cli/run.rs", prints), [0; 0]);
-    assert_eq!(caught("macros", "cli/src/main.rs", prints), [0; 0]);
+    assert_eq!(caught("macros", "sim/src/cli/run.rs", prints), [2, 3]);
+    assert_eq!(caught("macros", "examples/own_scenario.rs", prints), [0; 0]);
+    let safe = "fn f() {\nuserio::outln!();\nerr!(\"a\");\n}";
+    assert_eq!(caught("macros", "sim/oracle/src/lib.rs", safe), [2, 3]);
+    assert_eq!(caught("macros", "cli/src/main.rs", safe), [0; 0]);
     let fine = "fn f(dbg: bool) -> bool { dbg != true }\nconst A: &str = \"dbg!\";";
     assert_eq!(caught("macros", "src/raft/core.rs", &fine.replace("dbg != true", "!dbg")), [0; 0]);
 }
