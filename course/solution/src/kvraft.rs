@@ -137,6 +137,10 @@ impl ReplicatedClerk {
                 }
                 self.leader = (self.leader + 1) % self.servers.len();
             }
+            //~ bug
+            if self.env.bug("clerk-never-pauses") {
+                continue;
+            }
             self.env.sleep(ROUND_PAUSE).await;
         }
     }

@@ -136,6 +136,10 @@ impl KvClerk for SingleServerClerk {
                 match self.env.call(self.server, &args, REPLY_TIMEOUT).await {
                     // An earlier attempt may be the put that changed the version.
                     Some(Err(PutError::Version)) if is_retry => return Err(PutError::Maybe),
+                    //~ bug
+                    Some(Err(_)) if is_retry && self.env.bug("missing-key-is-maybe") => {
+                        return Err(PutError::Maybe);
+                    }
                     Some(reply) => return reply,
                     None => is_retry = true,
                 }

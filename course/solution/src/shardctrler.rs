@@ -129,8 +129,14 @@ impl ConfigController {
     /// Carries out the change to `next`, or what is left of it.
     async fn complete(&mut self, next: &ShardConfig) {
         let (current, version) = self.read(CURRENT).await;
+        //~ begin 5C silent "Another controller may have completed this change, and later ones."
         if current.num >= next.num {
             return;
+        }
+        //~ end
+        //~ bug
+        if self.env.bug("published-before-moves") {
+            self.write(CURRENT, next, version).await;
         }
         for shard in (0..SHARDS).filter(|&shard| current.owners[shard] != next.owners[shard]) {
             while self.move_shard(shard, &current, next).await.is_err() {

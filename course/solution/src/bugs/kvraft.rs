@@ -67,6 +67,13 @@ pub const BUGS: &[PlantedBug] = &[
         check: "speed",
     },
     PlantedBug {
+        name: "clerk-never-pauses",
+        part: "4B",
+        about: "The clerk begins its next round of attempts at once.",
+        scenario: "4b-no-leader",
+        check: "message-count",
+    },
+    PlantedBug {
         name: "snapshot-before-apply",
         part: "4C",
         about: "A snapshot has the index of an entry that it does not contain.",

@@ -45,4 +45,11 @@ pub const BUGS: &[PlantedBug] = &[
         scenario: "2-lock-nested",
         check: "operation-returns",
     },
+    PlantedBug {
+        name: "missing-key-is-maybe",
+        part: "2",
+        about: "The clerk returns `Maybe` for any error of a retransmission, also for `NoKey`.",
+        scenario: "2-late-messages",
+        check: "error-justified",
+    },
 ];

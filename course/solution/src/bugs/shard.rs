@@ -68,6 +68,13 @@ pub const BUGS: &[PlantedBug] = &[
         check: "step-effect",
     },
     PlantedBug {
+        name: "published-before-moves",
+        part: "5A",
+        about: "The controller publishes a configuration before it moves the shards.",
+        scenario: "5a-progress-join",
+        check: "move-order",
+    },
+    PlantedBug {
         name: "controller-skips-silent-group",
         part: "5B",
         about: "The controller skips a shard whose group does not answer.",

@@ -211,19 +211,32 @@ fn two_leaders(builder: &mut PlanBuilder) -> Plan {
 
 /// The leader is a follower for too short a time to notice that by polling.
 fn leader_returns(builder: &mut PlanBuilder) -> Plan {
-    let (mut plan, old) = (counter_plan(builder), || Selector::bound("old"));
+    let mut plan = counter_plan(builder);
     plan.knobs.election = DurationRange::millis(30, 50);
     plan.knobs.heartbeat = SimDuration::millis(12);
-    run(&mut plan, &[Increment(1)]);
+    // The other leader replaces the entries, so new calls get the indexes of calls that still wait.
+    depose_briefly(builder, &mut plan, MessageClass::Append, &[OfferToLeaders(1)]);
+    run(&mut plan, &[OfferToLeaders(2)]);
+    // The entries survive, but no new command commits them.
+    depose_briefly(builder, &mut plan, MessageClass::AppendReply, &[]);
+    plan.sleep(SimDuration::secs(3));
+    plan
+}
+
+/// Five calls wait because of the `lost` messages. Another server leads, and then the old leader.
+fn depose_briefly(
+    builder: &mut PlanBuilder,
+    plan: &mut Plan,
+    lost: MessageClass,
+    meanwhile: &[CounterOp],
+) {
+    let old = || Selector::bound("old");
+    run(plan, &[Increment(1)]);
     plan.sleep(millis_in(&mut builder.rng, 10..=100)).bind("old", Selector::Leader);
-    // The followers get the entries or not, so the next leader keeps them or replaces them.
-    let class = *builder.rng.pick(&[MessageClass::Append, MessageClass::AppendReply]);
-    plan.lose("entries", class, Selector::All, Selector::All);
-    run(&mut plan, &[OfferToLeaders(5)]);
+    plan.lose("entries", lost, Selector::All, Selector::All);
+    run(plan, &[OfferToLeaders(5)]);
     plan.sleep(MOMENT).act(hurry(old().not().any(1))).sleep(MOMENT).remove_rule("entries");
-    if builder.rng.chance(500_000) {
-        run(&mut plan, &[OfferToLeaders(1)]);
-    }
+    run(plan, meanwhile);
     // A jump of its own clock would also wake the task that polls. So it waits for its timeout.
     plan.sleep(MOMENT).lose("votes", MessageClass::VoteRequest, old().not(), Selector::All);
     plan.lose("heartbeats", MessageClass::Append, old().not(), old()).then(Step::Await {
@@ -232,11 +245,6 @@ fn leader_returns(builder: &mut PlanBuilder) -> Plan {
         on_timeout: OnTimeout::Continue,
     });
     plan.remove_rule("votes").remove_rule("heartbeats");
-    if builder.rng.chance(500_000) {
-        run(&mut plan, &[OfferToLeaders(2)]);
-    }
-    plan.sleep(SimDuration::secs(3));
-    plan
 }
 
 /// A commit takes more than 100 ms, but the heartbeats still come in time.

@@ -6,7 +6,7 @@ use super::store::ReplicatedKvOp;
 use crate::service_faults::{FaultSeries, MOMENT, hurry, millis_in, without_replies};
 use crate::workload::{ExactPut, KeyLoad, KeyOp, black_box_plan, client_with, custom};
 use Ingredient::{Losses, Partitions, Restarts, Snapshots, Wide};
-use labrpc::sim::{NetConditions, SimDuration};
+use labrpc::sim::{DurationRange, NetConditions, SimDuration};
 use sim::plan::{Action, KvOp, Plan, Selector};
 use sim::scenario::dsl::idle_client;
 use sim::scenario::{ELECTION_TIMEOUT, PlanBuilder, Scenario, unreliable_network};
@@ -97,6 +97,11 @@ pub const SCENARIOS: &[Scenario] = &[
         "4b-outage",
         "Servers crash before they answer a put, some for many seconds; no clerk may give up.",
         outage,
+    ),
+    Scenario::extended(
+        "4b-no-leader",
+        "No server can win an election; a clerk may make at most 1,000 calls in a second.",
+        no_leader,
     ),
     Scenario::swarm(
         "4b-swarm",
@@ -362,6 +367,18 @@ fn outage(builder: &mut PlanBuilder) -> Plan {
         }
         plan.restart(Selector::All);
     }
+    plan
+}
+
+/// The network is so fast that only its own pauses slow a clerk down. A few milliseconds suffice.
+fn no_leader(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = store_plan(builder, 3, None);
+    plan.net.delay = DurationRange::of(SimDuration::micros(50), SimDuration::micros(150));
+    plan.clients = vec![idle_client(Selector::All)];
+    let op = builder.rng.pick(&[KeyOp::Get, KeyOp::Put])("k".into());
+    plan.disconnect(Selector::All).act(Action::Count("search".into())).invoke(1, custom(&op));
+    // Each call has two messages. The rest is for the requests for votes.
+    plan.sleep(SimDuration::secs(1)).expect_messages("search", 0, 2_200);
     plan
 }
 

@@ -33,7 +33,8 @@ const MUTUAL_EXCLUSION: CheckInfo = CheckInfo::external(
     "At most one client holds a lock: from the return of `acquire` to the call of `release`",
     "the course, lab 2: the lock",
     "Find the put with which each of the two clients took the lock, and its result. `Maybe` says \
-     neither that the put succeeded nor that it failed: only the value of the key says that.",
+     neither that the put succeeded nor that it failed: only the value of the key says that. \
+     `release` must not overwrite a later holder, and `acquire` must wait however long it takes.",
 );
 
 const OPERATION_RETURNS: CheckInfo = CheckInfo::external(

@@ -16,8 +16,9 @@ pub const LESSONS: &[Lesson] = &[
         "progress",
         "4A"..="4A",
         "A call of `submit` probably waits for a result that never comes. Register the call \
-         before its command can be applied, and return `WrongLeader` when the term changes. If no \
-         server leads or commits, test your Raft with more seeds.",
+         before its command can be applied, and return `WrongLeader` when the term changes, but \
+         not because a commit is slow. If no server leads or commits, test your Raft with more \
+         seeds.",
     )
     .property(
         "While a majority of the servers is up and connected, `submit` succeeds at one of them",
@@ -46,11 +47,17 @@ pub const LESSONS: &[Lesson] = &[
         "`init_controller` must complete an interrupted change, so each step of a move must be \
          repeatable.",
     ),
-    lesson("progress", "5C"..="5C", "A controller that has lost to a rival must return."),
+    lesson(
+        "progress",
+        "5C"..="5C",
+        "A controller that has lost to a rival must return. Before it retries a step, it must \
+         read the current configuration: the change may be over.",
+    ),
     lesson(
         "progress",
         "5D"..="5D",
         "If `transact` aborts again and again, check how the coordinator counts votes, and who \
-         holds the locks: the servers must end the transaction of a client that has crashed.",
+         holds the locks: the servers must end the transaction of a client that has crashed. If no \
+         server answers gets, check that a leader begins a new lease in each of its terms.",
     ),
 ];

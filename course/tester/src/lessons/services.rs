@@ -32,7 +32,8 @@ pub const LESSONS: &[Lesson] = &[
         "Check `VersionedMap` first: a put succeeds only with the current version of the key, or \
          with version 0 if the key is missing, and adds one. Compare and write without an \
          `.await` between them. Then check the clerk: a refused retransmission is `Maybe`, \
-         because the first attempt may have succeeded.",
+         because the first attempt may have succeeded. A clerk never gives up, and a key with an \
+         empty value exists.",
     )
     .source("Herlihy and Wing, Linearizability"),
     lesson(
@@ -46,7 +47,7 @@ pub const LESSONS: &[Lesson] = &[
         "linearizability",
         "4C"..="4C",
         "If writes vanish, check that `ApplyMsg::Snapshot` reaches `restore`, and that a snapshot \
-         has all keys and versions.",
+         has all keys and versions. `restore` replaces the state, and does not merge.",
     ),
     lesson(
         "linearizability",
@@ -62,19 +63,21 @@ pub const LESSONS: &[Lesson] = &[
         "If a read is old, two leases have overlapped. A leader counts `LEASE` from before it \
          submits the renewal, and then stops reading. A new leader waits for the old lease, with \
          a margin for the slowest and the fastest clock. If only a `range` is wrong, check \
-         `prefix`, `after` and `limit`: a key can equal the prefix.",
+         `prefix`, `after` and `limit`: a key can equal the prefix. Puts wait for the old lease \
+         too.",
     ),
     lesson(
         "error-justified",
         "2"..="5D",
         "The clerk probably confuses its attempts. If the first attempt is refused, return \
          `Version`. If a later one is, return `Maybe`, because an earlier attempt may have \
-         changed the version.",
+         changed the version. `NoKey` passes unchanged, and silence is no reason to return.",
     ),
     lesson(
         "error-justified",
         "4A"..="5D",
-        "An attempt that ends with `WrongLeader` can still take effect.",
+        "An attempt that ends with `WrongLeader` can still take effect. Only `do_op` may refuse a \
+         put: the state that a handler sees can be old.",
     ),
     lesson(
         "error-justified",
@@ -174,6 +177,7 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "disk-size",
         "5A"..="5C",
-        "`delete_shard` must remove the keys of the shard, and not only mark it.",
+        "`delete_shard` must remove the keys of the shard, and not only mark it. The controller \
+         must repeat each step that ends with `Unknown`, however long that takes.",
     ),
 ];

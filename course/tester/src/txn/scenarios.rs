@@ -101,6 +101,11 @@ pub const ALL: &[Scenario] = &[
         handover,
     ),
     Scenario::extended(
+        "5d-lease-reelection",
+        "A leader is deposed and elected again between two renewals; it must get a new lease.",
+        reelection,
+    ),
+    Scenario::extended(
         "5d-txn-abandoned",
         "A client stops with locks, and groups restart; its transaction must end, and only once.",
         abandoned,
@@ -254,6 +259,9 @@ fn handover(builder: &mut PlanBuilder) -> Plan {
     for (key, version) in [("b", 1), ("c", 0), ("c", 0), ("c", 9)] {
         plan.invoke(4, custom(&StoreRequest::Key(KeyOp::PutAt(key.into(), version))));
     }
+    // The refused key must not count towards the limit of a range.
+    let first = RangeQuery { prefix: String::new(), after: Some("a".into()), limit: 1 };
+    plan.invoke(4, custom(&StoreRequest::Range(first)));
     plan.invoke(reader, read.clone()).await_completed(reader, 1).bind("old", Selector::Leader);
     plan.act(Action::ClockRate { who: old().not(), ppm: FASTEST_CLOCK });
     plan.act(Action::ClockRate { who: old(), ppm: SLOWEST_CLOCK });
@@ -278,6 +286,22 @@ fn handover(builder: &mut PlanBuilder) -> Plan {
         }
         plan.await_completed(reader, 34);
     }
+    plan
+}
+
+fn reelection(builder: &mut PlanBuilder) -> Plan {
+    let (mut plan, old) = (black_box_plan(builder, 3), || Selector::bound("old"));
+    plan.knobs.election = DurationRange::millis(130, 230);
+    plan.clients = vec![idle_client(Selector::All)];
+    plan.wait_leader(Selector::All).bind("old", Selector::Leader);
+    plan.sleep(millis_up_to(&mut builder.rng, 1_000));
+    for next in [old().not(), old()] {
+        plan.lose("heartbeats", MessageClass::Append, Selector::Leader, next.clone());
+        let (condition, within) = (Condition::LeaderAmong(next), SimDuration::millis(500));
+        plan.then(Step::Await { condition, within, on_timeout: OnTimeout::Continue });
+        plan.remove_rule("heartbeats").sleep(SimDuration::millis(70));
+    }
+    plan.invoke(1, key_op(KeyOp::Update, "a")).await_completed(1, 1);
     plan
 }
 

@@ -188,6 +188,11 @@ const CONCURRENT_CONTROLLERS: &[Scenario] = &[
         late_rival,
     ),
     Scenario::extended(
+        "5c-idle-successor",
+        "A successor with nothing to complete returns late; it must not disturb a later change.",
+        idle_successor,
+    ),
+    Scenario::extended(
         "5c-group-gone",
         "A superseded controller continues after a group has left for good; it must return.",
         faults::group_gone,
@@ -516,6 +521,14 @@ fn late_rival(builder: &mut PlanBuilder) -> Plan {
     script.start([Resume]).sleep(SimDuration::millis(200)).invoke(2, custom(&control(Recover)));
     script.run([]).await_completed(2, 1);
     script.plan
+}
+
+/// Even a put of the same configuration changes the version that the other controller has read.
+fn idle_successor(builder: &mut PlanBuilder) -> Plan {
+    let mut ops = vec![interrupted(Recover, Pause(1 + any_call(builder, 3)))];
+    let change = [interrupted(Join(3), Interruption::PauseAtInstall), control(Join(3))];
+    ops.extend([builder.rng.pick(&change).clone(), Resume, Query]);
+    with_first_client(cluster(builder, 3, Reliable), client_with(ops))
 }
 
 fn partition_recovery(builder: &mut PlanBuilder, clerks: u32, network: ShardNetwork) -> Plan {
