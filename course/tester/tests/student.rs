@@ -90,6 +90,8 @@ fn run_applies_the_rules_of_the_grader() {
     let added = MANIFEST.replace("[dependencies]", "[dependencies]\nrand = '0.9'\nfutures = '0.3'");
     let added = ("solution/Cargo.toml", &*added);
     check(&[(RAFT, "#[cfg(test)] mod tests; mod inner {}"), ("solution/src/raft.rs~", "")], 0, "");
+    check(&[(RAFT, "#[cfg(all(test, unix))] mod tests; #[cfg(any())] mod old;")], 0, "");
+    check(&[(RAFT, "#[cfg(not(test))] mod timers;")], 1, "declares the module `timers`");
     check(&[added], 0, "warning: the grader has no crate `rand`");
     check(&[("Cargo.toml", "[dependencies]\nrand = '0.9'")], 0, "no crate `rand`");
     for code in ["use rand::Rng;", "fn f() { ::rand::random() }", "use {rand::Rng};"] {
@@ -105,6 +107,8 @@ fn run_applies_the_rules_of_the_grader() {
     check(&[("solution/src/lib.rs", &(root.replace('\n', "\r\n") + "// mine"))], 0, "");
     let root = ("solution/src/lib.rs", &*(root + "mod util;"));
     check(&[root, (RAFT, "use crate::rsm;")], 0, "`solution/src/lib.rs` is changed");
+    let exported = "#[macro_export] macro_rules! say { () => {} } crate::say!();";
+    check(&[root, (RAFT, exported)], 0, "`solution/src/lib.rs` is changed");
     check(&[root, (RAFT, "use crate::{rsm, util::f};")], 1, "needs `crate::util`");
     check(&[(RAFT, &" ".repeat(300_000))], 2, "larger than 256 KiB");
     check(&[(RAFT, "static X: u8 = 0;")], 2, "uses `static`");
@@ -115,8 +119,10 @@ fn run_repeats_its_first_seed() {
     let (code, text) = dir.paste(PASSING);
     assert!(code == 1 && text.contains("DIVERGED  3A 3a-initial-election, seed 0"), "{text}");
     assert!(!text.contains("seed 1"), "{text}");
-    let again = text.lines().find_map(|line| line.strip_prefix("  Run twice:")).unwrap();
-    assert!(dir.paste(again).1.contains("DIVERGED"), "{again}");
+    for label in ["Replay:", "Run twice:"] {
+        let again = text.lines().find_map(|line| line.trim().strip_prefix(label)).unwrap();
+        assert!(dir.paste(again).1.contains("DIVERGED"), "{again}");
+    }
     assert_eq!(dir.paste(&format!("{PASSING} --repeat-seeds 0")).0, 0);
 }
 

@@ -302,7 +302,8 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "commit-quorum",
         "3C"..="3D",
-        "The leader's own copy counts only after `io.persist` in `start`.",
+        "If the entry has an earlier term than the leader, its copies prove nothing. Otherwise, \
+         the leader's own copy counts only after `io.persist` in `start`.",
     ),
     lesson(
         "committed-immutable",

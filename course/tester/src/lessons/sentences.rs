@@ -62,17 +62,28 @@ pub fn rewrite(part: &str, mut text: String) -> String {
 }
 
 fn replace_first(text: &str, phrase: &str, replacement: &str) -> Option<String> {
-    // Few texts match, and this search is much faster than `split_once`.
+    // Few texts match, and this search is much faster than the one below.
     if !phrase.split('*').all(|piece| text.contains(piece)) {
         return None;
     }
-    let (mut result, mut rest) = (String::new(), text);
+    let (mut result, mut done) = (String::new(), 0);
     for (old, new) in phrase.split('*').zip(replacement.split('*')) {
-        let (kept, after) = rest.split_once(old)?;
-        result.extend([kept, new]);
-        rest = after;
+        let start = outside_quotes(text).find(|at| *at >= done && text[*at..].starts_with(old))?;
+        result.extend([&text[done..start], new]);
+        done = start + old.len();
     }
-    Some(result + rest)
+    Some(result + &text[done..])
+}
+
+/// The positions that are not between double quotes. Keys and values can be a student's own.
+fn outside_quotes(text: &str) -> impl Iterator<Item = usize> {
+    let (mut is_inside, mut is_escaped) = (false, false);
+    text.char_indices().filter_map(move |(at, letter)| {
+        let is_quote = letter == '"' && !is_escaped;
+        is_escaped = letter == '\\' && !is_escaped;
+        is_inside ^= is_quote;
+        (is_quote || !is_inside).then_some(at)
+    })
 }
 
 /// A message of Raft. Part 3A omits the fields for the log while they are zero.

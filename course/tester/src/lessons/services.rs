@@ -127,6 +127,13 @@ pub const LESSONS: &[Lesson] = &[
     )
     .source("§5.3; the course, part 4A"),
     lesson(
+        "same-order",
+        "4C"..="4C",
+        "Check that each `ApplyMsg::Snapshot` reaches `restore`, after a restart and while the \
+         server runs. A snapshot must contain exactly the commands up to its index. Execute each \
+         command that Raft delivers, and nothing else.",
+    ),
+    lesson(
         "one-owner",
         "5A"..="5C",
         "Follow this shard through the trace. `change_config_to` calls `freeze_shard`, \

@@ -9,10 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct NamesInUse {
     /// `mod NAME;`
     pub file_modules: BTreeMap<String, String>,
-    /// `crate::NAME`
+    /// `crate::NAME`, unless a submitted file defines this macro.
     pub of_root: BTreeMap<String, String>,
     /// The first names of paths, unless their file defines or imports them.
     crates: BTreeMap<String, String>,
+    macros: BTreeSet<String>,
 }
 
 impl NamesInUse {
@@ -21,6 +22,7 @@ impl NamesInUse {
         for (file, text) in sources {
             names.add_file(file, text.parse().unwrap_or_default());
         }
+        names.of_root.retain(|name, _| !names.macros.contains(name));
         names
     }
 
@@ -55,6 +57,7 @@ impl NamesInUse {
                 };
                 match (parent.as_deref(), &words[..nth], &words[nth + 1..]) {
                     (_, [.., "mod"], [";", ..]) => _ = self.file_modules.insert(name, place),
+                    (_, [.., "macro_rules", "!"], _) => _ = self.macros.insert(name),
                     (Some(parent), ..) if name == "self" => _ = local.insert(parent.into()),
                     (Some("crate"), ..) => _ = self.of_root.insert(name, place),
                     (_, [.., "mod" | "as"], _) | (Some(_), _, [] | [";" | ",", ..]) => {
@@ -75,7 +78,7 @@ fn text_of(token: &TokenTree) -> String {
     if matches!(token, TokenTree::Group(_)) { String::new() } else { token.to_string() }
 }
 
-/// Omits each item after `#[cfg(test)]` or `#[test]`.
+/// Omits each item after `#[test]`, or after a `#[cfg(...)]` that may be false for the grader.
 fn without_tests(tokens: TokenStream) -> Vec<TokenTree> {
     let mut is_in_test = false;
     let is_kept = |token: &TokenTree| {
@@ -83,7 +86,8 @@ fn without_tests(tokens: TokenStream) -> Vec<TokenTree> {
         match token {
             TokenTree::Group(group) if group.delimiter() == Delimiter::Bracket => {
                 let attribute = group.stream().to_string().replace(' ', "");
-                is_in_test |= attribute == "cfg(test)" || attribute == "test";
+                is_in_test |= attribute == "test"
+                    || attribute.starts_with("cfg(") && attribute != "cfg(not(test))";
             }
             TokenTree::Group(group) => is_in_test &= group.delimiter() != Delimiter::Brace,
             _ => is_in_test &= text_of(token) != ";",

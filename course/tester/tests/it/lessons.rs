@@ -126,6 +126,29 @@ fn the_events_of_each_test_before_snapshots_use_the_terms_of_its_part() {
     unknown.assert_none();
 }
 
+#[test]
+fn keys_and_values_keep_their_words() {
+    let suite = tester::PARTS[0].suite(Submission::EMPTY);
+    let reworded = |text: &str| suite.system.wording().unwrap().sentence(text.into());
+    for value in ["kept on disk", "Term(3)", "scan ", r#"\"},{ vote reply"#, r"\\"] {
+        let put = format!(r#"put "{value}" "{value}" if at v1"#);
+        assert_eq!(reworded(&format!("{put}: refused")), format!("{put}: `Version` or `NoKey`"));
+    }
+}
+
+#[test]
+fn a_lesson_begins_with_the_likely_mistake() {
+    let suites = tester::suites(Submission::EMPTY);
+    let own = suites.iter().flat_map(Suite::own_checks);
+    let checks = Vec::from_iter(own.chain(sim::oracle::all_checks()));
+    for (part, id, mistake) in
+        [("3C", "commit-quorum", "earlier term"), ("4C", "same-order", "`restore`")]
+    {
+        let lesson = texts_of(part, checks.iter().find(|it| it.id == id).unwrap()).lesson;
+        assert!(lesson.split(". ").next().unwrap().contains(mistake), "{lesson}");
+    }
+}
+
 /// Answers from a term in which it is not.
 struct BoastingRaft(Box<dyn Raft>);
 
