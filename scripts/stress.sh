@@ -83,7 +83,8 @@ while { [ -z "$rounds" ] || [ $round -lt "$rounds" ]; } && { [ -z "$seconds" ] |
   round=$((round + 1))
   # The failure, its replay command and its page.
   if [ $code -ne 0 ]; then
-    grep -E '^(VIOLATED|HUNG|DIED|DIVERGED) |^CUT SHORT|^  Replay:|^ +open ' "$output" | tee -a "$failures"
+    grep -E '^(VIOLATED|HUNG|DIED|DIVERGED) |^CUT SHORT|^  (Replay|Run twice):|/run\.html' \
+      "$output" | tee -a "$failures"
   fi
   echo "stress: round $round, seeds $first..$last, $((SECONDS - started)) s: $(tail -n 1 "$output")"
   if [ -n "$until_failure" ] && [ $code -ne 0 ]; then break; fi

@@ -289,7 +289,7 @@ fn print_finding(job: &Job, found: &Finding) {
     show(format_args!(
         "FOUND  {}\n       Replay:  {}\n\n",
         heading(job, found),
-        RunCommands::of_job(&program(), job).of("replay")
+        RunCommands::of_job(&program(), job).for_report(job, found)
     ));
 }
 
