@@ -21,6 +21,7 @@ mod compat;
 mod describe;
 mod edn;
 mod extended;
+pub mod file;
 mod parse;
 mod recorder;
 mod txn;

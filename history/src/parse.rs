@@ -1,13 +1,12 @@
-//! Reads histories with the vocabulary of Jepsen. `docs/reference/history-format.md` describes the
-//! format.
+//! Reads the calls and replies of a history, with the vocabulary of Jepsen.
+//! `docs/reference/history-format.md` describes the format.
 
+use super::file::{EventOrder, HistoryError, HistoryFile, HistoryOptions};
+use super::txn_json::{self, Fields};
 use super::write::name;
-use super::{At, Call, Expect, History, OpId, Operation, Outcome, ProcessId, Reply, Value};
-use super::{compat, edn, quoted, txn_json, version};
+use super::{Call, Expect, History, ProcessId, Reply, Value, quoted};
 use bytes::Bytes;
 use serde_json::{Map, Value as Json};
-use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 /// Why the input is not a valid history.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -31,7 +30,7 @@ pub enum ObjectModel {
 
 impl History {
     /// Parses a history: JSON objects or EDN maps, one on each line or all in one array. Their
-    /// order is the order of events.
+    /// order is the order of events. [`HistoryFile`] also reads files whose meaning is less clear.
     ///
     /// # Errors
     /// [`ParseError`] for a history in a newer format, or for the first invalid entry.
@@ -50,223 +49,110 @@ impl History {
         absent: Option<Value>,
     ) -> Result<History, ParseError> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        let is_edn = edn::is_edn(text);
-        let value = move |text: &str| -> Result<Json, String> {
-            if is_edn {
-                return edn::parse(text);
-            }
-            serde_json::from_str(text).map_err(|error| format!("not JSON: {error}"))
+        let (order, versions) = (Some(EventOrder::Lines), Some(true));
+        let options = HistoryOptions { absent, order, versions, ..HistoryOptions::new(model) };
+        let why = match HistoryFile::read(&|| Ok(Box::new(text.as_bytes())), &options) {
+            Ok(file) if file.txns.is_none() => return Ok(file.history),
+            Ok(_) => "the transactions of Elle need `HistoryFile::read`".into(),
+            Err(HistoryError::Invalid(error)) => return Err(error),
+            Err(other) => other.to_string(),
         };
-        let history = History { absent, ..History::new() };
-        let reader =
-            Reader { history, open: BTreeMap::new(), model, unit: "line", has_tuples: false };
-        if !text.trim_start().starts_with(['[', '(']) {
-            let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
-            return reader.read(lines.map(move |(nth, line)| (nth, value(line).map(Cow::Owned))));
-        }
-        let array = value(text).map_err(|why| ParseError { place: "the array".into(), why })?;
-        let entries = array.as_array().map(Vec::as_slice).unwrap_or_default();
-        Reader { unit: "entry", ..reader }
-            .read(entries.iter().enumerate().map(|(nth, entry)| (nth, Ok(Cow::Borrowed(entry)))))
+        Err(ParseError { place: "the history".into(), why })
     }
 }
 
-#[derive(Clone)]
-struct Reader {
-    history: History,
-    /// The open operation of each process.
-    open: BTreeMap<ProcessId, OpId>,
+/// The call of an invocation.
+pub(super) fn call(
+    entry: &Fields,
     model: ObjectModel,
-    /// What an entry is called in messages.
-    unit: &'static str,
-    /// Whether all values are tuples `[key, value]`.
-    has_tuples: bool,
+    absent: Option<&Value>,
+) -> Result<Call, String> {
+    let (f, kv) = (string(entry, "f")?, model == ObjectModel::Kv);
+    let call = call_of_model(entry, f, kv)?;
+    match absent {
+        Some(absent) if kv && is_unsupported(&call, absent) => Err(format!(
+            "cannot check this `{f}` if absent keys read as {}: see \
+             docs/reference/history-format.md",
+            quoted(absent)
+        )),
+        _ => Ok(call),
+    }
 }
 
-impl Reader {
-    /// Reads all entries, which are numbered from 0.
-    fn read<'t>(
-        self,
-        entries: impl Iterator<Item = (usize, Result<Cow<'t, Json>, String>)> + Clone,
-    ) -> Result<History, ParseError> {
-        let error = match self.clone().read_current(entries.clone()) {
-            Ok(history) => return Ok(history),
-            Err(error) => error,
-        };
-        // Another version of the format may be the reason. Only then is a second pass worthwhile.
-        let parsed = entries.clone().filter_map(|(nth, entry)| Some((nth, entry.ok()?)));
-        for (nth, entry) in parsed.clone() {
-            version::check(&entry).map_err(|why| self.error(nth, why))?;
-        }
-        if !compat::files::has_named_faults(parsed.map(|(_, entry)| entry)) {
-            return Err(error);
-        }
-        self.read_current(entries.map(|(nth, entry)| (nth, entry.map(compat::files::upgrade))))
+/// Refuses a completion that belongs to another call.
+pub(super) fn check_completion(
+    process: &ProcessId,
+    call: &Call,
+    entry: &Fields,
+) -> Result<(), String> {
+    let f = string(entry, "f")?;
+    if name(call) != canonical(f) {
+        return Err(format!("process {process} invoked `{}`, not `{f}`", name(call)));
     }
+    match entry.get("key").and_then(nullable) {
+        Some(key) if key != call.key() => {
+            Err(format!("process {process} invoked `{f}` with another key"))
+        }
+        _ => Ok(()),
+    }
+}
 
-    fn read_current<'t>(
-        mut self,
-        entries: impl Iterator<Item = (usize, Result<Cow<'t, Json>, String>)> + Clone,
-    ) -> Result<History, ParseError> {
-        self.has_tuples = entries
-            .clone()
-            .find_map(|(_, entry)| reads_tuple(entry.ok()?.as_ref()))
-            .unwrap_or(false);
-        for (nth, entry) in entries {
-            let read = entry.and_then(|entry| self.entry(&entry, nth as u64));
-            read.map_err(|why| self.error(nth, why))?;
-        }
-        Ok(self.history)
+/// The model of Jepsen that has this operation, if no checker here has that model.
+pub(super) fn foreign_model(f: &str) -> Option<&'static str> {
+    match f {
+        "transfer" | "deposit" | "withdraw" => Some("a bank"),
+        "add" | "inc" | "incr" | "increment" | "decrement" => Some("a set or a counter"),
+        "enqueue" | "dequeue" | "drain" | "send" | "poll" => Some("a queue"),
+        "acquire" | "release" => Some("a lock"),
+        _ => None,
     }
+}
 
-    fn error(&self, nth: usize, why: String) -> ParseError {
-        ParseError { place: format!("{} {}", self.unit, nth + 1), why }
-    }
-
-    fn entry(&mut self, entry: &Json, nth: u64) -> Result<(), String> {
-        version::check(entry)?;
-        let entry = entry.as_object().ok_or("not an object")?;
-        let at = At { nth, nanos: nanos(entry)? };
-        let kind = string(entry, "type")?;
-        let f = string(entry, "f")?;
-        if entry.get("process").and_then(Json::as_str) == Some("nemesis") {
-            let detail = entry.get("value").filter(|value| !value.is_null());
-            let detail = detail.map_or(String::new(), |value| {
-                value.as_str().map_or_else(|| value.to_string(), Into::into)
-            });
-            self.history.annotate(at, f, detail);
-            return Ok(());
+fn call_of_model(entry: &Fields, f: &str, kv: bool) -> Result<Call, String> {
+    let key = entry.get("key").map_or(Bytes::new(), bytes);
+    let value = || {
+        entry.get("value").filter(|value| !value.is_null()).map(bytes).ok_or("`value` is missing")
+    };
+    Ok(match canonical(f) {
+        "get" => Call::Get { key },
+        "put" => Call::Put { key, value: value()? },
+        "append" if kv => Call::Append { key, value: value()? },
+        "delete" if kv => Call::Delete { key },
+        "txn" if kv => Call::Txn(txn_json::read_txn(entry)?),
+        "scan" if kv => {
+            let limit = match entry.get("limit") {
+                None => u32::MAX,
+                Some(limit) => limit
+                    .as_u64()
+                    .and_then(|limit| limit.try_into().ok())
+                    .ok_or("`limit` must be a whole number")?,
+            };
+            let after = entry.get("after").and_then(nullable);
+            Call::Scan { prefix: key, limit, after }
         }
-        let process = process_id(entry)?;
-        let split;
-        let entry = if self.has_tuples && matches!(kind, "invoke" | "ok") {
-            split = split_tuple(entry)?;
-            &split
-        } else {
-            entry
-        };
-        if kind == "invoke" {
-            self.invoke(process, entry, f, at)
-        } else {
-            self.complete(process, entry, (kind, f), at)
+        "cas" => {
+            let Some([expect, value]) =
+                entry.get("value").and_then(Json::as_array).map(Vec::as_slice)
+            else {
+                return Err("`value` of a cas must be [expected value, new value]".into());
+            };
+            Call::Cas { key, expect: condition(expect, kv)?, value: bytes(value) }
         }
-    }
-
-    fn invoke(
-        &mut self,
-        process: ProcessId,
-        entry: &Map<String, Json>,
-        f: &str,
-        at: At,
-    ) -> Result<(), String> {
-        if let Some(open) = self.open.get(&process) {
-            let open = self.history.operations[open.0].invoked.nth + 1;
-            return Err(format!(
-                "process {process} already has an open operation, invoked in {} {open}",
-                self.unit
-            ));
+        _ => {
+            let valid = match kv {
+                true => "it must be get, put, append, delete, cas, scan or txn",
+                false => "for a register it must be read, write or cas",
+            };
+            let model = foreign_model(f).map(|model| format!(" ({model} cannot be checked)"));
+            return Err(format!("`f` is `{f}`; {valid}{}", model.unwrap_or_default()));
         }
-        let call = self.call(entry, f)?;
-        if let Some(absent) = &self.history.absent
-            && self.model == ObjectModel::Kv
-            && is_unsupported(&call, absent)
-        {
-            return Err(format!(
-                "cannot check this `{f}` if absent keys read as {}: see \
-                 docs/reference/history-format.md",
-                quoted(absent)
-            ));
-        }
-        self.open.insert(process.clone(), OpId(self.history.operations.len()));
-        let outcome = Outcome::Unknown;
-        self.history.operations.push(Operation { process, call, invoked: at, outcome });
-        Ok(())
-    }
-
-    fn complete(
-        &mut self,
-        process: ProcessId,
-        entry: &Map<String, Json>,
-        (kind, f): (&str, &str),
-        at: At,
-    ) -> Result<(), String> {
-        let id = self.open.remove(&process).ok_or_else(|| {
-            let named = matches!(process, ProcessId::Name(_));
-            let hint = if named { "; the process of a fault must be `nemesis`" } else { "" };
-            format!("process {process} has no open operation{hint}")
-        })?;
-        let call = &self.history.operations[id.0].call;
-        if name(call) != canonical(f) {
-            return Err(format!("process {process} invoked `{}`, not `{f}`", name(call)));
-        }
-        if let Some(key) = entry.get("key").filter(|key| !key.is_null())
-            && bytes(key) != *call.key()
-        {
-            return Err(format!("process {process} invoked `{f}` with another key"));
-        }
-        let outcome = match kind {
-            "ok" => Outcome::Ok { reply: reply(call, entry)?, at },
-            "fail" if entry.contains_key("found") => {
-                Outcome::Ok { reply: cas_failed(call, entry)?, at }
-            }
-            "fail" => Outcome::Fail { at },
-            "info" => Outcome::Unknown,
-            other => {
-                return Err(format!("`type` is `{other}`; it must be invoke, ok, fail or info"));
-            }
-        };
-        self.history.ret(id, outcome);
-        Ok(())
-    }
-
-    fn call(&self, entry: &Map<String, Json>, f: &str) -> Result<Call, String> {
-        let key = entry.get("key").map_or(Bytes::new(), bytes);
-        let value = || {
-            entry
-                .get("value")
-                .filter(|value| !value.is_null())
-                .map(bytes)
-                .ok_or("`value` is missing")
-        };
-        let kv = self.model == ObjectModel::Kv;
-        Ok(match canonical(f) {
-            "get" => Call::Get { key },
-            "put" => Call::Put { key, value: value()? },
-            "append" if kv => Call::Append { key, value: value()? },
-            "delete" if kv => Call::Delete { key },
-            "txn" if kv => Call::Txn(txn_json::read_txn(entry)?),
-            "scan" if kv => {
-                let limit = match entry.get("limit") {
-                    None => u32::MAX,
-                    Some(limit) => limit
-                        .as_u64()
-                        .and_then(|limit| limit.try_into().ok())
-                        .ok_or("`limit` must be a number")?,
-                };
-                let after = entry.get("after").and_then(nullable);
-                Call::Scan { prefix: key, limit, after }
-            }
-            "cas" => {
-                let Some([expect, value]) =
-                    entry.get("value").and_then(Json::as_array).map(Vec::as_slice)
-                else {
-                    return Err("`value` of a cas must be [expected value, new value]".into());
-                };
-                Call::Cas { key, expect: condition(expect, kv)?, value: bytes(value) }
-            }
-            _ if kv => {
-                return Err(format!(
-                    "`f` is `{f}`; it must be get, put, append, delete, cas, scan or txn"
-                ));
-            }
-            _ => return Err(format!("`f` is `{f}`; for a register it must be read, write or cas")),
-        })
-    }
+    })
 }
 
 /// The condition of a compare-and-set. Only a key/value store (`kv`) has versions and absent keys.
 fn condition(expect: &Json, kv: bool) -> Result<Expect, String> {
-    let field = |name: &str| expect.as_object().and_then(|expect| expect.get(name));
+    // An object with more fields is a value, such as a document with its own version.
+    let field = |name: &str| expect.as_object().filter(|it| it.len() == 1)?.get(name);
     match (field("version"), field("present")) {
         (Some(_), _) if !kv => Err("a register has no versions".into()),
         (Some(version), _) => {
@@ -278,7 +164,7 @@ fn condition(expect: &Json, kv: bool) -> Result<Expect, String> {
 }
 
 /// The name of an operation without synonyms.
-fn canonical(f: &str) -> &str {
+pub(super) fn canonical(f: &str) -> &str {
     match f {
         "read" => "get",
         "write" => "put",
@@ -286,7 +172,7 @@ fn canonical(f: &str) -> &str {
     }
 }
 
-fn reply(call: &Call, entry: &Map<String, Json>) -> Result<Reply, String> {
+pub(super) fn reply(call: &Call, entry: &Map<String, Json>) -> Result<Reply, String> {
     let version = number(entry, "version")?;
     let value = entry.get("value").unwrap_or(&Json::Null);
     Ok(match call {
@@ -294,6 +180,9 @@ fn reply(call: &Call, entry: &Map<String, Json>) -> Result<Reply, String> {
             return Err("`value` is missing; use null for an absent key".into());
         }
         Call::Get { .. } => Reply::Value { value: nullable(value), version },
+        Call::Cas { .. } if *value == false => {
+            return Err("this cas is `ok` with the value false; a mismatch must be `fail`".into());
+        }
         Call::Put { .. } | Call::Append { .. } | Call::Cas { .. } => Reply::Written { version },
         Call::Delete { .. } => Reply::Deleted {
             existed: value.as_bool().ok_or("`value` of a delete must be true or false")?,
@@ -317,7 +206,7 @@ fn reply(call: &Call, entry: &Map<String, Json>) -> Result<Reply, String> {
     })
 }
 
-fn cas_failed(call: &Call, entry: &Map<String, Json>) -> Result<Reply, String> {
+pub(super) fn cas_failed(call: &Call, entry: &Map<String, Json>) -> Result<Reply, String> {
     if !matches!(call, Call::Cas { .. }) {
         return Err("only a cas can have the field `found`".into());
     }
@@ -329,6 +218,11 @@ pub(super) fn bytes(json: &Json) -> Bytes {
     if let Json::String(text) = json {
         return Bytes::copy_from_slice(text.as_bytes());
     }
+    // Some tools write the number 1 as `1.0`. Above 2^53, a float may be rounded.
+    let is_whole = |number: &f64| number.fract() == 0.0 && number.abs() < 9e15;
+    if let Some(number) = json.as_f64().filter(is_whole) {
+        return Bytes::copy_from_slice((number as i64).to_string().as_bytes());
+    }
     let hex = json
         .as_object()
         .filter(|object| object.len() == 1)
@@ -338,7 +232,8 @@ pub(super) fn bytes(json: &Json) -> Bytes {
             (0..hex.len() / 2).map(|nth| u8::from_str_radix(&hex[2 * nth..2 * nth + 2], 16).ok());
         pairs.collect::<Option<Vec<u8>>>()
     });
-    decoded.unwrap_or_else(|| json.to_string().into_bytes()).into()
+    // A copy has no spare capacity.
+    Bytes::copy_from_slice(&decoded.unwrap_or_else(|| json.to_string().into_bytes()))
 }
 
 pub(super) fn nullable(json: &Json) -> Option<Bytes> {
@@ -346,7 +241,7 @@ pub(super) fn nullable(json: &Json) -> Option<Bytes> {
 }
 
 /// The client. Any number, name or boolean identifies one.
-fn process_id(entry: &Map<String, Json>) -> Result<ProcessId, String> {
+pub(super) fn process_id(entry: &Map<String, Json>) -> Result<ProcessId, String> {
     match entry.get("process") {
         None | Some(Json::Null) => Err("`process` is missing".into()),
         Some(Json::Array(_) | Json::Object(_)) => {
@@ -362,7 +257,7 @@ fn process_id(entry: &Map<String, Json>) -> Result<ProcessId, String> {
 }
 
 /// The time in whole nanoseconds, or 0 if it is missing or negative: only human readers use it.
-fn nanos(entry: &Map<String, Json>) -> Result<u64, String> {
+pub(super) fn nanos(entry: &Map<String, Json>) -> Result<u64, String> {
     match entry.get("time") {
         None | Some(Json::Null) => Ok(0),
         Some(time) => time
@@ -370,32 +265,6 @@ fn nanos(entry: &Map<String, Json>) -> Result<u64, String> {
             .or_else(|| time.as_f64().map(|time| time as u64))
             .ok_or_else(|| "`time` must be a number".into()),
     }
-}
-
-/// For the invocation of a read, returns whether its value is a tuple `[key, value]`, as in tests
-/// that use `jepsen.independent`. Other reads have no value yet.
-fn reads_tuple(entry: &Json) -> Option<bool> {
-    if entry.get("type")?.as_str()? != "invoke" {
-        return None;
-    }
-    if entry.get("key").is_some() || entry.get("f")? == "txn" {
-        return Some(false);
-    }
-    if canonical(entry.get("f")?.as_str()?) != "get" {
-        return None;
-    }
-    Some(entry.get("value").and_then(Json::as_array).is_some_and(|value| value.len() == 2))
-}
-
-/// Splits the tuple `[key, value]` into the fields `key` and `value`.
-fn split_tuple(entry: &Map<String, Json>) -> Result<Map<String, Json>, String> {
-    let Some([key, value]) = entry.get("value").and_then(Json::as_array).map(Vec::as_slice) else {
-        return Err("`value` must be [key, value], as in the first read".into());
-    };
-    let mut split = entry.clone();
-    split.insert("key".into(), key.clone());
-    split.insert("value".into(), value.clone());
-    Ok(split)
 }
 
 /// Whether the model of a key/value store cannot express this call if an absent key and a key with
@@ -425,6 +294,7 @@ fn number(entry: &Map<String, Json>, name: &str) -> Result<u64, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::At;
 
     fn error(text: &str) -> String {
         History::parse(text, ObjectModel::Kv).expect_err("it is malformed").to_string()
@@ -460,7 +330,8 @@ mod tests {
         let add = INVOKE.replace("get", "add");
         assert_eq!(
             error(&add),
-            "line 1: `f` is `add`; it must be get, put, append, delete, cas, scan or txn"
+            "line 1: `f` is `add`; it must be get, put, append, delete, cas, scan or txn \
+             (a set or a counter cannot be checked)"
         );
         let register = History::parse(&INVOKE.replace("get", "scan"), ObjectModel::Register);
         assert_eq!(

@@ -1,9 +1,9 @@
 //! Histories in format 1, which 220e376 read. Every client had a number there, and every name in
 //! `process` marked an annotation. Today only `nemesis` does.
 
+use crate::parse::foreign_model;
 use crate::version;
 use serde_json::Value as Json;
-use std::borrow::Cow;
 
 const OPERATIONS: [&str; 9] =
     ["get", "read", "put", "write", "append", "delete", "cas", "scan", "txn"];
@@ -11,33 +11,47 @@ const OPERATIONS: [&str; 9] =
 /// Whether an entry can be a client's, perhaps with a mistake. To take it for a fault would leave
 /// its operation unchecked.
 fn resembles_operation(entry: &Json) -> bool {
-    let is_named = |f: &str| OPERATIONS.iter().any(|name| name.eq_ignore_ascii_case(f));
+    let is_named = |f: &str| {
+        foreign_model(f).is_some() || OPERATIONS.iter().any(|name| name.eq_ignore_ascii_case(f))
+    };
     let has_result = entry["type"] == "ok" && entry.get("value").is_some();
     entry["type"] != "info"
         && (entry["f"].as_str().is_some_and(is_named) || entry.get("key").is_some() || has_result)
 }
 
 /// Whether a history has faults under other names than `nemesis`, and no client with a name.
-pub(crate) fn has_named_faults<'t>(entries: impl Iterator<Item = Cow<'t, Json>>) -> bool {
-    let (mut has_client, mut has_fault) = (false, false);
-    for entry in entries {
-        if version::of(&entry).is_some_and(|version| version != "1") {
-            return false;
-        }
-        match entry["process"].as_str() {
-            None => has_client = true,
-            Some("nemesis") => {}
-            Some(_) if resembles_operation(&entry) => return false,
-            Some(_) => has_fault = true,
-        }
-    }
-    has_client && has_fault
+#[derive(Default)]
+pub(crate) struct NamedFaults {
+    has_client: bool,
+    has_fault: bool,
+    is_excluded: bool,
 }
 
-/// Gives a fault the name `nemesis`.
-pub(crate) fn upgrade(mut entry: Cow<'_, Json>) -> Cow<'_, Json> {
-    if entry["process"].is_string() {
-        entry.to_mut()["process"] = "nemesis".into();
+impl NamedFaults {
+    pub fn observe(&mut self, entry: &Json) {
+        self.is_excluded |= version::of(entry).is_some_and(|version| version != "1");
+        match entry["process"].as_str() {
+            None => self.has_client = true,
+            Some("nemesis") => {}
+            Some(_) if resembles_operation(entry) => self.is_excluded = true,
+            Some(_) => self.has_fault = true,
+        }
     }
-    entry
+
+    pub fn are_present(&self) -> bool {
+        self.has_client && self.has_fault && !self.is_excluded
+    }
+}
+
+/// Whether an entry is a fault, in a history with [`NamedFaults`].
+pub(crate) fn is_fault(entry: &Json) -> bool {
+    entry["process"].is_string()
+}
+
+/// Whether an operation is written exactly as by 220e376 and 6f36aba7, which added no mark.
+pub(crate) fn is_own(entry: &Json, text: &[u8]) -> bool {
+    ["index", "time", "process"].iter().all(|field| entry[field].is_u64())
+        && (entry["key"].is_string() || entry["value"][0]["f"].is_string())
+        && !matches!(entry["f"].as_str(), Some("read" | "write"))
+        && serde_json::to_vec(entry).is_ok_and(|own| own == text)
 }
