@@ -8,7 +8,7 @@
 //! |---|---|---|
 //! | [`lin`] | linearizability | registers, key/value stores, and your own [models](lin::Model) |
 //! | [`levels`] | sequential and causal consistency | reads and writes of keys |
-//! | [`serializability`] | strict serializability | transactions that read and append to lists |
+//! | [`serializability`] | strict serializability | transactions on lists or registers |
 //!
 //! # Linearizability
 //!
@@ -52,5 +52,7 @@ mod compat;
 pub mod levels;
 pub mod lin;
 pub mod serializability;
+mod watch;
 
 pub use history;
+pub use watch::SearchWatch;

@@ -10,6 +10,7 @@
 use super::ConsistencyLevel::*;
 use super::access::{Accesses, KeyValue, RegisterAccess, predecessors};
 use super::{ConsistencyLevel, LevelVerdict, LevelVerdicts};
+use crate::SearchWatch;
 use crate::lin::Limits;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -33,7 +34,7 @@ struct CausalOrder<'a> {
     clocks: Vec<Vec<u32>>,
 }
 
-pub fn check(accesses: &Accesses, limits: Limits) -> LevelVerdicts {
+pub fn check(accesses: &Accesses, limits: Limits, watch: &SearchWatch) -> LevelVerdicts {
     let all = |verdict: LevelVerdict| -> LevelVerdicts {
         ConsistencyLevel::ALL[1..].iter().map(|level| (*level, verdict.clone())).collect()
     };
@@ -64,8 +65,8 @@ pub fn check(accesses: &Accesses, limits: Limits) -> LevelVerdicts {
         false => LevelVerdict::Holds,
     });
     let mut found = order.find_returning_values();
-    if order.find_missed_writes(&mut found, limits.memory / 16).is_none() {
-        verdicts = all(LevelVerdict::Unknown("the search needs more `--memory`"));
+    if order.find_missed_writes(&mut found, limits.memory / 16, watch).is_none() {
+        verdicts = all(super::gave_up(watch));
     }
     verdicts.extend(found);
     verdicts
@@ -174,7 +175,12 @@ impl<'a> CausalOrder<'a> {
     }
 
     /// Finds reads that miss a write in their past. `None` if the budget of steps is spent first.
-    fn find_missed_writes(&self, found: &mut LevelVerdicts, mut budget: usize) -> Option<()> {
+    fn find_missed_writes(
+        &self,
+        found: &mut LevelVerdicts,
+        mut budget: usize,
+        watch: &SearchWatch,
+    ) -> Option<()> {
         let mut writes: BTreeMap<usize, BTreeMap<usize, Vec<usize>>> = BTreeMap::new();
         let mut readers = vec![Vec::new(); self.list.len()];
         for (at, access) in self.list.iter().enumerate() {
@@ -197,7 +203,9 @@ impl<'a> CausalOrder<'a> {
                 let is_newer = |new: &&usize| old.is_none_or(|old| self.precedes(old, **new));
                 for &new in past.iter().rev().take_while(is_newer) {
                     self.classify((new, read), &readers[new], seen, found);
-                    budget = budget.checked_sub(1 + readers[new].len())?;
+                    budget = budget
+                        .checked_sub(1 + readers[new].len())
+                        .filter(|_| !watch.is_stopped())?;
                 }
             }
         }

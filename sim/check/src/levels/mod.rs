@@ -15,6 +15,7 @@ mod sequential;
 #[cfg(test)]
 mod tests;
 
+use crate::SearchWatch;
 use crate::lin::{Limits, Verdict};
 use access::Accesses;
 use history::{History, OpId};
@@ -80,15 +81,33 @@ pub type LevelVerdicts = BTreeMap<ConsistencyLevel, LevelVerdict>;
 
 /// Checks all levels. `linearizability` is the verdict of [`crate::lin`] on the same history.
 pub fn check_levels(history: &History, linearizability: &Verdict, limits: Limits) -> LevelVerdicts {
+    check_levels_watched(history, linearizability, limits, &SearchWatch::default())
+}
+
+/// Why a search has given up.
+fn gave_up(watch: &SearchWatch) -> LevelVerdict {
+    LevelVerdict::Unknown(match watch.is_stopped() {
+        true => "the search needs a longer `--timeout`",
+        false => "the search needs more `--memory`",
+    })
+}
+
+/// Like [`check_levels`], for a caller that shows the progress or limits the time.
+pub fn check_levels_watched(
+    history: &History,
+    linearizability: &Verdict,
+    limits: Limits,
+    watch: &SearchWatch,
+) -> LevelVerdicts {
     let all_hold = || ConsistencyLevel::ALL.map(|level| (level, LevelVerdict::Holds)).into();
     if linearizability.is_ok() {
         return all_hold();
     }
     let accesses = Accesses::of(history);
-    let mut verdicts = causal::check(&accesses, limits);
+    let mut verdicts = causal::check(&accesses, limits, watch);
     let sequential = match &verdicts[&ConsistencyLevel::Causal] {
         violated @ LevelVerdict::Violated(..) => violated.clone(),
-        _ => sequential::check(&accesses.list, limits),
+        _ => sequential::check(&accesses.list, limits, watch),
     };
     verdicts.insert(ConsistencyLevel::Sequential, sequential.clone());
     if sequential == LevelVerdict::Holds {

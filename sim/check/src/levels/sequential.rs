@@ -6,6 +6,7 @@
 
 use super::LevelVerdict;
 use super::access::{KeyValue, RegisterAccess, predecessors};
+use crate::SearchWatch;
 use crate::lin::Limits;
 use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::xxh3_128;
@@ -27,14 +28,14 @@ struct OrderSearch<'a> {
     fingerprint: u128,
 }
 
-pub fn check(list: &[RegisterAccess], limits: Limits) -> LevelVerdict {
+pub fn check(list: &[RegisterAccess], limits: Limits, watch: &SearchWatch) -> LevelVerdict {
     let mut budget = limits.memory / STATE_SIZE;
-    match OrderSearch::new(list).run(&mut budget) {
+    match OrderSearch::new(list).run(&mut budget, watch) {
         Some(true) => return LevelVerdict::Holds,
-        None => return LevelVerdict::Unknown("the search needs more `--memory`"),
+        None => return super::gave_up(watch),
         Some(false) => {}
     }
-    let list = shrink(list.to_vec(), limits.memory / STATE_SIZE);
+    let list = shrink(list.to_vec(), limits.memory / STATE_SIZE, watch);
     let why =
         "No order of these operations keeps the order of each client and explains the replies";
     LevelVerdict::Violated(why, list.iter().map(|access| access.op).collect())
@@ -42,12 +43,18 @@ pub fn check(list: &[RegisterAccess], limits: Limits) -> LevelVerdict {
 
 /// Removes ever shorter runs of accesses from a list that has no order. A write stays while its
 /// value is read. So each step can only make an order easier to find.
-fn shrink(mut list: Vec<RegisterAccess>, mut budget: usize) -> Vec<RegisterAccess> {
+fn shrink(
+    mut list: Vec<RegisterAccess>,
+    mut budget: usize,
+    watch: &SearchWatch,
+) -> Vec<RegisterAccess> {
     let mut length = list.len();
     while length > 0 {
         let before = list.len();
         for start in (0..before).step_by(length).rev() {
-            let Some(rest) = budget.checked_sub(list.len()) else { return list };
+            let Some(rest) = budget.checked_sub(list.len()).filter(|_| !watch.is_stopped()) else {
+                return list;
+            };
             budget = rest;
             let read: BTreeSet<KeyValue> = list.iter().flat_map(|access| access.reads).collect();
             let is_kept = |at: &usize| {
@@ -56,7 +63,7 @@ fn shrink(mut list: Vec<RegisterAccess>, mut budget: usize) -> Vec<RegisterAcces
             };
             let fewer = Vec::from_iter((0..list.len()).filter(is_kept).map(|at| list[at]));
             if fewer.len() < list.len()
-                && OrderSearch::new(&fewer).run(&mut (20 * list.len())) == Some(false)
+                && OrderSearch::new(&fewer).run(&mut (20 * list.len()), watch) == Some(false)
             {
                 list = fewer;
             }
@@ -94,12 +101,15 @@ impl<'a> OrderSearch<'a> {
     }
 
     /// Whether an order exists. `None` if the budget of states is spent first.
-    fn run(mut self, budget: &mut usize) -> Option<bool> {
+    fn run(mut self, budget: &mut usize, watch: &SearchWatch) -> Option<bool> {
         let mut visited = BTreeSet::new();
         // The order so far: each access, and the value that it has overwritten.
         let mut order: Vec<(usize, usize)> = Vec::new();
-        let mut first = 0;
+        let (mut first, mut steps, whole) = (0, 0, *budget);
         while self.certain_left > 0 {
+            if watch.ends(&mut steps, whole - *budget, whole) {
+                return None;
+            }
             if let Some(at) = self.next_candidate(first) {
                 *budget = budget.checked_sub(1 + self.ready.len() / 256)?;
                 order.push((at, self.take(at)));

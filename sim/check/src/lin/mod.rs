@@ -42,7 +42,9 @@ pub use register::{RegisterModel, RegisterOp};
 pub use search::{Model, NEVER, Search, SearchResult, Timed, sort};
 pub use spec::{Kv, Register, Spec};
 
+use crate::SearchWatch;
 use history::{History, ObjectModel};
+use std::collections::VecDeque;
 use std::fmt;
 use txn::{ComponentVerdict, KeyComponent};
 
@@ -109,13 +111,26 @@ pub fn check_as(
     limits: Limits,
     decided: &mut dyn FnMut(bool),
 ) -> Verdict {
+    check_watched(history, model, limits, &SearchWatch::default(), decided)
+}
+
+/// Like [`check_as`], for a caller that shows the progress or limits the time.
+pub fn check_watched(
+    history: &History,
+    model: ObjectModel,
+    limits: Limits,
+    watch: &SearchWatch,
+    decided: &mut dyn FnMut(bool),
+) -> Verdict {
     fn finish(decision: Decision<'_, impl Spec>, decided: &mut dyn FnMut(bool)) -> Verdict {
         decided(decision.is_violated());
         decision.explain()
     }
     match model {
-        ObjectModel::Register => finish(Decision::of(history, &Register, limits), decided),
-        ObjectModel::Kv => finish(Decision::of(history, &Kv, limits), decided),
+        ObjectModel::Register => {
+            finish(Decision::watched(history, &Register, limits, watch), decided)
+        }
+        ObjectModel::Kv => finish(Decision::watched(history, &Kv, limits, watch), decided),
     }
 }
 
@@ -139,31 +154,42 @@ impl<'h, S: Spec> Decision<'h, S> {
     /// Searches a linearization for each key.
     #[inline(never)]
     pub fn of(history: &'h History, spec: &'h S, limits: Limits) -> Decision<'h, S> {
+        Decision::watched(history, spec, limits, &SearchWatch::default())
+    }
+
+    fn watched(history: &'h History, spec: &'h S, limits: Limits, watch: &SearchWatch) -> Self {
         let partitions = Partitions::of(history);
         let mut search = Search::default();
+        search.watch = watch.clone();
         let mut partition = Partition::default();
         let (mut violated, mut undecided) = (Vec::new(), 0);
         let mut open = if S::HAS_TRANSACTIONS { partitions.components() } else { Vec::new() };
         let mut is_alone = vec![true; partitions.len()];
         open.iter().flatten().for_each(|key| is_alone[*key] = false);
-        for key in (0..partitions.len()).filter(|key| is_alone[*key]) {
+        // Easy keys come first, so that a stop in a hard one does not hide their violations.
+        let easy = (0..partitions.len()).filter(|key| is_alone[*key]).map(|key| (key, false));
+        let mut turns = VecDeque::from_iter(easy);
+        while let Some((key, hard)) = turns.pop_front() {
             partitions.fill(key, &mut partition);
-            let (hard, searched) = run(spec, &partition, &mut search, limits);
-            match searched {
+            match run(spec, &partition, &mut search, limits, hard) {
                 SearchResult::Linearizable(_) => {}
                 SearchResult::NotLinearizable => violated.push((key, hard)),
-                SearchResult::LimitReached => undecided += 1,
+                SearchResult::LimitReached if hard => undecided += 1,
+                SearchResult::LimitReached => turns.push_back((key, true)),
             }
         }
+        violated.sort_unstable();
         let mut windows = Vec::new();
         for memory in [limits.memory.min(EASY_COMPONENT_MEMORY), limits.memory] {
-            open.retain(|keys| match KeyComponent::of(&partitions, keys).check(history, memory) {
-                ComponentVerdict::Ok => false,
-                ComponentVerdict::Violated(window) => {
-                    windows.push(window);
-                    false
+            open.retain(|keys| {
+                match KeyComponent::of(&partitions, keys).check(history, memory, watch) {
+                    ComponentVerdict::Ok => false,
+                    ComponentVerdict::Violated(window) => {
+                        windows.push(window);
+                        false
+                    }
+                    ComponentVerdict::LimitReached => true,
                 }
-                ComponentVerdict::LimitReached => true,
             });
             if memory == limits.memory || !violated.is_empty() || !windows.is_empty() {
                 break;
@@ -205,6 +231,9 @@ impl<'h, S: Spec> Decision<'h, S> {
             return Verdict::Ok;
         }
         let (memory, keys) = (limits.memory >> 20, partitions.len());
+        if search.watch.is_stopped() {
+            return Verdict::Unknown(format!("{undecided} of {keys} keys are undecided"));
+        }
         Verdict::Unknown(format!(
             "the check needs more than {memory} MiB of memory for {undecided} of {keys} keys"
         ))
@@ -216,22 +245,17 @@ const EASY_MEMORY: usize = 1 << 20;
 /// If a component needs more memory than this, it gets it only if no other violation is found.
 const EASY_COMPONENT_MEMORY: usize = 16 << 20;
 
-/// Searches one partition. Also returns whether the search was expensive and needed preprocessing.
+/// Searches one partition. It is `hard` if a first search was too expensive.
 fn run<'h, S: Spec>(
     spec: &S,
     partition: &Partition<'h>,
     search: &mut Search<<S::Model<'h> as Model>::State>,
     limits: Limits,
-) -> (bool, SearchResult) {
-    let (mut model, ops) = spec.model(partition, false);
-    match search.run(&mut model, &ops, limits.memory.min(EASY_MEMORY)) {
-        SearchResult::LimitReached if unwritten::find(partition).is_some() => {
-            (true, SearchResult::NotLinearizable)
-        }
-        SearchResult::LimitReached => {
-            let (mut model, ops) = spec.model(partition, true);
-            (true, search.run(&mut model, &ops, limits.memory))
-        }
-        decided => (false, decided),
+    hard: bool,
+) -> SearchResult {
+    if hard && unwritten::find(partition).is_some() {
+        return SearchResult::NotLinearizable;
     }
+    let (mut model, ops) = spec.model(partition, hard);
+    search.run(&mut model, &ops, if hard { limits.memory } else { limits.memory.min(EASY_MEMORY) })
 }

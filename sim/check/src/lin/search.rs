@@ -55,6 +55,7 @@
 //! the best linearization follows from there too.
 
 use super::memo::Memo;
+use crate::SearchWatch;
 
 /// The return of an operation that never returned.
 pub const NEVER: u64 = u64::MAX;
@@ -178,6 +179,7 @@ pub struct Search<S> {
     since_memo: usize,
     /// How many more configurations may be examined.
     configurations: u64,
+    pub(super) watch: SearchWatch,
 }
 
 impl<S: Copy + PartialEq> Default for Search<S> {
@@ -195,6 +197,7 @@ impl<S: Copy + PartialEq> Default for Search<S> {
             memo: Memo::default(),
             since_memo: 0,
             configurations: u64::MAX,
+            watch: SearchWatch::default(),
         }
     }
 }
@@ -211,7 +214,7 @@ impl<S: Copy + PartialEq> Search<S> {
     ) -> SearchResult {
         self.reset(ops);
         let mut state = model.initial();
-        let mut start = 0;
+        let (mut start, mut steps) = (0, 0);
         loop {
             let choices = self.choices.len();
             match self.configurations.checked_sub(1) {
@@ -226,7 +229,7 @@ impl<S: Copy + PartialEq> Search<S> {
                 }
                 Next::Choices if !self.visited(model, state, choices) => {
                     self.frames.push(SearchFrame { state, start, choices, tried: 0 });
-                    if self.bytes() + model.bytes() > memory {
+                    if self.watch.ends(&mut steps, self.bytes() + model.bytes(), memory) {
                         return SearchResult::LimitReached;
                     }
                     (state, start) =

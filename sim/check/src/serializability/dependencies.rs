@@ -1,7 +1,9 @@
 //! Infers which transactions must precede which others in each serial order, and why.
 
+use super::graph::DependencyGraph;
 use super::reads::{KeyObservations, Observations};
-use super::{ListTxn, TxnEnd, list_text, txn_name};
+use super::{AnomalyKind, ListTxn, TxnEnd, labeled_list, txn_name};
+use history::file::ValueLabels;
 use std::collections::BTreeSet;
 
 /// Why one transaction must precede another.
@@ -16,34 +18,95 @@ pub enum Dependency<'h> {
     ReadWrite { key: &'h str, list: &'h [u64], value: u64 },
     /// The first transaction returned before the second began.
     RealTime,
+    /// The second transaction read the value that the first wrote to a register.
+    ReadFrom { key: &'h str, value: u64 },
+    /// The first transaction wrote the old value of a register, and the second the new one.
+    Overwrite(WriteOrder<'h>),
+    /// The first transaction read the old value of a register, and the second wrote the new one.
+    Overwritten(WriteOrder<'h>),
+}
+
+/// A register had one value before another.
+#[derive(Clone, Copy)]
+pub struct WriteOrder<'h> {
+    pub key: &'h str,
+    pub old: u64,
+    pub new: u64,
+    /// The writer of `old`, and a later writer or reader of `new`. `None`: `old` is initial.
+    pub reason: Option<[u32; 2]>,
+}
+
+impl WriteOrder<'_> {
+    fn explain(&self, writer: &str, labels: &ValueLabels) -> String {
+        let (key, old, new) = (self.key, labels.text(self.old), labels.text(self.new));
+        let why = match self.reason.map(|txns| txns.map(|txn| txn_name(txn as usize))) {
+            None => "it is the initial value".into(),
+            Some([older, later]) if later == writer => {
+                format!("its writer {older} is before {later}")
+            }
+            Some([older, later]) => {
+                format!("its writer {older} is before {later}, which read {new}")
+            }
+        };
+        format!("{key} = {old}, which is older than {writer}'s {new} ({why})")
+    }
 }
 
 impl Dependency<'_> {
-    pub fn explain(&self, from: usize, to: usize) -> String {
+    /// The most basic class of cycles that can have this edge. `None` for real time.
+    pub fn class(&self) -> Option<AnomalyKind> {
+        match self {
+            Dependency::WriteWrite { .. } | Dependency::Overwrite(_) => Some(AnomalyKind::G0),
+            Dependency::WriteRead { .. } | Dependency::ReadFrom { .. } => Some(AnomalyKind::G1c),
+            Dependency::ReadWrite { .. } | Dependency::Overwritten(_) => Some(AnomalyKind::GSingle),
+            Dependency::RealTime => None,
+        }
+    }
+
+    /// Further transactions that the explanation names.
+    pub fn witnesses(&self) -> Option<[usize; 2]> {
+        let (Dependency::Overwrite(order) | Dependency::Overwritten(order)) = self else {
+            return None;
+        };
+        order.reason.map(|txns| txns.map(|txn| txn as usize))
+    }
+
+    pub fn explain(&self, from: usize, to: usize, labels: &ValueLabels) -> String {
         let (from, to) = (txn_name(from), txn_name(to));
         let reason = match *self {
-            Dependency::WriteWrite { key, first, second, is_read: true } => {
-                format!("in {key}, {from}'s {first} is followed by {to}'s {second}")
-            }
-            Dependency::WriteWrite { key, first, second, is_read: false } => {
-                format!("a read of {key} has {from}'s {first}, but no read has {to}'s {second}")
+            Dependency::WriteWrite { key, first, second, is_read } => {
+                let (first, second) = (labels.text(first), labels.text(second));
+                if is_read {
+                    format!("in {key}, {from}'s {first} is followed by {to}'s {second}")
+                } else {
+                    format!("a read of {key} has {from}'s {first}, but no read has {to}'s {second}")
+                }
             }
             Dependency::WriteRead { key, value } => {
-                format!("{from} appended {value} to {key}, and {to} read that")
+                format!("{from} appended {} to {key}, and {to} read that", labels.text(value))
             }
             Dependency::ReadWrite { key, list, value } => {
-                format!("{from} read {key} = {}, without {to}'s {value}", list_text(list))
+                let (list, value) = (labeled_list(list, labels), labels.text(value));
+                format!("{from} read {key} = {list}, without {to}'s {value}")
             }
             Dependency::RealTime => format!("{from} was reported as committed before {to} began"),
+            Dependency::ReadFrom { key, value } => {
+                format!("{from} wrote {} to {key}, and {to} read that", labels.text(value))
+            }
+            Dependency::Overwrite(order) => format!("{from} wrote {}", order.explain(&to, labels)),
+            Dependency::Overwritten(order) => format!("{from} read {}", order.explain(&to, labels)),
         };
         format!("{from} is before {to}: {reason}")
     }
 }
 
-/// For each transaction: the transactions that must follow it.
-pub type DependencyGraph<'h> = Vec<Vec<(usize, Dependency<'h>)>>;
-
-pub fn infer<'h>(history: &[ListTxn], keys: &Observations<'h>) -> DependencyGraph<'h> {
+/// The graph has real time if `is_strict`, and takes at most `memory` bytes for its edges.
+pub fn infer<'h>(
+    history: &[ListTxn],
+    keys: &Observations<'h>,
+    is_strict: bool,
+    memory: usize,
+) -> DependencyGraph<'h> {
     // A transaction with an unknown outcome is committed if a read shows any of its values.
     // Otherwise it may be aborted, and that choice adds no dependency.
     let mut is_committed: Vec<bool> =
@@ -51,14 +114,10 @@ pub fn infer<'h>(history: &[ListTxn], keys: &Observations<'h>) -> DependencyGrap
     for known in keys.values() {
         known.order.iter().for_each(|value| is_committed[known.origins[value].txn] = true);
     }
-    let mut graph = vec![Vec::new(); history.len()];
+    let spans = Vec::from_iter(history.iter().map(|txn| (txn.began, txn.end)));
+    let mut graph = DependencyGraph::new(&spans, &|txn| is_strict && is_committed[txn], memory);
     for (key, known) in keys {
         add_key(&mut graph, key, known, &is_committed);
-    }
-    for (edges, txn) in graph.iter_mut().zip(history) {
-        let TxnEnd::Committed { at } = txn.end else { continue };
-        let later = (0..history.len()).filter(|to| is_committed[*to] && at < history[*to].began);
-        edges.extend(later.map(|to| (to, Dependency::RealTime)));
     }
     graph
 }
@@ -70,11 +129,6 @@ fn add_key<'h>(
     is_committed: &[bool],
 ) {
     let writer = |value: u64| known.origins[&value].txn;
-    let mut add = |from: usize, to: usize, dependency| {
-        if from != to {
-            graph[from].push((to, dependency));
-        }
-    };
     // A committed value that no read shows follows all values that were read. A lost append thus
     // forms a cycle with any later read.
     let read: BTreeSet<u64> = known.order.iter().copied().collect();
@@ -85,15 +139,18 @@ fn add_key<'h>(
         for &second in successors(position + 1) {
             let is_read = read.contains(&second);
             let dependency = Dependency::WriteWrite { key, first, second, is_read };
-            add(writer(first), writer(second), dependency);
+            graph.add(writer(first), writer(second), dependency);
         }
     }
     for (&reader, &list) in &known.reads {
+        if graph.is_full() {
+            return;
+        }
         if let Some(&value) = list.last() {
-            add(writer(value), reader, Dependency::WriteRead { key, value });
+            graph.add(writer(value), reader, Dependency::WriteRead { key, value });
         }
         for &value in successors(list.len()) {
-            add(reader, writer(value), Dependency::ReadWrite { key, list, value });
+            graph.add(reader, writer(value), Dependency::ReadWrite { key, list, value });
         }
     }
 }

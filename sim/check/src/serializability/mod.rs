@@ -5,14 +5,24 @@
 //! transactions. A serial order exists exactly if each read is well-formed and the dependencies
 //! have no cycle. The names of the anomalies are from Adya's thesis (1999).
 //!
+//! [`TxnCheck`] checks the transactions of a history file, also those on registers.
+//!
 //! This module knows nothing of runs, servers and shards.
 
 mod cycles;
 mod dependencies;
+mod elle;
+#[cfg(test)]
+mod elle_tests;
+mod graph;
 mod reads;
+mod registers;
 #[cfg(test)]
 mod tests;
 
+pub use elle::{TxnCheck, TxnVerdict, TxnViolation};
+
+use history::file::ValueLabels;
 use std::fmt;
 
 /// A step of a transaction.
@@ -36,6 +46,16 @@ pub enum TxnEnd {
     Aborted,
     /// The transaction may take effect at any time after it began, or never.
     Unknown,
+}
+
+impl TxnEnd {
+    fn text(self) -> &'static str {
+        match self {
+            TxnEnd::Committed { .. } => "committed",
+            TxnEnd::Aborted => "aborted",
+            TxnEnd::Unknown => "outcome unknown",
+        }
+    }
 }
 
 /// A transaction of a history. Reports name it by its position: the first is tx1.
@@ -127,13 +147,31 @@ impl fmt::Display for Anomaly {
     }
 }
 
+/// An anomaly, and the positions of its transactions.
+struct LocatedAnomaly {
+    anomaly: Anomaly,
+    txns: Vec<usize>,
+}
+
+impl LocatedAnomaly {
+    fn of_read(kind: AnomalyKind, evidence: String, reader: usize, other: Option<usize>) -> Self {
+        let anomaly = Anomaly { kind, needs_real_time: false, evidence };
+        LocatedAnomaly { anomaly, txns: other.into_iter().chain([reader]).collect() }
+    }
+}
+
 /// Checks a history. The answer is exact: the check neither searches nor gives up.
 ///
 /// # Errors
-/// The most basic anomaly of the history. A cycle is the shortest of its class in the graph.
+/// The most basic anomaly of the history. A cycle is the shortest of its class, unless the graph
+/// is very large.
 pub fn check(history: &[ListTxn]) -> Result<(), Anomaly> {
-    let observations = reads::examine(history)?;
-    cycles::find(history, &dependencies::infer(history, &observations)).map_or(Ok(()), Err)
+    let labels = ValueLabels::default();
+    let observations = reads::examine(history, &labels).map_err(|found| found.anomaly)?;
+    let describe =
+        |at: usize| format!("({}): {}", history[at].end.text(), history[at].steps_text());
+    let cycle = cycles::find(&dependencies::infer(history, &observations, true, usize::MAX));
+    cycle.map_or(Ok(()), |cycle| Err(cycle.explain(&labels, &describe).anomaly))
 }
 
 /// The name of the transaction at this position of a history. In a trace, `T1` is a term.
@@ -143,8 +181,12 @@ pub fn txn_name(position: usize) -> String {
 
 /// A list as text. A long list shows only its end, where reads differ.
 pub fn list_text(list: &[u64]) -> String {
+    labeled_list(list, &ValueLabels::default())
+}
+
+fn labeled_list(list: &[u64], labels: &ValueLabels) -> String {
     const SHOWN: usize = 5;
     let hidden = list.len().saturating_sub(SHOWN);
-    let shown: Vec<String> = list[hidden..].iter().map(u64::to_string).collect();
+    let shown: Vec<String> = list[hidden..].iter().map(|it| labels.text(*it)).collect();
     format!("[{}{}]", if hidden > 0 { "..., " } else { "" }, shown.join(", "))
 }

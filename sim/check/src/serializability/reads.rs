@@ -1,6 +1,7 @@
 //! The anomalies that need no graph, and the order of the appends to each key.
 
-use super::{Anomaly, AnomalyKind, ListStep, ListTxn, TxnEnd, list_text, txn_name};
+use super::{AnomalyKind, ListStep, ListTxn, LocatedAnomaly, TxnEnd, labeled_list, txn_name};
+use history::file::ValueLabels;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Where an appended value comes from.
@@ -26,12 +27,11 @@ pub struct KeyObservations<'h> {
 
 pub type Observations<'h> = BTreeMap<&'h str, KeyObservations<'h>>;
 
-fn anomaly<T>(kind: AnomalyKind, evidence: String) -> Result<T, Anomaly> {
-    Err(Anomaly { kind, needs_real_time: false, evidence })
-}
-
 /// Examines each read of a committed transaction.
-pub fn examine(history: &[ListTxn]) -> Result<Observations<'_>, Anomaly> {
+pub fn examine<'h>(
+    history: &'h [ListTxn],
+    labels: &'h ValueLabels,
+) -> Result<Observations<'h>, LocatedAnomaly> {
     let mut keys = index_appends(history);
     for (txn, ListTxn { steps, end, .. }) in history.iter().enumerate() {
         if !matches!(end, TxnEnd::Committed { .. }) {
@@ -42,7 +42,8 @@ pub fn examine(history: &[ListTxn]) -> Result<Observations<'_>, Anomaly> {
             match step {
                 ListStep::Append(key, value) => appended.entry(key).or_default().push(*value),
                 ListStep::Read(key, list) => {
-                    let (read, known) = (ListRead { txn, key, list }, keys.entry(key).or_default());
+                    let (read, known) =
+                        (ListRead { txn, key, list, labels }, keys.entry(key).or_default());
                     read.check_values(known, history)?;
                     let before = read.check_own_steps(known, appended.entry(key).or_default())?;
                     read.check_other_txns(known, before)?;
@@ -77,30 +78,48 @@ struct ListRead<'h> {
     txn: usize,
     key: &'h str,
     list: &'h [u64],
+    labels: &'h ValueLabels,
 }
 
 impl<'h> ListRead<'h> {
-    fn fail<T>(&self, kind: AnomalyKind, why: &str) -> Result<T, Anomaly> {
-        let (txn, list) = (txn_name(self.txn), list_text(self.list));
-        anomaly(kind, format!("{txn} read {} = {list}, {why}", self.key))
+    fn text(&self, list: &[u64]) -> String {
+        labeled_list(list, self.labels)
+    }
+
+    fn fail<T>(
+        &self,
+        kind: AnomalyKind,
+        why: &str,
+        writer: Option<usize>,
+    ) -> Result<T, LocatedAnomaly> {
+        let (txn, list) = (txn_name(self.txn), self.text(self.list));
+        let evidence = format!("{txn} read {} = {list}, {why}", self.key);
+        Err(LocatedAnomaly::of_read(kind, evidence, self.txn, writer))
     }
 
     /// Each value must come from one append that may have taken effect.
-    fn check_values(&self, known: &KeyObservations<'_>, all: &[ListTxn]) -> Result<(), Anomaly> {
+    fn check_values(
+        &self,
+        known: &KeyObservations<'_>,
+        all: &[ListTxn],
+    ) -> Result<(), LocatedAnomaly> {
         let mut seen = BTreeSet::new();
         for value in self.list {
             let Some(origin) = known.origins.get(value) else {
+                let value = self.labels.text(*value);
                 let why = format!("but no transaction appended {value} to this key");
-                return self.fail(AnomalyKind::Garbage, &why);
+                return self.fail(AnomalyKind::Garbage, &why, None);
             };
             if !seen.insert(value) {
+                let value = self.labels.text(*value);
                 let why = format!("which has {value} twice; {} appended it", txn_name(origin.txn));
-                return self.fail(AnomalyKind::Duplicate, &why);
+                return self.fail(AnomalyKind::Duplicate, &why, Some(origin.txn));
             }
             if all[origin.txn].end == TxnEnd::Aborted {
                 let writer = txn_name(origin.txn);
+                let value = self.labels.text(*value);
                 let why = format!("but {value} is from {writer}, which was reported as aborted");
-                return self.fail(AnomalyKind::G1a, &why);
+                return self.fail(AnomalyKind::G1a, &why, Some(origin.txn));
             }
         }
         Ok(())
@@ -111,51 +130,60 @@ impl<'h> ListRead<'h> {
         &self,
         known: &KeyObservations<'_>,
         own: &[u64],
-    ) -> Result<&'h [u64], Anomaly> {
+    ) -> Result<&'h [u64], LocatedAnomaly> {
         let Some(before) = self.list.strip_suffix(own) else {
-            let why = format!("which does not end with its own appends {}", list_text(own));
-            return self.fail(AnomalyKind::Internal, &why);
+            let why = format!("which does not end with its own appends {}", self.text(own));
+            return self.fail(AnomalyKind::Internal, &why, None);
         };
         if let Some(value) = before.iter().find(|value| known.origins[value].txn == self.txn) {
-            return self.fail(AnomalyKind::Internal, &format!("but it appends {value} only later"));
+            let why = format!("but it appends {} only later", self.labels.text(*value));
+            return self.fail(AnomalyKind::Internal, &why, None);
         }
         match known.reads.get(&self.txn) {
             Some(first) if *first != before => {
-                let why = format!("but it found {} there in an earlier step", list_text(first));
-                self.fail(AnomalyKind::Internal, &why)
+                let why = format!("but it found {} there in an earlier step", self.text(first));
+                self.fail(AnomalyKind::Internal, &why, None)
             }
             _ => Ok(before),
         }
     }
 
     /// The appends of each other transaction must be in order, and the last ones complete.
-    fn check_other_txns(&self, known: &KeyObservations<'_>, before: &[u64]) -> Result<(), Anomaly> {
+    fn check_other_txns(
+        &self,
+        known: &KeyObservations<'_>,
+        before: &[u64],
+    ) -> Result<(), LocatedAnomaly> {
         for (position, value) in before.iter().enumerate() {
             let AppendOrigin { txn, previous, .. } = known.origins[value];
-            if let Some(previous) = previous.filter(|it| !before[..position].contains(it)) {
+            let is_missing = |value: &u64| before[..position].iter().rev().all(|it| it != value);
+            if let Some(previous) = previous.filter(is_missing) {
+                let [previous, value] = [previous, *value].map(|it| self.labels.text(it));
                 let why = format!("but {} appended {previous} before {value}", txn_name(txn));
-                return self.fail(AnomalyKind::ReorderedAppends, &why);
+                return self.fail(AnomalyKind::ReorderedAppends, &why, Some(txn));
             }
         }
         if let Some(last) = before.last()
             && let AppendOrigin { txn, next: Some(next), .. } = known.origins[last]
         {
+            let [last, next] = [*last, next].map(|it| self.labels.text(it));
             let why = format!("but {} appended both {last} and {next}", txn_name(txn));
-            return self.fail(AnomalyKind::G1b, &why);
+            return self.fail(AnomalyKind::G1b, &why, Some(txn));
         }
         Ok(())
     }
 
-    fn extend_order(&self, known: &mut KeyObservations<'h>) -> Result<(), Anomaly> {
+    fn extend_order(&self, known: &mut KeyObservations<'h>) -> Result<(), LocatedAnomaly> {
         if let Some(at) = self.list.iter().zip(known.order).position(|(one, other)| one != other) {
-            let (one, other) = (list_text(&self.list[..=at]), list_text(&known.order[..=at]));
+            let (one, other) = (self.text(&self.list[..=at]), self.text(&known.order[..=at]));
             let (reader, earlier) = (txn_name(self.txn), txn_name(known.longest_reader));
             let evidence = format!(
                 "the first {} values of {} are {one} for {reader}, but {other} for {earlier}",
                 at + 1,
                 self.key
             );
-            return anomaly(AnomalyKind::IncompatibleOrder, evidence);
+            let (kind, other) = (AnomalyKind::IncompatibleOrder, Some(known.longest_reader));
+            return Err(LocatedAnomaly::of_read(kind, evidence, self.txn, other));
         }
         if self.list.len() > known.order.len() {
             (known.order, known.longest_reader) = (self.list, self.txn);

@@ -14,6 +14,7 @@ mod values;
 mod tests;
 
 use super::{Counterexample, KeyAccess, Partition, PartitionOp, Partitions, Timed};
+use crate::SearchWatch;
 use bytes::Bytes;
 use history::{Call, History, OpId};
 use model::{KeyStep, TxnSteps};
@@ -64,9 +65,9 @@ impl<'h> KeyComponent<'h> {
     }
 
     /// Searches for a linearization, with at most about `memory` bytes.
-    pub fn check(&self, history: &History, memory: usize) -> ComponentVerdict {
+    pub fn check(&self, history: &History, memory: usize, watch: &SearchWatch) -> ComponentVerdict {
         let (mut model, ops) = translate::translate(&self.keys, &self.accesses);
-        match search::search(&mut model, &ops, memory) {
+        match search::search(&mut model, &ops, memory, watch) {
             TxnSearchResult::Linearizable => ComponentVerdict::Ok,
             TxnSearchResult::NotLinearizable(end) => {
                 ComponentVerdict::Violated(self.explain(history, &ops, &end))

@@ -24,6 +24,7 @@
 use super::agenda::{Candidates, SearchAgenda, SearchTask};
 use super::goals::{KeyGoal, goals};
 use super::model::{KeyStep, KeyTest, ModelKey, StepEffect, TxnModel, TxnSteps};
+use crate::SearchWatch;
 use crate::lin::{NEVER, Timed};
 use kvapi::{MAX_BATCH_BYTES, MAX_VALUE, Ttl};
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,16 +80,22 @@ pub struct DeadEnd {
 
 /// Searches for a linearization, with at most about `memory` bytes. The operations must be in the
 /// order of [`sort`](crate::lin::sort).
-pub fn search(model: &mut TxnModel, ops: &[Timed<TxnSteps>], memory: usize) -> TxnSearchResult {
+pub fn search(
+    model: &mut TxnModel,
+    ops: &[Timed<TxnSteps>],
+    memory: usize,
+    watch: &SearchWatch,
+) -> TxnSearchResult {
     let keys = vec![ModelKey::default(); model.counts_versions.len()];
     let mut search = BestFirst::new(model, ops);
     let optional = vec![0; (ops.len() - search.required).div_ceil(64)].into();
     search.add(Frontier { next: 0, pending: Vec::new(), keys }, optional, None, 0);
+    let mut steps = 0;
     while let Some(task) = search.agenda.pop() {
         if search.nodes[search.best].frontier.pending.is_empty() {
             return TxnSearchResult::Linearizable;
         }
-        if search.bytes + search.model.values.bytes() > memory {
+        if watch.ends(&mut steps, search.bytes + search.model.values.bytes(), memory) {
             return TxnSearchResult::LimitReached;
         }
         match task.candidates {
