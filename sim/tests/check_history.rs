@@ -1,7 +1,8 @@
 //! Tests `check-history` with histories from files.
 
+use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
-use std::process::{Command, ExitCode};
+use std::process::{Command, ExitCode, Stdio};
 
 const CHILD: &str = "SIM_TEST_COMMAND_LINE";
 
@@ -22,20 +23,28 @@ fn main() -> ExitCode {
     the_value_of_absent_keys_can_be_chosen();
     a_value_that_no_client_wrote_is_named_at_once();
     the_html_page_never_shows_a_passing_history_as_the_failure();
+    times_that_contradict_the_lines_are_noticed();
+    equal_times_decide_nothing();
+    foreign_versions_and_keys_cause_no_violation();
+    an_initial_value_is_no_violation_and_hides_none();
+    other_models_get_no_verdict();
+    comments_and_other_encodings_are_read();
+    transactions_of_elle_show_their_cycle();
+    a_history_beyond_the_memory_is_refused_in_one_line();
+    a_long_search_shows_progress_and_ends_at_its_timeout();
     ExitCode::SUCCESS
+}
+
+fn command(args: &[&str]) -> Command {
+    let histories = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/histories");
+    let mut command = Command::new(std::env::current_exe().expect("this program has a file"));
+    command.env(CHILD, "1").arg("check-history").args(args).current_dir(histories);
+    command
 }
 
 /// Runs the command. Returns its exit code and its output.
 fn check_history(args: &[&str]) -> (i32, String) {
-    let histories = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/histories");
-    let program = std::env::current_exe().expect("this program has a file");
-    let output = Command::new(program)
-        .env(CHILD, "1")
-        .arg("check-history")
-        .args(args)
-        .current_dir(histories)
-        .output()
-        .expect("the program can be started");
+    let output = command(args).output().expect("the program can be started");
     let said = [output.stdout, output.stderr].concat();
     (
         output.status.code().expect("it is not killed by a signal"),
@@ -167,7 +176,9 @@ fn the_value_of_absent_keys_can_be_chosen() {
     let read = r#"{"process":0,"type":"invoke","f":"get","key":"x"}
         {"process":0,"type":"ok","f":"get","key":"x","value":""}"#;
     let path = file("absent", read);
-    assert_eq!((check_history(&[&path]).0, check_history(&["--absent", "", &path]).0), (1, 0));
+    expect(&[&path], 2, "passes with `--absent \"\"`");
+    expect(&["--absent", "", &path], 0, ": ok");
+    expect(&["--initial", "null", &path], 1, "No client had written");
 }
 
 /// With only 1 MiB of memory, the search itself is inconclusive.
@@ -189,4 +200,132 @@ fn the_html_page_never_shows_a_passing_history_as_the_failure() {
     assert_eq!(check_history(&[&["--html", &path][..], &files].concat()).0, 1);
     let page = std::fs::read_to_string(&path).expect("the page exists");
     assert!(page.contains("violated: stale-read.jsonl</title>"), "{page}");
+}
+
+#[track_caller]
+fn expect(args: &[&str], code: i32, text: &str) {
+    let (actual, said) = check_history(args);
+    assert!(actual == code && said.contains(text), "{args:?} ended with {actual}:\n{said}");
+}
+
+/// Operations with these fields, one after the other, as EDN.
+fn sequence(operations: &[&str]) -> String {
+    let lines =
+        |fields| ["invoke", "ok"].map(|it| format!("{{:process 0 :type :{it} {fields}}}\n"));
+    operations.iter().flat_map(lines).collect()
+}
+
+/// A file with operations that have a process, a name, a value, a start and an end.
+fn timed(operations: &[(u8, &str, &str, f64, f64)]) -> String {
+    let lines = operations.iter().flat_map(|(process, f, value, start, end)| {
+        [("invoke", start), ("ok", end)].map(|(kind, time)| {
+            format!("{{:process {process} :type :{kind} :f :{f} :value {value} :time {time}}}\n")
+        })
+    });
+    file("timed.edn", &lines.collect::<String>())
+}
+
+fn times_that_contradict_the_lines_are_noticed() {
+    let stale = timed(&[(1, "read", "nil", 0.3, 0.4), (0, "write", "1", 0.1, 0.2)]);
+    expect(&[&stale], 2, "line 3 has an earlier `time` than line 2");
+    expect(&["--order", "lines", &stale], 0, ": ok");
+    expect(&["--order", "time", &stale], 1, "-> nothing  [#0 to #1]");
+    let fresh = timed(&[(1, "read", "1", 3.0, 4.0), (0, "write", "1", 1.0, 2.0)]);
+    expect(&[&fresh], 2, "passes with `--order time`");
+    let harmless = timed(&[(1, "read", "nil", 2.0, 4.0), (0, "write", "1", 1.0, 3.0)]);
+    expect(&[&harmless], 0, "note: line 3 has an earlier `time`");
+    expect(&["--order", "time", "happened-twice.jsonl"], 2, "needs a number in `time`");
+}
+
+fn equal_times_decide_nothing() {
+    let (write, read) = ((0, "write", "1", 1.0, 2.0), |process| (process, "read", "nil", 2.0, 3.0));
+    expect(&["--order", "time", &timed(&[write, read(1)])], 0, ": ok");
+    expect(&["--order", "time", &timed(&[write, read(0)])], 1, "VIOLATED");
+    let both_go_on = [write, (0, "read", "1", 2.0, 3.0), (1, "read", "nil", 1.0, 2.0), read(1)];
+    expect(&["--order", "time", &timed(&both_go_on)], 2, "the same `time`");
+}
+
+fn foreign_versions_and_keys_cause_no_violation() {
+    let edn = file("versions.edn", &sequence(&[":f :write :value 1 :version 17"]));
+    expect(&[&edn], 0, "`version` is ignored");
+    expect(&["--versions", "check", &edn], 1, "version 17");
+    let put = r#"{"process":0,"type":"invoke","f":"put","value":1}
+        {"process":0,"type":"ok","f":"put","version":17}"#;
+    expect(&[&file("versions.json", put)], 2, "passes with `--versions ignore`");
+    let own = put.replacen('{', r#"{"format":"shardlab-history/2","#, 1);
+    expect(&[&file("versions.json", &own)], 1, "version 17");
+    let tuples = sequence(&[":f :write :value [0 1]", ":f :cas :value [0 [1 2]]"]);
+    expect(&[&file("tuples.edn", &tuples)], 0, ": ok");
+    expect(&[&file("tuples.edn", &tuples.replace("[1 2]", "[3 2]"))], 1, "Key \"0\"");
+    expect(&["tuples-without-keys.jsonl"], 2, "passes with `--tuples yes`");
+    let keys = sequence(&[":f :write :k 1 :value 1", ":f :read :k 2 :value nil"]);
+    expect(&[&file("keys.edn", &keys)], 2, "passes with `--key-field k`");
+}
+
+fn an_initial_value_is_no_violation_and_hides_none() {
+    let path = |operations: &[&str]| file("initial.edn", &sequence(operations));
+    let (read, write) = (":f :read :value 7", ":f :write :value 1");
+    expect(&[&path(&[read, write])], 2, "passes with `--initial 7`");
+    expect(&["--initial", "7", &path(&[read, write])], 0, "ok, 2 operations");
+    expect(&[&path(&[read, write, read])], 1, "-> \"7\"  [#4 to #5]");
+    expect(&["--initial", "7", &path(&[":f :read :value nil"])], 1, "before the history");
+    let stale = path(&[write, read]);
+    expect(&["--initial", "7", "--levels", &stale], 1, "sequential           UNKNOWN");
+    let transfer = path(&[":f :txn :value [[:r :a 9] [:r :b 5] [:w :a 8] [:w :b 6]]"]);
+    expect(&[&transfer], 2, "passes with `--initial-of a=9 --initial-of b=5`");
+    expect(&["--initial", "9", "--initial-of", "b=5", &transfer], 0, ": ok");
+}
+
+fn other_models_get_no_verdict() {
+    for operations in [
+        [":f :read :value {0 10, 1 0}", ":f :read :value {0 5, 1 5}"],
+        [":f :read :value {0 10, 1 0}", ":f :transfer :value {:from 0 :to 1 :amount 5}"],
+        [":f :write :value 1", ":f :read :value #{1}"],
+        [":f :append :value 1", ":f :read :value [1]"],
+        [":f :read :value 1", ":f :read :value 2"],
+        [":f :enqueue :value 1", ":f :dequeue :value 1"],
+    ] {
+        expect(&[&file("model.edn", &sequence(&operations))], 2, "cannot be checked");
+    }
+}
+
+fn comments_and_other_encodings_are_read() {
+    let stale = sequence(&[":f :write :value 7", ":f :read ; stale }\n :value nil"]);
+    let text = format!("; a \"comment\n[{stale} ; the end\n]");
+    let path = file("comments.edn", &text);
+    expect(&[&path], 1, "VIOLATED, 2 operations");
+    let saved = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    std::fs::write(&path, Vec::from_iter(saved.encode_utf16().flat_map(u16::to_le_bytes))).unwrap();
+    expect(&[&path], 1, "VIOLATED, 2 operations");
+}
+
+fn transactions_of_elle_show_their_cycle() {
+    let lost = sequence(&[":f :txn :value [[:append 1 5]]", ":f :txn :value [[:r 1 nil]]"]);
+    let (lost, page) = (file("lists.edn", &lost), file("lists.html", ""));
+    let edge = "tx2 is before tx1: tx2 read key 1 = [], without tx1";
+    expect(&["--html", &page, &lost], 1, edge);
+    assert!(std::fs::read_to_string(page).unwrap().contains("serializability violated"));
+    expect(&["--consistency", "serializable", &lost], 0, "lists are serializable");
+    let skew = r#"[{"type":"ok","value":[["r","x",null],["w","y",1]]},
+        {"type":"ok","value":[["r","y",null],["w","x",1]]}]"#;
+    expect(&[&file("skew.json", skew)], 1, "G2 (write skew)");
+    expect(&[&file("skew.json", &skew.replacen("ok", "fail", 1))], 0, "real time is not checked");
+}
+
+fn a_history_beyond_the_memory_is_refused_in_one_line() {
+    // The reader must stop before the invalid end.
+    let long = file("long.edn", &(sequence(&[":f :write :value 1"]).repeat(20_000) + "}"));
+    expect(&["--memory", "40", &long], 3, "the history needs more than 40 MiB");
+    expect(&["--memory", "40", "--json", &long], 3, r#""verdict":"unknown""#);
+}
+
+/// This search takes minutes.
+fn a_long_search_shows_progress_and_ends_at_its_timeout() {
+    expect(&["--timeout", "200ms", "too-large.jsonl"], 3, "`--timeout`");
+    expect(&["--timeout", "1h", "ok.jsonl"], 0, ": ok");
+    let mut child = command(&["too-large.jsonl"]).stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
+    let has_progress = lines.any(|line| line.unwrap().contains("too-large.jsonl: searched "));
+    child.kill().and_then(|()| child.wait()).unwrap();
+    assert!(has_progress);
 }

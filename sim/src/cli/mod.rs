@@ -91,7 +91,7 @@ enum LabCommand {
     Shrink(shrink::ShrinkArgs),
     /// Print the plan for a scenario and a seed as JSON, or a saved plan in the current format.
     Plan(replay::PlanArgs),
-    /// Check whether recorded histories are linearizable, including those of other systems.
+    /// Check whether recorded histories of any system are linearizable or serializable.
     CheckHistory(history::CheckHistoryArgs),
     /// Compare the sharded store and the ring under the same faults.
     Compare(compare::CompareArgs),

@@ -7,3 +7,4 @@ mod page;
 
 pub use history::*;
 pub use page::to_timeline;
+pub(crate) use page::txn_timeline;

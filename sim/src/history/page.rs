@@ -2,12 +2,18 @@
 
 use crate::lin::Verdict;
 use crate::oracle::all_checks;
-use history::{History, OpId, request_and_reply};
+use crate::serializability::{TxnCheck, TxnVerdict, txn_name};
+use history::{History, OpId, Outcome, request_and_reply};
 use timeline::{EventKind, FailedCheck, NodeLane, Timeline, TimelineEvent};
 
-/// The operations and faults of a history, with its verdict. A history can have thousands of
-/// process ids, so a process takes over the lane of one that has ended.
-pub fn to_timeline(title: &str, history: &History, verdict: &Verdict) -> Timeline {
+/// The operations and faults of a history, and the first and last event of each operation. A
+/// history can have thousands of process ids, so a process takes over the lane of one that has
+/// ended.
+fn lanes(
+    title: &str,
+    history: &History,
+    text: &dyn Fn(usize) -> String,
+) -> (Timeline, Vec<[usize; 2]>) {
     let operations = &history.operations;
     let faults = history.annotations.iter().enumerate();
     let mut order = Vec::from_iter(faults.map(|(nth, it)| (it.at, EventKind::Fault, nth)));
@@ -19,7 +25,7 @@ pub fn to_timeline(title: &str, history: &History, verdict: &Verdict) -> Timelin
     }
     order.sort();
     let shares_lanes = last_of.len() > 20;
-    let mut timeline = Timeline { is_checked: verdict.is_ok(), ..Timeline::new(title) };
+    let mut timeline = Timeline::new(title);
     let (mut owners, mut spans) = (Vec::new(), vec![[0; 2]; operations.len()]);
     for (position, (at, kind, nth)) in order.into_iter().enumerate() {
         let time = timeline.events.last().map_or(0, |event| event.time).max(at.nanos);
@@ -45,8 +51,7 @@ pub fn to_timeline(title: &str, history: &History, verdict: &Verdict) -> Timelin
                 owners.push(process);
             }
             (owners[slot], spans[nth][usize::from(ends)]) = (process, position);
-            let (verb, what) =
-                (if ends { "returns" } else { "invokes" }, request_and_reply(&operations[nth]));
+            let (verb, what) = (if ends { "returns" } else { "invokes" }, text(nth));
             let who = if shares_lanes { format!("  (as client {process})") } else { String::new() };
             let cause = ends.then_some(spans[nth][0]);
             TimelineEvent {
@@ -56,6 +61,14 @@ pub fn to_timeline(title: &str, history: &History, verdict: &Verdict) -> Timelin
         };
         timeline.events.push(TimelineEvent { time, ..event });
     }
+    (timeline, spans)
+}
+
+/// The operations and faults of a history, with its verdict.
+pub fn to_timeline(title: &str, history: &History, verdict: &Verdict) -> Timeline {
+    let (mut timeline, spans) =
+        lanes(title, history, &|nth| request_and_reply(&history.operations[nth]));
+    timeline.is_checked = verdict.is_ok();
     if let Verdict::Violated(window) = verdict {
         let check = all_checks()
             .into_iter()
@@ -69,6 +82,41 @@ pub fn to_timeline(title: &str, history: &History, verdict: &Verdict) -> Timelin
             lesson: check.lesson.into(),
             event: spans[window.breaking_op.0][1],
             conflict: window.conflict.iter().map(|OpId(nth)| spans[*nth][0]).collect(),
+        });
+    }
+    timeline
+}
+
+/// Like [`to_timeline`], for the transactions of Elle.
+pub fn txn_timeline(
+    title: &str,
+    history: &History,
+    txns: &TxnCheck<'_>,
+    verdict: &TxnVerdict,
+) -> Timeline {
+    let text = |nth: usize| {
+        let end = match history.operations[nth].outcome {
+            Outcome::Ok { .. } => "committed",
+            Outcome::Fail { .. } => "aborted",
+            Outcome::Unknown => "outcome unknown",
+        };
+        format!("{}: {} -> {end}", txn_name(nth), txns.steps_text(nth))
+    };
+    let (mut timeline, spans) = lanes(title, history, &text);
+    timeline.is_checked = *verdict == TxnVerdict::Ok;
+    if let TxnVerdict::Violated(found) = verdict {
+        let (strict, order) = match found.needs_real_time {
+            true => ("strict-", ", and respects real time"),
+            false => ("", ""),
+        };
+        timeline.violation = Some(FailedCheck {
+            check: format!("{strict}serializability"),
+            detail: format!("{}: {}", found.title, found.evidence),
+            property: format!("One order of the transactions explains all reads{order}."),
+            source: "Adya, 1999; Kingsbury and Alvaro, 2020".into(),
+            lesson: "Each transaction must appear to execute alone, or not at all.".into(),
+            event: found.txns.iter().flat_map(|txn| spans[*txn]).max().unwrap_or(0),
+            conflict: found.txns.iter().map(|txn| spans[*txn][0]).collect(),
         });
     }
     timeline

@@ -1,0 +1,96 @@
+//! Opens a history as often as it has meanings, and divides `--memory` between it and the search.
+
+use crate::history::file::{HistoryError, HistoryFile, HistoryOptions};
+use crate::lin::Limits;
+use sim_check::SearchWatch;
+use std::io::{self, BufRead, BufReader, ErrorKind, Read};
+use std::path::Path;
+use userio::text::{self, TextLimits};
+
+/// An array of all entries may be one line. The parser limits each entry.
+const LIMITS: TextLimits = TextLimits::mib(4 << 10, 4 << 10);
+const MIB: usize = 1 << 20;
+/// The memory for the program itself, and for the search for a counterexample.
+const PROGRAM: usize = 32 * MIB;
+/// What the allocator holds in partly used pages, once a history has many sizes of blocks.
+const SLACK: usize = 20 * MIB;
+
+/// The value of `--memory`. Its shares are estimates, because a measurement would make the verdict
+/// depend on the files before this one.
+#[derive(Clone, Copy)]
+pub struct MemoryShares(pub Option<usize>);
+
+impl MemoryShares {
+    /// The limit of the process, in MiB.
+    pub fn total(self) -> usize {
+        self.0.unwrap_or(4096)
+    }
+
+    fn available(self) -> usize {
+        self.total().saturating_mul(MIB).saturating_sub(PROGRAM)
+    }
+
+    /// The rest is for the entry that the parser holds, and later for the search.
+    fn history(self) -> usize {
+        (self.available().saturating_sub(SLACK) / 20 * 17).max(MIB)
+    }
+
+    pub fn search(self, file: &HistoryFile) -> Limits {
+        let rest = self.available().saturating_sub(file.bytes + file.bytes.min(SLACK));
+        let rest = if self.0.is_some() { rest } else { rest.min(1024 * MIB - PROGRAM) };
+        // The allocator keeps the old copies of tables that grew.
+        Limits { memory: (rest / 3 * 2).max(MIB) }
+    }
+}
+
+pub struct HistoryInput<'a> {
+    path: &'a Path,
+    /// The text of a pipe, which can be read only once.
+    piped: Option<Vec<u8>>,
+    shares: MemoryShares,
+    watch: &'a SearchWatch,
+}
+
+impl<'a> HistoryInput<'a> {
+    pub fn open(
+        path: &'a Path,
+        shares: MemoryShares,
+        watch: &'a SearchWatch,
+    ) -> Result<Self, HistoryError> {
+        let mut input = HistoryInput { path, piped: None, shares, watch };
+        if !path.metadata()?.is_file() {
+            let (mut piped, limit) = (Vec::new(), shares.history() / 4);
+            // No history has a zero byte, so the parser needs nothing after one.
+            input.source()?.take(limit as u64).read_until(0, &mut piped)?;
+            if piped.len() == limit {
+                return Err(HistoryError::TooLarge(format!("byte {limit} of the pipe")));
+            }
+            input.piped = Some(piped);
+        }
+        Ok(input)
+    }
+
+    pub fn read(&self, options: &HistoryOptions) -> Result<HistoryFile, HistoryError> {
+        let (mut options, piped) = (options.clone(), 2 * self.piped.as_ref().map_or(0, Vec::len));
+        options.memory = self.shares.history() - piped;
+        let mut file = HistoryFile::read(&|| self.source(), &options)?;
+        file.bytes += piped;
+        Ok(file)
+    }
+
+    fn source(&self) -> io::Result<Box<dyn BufRead + '_>> {
+        let source: Box<dyn Read> = match &self.piped {
+            Some(piped) => Box::new(&piped[..]),
+            None => Box::new(text::open(self.path, LIMITS)?),
+        };
+        Ok(Box::new(BufReader::new(UntilStop(source, self.watch))))
+    }
+}
+
+struct UntilStop<'a>(Box<dyn Read + 'a>, &'a SearchWatch);
+
+impl Read for UntilStop<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.1.is_stopped() { Err(ErrorKind::TimedOut.into()) } else { self.0.read(buffer) }
+    }
+}
