@@ -72,6 +72,9 @@ pub(super) fn end<S: Spec>(
     search.limit_configurations(budget(partition));
     let returns = sorted_returns(partition);
     let first = first_true(returns.len() - 1, |nth| {
+        if hard && search.watch.is_stopped() {
+            return false;
+        }
         let (mut model, ops) = spec.model(&partition.as_of(returns[nth]), hard);
         search.run(&mut model, &ops, MEMORY) == SearchResult::NotLinearizable
     });
@@ -94,6 +97,10 @@ pub(super) fn minimize<'h, S: Spec>(
     }
     search.limit_configurations(budget(partition));
     let mut is_violated = |partition: &Partition<'h>| {
+        // Making a model can take longer than its search.
+        if search.watch.is_stopped() {
+            return false;
+        }
         let (mut model, ops) = spec.model(partition, hard);
         search.run(&mut model, &ops, MEMORY) == SearchResult::NotLinearizable
     };

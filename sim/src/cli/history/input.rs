@@ -32,7 +32,9 @@ impl MemoryShares {
 
     /// The rest is for the entry that the parser holds, and later for the search.
     fn history(self) -> usize {
-        (self.available().saturating_sub(SLACK) / 20 * 17).max(MIB)
+        let rest = self.available().saturating_sub(SLACK);
+        // Freed blocks stay in the process for a while, which weighs most in a small budget.
+        (rest / 20 * 17).saturating_sub(2 * SLACK).max(rest / 2).max(MIB)
     }
 
     pub fn search(self, file: &HistoryFile) -> Limits {

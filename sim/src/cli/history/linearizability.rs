@@ -12,6 +12,9 @@ use crate::lin::{Counterexample, Verdict, check_watched};
 use std::time::Instant;
 use timeline::page::RunPage;
 
+/// A conflict that the search could not shorten shows this many operations at each end.
+const SHOWN: usize = 30;
+
 /// Prints a violation as soon as it `is_certain`, because its counterexample may take longer.
 pub fn check(
     check: &FileCheck<'_>,
@@ -69,7 +72,12 @@ fn line(file: &HistoryFile, OpId(nth): OpId) -> String {
 }
 
 fn details(file: &HistoryFile, window: &Counterexample) -> String {
-    let lines = window.conflict.iter().map(|id| {
+    let hidden = SHOWN..window.conflict.len().saturating_sub(SHOWN);
+    let lines = window.conflict.iter().enumerate().map(|(nth, id)| {
+        if hidden.contains(&nth) && *id != window.breaking_op {
+            let gap = (nth == SHOWN).then(|| format!("     ... {} more\n", hidden.len()));
+            return gap.unwrap_or_default();
+        }
         let mark = if *id == window.breaking_op { "=>" } else { "  " };
         format!("  {mark} {}\n", line(file, *id))
     });

@@ -17,7 +17,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// The most that the check, the weaker levels and the page take for one access to a key, in bytes.
-const CHECK_BYTES: usize = 600;
+const CHECK_BYTES: usize = 900;
 const LEVELS_BYTES: usize = 600;
 const PAGE_BYTES: usize = 4000;
 /// How often the page holds each key and value while it is made.
