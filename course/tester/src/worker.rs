@@ -51,6 +51,16 @@ pub struct WatchRequest {
     pub limit: Duration,
 }
 
+impl GraderRequest {
+    /// The request as JSON. The grader's package is not optimized, and would take several times as
+    /// long.
+    #[doc(hidden)]
+    #[inline(never)]
+    pub fn to_json(&self) -> Box<RawValue> {
+        serde_json::value::to_raw_value(self).expect("a plan is JSON")
+    }
+}
+
 /// Calls the compiled parser of plans. Another copy of it would be two fifths of this package.
 fn plan_from_text<'de, D: Deserializer<'de>>(json: D) -> Result<Plan, D::Error> {
     let text = Box::<RawValue>::deserialize(json)?;

@@ -129,15 +129,16 @@ fn gradescope(grade: &Grade) -> Value {
             "visibility": "visible",
         })
     });
-    json!({
+    let mut result = json!({
         "score": grade.score(),
         "output": grade.notes.join("\n"),
         "output_format": "text",
         "visibility": "visible",
         "stdout_visibility": "hidden",
-        "tests": Vec::from_iter(tests),
         "leaderboard": [{ "name": "Points", "value": grade.score() }],
-    })
+    });
+    result["tests"] = tests.collect();
+    result
 }
 
 fn classroom50(grade: &Grade, identity: &ClassroomIdentity) -> Value {

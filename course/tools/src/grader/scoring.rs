@@ -91,7 +91,7 @@ impl TestUnderGrading<'_> {
             if series.runs > 0 && series.runs.is_multiple_of(RUNS_PER_WORKER) {
                 worker = self.start_worker(cpu)?;
             }
-            match worker.ask(&GraderRequest::Run(plan.clone()), self.rules.hang_after) {
+            match worker.ask(&GraderRequest::Run(plan.clone()).to_json(), self.rules.hang_after) {
                 Ok(WorkerReply::Verdict(None)) => {}
                 Ok(WorkerReply::Verdict(Some(name))) => {
                     match checks.iter().find(|check| check.id == name) {
