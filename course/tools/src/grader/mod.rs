@@ -196,7 +196,6 @@ impl<'a> Grader<'a> {
     ) -> Result<(), String> {
         let start = |suite| PartUnderGrading::new(executable, suite, &self.rules, sheet);
         let mut parts = Vec::from_iter(self.suites.iter().map(start));
-        sheet.announce("running the tests");
         take_turns(&mut parts, jobs, limits, PartUnderGrading::score)?;
         parts.retain(PartUnderGrading::has_unexplained);
         take_turns(&mut parts, jobs, limits, PartUnderGrading::explain)

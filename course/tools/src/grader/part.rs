@@ -57,6 +57,7 @@ impl<'a> PartUnderGrading<'a> {
 
     /// Runs tests with the secret seeds. Returns whether all have their score.
     pub fn score(&mut self, limits: ChildLimits) -> Result<bool, String> {
+        self.sheet.announce(&format!("running part {}", self.suite.name));
         while let Some(scenario) = self.suite.scenarios.get(self.scored) {
             if self.losses_in_a_row == MAX_LOSSES_IN_A_ROW {
                 let losses = self.losses_in_a_row;

@@ -1,5 +1,5 @@
-//! The grade of a submission while it is graded. At each moment it lists all tests, and can stand as
-//! the result.
+//! The grade of a submission while it is graded. At each moment it lists all tests, and can stand
+//! as the result.
 
 use super::grade::{Grade, POINTS_PER_TEST, TestGrade, UNFINISHED, printable};
 use sim::scenario::Suite;
