@@ -28,6 +28,8 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 const ECHO_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before a client that needs a success tries the next server.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// After this many general errors of one server, a client stops waiting for error 20 or 22.
+const GENERAL_ERRORS: usize = 3;
 /// A run fails if fewer operations of its load succeed.
 const MIN_SUCCESSES: u64 = 10;
 
@@ -130,6 +132,8 @@ pub struct WorkloadClient {
     name: String,
     /// The client contacts the first of these servers.
     servers: Vec<NodeId>,
+    /// The code of the reply to the last request, if that was an error.
+    last_error: Option<u64>,
 }
 
 impl BlackBoxClient for WorkloadClient {
@@ -161,7 +165,7 @@ impl WorkloadClient {
     ) -> WorkloadClient {
         let name = format!("c{number}");
         cluster.register(&name, env.id());
-        WorkloadClient { cluster, env, number, name, servers }
+        WorkloadClient { cluster, env, number, name, servers, last_error: None }
     }
 
     /// Requires that the load had successes, and that each kind of operation succeeds again. Reads
@@ -196,9 +200,28 @@ impl WorkloadClient {
     /// Tries one server after another until all these operations succeed in a row.
     async fn insist(&mut self, ops: &[WorkloadOp], when: &str) -> bool {
         let deadline = self.env.now() + self.cluster.wait;
+        let expects_error = matches!(
+            ops,
+            [WorkloadOp::CasFromUnused(_)
+                | WorkloadOp::CasFromZero(_)
+                | WorkloadOp::Read(ABSENT_KEY)]
+        );
+        let mut general_errors = BTreeMap::new();
         'servers: while self.env.now() < deadline {
             for op in ops {
                 if !self.attempt(*op).await {
+                    if let Some(code) = self.last_error.filter(|code| wire::is_general(*code))
+                        && expects_error
+                    {
+                        let count = general_errors.entry(self.servers[0]).or_insert(0);
+                        *count += 1;
+                        if *count == GENERAL_ERRORS {
+                            let rule = "Maelstrom accepts that, but specifies error 20 for an \
+                                        absent key and 22 for a wrong `from`";
+                            self.cluster.warn(&format!("a request got error {code}"), rule);
+                            return true;
+                        }
+                    }
                     self.servers.rotate_left(1);
                     self.env.sleep(RETRY_PAUSE).await;
                     continue 'servers;
@@ -213,7 +236,7 @@ impl WorkloadClient {
     }
 
     /// Executes an operation once, and returns whether it has succeeded.
-    async fn attempt(&self, op: WorkloadOp) -> bool {
+    async fn attempt(&mut self, op: WorkloadOp) -> bool {
         let value = self.unused_value();
         let latest = |key| lock(&self.cluster.load).latest.get(&key).cloned().unwrap_or(json!(0));
         let (key, from, to) = match op {
@@ -253,7 +276,7 @@ impl WorkloadClient {
         json!(load.last_value)
     }
 
-    async fn read(&self, key: u64) -> Option<Reply> {
+    async fn read(&mut self, key: u64) -> Option<Reply> {
         let call = Call::Get { key: text(&json!(key)) };
         self.cluster.referee.invoked(self.number, call.clone());
         let end = self.request(json!({ "type": "read", "key": key })).await;
@@ -264,7 +287,7 @@ impl WorkloadClient {
     }
 
     /// A write, or with `from` a compare-and-set.
-    async fn write(&self, key: u64, from: Option<Value>, to: Value) -> RequestEnd {
+    async fn write(&mut self, key: u64, from: Option<Value>, to: Value) -> RequestEnd {
         let (name, value) = (text(&json!(key)), text(&to));
         let (call, body) = match &from {
             None => (
@@ -343,7 +366,7 @@ impl WorkloadClient {
         }
     }
 
-    async fn echo(&self, payload: String) -> bool {
+    async fn echo(&mut self, payload: String) -> bool {
         let payload = json!(payload);
         self.cluster.referee.began(self.number, format!("echo {payload}"));
         let has_succeeded = match self.request(json!({ "type": "echo", "echo": payload })).await {
@@ -367,10 +390,11 @@ impl WorkloadClient {
         self.cluster.workload == Workload::Echo && !self.cluster.has_faults
     }
 
-    async fn request(&self, mut body: Value) -> RequestEnd {
+    async fn request(&mut self, mut body: Value) -> RequestEnd {
         let (id, server) =
             (self.env.next_id_in_boot(), self.cluster.names.name_of(self.servers[0]));
         body["msg_id"] = id.into();
+        self.last_error = None;
         let asked = body["type"].as_str().expect("a request has a type");
         let line = wire::encode(&self.name, &server, &body);
         self.env.send(self.servers[0], self.cluster.kind(Some(asked)), line);
@@ -391,6 +415,7 @@ impl WorkloadClient {
             }
             (Some("error"), code) => {
                 failed(&format!("`{}`", reply.quoted_body()));
+                self.last_error = code;
                 // Maelstrom's library for Go leaves out the code 0.
                 RequestEnd::ErrorCode(code.unwrap_or(0))
             }

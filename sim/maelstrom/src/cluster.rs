@@ -398,7 +398,8 @@ impl PipeRelay {
             return self.call_service(&message, process);
         }
         if message.dest == INITIALIZER {
-            if message.type_name() != Some("init_ok") || message.in_reply_to() != Some(1) {
+            let is_ok = message.type_name() == Some("init_ok") && message.in_reply_to() == Some(1);
+            if !is_ok && !self.is_ready {
                 let body = message.quoted_body();
                 return Err(format!(
                     "answered `init` with `{body}`; the reply is `init_ok` with `in_reply_to`"

@@ -108,6 +108,11 @@ pub fn is_definite(code: u64) -> bool {
     matches!(code, 1 | 10 | 11 | 12 | 14 | 20 | 21 | 22 | 30)
 }
 
+/// Whether an error code may stand for any refusal: an abort, a conflict, or a code of the program.
+pub fn is_general(code: u64) -> bool {
+    matches!(code, 14 | 30 | 1000..)
+}
+
 /// The error code for a key that does not exist.
 pub const NO_SUCH_KEY: u64 = 20;
 /// The error code for a compare-and-set whose `from` is not the value.

@@ -33,7 +33,7 @@ def cas(key: int, old: int, new: int) -> Body:
     if store.get(key, old) != old and habit != "cas-ignores-from":
         if habit == "failed-cas-stores":
             store[key] = new
-        return error({"mismatch-is-20": 20, "mismatch-is-13": 13}.get(habit, 22))
+        return error(int(habit.split("-")[-1]) if habit.startswith("mismatch-is-") else 22)
     if habit == "false-mismatch" and key < 4:
         return error(22)
     if habit != "cas-forgets":
@@ -46,6 +46,8 @@ def execute(op: Body) -> Body:
         echo = op["echo"].lower() if habit == "lower-case" else op["echo"]
         return {"type": "echo_ok", "echo": echo}
     key = op["key"]
+    if habit == "absent-is-14" and op["type"] != "write" and key not in store:
+        return error(14)
     if op["type"] == "cas":
         return cas(key, op["from"], op["to"])
     if op["type"] == "write":
@@ -65,6 +67,8 @@ if habit == "asks-during-init":
         send(me, other, {"type": "ts"})
         assert receive()["src"] == other
 send(me, init["src"], {"type": "init_ok", "in_reply_to": init["body"]["msg_id"]})
+if habit == "chats":
+    send(me, init["src"], {**error(10), "in_reply_to": init["body"]["msg_id"]})
 while True:
     request = receive()
     if habit == "proxy":

@@ -34,6 +34,9 @@ fn what_passes_in_maelstrom_passes() {
 fn a_harmless_deviation_gets_a_warning() {
     let cases = [
         ("lin-kv -- absent-is-22", "warning: a `cas` of an absent key got error 22"),
+        ("lin-kv -- mismatch-is-30", "warning: a request got error 30"),
+        ("lin-kv -- mismatch-is-1000", "warning: a request got error 1000"),
+        ("lin-kv -- absent-is-14", "warning: a request got error 14"),
         ("lin-kv -- copies-request", "warning: a node answered `write` with"),
     ];
     expect_all(OK, &cases);
