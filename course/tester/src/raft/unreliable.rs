@@ -1,7 +1,7 @@
 //! The tests of lab 3 with the faults that the chapters promise and the tests of the course lack.
 //!
 //! The runs are short, because the rules notice a mistake at its first occasion. Progress is due
-//! only on a calm network, so that a slow but correct design passes.
+//! only on a calm network, so that a design that retries seldom passes.
 
 use super::episodes::{self, EPISODES, Episode, EpisodeScript};
 use super::scenarios::without_silence;
@@ -71,6 +71,21 @@ const REPLICATION: &[Scenario] = &[
         "A server leads again with another log; acknowledgements of its first term must not count.",
         leader_returns,
     ),
+    Scenario::extended(
+        "3b-late-reply",
+        "An old acknowledgement arrives after a newer one; the leader must still count the newer.",
+        late_reply,
+    ),
+    Scenario::extended(
+        "3b-quick-repair",
+        "A long conflict must cost few requests; then no command may wait for a heartbeat.",
+        quick_repair,
+    ),
+    Scenario::extended(
+        "3b-steady-load",
+        "A follower misses entries; it must catch up while commands arrive faster than replies.",
+        steady_load,
+    ),
     Scenario::swarm(
         "3b-swarm",
         "The cluster and its faults are drawn from the seed; afterwards it must commit a command.",
@@ -113,6 +128,11 @@ const COMPACTION: &[Scenario] = &[
         "3d-snapshot-behind-log",
         "Entries overtake a snapshot; the follower must keep those that it has acknowledged.",
         snapshot_behind_log,
+    ),
+    Scenario::extended(
+        "3d-stale-snapshot",
+        "Idle servers must save their snapshots; one from a deposed leader must be refused.",
+        stale_snapshot,
     ),
     Scenario::swarm(
         "3d-swarm",
@@ -234,6 +254,84 @@ fn leader_returns(builder: &mut PlanBuilder) -> Plan {
         script.plan.act(Action::Release("old replies".into()));
     }
     script.work(20..=40);
+    script.plan
+}
+
+/// A cluster with the default timeouts, in which a first election is over.
+fn calm_cluster(builder: &mut PlanBuilder, servers: u32) -> EpisodeScript<'_> {
+    let mut plan = without_silence(builder.plan(servers));
+    plan.net.delay = IN_ORDER;
+    plan.check_one_leader().agree(All);
+    EpisodeScript { plan, rng: &mut builder.rng, burst: 0 }
+}
+
+/// Two followers store an entry, one after the other. The last word of the first is outdated.
+fn late_reply(builder: &mut PlanBuilder) -> Plan {
+    let mut script = calm_cluster(builder, 4);
+    let (leader, early) =
+        (script.choose("leader", Leader), script.choose("early", Followers.any(1)));
+    let late = script.choose("late", Followers.and(early.clone().not()).any(1));
+    let (mut plan, moment) = (script.plan, SimDuration::millis(130));
+    plan.hold("old", AppendReply, early.clone(), All).sleep(moment).remove_rule("old");
+    plan.agree(All).hold("second", AppendReply, late.clone(), All);
+    plan.lose("third", AppendReply, early.clone().or(late).not(), All);
+    plan.propose(leader.clone(), 1, "acknowledged by a majority").sleep(moment);
+    plan.lose("first", AppendReply, early, All).sleep(SimDuration::millis(5));
+    plan.act(Action::Release("old".into())).sleep(SimDuration::millis(5)).release("second");
+    plan.expect_committed("acknowledged by a majority", leader);
+    plan
+}
+
+/// A third leader repairs the log of the first, and then needs this follower for each command.
+fn quick_repair(builder: &mut PlanBuilder) -> Plan {
+    const CONFLICTS: u32 = 80;
+    let mut script = calm_cluster(builder, 3);
+    let first = script.choose("first", Leader);
+    script.plan.disconnect(first.clone()).propose(first.clone(), CONFLICTS, "lost");
+    script.plan.agree_among(1, first.clone().not());
+    let second = script.choose("second", Leader);
+    let third = first.clone().or(second.clone()).not();
+    let mut plan = script.plan;
+    plan.propose(second.clone(), CONFLICTS, "kept").agree_among(1, first.clone().not());
+    plan.lose("repair", Append, All, first.clone()).connect(first).disconnect(second.clone());
+    plan.wait_leader(third.clone()).remove_rule("repair");
+    let since = "a follower returned with a whole term of conflicting entries";
+    plan.act(Action::Count(since.into())).agree_among(1, second.not());
+    let (since, classes, at_most) = (since.into(), vec![AppendReply], Some(u64::from(CONFLICTS)));
+    plan.then(Step::ExpectCount { since, classes, at_most, at_least: None, bytes: None });
+    let within = SimDuration(plan.knobs.heartbeat.0 * 3 / 4);
+    plan.then(Step::Agree { count: 4, size: 16, via: third.clone(), on: third, within });
+    plan
+}
+
+/// Some request is always on its way, so no reply answers the latest one.
+fn steady_load(builder: &mut PlanBuilder) -> Plan {
+    let (mut plan, tag) = (calm_cluster(builder, 2).plan, "missed 1.5 seconds ago");
+    let (delay, pause) = (DurationRange::millis(30, 30), SimDuration::millis(50));
+    plan.act(Action::Net(NetConditions { delay, ..NetConditions::default() }));
+    plan.lose("gap", Append, All, All).propose(Leader, 1, tag).sleep(pause).remove_rule("gap");
+    for _ in 0..30 {
+        plan.propose(Leader, 1, "load").sleep(pause);
+    }
+    plan.then(Step::ExpectCommitted { tag: tag.into(), on: All, within: pause });
+    plan
+}
+
+fn stale_snapshot(builder: &mut PlanBuilder) -> Plan {
+    let mut script = calm_cluster(builder, 3);
+    script.plan.knobs.snapshot_every = Some(5);
+    let is_compacted =
+        Step::ExpectDiskUsage { on: All, at_most: 3_000, within: SimDuration::secs(5) };
+    script.plan.agree_many(4, 1_000, All).then(is_compacted);
+    let behind = script.choose("behind", Followers.any(1));
+    script.plan.lose("entries", Append, All, behind.clone());
+    script.plan.hold("snapshot", Install, All, behind.clone()).propose(Leader, 6, "compacted");
+    script.wait(10..=15);
+    script.plan.remove_rule("entries");
+    script.wait(40..=60);
+    script.expire(behind);
+    script.wait(2..=20);
+    script.plan.release("snapshot");
     script.plan
 }
 

@@ -28,6 +28,7 @@ const TAUGHT: &[(&str, &CheckInfo)] = &[
     ("3A", &VOTE_GRANTING),
     ("3A", &VOTE_COUNTING),
     ("3A", &STALE_TERM),
+    ("3A", &REQUEST_ANSWERED),
     ("3A", &ROLE_CHANGE),
     ("3A", &ELECTION_TIMER),
     ("3A", &RANDOM_TIMEOUT),
@@ -89,6 +90,14 @@ pub static STALE_TERM: CheckInfo = CheckInfo::external(
     "Messages can be late, so each handler must compare the terms first. Refuse a request of an \
      earlier term, with your own term in the reply. Ignore a reply of an earlier term. A message \
      of your own term is not stale.",
+);
+
+pub static REQUEST_ANSWERED: CheckInfo = CheckInfo::external(
+    "request-answered",
+    "A server answers a request that it accepts",
+    "Figure 2, followers",
+    "A reply is a separate message. Send it to `from` on every path through the handler, also for \
+     a heartbeat.",
 );
 
 pub static ROLE_CHANGE: CheckInfo = CheckInfo::external(

@@ -1,8 +1,8 @@
 //! The rules for terms, roles and votes (§5.1, §5.2, §5.4.1).
 
 use super::catalog::{
-    CANDIDACY, ELECTION_RESTRICTION, ROLE_CHANGE, SELF_VOTE, STALE_TERM, VOTE_COUNTING,
-    VOTE_GRANTING, term_catch_up,
+    CANDIDACY, ELECTION_RESTRICTION, REQUEST_ANSWERED, ROLE_CHANGE, SELF_VOTE, STALE_TERM,
+    VOTE_COUNTING, VOTE_GRANTING, term_catch_up,
 };
 use super::step::{
     EntryPlace, MessageGist, ServerOutline, ServerStep, StepCause, acknowledged, is_from_leader,
@@ -43,6 +43,7 @@ impl ElectionRules {
         }
         if let Some((from, gist)) = step.current_message() {
             check_role(step, from);
+            self.check_answer(step, from, gist);
             match gist {
                 MessageGist::RequestVote { last } => self.check_voter(step, from, last),
                 MessageGist::Vote if from != step.config.me => _ = self.voters.insert(from),
@@ -80,6 +81,25 @@ impl ElectionRules {
         {
             let detail = format!("gives up {}, but has not asked {peer} for a vote", before.term);
             step.breaks(&CANDIDACY, detail);
+        }
+    }
+
+    /// Only for a request that brings news, because a server may ignore one that it has seen.
+    fn check_answer(&self, step: &mut ServerStep<'_>, from: NodeId, gist: MessageGist) {
+        let (before, after) = (&step.before, &step.after);
+        let is_first = self.leader_contact.is_none_or(|(led, _)| led < after.term);
+        let has_voted = after.vote == Some(from) && (step.changes_term() || before.vote.is_none());
+        let request = match gist {
+            MessageGist::RequestVote { .. } if has_voted => "RequestVote",
+            MessageGist::Append(it) if it.fits && (is_first || after.last != before.last) => {
+                "AppendEntries"
+            }
+            MessageGist::Install { .. } if after.snapshot > before.snapshot => "InstallSnapshot",
+            _ => return,
+        };
+        if !step.ticks_soon() && step.io.sent().all(|(to, _)| to != from) {
+            let detail = format!("accepts `{request}` from {from}, but sends no reply");
+            step.breaks(&REQUEST_ANSWERED, detail);
         }
     }
 
@@ -121,11 +141,9 @@ impl ElectionRules {
     fn check_count(&self, step: &mut ServerStep<'_>) {
         let (term, votes, majority) = (step.after.term, self.voters.len() + 1, step.majority());
         let has_majority = votes >= majority;
-        // A candidate may count at its next tick, but not after its timeout.
-        let waits = || step.after.deadline.since(step.io.now()) > step.config.heartbeat;
         let does = match step.after.role {
             Leader if step.wins() && !has_majority => "becomes the leader of",
-            Candidate if has_majority && votes > 1 && waits() => "stays a candidate in",
+            Candidate if has_majority && votes > 1 && !step.ticks_soon() => "stays a candidate in",
             _ => return,
         };
         let servers = step.config.peers.len() + 1;

@@ -48,6 +48,9 @@ impl LogRules {
         for (to, message) in step.io.sent().filter(|(_, message)| message.term() == term) {
             if let Message::AppendEntries(request) = message {
                 check_request(step, to, request);
+            } else if matches!(message, Message::InstallSnapshot(it) if it.snapshot.index.0 == 0) {
+                let detail = format!("has the nextIndex 0 for {to}, but the first index is 1");
+                step.breaks(&APPEND_REQUEST, detail);
             } else if let Some(index) = acknowledged(message) {
                 self.check_acknowledgement(step, to, index);
             }
@@ -78,6 +81,13 @@ impl LogRules {
                 if prev_log_index == prev.index && prev.index >= step.before.snapshot =>
             {
                 format!("reports a mismatch at {prev}, but has this entry")
+            }
+            // A follower may point to the end of what is committed, which every leader has.
+            (Some(AppendOutcome::Mismatch { prev_log_index, retry_from }), _)
+                if prev_log_index == prev.index
+                    && retry_from > step.before.commit.max(step.before.snapshot).next() =>
+            {
+                format!("reports a mismatch at {prev}, but its snapshot covers this entry")
             }
             (Some(AppendOutcome::Success { match_index }), Some(new))
                 if match_index >= new.index && !new.is_in(step.log) =>

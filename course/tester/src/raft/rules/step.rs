@@ -198,6 +198,11 @@ impl ServerStep<'_> {
         self.after.role == ServerRole::Leader && self.before.role != ServerRole::Leader
     }
 
+    /// A server may leave work to its next tick, but not to its election timeout.
+    pub fn ticks_soon(&self) -> bool {
+        self.after.deadline.since(self.io.now()) <= self.config.heartbeat
+    }
+
     /// A server may act on a deadline that has come in any of its methods.
     pub fn is_due(&self) -> bool {
         self.before.deadline <= self.io.now()

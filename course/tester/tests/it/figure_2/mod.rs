@@ -28,6 +28,7 @@ const RULES: &[(&str, &str)] = &[
     ),
     // Followers
     ("3A", "follower-campaigns reset-at-heartbeat reset-at-vote reset-at-step-down"),
+    ("3A", "answer-candidate answer-leader"),
     // Candidates
     (
         "3A",
@@ -64,13 +65,13 @@ const RULES: &[(&str, &str)] = &[
         "3D",
         "term-of-install term-of-install-reply refuse-stale-snapshot follow-sender-of-snapshot \
          reset-at-snapshot store-snapshot save-snapshot ignore-old-snapshot retain-suffix \
-         discard-log reset-state-machine",
+         discard-log reset-state-machine answer-snapshot",
     ),
     // §7
     (
         "3D",
         "send-snapshot restore-snapshot compact term-of-last-included ignore-own-old-snapshot \
-         skip-compacted",
+         skip-compacted save-own-snapshot",
     ),
 ];
 
@@ -87,6 +88,7 @@ const MISTAKES: &[(&str, &str)] = &[
         "shorter-log-refused heartbeat-unchecked mismatch-commits commit-decreases \
          whole-log-acknowledged match-is-own-end half-commits even-majority-never-commits",
     ),
+    ("3B", "match-decreases back-by-one command-waits-for-heartbeat"),
     ("3D", "compaction-drops-suffix"),
 ];
 
@@ -136,6 +138,7 @@ fn each_check_of_a_step_reports_its_mistake() {
         ("3A", "record-vote", "vote-granting"),
         ("3A", "count-own-vote", "vote-counting"),
         ("3A", "refuse-stale-leader", "stale-term"),
+        ("3A", "answer-leader", "request-answered"),
         ("3A", "follow-leader", "role-change"),
         ("3A", "refusal-resets-timer", "election-timer"),
         ("3A", "timeout-drawn-once", "random-timeout"),

@@ -19,7 +19,7 @@ pub const PLAIN: u8 = 0;
 pub const PIPELINED: u8 = 1;
 /// Sends only at ticks, repeats its requests for votes, and has longer timeouts.
 pub const TICKING: u8 = 2;
-/// Goes back one entry for each mismatch, even an outdated one, and sends again after each reply
+/// Goes back for each mismatch, even an outdated one, and sends again after each reply
 /// while a follower lacks entries.
 pub const EAGER: u8 = 3;
 
@@ -149,7 +149,7 @@ impl<const DESIGN: u8> Raft for TextbookRaft<DESIGN> {
             self.state.log.push(Entry { term: self.state.term, command });
         }
         self.save("save-command", io);
-        if self.role == Leader {
+        if self.role == Leader && !io.bug("command-waits-for-heartbeat") {
             self.config.peers.clone().into_iter().for_each(|peer| self.replicate(peer, BATCH, io));
         }
         Some(self.state.log.last_index())
@@ -165,12 +165,21 @@ impl<const DESIGN: u8> Raft for TextbookRaft<DESIGN> {
         if io.bug("compaction-drops-suffix") {
             self.state.log.truncate_from(index.next());
         }
-        io.persist(&self.state);
+        self.save("save-own-snapshot", io);
     }
 }
 
 impl<const DESIGN: u8> TextbookRaft<DESIGN> {
     fn send(&mut self, to: NodeId, message: Message, io: &mut Io) {
+        let rule = match message {
+            Message::RequestVoteReply(_) => "answer-candidate",
+            Message::AppendEntriesReply(_) => "answer-leader",
+            Message::InstallSnapshotReply(_) => "answer-snapshot",
+            _ => "",
+        };
+        if !keeps(io, rule) {
+            return;
+        }
         if DESIGN == TICKING { self.outbox.push((to, message)) } else { io.send(to, message) }
     }
 
@@ -360,7 +369,7 @@ impl<const DESIGN: u8> TextbookRaft<DESIGN> {
             if io.bug("mismatch-commits") {
                 self.commit_up_to(leader_commit.min(last), io);
             }
-            let goes_by_one = prev_log_index > last || DESIGN == EAGER;
+            let goes_by_one = prev_log_index > last || io.bug("back-by-one");
             let retry_from = if goes_by_one { last.next().min(prev_log_index) } else { retry_from };
             return AppendOutcome::Mismatch { prev_log_index, retry_from };
         }
@@ -412,7 +421,8 @@ impl<const DESIGN: u8> TextbookRaft<DESIGN> {
     fn on_match(&mut self, peer: NodeId, index: Index, io: &mut Io) {
         let last = self.state.log.last_index();
         if keeps(io, "update-match-index") {
-            self.matched.insert(peer, index.max(self.matched[&peer]));
+            let known = if io.bug("match-decreases") { index } else { self.matched[&peer] };
+            self.matched.insert(peer, index.max(known));
         }
         if keeps(io, "update-next-index") {
             self.next.insert(peer, index.min(last).next().max(self.next[&peer]));
