@@ -124,7 +124,8 @@ pub const LESSONS: &[Lesson] = &[
         "progress",
         "3B"..="3D",
         "If a leader commits nothing, check that it goes back after `Mismatch`, repeats lost \
-         entries and counts its own copy, and that each server calls `io.apply`.",
+         entries and counts its own copy, and that each server calls `io.apply`. If it commits \
+         too late, `start` must send the entry at once.",
     )
     .property(
         "While a majority of the servers is up and connected, they elect a leader and commit new \
@@ -156,7 +157,8 @@ pub const LESSONS: &[Lesson] = &[
         "agreement",
         "3B"..="3D",
         "If a command is missing, check that the leader repeats lost entries, and that followers \
-         obey `leader_commit` also in heartbeats.",
+         obey `leader_commit` also in heartbeats. A late reply must not lower the match index, \
+         and a `Mismatch` counts even if later requests are on their way.",
     )
     .property(
         "Connected servers agree on the term and on the committed commands. A minority elects no \
@@ -194,7 +196,8 @@ pub const LESSONS: &[Lesson] = &[
     lesson(
         "message-count",
         "3B"..="3D",
-        "Send a follower only the entries from its next index on.",
+        "Send a follower only the entries from its next index on. After a conflict, `retry_from` \
+         must skip the whole term.",
     ),
     lesson(
         "resources",
