@@ -23,7 +23,7 @@ struct Misbehaving;
 
 struct Silent;
 
-const BUGS: [&str; 9] = [
+const BUGS: [&str; 11] = [
     "does-nothing",
     "prints",
     "panics",
@@ -33,6 +33,8 @@ const BUGS: [&str; 9] = [
     "looks-at-addresses",
     "locks-twice",
     "recurses",
+    "takes-long",
+    "is-suspended",
 ];
 
 /// With this argument the program deletes its own executable and continues.
@@ -101,6 +103,16 @@ async fn misbehave(env: Env, bug: String) {
             let _guards = [mutex.lock(), mutex.lock()];
         }
         "recurses" if env.id() == NodeId(2) => recurse(&env, &[0; 3_000]),
+        "takes-long" if env.id() == NodeId(2) => std::thread::sleep(Duration::from_secs(4)),
+        "is-suspended" if env.id() == NodeId(2) => {
+            let script = "kill -STOP $PPID; sleep 3; kill -CONT $PPID";
+            Command::new("sh")
+                .args(["-c", script])
+                .spawn()
+                .expect("it starts")
+                .wait()
+                .expect("it ends");
+        }
         "goes-round" => loop {
             env.sleep(Duration::from_nanos(1)).await;
         },
@@ -241,6 +253,18 @@ fn each_command_names_the_task_that_did_not_return_and_shows_the_last_events() {
         }
     });
     assert!(page.exists());
+}
+
+fn a_long_step_and_a_suspended_worker_are_no_hangs() {
+    std::thread::scope(|scope| {
+        for bug in ["takes-long", "is-suspended --hang-after 2 --check-determinism"] {
+            scope.spawn(move || {
+                let line = format!("run initial-election --seeds 1 --disable progress --bug {bug}");
+                let (code, says) = run_command(&Vec::from_iter(line.split(' ')));
+                assert_eq!(code, Some(0), "{line}: {says}");
+            });
+        }
+    });
 }
 
 /// Every run fails, including those that are in progress when the campaign has enough failures.
@@ -396,6 +420,7 @@ fn main() -> ExitCode {
     );
     hung_and_died_runs_are_inconclusive();
     each_command_names_the_task_that_did_not_return_and_shows_the_last_events();
+    a_long_step_and_a_suspended_worker_are_no_hangs();
     no_more_failures_are_reported_than_asked_for();
     an_interrupted_campaign_reports_its_results();
     a_failure_that_also_occurs_without_the_bug_is_not_a_detection();

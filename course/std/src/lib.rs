@@ -4,8 +4,13 @@
 //! thread or a process, or open a file does not compile. Such code makes runs nondeterministic, and
 //! could deceive the grader. The environment of a node has a replacement for each of them.
 
+mod output;
+
+// `use std::*` imports this name too.
 #[doc(hidden)]
-pub mod output;
+pub mod __output {
+    pub use crate::output::*;
+}
 
 pub use std::{
     any, array, borrow, boxed, cell, char, clone, cmp, convert, default, error, fmt, future, iter,

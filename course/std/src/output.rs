@@ -14,7 +14,7 @@ pub fn to_stdout(text: Arguments<'_>) {
 #[macro_export]
 macro_rules! print {
     ($($text:tt)*) => {{
-        $crate::output::to_stdout($crate::format_args!($($text)*));
+        $crate::__output::to_stdout($crate::format_args!($($text)*));
     }};
 }
 
@@ -22,10 +22,10 @@ macro_rules! print {
 #[macro_export]
 macro_rules! println {
     () => {{
-        $crate::output::to_stdout($crate::format_args!("\n"));
+        $crate::__output::to_stdout($crate::format_args!("\n"));
     }};
     ($($text:tt)*) => {{
-        $crate::output::to_stdout($crate::format_args!("{}\n", $crate::format_args!($($text)*)));
+        $crate::__output::to_stdout($crate::format_args!("{}\n", $crate::format_args!($($text)*)));
     }};
 }
 
@@ -40,7 +40,7 @@ pub fn to_stderr(text: Arguments<'_>) {
 #[macro_export]
 macro_rules! eprint {
     ($($text:tt)*) => {{
-        $crate::output::to_stderr($crate::format_args!($($text)*));
+        $crate::__output::to_stderr($crate::format_args!($($text)*));
     }};
 }
 
@@ -48,10 +48,10 @@ macro_rules! eprint {
 #[macro_export]
 macro_rules! eprintln {
     () => {{
-        $crate::output::to_stderr($crate::format_args!("\n"));
+        $crate::__output::to_stderr($crate::format_args!("\n"));
     }};
     ($($text:tt)*) => {{
-        $crate::output::to_stderr($crate::format_args!("{}\n", $crate::format_args!($($text)*)));
+        $crate::__output::to_stderr($crate::format_args!("{}\n", $crate::format_args!($($text)*)));
     }};
 }
 
@@ -64,15 +64,17 @@ pub fn with_place(text: Arguments<'_>) {
 #[macro_export]
 macro_rules! dbg {
     () => {{
-        $crate::output::with_place($crate::format_args!(""));
+        $crate::__output::with_place($crate::format_args!(""));
     }};
     ($value:expr $(,)?) => {
-        // A `match` keeps the temporaries of the expression alive.
+        // A `match` keeps the temporaries of the expression alive. A constant of the caller would
+        // clash with the variable, so it has the same name as in the standard library.
         match $value {
-            value => {
-                let name = $crate::stringify!($value);
-                $crate::output::with_place($crate::format_args!(" {} = {:#?}", name, &value));
-                value
+            tmp => {
+                $crate::__output::with_place(
+                    $crate::format_args!(" {} = {:#?}", $crate::stringify!($value), &tmp),
+                );
+                tmp
             }
         }
     };

@@ -18,7 +18,7 @@ const MAX_LINE_BYTES: usize = 500;
 /// A loop that prints must not push the earlier events out of a recording.
 const MAX_LINES_OF_POLL: u32 = 500;
 const MAX_LINES_OF_RUN: u32 = 200_000;
-/// The formatting of one text ends here.
+/// The rest of a longer text is left out.
 const MAX_TEXT_BYTES: usize = 32 << 10;
 
 /// Shows each line of `text` to [`Observer::printed`](super::Observer::printed), up to limits for a
@@ -31,21 +31,27 @@ pub fn print(text: fmt::Arguments<'_>) -> bool {
         // No event can happen while the observer handles another.
         if let Some(shared) = shared.filter(|it| !probe.output.is_full() && !it.is_locked()) {
             // Formatting executes code of the node, so no lock may be held.
-            let mut formatted = BoundedText(String::new());
-            if formatted.write_fmt(text).is_err() {
-                formatted.0.push_str("...\n");
+            let mut formatted = BoundedText::default();
+            if formatted.write_fmt(text).is_err() || formatted.is_cut {
+                formatted.text.push_str("...\n");
             }
-            probe.output.add(&shared, &formatted.0, (probe.node(), source));
+            probe.output.add(&shared, &formatted.text, (probe.node(), source));
         }
     });
     printed.is_some()
 }
 
-struct BoundedText(String);
+/// Never fails, because a `Display` of the node may unwrap the result of a write.
+#[derive(Default)]
+struct BoundedText {
+    text: String,
+    is_cut: bool,
+}
 
 impl Write for BoundedText {
     fn write_str(&mut self, text: &str) -> fmt::Result {
-        append(&mut self.0, text, MAX_TEXT_BYTES).then_some(()).ok_or(fmt::Error)
+        self.is_cut |= !append(&mut self.text, text, MAX_TEXT_BYTES);
+        Ok(())
     }
 }
 

@@ -3,6 +3,7 @@
 
 use super::Job;
 use super::finding::{Divergence, Finding};
+use super::pool::silence_limit;
 use super::process::Process;
 use super::worker::{Task, TaskWatch, WorkerMessage};
 use std::sync::mpsc::channel;
@@ -127,7 +128,7 @@ fn digests_from_fresh_process(tasks: &[Task], timeout: Duration) -> std::io::Res
     let _ = tasks.iter().try_for_each(|task| process.send(&Task { watch, ..task.clone() }));
     process.close();
     let mut digests = Vec::new();
-    while let Ok(Some(message)) = messages.recv_timeout(timeout) {
+    while let Ok(Some(message)) = messages.recv_timeout(silence_limit(timeout)) {
         if let WorkerMessage::Finished(_, summary) = message {
             digests.push(summary.digest);
         }

@@ -25,6 +25,10 @@ const IN_HAND: usize = 16;
 const SILENCE_FACTOR: u32 = 20;
 const MIN_SILENCE: Duration = Duration::from_secs(120);
 
+pub(super) fn silence_limit(hang_after: Duration) -> Duration {
+    hang_after.saturating_mul(SILENCE_FACTOR).max(MIN_SILENCE)
+}
+
 /// The options of a campaign.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -363,7 +367,7 @@ impl Pool<'_> {
     }
 
     fn kill_silent(&mut self) -> std::io::Result<()> {
-        let timeout = self.options.hang_after.saturating_mul(SILENCE_FACTOR).max(MIN_SILENCE);
+        let timeout = silence_limit(self.options.hang_after);
         for slot in 0..self.workers.len() {
             if self.workers[slot].since.elapsed() > timeout {
                 self.kill_hung(slot, timeout)?;

@@ -86,7 +86,8 @@ pub fn run_worker(suites: &[Suite]) -> bool {
         let report = match task.watch {
             None => run_plan(system, &plan, record),
             Some(TaskWatch { limit, width, expects_crash }) => {
-                let limits = HangLimits { survives_crash: expects_crash, ..HangLimits::of(limit) };
+                let limits = HangLimits::of(limit, system.has_short_steps());
+                let limits = HangLimits { survives_crash: expects_crash, ..limits };
                 let run = WatchedRun { system, plan: &plan, limits };
                 match run.execute(record) {
                     Ok(report) => report,

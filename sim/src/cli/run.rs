@@ -76,11 +76,11 @@ pub(super) struct CommonArgs {
     /// Save no failures.
     #[arg(long, conflicts_with = "save_to")]
     no_save: bool,
-    /// Stop after N failures [default: 10; in `hunt`, with --bug and if code is stuck: 1].
+    /// Stop after N failures [default: 10; in `hunt`, with --bug and if a lab is stuck: 1].
     #[arg(long, value_name = "N")]
     max_failures: Option<usize>,
-    /// Count a run as hung when it has computed or been blocked for this many seconds. One step of
-    /// a task gets a twentieth of that, but at least 3 s.
+    /// Count a run as hung when it has computed or been blocked for this many seconds. In the
+    /// course, one step of a task gets a twentieth of that, but at least 3 s.
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     hang_after: u64,
     /// Show how many times each coverage mark was reached.
@@ -201,7 +201,8 @@ pub(super) fn run_campaign(
     });
     let options = options(common, default_failures)?;
     let place = RunPlace::Workers(HangPolicy {
-        stops: common.max_failures.is_none(),
+        stops: common.max_failures.is_none()
+            && suites_of(suites, chosen).iter().all(|suite| suite.system.has_short_steps()),
         screen: plain_screen(),
     });
     let repeated = common.repeat_seeds.saturating_mul(chosen.len() as u64);

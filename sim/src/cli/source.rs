@@ -28,8 +28,8 @@ pub struct SourceArgs {
     /// Disable a check (see `list checks`).
     #[arg(long = "disable", value_name = "CHECK")]
     pub disabled_checks: Vec<String>,
-    /// Count a run as hung when it has computed or been blocked for this many seconds. One step of
-    /// a task gets a twentieth of that, but at least 3 s.
+    /// Count a run as hung when it has computed or been blocked for this many seconds. In the
+    /// course, one step of a task gets a twentieth of that, but at least 3 s.
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     hang_after: u64,
 }

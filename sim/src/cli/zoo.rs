@@ -33,8 +33,8 @@ pub struct ZooArgs {
     /// Write the results to this file, as Markdown.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Count a run as hung when it has computed or been blocked for this many seconds. One step of
-    /// a task gets a twentieth of that, but at least 3 s.
+    /// Count a run as hung when it has computed or been blocked for this many seconds. In the
+    /// course, one step of a task gets a twentieth of that, but at least 3 s.
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     hang_after: u64,
 }

@@ -107,8 +107,11 @@ impl<'a> Futures<'a> {
         let end = |&(fork, known): &(RunFork, Option<u8>)| {
             let (system, plan) = (self.system.clone(), self.plan.clone());
             let run = move || run_fork_here(&system, plan, Record::Nothing, Some(fork));
-            let from_start =
-                || with_timeout(self.options.hang_after, run).as_ref().map(self.judge());
+            let from_start = || {
+                with_timeout(&**self.system, self.options.hang_after, run)
+                    .as_ref()
+                    .map(self.judge())
+            };
             known.or_else(from_start).ok_or(ExplainError::Hung)
         };
         parallel_map(&forks, self.options.jobs, end, Result::is_err).into_iter().collect()

@@ -31,10 +31,13 @@ pub fn run(
 ) -> Vec<Option<u8>> {
     let (first, futures) = (forks[0], Vec::from_iter(forks.iter().map(|it| it.fork)));
     let (sender, answers) = channel();
-    let choose = Box::new(move || copy_for_each(&futures, options, &sender));
+    // Nothing watches a copy. One that takes this long may hang, and so may the next ones.
+    let hang_after = HangLimits::of(options.hang_after, system.has_short_steps()).step();
+    let of_copies = ExplainOptions { hang_after, ..options };
+    let choose = Box::new(move || copy_for_each(&futures, of_copies, &sender));
     // The original waits for all its copies in one step.
     let limit = options.hang_after.saturating_mul(forks.len() as u32 + 1);
-    _ = watch(HangLimits { step: limit, ..HangLimits::of(limit) }, false, move || {
+    _ = watch(HangLimits::of(limit, false), false, move || {
         let mut exit = ExitOfCopy { original: std::process::id(), code: 1 };
         let report = run_chosen_fork_here(&system, plan, first, choose);
         exit.code = ANSWERED + i32::from(judge(&report));
@@ -64,9 +67,7 @@ fn copy_for_each(
     options: ExplainOptions,
     answers: &Sender<Option<u8>>,
 ) -> Option<Fork> {
-    // Nothing watches a copy. One that takes this long may hang, and so may the next ones.
-    let limit = HangLimits::of(options.hang_after).step;
-    let seconds = u32::try_from(limit.as_secs().max(1)).unwrap_or(u32::MAX);
+    let seconds = u32::try_from(options.hang_after.as_secs().max(1)).unwrap_or(u32::MAX);
     let mut running = VecDeque::new();
     for fork in forks {
         if running.len() >= options.jobs

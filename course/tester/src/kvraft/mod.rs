@@ -47,6 +47,10 @@ impl BlackBox for ReplicatedLab {
         self.0.part
     }
 
+    fn has_short_steps(&self) -> bool {
+        true
+    }
+
     fn wording(&self) -> Option<&dyn sim::system::Wording> {
         Some(&self.0)
     }

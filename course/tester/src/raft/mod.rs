@@ -36,6 +36,10 @@ impl SystemUnderTest for SubmittedRaft {
         self.0.part
     }
 
+    fn has_short_steps(&self) -> bool {
+        true
+    }
+
     fn wording(&self) -> Option<&dyn sim::system::Wording> {
         Some(&self.0)
     }

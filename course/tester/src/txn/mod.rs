@@ -65,6 +65,10 @@ impl BlackBox for SubmittedStores {
         self.0.part
     }
 
+    fn has_short_steps(&self) -> bool {
+        true
+    }
+
     fn wording(&self) -> Option<&dyn sim::system::Wording> {
         Some(&self.0)
     }

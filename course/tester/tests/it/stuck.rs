@@ -55,6 +55,29 @@ fn printed_lines_are_bounded_events_of_their_server_and_change_no_digest() {
 }
 
 #[test]
+fn a_display_that_unwraps_its_writes_can_print_a_long_text() {
+    struct LongLog;
+    impl std::fmt::Display for LongLog {
+        fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            (0..10_000).for_each(|nth| write!(out, "entry {nth}, ").unwrap());
+            Ok(())
+        }
+    }
+    let (system, plan) = lab_2(|env| {
+        print(format_args!("{LongLog}\n"));
+        SingleServer::serve(env);
+    });
+    assert_eq!(run_plan(&system, &plan, Record::Nothing).violation(), None);
+}
+
+#[test]
+fn each_part_has_the_short_limit_of_a_step() {
+    for part in tester::PARTS {
+        assert!(part.suite(solution::submission()).system.has_short_steps());
+    }
+}
+
+#[test]
 fn a_handler_that_loops_is_named_and_its_output_does_not_hide_its_request() {
     let serve = |env: Env| {
         env.clone().handle(move |_: PutArgs| -> Ready<_> {

@@ -63,6 +63,11 @@ pub trait BlackBox: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// See [`SystemUnderTest::has_short_steps`].
+    fn has_short_steps(&self) -> bool {
+        false
+    }
+
     /// See [`SystemUnderTest::wording`].
     fn wording(&self) -> Option<&dyn Wording> {
         None
@@ -187,6 +192,10 @@ impl<B: BlackBox> SystemUnderTest for BlackBoxUnderTest<B> {
 
     fn wording(&self) -> Option<&dyn Wording> {
         self.0.wording()
+    }
+
+    fn has_short_steps(&self) -> bool {
+        self.0.has_short_steps()
     }
 
     fn as_black_box(&self) -> Option<&dyn BlackBox> {

@@ -149,6 +149,12 @@ pub trait SystemUnderTest: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Whether no poll of a task needs seconds, or hundreds of megabytes. Then one that does counts
+    /// as a hang, long before the run has used up its time.
+    fn has_short_steps(&self) -> bool {
+        false
+    }
+
     /// Other words than the laboratory's for the reports, traces and pages of this system.
     fn wording(&self) -> Option<&dyn Wording> {
         None

@@ -26,23 +26,25 @@ pub fn run_with_timeout(
     record: Record,
     timeout: Duration,
 ) -> Option<RunReport> {
-    let (system, plan) = (system.clone(), Arc::new(plan.clone()));
-    with_timeout(timeout, move || run_fork_here(&system, plan, record, None))
+    let (own, plan) = (system.clone(), Arc::new(plan.clone()));
+    with_timeout(&**system, timeout, move || run_fork_here(&own, plan, record, None))
 }
 
 /// Like [`run_with_timeout`], for any function that executes a run. It gets a new thread.
 pub fn with_timeout(
+    system: &dyn SystemUnderTest,
     timeout: Duration,
     run: impl FnOnce() -> RunReport + Send + 'static,
 ) -> Option<RunReport> {
-    watch(HangLimits::of(timeout), false, run).ok()
+    watch(HangLimits::of(timeout, system.has_short_steps()), false, run).ok()
 }
 
-/// Executes a run that may compute or be blocked for `timeout`. One poll of a task may take a
-/// twentieth of that, but at least 3 s.
+/// Executes a run that may compute or be blocked for `timeout`. If the system
+/// [has short steps](SystemUnderTest::has_short_steps), one poll of a task may take a twentieth of
+/// that, but at least 3 s.
 ///
-/// The first call installs handlers for `SIGURG`, `SIGSEGV`, `SIGBUS` and `SIGABRT`. They pass on
-/// the crashes of other threads.
+/// The first call installs handlers for `SIGSEGV`, `SIGBUS` and `SIGABRT`. They pass on the crashes
+/// of other threads. A hang replaces the handler of `SIGURG`.
 ///
 /// # Errors
 /// If the run takes longer, or its thread crashes. The thread then stops, and keeps its memory.
@@ -55,7 +57,8 @@ pub fn run_or_stop(
     record: Record,
     timeout: Duration,
 ) -> Result<RunReport, Box<StuckRun>> {
-    let run = WatchedRun { system, plan, limits: HangLimits::of(timeout) };
+    let run =
+        WatchedRun { system, plan, limits: HangLimits::of(timeout, system.has_short_steps()) };
     run.execute(record).map_err(|stopped| run.examine(stopped, record))
 }
 

@@ -68,10 +68,7 @@ pub struct StoppableThread {
 
 impl StoppableThread {
     pub fn spawn(survives_crash: bool, work: impl FnOnce() + Send + 'static) -> StoppableThread {
-        EARLIER_HANDLERS.get_or_init(|| {
-            install(STOP);
-            FATAL.map(install)
-        });
+        EARLIER_HANDLERS.get_or_init(|| FATAL.map(install));
         let state = Arc::new(ThreadState {
             process: std::process::id(),
             survives_crash,
@@ -124,6 +121,8 @@ impl StoppableThread {
     /// Stops the thread, if possible at a moment that `is_good`. Returns whether it holds no lock
     /// of the process, or `None` if it has not stopped.
     pub fn stop(&self, is_good: impl Fn() -> bool) -> Option<bool> {
+        // A program whose runs all end keeps its own handler.
+        install(STOP);
         let since = Instant::now();
         loop {
             let is_late = || self.fatal_signal().is_some() || since.elapsed() > ATTEMPTS_FOR;

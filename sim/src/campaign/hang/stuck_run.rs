@@ -35,7 +35,7 @@ impl StuckRun {
             events.map_or((Timeline::new(""), 0), |(it, now)| (it, now.nanos()));
         let run = format!("{} {}, seed {}", plan.suite, plan.scenario, plan.seed);
         timeline.title = plan.bug.as_ref().map_or(run.clone(), |bug| format!("{run}, bug {bug}"));
-        let limit = if cause == HangCause::LongRun { limits.run } else { limits.step };
+        let limit = if cause == HangCause::LongRun { limits.run } else { limits.step() };
         let is_of_node = |it: &Activity| (1..timeline.lanes.len()).contains(&it.node.slot());
         let activity = activity.filter(|it| is_of_node(it) && cause != HangCause::LongRun);
         let lane = activity.map_or(0, |it| it.node.slot());

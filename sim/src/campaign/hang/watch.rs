@@ -1,7 +1,7 @@
 //! Decides that a run will not end.
 //!
 //! Time counts while the thread of the run computes or waits for a lock, but not while it waits for
-//! a core. A *step* is one poll of a task. It takes microseconds, however long the run is.
+//! a core. A *step* is one poll of a task. If a system promises short steps, they have limits too.
 
 use super::stoppable::{StoppableThread, wait_until};
 use crate::runner::RunReport;
@@ -12,10 +12,10 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
 const TICK: Duration = Duration::from_millis(20);
-/// The limit of a step is this fraction of that of a run, but at least [`STEP_TIME`].
+/// The limit of a short step is this fraction of that of a run, but at least [`STEP_TIME`].
 const STEPS_IN_RUN: u32 = 20;
 const STEP_TIME: Duration = Duration::from_secs(3);
-/// What a step may allocate for each [`STEP_TIME`] of its limit.
+/// What a short step may allocate for each [`STEP_TIME`] of its limit.
 const STEP_BYTES: u64 = 512 << 20;
 /// The limit of a step that has hung before.
 const KNOWN_STEP_TIME: Duration = Duration::from_millis(100);
@@ -46,7 +46,7 @@ pub enum HangCause {
 #[derive(Clone, Copy)]
 pub struct HangLimits {
     pub run: Duration,
-    pub step: Duration,
+    pub has_short_steps: bool,
     /// The step at which an earlier run of the same plan was stopped.
     pub known_step: Option<u64>,
     /// Whether a crash only stops the thread. Otherwise it ends the process.
@@ -54,20 +54,22 @@ pub struct HangLimits {
 }
 
 impl HangLimits {
-    pub fn of(run: Duration) -> HangLimits {
-        HangLimits {
-            run,
-            step: (run / STEPS_IN_RUN).max(STEP_TIME).min(run),
-            known_step: None,
-            survives_crash: true,
+    pub fn of(run: Duration, has_short_steps: bool) -> HangLimits {
+        HangLimits { run, has_short_steps, known_step: None, survives_crash: true }
+    }
+
+    pub fn step(self) -> Duration {
+        match self.has_short_steps {
+            true => (self.run / STEPS_IN_RUN).max(STEP_TIME).min(self.run),
+            false => self.run,
         }
     }
 
     /// A limit of a run that gives the code more time.
     pub fn raised(self, cause: HangCause) -> Duration {
-        match cause {
-            HangCause::LongRun => self.run.saturating_mul(10),
-            _ => self.step.saturating_mul(10 * STEPS_IN_RUN),
+        match self.has_short_steps && cause != HangCause::LongRun {
+            true => self.step().saturating_mul(10 * STEPS_IN_RUN),
+            false => self.run.saturating_mul(10),
         }
     }
 }
@@ -188,12 +190,14 @@ impl Stopwatch {
         }
         let (in_step, in_run) = (now.time_since(&self.step), now.computed + now.blocked);
         // At the end of the run's time, whatever has taken most of it is the cause.
-        let limit = if in_run > limits.run { limits.step.min(in_run / 2) } else { limits.step };
+        let limit = if in_run > limits.run { limits.step().min(in_run / 2) } else { limits.step() };
         let is_known = limits.known_step == Some(now.steps) && in_step >= KNOWN_STEP_TIME;
-        let room = STEP_BYTES.saturating_mul((limits.step.as_secs() / STEP_TIME.as_secs()).max(1));
+        let room =
+            STEP_BYTES.saturating_mul((limits.step().as_secs() / STEP_TIME.as_secs()).max(1));
         let is_blocked = now.computed.saturating_sub(self.step.computed) < in_step / 50;
         // Other runs of this process allocate too, also while this one waits for a core.
-        if in_step >= KNOWN_STEP_TIME
+        if limits.has_short_steps
+            && in_step >= KNOWN_STEP_TIME
             && !is_blocked
             && now.bytes.saturating_sub(self.step.bytes) > room
         {
@@ -216,7 +220,8 @@ mod tests {
     /// The cause, and the second in which it is found, if each tick makes this change.
     fn verdict(change: impl Fn(&mut RunSample)) -> Option<(HangCause, u64)> {
         let mut now = RunSample { is_running: true, steps: 1, ..RunSample::default() };
-        let (mut watch, limits) = (Stopwatch::default(), HangLimits::of(Duration::from_secs(60)));
+        let (mut watch, limits) =
+            (Stopwatch::default(), HangLimits::of(Duration::from_secs(60), true));
         (0..10_000).find_map(|tick| {
             change(&mut now);
             Some((watch.tick(now, limits)?, (TICK * tick).as_secs()))

@@ -71,7 +71,8 @@ fn a_rare_bug_gets_half_credit_and_a_public_plan_that_shows_it() {
 #[test]
 fn a_submission_that_hangs_keeps_its_other_parts_and_costs_three_hangs_in_a_part() {
     let start = "fn start(&mut self, command: Bytes, io: &mut Io) -> Option<Index> {";
-    let raft = edited_raft(start, &format!("{start} println!(\"at {{}}\", dbg!(7)); loop {{}}"));
+    let code = r#"const name: u8 = 3; const value: u8 = 4; println!("at {}", dbg!(name + value));"#;
+    let raft = edited_raft(start, &format!("{start} {code} loop {{}}"));
     let grade = grade_by(rules(&["3A", "3B"], SECRET, 5), &raft);
     let outcomes = grade.tests.iter().map(|test| test.summary.split(':').next().unwrap());
     let mut expected = [vec!["Passed"; tests_in("3A")], vec!["Hung"; 3]].concat();
