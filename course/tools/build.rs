@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
 /// This package, and all of ours that it depends on.
-const PACKAGES: [&str; 19] = [
+const PACKAGES: [&str; 20] = [
     "cli/userio",
     "course/labs",
     "course/solution",
@@ -22,6 +22,7 @@ const PACKAGES: [&str; 19] = [
     "protocols",
     "sim",
     "sim/check",
+    "sim/histories",
     "sim/kit",
     "sim/model",
     "sim/oracle",

@@ -15,7 +15,6 @@ mod compare;
 mod event_files;
 mod explain;
 mod failures;
-mod history;
 mod hunt;
 mod list;
 mod replay;
@@ -36,21 +35,15 @@ use crate::campaign::{self, program_command as program};
 use crate::compat::files::options;
 use crate::scenario::Suite;
 use clap::{Arg, ArgMatches, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
-use std::fmt;
+use sim_histories::output::{one_line, printable, show};
 use std::path::Path;
 use std::process::ExitCode;
 
 #[doc(hidden)]
 pub use crate::compat::api::items::cli::*;
 
-/// Exit code: all checks passed.
-pub const OK: u8 = 0;
-/// Exit code: a check failed, or a run was nondeterministic.
-pub const VIOLATION: u8 = 1;
-/// Exit code: usage error, or a file that cannot be read or written.
-pub const USAGE: u8 = 2;
-/// Exit code: inconclusive, for example because a run hung or died, or because results are missing.
-pub const INCONCLUSIVE: u8 = 3;
+pub use sim_histories::output::{INCONCLUSIVE, OK, USAGE, VIOLATION};
+
 /// Exit code: Ctrl-C ended `run` or `hunt`.
 pub const INTERRUPTED: u8 = campaign::INTERRUPTED;
 
@@ -92,7 +85,7 @@ enum LabCommand {
     /// Print the plan for a scenario and a seed as JSON, or a saved plan in the current format.
     Plan(replay::PlanArgs),
     /// Check whether recorded histories of any system are linearizable or serializable.
-    CheckHistory(history::CheckHistoryArgs),
+    CheckHistory(sim_histories::CheckHistoryArgs),
     /// Compare the sharded store and the ring under the same faults.
     Compare(compare::CompareArgs),
     /// Merge result files, find missing runs, and report whether a fix works.
@@ -161,7 +154,7 @@ pub fn execute(suites: &[Suite], matches: &ArgMatches) -> Option<ExitCode> {
         LabCommand::Explain(args) => explain::explain(suites, &args),
         LabCommand::Shrink(args) => shrink::shrink(suites, &args),
         LabCommand::Plan(args) => replay::print_plan(suites, &args),
-        LabCommand::CheckHistory(args) => history::check_history(&args),
+        LabCommand::CheckHistory(args) => sim_histories::check_history(&args).map_err(Usage),
         LabCommand::Compare(args) => compare::compare(suites, &args),
         LabCommand::Report(args) => report::report(suites, &args),
         LabCommand::Zoo(args) => zoo::zoo(suites, &args),
@@ -170,24 +163,6 @@ pub fn execute(suites: &[Suite], matches: &ArgMatches) -> Option<ExitCode> {
         userio::errln!("error: {}", one_line(&why));
         USAGE
     })))
-}
-
-/// Escapes control characters, except line breaks and tabs. Text from a file or from the code under
-/// test could otherwise change the terminal.
-fn printable(text: &str) -> String {
-    let line =
-        |line: &str| Vec::from_iter(line.split('\t').map(timeline::text::printable)).join("\t");
-    Vec::from_iter(text.split('\n').map(line)).join("\n")
-}
-
-/// The text of an error on one line, without control characters.
-fn one_line(text: &str) -> String {
-    printable(text).replace('\n', "\\n")
-}
-
-/// Prints text without control characters.
-fn show(text: impl fmt::Display) {
-    print(&printable(&text.to_string()));
 }
 
 /// Prints text as it is. If that fails, exits the process: without a message if the reader has

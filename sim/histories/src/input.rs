@@ -1,8 +1,8 @@
 //! Opens a history as often as it has meanings, and divides `--memory` between it and the search.
 
-use crate::history::file::{HistoryError, HistoryFile, HistoryOptions};
-use crate::lin::Limits;
+use history::file::{HistoryError, HistoryFile, HistoryOptions};
 use sim_check::SearchWatch;
+use sim_check::lin::Limits;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 use std::path::Path;
 use userio::text::{self, TextLimits};

@@ -1,6 +1,6 @@
 //! The result for one meaning of a file. It holds no history, so the next one has the memory.
 
-use super::super::{OK, VIOLATION, show};
+use crate::output::{OK, VIOLATION, show};
 use serde_json::json;
 
 /// The word for the verdict with this exit code.

@@ -3,15 +3,19 @@
 mod input;
 mod linearizability;
 mod meanings;
+pub mod output;
+mod page;
 mod progress;
 mod report;
 mod transactions;
 
-use super::{INCONCLUSIVE, OK, USAGE, Usage, VIOLATION, one_line};
-use crate::history::file::{EventOrder, HistoryOptions, TxnWorkload};
-use crate::history::{Key, ObjectModel, Value};
+pub use page::to_timeline;
+
 use clap::ValueEnum;
+use history::file::{EventOrder, HistoryOptions, TxnWorkload};
+use history::{Key, ObjectModel, Value};
 use meanings::FileCheck;
+use output::{INCONCLUSIVE, OK, USAGE, VIOLATION, one_line};
 use report::HistoryReport;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -144,7 +148,11 @@ impl CheckHistoryArgs {
     }
 }
 
-pub fn check_history(args: &CheckHistoryArgs) -> Result<u8, Usage> {
+/// Checks the files and prints their reports. Returns the exit code.
+///
+/// # Errors
+/// If the page cannot be written.
+pub fn check_history(args: &CheckHistoryArgs) -> Result<u8, String> {
     let mut worst = OK;
     // A page, and whether its history passes.
     let mut page: Option<(String, bool)> = None;
@@ -178,7 +186,8 @@ pub fn check_history(args: &CheckHistoryArgs) -> Result<u8, Usage> {
     }
     if let Some(path) = &args.html {
         match page {
-            Some((page, passes)) if !passes || worst == OK => super::write(path, &page)?,
+            Some((page, passes)) if !passes || worst == OK => std::fs::write(path, page)
+                .map_err(|error| format!("cannot write `{}`: {error}", path.display()))?,
             // The page must not show a history that passes as the reason for the exit code.
             _ => userio::errln!(
                 "error: did not write `{}`: a file has no verdict, and all other histories pass",

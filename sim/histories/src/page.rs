@@ -1,9 +1,9 @@
 //! A history as a timeline, for the page of `check-history`.
 
-use crate::lin::Verdict;
-use crate::oracle::all_checks;
-use crate::serializability::{TxnCheck, TxnVerdict, txn_name};
 use history::{History, OpId, Outcome, request_and_reply};
+use sim_check::lin::Verdict;
+use sim_check::serializability::{TxnCheck, TxnVerdict, txn_name};
+use sim_oracle::all_checks;
 use timeline::{EventKind, FailedCheck, NodeLane, Timeline, TimelineEvent};
 
 /// The operations and faults of a history, and the first and last event of each operation. A

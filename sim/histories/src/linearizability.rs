@@ -1,14 +1,13 @@
 //! Checks a history for linearizability and for weaker levels, and describes the result.
 
-use super::super::{INCONCLUSIVE, OK, VIOLATION};
 use super::meanings::FileCheck;
 use super::report::HistoryReport;
-use crate::history::file::HistoryFile;
-use crate::history::{
-    History, OpId, Outcome, Reply, describe, quoted, request_and_reply, to_timeline,
-};
-use crate::levels::{LevelVerdict, check_levels_watched};
-use crate::lin::{Counterexample, Verdict, check_watched};
+use crate::output::{INCONCLUSIVE, OK, VIOLATION};
+use crate::to_timeline;
+use history::file::HistoryFile;
+use history::{History, OpId, Outcome, Reply, describe, quoted, request_and_reply};
+use sim_check::levels::{LevelVerdict, check_levels_watched};
+use sim_check::lin::{Counterexample, Verdict, check_watched};
 use std::time::Instant;
 use timeline::page::RunPage;
 

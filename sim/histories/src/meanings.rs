@@ -1,13 +1,13 @@
 //! Checks each meaning that a file may have. It gets a verdict only if they agree.
 
-use super::super::{INCONCLUSIVE, OK, USAGE, VIOLATION};
 use super::input::{HistoryInput, MemoryShares};
 use super::progress::CheckProgress;
 use super::report::{HistoryReport, word};
 use super::{CheckHistoryArgs, linearizability, transactions};
-use crate::history::Outcome;
-use crate::history::file::{Doubt, DoubtTopic, HistoryError, HistoryFile, HistoryOptions};
-use crate::lin::Limits;
+use crate::output::{INCONCLUSIVE, OK, USAGE, VIOLATION};
+use history::Outcome;
+use history::file::{Doubt, DoubtTopic, HistoryError, HistoryFile, HistoryOptions};
+use sim_check::lin::Limits;
 use std::cell::LazyCell;
 use std::io::ErrorKind;
 use std::path::Path;

@@ -1,6 +1,6 @@
 //! Shows the progress of a long check on standard error, and stops the check at its timeout.
 
-use super::super::one_line;
+use crate::output::one_line;
 use indicatif::ProgressBar;
 use sim_check::SearchWatch;
 use std::io::IsTerminal;

@@ -1,12 +1,12 @@
 //! Checks the transactions of Elle for serializability, and describes the result.
 
-use super::super::{INCONCLUSIVE, OK, VIOLATION};
 use super::TxnConsistency;
 use super::meanings::{FileCheck, NoVerdict};
 use super::report::HistoryReport;
-use crate::history::file::{HistoryFile, MicroTxns, TxnWorkload};
-use crate::history::txn_timeline;
-use crate::serializability::{TxnCheck, TxnVerdict};
+use crate::output::{INCONCLUSIVE, OK, VIOLATION};
+use crate::page::txn_timeline;
+use history::file::{HistoryFile, MicroTxns, TxnWorkload};
+use sim_check::serializability::{TxnCheck, TxnVerdict};
 use std::time::Instant;
 use timeline::page::RunPage;
 
