@@ -57,10 +57,6 @@ impl SystemUnderTest for SubmittedRaft {
                 let new = under_test.submission.new_raft;
                 Box::new(rules::CheckedRaft::boot(new, setup.observer, config, saved, io))
             });
-            if booted.is_err() {
-                // A crash during the boot fails the disk, but is no refusal: it ends this task.
-                node.sleep(std::time::Duration::from_micros(1)).await;
-            }
             let (raft, applies) = booted?;
             let applies = applies.map(|message| match message {
                 raft::ApplyMsg::Command { index, command } => {

@@ -1,9 +1,12 @@
-//! Replicated state machines with mistakes that the design of the reference solution cannot have.
+//! Replicated state machines with mistakes that the design of the reference solution cannot have,
+//! and faults that no scenario has.
 
 use bytes::Bytes;
 use futures::future::{self, BoxFuture};
+use labrpc::sim::{CrashTiming, Effect, SimDuration};
 use shardlab_labs::Env;
 use shardlab_labs::rsm::{RaftLink, Rsm, StateMachine, WrongLeader};
+use sim::plan::{Action, Selector};
 use sim::runner::Record;
 use sim::testing::execute_plan;
 use std::sync::{Arc, Mutex};
@@ -57,4 +60,25 @@ fn an_operation_must_not_be_executed_before_raft_delivers_it() {
 fn a_call_must_return_even_if_the_term_never_changes() {
     assert_fails::<SilentRsm<true>>("submit-returns", "after this server has executed it");
     assert_fails::<SilentRsm<false>>("submit-returns", "although this server did not lead");
+}
+
+#[test]
+fn a_crash_during_the_boot_is_no_refusal_to_start() {
+    let part = tester::PARTS.iter().find(|part| part.name == "4A").unwrap();
+    let suite = part.suite(solution::submission());
+    for effect in [Effect::Write, Effect::Sync] {
+        let mut plan = suite.plan(suite.scenario("4a-concurrent").unwrap(), 0, None);
+        plan.crash(Selector::All).act(Action::CrashAt {
+            who: Selector::All,
+            effect,
+            on: String::new(),
+            nth: 1,
+            edge: CrashTiming::Before,
+            power: true,
+            back_after: Some(SimDuration::millis(10)),
+        });
+        plan.restart(Selector::All).sleep(SimDuration::secs(1));
+        let run = execute_plan(&suite.system, &plan, Record::Nothing);
+        assert!(run.violation().is_none(), "{:?}", run.violation());
+    }
 }

@@ -30,6 +30,10 @@ pub async fn refuse_to_start(env: Env, lab: &SimHandle, why: &str) {
     let node = env.id();
     // The oracle follows only the first process of each server.
     if !lab.is_second_process(&env) {
+        // A crash during the boot fails a blocking disk, but is no refusal.
+        if !lab.view(|view| view.is_up(node)) {
+            return;
+        }
         lab.note(Some(node), &format!("REFUSES to start: {why}"));
         if lab.with_ledger(|ledger| ledger.report_refusal(node, why)) {
             lab.execute(SimCommand::End);
