@@ -194,6 +194,10 @@ impl LeaseServer {
     fn check_lease(&self) -> Result<(), WrongLeader> {
         let HeldLease { term, from, until } = self.lease.lock().unwrap().ok_or(WrongLeader)?;
         let is_held = self.raft.state() == (term, true) && (from..until).contains(&self.env.now());
+        //~ bug
+        if self.env.bug("lease-outlives-term") && (from..until).contains(&self.env.now()) {
+            return Ok(());
+        }
         is_held.then_some(()).ok_or(WrongLeader)
     }
 

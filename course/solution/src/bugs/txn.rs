@@ -116,6 +116,13 @@ pub const BUGS: &[PlantedBug] = &[
         check: "disk-size",
     },
     PlantedBug {
+        name: "lease-outlives-term",
+        part: "5D",
+        about: "A server trusts its lease until the time is up, even in a later term.",
+        scenario: "5d-lease-comeback",
+        check: "linearizability",
+    },
+    PlantedBug {
         name: "put-needs-no-lease",
         part: "5D",
         about: "A new leader waits for the old lease before it reads, but not before it writes.",

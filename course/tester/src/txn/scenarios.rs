@@ -106,6 +106,11 @@ pub const ALL: &[Scenario] = &[
         reelection,
     ),
     Scenario::extended(
+        "5d-lease-comeback",
+        "A holder leads again after a rival has got a lease; its old lease must not admit a put.",
+        comeback,
+    ),
+    Scenario::extended(
         "5d-txn-abandoned",
         "A client stops with locks, and groups restart; its transaction must end, and only once.",
         abandoned,
@@ -296,13 +301,43 @@ fn reelection(builder: &mut PlanBuilder) -> Plan {
     plan.wait_leader(Selector::All).bind("old", Selector::Leader);
     plan.sleep(millis_up_to(&mut builder.rng, 1_000));
     for next in [old().not(), old()] {
-        plan.lose("heartbeats", MessageClass::Append, Selector::Leader, next.clone());
-        let (condition, within) = (Condition::LeaderAmong(next), SimDuration::millis(500));
-        plan.then(Step::Await { condition, within, on_timeout: OnTimeout::Continue });
-        plan.remove_rule("heartbeats").sleep(SimDuration::millis(70));
+        hand_over_to(&mut plan, next);
+        plan.sleep(SimDuration::millis(70));
     }
     plan.invoke(1, key_op(KeyOp::Update, "a")).await_completed(1, 1);
     plan
+}
+
+/// The rival leads just long enough for a lease that outlasts its wait. The slow clock of the old
+/// holder lets its own lease last until it leads again.
+fn comeback(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = black_box_plan(builder, 3);
+    let (old, rival) = (|| Selector::bound("old"), || Selector::bound("rival"));
+    plan.knobs.election = DurationRange::millis(200, 300);
+    plan.clients = vec![idle_client(Selector::All)];
+    plan.final_phase.within = SimDuration::secs(30);
+    plan.invoke(1, key_op(KeyOp::Get, "a")).await_completed(1, 1).bind("old", Selector::Leader);
+    plan.act(Action::ClockRate { who: old().not(), ppm: FASTEST_CLOCK });
+    plan.act(Action::ClockRate { who: old(), ppm: SLOWEST_CLOCK });
+    plan.sleep(millis_up_to(&mut builder.rng, 700));
+    hand_over_to(&mut plan, old().not());
+    plan.sleep(millis_in(&mut builder.rng, 1_250..=1_700)).bind("rival", Selector::Leader);
+    // The faster clock wins the election.
+    plan.act(Action::ClockRate { who: rival().not(), ppm: SLOWEST_CLOCK });
+    plan.act(Action::ClockRate { who: old(), ppm: FASTEST_CLOCK });
+    plan.disconnect(rival()).wait_leader(rival().not());
+    plan.invoke(1, key_op(KeyOp::Put, "a")).sleep(SimDuration::millis(500));
+    // The old holder has begun a new wait, so the get searches until the rival serves.
+    plan.invoke(1, key_op(KeyOp::Get, "a")).sleep(SimDuration::millis(1_500));
+    plan
+}
+
+/// Keeps the heartbeats from these servers, so that one of them usually wins an election.
+fn hand_over_to(plan: &mut Plan, next: Selector) {
+    plan.lose("heartbeats", MessageClass::Append, Selector::Leader, next.clone());
+    let (condition, within) = (Condition::LeaderAmong(next), SimDuration::millis(500));
+    plan.then(Step::Await { condition, within, on_timeout: OnTimeout::Continue });
+    plan.remove_rule("heartbeats");
 }
 
 /// Three clients that read and write, on servers with drifting clocks and snapshots.
