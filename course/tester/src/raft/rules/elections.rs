@@ -46,7 +46,7 @@ impl ElectionRules {
             self.check_answer(step, from, gist);
             match gist {
                 MessageGist::RequestVote { last } => self.check_voter(step, from, last),
-                MessageGist::Vote if from != step.config.me => _ = self.voters.insert(from),
+                MessageGist::Vote if from != step.config.me => self.voters.insert(from),
                 _ if step.hears_leader() => {
                     self.leader_contact = Some((step.after.term, step.io.now()));
                 }
