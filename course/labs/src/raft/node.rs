@@ -104,6 +104,13 @@ impl Io {
         })
     }
 
+    /// For the tester: takes back the replies to an `AppendEntries` that no leader has sent.
+    #[doc(hidden)]
+    pub fn discard_append_replies(&mut self) {
+        self.effects
+            .retain(|it| !matches!(it, RaftEffect::Send(_, Message::AppendEntriesReply(_), _)));
+    }
+
     /// For the tester: reports on this step once the trace shows it.
     #[doc(hidden)]
     pub fn defer(&mut self, until: StepPhase, report: impl FnOnce() + Send + 'static) {

@@ -125,7 +125,8 @@ pub const LESSONS: &[Lesson] = &[
         "3B"..="3D",
         "If a leader commits nothing, check that it goes back after `Mismatch`, repeats lost \
          entries and counts its own copy, and that each server calls `io.apply`. If it commits \
-         too late, `start` must send the entry at once.",
+         too late, `start` must send the entry at once. A server without peers gets no replies: \
+         look for a majority also when it starts an election, and in `start`.",
     )
     .property(
         "While a majority of the servers is up and connected, they elect a leader and commit new \

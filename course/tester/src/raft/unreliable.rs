@@ -86,6 +86,11 @@ const REPLICATION: &[Scenario] = &[
         "A follower misses entries; it must catch up while commands arrive faster than replies.",
         steady_load,
     ),
+    Scenario::extended(
+        "3b-single-server",
+        "A server without peers gets no replies; it must elect itself, and commit commands.",
+        |builder| calm_cluster(builder, 1).plan,
+    ),
     Scenario::swarm(
         "3b-swarm",
         "The cluster and its faults are drawn from the seed; afterwards it must commit a command.",
@@ -286,6 +291,11 @@ fn late_reply(builder: &mut PlanBuilder) -> Plan {
 fn quick_repair(builder: &mut PlanBuilder) -> Plan {
     const CONFLICTS: u32 = 80;
     let mut script = calm_cluster(builder, 3);
+    if script.rng.chance(500_000) {
+        // The conflict begins with the first entry, and the follower has committed nothing.
+        script.plan.script.clear();
+        script.plan.check_one_leader();
+    }
     let first = script.choose("first", Leader);
     script.plan.disconnect(first.clone()).propose(first.clone(), CONFLICTS, "lost");
     script.plan.agree_among(1, first.clone().not());

@@ -20,10 +20,11 @@ use elections::ElectionRules;
 use labrpc::{Index, NodeId, Term, Time};
 use logs::LogRules;
 use shardlab_labs::raft::{
-    Io, Message, NewRaft, Persistent, Raft, RaftConfig, RaftStatus, ServerRole, StepPhase,
+    AppendEntries, Io, Message, NewRaft, Persistent, Raft, RaftConfig, RaftStatus, ServerRole,
+    StepPhase,
 };
 use sim::system::ServiceObserver;
-use step::{BrokenRule, ServerOutline, ServerStep, StepCause};
+use step::{BrokenRule, EntryPlace, MessageGist, ServerOutline, ServerStep, StepCause};
 use timers::TimerRules;
 
 /// The command that a server is offered while it does not lead.
@@ -98,6 +99,40 @@ impl CheckedRaft {
             self.report(BrokenRule { check, detail, phase }, io);
         }
     }
+
+    /// Rule 5 of `AppendEntries` has no effect while each request reaches the end of the leader's
+    /// log. So a follower that is about to replace an entry with a committed one first gets a
+    /// heartbeat that ends before this entry, as a leader with small batches would send it.
+    ///
+    /// The heartbeat ends at or after the follower's commit index, which the literal rule would
+    /// otherwise lower. It announces an index within the follower's log, so that a missing minimum
+    /// gives this report and not a panic.
+    fn probe_commit(&mut self, cause: StepCause, io: &mut Io) -> Option<BrokenRule> {
+        let StepCause::Message(from, term, MessageGist::Append(request)) = cause else {
+            return None;
+        };
+        let (own, conflict) = (self.outline, request.first_missing?.index);
+        let leader_commit = request.commit.min(own.last.index);
+        let is_accepted = self.logs.is_some() && term == own.term && request.fits;
+        if !is_accepted || conflict <= own.commit || conflict > leader_commit {
+            return None;
+        }
+        let prev_log_index = conflict.prev();
+        let prev_log_term = self.server.status().state.log.term_at(prev_log_index)?;
+        let heartbeat =
+            AppendEntries { term, prev_log_index, prev_log_term, entries: vec![], leader_commit };
+        self.server.on_message(from, Message::AppendEntries(heartbeat), io);
+        io.discard_append_replies();
+        (self.server.status().commit_index >= conflict).then(|| {
+            let prev = EntryPlace { term: prev_log_term, index: prev_log_index };
+            let detail = format!(
+                "commits its entry {conflict}, which differs from that of the leader. Before the \
+                 request of {from}, the tester gave it a heartbeat with the previous entry {prev} \
+                 and `leader_commit` {leader_commit}, which confirms no entry after {prev}"
+            );
+            BrokenRule { check: &catalog::COMMIT_INDEX, detail, phase: StepPhase::BeforeEvents }
+        })
+    }
 }
 
 impl Raft for CheckedRaft {
@@ -121,6 +156,9 @@ impl Raft for CheckedRaft {
 
     fn on_message(&mut self, from: NodeId, message: Message, io: &mut Io) {
         let cause = StepCause::of(from, &message, &self.server.status().state.log);
+        if let Some(rule) = self.probe_commit(cause, io) {
+            return self.report(rule, io);
+        }
         self.server.on_message(from, message, io);
         self.check(cause, io);
         self.probe_start(io);

@@ -74,8 +74,9 @@ impl TimerRules {
         let (now, config, term) = (step.io.now(), step.config, step.after.term);
         if step.wins() {
             (self.contacts, self.elected) = (vec![None; config.peers.len()], now);
-        } else if matches!(step.cause, StepCause::Timeout) {
-            // A pause or a jump of the clock is not the server's fault.
+        } else if step.after.deadline != step.before.deadline {
+            // A pause or a jump of the clock is not the server's fault. A message or a command can
+            // come before the overdue timeout, and move the deadline.
             let late = now.since(step.before.deadline);
             self.contacts
                 .iter_mut()

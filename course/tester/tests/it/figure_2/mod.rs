@@ -3,9 +3,10 @@
 
 mod server;
 
-use server::{EAGER, PIPELINED, PLAIN, TICKING, TextbookRaft};
+use labrpc::sim::SimDuration;
+use server::{DEFERRING, EAGER, PIPELINED, PLAIN, TICKING, TextbookRaft};
 use shardlab_labs::Submission;
-use sim::plan::Plan;
+use sim::plan::{Action, MessageClass, Plan, Selector};
 use sim::runner::{Record, run_plan};
 use sim::scenario::{Origin, Suite};
 use sim::testing::{passes_for, seeds_or};
@@ -45,6 +46,9 @@ const RULES: &[(&str, &str)] = &[
         "state-previous-term state-commit check-previous-index check-previous-term \
          delete-conflicts keep-equal-entries append-new-entries follow-commit reset-at-mismatch",
     ),
+    ("3B", "commit-minimum commit-within-request"),
+    // A majority of one
+    ("3B", "win-alone commit-alone"),
     // All servers: commands
     ("3B", "apply follower-refuses-command candidate-refuses-command"),
     // Leaders
@@ -89,7 +93,7 @@ const MISTAKES: &[(&str, &str)] = &[
          whole-log-acknowledged match-is-own-end half-commits even-majority-never-commits",
     ),
     ("3B", "match-decreases back-by-one command-waits-for-heartbeat"),
-    ("3D", "compaction-drops-suffix"),
+    ("3D", "compaction-drops-suffix old-snapshot-unanswered"),
 ];
 
 fn suite<const DESIGN: u8>(part: &str) -> Suite {
@@ -121,7 +125,6 @@ fn assert_all_lose_points<const DESIGN: u8>(table: &[(&str, &str)]) {
 #[test]
 fn each_rule_that_is_left_out_loses_points_in_its_part() {
     assert_all_lose_points::<PLAIN>(RULES);
-    // The minimum of rule 5 has no effect if each request reaches the end of the leader's log.
     assert_all_lose_points::<PIPELINED>(&[("3B", "commit-within-request")]);
 }
 
@@ -148,6 +151,8 @@ fn each_check_of_a_step_reports_its_mistake() {
         ("3B", "state-previous-term", "append-request"),
         ("3B", "whole-log-acknowledged", "consistency-check"),
         ("3B", "commit-decreases", "commit-index"),
+        ("3B", "commit-minimum", "commit-index"),
+        ("3B", "commit-within-request", "commit-index"),
         ("3B", "reset-match-index", "match-index"),
         ("3C", "restore-log", "restart-state"),
         ("3D", "retain-suffix", "snapshot-suffix"),
@@ -163,6 +168,18 @@ fn each_check_of_a_step_reports_its_mistake() {
     }
     let listed = suite::<PLAIN>("3D").own_checks();
     assert!(cases.iter().all(|case| listed.iter().any(|check| check.id == case.2)));
+}
+
+#[test]
+fn a_leader_that_moves_its_deadline_after_a_pause_has_missed_no_heartbeat() {
+    let suite = suite::<DEFERRING>("3B");
+    passes_for(&suite, "3b-swarm", seeds_or(SEEDS));
+    let mut plan = suite.plan(&suite.scenarios[0], 0, None);
+    plan.hold("replies", MessageClass::AppendReply, Selector::All, Selector::All);
+    plan.propose(Selector::Leader, 1, "before the pause").sleep(SimDuration::millis(30));
+    plan.act(Action::Pause(Selector::Leader)).release("replies").sleep(SimDuration::secs(2));
+    plan.act(Action::Resume(Selector::All));
+    assert_eq!(violated(&suite, &plan), None);
 }
 
 #[test]

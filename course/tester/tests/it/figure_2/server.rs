@@ -1,4 +1,4 @@
-//! A Raft that follows Figures 2 and 13 sentence by sentence, in four correct designs.
+//! A Raft that follows Figures 2 and 13 sentence by sentence, in five correct designs.
 //!
 //! The bug of a plan names a rule to leave out, or a mistake to make.
 
@@ -22,6 +22,8 @@ pub const TICKING: u8 = 2;
 /// Goes back for each mismatch, even an outdated one, and sends again after each reply
 /// while a follower lacks entries.
 pub const EAGER: u8 = 3;
+/// Sends new entries and commits by moving its next heartbeat to the present.
+pub const DEFERRING: u8 = 4;
 
 const TICK: Duration = Duration::from_millis(10);
 const BATCH: usize = 32;
@@ -149,8 +151,13 @@ impl<const DESIGN: u8> Raft for TextbookRaft<DESIGN> {
             self.state.log.push(Entry { term: self.state.term, command });
         }
         self.save("save-command", io);
-        if self.role == Leader && !io.bug("command-waits-for-heartbeat") {
+        if DESIGN == DEFERRING {
+            self.timer = io.now();
+        } else if self.role == Leader && !io.bug("command-waits-for-heartbeat") {
             self.config.peers.clone().into_iter().for_each(|peer| self.replicate(peer, BATCH, io));
+        }
+        if self.config.peers.is_empty() && keeps(io, "commit-alone") {
+            self.commit_up_to(self.state.log.last_index(), io);
         }
         Some(self.state.log.last_index())
     }
@@ -264,6 +271,9 @@ impl<const DESIGN: u8> TextbookRaft<DESIGN> {
         self.votes.retain(|_| io.bug("votes-not-cleared"));
         self.reset_timer("reset-at-election", io);
         self.ask_for_votes(io);
+        if self.config.peers.is_empty() && keeps(io, "win-alone") {
+            self.role = Leader;
+        }
     }
 
     fn ask_for_votes(&mut self, io: &mut Io) {
@@ -393,6 +403,11 @@ impl<const DESIGN: u8> TextbookRaft<DESIGN> {
         }
         if keeps(io, "follow-commit") {
             let limit = if keeps(io, "commit-within-request") { end } else { last };
+            let limit = if keeps(io, "commit-minimum") { limit } else { leader_commit };
+            if DESIGN == PLAIN && leader_commit > self.commit {
+                // The literal rule 5. No request of this design ends before its commit index.
+                self.commit = leader_commit.min(limit);
+            }
             self.commit_up_to(leader_commit.min(limit), io);
         }
         AppendOutcome::Success {
@@ -440,6 +455,9 @@ impl<const DESIGN: u8> TextbookRaft<DESIGN> {
         let highest = (self.commit.0 + 1..=index.min(last).0).map(Index).rfind(is_committed);
         if let Some(index) = highest.filter(|_| keeps(io, "leader-commits")) {
             self.commit_up_to(index, io);
+            if DESIGN == DEFERRING {
+                self.timer = io.now();
+            }
         }
     }
 
@@ -468,6 +486,8 @@ impl<const DESIGN: u8> TextbookRaft<DESIGN> {
             }
             self.save("save-snapshot", io);
             self.deliver_snapshot("reset-state-machine", io);
+        } else if io.bug("old-snapshot-unanswered") {
+            return;
         }
         let reply = InstallSnapshotReply { term: self.state.term, match_index: Some(index) };
         self.send(from, Message::InstallSnapshotReply(reply), io);
