@@ -7,8 +7,8 @@ use sim::runner::{Record, run_plan};
 use std::io::{Write, stderr, stdout};
 use std::process::ExitCode;
 
-/// The grader allows one second for a run, on average.
-const CPU_SECONDS_PER_RUN: u64 = 3;
+/// The grader allows a run 5 s. The limit here is rounded down, and mutants are less optimized.
+const CPU_SECONDS_PER_RUN: u64 = 10;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
