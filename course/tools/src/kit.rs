@@ -203,8 +203,13 @@ impl Kit {
         let solution = format!("{solution} -Copt-level={} --emit=link,dep-info", self.opt_level);
         let compiled = self.run_rustc(out, &solution, &[std, &facade].concat(), limits);
         match (fs::read_to_string(read_files), compiled) {
-            // A compiler that was stopped may have written half of the list.
-            (_, stopped @ Err(CompileError::TooExpensive | CompileError::Broken(_))) => stopped,
+            // A compiler that was stopped may have written half of the list. A whole list counts,
+            // because the content of another file could decide whether it was stopped.
+            (Ok(list), stopped @ Err(CompileError::TooExpensive | CompileError::Broken(_)))
+                if !list.contains('\n') =>
+            {
+                stopped
+            }
             (Ok(list), _) if names_other_file(&list, files) => Err(CompileError::ReadsOtherFile),
             (Err(_), Err(CompileError::Rejected(why))) => Err(CompileError::Unparsed(why)),
             (Err(why), Ok(())) => Err(broken(why)),

@@ -30,6 +30,8 @@ pub enum WorkerLoss {
     Hung,
     /// A signal has ended it.
     Aborted,
+    /// Its runs together have used up its CPU time.
+    TooSlow,
     /// It has exited, or sent something that is no answer.
     Exited,
     /// The grader has no more time for it. This says nothing about the run.
@@ -133,7 +135,7 @@ impl SandboxedWorker {
     fn cause_of_end(&mut self) -> WorkerLoss {
         let _ = self.child.kill();
         match self.child.wait().ok().and_then(|status| status.signal()) {
-            Some(signal) if signal == Signal::XCPU.as_raw() => WorkerLoss::Hung,
+            Some(signal) if signal == Signal::XCPU.as_raw() => WorkerLoss::TooSlow,
             Some(_) => WorkerLoss::Aborted,
             None => WorkerLoss::Exited,
         }

@@ -7,6 +7,7 @@ use super::GradingRules;
 use super::grade::{POINTS_PER_TEST, TestGrade, UNFINISHED};
 use super::process::{SandboxedWorker, WorkerLoss};
 use crate::limits::ChildLimits;
+use rustix::process::{Resource, getrlimit};
 use sim::oracle::CheckInfo;
 use sim::plan::Plan;
 use sim::scenario::{Scenario, Suite, checks_of};
@@ -84,7 +85,7 @@ impl TestUnderGrading<'_> {
         is_enough: impl Fn(&[FailedPlan]) -> bool,
     ) -> Result<RunSeries, String> {
         let checks = checks_of(std::slice::from_ref(self.suite));
-        let cpu = self.rules.hang_after + CPU_PER_RUN * RUNS_PER_WORKER;
+        let cpu = self.cpu_of_worker();
         let mut worker = self.start_worker(cpu)?;
         series.loss = None;
         for plan in plans {
@@ -108,6 +109,17 @@ impl TestUnderGrading<'_> {
             }
         }
         Ok(series)
+    }
+
+    fn cpu_of_worker(&self) -> Duration {
+        self.rules.hang_after + CPU_PER_RUN * RUNS_PER_WORKER
+    }
+
+    /// A worker also inherits the limits of the grader.
+    fn memory_of_worker(&self) -> u64 {
+        let (space, data) = (getrlimit(Resource::As), getrlimit(Resource::Data));
+        let limits = [space.maximum, data.maximum, self.limits.memory.or(data.current)];
+        limits.into_iter().flatten().fold(MEMORY_LIMIT, u64::min)
     }
 
     pub fn credit(&self, series: &RunSeries) -> TestGrade {
@@ -138,10 +150,15 @@ impl TestUnderGrading<'_> {
                  lock that it holds."
                     .into()
             }
+            WorkerLoss::TooSlow => format!(
+                "Hung: the code is too slow, because {RUNS_PER_WORKER} runs may take {} s of CPU \
+                 together. Look for work that grows with each event, or for a flood of messages.",
+                self.cpu_of_worker().as_secs()
+            ),
             WorkerLoss::Aborted => format!(
                 "Aborted: the code allocates more than {} MiB, overflows its stack, or panics \
                  during a panic.",
-                self.limits.memory.unwrap_or(MEMORY_LIMIT) >> 20
+                self.memory_of_worker() >> 20
             ),
             WorkerLoss::Exited => {
                 "Exited: the code ended the process before the run's verdict.".into()

@@ -195,3 +195,28 @@ fn progress_goes_to_standard_error_unless_it_is_unwanted() {
     assert_eq!(quiet.stderr, b"");
     assert_eq!(stdout(loud), stdout(quiet));
 }
+
+#[test]
+fn slow_code_is_called_slow_and_causes_no_search_for_a_hang() {
+    let machine = PlayedMachine::new("", "kill -XCPU $$");
+    let output = machine.shell(&format!("ulimit -c 0; {GRADE} --part 3A"));
+    assert!(!String::from_utf8_lossy(&output.stderr).contains("looking for a hang"));
+    assert_has(stdout(output), "too slow, because 50 runs may take 55 s");
+}
+
+#[test]
+fn an_aborted_test_names_the_limit_that_the_grader_has_inherited() {
+    let machine = PlayedMachine::new("", "kill -9 $$");
+    let line = format!("ulimit -v 1048576; {GRADE} --part 3A --jobs 1");
+    assert_has(stdout(machine.shell(&line)), "more than 1024 MiB");
+}
+
+#[test]
+fn a_grade_does_not_tell_whether_another_file_has_stopped_the_compiler() {
+    let grade = |list: &str| {
+        let on_compile = format!("printf 'solution.d: {list}' > solution.d; kill -XCPU $$");
+        stdout(PlayedMachine::new(&on_compile, "").shell(&format!("{GRADE} --part 3A")))
+    };
+    assert_has(grade("solution/src/lib.rs secret\n"), "reads a file that is not part of it");
+    assert_has(grade("solution/sr"), "ran out of time or memory");
+}
