@@ -109,10 +109,14 @@ pub fn txn_timeline(
             true => ("strict-", ", and respects real time"),
             false => ("", ""),
         };
+        // The page shows only the first line of the detail.
+        let edges = found.evidence.lines().skip(1).filter(|line| line.contains(" is before "));
+        let cycle = Vec::from_iter(edges.map(str::trim)).join(". ");
+        let cycle = if cycle.is_empty() { cycle } else { format!(" But {cycle}.") };
         timeline.violation = Some(FailedCheck {
             check: format!("{strict}serializability"),
             detail: format!("{}: {}", found.title, found.evidence),
-            property: format!("One order of the transactions explains all reads{order}."),
+            property: format!("One order of the transactions explains all reads{order}.{cycle}"),
             source: "Adya, 1999; Kingsbury and Alvaro, 2020".into(),
             lesson: "Each transaction must appear to execute alone, or not at all.".into(),
             event: found.txns.iter().flat_map(|txn| spans[*txn]).max().unwrap_or(0),
