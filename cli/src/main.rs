@@ -42,6 +42,11 @@ fn main() -> ExitCode {
 
 #[cfg(feature = "sim")]
 fn execute_in_laboratory(matches: &clap::ArgMatches) -> Option<ExitCode> {
+    if matches.subcommand_matches("check-history").is_some_and(|it| it.contains_id("memory"))
+        && let Err(error) = shardlab_allocator::make_compact()
+    {
+        userio::errln!("warning: cannot change the allocator, so `--memory` may not hold: {error}");
+    }
     course::execute(matches).or_else(|| maelstrom::execute(matches)).or_else(|| {
         let suites = [&shardlab::suites::all()[..], &course::reference_suites()].concat();
         sim::cli::execute(&suites, matches)

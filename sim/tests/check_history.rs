@@ -28,6 +28,7 @@ fn main() -> ExitCode {
     foreign_versions_and_keys_cause_no_violation();
     an_initial_value_is_no_violation_and_hides_none();
     other_models_get_no_verdict();
+    violations_of_versions_and_documents_keep_their_verdict();
     comments_and_other_encodings_are_read();
     transactions_of_elle_show_their_cycle();
     a_history_beyond_the_memory_is_refused_in_one_line();
@@ -289,6 +290,24 @@ fn other_models_get_no_verdict() {
     }
 }
 
+fn violations_of_versions_and_documents_keep_their_verdict() {
+    let puts = |versions: &[u64]| {
+        let put = r#""process":0,"f":"put","key":"x","value":"a""#;
+        let lines =
+            |it| format!(r#"{{{put},"type":"invoke"}} {{{put},"type":"ok","version":{it}}}"#);
+        file("counted.json", &Vec::from_iter(versions.iter().map(lines)).join("\n"))
+    };
+    for (versions, code) in
+        [([1, 2, 4], 1), ([1, 2, 2], 1), ([0, 1, 2], 2), ([1, 1, 1], 2), ([1, 5, 9], 2)]
+    {
+        expect(&[&puts(&versions)], code, "passes with `--versions ignore`");
+    }
+    let torn = [":f :write :value [1 1 1]", ":f :write :value [2 2 2]", ":f :read :value [1 2 2]"];
+    expect(&[&file("torn.edn", &sequence(&torn))], 1, "No client had written");
+    let set = [":f :write :value [1]", ":f :write :value [2]", ":f :read :value [1 2]"];
+    expect(&[&file("set.edn", &sequence(&set))], 2, "cannot be checked");
+}
+
 fn comments_and_other_encodings_are_read() {
     let stale = sequence(&[":f :write :value 7", ":f :read ; stale }\n :value nil"]);
     let text = format!("; a \"comment\n[{stale} ; the end\n]");
@@ -315,8 +334,8 @@ fn transactions_of_elle_show_their_cycle() {
 fn a_history_beyond_the_memory_is_refused_in_one_line() {
     // The reader must stop before the invalid end.
     let long = file("long.edn", &(sequence(&[":f :write :value 1"]).repeat(20_000) + "}"));
-    expect(&["--memory", "40", &long], 3, "the history needs more than 40 MiB");
-    expect(&["--memory", "40", "--json", &long], 3, r#""verdict":"unknown""#);
+    expect(&["--memory", "24", &long], 3, "the history needs more than 24 MiB");
+    expect(&["--memory", "24", "--json", &long], 3, r#""verdict":"unknown""#);
 }
 
 /// This search takes minutes.

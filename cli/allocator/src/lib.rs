@@ -1,4 +1,4 @@
-//! The allocator of the command: fast by default, and compact for a node with a memory budget.
+//! The allocator of the command: fast by default, and compact under a memory budget.
 //!
 //! A simulation allocates many short-lived objects, for which mimalloc is faster. But it has a heap
 //! for each thread. The cached pages and the log of a node pass from thread to thread, so each heap

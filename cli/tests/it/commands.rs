@@ -471,8 +471,23 @@ fn the_zoo_caches_its_measurements() {
 #[cfg(target_os = "linux")]
 #[test]
 fn the_memory_limit_of_a_check_bounds_the_whole_process() {
+    assert_eq!(check_in_64_mib("../sim/tests/histories/too-large.jsonl"), Some(3));
+    let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/long-history.edn");
+    for (operations, keys, code) in [(40_000, 1, 0), (70_000, 100, 0), (70_000, 1, 3)] {
+        let lines = (0..operations).flat_map(|nth| {
+            let put = format!(":process 0 :f :put :key {} :value {nth}", nth % keys);
+            ["invoke", "ok"].map(|kind| format!("{{:type :{kind} {put}}}\n"))
+        });
+        std::fs::write(path, lines.collect::<String>()).unwrap();
+        assert_eq!(check_in_64_mib(path), Some(code), "{operations} operations on {keys} keys");
+    }
+}
+
+/// Returns the exit code.
+#[cfg(target_os = "linux")]
+fn check_in_64_mib(history: &str) -> Option<i32> {
     let mut child = std::process::Command::new(env!("CARGO_BIN_EXE_shardlab"))
-        .args(["check-history", "--memory", "64", "../sim/tests/histories/too-large.jsonl"])
+        .args(["check-history", "--memory", "64", history])
         .stdout(std::process::Stdio::null())
         .spawn()
         .unwrap();
@@ -484,9 +499,9 @@ fn the_memory_limit_of_a_check_bounds_the_whole_process() {
         let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
         peak.trim_end_matches("kB").trim().parse::<u64>().ok()
     });
-    let peak = peaks.max().expect("the search takes a while");
-    assert_eq!(child.wait().unwrap().code(), Some(3), "the search reaches its limit");
+    let peak = peaks.max().expect("the check takes a while");
     assert!(peak <= 64 << 10, "the process used {peak} KiB");
+    child.wait().unwrap().code()
 }
 
 #[test]

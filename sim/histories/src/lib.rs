@@ -1,5 +1,6 @@
 //! `check-history`: checks the histories of any system for linearizability or serializability.
 
+mod evidence;
 mod input;
 mod linearizability;
 mod meanings;
@@ -20,10 +21,10 @@ use report::HistoryReport;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The most that the check, the weaker levels and the page take for one access to a key, in bytes.
-const CHECK_BYTES: usize = 900;
-const LEVELS_BYTES: usize = 600;
-const PAGE_BYTES: usize = 4000;
+/// What the index of keys, the weaker levels and the page take for one access to a key, in bytes.
+const INDEX_BYTES: usize = 20;
+const LEVELS_BYTES: usize = 400;
+const PAGE_BYTES: usize = 600;
 /// How often the page holds each key and value while it is made.
 const PAGE_COPIES: usize = 16;
 
@@ -142,7 +143,7 @@ impl CheckHistoryArgs {
         options.key_field = self.key_field.clone();
         options.versions = is(&self.versions, "check");
         let [levels, page] = [self.levels, self.html.is_some()].map(usize::from);
-        options.bytes_per_access = CHECK_BYTES + levels * LEVELS_BYTES + page * PAGE_BYTES;
+        options.bytes_per_access = INDEX_BYTES + levels * LEVELS_BYTES + page * PAGE_BYTES;
         options.copies = page * PAGE_COPIES;
         options
     }

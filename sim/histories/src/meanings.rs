@@ -3,7 +3,7 @@
 use super::input::{HistoryInput, MemoryShares};
 use super::progress::CheckProgress;
 use super::report::{HistoryReport, word};
-use super::{CheckHistoryArgs, linearizability, transactions};
+use super::{CheckHistoryArgs, evidence, linearizability, transactions};
 use crate::output::{INCONCLUSIVE, OK, USAGE, VIOLATION};
 use history::Outcome;
 use history::file::{Doubt, DoubtTopic, HistoryError, HistoryFile, HistoryOptions};
@@ -140,8 +140,10 @@ impl FileCheck<'_> {
         let notes = file.notes.iter().map(|note| note.to_string()).collect();
         let mut report =
             HistoryReport { operations: operations.len(), notes, ..HistoryReport::default() };
-        let if_violated =
-            LazyCell::new(|| [file.doubts.clone(), file.doubts_about_values(options)].concat());
+        let if_violated = LazyCell::new(|| {
+            let doubts = file.doubts.iter().cloned().chain(file.doubts_about_values(options));
+            Vec::from_iter(doubts.filter_map(|doubt| evidence::weigh(doubt, &file.history)))
+        });
         let is_certain =
             || is_first && if_violated.iter().all(|it| it.topic == DoubtTopic::Unlikely);
         match &file.txns {
@@ -177,7 +179,7 @@ fn compare(
     };
     match (topic, other) {
         (DoubtTopic::Unlikely, Ok(OK)) => {
-            Ok(Some(format!("the check assumes that keys begin absent; it passes with `{that}`")))
+            Ok(Some(format!("the check assumes that {reason}; it passes with `{that}`")))
         }
         (DoubtTopic::Unlikely, _) => Ok(None),
         (DoubtTopic::Order, Ok(other)) if other == code => {
