@@ -51,7 +51,7 @@ fn the_demonstration_prints_what_its_chapter_shows() {
 
 #[test]
 fn the_numbers_of_both_generations_select_their_scenarios() {
-    for (part, runs) in [("3a", 3), ("2A", 3), ("old-4A", 2), ("3", 29)] {
+    for (part, runs) in [("3a", 8), ("2A", 3), ("old-4A", 2), ("3", 47)] {
         let mut program = Command::new(env!("CARGO_BIN_EXE_shardlab"));
         let output = program.args(["run", part, "--seeds", "1", "--quiet"]).output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout);

@@ -375,7 +375,7 @@ fn no_leader(builder: &mut PlanBuilder) -> Plan {
     let mut plan = store_plan(builder, 3, None);
     plan.net.delay = DurationRange::of(SimDuration::micros(50), SimDuration::micros(150));
     plan.clients = vec![idle_client(Selector::All)];
-    let op = builder.rng.pick(&[KeyOp::Get, KeyOp::Put])("k".into());
+    let op = builder.rng.pick(&[KeyOp::Get, KeyOp::Put][..])("k".into());
     plan.disconnect(Selector::All).act(Action::Count("search".into())).invoke(1, custom(&op));
     // Each call has two messages. The rest is for the requests for votes.
     plan.sleep(SimDuration::secs(1)).expect_messages("search", 0, 2_200);

@@ -121,7 +121,8 @@ fn swarm(builder: &mut PlanBuilder, last: Gid, ops: Vec<ShardOp>) -> Plan {
     let keys = [0, SHARDS / 2, SHARDS - 1].map(|shard| key_in(shard, 'k'));
     for _ in 0..2 {
         let op = |_| {
-            let op = rng.pick(&[KeyOp::Get, KeyOp::Put, KeyOp::Update])(rng.pick(&keys).clone());
+            let kinds = [KeyOp::Get, KeyOp::Put, KeyOp::Update];
+            let op = rng.pick(&kinds)(rng.pick(&keys).clone());
             Op::Kv { after: millis_in(rng, 0..=200), op: custom(&Key(op)) }
         };
         plan.clients.push(Client { ops: (0..10).map(op).collect(), ..idle_client(Selector::All) });

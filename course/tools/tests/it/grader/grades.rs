@@ -128,7 +128,7 @@ fn files_that_are_no_source_code_are_refused() {
     let (file, grade) = (dir.path().join("raft.rs"), || grader().grade(dir.path(), 1).unwrap());
     assert_refused(&grade(), "has none of the files");
     fs::write(&file, b"\xff").unwrap();
-    assert_refused(&grade(), "`raft.rs` is not text");
+    assert_refused(&grade(), "`raft.rs` cannot be read: line 1 is not text");
     fs::write(&file, vec![b' '; 1 << 20]).unwrap();
     assert_refused(&grade(), "`raft.rs` is larger than");
     fs::remove_file(&file).unwrap();
