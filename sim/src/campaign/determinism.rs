@@ -1,7 +1,8 @@
-//! The determinism check: repeats runs in other processes and in a different order, and finds the
-//! first event at which two runs of the same plan differ.
+//! The determinism check: repeats runs in other processes and in a different order, and
+//! compares their digests.
 
 use super::Job;
+use super::diagnosis::{ComparedTrace, Diagnosis, Repetition, diagnose, undiagnosed};
 use super::finding::{Divergence, Finding};
 use super::pool::silence_limit;
 use super::process::Process;
@@ -12,16 +13,12 @@ use std::time::Duration;
 
 /// How many runs one fresh process repeats.
 const BATCH: usize = 64;
-/// How many lines are shown before the first difference, and how many from there on.
-const CONTEXT: usize = 6;
-/// The maximum number of runs in the search for two different traces.
-const MAX_TRACES: usize = 10;
 
 /// If this many runs are waiting to be repeated, the campaign starts no new ones.
 const MOST_PENDING: usize = 8 * BATCH;
 
 /// The divergences of a batch, with the numbers of their jobs.
-type Findings = std::io::Result<Vec<(u64, Job, Finding)>>;
+type Findings = std::io::Result<Vec<(u64, Job, Finding, Option<Diagnosis>)>>;
 
 /// A run to repeat.
 struct Pending {
@@ -35,13 +32,15 @@ pub(super) struct DeterminismCheck {
     pending: Vec<Pending>,
     /// A run that takes longer than this, in real time, has hung.
     timeout: Duration,
-    /// The batch that is being repeated.
-    busy: Option<JoinHandle<Findings>>,
+    /// The campaign reports at most this many findings.
+    max_failures: usize,
+    /// The batch that is being repeated, with the lowest number of its jobs.
+    busy: Option<(u64, JoinHandle<Findings>)>,
 }
 
 impl DeterminismCheck {
-    pub fn new(timeout: Duration) -> DeterminismCheck {
-        DeterminismCheck { pending: Vec::new(), timeout, busy: None }
+    pub fn new(timeout: Duration, max_failures: usize) -> DeterminismCheck {
+        DeterminismCheck { pending: Vec::new(), timeout, max_failures, busy: None }
     }
 
     pub fn add(&mut self, nth: u64, job: Job, digest: String) {
@@ -53,13 +52,18 @@ impl DeterminismCheck {
         self.pending.len() >= MOST_PENDING
     }
 
+    /// The lowest number of a job whose comparison is still to come.
+    pub fn first_unchecked(&self) -> Option<u64> {
+        self.pending.iter().map(|it| it.nth).chain(self.busy.as_ref().map(|it| it.0)).min()
+    }
+
     /// Starts the next batch if the last one is done. With `all`, waits until every run has been
     /// repeated. Returns the divergences in the batches that are done.
     pub fn run(&mut self, all: bool) -> Findings {
         let mut found = Vec::new();
         loop {
-            if self.busy.as_ref().is_some_and(|batch| all || batch.is_finished())
-                && let Some(batch) = self.busy.take()
+            if self.busy.as_ref().is_some_and(|(_, batch)| all || batch.is_finished())
+                && let Some((_, batch)) = self.busy.take()
             {
                 found.extend(batch.join().expect("the checker does not panic")?);
             }
@@ -68,35 +72,44 @@ impl DeterminismCheck {
                 return Ok(found);
             }
             let count = self.pending.len().min(BATCH);
-            let batch: Vec<Pending> = self.pending.drain(..count).collect();
-            let timeout = self.timeout;
-            self.busy = Some(std::thread::spawn(move || check_batch(&batch, timeout)));
+            let mut batch: Vec<Pending> = self.pending.drain(..count).collect();
+            batch.sort_by_key(|it| it.nth);
+            let (first, timeout, most) = (batch[0].nth, self.timeout, self.max_failures);
+            self.busy =
+                Some((first, std::thread::spawn(move || check_batch(&batch, timeout, most))));
         }
     }
 }
 
-/// Repeats the runs of a batch in other processes, in reverse order.
-fn check_batch(batch: &[Pending], timeout: Duration) -> Findings {
+/// Repeats the runs of a batch in other processes, in reverse order. Diagnoses only the first
+/// `most` divergences, because no report shows the others.
+fn check_batch(batch: &[Pending], timeout: Duration, most: usize) -> Findings {
     let task = |Pending { nth, job, .. }: &Pending| Task {
         id: *nth,
         job: job.clone(),
         trace_file: None,
         watch: None,
     };
-    let tasks: Vec<Task> = batch.iter().rev().map(task).collect();
+    // A lone run may be the first of both processes, where state that outlives a run cannot show.
+    let times = if batch.len() == 1 { 2 } else { 1 };
+    let tasks = Vec::from_iter(batch.iter().rev().flat_map(|it| vec![task(it); times]));
     let digests = repeat(&tasks, |tasks| digests_from_fresh_process(tasks, timeout))?;
     let mut found = Vec::new();
-    for (Pending { nth, job, digest }, repeated) in batch.iter().rev().zip(digests) {
-        let divergence = match repeated {
-            Some(repeated) if repeated == *digest => continue,
-            Some(_) => find_divergence(job, timeout)?,
-            None => Divergence {
-                common: Vec::new(),
-                one: vec!["the run ends".into()],
-                other: vec![format!("the run does not end within {timeout:?}, or it dies")],
-            },
+    for (Pending { nth, job, digest }, repeated) in batch.iter().zip(digests.rchunks(times)) {
+        let (divergence, diagnosis) = match repeated.iter().find(|it| it.as_ref() != Some(digest)) {
+            None => continue,
+            Some(_) if found.len() >= most => (undiagnosed().0, None),
+            Some(Some(_)) => {
+                let (divergence, diagnosis) = diagnose(|how| record(job, how, &tasks, timeout))?;
+                (divergence, Some(diagnosis))
+            }
+            Some(None) => {
+                let one = vec!["the run ends".into()];
+                let other = vec![format!("the run does not end within {timeout:?}, or it dies")];
+                (Divergence { common: Vec::new(), one, other }, None)
+            }
         };
-        found.push((*nth, job.clone(), Finding::Diverged(Box::new(divergence))));
+        found.push((*nth, job.clone(), Finding::Diverged(Box::new(divergence)), diagnosis));
     }
     Ok(found)
 }
@@ -136,49 +149,35 @@ fn digests_from_fresh_process(tasks: &[Task], timeout: Duration) -> std::io::Res
     Ok(digests)
 }
 
-/// Repeats a run in fresh processes that write their traces, and finds the first event that
-/// differs.
+/// Repeats a run of a batch in one fresh process. Returns its first two distinct traces.
 ///
 /// # Errors
-/// If a process cannot be started. A trace that cannot be read counts as empty.
-fn find_divergence(job: &Job, timeout: Duration) -> std::io::Result<Divergence> {
-    let path = std::env::temp_dir().join(format!("shardlab-{}.lines", std::process::id()));
-    compare_traces(|| {
-        let task = Task { id: 0, job: job.clone(), trace_file: Some(path.clone()), watch: None };
-        digests_from_fresh_process(&[task], timeout)?;
-        let text = std::fs::read_to_string(&path).unwrap_or_default();
-        let _ = std::fs::remove_file(&path);
-        Ok(text.lines().map(String::from).collect())
-    })
-}
-
-/// Records traces until one differs from the first. Two traces can be equal by chance.
-fn compare_traces(
-    mut record: impl FnMut() -> std::io::Result<Vec<String>>,
-) -> std::io::Result<Divergence> {
-    let first = record()?;
-    for attempt in 1..MAX_TRACES {
-        // Each run uses up the same number of process ids, so all could be even. On Linux, a thread
-        // takes an id too.
-        if attempt % 2 == 0 {
-            _ = std::thread::spawn(|| ()).join();
-        }
-        let other = record()?;
-        if other != first {
-            return Ok(first_difference(&first, &other));
+/// If the process cannot be started. A trace that cannot be read is left out.
+fn record(
+    job: &Job,
+    how: Repetition,
+    batch: &[Task],
+    timeout: Duration,
+) -> std::io::Result<Vec<ComparedTrace>> {
+    let (mut tasks, times) = match how {
+        Repetition::Times(times) => (Vec::new(), times),
+        Repetition::AfterOthers => (batch.iter().filter(|it| it.job != *job).cloned().collect(), 1),
+    };
+    for nth in 0..times {
+        let path =
+            std::env::temp_dir().join(format!("shardlab-{}-{nth}.trace", std::process::id()));
+        tasks.push(Task { id: 0, job: job.clone(), trace_file: Some(path), watch: None });
+    }
+    digests_from_fresh_process(&tasks, timeout)?;
+    let mut traces = Vec::new();
+    for path in tasks.iter().filter_map(|task| task.trace_file.as_ref()) {
+        let text = std::fs::read_to_string(path).unwrap_or_default();
+        let _ = std::fs::remove_file(path);
+        if traces.len() < 2 && !traces.contains(&text) {
+            traces.push(text);
         }
     }
-    Ok(first_difference(&first, &first))
-}
-
-fn first_difference(one: &[String], other: &[String]) -> Divergence {
-    let same = one.iter().zip(other).take_while(|(one, other)| one == other).count();
-    let after = |lines: &[String]| lines.iter().skip(same).take(CONTEXT).cloned().collect();
-    Divergence {
-        common: one[same.saturating_sub(CONTEXT)..same].to_vec(),
-        one: after(one),
-        other: after(other),
-    }
+    Ok(traces.iter().filter_map(|text| serde_json::from_str(text).ok()).collect())
 }
 
 #[cfg(test)]
@@ -206,23 +205,5 @@ mod tests {
         });
         let expected = [Some("0"), Some("1"), None, Some("3"), None];
         assert_eq!(digests.expect("no process is needed"), expected.map(|id| id.map(String::from)));
-    }
-
-    #[test]
-    fn a_run_is_repeated_until_its_trace_differs() {
-        let mut traces = ["a", "a", "a", "b"].into_iter();
-        let divergence = compare_traces(|| Ok(vec![traces.next().unwrap().into()])).unwrap();
-        assert_eq!([divergence.one, divergence.other], [["a"], ["b"]]);
-        assert!(compare_traces(|| Ok(vec!["a".into()])).unwrap().other.is_empty());
-    }
-
-    #[test]
-    fn a_divergence_shows_the_lines_before_and_after_the_first_difference() {
-        let lines = |text: &str| text.split(' ').map(String::from).collect::<Vec<_>>();
-        let divergence = first_difference(&lines("a b c d"), &lines("a b x"));
-        assert_eq!(
-            (divergence.common, divergence.one, divergence.other),
-            (lines("a b"), lines("c d"), lines("x"))
-        );
     }
 }

@@ -24,7 +24,16 @@ pub fn failure_report(
     report: Option<&RunReport>,
     screen: Screen,
 ) -> String {
-    let mut text = finding_text(job, found, report, screen);
+    finding_text(job, found, report, screen) + &commands_text(commands, job, found)
+}
+
+/// The report of a run that diverged, with the text of its diagnosis.
+pub fn divergence_report(commands: &RunCommands, job: &Job, found: &Finding, text: &str) -> String {
+    finding_text(job, found, None, Screen::PLAIN) + text + &commands_text(commands, job, found)
+}
+
+fn commands_text(commands: &RunCommands, job: &Job, found: &Finding) -> String {
+    let mut text = String::new();
     if found.is_not_written() {
         return text;
     }
@@ -161,18 +170,11 @@ fn hung_text(timeout: Duration) -> String {
 }
 
 fn divergence_text(divergence: &Divergence) -> String {
-    let mut text = String::new();
+    let mut text =
+        String::from("  nondeterministic: two runs of this plan had different digests\n");
     if divergence.one.is_empty() && divergence.other.is_empty() {
-        text.push_str(
-            "  a repeated run had a different digest, but all further runs were equal. The\n  \
-             difference is rare, or depends on earlier runs in the same process.\n",
-        );
         return text;
     }
-    text.push_str(
-        "  nondeterministic: two runs of this plan diverged. The code may read a clock,\n  \
-         entropy, an address or the order of a hash table.\n",
-    );
     text.push_str("  Both runs share:\n");
     divergence.common.iter().for_each(|line| _ = writeln!(text, "      {line}"));
     text.push_str("  Run A continues with\n");

@@ -7,10 +7,12 @@
 
 mod commands;
 mod determinism;
+mod diagnosis;
 mod failure_report;
 mod finding;
 mod hang;
 mod interrupt;
+mod known;
 mod merge;
 mod parallel;
 mod pool;
@@ -18,6 +20,7 @@ mod process;
 mod progress;
 mod result_line;
 mod seeds;
+mod signature;
 mod statistics;
 mod summary;
 mod worker;
@@ -44,10 +47,12 @@ pub use {
 };
 
 pub(crate) use commands::{cargo_run, program_command};
-pub(crate) use failure_report::{finding_text, stuck_report};
+pub(crate) use failure_report::{divergence_report, finding_text, stuck_report};
 pub(crate) use hang::{HangLimits, watch, with_timeout};
 pub(crate) use interrupt::is_interrupted;
+pub(crate) use known::{KnownRuns, conclusion_with_known};
 pub(crate) use pool::{HangPolicy, RunPlace, describe_crash, run_in};
+pub(crate) use signature::{ANY_CHECK, Signature};
 pub(crate) use statistics::failure_bound;
 
 use crate::scenario::{Scenario, Suite};

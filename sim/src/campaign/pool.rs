@@ -1,14 +1,15 @@
 //! The parent process: distributes jobs to workers, and replaces workers that hang or die.
 
-use super::Job;
 use super::determinism::DeterminismCheck;
 use super::finding::Finding;
 use super::hang::HangCause;
 use super::interrupt::is_interrupted;
+use super::known::KnownFailures;
 use super::process::Process;
 use super::progress::CampaignProgress;
 use super::summary::{CampaignSummary, CutShort};
 use super::worker::{Task, TaskWatch, WorkerMessage};
+use super::{Job, Signature};
 use crate::runner::RunSummary;
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -97,15 +98,18 @@ pub fn run(
     options: &Options,
     mut on_finding: impl FnMut(&Job, &Finding),
 ) -> std::io::Result<CampaignSummary> {
-    run_in(&RunPlace::Workers(HangPolicy::CONTINUES), &mut jobs, total, 0, options, &mut on_finding)
+    let place = RunPlace::Workers(HangPolicy::CONTINUES);
+    run_in(&place, &mut jobs, total, 0, &[], options, &mut on_finding)
 }
 
 /// Like [`run`], in any place. Checks the determinism of at least the first `repeated` jobs.
+/// A violation that matches one of the `known` signatures is no finding.
 pub fn run_in(
     place: &RunPlace<'_>,
     jobs: &mut dyn Iterator<Item = Job>,
     total: u64,
     repeated: u64,
+    known: &[Signature],
     options: &Options,
     on_finding: &mut OnFinding<'_>,
 ) -> std::io::Result<CampaignSummary> {
@@ -120,13 +124,14 @@ pub fn run_in(
         options: options.clone(),
         repeated: if options.check_determinism { u64::MAX } else { repeated },
         determinism: (options.check_determinism || repeated > 0)
-            .then(|| DeterminismCheck::new(options.hang_after)),
+            .then(|| DeterminismCheck::new(options.hang_after, options.max_failures.max(1))),
         progress: CampaignProgress::new(total, options.quiet),
         waiting: Vec::new(),
         hangs: HangPolicy::CONTINUES,
         stuck_job: None,
         on_finding,
     };
+    pool.results.known = KnownFailures::new(known);
     if let RunPlace::Workers(hangs) = place {
         pool.hangs = *hangs;
         for slot in 0..options.jobs.max(1) {
@@ -210,6 +215,19 @@ impl Pool<'_> {
             || failures.iter().any(|it| it.1.is_not_written())
     }
 
+    /// The lowest number of a job that has not ended.
+    fn first_running(&self) -> u64 {
+        let running = self.workers.iter().flat_map(|worker| &worker.tasks).map(|(nth, _)| *nth);
+        running.min().unwrap_or(u64::MAX)
+    }
+
+    /// Whether the findings that can be reported now are enough.
+    fn is_about_to_end(&self) -> bool {
+        let first_running = self.first_running();
+        let ready = self.waiting.partition_point(|(nth, ..)| *nth < first_running);
+        self.results.failures.len() + ready >= self.max_failures()
+    }
+
     fn watch(&self) -> Option<TaskWatch> {
         let (limit, width) = (self.options.hang_after, self.hangs.screen.width);
         Some(TaskWatch { limit, width, expects_crash: false })
@@ -276,7 +294,7 @@ impl Pool<'_> {
                 }
             }
             // Otherwise the failures that nondeterminism causes could end the campaign first.
-            self.check_pending(self.results.runs >= self.repeated)?;
+            self.check_pending(self.results.runs >= self.repeated || self.is_about_to_end())?;
             self.report_findings();
             self.results.tick()?;
             self.progress.tick(&self.results);
@@ -322,8 +340,10 @@ impl Pool<'_> {
         if let Some(determinism) = self.determinism.as_mut().filter(|_| id <= self.repeated) {
             determinism.add(id, job.clone(), summary.digest.clone());
         }
-        let written = self.results.add(summary);
-        if let Some(violation) = &summary.violation {
+        let violation = summary.violation.as_ref();
+        let known = violation.and_then(|it| self.results.known.set_aside(id, &job, it));
+        let written = self.results.add(summary, known.as_deref());
+        if let Some(violation) = violation.filter(|_| known.is_none()) {
             self.add_finding(id, job, Finding::Violation(violation.clone()))?;
         }
         written
@@ -332,21 +352,26 @@ impl Pool<'_> {
     /// Records a finding. It is reported when all earlier runs have ended.
     fn add_finding(&mut self, nth: u64, job: Job, found: Finding) -> std::io::Result<()> {
         let written = self.results.record(&job, &found);
-        let at = self.waiting.partition_point(|(other, ..)| *other <= nth);
+        self.results.known.take_back(nth);
+        // A divergence goes before the violation of its run, which may not repeat.
+        let at = self.waiting.partition_point(|(other, ..)| *other < nth);
         self.waiting.insert(at, (nth, job, found));
         written
     }
 
     /// Reports the findings that wait for no earlier run, until there are enough.
     fn report_findings(&mut self) {
-        let running = self.workers.iter().flat_map(|worker| &worker.tasks).map(|(nth, _)| *nth);
-        let first_running = running.min().unwrap_or(u64::MAX);
+        let first_running = self.first_running();
         while !self.is_over() && self.waiting.first().is_some_and(|(nth, ..)| *nth < first_running)
         {
             let (nth, job, found) = self.waiting.remove(0);
             let on_finding = &mut self.on_finding;
             self.progress.suspend(|| on_finding(&job, &found));
             self.results.add_finding(nth, job, found);
+        }
+        if !self.is_over() {
+            let unchecked = self.determinism.as_ref().and_then(DeterminismCheck::first_unchecked);
+            self.results.known.count_before(first_running.min(unchecked.unwrap_or(u64::MAX)));
         }
     }
 
@@ -418,7 +443,8 @@ impl Pool<'_> {
     /// left.
     fn check_pending(&mut self, all: bool) -> std::io::Result<()> {
         let Some(determinism) = &mut self.determinism else { return Ok(()) };
-        for (nth, job, found) in determinism.run(all)? {
+        for (nth, job, found, diagnosis) in determinism.run(all)? {
+            self.results.diagnoses.extend(diagnosis.map(|it| (job.clone(), it)));
             self.add_finding(nth, job, found)?;
         }
         Ok(())

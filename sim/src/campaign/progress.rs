@@ -53,13 +53,16 @@ impl CampaignProgress {
             return;
         }
         self.last = Instant::now();
-        let text = progress_text(
+        let mut text = progress_text(
             results.runs,
             self.total,
             results.virtual_seconds,
             results.failures.len(),
             self.started.elapsed(),
         );
+        if let known @ 1.. = results.known.count() {
+            let _ = write!(text, "; set aside: {}", format_count(known, "known failure"));
+        }
         self.bar.set_message(text.clone());
         if !self.is_terminal {
             userio::errln!("{text}");

@@ -1,9 +1,11 @@
 //! The results of a campaign: counts, findings, and what they show.
 
 use super::Job;
+use super::diagnosis::Diagnosis;
 use super::finding::Finding;
+use super::known::{KnownFailures, conclusion_with_known};
 use super::result_line;
-use super::statistics::{conclusion, format_count};
+use super::statistics::format_count;
 use crate::oracle::MARKS;
 use crate::oracle::pairs::{ACTIVITIES, IDLE_RUN, STRIKES, mark_of_pair};
 use crate::runner::RunSummary;
@@ -50,6 +52,9 @@ pub struct CampaignSummary {
     job_numbers: Vec<u64>,
     /// What the workers have said about runs that hung.
     pub(crate) stuck: Vec<(Job, String)>,
+    /// The likely sources of divergences.
+    pub(crate) diagnoses: Vec<(Job, Diagnosis)>,
+    pub(super) known: KnownFailures,
     started: Instant,
     json: Option<Lines>,
 }
@@ -74,6 +79,16 @@ struct FindingLine<'a> {
     detail: String,
 }
 
+/// The JSON line of a run that ended.
+#[derive(Serialize)]
+struct SummaryLine<'a> {
+    #[serde(flatten)]
+    summary: &'a RunSummary,
+    /// The signature that sets the violation aside.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    known: Option<&'a str>,
+}
+
 impl CampaignSummary {
     pub(super) fn new(total: u64, json: Option<&Path>) -> std::io::Result<CampaignSummary> {
         Ok(CampaignSummary {
@@ -84,6 +99,8 @@ impl CampaignSummary {
             cut_short: None,
             job_numbers: Vec::new(),
             stuck: Vec::new(),
+            diagnoses: Vec::new(),
+            known: KnownFailures::default(),
             messages: 0,
             virtual_seconds: 0.0,
             marks: vec![(0, 0); MARKS.len()],
@@ -96,7 +113,7 @@ impl CampaignSummary {
         })
     }
 
-    pub(super) fn add(&mut self, summary: &RunSummary) -> std::io::Result<()> {
+    pub(super) fn add(&mut self, summary: &RunSummary, known: Option<&str>) -> std::io::Result<()> {
         self.runs += 1;
         self.skipped += u64::from(summary.skipped);
         self.messages += summary.messages;
@@ -111,7 +128,7 @@ impl CampaignSummary {
         for check in &summary.not_checked {
             *self.not_checked.entry(check.clone()).or_default() += 1;
         }
-        self.json.as_mut().map_or(Ok(()), |lines| lines.write(summary))
+        self.json.as_mut().map_or(Ok(()), |lines| lines.write(&SummaryLine { summary, known }))
     }
 
     /// Counts the run of a finding and writes the finding to the JSON file, unless the summary of
@@ -157,6 +174,10 @@ impl CampaignSummary {
             (Err(error), _) | (Ok(None), Err(error)) => Some(CutShort::Error(error)),
             (Ok(ended), _) => ended,
         };
+        self.known.count_before(match self.cut_short {
+            Some(CutShort::Failures(_)) => self.counted_runs(),
+            _ => u64::MAX,
+        });
     }
 
     /// Whether the system under test failed.
@@ -190,6 +211,7 @@ impl CampaignSummary {
         }
         text.push_str(&coverage_notes(self.skipped, &self.waived, &self.not_checked));
         text.push_str(&idle_note(&self.marks, self.runs));
+        text.push_str(&self.known.text());
         text.push_str(&self.early_end());
         let _ = writeln!(text, "{}", self.conclusion());
         text
@@ -241,7 +263,7 @@ impl CampaignSummary {
             job_numbers.dedup();
             job_numbers.len() as u64
         };
-        conclusion(count(true), count(false), self.counted_runs())
+        conclusion_with_known(count(true), count(false), self.known.count(), self.counted_runs())
     }
 }
 

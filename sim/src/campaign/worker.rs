@@ -3,6 +3,7 @@
 //! The code under test may print to the same pipes from other threads. So a worker locks standard
 //! output for only one line at a time, and its messages start with a prefix from the parent.
 
+use super::diagnosis::ComparedTrace;
 use super::hang::{HangCause, HangLimits, WatchedRun};
 use super::interrupt::handle_interrupts;
 use super::{Job, StuckRun};
@@ -12,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use std::io::{BufRead, Write};
 use std::sync::Arc;
 use std::time::Duration;
-use timeline::Timeline;
 use timeline::text::Screen;
 
 /// The hidden argument that starts a program as a worker. The next argument is the prefix of the
@@ -101,8 +101,8 @@ pub fn run_worker(suites: &[Suite]) -> bool {
             }
         };
         if let Some(path) = task.trace_file {
-            let lines = trace_lines(&report.timeline());
-            if std::fs::write(path, lines).is_err() {
+            let trace = serde_json::to_vec(&ComparedTrace::new(report.digest, &report.timeline()));
+            if !trace.is_ok_and(|trace| std::fs::write(path, trace).is_ok()) {
                 return false;
             }
         }
@@ -131,13 +131,4 @@ fn send(prefix: &str, message: &WorkerMessage) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
     out.write_all(line.as_bytes())?;
     out.flush()
-}
-
-/// A line for each event, to compare two runs.
-fn trace_lines(timeline: &Timeline) -> String {
-    let line = |at| {
-        let (number, time) = (timeline.number(at), timeline.events[at].time);
-        format!("e{number} {time:>12} ns  {}\n", timeline.sentence(at))
-    };
-    (0..timeline.events.len()).map(line).collect()
 }

@@ -2,7 +2,8 @@
 
 use super::{program, show};
 use crate::campaign::{
-    Finding, Job, RunCommands, failure_report, format_count, is_interrupted, run_with_timeout,
+    Finding, Job, RunCommands, Signature, failure_report, format_count, is_interrupted,
+    run_with_timeout,
 };
 use crate::oracle::Violation;
 use crate::plan::Plan;
@@ -36,23 +37,18 @@ pub struct FailureStore<'a> {
     pub timeout: Duration,
 }
 
-/// What a check found, without numbers, keys, values and sets. Failures of one suite and check with
-/// equal patterns probably have the same cause.
-fn pattern(detail: &str) -> String {
-    let (mut plain, mut depth, mut quote) = (String::new(), 0usize, None);
-    for letter in detail.lines().next().unwrap_or_default().chars() {
-        match letter {
-            _ if quote.is_some() => quote = quote.filter(|quote| *quote != letter),
-            '"' | '`' => quote = Some(letter),
-            '{' | '[' => depth += 1,
-            '}' | ']' => depth = depth.saturating_sub(1),
-            _ if depth == 0 => plain.push(letter),
-            _ => {}
-        }
-    }
-    // The place of a panic is the best sign of its cause.
-    let is_kept = |word: &&str| word.contains(".rs:") || !word.contains(char::is_numeric);
-    Vec::from_iter(plain.split_whitespace().filter(is_kept)).join(" ")
+/// Whether the run is one of the course. A student has no library, and no bug to set aside.
+pub fn is_of_course(suites: &[Suite], job: &Job) -> bool {
+    job.find(suites).is_some_and(|(suite, _)| suite.system.wording().is_some())
+}
+
+/// The option that sets a failure aside. It names the line of a panic only if nothing else tells
+/// the failure from another of `all`.
+fn known_option(signature: &Signature, all: &[Signature]) -> String {
+    let portable = signature.without_line();
+    let is_shared = all.iter().any(|other| other != signature && portable.matches(other));
+    let text = if is_shared { signature } else { &portable }.to_string();
+    format!("--known '{}'", text.replace('\'', r"'\''"))
 }
 
 /// The violations by signature, in the order of their first runs.
@@ -60,7 +56,7 @@ fn group(failures: &[(Job, Finding)]) -> Vec<Vec<(&Job, &Violation)>> {
     let mut groups: Vec<(_, Vec<_>)> = Vec::new();
     for (job, found) in failures {
         let Finding::Violation(violation) = found else { continue };
-        let signature = (&job.suite, &violation.check, pattern(&violation.detail));
+        let signature = (&job.suite, Signature::of(violation));
         match groups.iter_mut().find(|(known, _)| *known == signature) {
             Some((_, runs)) => runs.push((job, &**violation)),
             None => groups.push((signature, vec![(job, violation)])),
@@ -78,6 +74,7 @@ impl FailureStore<'_> {
         }
         let runs = format_count(groups.iter().map(Vec::len).sum::<usize>(), "failed run");
         show(format_args!("{runs}, {}:\n", format_count(groups.len(), "distinct failure")));
+        let signatures = Vec::from_iter(groups.iter().map(|runs| Signature::of(runs[0].1)));
         for (nth, runs) in groups.iter().enumerate() {
             let (job, violation) =
                 runs.iter().min_by_key(|it| it.1.event).expect("a group has a run");
@@ -87,6 +84,10 @@ impl FailureStore<'_> {
                 format_count(runs.len(), "run"),
                 violation.check
             ));
+            if !is_of_course(suites, job) {
+                let option = known_option(&signatures[nth], &signatures);
+                show(format_args!("{:12}to set it aside: {option}\n", ""));
+            }
             let command = RunCommands::of_job(&program(), job).of("view");
             let saved = self.root.filter(|_| nth < MAX_SAVED && !is_interrupted());
             let next = match saved.map(|root| (root, self.save(root, suites, job))) {
@@ -190,18 +191,4 @@ fn how_to_open(page: &Path) -> String {
 /// Identifies a run. After a change of the code, the same plan can give another run.
 fn digest_line(report: &RunReport) -> String {
     format!("\n  Digest of the run: {:016x}\n", report.digest)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_pattern_ignores_numbers_keys_and_sets_but_not_the_place_of_a_panic() {
-        let same = |one, other| pattern(one) == pattern(other);
-        assert!(same("S4 commits #54 on {S1 S2}", "S1 commits #7 on {S3}"));
-        assert!(same("`k = a` is lost, \"x\" is [a, [b]]", "`j = b c` is lost, \"y z\" is []"));
-        assert!(!same("S4 commits #54", "S4 truncates #54"));
-        assert!(!same("S1 panicked (at src/a.rs:1:2)", "S1 panicked (at src/a.rs:9:2)"));
-    }
 }

@@ -16,6 +16,7 @@ mod event_files;
 mod explain;
 mod failures;
 mod hunt;
+mod known;
 mod list;
 mod replay;
 mod report;

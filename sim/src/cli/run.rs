@@ -1,7 +1,8 @@
 //! `run`: runs scenarios for many seeds. `hunt` shares its options and its campaign.
 
 use super::campaign_runs::CampaignRuns;
-use super::failures::FailureStore;
+use super::failures::{FailureStore, is_of_course};
+use super::known::KnownArgs;
 use super::terminal::plain_screen;
 use super::unrepeatable::{RunArchive, UnrepeatableSuite, tell};
 use super::{INCONCLUSIVE, INTERRUPTED, OK, Usage, VIOLATION, program, show, suggest};
@@ -79,6 +80,8 @@ pub(super) struct CommonArgs {
     /// Stop after N failures [default: 10; in `hunt`, with --bug and if a lab is stuck: 1].
     #[arg(long, value_name = "N")]
     max_failures: Option<usize>,
+    #[command(flatten)]
+    known: KnownArgs,
     /// Count a run as hung when it has computed or been blocked for this many seconds. In the
     /// course, one step of a task gets a twentieth of that, but at least 3 s.
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
@@ -116,7 +119,7 @@ impl RunArgs {
         let record = |job: &Job| archive.record(job).map_err(|Usage(why)| io::Error::other(why));
         let (place, total) = (RunPlace::Here(&record), jobs.count());
         let results =
-            campaign::run_in(&place, &mut jobs.iter(), total, 0, &options, &mut |_, _| {})
+            campaign::run_in(&place, &mut jobs.iter(), total, 0, &[], &options, &mut |_, _| {})
                 .map_err(|error| error.to_string())?;
         if let Some(CutShort::Error(error)) = &results.cut_short {
             return Err(error.to_string());
@@ -191,6 +194,7 @@ pub(super) fn run_campaign(
         suggest::require_bug(suites, &suites_of(suites, chosen), name)?;
     }
     common.disabled_checks.iter().try_for_each(|name| suggest::require_check(suites, name))?;
+    let known = common.known.signatures(suites)?;
     let jobs = common.runs(chosen.iter().map(|(suite, it)| (*suite, it.name)).collect(), seeds)?;
     let ends = duration.map(|duration| Instant::now() + duration);
     let mut in_time = jobs.iter().take_while(|_| {
@@ -213,6 +217,7 @@ pub(super) fn run_campaign(
                 &mut in_time,
                 jobs.count(),
                 repeated,
+                &known,
                 &options,
                 &mut print_finding,
             )
@@ -237,24 +242,26 @@ fn print_reports(suites: &[Suite], results: &CampaignSummary, timeout: Duration)
     let failures = &results.failures;
     let (first, others) = failures.split_at(failures.len().min(FULL_REPORTS));
     for (job, found) in first {
+        let commands = RunCommands::of_job(&program(), job);
+        if let Finding::Diverged(_) = found
+            && let Some((_, diagnosis)) = results.diagnoses.iter().find(|it| it.0 == *job)
+        {
+            let text = diagnosis.text(!is_of_course(suites, job));
+            show(campaign::divergence_report(&commands, job, found, &text) + "\n");
+            continue;
+        }
         let described = match found {
             Finding::Died { .. } => campaign::describe_crash(job, timeout, plain_screen()),
             _ => results.stuck.iter().find(|(stuck, _)| stuck == job).map(|it| it.1.clone()),
         };
         if let Some(text) = &described {
-            show(stuck_report(&RunCommands::of_job(&program(), job), job, found, text) + "\n");
+            show(stuck_report(&commands, job, found, text) + "\n");
             continue;
         }
         let report = recorded(suites, job, found, timeout);
         show(format_args!(
             "{}\n",
-            failure_report(
-                &RunCommands::of_job(&program(), job),
-                job,
-                found,
-                report.as_ref(),
-                plain_screen()
-            )
+            failure_report(&commands, job, found, report.as_ref(), plain_screen())
         ));
     }
     if others.is_empty() {

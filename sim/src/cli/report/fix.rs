@@ -91,7 +91,7 @@ impl Rate {
             FixVerdict { text: String::from("After the fix:\n"), is_inconclusive: false };
         let runs = || after.runs().values().flat_map(|runs| runs.values());
         let failed = runs().filter(|run| run.is_failure()).count() as u64;
-        let clean = runs().filter(|run| !run.is_failure() && !run.is_inconclusive()).count() as u64;
+        let clean = runs().filter(|run| run.has_passed()).count() as u64;
         fixed.add(self, failed, clean, 0);
         fixed
     }
@@ -145,7 +145,7 @@ pub fn judge(before: &Merged, after: &Merged) -> Result<FixVerdict, Usage> {
                 failed_since += 1;
             } else if runs.contains_key(seed) {
                 seen += 1;
-            } else if !run.is_inconclusive() {
+            } else if run.has_passed() {
                 clean += 1;
             }
         }

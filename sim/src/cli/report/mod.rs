@@ -5,7 +5,9 @@ mod missing_runs;
 
 use super::run::choose_scenarios;
 use super::{INCONCLUSIVE, OK, Usage, VIOLATION, one_line, program, show};
-use crate::campaign::{self, FileSummary, Merged, Run, RunCommands, Seeds, Series, format_count};
+use crate::campaign::{
+    self, FileSummary, KnownRuns, Merged, Run, RunCommands, Seeds, Series, format_count,
+};
 use crate::compat::files::results;
 use crate::oracle::MARKS;
 use crate::oracle::pairs::IDLE_RUN;
@@ -84,6 +86,7 @@ pub fn report(suites: &[Suite], args: &ReportArgs) -> Result<u8, Usage> {
         }
         None => show(missing_runs::gaps_between(&merged)),
     }
+    show(known_failures(&merged));
     show(statements(&merged));
     let fixed = match (&before, &args.rate_before_fix) {
         (Some((before, _)), _) => Some(fix::judge(before, &merged)?),
@@ -255,18 +258,30 @@ fn marks(merged: &Merged, all: bool) -> String {
     text
 }
 
+/// A line for each signature with which the campaigns have set runs aside.
+fn known_failures(merged: &Merged) -> String {
+    let mut known: BTreeMap<&str, KnownRuns> = BTreeMap::new();
+    for (series, runs) in merged.runs() {
+        for (seed, signature) in runs.iter().filter_map(|(seed, run)| Some((seed, run.known()?))) {
+            known.entry(signature).or_default().add(series.job(*seed));
+        }
+    }
+    known.iter().map(|(signature, runs)| runs.text(signature)).collect()
+}
+
 /// The failure rates: one for all runs without options, and one for each combination of a planted
 /// bug and disabled checks.
 fn statements(merged: &Merged) -> String {
-    let mut totals: BTreeMap<String, [u64; 3]> = BTreeMap::new();
+    let mut totals: BTreeMap<String, [u64; 4]> = BTreeMap::new();
     for (series, runs) in merged.runs() {
-        let [failed, undecided, all] = totals.entry(series_options(series)).or_default();
+        let [failed, undecided, known, all] = totals.entry(series_options(series)).or_default();
         *failed += runs.values().filter(|run| run.is_failure()).count() as u64;
         *undecided += runs.values().filter(|run| run.is_inconclusive()).count() as u64;
+        *known += runs.values().filter_map(Run::known).count() as u64;
         *all += runs.len() as u64;
     }
-    let line = |(series_options, [failed, undecided, all]): (&String, &[u64; 3])| {
-        let statement = campaign::conclusion(*failed, *undecided, *all);
+    let line = |(series_options, [failed, undecided, known, all]): (&String, &[u64; 4])| {
+        let statement = campaign::conclusion_with_known(*failed, *undecided, *known, *all);
         if series_options.is_empty() {
             format!("{statement}\n")
         } else {

@@ -3,6 +3,9 @@
 //!
 //! This program is both the campaign and its workers, so it has its own `main`.
 
+mod known;
+mod leaks;
+
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream;
@@ -23,7 +26,7 @@ struct Misbehaving;
 
 struct Silent;
 
-const BUGS: [&str; 11] = [
+const BUGS: [&str; 17] = [
     "does-nothing",
     "prints",
     "panics",
@@ -35,6 +38,12 @@ const BUGS: [&str; 11] = [
     "recurses",
     "takes-long",
     "is-suspended",
+    "panics-by-seed",
+    "counts-runs",
+    "keeps-its-first-draw",
+    "reads-its-process-id",
+    "reads-entropy",
+    "reads-entropy-and-panics",
 ];
 
 /// With this argument the program deletes its own executable and continues.
@@ -121,6 +130,8 @@ async fn misbehave(env: Env, bug: String) {
                 &raw const bug as u64 ^ bug.as_ptr() as u64 ^ misbehave as *const () as u64;
             env.sleep(Duration::from_nanos(address % 1_000_003)).await;
         }
+        "panics-by-seed" if env.id() == NodeId(2) => known::panic_by_seed(&env),
+        _ if env.id() == NodeId(2) => leaks::leak(&env, &bug),
         _ => {}
     }
 }
@@ -233,7 +244,7 @@ fn each_command_names_the_task_that_did_not_return_and_shows_the_last_events() {
     let check = |command: &str, bug: &str, why: &str| {
         let line = format!("{command} --bug {bug} --hang-after 1");
         let (code, says) = run_command(&Vec::from_iter(line.split(' ')));
-        let task = "S2 did not return from the task spawned at sim/tests/misbehaving.rs:";
+        let task = "S2 did not return from the task spawned at sim/tests/misbehaving/main.rs:";
         assert!(code == Some(3) && says.contains(task) && says.contains(why), "{line}: {says}");
         assert!(says.contains(" e1 ") && says.contains("BOOT no. 1"), "{line}: {says}");
     };
@@ -382,7 +393,7 @@ fn a_campaign_continues_after_its_executable_was_removed() {
 fn main() -> ExitCode {
     let suites: [Suite; 1] = [sim::scenario::raft::suite(Arc::new(Misbehaving))];
     match std::env::args().nth(1).as_deref() {
-        Some(WORKER | "run" | "replay" | "view" | "explain" | "shrink") => {
+        Some(WORKER | "run" | "hunt" | "report" | "replay" | "view" | "explain" | "shrink") => {
             return sim::cli::main(&suites);
         }
         Some(LOSES_ITS_FILE) => {
@@ -393,6 +404,11 @@ fn main() -> ExitCode {
         }
         _ => {}
     }
+    known::known_failures_neither_fail_nor_pass();
+    known::only_known_failures_before_the_last_finding_count();
+    known::a_bad_signature_gets_one_line();
+    leaks::a_divergence_names_its_likely_source();
+    leaks::a_run_that_ends_in_a_violation_is_compared();
     violates("does-nothing", "progress", "");
     for found in found("does-nothing", false) {
         let Finding::Violation(violation) = &found else { panic!("{found:?}") };

@@ -1,0 +1,179 @@
+//! The signature of a violation, `CHECK: PATTERN`: what stays equal across seeds, machines and
+//! versions of a library. Signatures group failures, and name those that are known.
+
+use crate::oracle::Violation;
+use std::fmt;
+
+/// In place of a check, this matches all checks.
+pub const ANY_CHECK: &str = "*";
+
+/// Failures of one suite with equal signatures probably have the same cause.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Signature {
+    pub check: String,
+    pattern: String,
+    /// The line of a panic. It separates the panics of one file, but changes between versions.
+    line: Option<u32>,
+}
+
+impl Signature {
+    pub fn of(violation: &Violation) -> Signature {
+        Signature::new(&violation.check, &violation.detail)
+    }
+
+    fn new(check: &str, detail: &str) -> Signature {
+        let line = split_place(detail).1.and_then(|place| position(place).first().copied());
+        Signature { check: check.into(), pattern: pattern(detail), line }
+    }
+
+    /// Reads `CHECK` or `CHECK: TEXT`. A final `FILE:LINE` selects that line. `FILE:LINE:COLUMN`
+    /// does not, because it is pasted from a report and must also match other versions.
+    ///
+    /// # Errors
+    /// If the text has an empty pattern, which would hide every failure of the check.
+    pub fn parse(given: &str) -> Result<Signature, String> {
+        let (check, text) = given.split_once(':').unwrap_or((given, ""));
+        let (check, text) = (check.trim(), text.trim());
+        let pattern = pattern(text);
+        if pattern.is_empty() && !text.is_empty() {
+            return Err(format!(
+                "`{text}` has only numbers, quotations and sets, which a signature ignores; add \
+                 words of the message, or write only `{check}`"
+            ));
+        }
+        let line = if let [line] = position(text)[..] { Some(line) } else { None };
+        Ok(Signature { check: check.into(), pattern, line })
+    }
+
+    /// Whether this signature, which a user has given, matches that of a failure.
+    pub fn matches(&self, failure: &Signature) -> bool {
+        (self.check == ANY_CHECK || self.check == failure.check)
+            && failure.pattern.contains(&self.pattern)
+            && (self.line.is_none() || self.line == failure.line)
+    }
+
+    pub fn line(&self) -> Option<u32> {
+        self.line
+    }
+
+    pub fn without_line(&self) -> Signature {
+        Signature { line: None, ..self.clone() }
+    }
+}
+
+impl fmt::Display for Signature {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Signature { check, pattern, line } = self;
+        match line.zip(pattern.rsplit_once(".rs")) {
+            Some((line, (start, end))) => write!(f, "{check}: {start}.rs:{line}{end}"),
+            None if pattern.is_empty() => f.write_str(check),
+            None => write!(f, "{check}: {pattern}"),
+        }
+    }
+}
+
+/// What a check found, without numbers, keys, values and sets. A pattern is its own pattern.
+fn pattern(detail: &str) -> String {
+    let (message, place) = split_place(detail);
+    let (mut plain, mut depth, mut quote) = (String::new(), 0usize, None);
+    for letter in message.lines().next().unwrap_or_default().chars() {
+        match letter {
+            _ if quote.is_some() => quote = quote.filter(|quote| *quote != letter),
+            '"' | '`' => quote = Some(letter),
+            '{' | '[' => depth += 1,
+            '}' | ']' => depth = depth.saturating_sub(1),
+            _ if depth == 0 => plain.push(if letter.is_control() { ' ' } else { letter }),
+            _ => {}
+        }
+    }
+    // In a file of signatures, a lone `#` begins a comment.
+    let is_kept = |word: &str| word != "#" && !word.contains(char::is_numeric);
+    let stable = |word| source_file(word).or_else(|| is_kept(word).then(|| word.into()));
+    // The place of a panic is the best sign of its cause.
+    let place = place.and_then(source_file).map(|file| format!("(at {file})"));
+    Vec::from_iter(plain.split_whitespace().filter_map(stable).chain(place)).join(" ")
+}
+
+/// The message of a panic and its place, which follows the last line of the message.
+fn split_place(detail: &str) -> (&str, Option<&str>) {
+    match detail.strip_suffix(')').and_then(|rest| rest.rsplit_once("(at ")) {
+        Some((message, place)) if source_file(place).is_some() => (message, Some(place)),
+        _ => (detail, None),
+    }
+}
+
+/// The line and the column, as far as the text ends with them.
+fn position(text: &str) -> Vec<u32> {
+    let numbers = text.trim_end_matches(')').rsplit_once(".rs:").map_or("", |(_, end)| end);
+    Result::<_, _>::from_iter(numbers.split(':').map(str::parse::<u32>)).unwrap_or_default()
+}
+
+/// The file of a place in Rust code, from its crate on: `raft/src/raft.rs`.
+fn source_file(place: &str) -> Option<String> {
+    let (path, _) = place.rsplit_once(".rs").filter(|it| !it.1.contains(char::is_alphabetic))?;
+    let parts = Vec::from_iter(path.split('/'));
+    let directories = &parts[..parts.len() - 1];
+    let top = directories.iter().rposition(|it| ["src", "tests", "examples", "out"].contains(it));
+    let top = top.unwrap_or(if path.starts_with('/') { directories.len() } else { 0 });
+    let file = parts[top..].join("/");
+    let package = match parts[..top] {
+        [] => return Some(format!("{file}.rs")),
+        // Cargo appends a hash to a Git dependency, and to the output of a build script.
+        [.., "checkouts", name, _] | [.., "build", name] => {
+            name.rsplit_once('-').map_or(name, |(name, _)| name)
+        }
+        [.., name] => without_version(name),
+    };
+    Some(format!("{package}/{file}.rs"))
+}
+
+fn without_version(directory: &str) -> &str {
+    let release = directory.split_once('.').and_then(|(start, _)| start.rsplit_once('-'));
+    release.filter(|(_, major)| major.parse::<u64>().is_ok()).map_or(directory, |(name, _)| name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_signature_ignores_numbers_keys_and_sets_but_not_the_place_of_a_panic() {
+        let same = |one, other| Signature::new("a", one) == Signature::new("a", other);
+        assert!(same("S4 commits #54 on {S1 S2}", "S1 commits #7 on {S3}"));
+        assert!(same("`k = a` is lost, \"x\" is [a, [b]]", "`j = b c` is lost, \"y z\" is []"));
+        assert!(!same("S4 commits #54", "S4 truncates #54"));
+        assert!(!same("S1 panicked (at src/a.rs:1:2)", "S1 panicked (at src/a.rs:9:2)"));
+        assert!(!same("not in [1, 2)\n x (at src/a.rs:1:2)", "not in [1, 2)\n x (at b.rs:1:2)"));
+    }
+
+    #[test]
+    fn a_pattern_has_neither_the_machine_nor_the_version() {
+        for (path, file) in [
+            ("/a b/registry/src/index.crates.io-19/raft-0.7.0/src/raft.rs", "raft/src/raft.rs"),
+            ("vendor/sha-1-0.10.0-alpha.37/src/v2/mod.rs", "sha-1/src/v2/mod.rs"),
+            ("/a/git/checkouts/raft-rs-42b8/0d01b20/src/raft.rs", "raft-rs/src/raft.rs"),
+            ("/src/target/build/raft-proto-9f3c/out/pb.rs", "raft-proto/out/pb.rs"),
+            ("/rustc/1159e78c/library/core/src/time.rs", "core/src/time.rs"),
+            ("src/store.rs", "src/store.rs"),
+        ] {
+            let expected = format!("panicked: no (at {file})");
+            assert_eq!(pattern(&format!("S1 panicked: no (at {path}:7:9)")), expected);
+            assert_eq!(pattern(&expected), expected);
+        }
+    }
+
+    #[test]
+    fn a_given_signature_matches_by_its_check_its_text_and_its_line() {
+        let failure = Signature::new("panic", "S1: term 0 is bad (at /a/raft-0.7.0/src/x.rs:7:9)");
+        let matches = |given| Signature::parse(given).unwrap().matches(&failure);
+        let pasted = "panic: S3: term 4 is bad (at /b/raft-0.6.0/src/x.rs:5:1)";
+        for given in ["panic", "*: term 9 is", "panic: raft/src/x.rs", "panic: x.rs:7", pasted] {
+            assert!(matches(given), "{given}");
+        }
+        for given in ["progress", "progress: is bad", "*: is good", "panic: x.rs:8"] {
+            assert!(!matches(given), "{given}");
+        }
+        assert_eq!(Signature::parse(&failure.to_string()), Ok(failure));
+        assert!(Signature::parse("panic: S1 `x`").is_err());
+    }
+}
