@@ -52,6 +52,16 @@ impl Env {
         Env { backend: Backend::Sim(Arc::new(env)) }
     }
 
+    /// The environment of the simulated node whose task is running, for a library whose runtime has
+    /// only static functions.
+    ///
+    /// # Panics
+    /// Outside the tasks of simulated nodes.
+    #[cfg(feature = "sim")]
+    pub fn current() -> Env {
+        crate::sim::current_env().expect("`Env::current` needs a task of a simulated node")
+    }
+
     #[cfg(feature = "net")]
     pub(crate) fn real(env: Arc<NetEnv>) -> Env {
         Env { backend: Backend::Net(env) }

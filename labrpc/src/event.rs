@@ -106,7 +106,8 @@ pub enum EntryPayload {
     Membership(Box<Members>),
 }
 
-/// The membership of a cluster (thesis 4). Both lists are in ascending order.
+/// The membership of a cluster (thesis 4). Both lists are in ascending order, except for the voters
+/// of a [joint](Members::joint) configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Hash)]
 pub struct Members {
     /// Servers that vote and that count towards a commit quorum.
@@ -115,11 +116,30 @@ pub struct Members {
     pub learners: Vec<NodeId>,
 }
 
+/// Separates the sets of a joint configuration, because [`Members`] cannot gain a field. No node
+/// has this id.
+const JOINT: NodeId = NodeId(0);
+
+impl Members {
+    /// A configuration in which each decision needs a quorum of each set of voters (§6), the old
+    /// set first. Empty sets are left out. [`Members::voter_sets`] returns the others.
+    pub fn joint(mut sets: Vec<Vec<NodeId>>, mut learners: Vec<NodeId>) -> Members {
+        sets.retain(|set| !set.is_empty());
+        sets.iter_mut().chain([&mut learners]).for_each(|set| set.sort());
+        Members { voters: sets.join(&JOINT), learners }
+    }
+
+    /// The voters: one set, or those of a joint configuration.
+    pub fn voter_sets(&self) -> impl Iterator<Item = &[NodeId]> {
+        self.voters.split(|node| *node == JOINT)
+    }
+}
+
 impl fmt::Display for Members {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names =
             |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
-        write!(f, "{}", names(&self.voters))?;
+        write!(f, "{}", Vec::from_iter(self.voter_sets().map(names)).join(" jointly with "))?;
         if self.learners.is_empty() {
             Ok(())
         } else {

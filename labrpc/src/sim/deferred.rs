@@ -67,6 +67,7 @@ fn start(node: NodeId, shared: &Arc<SharedWorld>, handle: &Handle) {
         machine: machine.clone(),
         unique_numbers: Default::default(),
     });
+    shared.probe.boots.lock().push((machine.id(), env.clone()));
     // The task also calls `boot_fn`, so a panic before the first await is caught as well.
     let boot = async move { boot_fn(env).await };
     tasks::spawn(shared, &machine, Some(Activity::task(node, None)), Box::pin(boot));

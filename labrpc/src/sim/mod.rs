@@ -67,6 +67,7 @@ pub use observe::{
     Observed, Observer, Packet, SendOutcome, SimCommand,
 };
 pub use output::print;
+pub(crate) use probe::current_env;
 pub use probe::{Activity, RunProbe, within};
 pub use rule::{MessageAction, NodeSet, Rule};
 pub use view::View;
@@ -220,6 +221,7 @@ async fn finish(
         world.shut_down()
     };
     drop(gone);
+    shared.probe.boots.lock().clear();
     for machine in machines.iter().chain([machine]) {
         handle.kill(machine.id());
     }

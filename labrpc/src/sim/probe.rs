@@ -1,11 +1,12 @@
 //! Lets another thread see how far a run has come, and which code it executes.
 //!
 //! Code that never returns cannot report anything. So the run leaves these facts here beforehand.
-//! Nothing here influences the run.
+//! They do not influence the run. The probe is also how code without an [`Env`] finds its run.
 
 use super::observe::Observer;
 use super::output::PrintedLines;
 use super::world::SharedWorld;
+use crate::env::Env;
 use crate::event::SourceLine;
 use crate::id::NodeId;
 use crate::message::Kind;
@@ -74,11 +75,21 @@ pub(super) fn with_current<T>(look: impl FnOnce(&RunProbe) -> T) -> Option<T> {
     CURRENT.try_with(|current| current.borrow().as_deref().map(look)).ok().flatten()
 }
 
+/// `None` in a task of the driver, and if this thread executes no run.
+pub(crate) fn current_env() -> Option<Env> {
+    with_current(|probe| {
+        let (machine, boots) = (madsim::plugin::node(), probe.boots.lock());
+        Some(boots[boots.binary_search_by_key(&machine, |boot| boot.0).ok()?].1.clone())
+    })?
+}
+
 /// What another thread can see of one run.
 #[derive(Default)]
 pub struct RunProbe {
     pub(super) world: OnceLock<Weak<SharedWorld>>,
     pub(super) output: PrintedLines,
+    /// Each boot, in the order of madsim's nodes.
+    pub(super) boots: Mutex<Vec<(madsim::task::NodeId, Env)>>,
     polls: AtomicU64,
     events: AtomicU64,
     is_running: AtomicBool,
@@ -166,6 +177,7 @@ impl ProbeInUse {
 impl Drop for ProbeInUse {
     fn drop(&mut self) {
         self.0.is_running.store(false, Relaxed);
+        self.0.boots.lock().clear();
         CURRENT.set(None);
         IS_TRACED.set(false);
     }
