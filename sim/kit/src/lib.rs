@@ -285,6 +285,16 @@ impl Suite {
             faults::truncate_logs(&builder, &mut plan);
             faults::damage_logs(&builder, &mut plan);
         }
+        // Membership changes ask for one of both. A system can ignore only pre-vote unnoticed.
+        if builder.abilities.membership && !builder.abilities.check_quorum {
+            plan.knobs.pre_vote |= std::mem::take(&mut plan.knobs.check_quorum);
+        }
+        for setting in self.system.own_settings() {
+            let value = *builder.separate_rng(setting.name).pick(setting.values);
+            if scenario.origin == Origin::Swarm && value != setting.values[0] {
+                plan.set(setting.name, value);
+            }
+        }
         plan.suite = self.name.into();
         plan.bug = bug.map(String::from);
         waivers::waive(&mut plan);
@@ -298,6 +308,7 @@ impl Suite {
     pub fn check_fit(&self, plan: &Plan) -> Result<(), String> {
         let front_end = front_end(&*self.system);
         front_end.check_services(self.name, plan)?;
+        plan.check_own_settings(self.system.own_settings())?;
         front_end.check_plan(plan)
     }
 

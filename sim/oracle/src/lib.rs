@@ -25,6 +25,8 @@ pub use catalog::{RUNNER_CHECKS, all_checks, runner_check, runner_violation};
 pub use ghost::*;
 pub use groups::Oracles;
 pub use marks::{MARKS, Mark, MarkCounts, MarkSet, ServiceMarks, pairs};
+pub use raft::membership_change::check_members_in_use;
+pub use raft::stalemate::describe_stalemate;
 pub use raft::{Oracle, recovery_violation};
 pub use sim_model::checks::{ALWAYS_ENABLED, CheckInfo, FactKind, Needs, Violation, When};
 pub use sim_model::system::ServiceSnapshot;

@@ -118,7 +118,7 @@ fn simulate(
         observer: Box::new(Monitor(monitor)),
     };
     run(setup, move |lab| async move {
-        lab.tune(plan.tuning());
+        lab.tune(plan.tuning_with(system.own_settings()));
         if record != Record::Nothing {
             lab.trace_activity();
         }

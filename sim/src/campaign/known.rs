@@ -4,6 +4,7 @@
 use super::statistics::{conclusion, format_count};
 use super::{Job, Signature};
 use crate::oracle::Violation;
+use crate::scenario::Suite;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The runs of one signature.
@@ -42,21 +43,25 @@ impl KnownRuns {
 #[derive(Default)]
 pub(super) struct KnownFailures {
     signatures: Vec<(Signature, KnownRuns)>,
+    suites: Vec<Suite>,
     /// Runs that do not count yet, because an earlier run may still end the campaign. By the number
     /// of the job: the job, the position of its signature, and the line of its panic.
     waiting: BTreeMap<u64, (Job, usize, Option<u32>)>,
 }
 
 impl KnownFailures {
-    pub fn new(signatures: &[Signature]) -> KnownFailures {
+    pub fn new((signatures, suites): (&[Signature], &[Suite])) -> KnownFailures {
         let signatures = signatures.iter().map(|it| (it.clone(), KnownRuns::default())).collect();
-        KnownFailures { signatures, waiting: BTreeMap::new() }
+        KnownFailures { signatures, suites: suites.to_vec(), waiting: BTreeMap::new() }
     }
 
     /// Sets a run aside if a signature matches. Returns the first such signature.
     pub fn set_aside(&mut self, nth: u64, job: &Job, violation: &Violation) -> Option<String> {
         let failure = Signature::of(violation);
-        let at = self.signatures.iter().position(|(known, _)| known.matches(&failure))?;
+        let is_set = |name: &str| job.plan(&self.suites).settings().contains_key(name);
+        let fits =
+            |it: &Signature| it.matches(&failure) && it.setting.as_deref().is_none_or(is_set);
+        let at = self.signatures.iter().position(|(known, _)| fits(known))?;
         self.waiting.insert(nth, (job.clone(), at, failure.line()));
         Some(self.signatures[at].0.to_string())
     }

@@ -99,7 +99,7 @@ pub fn run(
     mut on_finding: impl FnMut(&Job, &Finding),
 ) -> std::io::Result<CampaignSummary> {
     let place = RunPlace::Workers(HangPolicy::CONTINUES);
-    run_in(&place, &mut jobs, total, 0, &[], options, &mut on_finding)
+    run_in(&place, &mut jobs, total, 0, (&[], &[]), options, &mut on_finding)
 }
 
 /// Like [`run`], in any place. Checks the determinism of at least the first `repeated` jobs.
@@ -109,7 +109,7 @@ pub fn run_in(
     jobs: &mut dyn Iterator<Item = Job>,
     total: u64,
     repeated: u64,
-    known: &[Signature],
+    known: (&[Signature], &[crate::scenario::Suite]),
     options: &Options,
     on_finding: &mut OnFinding<'_>,
 ) -> std::io::Result<CampaignSummary> {

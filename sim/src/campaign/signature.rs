@@ -6,6 +6,7 @@ use std::fmt;
 
 /// In place of a check, this matches all checks.
 pub const ANY_CHECK: &str = "*";
+const WITH: &str = " (with setting ";
 
 /// Failures of one suite with equal signatures probably have the same cause.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -14,6 +15,8 @@ pub struct Signature {
     pattern: String,
     /// The line of a panic. It separates the panics of one file, but changes between versions.
     line: Option<u32>,
+    /// Only for plans that change this setting.
+    pub setting: Option<String>,
 }
 
 impl Signature {
@@ -21,9 +24,22 @@ impl Signature {
         Signature::new(&violation.check, &violation.detail)
     }
 
+    /// Whether a smaller plan's violation can stand for this one. Unrelated mistakes end in a panic
+    /// or a timeout, so its place, or the stalemate that its message ends with, must stay.
+    pub fn has_same_cause(original: &Violation, other: &Violation) -> bool {
+        let cause = |it: &Violation| match &*it.check {
+            "panic" => split_place(&it.detail).1.map(String::from),
+            "progress" | "convergence" | "agreement" => {
+                Some(pattern(it.detail.lines().next()?.rsplit_once("; ")?.1))
+            }
+            _ => None,
+        };
+        original.check == other.check && cause(original).is_none_or(|it| cause(other) == Some(it))
+    }
+
     fn new(check: &str, detail: &str) -> Signature {
         let line = split_place(detail).1.and_then(|place| position(place).first().copied());
-        Signature { check: check.into(), pattern: pattern(detail), line }
+        Signature { check: check.into(), pattern: pattern(detail), line, setting: None }
     }
 
     /// Reads `CHECK` or `CHECK: TEXT`. A final `FILE:LINE` selects that line. `FILE:LINE:COLUMN`
@@ -32,6 +48,8 @@ impl Signature {
     /// # Errors
     /// If the text has an empty pattern, which would hide every failure of the check.
     pub fn parse(given: &str) -> Result<Signature, String> {
+        let condition = given.trim_end().strip_suffix(')').and_then(|it| it.rsplit_once(WITH));
+        let (given, setting) = condition.map_or((given, None), |it| (it.0, Some(it.1.into())));
         let (check, text) = given.split_once(':').unwrap_or((given, ""));
         let (check, text) = (check.trim(), text.trim());
         let pattern = pattern(text);
@@ -42,7 +60,7 @@ impl Signature {
             ));
         }
         let line = if let [line] = position(text)[..] { Some(line) } else { None };
-        Ok(Signature { check: check.into(), pattern, line })
+        Ok(Signature { check: check.into(), pattern, line, setting })
     }
 
     /// Whether this signature, which a user has given, matches that of a failure.
@@ -63,12 +81,13 @@ impl Signature {
 
 impl fmt::Display for Signature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Signature { check, pattern, line } = self;
+        let Signature { check, pattern, line, setting } = self;
         match line.zip(pattern.rsplit_once(".rs")) {
             Some((line, (start, end))) => write!(f, "{check}: {start}.rs:{line}{end}"),
             None if pattern.is_empty() => f.write_str(check),
             None => write!(f, "{check}: {pattern}"),
-        }
+        }?;
+        setting.iter().try_for_each(|name| write!(f, "{WITH}{name})"))
     }
 }
 

@@ -12,7 +12,8 @@ const MAX_SIGNATURES: usize = 1_000;
 #[derive(clap::Args)]
 pub(super) struct KnownArgs {
     /// Count failures with this signature separately, and continue: `CHECK`, or `CHECK: TEXT` for
-    /// those whose message contains the text. The check `*` matches all checks.
+    /// those whose message contains the text. The check `*` matches all checks. A final
+    /// `(with setting NAME)` matches only plans that change this setting of the system.
     #[arg(long, value_name = "SIGNATURE")]
     known: Vec<String>,
     /// Read signatures for --known from this file: one per line, with comments after `#`.
@@ -26,6 +27,15 @@ impl KnownArgs {
         let (mut all, checks) = (Vec::new(), suggest::check_names(suites));
         let mut add = |text: &str, place: &str| {
             let signature = parse(text, &checks).map_err(|why| Usage(format!("{place}: {why}")))?;
+            let own = suites.iter().flat_map(|it| it.system.own_settings()).map(|it| it.name);
+            if let Some(name) =
+                signature.setting.as_deref().filter(|it| !own.clone().any(|name| name == *it))
+            {
+                return Err(Usage(format!(
+                    "{place}: {}",
+                    suggest::unknown_name("setting", name, own).0
+                )));
+            }
             if !all.contains(&signature) {
                 all.push(signature);
             }

@@ -1,11 +1,13 @@
-//! `list`: lists scenarios, planted bugs, checks and coverage marks.
+//! `list`: lists scenarios, planted bugs, checks, coverage marks and settings.
 
 use super::{OK, Usage, show};
 use crate::campaign::format_count;
 use crate::oracle::{MARKS, Needs};
+use crate::plan::SETTINGS;
 use crate::scenario::{Origin, Suite, checks_of};
 use clap::ValueEnum;
 use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(clap::Args)]
 pub struct ListArgs {
@@ -27,6 +29,8 @@ enum What {
     Checks,
     /// Coverage marks: rare situations that campaigns count.
     Marks,
+    /// Settings that a plan can have.
+    Settings,
 }
 
 pub fn list(suites: &[Suite], args: &ListArgs) -> Result<u8, Usage> {
@@ -35,6 +39,11 @@ pub fn list(suites: &[Suite], args: &ListArgs) -> Result<u8, Usage> {
         What::Scenarios => suites.iter().for_each(scenarios),
         What::Bugs => suites.iter().for_each(bugs),
         What::Checks => checks(suites),
+        What::Settings => {
+            for (name, (values, about)) in settings(suites) {
+                show(format_args!("{name:<34} {values}: {about}\n"));
+            }
+        }
         What::Marks => MARKS.iter().for_each(|mark| show(format_args!("{mark}\n"))),
     }
     Ok(OK)
@@ -64,6 +73,9 @@ fn to_json(suites: &[Suite], what: What) -> Value {
             json!({ "name": check.id, "property": check.property, "source": check.source,
                 "lesson": check.lesson })
         })),
+        What::Settings => rows.extend(settings(suites).into_iter().map(
+            |(name, (values, about))| json!({ "name": name, "values": values, "about": about }),
+        )),
         What::Marks => rows.extend(MARKS.iter().map(|mark| json!(mark))),
     }
     Value::Array(rows)
@@ -115,4 +127,25 @@ fn checks(suites: &[Suite]) {
             card.id, card.property, "", card.source
         ));
     }
+    for suite in suites.iter().filter(|suite| !suite.system.dialect().rules().is_empty()) {
+        show(format_args!("\n{} declares other rules than those of the thesis:\n", suite.name));
+        for (rule, source) in suite.system.dialect().rules() {
+            show(format_args!("  {rule}\n    {source}\n"));
+        }
+    }
+}
+
+/// The values and the meaning of each setting that one of the systems reads.
+fn settings(suites: &[Suite]) -> BTreeMap<&'static str, (String, &'static str)> {
+    let mut all = BTreeMap::new();
+    for Suite { system, .. } in suites {
+        for it in SETTINGS.iter().filter(|it| system.supported_settings().contains(&it.name)) {
+            all.insert(it.name, (format!("{} to {}", it.range.start(), it.range.end()), it.about));
+        }
+        for it in system.own_settings() {
+            let values = format!("{:?}, default {}", BTreeSet::from_iter(it.values), it.values[0]);
+            all.insert(it.name, (values, it.about));
+        }
+    }
+    all
 }

@@ -118,9 +118,16 @@ impl RunArgs {
         let archive = RunArchive { suite, root, quiet: self.common.quiet };
         let record = |job: &Job| archive.record(job).map_err(|Usage(why)| io::Error::other(why));
         let (place, total) = (RunPlace::Here(&record), jobs.count());
-        let results =
-            campaign::run_in(&place, &mut jobs.iter(), total, 0, &[], &options, &mut |_, _| {})
-                .map_err(|error| error.to_string())?;
+        let results = campaign::run_in(
+            &place,
+            &mut jobs.iter(),
+            total,
+            0,
+            (&[], &[]),
+            &options,
+            &mut |_, _| {},
+        )
+        .map_err(|error| error.to_string())?;
         if let Some(CutShort::Error(error)) = &results.cut_short {
             return Err(error.to_string());
         }
@@ -217,7 +224,7 @@ pub(super) fn run_campaign(
                 &mut in_time,
                 jobs.count(),
                 repeated,
-                &known,
+                (&known, suites),
                 &options,
                 &mut print_finding,
             )

@@ -22,6 +22,12 @@ pub(super) fn knobs() -> Vec<Edit> {
     edits
 }
 
+/// Edits that reset each setting that belongs to the system.
+pub(super) fn own_settings(plan: &crate::plan::Plan) -> Vec<Edit> {
+    let names = plan.settings().into_keys().filter(|name| name.contains('.')).map(String::from);
+    names.map(|name| -> Edit { Box::new(move |plan| plan.unset(&name)) }).collect()
+}
+
 /// Edits that reset the network and disk conditions as a whole, then individual ones. Latency tails
 /// are removed one by one.
 pub(super) fn conditions() -> Vec<Edit> {

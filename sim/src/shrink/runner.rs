@@ -142,9 +142,11 @@ impl Runner {
         self.progress.finish();
     }
 
-    /// Whether a run violates the same check as the original plan.
+    /// Whether a run violates the same check as the original plan, for the same cause.
     pub fn violates_same_check(&self, report: &RunReport) -> bool {
-        report.violation().is_some_and(|violation| violation.check == self.violation.check)
+        report
+            .violation()
+            .is_some_and(|it| crate::campaign::Signature::has_same_cause(&self.violation, it))
     }
 
     fn is_late(&self) -> bool {

@@ -81,6 +81,7 @@ impl Search<'_> {
         if is_free {
             self.edits("servers", groups::fewer_nodes(&self.plan));
             self.edits("knobs", reset::knobs());
+            self.edits("settings", reset::own_settings(&self.plan));
             self.edits("triggers", times::triggers(&self.plan));
             self.edits("times", times::shorten_waits(&self.plan));
         }

@@ -33,6 +33,7 @@ pub const CHECK_NAMES: &[&str] = &[
     "check-quorum",
     "disruptive-server",
     "learner-caught-up",
+    "members-in-use",
     "reply-matches-log",
     "stale-read",
     "expiry",

@@ -30,7 +30,7 @@ pub use knobs::{Engines, Knobs, ReadMode};
 pub use kv::KvOp;
 pub use message_class::MessageClass;
 pub use selector::Selector;
-pub use setting_table::{SETTINGS, SettingInfo};
+pub use setting_table::{OwnSetting, SETTINGS, SettingInfo};
 pub use step::{Action, Condition, OnTimeout, RuleAction, Step};
 pub use trigger::{DelayedAction, Trigger, TriggerEvent};
 pub use txn::{ClientProtocol, PlannedCondition, PlannedOp, PlannedTtl, PlannedTxn, Verb};

@@ -5,9 +5,9 @@
 //! lines. JSON has the key `settings` instead.
 
 use super::Plan;
-use super::setting_table::{SETTINGS, SettingInfo};
+use super::setting_table::{OwnSetting, SETTINGS, SettingInfo};
 use labrpc::Tuning;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// No reason of a person begins like this.
 const PREFIX: &str = "#[setting] ";
@@ -29,7 +29,7 @@ impl Plan {
         settings
     }
 
-    /// Sets one of [`SETTINGS`]. [`Plan::check`] rejects other names, and values out of range.
+    /// Sets one of [`SETTINGS`], or an [`OwnSetting`]. Other names and values make the plan invalid.
     pub fn set(&mut self, name: &str, value: u64) -> &mut Plan {
         self.unset(name);
         // The settings come first, by name, so that equal plans have equal lines.
@@ -51,7 +51,13 @@ impl Plan {
 
     /// The settings and the planted bug, as the nodes get them.
     pub fn tuning(&self) -> Tuning {
-        let known = |(name, value)| Some((info(name)?.name, value));
+        self.tuning_with(&[])
+    }
+
+    /// [`Plan::tuning`] for a system with settings of its own.
+    pub fn tuning_with(&self, own: &[OwnSetting]) -> Tuning {
+        let names = SETTINGS.iter().map(|it| it.name).chain(own.iter().map(|it| it.name));
+        let known = |(name, value)| Some((names.clone().find(|it| *it == name)?, value));
         Tuning::new(self.settings().into_iter().filter_map(known).collect(), self.bug.clone())
     }
 
@@ -64,8 +70,28 @@ impl Plan {
         self.sampled.iter().cloned().chain(line).collect()
     }
 
+    /// Checks the settings that belong to a system.
+    ///
+    /// # Errors
+    /// The first name or value that is not among `own`.
+    pub fn check_own_settings(&self, own: &[OwnSetting]) -> Result<(), String> {
+        for (name, value) in self.settings().into_iter().filter(|(name, _)| name.contains('.')) {
+            let Some(OwnSetting { values, .. }) = own.iter().find(|it| it.name == name) else {
+                return Err(format!(
+                    "unknown setting `{}` (see `list settings`)",
+                    name.escape_debug()
+                ));
+            };
+            if !values.contains(&value) {
+                let values = BTreeSet::from_iter(*values);
+                return Err(format!("`{name}` is {value}; must be one of {values:?}"));
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn check_settings(&self) -> Result<(), String> {
-        for (name, value) in self.settings() {
+        for (name, value) in self.settings().into_iter().filter(|(name, _)| !name.contains('.')) {
             let Some(SettingInfo { range, .. }) = info(name) else {
                 let known = Vec::from_iter(SETTINGS.iter().map(|known| known.name)).join(", ");
                 let name = name.escape_debug();

@@ -10,6 +10,7 @@ pub mod black_box;
 mod bugs;
 mod checker;
 pub mod controller;
+mod dialect;
 mod disk;
 #[doc(hidden)]
 pub mod front_end;
@@ -19,9 +20,10 @@ mod raft_peer;
 pub mod ring;
 mod wording;
 
-pub use crate::plan::{Engines, Knobs, MessageClass, ReadMode};
+pub use crate::plan::{Engines, Knobs, MessageClass, OwnSetting, ReadMode};
 pub use bugs::{BugClassification, BugInfo, Difficulty, Layer};
 pub use checker::{CheckFailures, LogStep, RunChecker};
+pub use dialect::{Dialect, Difference, QuorumFor, QuorumRule};
 pub use disk::{
     DiskPart, DiskSummary, DiskTracker, DurableChange, Recovered, ServiceSnapshot, append_changes,
 };
@@ -120,6 +122,16 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     /// The optional features of the system.
     fn capabilities(&self) -> Capabilities {
         Capabilities::default()
+    }
+
+    /// How this Raft differs from that of the thesis.
+    fn dialect(&self) -> Dialect {
+        Dialect::default()
+    }
+
+    /// Settings that only this system has. Swarms draw them, and plans keep them.
+    fn own_settings(&self) -> &'static [OwnSetting] {
+        &[]
     }
 
     /// The shard controller, if the system has one.

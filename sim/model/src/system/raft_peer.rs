@@ -92,13 +92,29 @@ pub enum ApplyMsg {
 pub struct ServiceObserver {
     observe: Arc<dyn Fn(ServiceEvent<'_>) + Send + Sync>,
     violate: Arc<dyn Fn(&'static CheckInfo, String) + Send + Sync>,
+    uses: Arc<dyn Fn(Members) + Send + Sync>,
 }
 
 impl ServiceObserver {
     #[doc(hidden)]
     pub fn new(observe: impl Fn(ServiceEvent<'_>) + Send + Sync + 'static) -> ServiceObserver {
         let violate = |check: &'static CheckInfo, detail: String| panic!("{}: {detail}", check.id);
-        ServiceObserver { observe: Arc::new(observe), violate: Arc::new(violate) }
+        ServiceObserver {
+            observe: Arc::new(observe),
+            violate: Arc::new(violate),
+            uses: Arc::new(drop),
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn on_members(self, uses: impl Fn(Members) + Send + Sync + 'static) -> ServiceObserver {
+        ServiceObserver { uses: Arc::new(uses), ..self }
+    }
+
+    /// Reports the configuration by which the server now counts votes and copies. The check
+    /// `members-in-use` compares it with the log that the server's events have shown so far.
+    pub fn uses_members(&self, members: Members) {
+        (self.uses)(members);
     }
 
     #[doc(hidden)]

@@ -5,15 +5,21 @@ mod runner_checks;
 pub use runner_checks::RUNNER_CHECKS;
 
 use crate::raft::Invariants;
+use crate::raft::membership_change;
 use crate::ring;
 use crate::store::{expiry, reply_matches_log, stale_read, watch};
 use labrpc::sim::EventTime;
 use sim_model::checks::{CheckInfo, Violation};
 use sim_model::plan::Plan;
 
-/// Checks that compare the logs of all groups.
-static CROSS_GROUP_CHECKS: [&CheckInfo; 4] =
-    [&reply_matches_log::INFO, &stale_read::INFO, &expiry::INFO, &watch::INFO];
+/// Checks that compare the logs of all groups, or a log with what a server reports.
+static CROSS_GROUP_CHECKS: [&CheckInfo; 5] = [
+    &membership_change::IN_USE,
+    &reply_matches_log::INFO,
+    &stale_read::INFO,
+    &expiry::INFO,
+    &watch::INFO,
+];
 
 /// All checks: the invariants, the checks across groups, and those of the runner.
 pub fn all_checks() -> Vec<&'static CheckInfo> {

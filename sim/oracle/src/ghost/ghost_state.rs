@@ -7,9 +7,10 @@
 use super::fact::Fact;
 use super::log::{LogView, extend_chain, hash_of_payload};
 use super::membership_history::{CommittedConfigurations, Configuration};
+use super::quorums::Quorums;
 use labrpc::sim::{EventTime, NodeSet};
 use labrpc::{EntryPayload, Event, Index, NodeId, Role, Term, Time};
-use sim_model::system::{DiskSummary, DurableChange, MessageSummary};
+use sim_model::system::{Dialect, Difference, DiskSummary, DurableChange, MessageSummary};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -69,6 +70,8 @@ pub struct GhostServer {
     /// Its timers have run evenly since this time. The latest of: its start, the end of a pause,
     /// and a jump or a change of rate of its clock.
     steady_since: Time,
+    /// Its latest role events, the last one in the lowest bit: 1 for a campaign.
+    pub(crate) campaigns: u16,
     /// The rate of its clock relative to virtual time, in parts per million.
     pub clock_rate: u32,
     /// The term and the last entry on its disk before the plan removed or damaged data. After
@@ -116,6 +119,7 @@ pub struct GhostState {
     states: BTreeMap<Index, u64>,
     /// The committed configurations.
     configurations: CommittedConfigurations,
+    pub(crate) dialect: Dialect,
 }
 
 /// A running server handles a message or an expired timer within this time. In the simulator, one
@@ -162,6 +166,7 @@ impl GhostState {
             applied_any: false,
             lost_data: false,
             steady_since: Time::ZERO,
+            campaigns: u16::MAX,
             clock_rate: 1_000_000,
             before_loss: (Term(0), Index(0)),
         };
@@ -175,6 +180,7 @@ impl GhostState {
             own_state: false,
             states: BTreeMap::new(),
             configurations: CommittedConfigurations::new(voters),
+            dialect: Dialect::default(),
         }
     }
 
@@ -196,11 +202,31 @@ impl GhostState {
 
     /// The configuration that a server uses: the latest one in its log, committed or not, or else
     /// the latest one that its snapshot covers (thesis 4.1). If the server emits no events, its
-    /// durable log decides.
+    /// durable log decides. See also [`Difference::MembersWhenApplied`].
     pub fn configuration_of(&self, node: NodeId) -> Configuration {
+        self.used_by(node).0
+    }
+
+    /// The quorums of [`GhostState::configuration_of`].
+    pub fn quorums_of(&self, node: NodeId) -> Quorums {
+        Quorums { rule: self.dialect.quorum(), ..self.used_by(node).1 }
+    }
+
+    /// The quorums of the latest committed configuration.
+    pub fn quorums(&self) -> Quorums {
+        Quorums { rule: self.dialect.quorum(), ..self.configurations.at(Index(u64::MAX)).2 }
+    }
+
+    pub(crate) fn initial_configuration(&self) -> &Configuration {
+        &self.configurations.at(Index(0)).1
+    }
+
+    #[inline]
+    fn used_by(&self, node: NodeId) -> (Configuration, Quorums) {
         let server = self.server(node);
-        self.configurations
-            .used_by(node, server.memory.as_ref().map_or(&server.durable.log, |memory| &memory.log))
+        let log = server.memory.as_ref().map_or(&server.durable.log, |memory| &memory.log);
+        let applied = self.dialect.has(Difference::MembersWhenApplied).then_some(server.applied);
+        self.configurations.used_by(node, log, applied)
     }
 
     /// The slot of a server. Other nodes get slot 0 or a slot out of range.
@@ -414,6 +440,7 @@ impl GhostState {
         let has_lost_data =
             |node: &NodeId| self.servers.get(self.slot(*node)).is_some_and(|it| it.lost_data);
         let is_loss = matches!(event, Event::EntriesLost { server, .. } if has_lost_data(server));
+        let starts_at_zero = self.dialect.has(Difference::LogStartsAtZero);
         let Some(memory) = &mut self.server_mut(node).memory else { return };
         match event {
             Event::Term { term, vote } => (memory.term, memory.vote) = (*term, *vote),
@@ -423,7 +450,10 @@ impl GhostState {
                     memory.progress.clear();
                     self.leaders.entry(*term).or_insert(node);
                 }
+                let campaigns = &mut self.server_mut(node).campaigns;
+                *campaigns = *campaigns << 1 | u16::from(*role != Role::Follower);
             }
+            Event::Appended { index: Index(0), .. } if starts_at_zero => {}
             Event::Appended { term, content, .. } => {
                 memory.log.push_content(*term, content);
                 if let EntryPayload::Membership(members) = content {

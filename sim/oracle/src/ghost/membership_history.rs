@@ -1,24 +1,25 @@
 //! The committed configurations of a cluster, and the configuration that each server uses.
 //!
 //! A server uses the latest configuration in its log, committed or not (thesis 4.1). So two servers
-//! may rightly use different configurations.
+//! may rightly use different configurations. Some systems wait until they apply the entry.
 
 use super::log::LogView;
+use super::quorums::Quorums;
 use labrpc::sim::NodeSet;
 use labrpc::{Index, Members, NodeId};
 
 /// A cluster configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Configuration {
-    /// The servers that count towards a majority.
+    /// The servers that count towards a majority. For a joint configuration, see [`Quorums`].
     pub voters: NodeSet,
     /// The servers that receive the log: voters and learners.
     pub members: NodeSet,
 }
 
 impl Configuration {
-    fn of(members: &Members) -> Configuration {
-        let voters: NodeSet = members.voters.iter().copied().collect();
+    pub(crate) fn of(members: &Members) -> Configuration {
+        let voters = Quorums::of(members).voters();
         let learners: NodeSet = members.learners.iter().copied().collect();
         Configuration { voters, members: voters.or(learners) }
     }
@@ -43,20 +44,24 @@ impl Configuration {
 #[derive(Clone, Debug)]
 pub(crate) struct CommittedConfigurations {
     /// Each with the index of its entry, in log order. The initial configuration has index 0.
-    committed: Vec<(Index, Configuration)>,
+    committed: Vec<(Index, Configuration, Quorums)>,
 }
 
 impl CommittedConfigurations {
     /// Starts with a configuration of these voters.
     pub fn new(voters: NodeSet) -> CommittedConfigurations {
         CommittedConfigurations {
-            committed: vec![(Index(0), Configuration { voters, members: voters })],
+            committed: vec![(
+                Index(0),
+                Configuration { voters, members: voters },
+                Quorums { sets: [voters; 2], rule: None },
+            )],
         }
     }
 
     /// Records a committed configuration.
     pub fn commit(&mut self, index: Index, members: &Members) {
-        self.committed.push((index, Configuration::of(members)));
+        self.committed.push((index, Configuration::of(members), Quorums::of(members)));
     }
 
     /// The latest committed configuration.
@@ -66,20 +71,30 @@ impl CommittedConfigurations {
 
     /// Whether any committed configuration, the initial one included, has the server as a member.
     pub fn has_included(&self, node: NodeId) -> bool {
-        self.committed.iter().any(|(_, configuration)| configuration.members.contains(node))
+        self.committed.iter().any(|(_, configuration, _)| configuration.members.contains(node))
     }
 
-    /// The configuration that a server with this log uses.
-    pub fn used_by(&self, node: NodeId, log: &LogView) -> Configuration {
-        if let Some((_, members)) = log.configurations().last() {
-            return Configuration::of(members);
+    /// The last committed configuration up to an entry, with its index.
+    pub fn at(&self, index: Index) -> &(Index, Configuration, Quorums) {
+        &self.committed[self.committed.partition_point(|it| it.0 <= index) - 1]
+    }
+
+    /// The configuration that a server with this log uses. With `applied`, later entries do not
+    /// count.
+    #[inline]
+    pub fn used_by(
+        &self,
+        node: NodeId,
+        log: &LogView,
+        applied: Option<Index>,
+    ) -> (Configuration, Quorums) {
+        if let (Some((_, members)), None) = (log.configurations().last(), applied) {
+            return (Configuration::of(members), Quorums::of(members));
         }
-        let up_to = self.committed.partition_point(|(index, _)| *index <= log.base);
-        match up_to.checked_sub(1).map(|at| &self.committed[at]) {
+        match self.at(log.base.max(applied.unwrap_or_default())) {
             // A spare server belongs to no cluster until it receives a configuration.
-            Some((Index(0), initial)) if !initial.voters.contains(node) => Configuration::default(),
-            Some((_, configuration)) => configuration.clone(),
-            None => Configuration::default(),
+            (Index(0), initial, _) if !initial.voters.contains(node) => Default::default(),
+            (_, configuration, quorums) => (configuration.clone(), *quorums),
         }
     }
 }

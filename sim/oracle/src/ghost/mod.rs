@@ -7,6 +7,7 @@ mod log;
 mod membership_history;
 mod node_map;
 mod position;
+mod quorums;
 
 #[cfg(test)]
 pub(crate) mod testing;
@@ -19,3 +20,4 @@ pub use log::{EntryDigest, LogView, hash_of_command, hash_of_payload};
 pub use membership_history::Configuration;
 pub(crate) use node_map::NodeMap;
 pub use position::{GroupIndex, event_at};
+pub use quorums::Quorums;

@@ -406,7 +406,7 @@ impl MarkCounts {
             return;
         }
         let before = known.configuration_of(node);
-        if members.voters.iter().any(|voter| !before.voters.contains(*voter)) {
+        if members.voter_sets().flatten().any(|voter| !before.voters.contains(*voter)) {
             self.hit(Mark::LearnerPromoted);
         }
         if before.voters.contains(node) && !members.voters.contains(&node) {

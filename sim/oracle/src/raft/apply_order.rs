@@ -2,6 +2,7 @@
 
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
+use sim_model::system::Difference;
 
 pub(super) static INFO: CheckInfo = CheckInfo {
     id: "apply-order",
@@ -27,7 +28,9 @@ impl Invariant for ApplyOrder {
         match fact {
             Fact::Applied { node, index, .. } => {
                 let applied = known.server(*node).applied;
-                if *index != applied.next() {
+                let is_first = !known.server(*node).applied_any;
+                let is_zero = is_first && known.dialect.has(Difference::LogStartsAtZero);
+                if *index != if is_zero { applied } else { applied.next() } {
                     return Err(format!("{node} applies {index} directly after {applied}"));
                 }
                 Ok(())

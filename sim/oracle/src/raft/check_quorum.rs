@@ -13,12 +13,12 @@
 //! - If the voters have changed, the time starts again.
 
 use crate::ghost::ghost_state::HANDLED_WITHIN;
-use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap};
-use labrpc::sim::NodeSet;
+use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap, Quorums};
 use labrpc::{Event, NodeId, Role, Time};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::plan::Plan;
 use sim_model::system::MessageSummary;
+use sim_model::system::{Difference, QuorumFor};
 use std::time::Duration;
 
 pub(super) static INFO: CheckInfo = CheckInfo {
@@ -29,7 +29,12 @@ pub(super) static INFO: CheckInfo = CheckInfo {
     lesson: "A leader without a majority can commit nothing, and keeps its clients from finding \
              the next leader. Record when each follower last answered, and check regularly whether \
              a majority has answered within an election timeout.",
-    watches: &[FactKind::RoleEvent, FactKind::Delivered, FactKind::LeaderMessage],
+    watches: &[
+        FactKind::RoleEvent,
+        FactKind::Delivered,
+        FactKind::LeaderMessage,
+        FactKind::OtherEvent,
+    ],
     when: When::Before,
     needs: Needs::EventsAndWire,
 };
@@ -42,7 +47,7 @@ pub struct CheckQuorum {
 
 /// The contact of a leader with its voters.
 struct Leadership {
-    voters: NodeSet,
+    quorums: Quorums,
     /// When each follower last answered.
     answered: NodeMap<Time>,
     /// The limit counts from this time. A majority has answered at this time or later, or the
@@ -53,14 +58,15 @@ struct Leadership {
 impl Leadership {
     /// The latest time such that a majority has answered at this time or later. The leader counts
     /// as if it answered now.
-    fn last_majority(&self, me: NodeId, majority: usize, now: Time) -> Option<Time> {
+    fn last_majority(&self, me: NodeId, now: Time) -> Option<Time> {
         let answered = |voter: NodeId| {
             let last = self.answered.get(&voter).copied().unwrap_or(Time::ZERO);
             if voter == me { now } else { last }
         };
-        let mut times: Vec<Time> = self.voters.iter().map(answered).collect();
-        times.sort_unstable();
-        times.len().checked_sub(majority).map(|at| times[at])
+        let (quorums, voters) = (self.quorums, self.quorums.voters());
+        let since = |time: Time| voters.iter().filter(|it| answered(*it) >= time).collect();
+        let has_quorum = |time: &Time| quorums.unmet(QuorumFor::Commit, since(*time)).is_none();
+        voters.iter().map(answered).filter(has_quorum).max()
     }
 }
 
@@ -77,12 +83,12 @@ impl CheckQuorum {
         if known.min_elapsed(node, leader.confirmed) <= limit {
             return Ok(());
         }
-        let (now, configuration) = (known.stamp.at, known.configuration_of(node));
-        if leader.voters != configuration.voters {
-            (leader.voters, leader.confirmed) = (configuration.voters, now);
+        let (now, quorums) = (known.stamp.at, known.quorums_of(node));
+        if leader.quorums.sets != quorums.sets {
+            (leader.quorums, leader.confirmed) = (quorums, now);
             return Ok(());
         }
-        let last = leader.last_majority(node, configuration.majority(), now);
+        let last = leader.last_majority(node, now);
         leader.confirmed = leader.confirmed.max(last.unwrap_or(now));
         let silence = known.min_elapsed(node, leader.confirmed);
         if silence <= limit {
@@ -91,7 +97,7 @@ impl CheckQuorum {
         Err(format!(
             "{node} still leads, although no majority of {} has answered for {silence:?} by its \
              own clock; the limit is {limit:?}",
-            leader.voters
+            quorums.voters()
         ))
     }
 }
@@ -107,11 +113,16 @@ impl Invariant for CheckQuorum {
         let now = known.stamp.at;
         match fact {
             Fact::Emitted { node, event: Event::Role { role: Role::Leader, .. } } => {
-                let voters = known.configuration_of(*node).voters;
-                let leader = Leadership { voters, answered: NodeMap::default(), confirmed: now };
+                let quorums = known.quorums_of(*node);
+                let leader = Leadership { quorums, answered: NodeMap::default(), confirmed: now };
                 self.leaders.insert(*node, leader);
             }
             Fact::Emitted { node, event: Event::Role { .. } } => _ = self.leaders.remove(node),
+            Fact::Emitted { node, event: Event::Transfer { .. } }
+                if known.dialect.has(Difference::TransferRestartsTimer) =>
+            {
+                self.leaders.get_mut(node).into_iter().for_each(|leader| leader.confirmed = now);
+            }
             Fact::Delivered { packet, wire: Some(wire) } => {
                 use MessageSummary::{AppendReply, InstallReply};
                 if matches!(wire, AppendReply { .. } | InstallReply { .. })

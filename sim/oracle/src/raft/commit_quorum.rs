@@ -5,6 +5,7 @@ use crate::ghost::{CheckResult, Fact, GhostState, Invariant, LogView};
 use labrpc::sim::NodeSet;
 use labrpc::{Event, Index, NodeId, Role};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
+use sim_model::system::QuorumFor;
 
 pub(super) static INFO: CheckInfo = CheckInfo {
     id: "commit-quorum",
@@ -69,8 +70,7 @@ fn committed(known: &GhostState, node: NodeId, index: Index) -> CheckResult {
     majority(known, node, "commits", index, copies)
 }
 
-/// Checks the copies against the configuration that `node` uses: the latest one in its log (thesis
-/// 4.1).
+/// Checks the copies against the configuration that `node` uses.
 fn majority(
     known: &GhostState,
     node: NodeId,
@@ -78,10 +78,14 @@ fn majority(
     index: Index,
     copies: NodeSet,
 ) -> CheckResult {
-    let configuration = known.configuration_of(node);
-    if !configuration.has_majority(copies) {
-        let (copies, all) = (configuration.count_voters(copies), configuration.voters.len());
-        let what = if configuration.members == known.server_ids() { "servers" } else { "voters" };
+    let quorums = known.quorums_of(node);
+    if let Some(voters) = quorums.unmet(QuorumFor::Commit, copies) {
+        let (copies, all) = (voters.and(copies).len(), voters.len());
+        let what = match known.configuration_of(node).members {
+            _ if quorums.sets().len() > 1 => "voters in one set of its joint configuration",
+            members if members == known.server_ids() => "servers",
+            _ => "voters",
+        };
         return Err(format!("{node} {does} {index}, which is durable on {copies} of {all} {what}"));
     }
     Ok(())

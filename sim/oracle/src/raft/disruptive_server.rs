@@ -13,10 +13,13 @@
 
 use crate::ghost::ghost_state::HANDLED_WITHIN;
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap};
+use labrpc::sim::Packet;
 use labrpc::{Event, NodeId, Role, Term, Time};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::plan::Plan;
+use sim_model::system::Difference;
 use sim_model::system::MessageSummary;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub(super) static INFO: CheckInfo = CheckInfo {
@@ -27,7 +30,13 @@ pub(super) static INFO: CheckInfo = CheckInfo {
     lesson: "An unnecessary election deposes a working leader. Check what resets the election \
              timer, and whether a TimeoutNow request comes from the leader of the current term. \
              A server that hears from its leader must deny pre-votes.",
-    watches: &[FactKind::RoleEvent, FactKind::VoteMessage, FactKind::Delivered],
+    watches: &[
+        FactKind::RoleEvent,
+        FactKind::VoteMessage,
+        FactKind::Delivered,
+        FactKind::OtherMessage,
+        FactKind::TermEvent,
+    ],
     when: When::Before,
     needs: Needs::EventsAndWire,
 };
@@ -35,6 +44,7 @@ pub(super) static INFO: CheckInfo = CheckInfo {
 pub struct DisruptiveServer {
     /// The shortest election timeout.
     timeout: Duration,
+    has_check_quorum: bool,
     servers: NodeMap<LeaderContact>,
 }
 
@@ -48,6 +58,14 @@ struct LeaderContact {
     handled: Option<(Term, Time)>,
     /// The latest term in which a leader may have asked the server to campaign.
     asked_in: Option<Term>,
+    /// With [`Difference::QueuedRequests`], in place of `waiting`: the latest request, by caller and
+    /// call.
+    queued: Option<((NodeId, u64), (Term, Time))>,
+    /// With [`Difference::CandidateInTerm`]: the term that the server has left last.
+    left: Option<Term>,
+    /// With [`Difference::RepliesWaitForDisk`], by candidate and term: since when requests for a
+    /// pre-vote have arrived. `None`: the server was free to grant one of them.
+    pre_votes: BTreeMap<(NodeId, Term), Option<Time>>,
 }
 
 impl LeaderContact {
@@ -59,12 +77,27 @@ impl LeaderContact {
 
 impl DisruptiveServer {
     pub fn new(plan: &Plan) -> DisruptiveServer {
-        DisruptiveServer { timeout: plan.knobs.election.min.0, servers: NodeMap::default() }
+        DisruptiveServer {
+            timeout: plan.knobs.election.min.0,
+            has_check_quorum: plan.knobs.check_quorum,
+            servers: NodeMap::default(),
+        }
     }
 
     /// A message has arrived.
     #[inline(always)]
-    fn delivered(&mut self, known: &GhostState, to: NodeId, wire: &MessageSummary) {
+    fn delivered(&mut self, known: &GhostState, packet: &Packet, wire: &MessageSummary) {
+        let to = packet.to;
+        if let MessageSummary::VoteRequest { term, pre: true, .. } = wire
+            && known.dialect.has(Difference::RepliesWaitForDisk)
+        {
+            // A pre-vote for a term that has begun disrupts nothing.
+            let own = known.memory(to).map(|memory| memory.term).filter(|own| own < term);
+            let must_deny = own.is_some_and(|own| self.check(known, to, own, "").is_err());
+            let asked = &mut self.servers.slot(to).get_or_insert_default().pre_votes;
+            let since = asked.entry((packet.from, *term)).or_insert(Some(known.stamp.at));
+            *since = since.filter(|_| must_deny);
+        }
         let Some(memory) = known.memory(to) else { return };
         match wire {
             MessageSummary::Append { term, .. } | MessageSummary::Install { term, .. }
@@ -73,7 +106,11 @@ impl DisruptiveServer {
                 let (now, contact) =
                     (known.stamp.at, self.servers.slot(to).get_or_insert_default());
                 contact.update_handled(now);
-                if contact.waiting.is_none_or(|(waiting, _)| waiting < *term) {
+                if known.dialect.has(Difference::QueuedRequests) {
+                    // The answer may be to an earlier copy, so the time counts from the sending.
+                    let request = ((packet.from, packet.call), (*term, packet.sent));
+                    contact.queued = Some(request);
+                } else if contact.waiting.is_none_or(|(waiting, _)| waiting < *term) {
                     contact.waiting = Some((*term, now));
                 }
             }
@@ -114,27 +151,54 @@ impl Invariant for DisruptiveServer {
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
             Fact::Delivered { packet, wire: Some(wire) } => {
-                self.delivered(known, packet.to, wire);
+                self.delivered(known, packet, wire);
+                Ok(())
+            }
+            Fact::Sent { packet, wire: Some(MessageSummary::AppendReply { .. }) }
+                if known.dialect.has(Difference::QueuedRequests) =>
+            {
+                let contact = self.servers.slot(packet.from).get_or_insert_default();
+                let answered = contact.queued.take_if(|it| it.0 == (packet.to, packet.call));
+                contact.handled = answered.map(|it| it.1).or(contact.handled);
+                Ok(())
+            }
+            Fact::Emitted { node, event: Event::Term { .. } }
+                if known.dialect.has(Difference::CandidateInTerm) =>
+            {
+                let left = known.memory(*node).map(|memory| memory.term);
+                self.servers.slot(*node).get_or_insert_default().left = left;
                 Ok(())
             }
             Fact::Emitted { node, event: Event::Role { role, term } } => {
+                let left = self.servers.get(node).and_then(|contact| contact.left);
                 // A candidate has just left the term in which it followed the leader.
                 let own = match role {
                     Role::PreCandidate => *term,
-                    Role::Candidate => Term(term.0.saturating_sub(1)),
+                    Role::Candidate => left.unwrap_or(Term(term.0.saturating_sub(1))),
                     Role::Follower | Role::Leader => return Ok(()),
                 };
                 let asked_in = self.servers.get(node).and_then(|contact| contact.asked_in);
-                if asked_in == Some(own) {
+                let is_alone = known.dialect.has(Difference::SoleVoterCampaignsAtOnce)
+                    && known.configuration_of(*node).voters == (*node).into();
+                if asked_in == Some(own) || is_alone {
                     return Ok(());
                 }
                 self.check(known, *node, own, "campaigns")
             }
             Fact::Sent {
                 packet,
-                wire: Some(MessageSummary::VoteReply { pre: true, granted: true, .. }),
-            } => {
+                wire: Some(MessageSummary::VoteReply { pre: true, granted: true, term }),
+            } if self.has_check_quorum || !known.dialect.has(Difference::PreVoteIgnoresLeader) => {
                 let Some(memory) = known.memory(packet.from) else { return Ok(()) };
+                let asked = self
+                    .servers
+                    .get(&packet.from)
+                    .and_then(|it| it.pre_votes.get(&(packet.to, *term)));
+                if asked
+                    .is_some_and(|it| it.is_none_or(|at| !known.is_steady_since(packet.from, at)))
+                {
+                    return Ok(());
+                }
                 self.check(known, packet.from, memory.term, "grants a pre-vote")
             }
             _ => Ok(()),

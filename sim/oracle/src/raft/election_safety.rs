@@ -4,6 +4,8 @@ use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
 use labrpc::sim::NodeSet;
 use labrpc::{Event, NodeId, Role, Term};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
+use sim_model::system::Difference;
+use sim_model::system::QuorumFor;
 use sim_model::system::{DurableChange, MessageSummary};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,16 +62,19 @@ impl ElectionSafety {
         }
         let votes = self.votes.get(&(term, node)).copied().unwrap_or_default();
         // A candidate counts votes by the latest configuration in its own log (thesis 4.1).
-        let configuration = known.configuration_of(node);
-        if !configuration.has_majority(votes) {
-            let (votes, majority, all) = (
-                configuration.count_voters(votes),
-                configuration.majority(),
-                configuration.voters.len(),
-            );
+        let quorums = known.quorums_of(node);
+        if quorums.voters() == node.into() && known.dialect.has(Difference::SoleVoterLeadsAtOnce) {
+            return Ok(());
+        }
+        if let Some(voters) = quorums.unmet(QuorumFor::Election, votes) {
+            let (votes, all) = (voters.and(votes).len(), voters.len());
+            let needed = match quorums.rule {
+                None => format!("a majority is {}", all / 2 + 1),
+                Some(_) => "they are no quorum".into(),
+            };
             return Err(format!(
                 "{node} became leader of {term} with the durable votes of {votes} of {all} voters; \
-                 a majority is {majority}"
+                 {needed}"
             ));
         }
         Ok(())

@@ -1,8 +1,9 @@
 //! A log has no gaps, and the terms along it never decrease.
 
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant, LogView};
-use labrpc::{Event, Index, NodeId, Term};
+use labrpc::{EntryPayload, Event, Index, Members, NodeId, Term};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
+use sim_model::system::Difference;
 use sim_model::system::DurableChange;
 
 pub(super) static INFO: CheckInfo = CheckInfo {
@@ -33,6 +34,18 @@ impl Invariant for LogWellFormed {
     #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
+            Fact::Emitted { node, event: Event::Appended { index: Index(0), term, content } }
+                if known.dialect.has(Difference::LogStartsAtZero) =>
+            {
+                let voters = known.initial_configuration().voters;
+                let initial = Members { voters: voters.iter().collect(), learners: Vec::new() };
+                if *term != Term(0) || *content != EntryPayload::Membership(initial.into()) {
+                    return Err(format!(
+                        "entry #0 of {node} is not the configuration {voters} of T0"
+                    ));
+                }
+                known.memory(*node).map_or(Ok(()), |it| fits(*node, "", &it.log, Index(1), *term))
+            }
             Fact::Emitted { node, event: Event::Appended { index, term, .. } } => {
                 let Some(memory) = known.memory(*node) else { return Ok(()) };
                 if *term > memory.term {

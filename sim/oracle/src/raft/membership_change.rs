@@ -1,9 +1,10 @@
 //! A leader adds or removes at most one voter at a time, and only after the previous change is
 //! committed.
 
-use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
-use labrpc::{EntryPayload, Event, Role};
+use crate::ghost::{CheckResult, Configuration, Fact, GhostState, Invariant, Quorums};
+use labrpc::{EntryPayload, Event, Members, NodeId, Role};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
+use sim_model::system::Difference;
 
 pub(super) static INFO: CheckInfo = CheckInfo {
     id: "membership-change",
@@ -17,6 +18,16 @@ pub(super) static INFO: CheckInfo = CheckInfo {
     when: When::Before,
     needs: Needs::Events,
 };
+
+/// The check of [`ServiceObserver::uses_members`](sim_model::system::ServiceObserver::uses_members).
+pub(crate) static IN_USE: CheckInfo = CheckInfo::external(
+    "members-in-use",
+    "If a server reports the configuration that it uses, this is the one that its log and its \
+     snapshot determine",
+    "§6; thesis 4.1",
+    "A server with other voters counts other quorums. Update the configuration whenever the log \
+     changes: after an append, a truncation, a snapshot from the leader, and a restart.",
+);
 
 pub struct MembershipChange;
 
@@ -39,23 +50,40 @@ impl Invariant for MembershipChange {
         if let Some(both) = members.learners.iter().find(|it| members.voters.contains(it)) {
             return Err(format!("{node} makes {both} both a voter and a learner at {index}"));
         }
-        let commit = memory.commit;
+        let when_applied = known.dialect.has(Difference::MembersWhenApplied);
+        let (done, how) = if when_applied {
+            (known.server(*node).applied, "applied")
+        } else {
+            (memory.commit, "committed")
+        };
         if let Some((since, _)) = memory.log.configurations().last()
-            && *since > commit
+            && *since > done
         {
             return Err(format!(
                 "{node} changes the configuration at {index}, but the change at {since} is not \
-                 committed"
+                 {how}"
             ));
         }
-        if memory.log.term_at(commit) != Some(*term) {
+        let (before, after) = (known.quorums_of(*node), Quorums::of(members));
+        let sets = members.voter_sets().count();
+        let keeps_a_set = sets <= 2 && after.sets().iter().any(|set| before.sets().contains(set));
+        if keeps_a_set && known.dialect.has(Difference::JointConsensus) {
+            return Ok(());
+        }
+        if sets > 1 || before.sets().len() > 1 {
+            return Err(format!(
+                "{node} changes the configuration at {index} to {members}; a joint change needs \
+                 a system that declares it, and must keep one of at most two sets of voters"
+            ));
+        }
+        // If the change counts only when applied, the old voters commit it as such an entry.
+        if !when_applied && memory.log.term_at(memory.commit) != Some(*term) {
             return Err(format!(
                 "{node} changes the configuration at {index}, but no entry of its term, {term}, is \
                  committed yet"
             ));
         }
-        let before = known.configuration_of(*node).voters;
-        let after = members.voters.iter().copied().collect();
+        let (before, after) = (before.voters(), after.voters());
         let differ = before.minus(after).or(after.minus(before));
         if differ.len() > 1 {
             return Err(format!(
@@ -64,6 +92,23 @@ impl Invariant for MembershipChange {
         }
         Ok(())
     }
+}
+
+/// Compares the configuration that a server says it uses with the one that its log demands.
+#[doc(hidden)]
+pub fn check_members_in_use(known: &GhostState, node: NodeId, members: &Members) -> CheckResult {
+    let (used, due) = (Configuration::of(members), known.configuration_of(node));
+    let (used_sets, due_sets) = (Quorums::of(members), known.quorums_of(node));
+    // A spare may know the initial voters.
+    let is_spare = due.members.is_empty() && used == *known.initial_configuration();
+    if is_spare || (used == due && used_sets.sets == due_sets.sets) {
+        return Ok(());
+    }
+    Err(format!(
+        "{node} uses the voters {used_sets} and members {}, but its log and snapshot have the \
+         voters {due_sets} and members {}",
+        used.members, due.members
+    ))
 }
 
 #[cfg(test)]

@@ -6,6 +6,8 @@ mod apply_order;
 mod check_quorum;
 mod commit_quorum;
 mod committed_immutable;
+#[cfg(test)]
+mod dialect_tests;
 mod disruptive_server;
 mod election_safety;
 mod index_order;
@@ -13,7 +15,7 @@ mod leader_append_only;
 mod leader_completeness;
 mod learner_caught_up;
 mod log_well_formed;
-mod membership_change;
+pub(crate) mod membership_change;
 mod message_immutable;
 mod monotonic;
 mod persist_before_send;
@@ -23,6 +25,7 @@ mod replication_match;
 mod resources;
 mod retry_storm;
 mod snapshot_matches_log;
+pub(crate) mod stalemate;
 mod state_digest;
 mod term_catch_up;
 mod transfer_ends;
@@ -151,6 +154,7 @@ impl Oracle {
             Invariants::new(plan, Box::new(move |command| is_operation(command).is_some()));
         let voters = plan.voter_ids(group).into_iter().collect();
         let mut known = GhostState::with_voters(plan.group_servers(group)[0], plan.servers, voters);
+        known.dialect = system.dialect();
         known.own_state = system.capabilities().own_state;
         Oracle { known, marks: MarkCounts::new(plan.server_count()), invariants }
     }

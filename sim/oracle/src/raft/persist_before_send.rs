@@ -3,7 +3,7 @@
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap};
 use labrpc::{Event, Index, NodeId, Term};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
-use sim_model::system::MessageSummary;
+use sim_model::system::{Difference, MessageSummary};
 
 pub(super) static INFO: CheckInfo = CheckInfo {
     id: "persist-before-send",
@@ -16,6 +16,7 @@ pub(super) static INFO: CheckInfo = CheckInfo {
     watches: &[
         FactKind::Booting,
         FactKind::TruncatedEvent,
+        FactKind::SnapshotEvent,
         FactKind::VoteMessage,
         FactKind::LeaderMessage,
         FactKind::OtherMessage,
@@ -42,6 +43,12 @@ impl Invariant for PersistBeforeSend {
             Fact::Emitted { node, event: Event::Truncated { from } } => {
                 let term = known.memory(*node).map_or(Term(0), |memory| memory.term);
                 self.cuts.slot(*node).get_or_insert_default().push((term, *from));
+            }
+            Fact::Emitted { node, event: Event::Installed { index, kept_suffix: false, .. } }
+                if known.dialect.has(Difference::RepliesWaitForDisk) =>
+            {
+                let term = known.memory(*node).map_or(Term(0), |memory| memory.term);
+                self.cuts.slot(*node).get_or_insert_default().push((term, *index));
             }
             _ => {}
         }
@@ -70,6 +77,12 @@ impl Invariant for PersistBeforeSend {
                 let is_replaced = |(since, at): &(Term, Index)| since > term && at <= matched;
                 let replaced =
                     self.cuts.get(&from).is_some_and(|cuts| cuts.iter().any(is_replaced));
+                if replaced
+                    && durable.term > *term
+                    && known.dialect.has(Difference::RepliesWaitForDisk)
+                {
+                    return Ok(());
+                }
                 holds(known, from, *matched, replaced)
             }
             _ => Ok(()),

@@ -1,8 +1,10 @@
 //! A server that receives a message with a later term enters this term.
 
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap};
-use labrpc::{Event, NodeId, Term};
+use labrpc::{Direction, Event, NodeId, Term};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
+use sim_model::system::{Difference, MessageSummary};
+use std::collections::BTreeMap;
 
 pub(super) static INFO: CheckInfo = CheckInfo {
     id: "term-catch-up",
@@ -13,7 +15,14 @@ pub(super) static INFO: CheckInfo = CheckInfo {
     lesson: "Terms are a logical clock, which works only if every message can advance it. Compare \
              the terms first, for requests and replies alike. Only one check may come earlier: \
              whether to ignore a vote request because there is a leader (thesis 4.2.3).",
-    watches: &[FactKind::Delivered, FactKind::Idle, FactKind::IgnoredEvent, FactKind::Crashed],
+    watches: &[
+        FactKind::Delivered,
+        FactKind::Idle,
+        FactKind::IgnoredEvent,
+        FactKind::Crashed,
+        FactKind::VoteMessage,
+        FactKind::OtherMessage,
+    ],
     when: When::Before,
     // The term of a message is compared with the term that the server reports in its events.
     needs: Needs::EventsAndWire,
@@ -23,6 +32,41 @@ pub(super) static INFO: CheckInfo = CheckInfo {
 pub struct TermCatchUp {
     /// Only the servers with such messages: usually none.
     servers: NodeMap<Heard>,
+    /// With [`Difference::QueuedRequests`]: the terms of such requests, by caller and call.
+    queued: BTreeMap<(NodeId, u64), Term>,
+}
+
+impl TermCatchUp {
+    /// Compares the terms when the server answers.
+    fn with_queue(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
+        let is_later = |term: &Term, node| known.memory(node).is_some_and(|it| it.term < *term);
+        match fact {
+            Fact::Delivered { packet, wire: Some(wire) }
+                if packet.direction == Direction::Request =>
+            {
+                let later = wire.term().filter(|term| is_later(term, packet.to));
+                self.queued.extend(later.map(|term| ((packet.from, packet.call), term)));
+            }
+            Fact::Sent { packet, wire } if packet.direction == Direction::Reply => {
+                let (node, from) = (packet.from, packet.to);
+                if let Some(term) = self.queued.remove(&(from, packet.call))
+                    && is_later(&term, node)
+                    && !keeps_term(known, *wire)
+                {
+                    return Err(format!(
+                        "{node} answers a request of {term} from {from}, but is still in an earlier term"
+                    ));
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+fn keeps_term(known: &GhostState, reply: Option<&MessageSummary>) -> bool {
+    known.dialect.has(Difference::RefusalKeepsTerm)
+        && matches!(reply, Some(MessageSummary::VoteReply { granted: false, .. }))
 }
 
 /// Messages that had a later term than their receiver when they arrived.
@@ -43,6 +87,14 @@ impl Invariant for TermCatchUp {
     #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
+            _ if known.dialect.has(Difference::QueuedRequests) => self.with_queue(known, fact),
+            Fact::Sent { packet, wire } if keeps_term(known, *wire) => {
+                if let Some(heard) = self.servers.get_mut(&packet.from) {
+                    heard.waiting.retain(|(from, _)| *from != packet.to);
+                    heard.handled.retain(|(from, _)| *from != packet.to);
+                }
+                Ok(())
+            }
             Fact::Delivered { packet, wire } => {
                 let Some(memory) = known.memory(packet.to) else { return Ok(()) };
                 let (node, own) = (packet.to, memory.term);

@@ -1,9 +1,9 @@
 //! An index and a term identify one entry, in all logs.
 
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant, hash_of_payload};
-use labrpc::{Event, Index, NodeId, Term};
+use labrpc::{Event, Index, NodeId, Role, Term};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
-use sim_model::system::DurableChange;
+use sim_model::system::{Difference, DurableChange};
 
 pub(super) static INFO: CheckInfo = CheckInfo {
     id: "unique-entry",
@@ -19,13 +19,13 @@ pub(super) static INFO: CheckInfo = CheckInfo {
 
 #[derive(Default)]
 pub struct UniqueEntry {
-    /// For each index, from 1: the term and hash of every entry seen there.
+    /// For each index, from 0: the term and hash of every entry seen there.
     seen: Vec<Vec<(Term, u64)>>,
 }
 
 impl UniqueEntry {
     fn check(&mut self, node: NodeId, index: Index, term: Term, hash: u64) -> CheckResult {
-        let slot = index.0.saturating_sub(1) as usize;
+        let slot = index.0 as usize;
         if self.seen.len() <= slot {
             self.seen.resize(slot + 1, Vec::new());
         }
@@ -49,8 +49,14 @@ impl Invariant for UniqueEntry {
     }
 
     #[inline(always)]
-    fn before(&mut self, _: &GhostState, fact: &Fact<'_>) -> CheckResult {
+    fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
+            Fact::Emitted { node, .. }
+                if known.dialect.has(Difference::LeaderResumesTerm)
+                    && known.memory(*node).is_some_and(|it| it.role == Role::Leader) =>
+            {
+                Ok(())
+            }
             Fact::Emitted { node, event: Event::Appended { index, term, content } }
             | Fact::Durable { node, change: DurableChange::Entry { index, term, content } } => {
                 self.check(*node, *index, *term, hash_of_payload(content))

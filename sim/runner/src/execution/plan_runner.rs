@@ -327,6 +327,9 @@ impl PlanRunner {
             return Ok(());
         }
         self.lab.note(None, &detail);
+        let is_timeout = matches!(check, "progress" | "convergence" | "agreement");
+        let why = if is_timeout { self.protocol.stalemate(self) } else { None };
+        let detail = detail + &why.unwrap_or_default();
         self.lab
             .with_ledger(|ledger| ledger.violate(runner_violation(check, detail, ledger.stamp)));
         self.lab.execute(SimCommand::End);

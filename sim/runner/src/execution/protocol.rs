@@ -63,6 +63,11 @@ pub trait ProtocolRun: Send + Sync {
         Box::pin(ready(false))
     }
 
+    /// What the state of the servers adds to the message of a timeout.
+    fn stalemate(&self, _: &PlanRunner) -> Option<String> {
+        None
+    }
+
     /// Whether a correct system survives if this log of a server is cut to `len` bytes.
     fn survives_truncation(
         &self,

@@ -108,6 +108,7 @@ pub(super) fn service(report: &ServiceReport) -> String {
             format!("applies {index}")
         }
         ServiceReport::Restored { index, .. } => format!("restores the snapshot of {index}"),
+        ServiceReport::Uses(members) => format!("uses the members {members}"),
         ServiceReport::State { index, state } => format!("state {state:016x} after {index}"),
         ServiceReport::Refused { index, .. } => format!("refuses a request after {index}"),
     }

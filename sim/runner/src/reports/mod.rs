@@ -51,6 +51,8 @@ pub(super) enum ServiceReport {
         request: Bytes,
         is_query: bool,
     },
+    /// The server counts by this configuration.
+    Uses(labrpc::Members),
 }
 
 /// A step of a client. Its `process` is the process id in the history.

@@ -8,6 +8,7 @@
 //! choices.
 
 mod replacements;
+mod transitions;
 
 use crate::focus::{self, FOCUSES};
 use crate::kv::extended_load::add_extended_calls;
@@ -17,6 +18,7 @@ use crate::kv::transaction_load::{add_long_clock_jumps, add_transactions};
 use crate::nemesis::{self, AppliesTo, Nemesis};
 use crate::raft::membership;
 use labrpc::sim::{DiskConditions, DurationRange, NetConditions, SimDuration};
+use sim_kit::Requirement;
 use sim_kit::builder::{FocusChoice, PlanBuilder};
 use sim_kit::dsl::idle_client;
 use sim_kit::{Origin, Scenario, Suite, faults, small_limits};
@@ -29,6 +31,14 @@ pub const RAFT_SWARMS: &[Scenario] = &[Scenario::swarm(
     "Faults, nemeses, and load are drawn from the seed; the cluster must stay safe and recover.",
     raft,
 )];
+/// Scenarios for implementations of Raft with snapshots and membership changes.
+pub const TRANSITION_SWARMS: &[Scenario] = &[Scenario::swarm(
+    "transition-swarm",
+    "Faults interrupt changes of the voters and transfers of snapshots; the cluster must recover.",
+    transitions::draw,
+)
+.requires(&[Requirement::MembershipChanges, Requirement::Snapshots, Requirement::RequestKinds])];
+
 /// Scenarios of a key/value service.
 pub const KV_SWARMS: &[Scenario] = &[Scenario::swarm(
     "kv-swarm",

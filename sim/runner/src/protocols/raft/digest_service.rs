@@ -40,6 +40,7 @@ pub(super) async fn boot(raft: Arc<RaftRun>, env: Env) {
 /// Reports the steps of a server with its own state machine.
 fn observer(env: &Env, lab: &SimHandle) -> ServiceObserver {
     let (env, lab, run) = (env.clone(), lab.clone(), lab.clone());
+    let (node, reporter) = (env.clone(), lab.clone());
     ServiceObserver::new(move |event| match event {
         ServiceEvent::Applied { index, term, command, executed, digest } => {
             let command = command.cloned();
@@ -71,6 +72,7 @@ fn observer(env: &Env, lab: &SimHandle) -> ServiceObserver {
             lab.report_from(&env, &ServiceReport::State { index, state: digest });
         }
     })
+    .on_members(move |members| _ = reporter.report_from(&node, &ServiceReport::Uses(members)))
     .on_violation(move |check, detail| end_with_violation(&run, check, detail))
 }
 

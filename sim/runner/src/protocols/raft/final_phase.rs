@@ -101,7 +101,7 @@ impl PlanRunner {
     /// is reported as not tested.
     fn is_majority(&self, phase: &str, nodes: NodeSet) -> bool {
         let is_majority = nodes.iter().next().is_some_and(|node| {
-            self.with_ghost_state(node, |known| known.configuration().has_majority(nodes))
+            self.with_ghost_state(node, |known| known.quorums().suffice(nodes))
         });
         if !is_majority {
             self.report_unreached(format!("{phase}: {nodes} are no majority"));
@@ -113,7 +113,7 @@ impl PlanRunner {
     fn unrepaired_servers(&self) -> NodeSet {
         let undamaged = self.undamaged_servers();
         let has_help = |node: &NodeId| {
-            self.with_ghost_state(*node, |known| known.configuration().has_majority(undamaged))
+            self.with_ghost_state(*node, |known| known.quorums().suffice(undamaged))
         };
         let unrepaired = self.lab.with_ledger(|ledger| ledger.disk_faults.unrepaired());
         unrepaired.minus(self.outdated_servers()).iter().filter(has_help).collect()

@@ -143,6 +143,22 @@ impl ProtocolRun for RaftRun {
         })
     }
 
+    fn stalemate(&self, runner: &PlanRunner) -> Option<String> {
+        // A system with its own wording, such as a lab, may not know these terms.
+        let fits = runner.plan.groups == 1 && self.shared.system.wording().is_none();
+        let all = fits.then(|| runner.all())?;
+        let reach = self.lab.view(|view| {
+            let hears = |from, to| {
+                view.is_up(to) && !view.is_paused(to) && (from == to || view.is_linked(from, to))
+            };
+            let of = |node| all.iter().filter(|it| hears(node, *it) && hears(*it, node)).collect();
+            Vec::<NodeSet>::from_iter(all.iter().map(of))
+        });
+        runner.with_ghost_state(NodeId(1), |known| {
+            Some(sim_oracle::describe_stalemate(known, &|node| reach[node.slot() - 1]))
+        })
+    }
+
     fn survives_truncation(&self, runner: &PlanRunner, node: NodeId, log: &str, len: u64) -> bool {
         runner.last_lost_entry(node, log, len).is_some_and(|last| runner.others_have(node, last))
     }

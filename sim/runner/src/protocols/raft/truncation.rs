@@ -30,7 +30,7 @@ impl PlanRunner {
         self.with_ghost_state(node, |known| {
             let Some(entry) = known.server(node).durable.log.get(index) else { return false };
             let copies = known.lasting_copies(index, entry.term, entry.hash).and(others);
-            index <= known.commit_index() && known.configuration().has_majority(copies)
+            index <= known.commit_index() && known.quorums().suffice(copies)
         })
     }
 }

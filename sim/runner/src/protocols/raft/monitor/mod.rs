@@ -313,6 +313,12 @@ impl RaftMonitor {
                 self.learn(stamp, group, &Fact::Restored { node, index, digest });
                 self.ledger.waiters.wake_applied(node, index);
             }
+            ServiceReport::Uses(ref members) => {
+                let known = self.oracles.ghost_state_of_group(group);
+                if let Err(detail) = sim_oracle::check_members_in_use(known, node, members) {
+                    self.ledger.violate(runner_violation("members-in-use", detail, stamp));
+                }
+            }
             ServiceReport::State { index, state } => {
                 self.service_state(stamp, (group, node), index, state, None);
             }

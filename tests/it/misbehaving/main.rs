@@ -244,7 +244,7 @@ fn each_command_names_the_task_that_did_not_return_and_shows_the_last_events() {
     let check = |command: &str, bug: &str, why: &str| {
         let line = format!("{command} --bug {bug} --hang-after 1");
         let (code, says) = run_command(&Vec::from_iter(line.split(' ')));
-        let task = "S2 did not return from the task spawned at sim/tests/misbehaving/main.rs:";
+        let task = "S2 did not return from the task spawned at tests/it/misbehaving/main.rs:";
         assert!(code == Some(3) && says.contains(task) && says.contains(why), "{line}: {says}");
         assert!(says.contains(" e1 ") && says.contains("BOOT no. 1"), "{line}: {says}");
     };

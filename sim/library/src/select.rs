@@ -1,0 +1,30 @@
+//! Makes the choices of `tokio::select!` follow the seed of a run.
+//!
+//! Without `biased`, the macro begins with a random branch. tokio seeds its generator from a counter
+//! of the process, so a run would depend on the runs before it. Only a runtime can set the seed.
+
+#[cfg(not(tokio_unstable))]
+compile_error!(
+    "the feature `tokio` needs `--cfg tokio_unstable`: run cargo inside the directory `adapters`, \
+     or copy its `.cargo/config.toml`"
+);
+
+use std::future::poll_fn;
+use std::pin::pin;
+use tokio::runtime::{Builder, RngSeed};
+
+/// Runs a task with a generator from this seed. Wrap each task once, where you spawn it. The task
+/// must get its timers and further tasks from [`labrpc::Env`]: those of tokio do not run.
+///
+/// # Panics
+/// Inside another call of this function.
+pub async fn seeded_select<T>(seed: u64, task: impl Future<Output = T>) -> T {
+    let seed = RngSeed::from_bytes(&seed.to_le_bytes());
+    let runtime = Builder::new_current_thread().rng_seed(seed).build();
+    let runtime = runtime.expect("a runtime without drivers needs no resources");
+    let handle = runtime.handle().clone();
+    runtime.shutdown_background();
+    let mut task = pin!(task);
+    // The inner future is ready at once, so nothing blocks.
+    poll_fn(|context| handle.block_on(async { task.as_mut().poll(context) })).await
+}

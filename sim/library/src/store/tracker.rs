@@ -1,0 +1,106 @@
+//! Reads the disk of a store for the checks.
+
+use super::{LogEntry, LogRecord, decode, identity};
+use crate::service::snapshot_for_checks;
+use labrpc::persister::{Directory, current_log, read_records};
+use labrpc::sim::DiskView;
+use labrpc::{Index, NodeId, wal};
+use sim_model::system::{
+    DiskPart, DiskSummary, DiskTracker, DurableChange, Recovered, append_changes,
+};
+
+/// The state that a server recovers from this disk.
+///
+/// # Errors
+/// If the disk is damaged, or if neither its log nor its snapshot has some entries.
+pub fn recover(node: NodeId, disk: &dyn Directory) -> Result<Recovered, String> {
+    let batches = read_records(disk, &identity(node)).map_err(|error| error.to_string())?;
+    let mut state = Recovered::default();
+    replay(&mut state, batches.unwrap_or_default().iter(), &mut Vec::new())?;
+    Ok(state)
+}
+
+fn replay<'a>(
+    state: &mut Recovered,
+    batches: impl Iterator<Item = &'a [u8]>,
+    changes: &mut Vec<DurableChange>,
+) -> Result<(), String> {
+    let mut purged = Index(0);
+    for batch in batches {
+        for record in decode(batch)? {
+            let DiskSummary { snapshot: (covered, _), last: (last, _), .. } = state.summary();
+            let change = match record {
+                LogRecord::Vote(term, vote, _) => DurableChange::HardState { term, vote },
+                LogRecord::Entry(LogEntry { id: (index, term), payload, .. })
+                    if index > covered =>
+                {
+                    DurableChange::Entry { index, term, content: payload }
+                }
+                LogRecord::Truncate(from) if from.max(covered.next()) <= last => {
+                    DurableChange::Truncated { from: from.max(covered.next()) }
+                }
+                LogRecord::Snapshot(snapshot) => {
+                    let ((index, term), content) =
+                        (snapshot.last, snapshot_for_checks(snapshot.state));
+                    DurableChange::Snapshot { index, term, content }
+                }
+                LogRecord::Purge((index, _)) => {
+                    purged = index;
+                    continue;
+                }
+                LogRecord::Commit(_) | LogRecord::Entry(_) | LogRecord::Truncate(_) => continue,
+            };
+            state.apply(&change);
+            changes.push(change);
+        }
+    }
+    let (covered, _) = state.summary().snapshot;
+    if purged > covered {
+        return Err(format!(
+            "the log is purged up to {purged}, but the snapshot ends at {covered}"
+        ));
+    }
+    Ok(())
+}
+
+/// Follows the disk of a store, and reads each record once.
+pub struct StoreTracker {
+    node: NodeId,
+    state: Recovered,
+    /// The file of the log, and how far it is read.
+    read: Option<(String, wal::Tail)>,
+}
+
+impl StoreTracker {
+    /// A tracker for the empty disk of this server.
+    pub fn new(node: NodeId) -> StoreTracker {
+        StoreTracker { node, state: Recovered::default(), read: None }
+    }
+}
+
+impl DiskTracker for StoreTracker {
+    fn changed(
+        &mut self,
+        disk: &DiskView<'_>,
+        what: DiskPart<'_>,
+        changes: &mut Vec<DurableChange>,
+    ) -> Result<(), String> {
+        if let (Some((file, tail)), DiskPart::File(_)) = (&mut self.read, what) {
+            let bytes = disk.content(file).unwrap_or_default();
+            return replay(&mut self.state, std::iter::from_fn(|| tail.read_next(&bytes)), changes);
+        }
+        self.read = None;
+        let found = recover(self.node, disk)?;
+        append_changes(&self.state, &found, changes);
+        self.state = found;
+        self.read = current_log(disk).and_then(|(file, salt)| {
+            let tail = wal::scan(&disk.content(&file)?, salt).ok()?.tail;
+            Some((file, tail))
+        });
+        Ok(())
+    }
+
+    fn expected(&self, disk: &DiskView<'_>) -> Result<DiskSummary, String> {
+        recover(self.node, disk).map(|found| found.summary())
+    }
+}

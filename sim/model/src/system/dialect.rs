@@ -1,0 +1,132 @@
+//! How a correct Raft may differ from that of the thesis.
+//!
+//! A difference replaces one rule of a check with another rule. It never disables the check.
+
+use labrpc::sim::NodeSet;
+
+/// A legal way to differ. [`Difference::rule`] says what the checks demand instead.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Difference {
+    /// Voters change through a [joint](labrpc::Members::joint) configuration (§6).
+    JointConsensus,
+    /// A configuration takes effect when a server applies its entry, as in etcd.
+    MembersWhenApplied,
+    /// The log begins with entry 0. [`Recovered`](super::Recovered) leaves this entry out.
+    LogStartsAtZero,
+    /// Candidates with the same term are ordered by their ids, like the ballots of Paxos. The
+    /// system reports each pair of term and candidate as a term of its own.
+    CandidateInTerm,
+    /// The only voter leads before its own vote is durable.
+    SoleVoterLeadsAtOnce,
+    /// A server campaigns without a timeout when it becomes the only voter.
+    SoleVoterCampaignsAtOnce,
+    /// A leader that restarts continues to lead its term.
+    LeaderResumesTerm,
+    /// Each reply waits for the disk, while the server handles further messages.
+    RepliesWaitForDisk,
+    /// A transfer of leadership shares its timer with check quorum.
+    TransferRestartsTimer,
+    /// Requests wait in a queue, for example while the server writes to its disk.
+    QueuedRequests,
+    /// A server that refuses a vote does not enter the term of the candidate.
+    RefusalKeepsTerm,
+    /// Without check quorum, a server grants pre-votes although it has a leader.
+    PreVoteIgnoresLeader,
+}
+
+impl Difference {
+    /// What the checks demand of a system with this difference.
+    pub fn rule(self) -> &'static str {
+        match self {
+            Difference::JointConsensus => {
+                "A change may add or drop a whole set of voters if it keeps another set. Elections \
+                 and commits need a quorum of each set"
+            }
+            Difference::MembersWhenApplied => {
+                "Elections and commits count by the last configuration that the server has \
+                 applied. A leader applies one change before it proposes the next"
+            }
+            Difference::LogStartsAtZero => "Entry 0 has term 0, and names the initial voters",
+            Difference::CandidateInTerm => {
+                "All rules for terms hold for the pairs of term and candidate"
+            }
+            Difference::SoleVoterLeadsAtOnce => {
+                "The vote of the only voter must be durable before it sends or commits anything"
+            }
+            Difference::SoleVoterCampaignsAtOnce => {
+                "A server that hears from its leader may campaign only if it is the only voter"
+            }
+            Difference::LeaderResumesTerm => {
+                "Index and term identify an entry once it is durable, or has reached another server"
+            }
+            Difference::RepliesWaitForDisk => {
+                "A pre-vote is judged when its request arrives. An acknowledged entry is durable, \
+                 unless a later leader has durably replaced it"
+            }
+            Difference::TransferRestartsTimer => {
+                "The time within which a leader must hear a quorum starts again with a transfer"
+            }
+            Difference::QueuedRequests => {
+                "A request counts for terms and timers once the server has answered it"
+            }
+            Difference::RefusalKeepsTerm => {
+                "A server enters the term of each request, unless it refuses its vote"
+            }
+            Difference::PreVoteIgnoresLeader => {
+                "A server that hears from its leader must deny pre-votes if check quorum is on"
+            }
+        }
+    }
+}
+
+/// What a quorum decides.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum QuorumFor {
+    /// That a candidate leads.
+    Election,
+    /// That an entry is committed, or that a leader still leads.
+    Commit,
+}
+
+/// Whether the first servers are a quorum of the second, which are one set of voters.
+pub type QuorumRule = fn(QuorumFor, NodeSet, NodeSet) -> bool;
+
+/// The differences that a system declares. The default has none.
+#[derive(Clone, Debug, Default)]
+pub struct Dialect {
+    differences: Vec<(Difference, &'static str)>,
+    quorum: Option<(QuorumRule, &'static str)>,
+}
+
+impl Dialect {
+    /// Declares a difference. `source` is the place where the system's authors state it.
+    #[must_use]
+    pub fn with(mut self, difference: Difference, source: &'static str) -> Dialect {
+        self.differences.push((difference, source));
+        self
+    }
+
+    /// Replaces majorities with another rule. If its quorums do not overlap, other checks fail.
+    #[must_use]
+    pub fn with_quorum(self, rule: QuorumRule, source: &'static str) -> Dialect {
+        Dialect { quorum: Some((rule, source)), ..self }
+    }
+
+    /// Whether the system declares this difference.
+    #[inline]
+    pub fn has(&self, difference: Difference) -> bool {
+        self.differences.iter().any(|(declared, _)| *declared == difference)
+    }
+
+    /// `None`: a quorum is a majority.
+    pub fn quorum(&self) -> Option<QuorumRule> {
+        self.quorum.map(|(rule, _)| rule)
+    }
+
+    /// Each rule that replaces one of the thesis, with its source.
+    pub fn rules(&self) -> Vec<(&'static str, &'static str)> {
+        let quorum = self.quorum.map(|(_, source)| ("The system defines its quorums", source));
+        self.differences.iter().map(|(it, source)| (it.rule(), *source)).chain(quorum).collect()
+    }
+}

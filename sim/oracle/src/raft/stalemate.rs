@@ -1,0 +1,83 @@
+//! Says what keeps a group from making progress, as far as the ghost state shows it.
+//!
+//! Many causes end in the same timeout. These words tell their failures apart.
+
+use crate::ghost::{GhostServer, GhostState, Memory};
+use labrpc::sim::NodeSet;
+use labrpc::{NodeId, Role};
+use sim_model::system::QuorumFor;
+
+/// The end of the message of a timeout: the shape of the stalemate, if it is a known one, and a line
+/// for each running server. `reach` returns the running servers with which a server can exchange
+/// messages, itself included.
+#[doc(hidden)]
+pub fn describe_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> String {
+    let line = |(node, server): (NodeId, &GhostServer)| {
+        let Memory { term, role, log, commit, .. } = server.memory.as_ref()?;
+        let (last, last_term, applied) = (log.last(), log.last_term(), server.applied);
+        Some(format!(
+            "\n    {node}: {role:?} in {term}, log to {last} of {last_term}, commit {commit}, applied \
+             {applied}, voters {}, reaches {}",
+            known.quorums_of(node),
+            reach(node)
+        ))
+    };
+    let shape = find_stalemate(known, reach).map(|shape| format!("; {shape}"));
+    shape.into_iter().chain(known.servers().filter_map(line)).collect()
+}
+
+fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Option<String> {
+    let running = || known.servers().filter_map(|(node, it)| Some((node, it.memory.as_ref()?)));
+    running().next()?;
+    let is_voter = |node| known.configuration_of(node).voters.contains(node);
+    let leaders = running().filter(|(_, memory)| memory.role == Role::Leader);
+    let leaders = leaders.filter(|(node, _)| known.quorums_of(*node).suffice(reach(*node)));
+    if let Some((leader, memory)) = leaders.max_by_key(|(_, memory)| memory.term) {
+        if !is_voter(leader) && !known.configuration().voters.contains(leader) {
+            return Some(format!("{leader} still leads, although it is no voter"));
+        }
+        let members = known.configuration_of(leader).members.and(reach(leader));
+        let mut followers = running().filter(|(node, _)| members.contains(*node));
+        let (node, behind) =
+            followers.find(|(_, it)| it.term > memory.term || it.log.last() < memory.log.base)?;
+        return Some(if behind.term > memory.term {
+            format!("{node} is in a later term than its leader")
+        } else {
+            format!("{node} still lacks the snapshot of its leader")
+        });
+    }
+    let end = |node| known.memory(node).map(|it| (it.log.last_term(), it.log.last()));
+    let can_win = |node: &NodeId| {
+        let votes = reach(*node).iter().filter(|voter| end(*voter) <= end(*node)).collect();
+        known.quorums_of(*node).unmet(QuorumFor::Election, votes).is_none()
+    };
+    let winners = NodeSet::from_iter(running().map(|(node, _)| node).filter(can_win));
+    let candidates = NodeSet::from_iter(winners.iter().filter(|node| is_voter(*node)));
+    if winners.is_empty() {
+        return Some("no server reaches enough voters with a log that lets it win".into());
+    } else if candidates.is_empty() {
+        return Some(format!(
+            "only {winners} could win an election, but is no voter in its own view"
+        ));
+    }
+    let voters_of = |node| known.configuration_of(node).voters.and(reach(node));
+    let among = |has: &dyn Fn(NodeId, NodeId) -> bool| {
+        candidates
+            .iter()
+            .find_map(|node| Some((node, voters_of(node).iter().find(|it| has(node, *it))?)))
+    };
+    let is_preempted = |node: &NodeId| known.server(*node).campaigns.count_ones() <= 2;
+    let is_stranger = |node, voter| !known.configuration_of(voter).voters.contains(node);
+    let is_longer = |node, voter| {
+        end(node).zip(end(voter)).is_some_and(|(own, its)| own.0 > its.0 && own.1 <= its.1)
+    };
+    Some(if let Some(node) = candidates.iter().find(is_preempted) {
+        format!("{node} could win an election, but follows one new term after another")
+    } else if let Some((node, voter)) = among(&is_stranger) {
+        format!("{node} could win an election, but is no voter in the view of {voter}")
+    } else if let Some((node, voter)) = among(&is_longer) {
+        format!("{node} could win an election, with a later but no longer log than {voter}")
+    } else {
+        format!("{candidates} could win an election, but does not")
+    })
+}
