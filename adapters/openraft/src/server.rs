@@ -1,0 +1,170 @@
+//! Starts a server, and uses `Raft` as an application does.
+
+use crate::events::ServerParts;
+use crate::log::DiskLog;
+use crate::machine::ServiceMachine;
+use crate::network::{self, LinkFactory};
+use crate::settings::{self, RETAIN, SAVE_COMMITTED};
+use crate::types::{self, Types, position};
+use bytes::Bytes;
+use futures::channel::oneshot;
+use futures::future::{BoxFuture, Either, select};
+use labrpc::{Role, lock};
+use openraft::{ChangeMembers, EmptyNode, Raft};
+use sim::prelude::{Booted, Env, Index, NodeId, PeerSetup, RaftPeer, Term};
+use sim_library::{CLIENT, KvService, LogId, LogStore, MemberChange, next_change, seeded_select};
+use std::pin::pin;
+use std::sync::Arc;
+
+pub async fn boot(env: Env, setup: PeerSetup) -> Result<Booted, String> {
+    if u64::from(env.id().0) >= types::IDS {
+        return Err(format!("the adapter supports only servers with ids below {}", types::IDS));
+    }
+    let config = Arc::new(settings::config(&env, &setup.knobs)?);
+    let (store, service) = (LogStore::open(&env).await?, KvService::new(&env, &setup));
+    let found = store.image().clone();
+    let parts = Arc::new(ServerParts {
+        env: env.clone(),
+        setup,
+        store,
+        service,
+        notes: Default::default(),
+    });
+    let (log, machine) = (DiskLog(parts.clone()), ServiceMachine::new(parts.clone()));
+    if let Some((index, _)) = found.commit.filter(|commit| *commit > found.covered()) {
+        parts.set_commit(index);
+    }
+    let raft = Raft::new(env.id().0, config, LinkFactory(env.clone()), log, machine).await;
+    let raft = raft.map_err(|error| error.to_string())?;
+    // A leader resumes its term.
+    let (term, candidate, committed) = found.vote;
+    let leads = (candidate, committed) == (Some(env.id()), 1);
+    parts.set_role(if leads { Role::Leader } else { Role::Follower }, term);
+    if found == Default::default() && parts.setup.voters.contains(&env.id()) {
+        raft.initialize(types::ids(&parts.setup.voters))
+            .await
+            .map_err(|error| error.to_string())?;
+    }
+    lock(&parts.notes).members_are_due = true;
+    let last_at_boot = found.last().unwrap_or_default();
+    let server = Arc::new(Application { raft, parts, last_at_boot, change: Default::default() });
+    env.spawn(server.clone().accept());
+    env.spawn(server.clone().watch());
+    Ok(sim_library::booted(env, server))
+}
+
+struct Application {
+    raft: Raft<Types>,
+    parts: Arc<ServerParts>,
+    last_at_boot: LogId,
+    /// The term in which a change of the membership is under way.
+    change: std::sync::Mutex<Option<Term>>,
+}
+
+impl Application {
+    async fn accept(self: Arc<Self>) {
+        let ServerParts { env, service, .. } = &*self.parts;
+        loop {
+            let (request, server) = (env.accept().await, self.clone());
+            if request.kind == CLIENT {
+                service.serve(server, request);
+                continue;
+            }
+            env.spawn(async move {
+                if let Some(reply) = network::answer(&server.raft, &request).await {
+                    server.parts.env.reply(&request, reply);
+                }
+            });
+        }
+    }
+
+    async fn watch(self: Arc<Self>) {
+        let ServerParts { env, service, setup, .. } = &*self.parts;
+        let (metrics, data) = (self.raft.metrics(), self.raft.data_metrics());
+        loop {
+            env.sleep(setup.knobs.heartbeat.0).await;
+            self.parts.report(&metrics.borrow(), data.borrow().last_log.map(position));
+            // The library's own policy counts only entries, and only at a commit.
+            if service.is_snapshot_due() {
+                _ = self.raft.trigger().snapshot().await;
+            }
+        }
+    }
+
+    fn next_change(&self, wanted: &[NodeId]) -> Option<MemberChange> {
+        let metrics = self.raft.metrics().borrow().clone();
+        let (stored, commit) = (&metrics.membership_config, lock(&self.parts.notes).commit);
+        // A leader knows what is committed once it has applied an entry of its term and its boot.
+        let applied = position(metrics.last_applied);
+        if applied.1 != self.state().0
+            || self.is_reverted()
+            || *stored.log_id() > metrics.last_applied
+        {
+            return None;
+        }
+        let current = metrics.replication?.into_iter().filter(|it| position(it.1).0 >= commit);
+        let current = current.map(|(id, _)| NodeId(id)).collect();
+        next_change(&types::members(stored.membership()), wanted, current, true)
+    }
+
+    /// Whether a resumed leader may have applied more before its restart.
+    fn is_reverted(&self) -> bool {
+        let (index, term) = self.last_at_boot;
+        term == self.state().0 && self.parts.service.applied() < index
+    }
+}
+
+impl RaftPeer for Application {
+    fn start(&self, command: Bytes) -> BoxFuture<'_, Option<LogId>> {
+        Box::pin(async move {
+            let (sender, appended) = oneshot::channel();
+            lock(&self.parts.notes).proposals.push((command.clone(), sender));
+            let place = match select(appended, pin!(self.raft.client_write(command))).await {
+                Either::Left((place, _)) => place.ok(),
+                Either::Right(_) => None,
+            };
+            lock(&self.parts.notes).proposals.retain(|(_, sender)| !sender.is_canceled());
+            place
+        })
+    }
+
+    fn state(&self) -> (Term, bool) {
+        let role = lock(&self.parts.notes).role;
+        role.map(|(role, term)| (term, role == Role::Leader)).unwrap_or_default()
+    }
+
+    fn snapshot(&self, _: Index, _: Bytes) {}
+
+    fn reconcile_membership(&self, voters: Vec<NodeId>) -> BoxFuture<'_, Option<bool>> {
+        Box::pin(async move {
+            let term = Some(self.state().0).filter(|term| *lock(&self.change) != Some(*term))?;
+            let change = match self.next_change(&voters)? {
+                MemberChange::Done => return Some(true),
+                MemberChange::AddLearner(id) => {
+                    ChangeMembers::AddNodes([(id.0, EmptyNode {})].into())
+                }
+                MemberChange::RemoveLearner(id) => ChangeMembers::RemoveNodes([id.0].into()),
+                MemberChange::SetVoters(ids) | MemberChange::LeaveJoint(ids) => {
+                    ChangeMembers::ReplaceAllVoters(ids.iter().map(|id| id.0).collect())
+                }
+            };
+            *lock(&self.change) = Some(term);
+            let result =
+                self.raft.change_membership(change, RETAIN.get(&self.parts.env) == 1).await;
+            lock(&self.change).take_if(|it| *it == term);
+            result.ok().map(|_| false)
+        })
+    }
+
+    fn read(&self) -> BoxFuture<'_, Option<Index>> {
+        Box::pin(async move {
+            let ServerParts { env, service, .. } = &*self.parts;
+            // The documentation of `save_committed` leaves this case to the application.
+            if SAVE_COMMITTED.get(env) < 2 && self.is_reverted() {
+                return None;
+            }
+            seeded_select(env.now().nanos(), self.raft.ensure_linearizable()).await.ok()?;
+            Some(service.applied())
+        })
+    }
+}
