@@ -30,6 +30,8 @@ pub struct ServerNotes {
     matched: BTreeMap<u32, Index>,
     /// Commands whose proposers wait for their place in the log.
     pub proposals: Vec<(Bytes, oneshot::Sender<LogId>)>,
+    /// Requests of other servers that the library has not answered.
+    pub open_requests: usize,
     /// A purge that waits for its snapshot.
     pub purge: Option<LogId>,
 }

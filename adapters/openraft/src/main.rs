@@ -50,7 +50,7 @@ impl SystemUnderTest for Openraft {
 
     fn dialect(&self) -> Dialect {
         Dialect::default()
-            .with(Difference::JointConsensus, "`docs::cluster_control::joint_consensus`")
+            .with(Difference::JointConsensus, "`docs::data::extended_membership`")
             .with(Difference::LogStartsAtZero, "`docs::cluster_control::cluster_formation`")
             .with(
                 Difference::CandidateInTerm,
@@ -58,6 +58,11 @@ impl SystemUnderTest for Openraft {
             )
             .with(Difference::LeaderResumesTerm, "`Engine::startup`")
             .with(Difference::SoleVoterCampaignsAtOnce, "`RaftCore::handle_tick_election`")
+            .with(
+                Difference::TruncatesBeforeSnapshot,
+                "`docs::protocol::replication::snapshot_replication`",
+            )
+            .with(Difference::LeaseRefusesVotes, "`docs::protocol::replication::leader_lease`")
             .with(Difference::QueuedRequests, "`docs::internal::threading`")
             .with(Difference::RefusalKeepsTerm, "`Engine::handle_vote_req`")
     }

@@ -1,6 +1,6 @@
 //! Both ends of openraft's calls, on the simulated network.
 
-use crate::settings::{PARTIAL, UNREACHABLE};
+use crate::settings::{GUARD, PARTIAL, UNREACHABLE};
 use crate::types::{Types, position, term};
 use crate::wire::{APPEND, ChunkResult, Replied, SNAPSHOT, VOTE};
 use bytes::Bytes;
@@ -56,6 +56,12 @@ impl RaftNetwork<Types> for LinkTo {
         mut request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Called<AppendEntriesResponse<u32>> {
+        // The library continues to replicate after its leadership, from a log that has changed.
+        let is_foreign =
+            request.entries.iter().any(|it| it.log_id.leader_id > request.vote.leader_id);
+        if is_foreign && GUARD.get(&self.env) == 1 {
+            return std::future::pending().await;
+        }
         let limit = PARTIAL.get(&self.env) as usize;
         let last_sent = (1..request.entries.len()).contains(&limit).then(|| {
             request.entries.truncate(limit);

@@ -4,7 +4,7 @@ use crate::events::ServerParts;
 use crate::log::DiskLog;
 use crate::machine::ServiceMachine;
 use crate::network::{self, LinkFactory};
-use crate::settings::{self, RETAIN, SAVE_COMMITTED};
+use crate::settings::{self, RETAIN, TRIGGERS};
 use crate::types::{self, Types, position};
 use bytes::Bytes;
 use futures::channel::oneshot;
@@ -15,6 +15,7 @@ use sim::prelude::{Booted, Env, Index, NodeId, PeerSetup, RaftPeer, Term};
 use sim_library::{CLIENT, KvService, LogId, LogStore, MemberChange, next_change, seeded_select};
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 pub async fn boot(env: Env, setup: PeerSetup) -> Result<Booted, String> {
     if u64::from(env.id().0) >= types::IDS {
@@ -50,6 +51,9 @@ pub async fn boot(env: Env, setup: PeerSetup) -> Result<Booted, String> {
     let server = Arc::new(Application { raft, parts, last_at_boot, change: Default::default() });
     env.spawn(server.clone().accept());
     env.spawn(server.clone().watch());
+    if TRIGGERS.get(&env) == 1 {
+        env.spawn(server.clone().operate());
+    }
     Ok(sim_library::booted(env, server))
 }
 
@@ -70,10 +74,12 @@ impl Application {
                 service.serve(server, request);
                 continue;
             }
+            lock(&self.parts.notes).open_requests += 1;
             env.spawn(async move {
                 if let Some(reply) = network::answer(&server.raft, &request).await {
                     server.parts.env.reply(&request, reply);
                 }
+                lock(&server.parts.notes).open_requests -= 1;
             });
         }
     }
@@ -88,6 +94,23 @@ impl Application {
             if service.is_snapshot_due() {
                 _ = self.raft.trigger().snapshot().await;
             }
+        }
+    }
+
+    async fn operate(self: Arc<Self>) {
+        let (ServerParts { env, service, .. }, trigger) = (&*self.parts, self.raft.trigger());
+        let mut rng = env.rng("operator");
+        loop {
+            env.sleep(Duration::from_millis(rng.below(2_000))).await;
+            _ = match rng.below(4) {
+                0 if service.applied() > Index(0) => trigger.snapshot().await,
+                1 => trigger.purge_log(service.applied().0).await,
+                // A follower's campaign would disrupt its leader on purpose.
+                2 if self.state().1 && lock(&self.parts.notes).open_requests == 0 => {
+                    trigger.elect().await
+                }
+                _ => trigger.heartbeat().await,
+            };
         }
     }
 
@@ -159,8 +182,9 @@ impl RaftPeer for Application {
     fn read(&self) -> BoxFuture<'_, Option<Index>> {
         Box::pin(async move {
             let ServerParts { env, service, .. } = &*self.parts;
-            // The documentation of `save_committed` leaves this case to the application.
-            if SAVE_COMMITTED.get(env) < 2 && self.is_reverted() {
+            // The documentation of `save_committed` leaves this case to the application. Even with
+            // a synced commit index, a follower can have applied more.
+            if self.is_reverted() {
                 return None;
             }
             seeded_select(env.now().nanos(), self.raft.ensure_linearizable()).await.ok()?;

@@ -43,6 +43,16 @@ pub const BUILD_DELAY: OwnSetting = OwnSetting::new(
     &[0, 0, 20, 300],
     "the longest time that the building of a snapshot takes",
 );
+pub const GUARD: OwnSetting = OwnSetting::new(
+    "openraft.guard_appends",
+    &[1, 0],
+    "1: the network drops a request with an entry of a later leader than its sender",
+);
+pub const TRIGGERS: OwnSetting = OwnSetting::new(
+    "openraft.triggers",
+    &[0, 0, 0, 1],
+    "1: an operator calls the functions of `Raft::trigger` at random",
+);
 pub const PARTIAL: OwnSetting = OwnSetting::new(
     "openraft.partial_appends",
     &[0, 0, 0, 2],
@@ -59,6 +69,8 @@ pub const ALL: &[OwnSetting] = &[
     EAGER_PURGE,
     APPLY_DELAY,
     BUILD_DELAY,
+    GUARD,
+    TRIGGERS,
     PARTIAL,
 ];
 

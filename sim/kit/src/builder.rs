@@ -6,7 +6,7 @@ use labrpc::sim::{DurationRange, NetConditions, SimDuration};
 use sim_model::plan::{Client, Knobs, MessageClass, Op, Plan, Selector};
 use sim_model::system::front_end::front_end;
 use sim_model::system::ring::{RingCapabilities, RingSystem};
-use sim_model::system::{Capabilities, SystemUnderTest};
+use sim_model::system::{Capabilities, Dialect, SystemUnderTest};
 use std::sync::Arc;
 
 /// The course's election timeout: the time within which a leader must be elected.
@@ -25,6 +25,8 @@ pub struct PlanBuilder {
     pub rng: Rng,
     /// What the system under test supports.
     pub abilities: Capabilities,
+    /// How the system differs from the Raft of the thesis.
+    pub dialect: Dialect,
     /// Whether the system names the message kinds of its replies.
     pub knows_replies: bool,
     /// Whether the system names the message kinds of its requests.
@@ -65,6 +67,7 @@ impl PlanBuilder {
             seed,
             rng: Plan::rng(name, seed),
             abilities: system.capabilities(),
+            dialect: system.dialect(),
             knows_replies: Requirement::ReplyKinds.is_met(system),
             knows_requests: Requirement::RequestKinds.is_met(system),
             classes: MessageClass::ALL

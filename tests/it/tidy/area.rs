@@ -178,6 +178,7 @@ const AREAS: &[Area] = &[
         places: &[
             "sim/check/src/",
             "sim/kit/src/",
+            "sim/library/src/",
             "sim/model/src/",
             "sim/oracle/src/",
             "sim/runner/src/",
@@ -338,6 +339,13 @@ const AREAS: &[Area] = &[
     // the others.
     Area { places: &["tests/testkit/"], may_name: &[], ..AROUND },
     Area { places: &["tests/fuzz/"], may_name: ANY_DEPENDENCY, ..AROUND },
+    // Other people's libraries. Their controls and tests run without the simulator.
+    Area {
+        places: &["adapters/controls/", "adapters/*/src/main.rs"],
+        may_name: ANY_DEPENDENCY,
+        ..AROUND
+    },
+    Area { places: &["adapters/"], may_name: ANY_DEPENDENCY, ..INSIDE },
     // Compares our client with the client of another system.
     Area { places: &["scripts/etcd/"], may_name: ANY_DEPENDENCY, prints: true, ..AROUND },
     Area {

@@ -42,7 +42,7 @@ fn after_a_late_append(batch_append: bool) -> ControlCluster {
 }
 
 #[test]
-fn batch_with_gap_commits_without_a_quorum_and_loses_the_command() {
+fn misplaced_batch_commits_without_a_quorum_and_loses_the_command() {
     let applied = |batch_append| {
         let mut cluster = after_a_late_append(batch_append);
         cluster.elect(2, &[2, 3]);
@@ -58,7 +58,7 @@ fn batch_with_gap_commits_without_a_quorum_and_loses_the_command() {
 }
 
 #[test]
-fn batch_with_gap_panics_the_follower_at_the_next_heartbeat() {
+fn misplaced_batch_panics_the_follower_at_the_next_heartbeat() {
     let mut cluster = after_a_late_append(true);
     crate::panics::assert_panics("raft_log.rs:292", "to_commit 3 is out of range", || {
         heartbeat_response_of_2(&mut cluster)

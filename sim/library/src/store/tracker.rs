@@ -39,6 +39,10 @@ fn replay<'a>(
                 LogRecord::Truncate(from) if from.max(covered.next()) <= last => {
                     DurableChange::Truncated { from: from.max(covered.next()) }
                 }
+                // Entry 0 has no effect on the state.
+                LogRecord::Snapshot(snapshot) if snapshot.last.0.max(covered) == Index(0) => {
+                    continue;
+                }
                 LogRecord::Snapshot(snapshot) => {
                     let ((index, term), content) =
                         (snapshot.last, snapshot_for_checks(snapshot.state));

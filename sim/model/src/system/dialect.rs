@@ -27,6 +27,11 @@ pub enum Difference {
     RepliesWaitForDisk,
     /// A transfer of leadership shares its timer with check quorum.
     TransferRestartsTimer,
+    /// A follower whose log conflicts with a snapshot first drops all entries after its own commit
+    /// index.
+    TruncatesBeforeSnapshot,
+    /// Even without check quorum, a server that hears from a leader refuses its vote.
+    LeaseRefusesVotes,
     /// Requests wait in a queue, for example while the server writes to its disk.
     QueuedRequests,
     /// A server that refuses a vote does not enter the term of the candidate.
@@ -61,11 +66,18 @@ impl Difference {
                 "Index and term identify an entry once it is durable, or has reached another server"
             }
             Difference::RepliesWaitForDisk => {
-                "A pre-vote is judged when its request arrives. An acknowledged entry is durable, \
-                 unless a later leader has durably replaced it"
+                "A pre-vote is judged when its request arrives. A vote or an acknowledged entry is \
+                 durable, unless a later term has durably replaced it"
             }
             Difference::TransferRestartsTimer => {
                 "The time within which a leader must hear a quorum starts again with a transfer"
+            }
+            Difference::TruncatesBeforeSnapshot => {
+                "A follower may drop committed entries if a later one was committed without it, \
+                 but no change of the voters"
+            }
+            Difference::LeaseRefusesVotes => {
+                "A majority must replace a faulty leader once it no longer hears that leader"
             }
             Difference::QueuedRequests => {
                 "A request counts for terms and timers once the server has answered it"

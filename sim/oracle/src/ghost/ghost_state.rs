@@ -214,7 +214,11 @@ impl GhostState {
 
     /// The quorums of the latest committed configuration.
     pub fn quorums(&self) -> Quorums {
-        Quorums { rule: self.dialect.quorum(), ..self.configurations.at(Index(u64::MAX)).2 }
+        self.quorums_at(Index(u64::MAX))
+    }
+
+    pub(crate) fn quorums_at(&self, index: Index) -> Quorums {
+        Quorums { rule: self.dialect.quorum(), ..self.configurations.at(index).2 }
     }
 
     pub(crate) fn initial_configuration(&self) -> &Configuration {

@@ -4,7 +4,7 @@
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant, LogView};
 use labrpc::{Event, Index, NodeId, Term};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
-use sim_model::system::DurableChange;
+use sim_model::system::{Difference, DurableChange};
 use std::collections::BTreeMap;
 
 pub(super) static INFO: CheckInfo = CheckInfo {
@@ -52,6 +52,10 @@ impl Invariant for FollowerAckRetained {
                         memory.commit
                     ));
                 }
+                if precedes_snapshot(known, &memory.log, *from) {
+                    self.pending.entry(*node).or_default().push(*from);
+                    return keeps_voters(known, *node, &memory.log, *from);
+                }
                 let (term, acked) = known.server(*node).acked;
                 if term == memory.term && *from <= acked {
                     return Err(format!(
@@ -66,7 +70,10 @@ impl Invariant for FollowerAckRetained {
             Fact::Durable { node, change: DurableChange::Truncated { from } } => {
                 let server = known.server(*node);
                 let (term, acked) = server.acked;
-                if term == server.durable.term && *from <= acked {
+                if term == server.durable.term
+                    && *from <= acked
+                    && !precedes_snapshot(known, &server.durable.log, *from)
+                {
                     return Err(format!(
                         "the disk of {node} is truncated from {from}, but {acked} was acknowledged \
                          to the leader of {term}"
@@ -90,6 +97,31 @@ impl Invariant for FollowerAckRetained {
             }
             _ => Ok(()),
         }
+    }
+}
+
+/// Whether [`Difference::TruncatesBeforeSnapshot`] applies: the log begins to conflict with the
+/// committed log after `from`. So a quorum of other servers has the entries before the conflict.
+fn precedes_snapshot(known: &GhostState, log: &LogView, from: Index) -> bool {
+    known.dialect.has(Difference::TruncatesBeforeSnapshot)
+        && first_conflict(known, log) > Some(from)
+}
+
+fn first_conflict(known: &GhostState, log: &LogView) -> Option<Index> {
+    let differs = |index, term| known.committed(index).is_some_and(|it| it.term != Some(term));
+    log.iter().find(|(index, entry)| differs(*index, entry.term)).map(|(index, _)| index)
+}
+
+/// With earlier voters, a server may count a quorum that overlaps none of the current ones.
+fn keeps_voters(known: &GhostState, node: NodeId, log: &LogView, from: Index) -> CheckResult {
+    let dropped = from..first_conflict(known, log).unwrap_or(from);
+    let changes = |at: &Index| known.quorums_at(*at).sets != known.quorums_at(at.prev()).sets;
+    match log.configurations().iter().map(|it| it.0).find(|at| dropped.contains(at) && changes(at))
+    {
+        None => Ok(()),
+        Some(at) => Err(format!(
+            "{node} truncates its log from {from}, and so forgets the committed voters of {at}"
+        )),
     }
 }
 

@@ -1,1 +1,262 @@
+//! Each difference accepts its legal case only if declared, and still refuses a wrong case.
 
+use super::commit_quorum::CommitQuorum;
+use super::disruptive_server::DisruptiveServer;
+use super::election_safety::ElectionSafety;
+use super::membership_change::{MembershipChange, check_members_in_use};
+use crate::ghost::testing::{Harness, appended, heartbeat, node, packet};
+use crate::ghost::{CheckResult, Fact, Invariant, hash_of_payload};
+use labrpc::sim::{NodeSet, Packet};
+use labrpc::{Direction, EntryPayload, Event, Index, Members, Role, Term};
+use sim_model::plan::Plan;
+use sim_model::system::Difference::{self, *};
+use sim_model::system::{Dialect, DurableChange, MessageSummary, QuorumFor};
+use std::time::Duration;
+
+fn cluster<I: Invariant>(servers: u32, check: I, differences: &[Difference]) -> Harness<I> {
+    let mut it = Harness::new(servers, check);
+    it.known.dialect = differences.iter().fold(Dialect::default(), |all, it| all.with(*it, ""));
+    (1..=servers).for_each(|n| it.enter_term(n, 1, None));
+    it
+}
+
+fn members(sets: &[&[u32]]) -> Members {
+    Members::joint(sets.iter().map(|set| set.iter().copied().map(node).collect()).collect(), vec![])
+}
+
+fn change<I: Invariant>(it: &mut Harness<I>, n: u32, index: u64, sets: &[&[u32]]) -> CheckResult {
+    let (index, term, content) =
+        (Index(index), Term(1), EntryPayload::Membership(members(sets).into()));
+    it.emit(n, Event::Appended { index, term, content: content.clone() })?;
+    it.persist(n, DurableChange::Entry { index, term, content })
+}
+
+fn commit<I: Invariant>(it: &mut Harness<I>, index: u64) -> CheckResult {
+    it.emit(1, Event::Committed { index: Index(index) })
+}
+
+/// Server 2 receives a request of server 1, and then some time passes.
+fn request<I: Invariant>(it: &mut Harness<I>, wire: MessageSummary) {
+    let packet = Packet { direction: Direction::Request, ..packet(1, 2) };
+    it.observe(&Fact::Delivered { packet: &packet, wire: Some(&wire) }).unwrap();
+    it.now += Duration::from_millis(20);
+}
+
+fn reply<I: Invariant>(it: &mut Harness<I>, wire: MessageSummary) -> CheckResult {
+    let packet = Packet { direction: Direction::Reply, ..packet(2, 1) };
+    it.observe(&Fact::Sent { packet: &packet, wire: Some(&wire) })
+}
+
+fn vote_request(pre: bool) -> MessageSummary {
+    MessageSummary::VoteRequest { term: Term(2), last: Default::default(), pre }
+}
+
+const ACK: MessageSummary =
+    MessageSummary::AppendReply { term: Term(1), match_index: Some(Index(1)) };
+const JOINT: &[&[u32]] = &[&[1, 2, 3, 4, 5], &[1, 4, 5]];
+
+#[test]
+fn a_joint_configuration_needs_a_majority_of_each_set() {
+    for (servers, suffice) in [(&[1, 2, 3][..], false), (&[1, 4], false), (&[1, 2, 4], true)] {
+        let mut it = cluster(5, CommitQuorum, &[JointConsensus]);
+        it.lead(1, 1).unwrap();
+        servers.iter().for_each(|n| change(&mut it, *n, 1, JOINT).unwrap());
+        assert_eq!(commit(&mut it, 1).is_ok(), suffice, "{servers:?}");
+
+        let mut it = cluster(5, ElectionSafety::default(), &[JointConsensus]);
+        change(&mut it, 1, 1, JOINT).unwrap();
+        servers.iter().for_each(|n| it.enter_term(*n, 2, Some(1)));
+        assert_eq!(it.lead(1, 2).is_ok(), suffice, "{servers:?}");
+    }
+}
+
+#[test]
+fn a_joint_change_is_declared_and_keeps_a_set() {
+    let is_legal = |differences: &[Difference], next: &[&[u32]]| {
+        let mut it = cluster(5, MembershipChange, differences);
+        it.lead(1, 1).unwrap();
+        change(&mut it, 1, 1, JOINT)
+            .and(commit(&mut it, 1))
+            .and(change(&mut it, 1, 2, next))
+            .is_ok()
+    };
+    assert!(is_legal(&[JointConsensus], &[&[1, 4, 5]]));
+    assert!(!is_legal(&[], &[&[1, 4, 5]]) && !is_legal(&[JointConsensus], &[&[1, 2, 4, 5]]));
+}
+
+#[test]
+fn members_count_from_their_application_if_declared() {
+    let mut it = cluster(2, MembershipChange, &[MembersWhenApplied]);
+    it.lead(1, 1).and(change(&mut it, 1, 1, &[&[1]])).and(commit(&mut it, 1)).unwrap();
+    assert!(check_members_in_use(&it.known, node(1), &members(&[&[1]])).is_err());
+    assert!(change(&mut it, 1, 2, &[&[1, 2]]).unwrap_err().contains("not applied"));
+    let hash = hash_of_payload(&EntryPayload::Membership(members(&[&[1]]).into()));
+    it.observe(&Fact::Applied { node: node(1), index: Index(1), term: None, hash }).unwrap();
+    change(&mut it, 1, 2, &[&[1, 2]]).unwrap();
+    check_members_in_use(&it.known, node(1), &members(&[&[1]])).unwrap();
+}
+
+#[test]
+fn a_system_supplies_its_quorums() {
+    let flexible = |purpose, servers: NodeSet, _| {
+        servers.len() >= if purpose == QuorumFor::Commit { 2 } else { 4 }
+    };
+    let mut it = cluster(5, CommitQuorum, &[]);
+    it.known.dialect = Dialect::default().with_quorum(flexible, "");
+    it.lead(1, 1).unwrap();
+    for n in 1..=2 {
+        it.append(n, 1, 1, "a");
+        assert_eq!(commit(&mut it, 1).is_ok(), n == 2);
+    }
+    for votes in [3, 4] {
+        let mut other = cluster(5, ElectionSafety::default(), &[]);
+        other.known.dialect = it.known.dialect.clone();
+        (1..=votes).for_each(|n| other.enter_term(n, 2, Some(1)));
+        assert_eq!(other.lead(1, 2).is_ok(), votes == 4);
+    }
+}
+
+#[test]
+fn entry_0_names_the_initial_voters_and_is_applied_first() {
+    let is_legal = |differences: &[Difference], voters: &[u32]| {
+        let mut it = cluster(2, super::log_well_formed::LogWellFormed, differences);
+        let content = EntryPayload::Membership(members(&[voters]).into());
+        let zero = it.emit(1, Event::Appended { index: Index(0), term: Term(0), content });
+        zero.and(it.emit(1, appended(1, 1, "a"))).is_ok()
+    };
+    assert!(is_legal(&[LogStartsAtZero], &[1, 2]));
+    assert!(!is_legal(&[], &[1, 2]) && !is_legal(&[LogStartsAtZero], &[1]));
+    let mut it = cluster(1, super::apply_order::ApplyOrder, &[LogStartsAtZero]);
+    assert_eq!(
+        [1, 0, 0, 1].map(|index| it.apply(1, index, "a").is_ok()),
+        [false, true, false, true]
+    );
+}
+
+#[test]
+fn only_a_sole_voter_leads_without_durable_votes() {
+    let leads =
+        |servers, all: &[_]| cluster(servers, ElectionSafety::default(), all).lead(1, 1).is_ok();
+    assert!(
+        leads(1, &[SoleVoterLeadsAtOnce]) && !leads(1, &[]) && !leads(2, &[SoleVoterLeadsAtOnce])
+    );
+}
+
+#[test]
+fn a_resumed_leader_replaces_only_an_entry_that_nobody_has_seen() {
+    let is_legal = |differences: &[Difference], holders| {
+        let mut it = cluster(3, super::unique_entry::UniqueEntry::default(), differences);
+        it.lead(1, 1).unwrap();
+        (1..=holders).for_each(|n| it.emit(n, appended(1, 1, "a")).unwrap());
+        it.emit(3, appended(1, 1, "b")).is_ok()
+    };
+    assert!(
+        is_legal(&[LeaderResumesTerm], 1)
+            && !is_legal(&[], 1)
+            && !is_legal(&[LeaderResumesTerm], 2)
+    );
+}
+
+#[test]
+fn an_answer_proves_that_a_queued_request_is_handled() {
+    let refusal = MessageSummary::VoteReply { term: Term(1), granted: false, pre: false };
+    let is_legal = |differences: &[Difference], asked, answer| {
+        let mut it = cluster(2, super::term_catch_up::TermCatchUp::default(), differences);
+        request(&mut it, asked);
+        reply(&mut it, answer).is_ok()
+    };
+    let both = &[QueuedRequests, RefusalKeepsTerm];
+    assert!(is_legal(both, vote_request(false), refusal) && !is_legal(both, heartbeat(2), ACK));
+    assert!(!is_legal(&[QueuedRequests], vote_request(false), refusal));
+
+    let campaigns = |has_answered: bool, voters: &[u32]| {
+        let all = [QueuedRequests, CandidateInTerm, SoleVoterCampaignsAtOnce];
+        let mut it = cluster(2, DisruptiveServer::new(&Plan::default()), &all);
+        request(&mut it, heartbeat(1));
+        change(&mut it, 2, 1, &[voters]).unwrap();
+        has_answered.then(|| reply(&mut it, ACK).unwrap());
+        it.enter_term(2, 102, Some(2));
+        it.emit(2, Event::Role { role: Role::Candidate, term: Term(102) }).is_ok()
+    };
+    assert!(campaigns(false, &[1, 2]) && campaigns(true, &[2]) && !campaigns(true, &[1, 2]));
+}
+
+#[test]
+fn a_pre_vote_is_judged_by_the_declared_rule() {
+    let grants = |difference, check_quorum, order: [MessageSummary; 2]| {
+        let mut plan = Plan::default();
+        plan.knobs.check_quorum = check_quorum;
+        let mut it = cluster(2, DisruptiveServer::new(&plan), &[difference]);
+        order.into_iter().for_each(|wire| request(&mut it, wire));
+        reply(&mut it, MessageSummary::VoteReply { term: Term(2), granted: true, pre: true })
+            .is_ok()
+    };
+    let (early, late) = ([vote_request(true), heartbeat(1)], [heartbeat(1), vote_request(true)]);
+    assert!(grants(RepliesWaitForDisk, false, early) && !grants(RepliesWaitForDisk, false, late));
+    assert!(
+        grants(PreVoteIgnoresLeader, false, late) && !grants(PreVoteIgnoresLeader, true, early)
+    );
+}
+
+#[test]
+fn a_waiting_acknowledgement_lacks_only_what_a_later_leader_replaced() {
+    let is_legal = |differences: &[Difference], term| {
+        let mut it =
+            cluster(2, super::persist_before_send::PersistBeforeSend::default(), differences);
+        it.emit(2, appended(1, 1, "a")).unwrap();
+        it.enter_term(2, term, None);
+        it.emit(2, Event::Truncated { from: Index(1) }).and(reply(&mut it, ACK)).is_ok()
+    };
+    assert!(
+        is_legal(&[RepliesWaitForDisk], 2)
+            && !is_legal(&[RepliesWaitForDisk], 1)
+            && !is_legal(&[], 2)
+    );
+}
+
+#[test]
+fn a_transfer_delays_check_quorum_once() {
+    let leads = |differences: &[Difference], seconds| {
+        let mut plan = Plan::default();
+        plan.knobs.check_quorum = true;
+        let mut it = cluster(3, super::check_quorum::CheckQuorum::new(&plan), differences);
+        it.lead(1, 1).unwrap();
+        it.now += Duration::from_secs(1);
+        it.emit(1, Event::Transfer { to: node(2) }).unwrap();
+        it.now += Duration::from_secs(seconds);
+        it.send(1, 2, &heartbeat(1)).is_ok()
+    };
+    assert!(
+        leads(&[TransferRestartsTimer], 1) && !leads(&[TransferRestartsTimer], 2) && !leads(&[], 1)
+    );
+}
+
+#[test]
+fn a_truncation_before_a_snapshot_needs_a_conflict_and_keeps_the_voters() {
+    let is_legal = |differences: &[Difference], last_term, from| {
+        let check = super::acked_entry_retained::FollowerAckRetained::default();
+        let mut it = cluster(3, check, differences);
+        for (n, term) in [(1, 2), (2, last_term)] {
+            it.enter_term(n, 2, None);
+            change(&mut it, n, 1, &[&[1, 2]]).unwrap();
+            it.append(n, 2, 1, "a");
+            it.append(n, 3, term, "b");
+        }
+        commit(&mut it, 3).and(it.emit(2, Event::Truncated { from: Index(from) })).is_ok()
+    };
+    let declared = &[TruncatesBeforeSnapshot];
+    assert!(is_legal(declared, 1, 2) && !is_legal(&[], 1, 2));
+    assert!(!is_legal(declared, 2, 2) && !is_legal(declared, 1, 1));
+}
+
+#[test]
+fn a_waiting_vote_counts_only_behind_a_later_durable_term() {
+    for durable in [2, 3] {
+        let mut it = cluster(2, ElectionSafety::default(), &[RepliesWaitForDisk]);
+        it.enter_term(1, 2, Some(1));
+        it.enter_term(2, durable, None);
+        reply(&mut it, MessageSummary::VoteReply { term: Term(2), granted: true, pre: false })
+            .unwrap();
+        assert_eq!(it.lead(1, 2).is_ok(), durable == 3);
+    }
+}

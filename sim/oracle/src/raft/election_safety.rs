@@ -19,6 +19,7 @@ pub(super) static INFO: CheckInfo = CheckInfo {
     watches: &[
         FactKind::DurableHardState,
         FactKind::RoleEvent,
+        FactKind::VoteMessage,
         FactKind::LeaderMessage,
         FactKind::AnsweredAsLeader,
     ],
@@ -95,6 +96,16 @@ impl Invariant for ElectionSafety {
             }
             Fact::Emitted { node, event: Event::Role { role: Role::Leader, term } } => {
                 self.check_elected(known, *node, *term)
+            }
+            // The disk may skip a term. Then the voter can never vote in it again.
+            Fact::Sent {
+                packet,
+                wire: Some(MessageSummary::VoteReply { term, granted: true, pre: false }),
+            } if known.dialect.has(Difference::RepliesWaitForDisk)
+                && known.server(packet.from).durable.term > *term =>
+            {
+                self.votes.entry((*term, packet.to)).or_default().insert(packet.from);
+                Ok(())
             }
             // The runner asks each server whether it leads, because some servers emit no events.
             Fact::AnsweredAsLeader { node, term } => self.check_elected(known, *node, *term),

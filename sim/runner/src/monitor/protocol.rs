@@ -2,8 +2,10 @@
 
 use super::ledger::RunLedger;
 use crate::recording::{Insight, StateSample};
+use crate::reports::ServiceReport;
 use labrpc::sim::{EventTime, Observed, SimCommand, View};
-use labrpc::{Event, Index, NodeId, Term, Time};
+use labrpc::{EntryPayload, Event, Index, Members, NodeId, Term, Time};
+use sim_model::system::Difference;
 use sim_oracle::{Configuration, MARKS, MarkSet, Violation};
 use std::any::Any;
 
@@ -64,8 +66,8 @@ pub trait ProtocolMonitor: Any + Send {
     // --- for recordings
 
     /// The configuration that a server uses, even if it is not committed.
-    fn configuration_in_use(&mut self, node: NodeId) -> Configuration {
-        self.configuration(node)
+    fn members_in_use(&mut self, node: NodeId) -> Members {
+        Members { voters: self.configuration(node).voters.iter().collect(), learners: Vec::new() }
     }
 
     /// The coverage marks that the run has reached since the last call.
@@ -133,13 +135,28 @@ fn record(
     world: &View<'_>,
 ) {
     monitor.ledger().record_event(stamp, seen, world);
-    if let Observed::Emitted {
-        node,
-        event: Event::Recovered { .. } | Event::Truncated { .. } | Event::Installed { .. },
-    } = *seen
+    let reconfigured = match *seen {
+        Observed::Emitted { node, event } => match event {
+            Event::Recovered { .. } | Event::Truncated { .. } | Event::Installed { .. } => {
+                Some(node)
+            }
+            Event::Appended { content: EntryPayload::Membership(_), .. } => monitor
+                .ledger()
+                .system
+                .dialect()
+                .has(Difference::MembersWhenApplied)
+                .then_some(node),
+            _ => None,
+        },
+        Observed::Reported { node, report } => {
+            node.filter(|_| matches!(report.downcast_ref(), Some(ServiceReport::Uses(_))))
+        }
+        _ => None,
+    };
+    if let Some(node) = reconfigured
         && monitor.ledger().plan.group_of(node).is_some()
     {
-        let members = monitor.configuration_in_use(node);
+        let members = monitor.members_in_use(node);
         monitor.ledger().record_insight_at(stamp, Insight::Members(members));
     }
     let marks = monitor.take_new_marks();

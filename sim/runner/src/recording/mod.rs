@@ -132,7 +132,7 @@ pub enum Insight {
     /// The server's disk lost data. The changes lead from an empty disk to the rest.
     DataLost(Vec<DurableChange>),
     /// The server uses this configuration now.
-    Members(Configuration),
+    Members(labrpc::Members),
     /// A server of a ring has recovered this state.
     RingRecovered(NodeId, RingState),
     Marks(MarkSet),

@@ -6,7 +6,7 @@ use super::{Insight, MessageContent, Occurrence, RecordedEvent, Recording, SentM
 use crate::reports::{ClientReport, ServiceReport};
 use bytes::Bytes;
 use labrpc::sim::{DiskAct, DropReason};
-use labrpc::{Direction, Index, Kind, Members, NodeId, Term};
+use labrpc::{Direction, Index, Kind, NodeId, Term};
 use sim_model::plan::Plan;
 use sim_model::system::kv::LogPosition;
 use sim_model::system::ring::RingStep;
@@ -359,11 +359,7 @@ fn add_insight(plan: &Plan, event: &mut TimelineEvent, insight: &Insight) {
             event.changes.extend(empty);
             event.changes.extend(std::iter::once(&initial).chain(left).flat_map(durable_changes));
         }
-        Insight::Members(configuration) => {
-            let voters = configuration.voters.iter().collect();
-            let learners = configuration.members.minus(configuration.voters).iter().collect();
-            event.changes.push(StateChange::set("members", Members { voters, learners }));
-        }
+        Insight::Members(members) => event.changes.push(StateChange::set("members", members)),
         Insight::RingRecovered(node, state) => {
             event.changes.extend(state.keys.iter().map(|(key, it)| {
                 set_on(plan, *node, key_field(key), siblings(&it.values, !it.homes.contains(node)))

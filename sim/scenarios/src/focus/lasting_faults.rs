@@ -9,6 +9,7 @@ use sim_kit::bounds::BoundSteps;
 use sim_kit::builder::PlanBuilder;
 use sim_kit::dsl::ScriptSteps;
 use sim_model::plan::{Action, Plan, RuleAction, Selector};
+use sim_model::system::Difference;
 
 pub(super) const FOCUS: Focus = Focus {
     name: "lasting-faults",
@@ -56,7 +57,10 @@ fn lose_minority(builder: &mut PlanBuilder, plan: &mut Plan) {
         let next = || Selector::bound("next");
         plan.bind("next", if is_leader { Selector::Leader } else { faulty().not().any(1) });
         plan.bind("faulty", faulty().or(next()));
-        if (is_leader || plan.knobs.pre_vote) && builder.rng.chance(500_000) {
+        // Followers that hold a lease would keep a deaf leader that never steps down.
+        let is_kept =
+            builder.dialect.has(Difference::LeaseRefusesVotes) && !plan.knobs.check_quorum;
+        if (is_leader || plan.knobs.pre_vote) && !is_kept && builder.rng.chance(500_000) {
             // A deaf leader still sends heartbeats, so no timeout would depose it.
             plan.act(Action::Cut { from: Selector::All, to: next() });
             plan.act(Action::ClockJump { who: faulty().not(), by: SimDuration::secs(2) });

@@ -59,6 +59,18 @@ fn add_transition(rng: &mut Rng, plan: &mut Plan, from: u64) -> u64 {
         rng.pick(&[others(), others().any(1), Selector::Leader, some, more, fewer]).clone()
     };
     let ms = SimDuration::millis;
+    if rng.chance(250_000) {
+        // A minority logs a change that the operator gives up, and the others move on without it.
+        let (name, end) = (format!("minority {from}"), from + rng.in_range(1_500..=3_500));
+        let minority = Selector::bound(&name);
+        let who = rng.pick(&[Selector::Leader, Selector::Leader.or(others().any(1))]).clone();
+        plan.at(ms(from), Action::Bind { name, who });
+        plan.at(ms(from + 1), Action::Partition(vec![minority.clone(), minority.not()]));
+        plan.at(ms(from + 2), Action::Reconfigure { voters: voters(rng) });
+        plan.at(ms(from + 200), Action::Reconfigure { voters: Selector::None });
+        plan.at(ms(end), Action::Heal);
+        return end;
+    }
     if rng.chance(800_000) {
         plan.at(ms(from + 50), Action::Reconfigure { voters: voters(rng) });
     }

@@ -4,7 +4,7 @@ use super::RaftMonitor;
 use crate::monitor::{LogProgress, ProtocolMonitor, ProtocolSummary, RunLedger};
 use crate::recording::StateSample;
 use labrpc::sim::{EventTime, Observed, SimCommand, View};
-use labrpc::{Index, NodeId, Term};
+use labrpc::{Index, Members, NodeId, Term};
 use sim_oracle::{Configuration, Fact, MarkSet, Violation};
 use std::mem::take;
 
@@ -78,8 +78,11 @@ impl ProtocolMonitor for RaftMonitor {
         self.oracles.ghost_state_of_server(node).configuration().clone()
     }
 
-    fn configuration_in_use(&mut self, node: NodeId) -> Configuration {
-        self.oracles.ghost_state_of_server(node).configuration_of(node)
+    fn members_in_use(&mut self, node: NodeId) -> Members {
+        let known = self.oracles.ghost_state_of_server(node);
+        let Configuration { voters, members } = known.configuration_of(node);
+        let sets = known.quorums_of(node).sets().iter().map(|set| set.iter().collect()).collect();
+        Members::joint(sets, members.minus(voters).iter().collect())
     }
 
     #[inline(always)]
