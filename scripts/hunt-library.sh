@@ -30,6 +30,8 @@ for member in controls openraft raft-rs; do
 done
 sed 's|path = "\.\./|path = "../../../../|' "$adapters/Cargo.toml" > "$workspace/Cargo.toml"
 (
+  # Cargo gives the programs of all releases the same name.
+  if command -v flock > /dev/null; then flock 9; fi
   cd "$workspace"
   if ! cmp -s "$adapters/Cargo.lock" origin.lock; then
     cp "$adapters/Cargo.lock" Cargo.lock
@@ -39,8 +41,8 @@ sed 's|path = "\.\./|path = "../../../../|' "$adapters/Cargo.toml" > "$workspace
   fi
   cargo build --release --workspace --bin "$library-lab" --target-dir "$target" ||
     fail "cannot build the adapter against $library $version"
-)
-# A hunt that still runs keeps its own file.
-cp "$target/release/$library-lab" "$program.$$"
-mv "$program.$$" "$program"
-exec "${program#"$PWD"/}" hunt "$@"
+  # A hunt that still runs keeps its own file.
+  cp "$target/release/$library-lab" "$program.$$"
+  mv "$program.$$" "$program"
+) 9> "$target/build.lock"
+exec "${program/#"$PWD"\//./}" hunt "$@"

@@ -182,8 +182,9 @@ impl RaftPeer for Application {
     fn read(&self) -> BoxFuture<'_, Option<Index>> {
         Box::pin(async move {
             let ServerParts { env, service, .. } = &*self.parts;
-            // The documentation of `save_committed` leaves this case to the application. Even with
-            // a synced commit index, a follower can have applied more.
+            // Without a synced commit index, the library leaves this case to the application. With
+            // one, only a follower can have applied more. The library offers no reads there, but
+            // the check `read-index` counts what any server has applied.
             if self.is_reverted() {
                 return None;
             }

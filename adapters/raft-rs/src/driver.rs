@@ -222,7 +222,7 @@ impl RawDriver {
         let is_due = |read: &WaitingRead| read.index.is_some_and(|index| index <= applied);
         while let Some((context, _)) = self.reads.iter().find(|(_, read)| is_due(read)) {
             let read = self.reads.remove(&context.clone()).expect("the read was just found");
-            _ = read.answer.send(applied);
+            _ = read.answer.send(read.index.expect("the read is due"));
         }
     }
 
@@ -314,6 +314,10 @@ impl RawDriver {
                 let (handle, sent) =
                     (self.handle.clone(), self.env.sleep(self.setup.knobs.election.min.0));
                 self.env.spawn(sent.map(move |()| handle.tell(report)));
+            }
+            if self.rng.chance(settings::UNREACHABLE.get(&self.env) as u32 * 10_000) {
+                let to = message.to;
+                self.handle.tell(move |driver| driver.node.report_unreachable(to));
             }
             wire::send(&self.env, &message);
         }

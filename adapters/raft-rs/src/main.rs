@@ -62,6 +62,10 @@ impl SystemUnderTest for RaftRs {
             .with(Difference::PreVoteIgnoresLeader, "`in_lease` in `Raft::step`")
     }
 
+    fn survives_fork(&self) -> bool {
+        false
+    }
+
     fn own_settings(&self) -> &'static [OwnSetting] {
         settings::ALL
     }

@@ -41,6 +41,11 @@ pub const HOLD: OwnSetting = OwnSetting::new(
     &[1, 1, 1, 1, 1, 1, 1, 0],
     "1: the application holds the messages of a leader until its term is durable",
 );
+pub const UNREACHABLE: OwnSetting = OwnSetting::new(
+    "raft-rs.unreachable_percent",
+    &[0, 0, 0, 3],
+    "the share of messages after which the transport calls `report_unreachable`",
+);
 pub const FOLLOWER_READS: OwnSetting =
     OwnSetting::new("raft-rs.follower_reads", &[0, 0, 1], "1: followers also call `read_index`");
 pub const RETAINED: OwnSetting = OwnSetting::new(
@@ -64,6 +69,7 @@ pub const ALL: &[OwnSetting] = &[
     DEMOTE,
     STEP_DOWN,
     HOLD,
+    UNREACHABLE,
     FOLLOWER_READS,
     RETAINED,
     APPLY_DELAY,

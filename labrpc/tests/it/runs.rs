@@ -281,3 +281,26 @@ fn a_run_is_the_same_with_and_without_timers() {
         assert_eq!(run(Fork { after, ..Fork::default() }).2, digest, "timers up to e{after}");
     }
 }
+
+#[test]
+fn each_task_finds_the_environment_of_its_own_boot() {
+    let found = Arc::new(Mutex::new(Vec::new()));
+    let seen = found.clone();
+    world(1, NetConditions::default(), move |sim: SimHandle| async move {
+        let boot = boot_fn(move |env: Env| {
+            let (seen, own) = (seen.clone(), (env.id(), env.boot()));
+            env.spawn(async move {
+                Env::current().sleep(Duration::from_millis(1)).await;
+                seen.lock().unwrap().push(own == (Env::current().id(), Env::current().boot()));
+            });
+            async {}
+        });
+        start(&sim, S1, boot.clone());
+        start(&sim, S2, boot);
+        sim.sleep(Duration::from_secs(1)).await;
+        sim.execute(SimCommand::Crash { node: S1, power: false });
+        sim.execute(SimCommand::Boot { node: S1 });
+        sim.sleep(Duration::from_secs(1)).await;
+    });
+    assert_eq!(*found.lock().unwrap(), [true; 3]);
+}

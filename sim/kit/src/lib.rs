@@ -15,7 +15,7 @@ use builder::PlanBuilder;
 use sim_model::checks::CheckInfo;
 use sim_model::plan::Plan;
 use sim_model::system::front_end::front_end;
-use sim_model::system::{MessageClass, SystemUnderTest};
+use sim_model::system::{Difference, MessageClass, SystemUnderTest};
 use std::sync::Arc;
 
 /// The origin of a scenario.
@@ -268,6 +268,9 @@ impl Suite {
     }
 
     /// Builds the plan of a scenario for a seed, optionally with a planted bug.
+    ///
+    /// # Panics
+    /// If the scenario uses a setting with a dot that the system does not have.
     pub fn plan(&self, scenario: &Scenario, seed: u64, bug: Option<&str>) -> Plan {
         self.plan_by(PlanBuilder::new(scenario.name, seed, &*self.system), scenario, bug)
     }
@@ -285,8 +288,9 @@ impl Suite {
             faults::truncate_logs(&builder, &mut plan);
             faults::damage_logs(&builder, &mut plan);
         }
-        // Membership changes ask for one of both. A system can ignore only pre-vote unnoticed.
-        if builder.abilities.membership && !builder.abilities.check_quorum {
+        // Membership changes ask for one of both knobs. A lease serves instead, and no check
+        // demands pre-votes.
+        if builder.dialect.has(Difference::LeaseRefusesVotes) && !builder.abilities.check_quorum {
             plan.knobs.pre_vote |= std::mem::take(&mut plan.knobs.check_quorum);
         }
         for setting in self.system.own_settings() {
@@ -294,6 +298,9 @@ impl Suite {
             if scenario.origin == Origin::Swarm && value != setting.values[0] {
                 plan.set(setting.name, value);
             }
+        }
+        if let Err(why) = plan.check_own_settings(self.system.own_settings()) {
+            panic!("the scenario `{}` is invalid: {why}", scenario.name);
         }
         plan.suite = self.name.into();
         plan.bug = bug.map(String::from);

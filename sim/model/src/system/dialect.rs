@@ -45,8 +45,8 @@ impl Difference {
     pub fn rule(self) -> &'static str {
         match self {
             Difference::JointConsensus => {
-                "A change may add or drop a whole set of voters if it keeps another set. Elections \
-                 and commits need a quorum of each set"
+                "A change may add or drop a whole set of voters if it keeps another set, also before \
+                 the first commit of a term. Elections and commits need a quorum of each set"
             }
             Difference::MembersWhenApplied => {
                 "Elections and commits count by the last configuration that the server has \
@@ -73,14 +73,15 @@ impl Difference {
                 "The time within which a leader must hear a quorum starts again with a transfer"
             }
             Difference::TruncatesBeforeSnapshot => {
-                "A follower may drop committed entries if a later one was committed without it, \
-                 but no change of the voters"
+                "A follower whose log conflicts with a snapshot may drop all after its commit \
+                 index, even if acknowledged, but no committed change of the voters"
             }
             Difference::LeaseRefusesVotes => {
                 "A majority must replace a faulty leader once it no longer hears that leader"
             }
             Difference::QueuedRequests => {
-                "A request counts for terms and timers once the server has answered it"
+                "A request counts for terms and timers once the server has answered it. Nothing \
+                 shows when a reply is handled, so only progress demands that its term is adopted"
             }
             Difference::RefusalKeepsTerm => {
                 "A server enters the term of each request, unless it refuses its vote"

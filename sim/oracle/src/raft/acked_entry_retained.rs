@@ -4,7 +4,7 @@
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant, LogView};
 use labrpc::{Event, Index, NodeId, Term};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
-use sim_model::system::{Difference, DurableChange};
+use sim_model::system::{Difference, DurableChange, MessageSummary};
 use std::collections::BTreeMap;
 
 pub(super) static INFO: CheckInfo = CheckInfo {
@@ -16,7 +16,12 @@ pub(super) static INFO: CheckInfo = CheckInfo {
     lesson: "AppendEntries may arrive late or twice. An old message lacks the entries that the \
              leader has sent since, and that is no conflict. Compare the terms entry by entry, and \
              truncate only at a conflict, and never for a message of an earlier term.",
-    watches: &[FactKind::RecoveredEvent, FactKind::TruncatedEvent, FactKind::DurableTruncation],
+    watches: &[
+        FactKind::RecoveredEvent,
+        FactKind::TruncatedEvent,
+        FactKind::DurableTruncation,
+        FactKind::Delivered,
+    ],
     when: When::Before,
     needs: Needs::Nothing,
 };
@@ -30,6 +35,8 @@ pub struct FollowerAckRetained {
     /// removed entry. The truncation was checked when it was made, so it is not checked again on
     /// disk.
     pending: BTreeMap<NodeId, Vec<Index>>,
+    /// The latest entry that a snapshot for each server has covered.
+    offered: BTreeMap<NodeId, Index>,
 }
 
 impl Invariant for FollowerAckRetained {
@@ -37,7 +44,33 @@ impl Invariant for FollowerAckRetained {
         &INFO
     }
 
+    #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
+        let Fact::Delivered { packet, wire } = fact else { return self.check(known, fact) };
+        if let Some(MessageSummary::Install { last, .. }) = wire {
+            let offered = self.offered.entry(packet.to).or_default();
+            *offered = last.0.max(*offered);
+        }
+        Ok(())
+    }
+}
+
+impl FollowerAckRetained {
+    /// Whether [`Difference::TruncatesBeforeSnapshot`] applies: the log conflicts with a snapshot,
+    /// and only after `from`. So a quorum of other servers has the entries before the conflict.
+    fn precedes_snapshot(
+        &self,
+        known: &GhostState,
+        node: NodeId,
+        log: &LogView,
+        from: Index,
+    ) -> bool {
+        let is_covered = |conflict| conflict > from && self.offered.get(&node) >= Some(&conflict);
+        known.dialect.has(Difference::TruncatesBeforeSnapshot)
+            && first_conflict(known, log).is_some_and(is_covered)
+    }
+
+    fn check(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
             // The server has read its disk: truncations of an earlier boot are void.
             Fact::Emitted { node, event: Event::Recovered { .. } } => {
@@ -52,7 +85,9 @@ impl Invariant for FollowerAckRetained {
                         memory.commit
                     ));
                 }
-                if precedes_snapshot(known, &memory.log, *from) {
+                if *from == memory.commit.next()
+                    && self.precedes_snapshot(known, *node, &memory.log, *from)
+                {
                     self.pending.entry(*node).or_default().push(*from);
                     return keeps_voters(known, *node, &memory.log, *from);
                 }
@@ -72,7 +107,7 @@ impl Invariant for FollowerAckRetained {
                 let (term, acked) = server.acked;
                 if term == server.durable.term
                     && *from <= acked
-                    && !precedes_snapshot(known, &server.durable.log, *from)
+                    && !self.precedes_snapshot(known, *node, &server.durable.log, *from)
                 {
                     return Err(format!(
                         "the disk of {node} is truncated from {from}, but {acked} was acknowledged \
@@ -98,13 +133,6 @@ impl Invariant for FollowerAckRetained {
             _ => Ok(()),
         }
     }
-}
-
-/// Whether [`Difference::TruncatesBeforeSnapshot`] applies: the log begins to conflict with the
-/// committed log after `from`. So a quorum of other servers has the entries before the conflict.
-fn precedes_snapshot(known: &GhostState, log: &LogView, from: Index) -> bool {
-    known.dialect.has(Difference::TruncatesBeforeSnapshot)
-        && first_conflict(known, log) > Some(from)
 }
 
 fn first_conflict(known: &GhostState, log: &LogView) -> Option<Index> {

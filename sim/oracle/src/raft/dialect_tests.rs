@@ -233,7 +233,7 @@ fn a_transfer_delays_check_quorum_once() {
 
 #[test]
 fn a_truncation_before_a_snapshot_needs_a_conflict_and_keeps_the_voters() {
-    let is_legal = |differences: &[Difference], last_term, from| {
+    let is_legal = |differences: &[Difference], last_term, covered, from| {
         let check = super::acked_entry_retained::FollowerAckRetained::default();
         let mut it = cluster(3, check, differences);
         for (n, term) in [(1, 2), (2, last_term)] {
@@ -242,11 +242,15 @@ fn a_truncation_before_a_snapshot_needs_a_conflict_and_keeps_the_voters() {
             it.append(n, 2, 1, "a");
             it.append(n, 3, term, "b");
         }
+        let last = (Index(covered), Term(2));
+        request(&mut it, MessageSummary::Install { term: Term(2), last, chunk: (0, 0) });
+        it.emit(2, Event::Committed { index: Index(from - 1) }).unwrap();
         commit(&mut it, 3).and(it.emit(2, Event::Truncated { from: Index(from) })).is_ok()
     };
     let declared = &[TruncatesBeforeSnapshot];
-    assert!(is_legal(declared, 1, 2) && !is_legal(&[], 1, 2));
-    assert!(!is_legal(declared, 2, 2) && !is_legal(declared, 1, 1));
+    assert!(is_legal(declared, 1, 3, 2) && !is_legal(&[], 1, 3, 2));
+    assert!(!is_legal(declared, 2, 3, 2) && !is_legal(declared, 1, 2, 2));
+    assert!(!is_legal(declared, 1, 3, 1));
 }
 
 #[test]

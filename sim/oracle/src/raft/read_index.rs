@@ -19,6 +19,7 @@
 //! - Only a transfer of leadership does not wait for that time. It ends the lease for the rest of
 //!   the term.
 
+use super::stalemate::removed_leader;
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
 use labrpc::Event;
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
@@ -59,10 +60,14 @@ impl Invariant for ReadIndex {
                     )),
                 }
             }
-            Fact::ReadIndexReceived { index, floor, .. } if index < floor => Err(format!(
-                "a read is answered at {index}, but a service had applied {floor} before the read \
-                 began"
-            )),
+            Fact::ReadIndexReceived { index, floor, .. } if index < floor => {
+                let cause = known.servers().find_map(|(node, _)| removed_leader(known, node));
+                Err(format!(
+                    "a read is answered at {index}, but a service had applied {floor} before the \
+                     read began{}",
+                    cause.map_or_else(String::new, |cause| format!("; {cause}"))
+                ))
+            }
             Fact::ReadIndexReceived { index, applied, .. } if applied < index => Err(format!(
                 "a read is answered at {index}, but its service has applied only up to {applied}"
             )),

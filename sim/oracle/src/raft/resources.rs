@@ -181,7 +181,13 @@ impl Invariant for ResourceBounds {
             Fact::Durable { node, change } => {
                 self.applied[node.slot()].disk_wrote(known.stamp.at);
                 if self.threshold_bytes.is_some() {
-                    self.log_bytes[node.slot()].learn(change);
+                    let log = &mut self.log_bytes[node.slot()];
+                    log.learn(change);
+                    if matches!(change, DurableChange::Snapshot { .. }) {
+                        // A snapshot that conflicts with the log also replaces the entries after it.
+                        let from = known.server(*node).durable.log.last().next();
+                        log.learn(&DurableChange::Truncated { from });
+                    }
                 }
                 Ok(())
             }

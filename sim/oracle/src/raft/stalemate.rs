@@ -26,6 +26,13 @@ pub fn describe_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet)
     shape.into_iter().chain(known.servers().filter_map(line)).collect()
 }
 
+/// Says so if the server leads after a committed change has removed it.
+pub(super) fn removed_leader(known: &GhostState, node: NodeId) -> Option<String> {
+    let voters = known.configuration_of(node).voters.or(known.configuration().voters);
+    (known.memory(node)?.role == Role::Leader && !voters.contains(node))
+        .then(|| format!("{node} still leads, although it is no voter"))
+}
+
 fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Option<String> {
     let running = || known.servers().filter_map(|(node, it)| Some((node, it.memory.as_ref()?)));
     running().next()?;
@@ -33,8 +40,8 @@ fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Opti
     let leaders = running().filter(|(_, memory)| memory.role == Role::Leader);
     let leaders = leaders.filter(|(node, _)| known.quorums_of(*node).suffice(reach(*node)));
     if let Some((leader, memory)) = leaders.max_by_key(|(_, memory)| memory.term) {
-        if !is_voter(leader) && !known.configuration().voters.contains(leader) {
-            return Some(format!("{leader} still leads, although it is no voter"));
+        if let Some(text) = removed_leader(known, leader) {
+            return Some(text);
         }
         let members = known.configuration_of(leader).members.and(reach(leader));
         let mut followers = running().filter(|(node, _)| members.contains(*node));
@@ -67,14 +74,17 @@ fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Opti
             .find_map(|node| Some((node, voters_of(node).iter().find(|it| has(node, *it))?)))
     };
     let is_preempted = |node: &NodeId| known.server(*node).campaigns.count_ones() <= 2;
-    let is_stranger = |node, voter| !known.configuration_of(voter).voters.contains(node);
+    let term = |node| known.memory(node).map(|it| it.term);
+    let is_stranger = |node, voter| {
+        !known.configuration_of(voter).voters.contains(node) && term(voter) >= term(node)
+    };
     let is_longer = |node, voter| {
         end(node).zip(end(voter)).is_some_and(|(own, its)| own.0 > its.0 && own.1 <= its.1)
     };
     Some(if let Some(node) = candidates.iter().find(is_preempted) {
         format!("{node} could win an election, but follows one new term after another")
     } else if let Some((node, voter)) = among(&is_stranger) {
-        format!("{node} could win an election, but is no voter in the view of {voter}")
+        format!("{node} could win an election, but {voter} lacks it as a voter and keeps ahead")
     } else if let Some((node, voter)) = among(&is_longer) {
         format!("{node} could win an election, with a later but no longer log than {voter}")
     } else {

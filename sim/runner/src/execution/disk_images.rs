@@ -61,7 +61,7 @@ impl PlanRunner {
     pub fn can_be_spared(&self, node: NodeId) -> bool {
         let others = self.undamaged_servers().minus(node.into());
         let log = self.progress(node);
-        log.last <= log.commit && self.configuration(node).has_majority(others)
+        log.last <= log.commit && self.lab.with_monitor(|monitor| monitor.is_quorum(node, others))
     }
 
     /// Starts a second process under the id of a server, and ends the process after `lasts`.

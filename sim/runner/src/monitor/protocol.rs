@@ -63,6 +63,11 @@ pub trait ProtocolMonitor: Any + Send {
         Configuration { voters, members: voters }
     }
 
+    /// Whether these servers can make progress by that configuration.
+    fn is_quorum(&mut self, node: NodeId, servers: labrpc::sim::NodeSet) -> bool {
+        self.configuration(node).has_majority(servers)
+    }
+
     // --- for recordings
 
     /// The configuration that a server uses, even if it is not committed.

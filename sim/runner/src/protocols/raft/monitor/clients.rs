@@ -81,9 +81,9 @@ impl RaftMonitor {
         let (ages, server, age) = (self.ages.as_ref()?, reply.stale_from?, reply.age?);
         let plan = &self.ledger.plan;
         let place = (plan.group_of(server)?, reply.answer.positions.first()?.index);
-        let configuration = self.oracles.ghost_state_of_server(server).configuration_of(server);
+        let quorums = self.oracles.ghost_state_of_server(server).quorums_of(server);
         let nodes = (NodeId(plan.server_count() + client), server);
-        let detail = ages.check(nodes, place, age, &configuration).err()?;
+        let detail = ages.check(nodes, place, age, quorums).err()?;
         Some(runner_violation("read-age", detail, stamp))
     }
 }

@@ -78,6 +78,10 @@ impl ProtocolMonitor for RaftMonitor {
         self.oracles.ghost_state_of_server(node).configuration().clone()
     }
 
+    fn is_quorum(&mut self, node: NodeId, servers: labrpc::sim::NodeSet) -> bool {
+        self.oracles.ghost_state_of_server(node).quorums().suffice(servers)
+    }
+
     fn members_in_use(&mut self, node: NodeId) -> Members {
         let known = self.oracles.ghost_state_of_server(node);
         let Configuration { voters, members } = known.configuration_of(node);

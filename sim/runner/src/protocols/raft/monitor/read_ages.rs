@@ -8,8 +8,8 @@
 use labrpc::sim::{NodeSet, Observed, Packet, SimCommand, TRUE_RATE};
 use labrpc::{Direction, EntryPayload, Event, Index, NodeId, Role, Time};
 use sim_model::plan::{KvOp, Plan};
-use sim_model::system::MessageSummary;
-use sim_oracle::Configuration;
+use sim_model::system::{MessageSummary, QuorumFor};
+use sim_oracle::Quorums;
 use std::time::Duration;
 
 /// A server may take this long to handle a message that has arrived.
@@ -91,7 +91,7 @@ impl ReadAges {
         (client, server): (NodeId, NodeId),
         (group, index): (u32, Index),
         age: Duration,
-        configuration: &Configuration,
+        quorums: Quorums,
     ) -> Result<(), String> {
         let (heard, answered) = (&self.nodes[server.slot()], self.nodes[client.slot()].answered);
         let longest = (age.saturating_mul(TRUE_RATE) / self.slowest).saturating_add(HANDLING);
@@ -103,10 +103,10 @@ impl ReadAges {
         };
         let included = heard.commits.iter().rfind(|(commit, _)| *commit <= index);
         let has_replied = |node: &NodeId| *node == server || is_recent(heard.replies[node.slot()]);
-        let repliers: NodeSet = configuration.voters.iter().filter(has_replied).collect();
+        let repliers: NodeSet = quorums.voters().iter().filter(has_replied).collect();
         if is_recent(outdated.max(heard.excused))
             || included.is_some_and(|(_, at)| is_recent(*at))
-            || configuration.has_majority(repliers)
+            || quorums.unmet(QuorumFor::Commit, repliers).is_none()
         {
             return Ok(());
         }

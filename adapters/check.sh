@@ -1,0 +1,28 @@
+#!/usr/bin/env bash
+# Lints and builds the adapters against the releases in the lock file, and checks the findings.
+set -euo pipefail
+cd "$(dirname "$0")"
+
+cargo fmt -- --check
+rustfmt --edition 2024 --check ../sim/getrandom/src/lib.rs
+# One build both lints and compiles. The controls need no laboratory.
+CLIPPY_ARGS=-Dwarnings RUSTC_WORKSPACE_WRAPPER=$(command -v clippy-driver)
+export CLIPPY_ARGS RUSTC_WORKSPACE_WRAPPER
+cargo build --locked --target-dir target --bins --test openraft --test raft_rs
+cargo test --locked --target-dir target --quiet --test openraft --test raft_rs
+
+for library in raft-rs openraft; do
+  lab=target/debug/$library-lab
+  for plan in "$library"/plans/*.json; do
+    expected=$(sed -n "s/^$(basename "$plan" .json): //p" "$library/plans/expected.txt")
+    said=$("$lab" replay "$plan" --hang-after 900 || true)
+    if [ -z "$expected" ] || [[ $said != *"$expected"* ]]; then
+      echo "$said"
+      echo "error: the replay of $plan does not say \`$expected\`" >&2
+      exit 1
+    fi
+    echo "$plan: $expected"
+  done
+  "$lab" hunt --seeds 6 --known-from "$library/known.txt" --check-determinism --hang-after 900 \
+    --no-save --quiet
+done
