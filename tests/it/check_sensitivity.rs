@@ -64,6 +64,11 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
               that wastes entries",
     },
     SecondaryCheck {
+        check: "members-in-use",
+        detects: None,
+        reason: "only the adapters of libraries report their members; it detects a bug of openraft",
+    },
+    SecondaryCheck {
         check: "message-count",
         detects: None,
         reason: "a limit of single scenarios; a planted bug that sends more messages is also too slow",

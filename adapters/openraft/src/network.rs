@@ -1,6 +1,6 @@
 //! Both ends of openraft's calls, on the simulated network.
 
-use crate::settings::{GUARD, PARTIAL, UNREACHABLE};
+use crate::settings::{BACKOFF, GUARD, PARTIAL};
 use crate::types::{Types, position, term};
 use crate::wire::{APPEND, ChunkResult, Replied, SNAPSHOT, VOTE};
 use bytes::Bytes;
@@ -8,14 +8,15 @@ use labrpc::{Env, Event, Kind, NodeId, Request, Time};
 use openraft::error::{
     Infallible, InstallSnapshotError, RPCError, RaftError, RemoteError, Unreachable,
 };
-use openraft::network::RPCOption;
+use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
     VoteRequest, VoteResponse,
 };
-use openraft::{EmptyNode, Raft, RaftNetwork, RaftNetworkFactory};
+use openraft::{EmptyNode, LogIdOptionExt, Raft, RaftNetwork, RaftNetworkFactory};
 use serde::de::DeserializeOwned;
 use sim_library::encode;
+use std::time::Duration;
 
 type Called<T, E = Infallible> = Result<T, RPCError<u32, EmptyNode, RaftError<u32, E>>>;
 
@@ -42,7 +43,7 @@ impl LinkTo {
         option: RPCOption,
     ) -> Result<T, Unreachable> {
         // Without a deadline, the library ends the call with its own timeout.
-        let gives_up = UNREACHABLE.get(&self.env) == 1;
+        let gives_up = BACKOFF.get(&self.env) > 0;
         let deadline = if gives_up { self.env.now() + option.soft_ttl() } else { Time::NEVER };
         let reply = self.env.call(self.to, kind, body, deadline).await;
         let reply = reply.map_err(|error| Unreachable::new(&error))?;
@@ -59,7 +60,9 @@ impl RaftNetwork<Types> for LinkTo {
         // The library continues to replicate after its leadership, from a log that has changed.
         let is_foreign =
             request.entries.iter().any(|it| it.log_id.leader_id > request.vote.leader_id);
-        if is_foreign && GUARD.get(&self.env) == 1 {
+        let next = request.prev_log_id.next_index();
+        let has_gap = request.entries.first().is_some_and(|it| it.log_id.index != next);
+        if (is_foreign || has_gap) && GUARD.get(&self.env) == 1 {
             return std::future::pending().await;
         }
         let limit = PARTIAL.get(&self.env) as usize;
@@ -96,9 +99,8 @@ impl RaftNetwork<Types> for LinkTo {
         Ok(self.call(VOTE, encode(&request), option).await?)
     }
 
-    fn backoff(&self) -> openraft::network::Backoff {
-        // The default of 500 ms is longer than most election timeouts here.
-        openraft::network::Backoff::new(std::iter::repeat(std::time::Duration::from_millis(50)))
+    fn backoff(&self) -> Backoff {
+        Backoff::new(std::iter::repeat(Duration::from_millis(BACKOFF.get(&self.env))))
     }
 }
 

@@ -60,6 +60,7 @@ impl AsyncRuntime for NodeRuntime {
         false
     }
 
+    // tidy: allow(pure): the library gives this name to its source of random numbers.
     fn thread_rng() -> Rng {
         let env = Env::current();
         env.rng(&format!("openraft {}", env.next_id_in_boot()))

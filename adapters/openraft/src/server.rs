@@ -130,6 +130,14 @@ impl Application {
         next_change(&types::members(stored.membership()), wanted, current, true)
     }
 
+    /// The library notices a finished snapshot only between bursts of proposals, and leaves back
+    /// pressure to the application.
+    fn is_overloaded(&self) -> bool {
+        let ServerParts { service, store, notes, .. } = &*self.parts;
+        let uncovered = service.applied().0.saturating_sub(store.image().covered().0.0);
+        uncovered > 10 && service.is_snapshot_due() && !lock(notes).proposals.is_empty()
+    }
+
     /// Whether a resumed leader may have applied more before its restart.
     fn is_reverted(&self) -> bool {
         let (index, term) = self.last_at_boot;
@@ -140,6 +148,9 @@ impl Application {
 impl RaftPeer for Application {
     fn start(&self, command: Bytes) -> BoxFuture<'_, Option<LogId>> {
         Box::pin(async move {
+            if self.is_overloaded() {
+                return None;
+            }
             let (sender, appended) = oneshot::channel();
             lock(&self.parts.notes).proposals.push((command.clone(), sender));
             let place = match select(appended, pin!(self.raft.client_write(command))).await {

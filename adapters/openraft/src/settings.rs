@@ -18,10 +18,10 @@ const SNAPSHOT_TIMEOUT: OwnSetting = OwnSetting::new(
 );
 pub const RETAIN: OwnSetting =
     OwnSetting::new("openraft.retain", &[0, 0, 1], "1: a voter becomes a learner before it leaves");
-pub const UNREACHABLE: OwnSetting = OwnSetting::new(
-    "openraft.unreachable",
-    &[0, 0, 1],
-    "1: a call without a reply fails as `Unreachable`, so the leader backs off",
+pub const BACKOFF: OwnSetting = OwnSetting::new(
+    "openraft.backoff_millis",
+    &[0, 0, 50, 500],
+    "a call without a reply fails as `Unreachable`, with this backoff; 0: it times out",
 );
 pub const SAVE_COMMITTED: OwnSetting = OwnSetting::new(
     "openraft.save_committed",
@@ -45,8 +45,8 @@ pub const BUILD_DELAY: OwnSetting = OwnSetting::new(
 );
 pub const GUARD: OwnSetting = OwnSetting::new(
     "openraft.guard_appends",
-    &[1, 0],
-    "1: the network drops a request with an entry of a later leader than its sender",
+    &[1, 0, 0],
+    "1: the network drops a request with a gap, or with entries of a later leader",
 );
 pub const TRIGGERS: OwnSetting = OwnSetting::new(
     "openraft.triggers",
@@ -64,7 +64,7 @@ pub const ALL: &[OwnSetting] = &[
     PURGE_BATCH,
     SNAPSHOT_TIMEOUT,
     RETAIN,
-    UNREACHABLE,
+    BACKOFF,
     SAVE_COMMITTED,
     EAGER_PURGE,
     APPLY_DELAY,

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use labrpc::{EntryPayload, Index, Members, NodeId, Term};
 use openraft::{EmptyNode, EntryPayload as Content, LeaderId, LogId, Membership};
-use sim_library::LogEntry;
+use sim_library::StoredEntry;
 use std::collections::BTreeSet;
 use std::io::Cursor;
 
@@ -50,16 +50,16 @@ pub fn members(membership: &Membership<u32, EmptyNode>) -> Members {
     Members::joint(sets, membership.learner_ids().map(NodeId).collect())
 }
 
-pub fn stored_entry(entry: openraft::Entry<Types>) -> LogEntry {
+pub fn stored_entry(entry: openraft::Entry<Types>) -> StoredEntry {
     let payload = match entry.payload {
         Content::Blank => EntryPayload::Noop,
         Content::Normal(command) => EntryPayload::Command(command),
         Content::Membership(membership) => EntryPayload::Membership(members(&membership).into()),
     };
-    LogEntry { id: position(entry.log_id), payload, extra: Bytes::new() }
+    StoredEntry { id: position(entry.log_id), payload, extra: Bytes::new() }
 }
 
-pub fn library_entry(entry: &LogEntry) -> openraft::Entry<Types> {
+pub fn library_entry(entry: &StoredEntry) -> openraft::Entry<Types> {
     let payload = match &entry.payload {
         EntryPayload::Noop => Content::Blank,
         EntryPayload::Command(command) => Content::Normal(command.clone()),

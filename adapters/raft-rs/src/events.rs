@@ -7,7 +7,7 @@ use bytes::Bytes;
 use labrpc::{EntryPayload, Env, Event, Index, Role, Term};
 use raft::eraftpb::{ConfState, Entry, EntryType};
 use raft::{Raft, StateRole};
-use sim_library::{LogEntry, LogId};
+use sim_library::{LogId, StoredEntry};
 use std::collections::BTreeMap;
 
 /// What the events have said so far.
@@ -37,7 +37,7 @@ impl Reported {
     }
 
     /// An entry of the reported log, for the checks and the store.
-    pub fn entry(&self, entry: &Entry) -> LogEntry {
+    pub fn entry(&self, entry: &Entry) -> StoredEntry {
         let (payload, extra) = match entry.entry_type {
             EntryType::EntryNormal if entry.data.is_empty() => (EntryPayload::Noop, Bytes::new()),
             EntryType::EntryNormal => (EntryPayload::Command(entry.data.clone()), Bytes::new()),
@@ -46,7 +46,7 @@ impl Reported {
                 (EntryPayload::Membership(members.into()), entry.data.clone())
             }
         };
-        LogEntry { id: (Index(entry.index), Term(entry.term)), payload, extra }
+        StoredEntry { id: (Index(entry.index), Term(entry.term)), payload, extra }
     }
 
     fn reset(&mut self, base: LogId, members: ConfState) {

@@ -5,7 +5,7 @@ use labrpc::{EntryPayload, Index, Term};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfState, Entry, EntryType, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Result, Storage, StorageError};
-use sim_library::{LogEntry, LogId, LogStore, StoredSnapshot};
+use sim_library::{LogId, LogStore, StoredEntry, StoredSnapshot};
 use std::cell::Cell;
 
 pub struct DiskStorage {
@@ -28,7 +28,7 @@ fn members_of(snapshot: &StoredSnapshot) -> ConfState {
     ConfState::parse_from_bytes(&snapshot.meta).expect("`stored_snapshot` wrote the bytes")
 }
 
-pub fn library_entry(entry: &LogEntry) -> Entry {
+pub fn library_entry(entry: &StoredEntry) -> Entry {
     let (entry_type, data) = match &entry.payload {
         EntryPayload::Noop => (EntryType::EntryNormal, Bytes::new()),
         EntryPayload::Command(command) => (EntryType::EntryNormal, command.clone()),

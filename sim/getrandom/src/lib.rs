@@ -1,7 +1,7 @@
 //! Makes `rand::thread_rng` and `OsRng` of rand 0.8 follow the seed of a run.
 //!
-//! The real getrandom 0.2 makes a raw system call, which the simulator cannot see. This package asks
-//! the C library, whose function the simulator replaces. Outside a run, the entropy is real.
+//! The real getrandom 0.2 makes a raw system call, which the simulator cannot see. This package
+//! asks the C library, whose function the simulator replaces. Outside a run, the entropy is real.
 
 /// Why the system gave no entropy.
 #[derive(Debug)]

@@ -18,7 +18,7 @@ pub use on_node::booted;
 pub use select::seeded_select;
 pub use service::{CLIENT, KvClerks, KvService, describe_client_message};
 pub use store::{
-    LogEntry, LogId, LogImage, LogRecord, LogStore, StoreTracker, StoredSnapshot, recover,
+    LogId, LogImage, LogRecord, LogStore, StoreTracker, StoredEntry, StoredSnapshot, recover,
 };
 
 use bytes::Bytes;

@@ -1,7 +1,8 @@
 //! Makes the choices of `tokio::select!` follow the seed of a run.
 //!
-//! Without `biased`, the macro begins with a random branch. tokio seeds its generator from a counter
-//! of the process, so a run would depend on the runs before it. Only a runtime can set the seed.
+//! Without `biased`, the macro begins with a random branch. tokio seeds its generator from a
+//! counter of the process, so a run would depend on the runs before it. Only a runtime can set the
+//! seed.
 
 #[cfg(not(tokio_unstable))]
 compile_error!(

@@ -20,7 +20,6 @@ mod process;
 mod progress;
 mod result_line;
 mod seeds;
-mod signature;
 mod statistics;
 mod summary;
 mod worker;
@@ -52,7 +51,7 @@ pub(crate) use hang::{HangLimits, watch, with_timeout};
 pub(crate) use interrupt::is_interrupted;
 pub(crate) use known::{KnownRuns, conclusion_with_known};
 pub(crate) use pool::{HangPolicy, RunPlace, describe_crash, run_in};
-pub(crate) use signature::{ANY_CHECK, Signature};
+pub(crate) use sim_model::checks::signature::{ANY_CHECK, Signature};
 pub(crate) use statistics::failure_bound;
 
 use crate::scenario::{Scenario, Suite};

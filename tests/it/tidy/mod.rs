@@ -23,7 +23,7 @@ use source::Source;
 
 /// The number of exceptions in the repository. Lower it when you remove one. Raise it only if the
 /// code cannot follow the rule.
-const EXCEPTIONS: usize = 11;
+const EXCEPTIONS: usize = 12;
 
 /// A violation of a rule.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -62,7 +62,7 @@ impl TextCluster {
         Ok(())
     }
 
-    /// Keeps the disk as it is now. The node's tasks end on a copy that nobody reads.
+    /// Keeps the disk as it is now. The node's tasks end on a copy that no node reads.
     pub async fn crash(&mut self, id: u64) {
         let raft = self.board.lock().unwrap().running.remove(&id).unwrap();
         let disk = self.store(id).disk().clone();

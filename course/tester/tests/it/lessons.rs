@@ -33,7 +33,7 @@ const REACHABLE: &[(&str, &str, &str)] = &[
 ];
 
 /// These need events, services or faults that no part has.
-const UNREACHABLE: &str = "replication-match membership-change state-digest read-index \
+const UNREACHABLE: &str = "replication-match membership-change members-in-use state-digest read-index \
     message-immutable retry-storm transfer-ends check-quorum learner-caught-up reply-matches-log \
     stale-read expiry watch protocol limits read-age complete-digest configurations \
     shard-ownership shard-storage shard-available recovery-refused no-lost-write \

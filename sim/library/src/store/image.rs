@@ -11,7 +11,7 @@ pub type LogId = (Index, Term);
 
 /// An entry of the log.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct LogEntry {
+pub struct StoredEntry {
     /// Its index and term.
     pub id: LogId,
     /// What the checks see.
@@ -21,7 +21,7 @@ pub struct LogEntry {
     pub extra: Bytes,
 }
 
-impl LogEntry {
+impl StoredEntry {
     /// The event for this entry.
     pub fn appended(&self) -> Event {
         Event::Appended { index: self.id.0, term: self.id.1, content: self.payload.clone() }
@@ -67,7 +67,7 @@ pub enum LogRecord {
     /// Sets the last entry that is known to be committed.
     Commit(LogId),
     /// Appends an entry.
-    Entry(LogEntry),
+    Entry(StoredEntry),
     /// Removes this entry and all after it.
     Truncate(Index),
     /// Replaces the snapshot, and leaves the log as it is.
@@ -87,7 +87,7 @@ pub struct LogImage {
     pub snapshot: Option<StoredSnapshot>,
     /// The latest [`LogRecord::Purge`].
     pub purged: Option<LogId>,
-    entries: VecDeque<LogEntry>,
+    entries: VecDeque<StoredEntry>,
 }
 
 impl LogImage {
@@ -102,7 +102,7 @@ impl LogImage {
     }
 
     /// Those entries with these indexes that the log has.
-    pub fn entries(&self, indexes: impl RangeBounds<u64>) -> impl Iterator<Item = &LogEntry> {
+    pub fn entries(&self, indexes: impl RangeBounds<u64>) -> impl Iterator<Item = &StoredEntry> {
         let from_start = (indexes.start_bound(), std::ops::Bound::Unbounded);
         let first = self.entries.partition_point(|entry| !from_start.contains(&entry.id.0.0));
         self.entries.range(first..).take_while(move |entry| indexes.contains(&entry.id.0.0))

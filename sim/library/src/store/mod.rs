@@ -5,7 +5,7 @@
 mod image;
 mod tracker;
 
-pub use image::{LogEntry, LogId, LogImage, LogRecord, StoredSnapshot};
+pub use image::{LogId, LogImage, LogRecord, StoredEntry, StoredSnapshot};
 pub use tracker::{StoreTracker, recover};
 
 use crate::encode;

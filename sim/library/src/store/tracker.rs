@@ -1,6 +1,6 @@
 //! Reads the disk of a store for the checks.
 
-use super::{LogEntry, LogRecord, decode, identity};
+use super::{LogRecord, StoredEntry, decode, identity};
 use crate::service::snapshot_for_checks;
 use labrpc::persister::{Directory, current_log, read_records};
 use labrpc::sim::DiskView;
@@ -31,7 +31,7 @@ fn replay<'a>(
             let DiskSummary { snapshot: (covered, _), last: (last, _), .. } = state.summary();
             let change = match record {
                 LogRecord::Vote(term, vote, _) => DurableChange::HardState { term, vote },
-                LogRecord::Entry(LogEntry { id: (index, term), payload, .. })
+                LogRecord::Entry(StoredEntry { id: (index, term), payload, .. })
                     if index > covered =>
                 {
                     DurableChange::Entry { index, term, content: payload }

@@ -2,6 +2,8 @@
 
 mod fact_kind;
 mod names;
+#[doc(hidden)]
+pub mod signature;
 
 pub use fact_kind::FactKind;
 pub use names::{ALWAYS_ENABLED, CHECK_NAMES};

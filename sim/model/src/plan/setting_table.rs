@@ -20,7 +20,8 @@ pub struct SettingInfo {
 pub struct OwnSetting {
     /// The key in the `settings` of a plan. A dot tells it from those of the laboratory.
     pub name: &'static str,
-    /// The values that a plan may set, the default first. A swarm draws each position equally often.
+    /// The values that a plan may set, the default first. A swarm draws each position equally
+    /// often.
     pub values: &'static [u64],
     /// What the value means.
     pub about: &'static str,

@@ -29,7 +29,8 @@ impl Plan {
         settings
     }
 
-    /// Sets one of [`SETTINGS`], or an [`OwnSetting`]. Other names and values make the plan invalid.
+    /// Sets one of [`SETTINGS`], or an [`OwnSetting`]. Other names and values make the plan
+    /// invalid.
     pub fn set(&mut self, name: &str, value: u64) -> &mut Plan {
         self.unset(name);
         // The settings come first, by name, so that equal plans have equal lines.

@@ -58,8 +58,8 @@ struct LeaderContact {
     handled: Option<(Term, Time)>,
     /// The latest term in which a leader may have asked the server to campaign.
     asked_in: Option<Term>,
-    /// With [`Difference::QueuedRequests`], in place of `waiting`: the latest request, by caller and
-    /// call.
+    /// With [`Difference::QueuedRequests`], in place of `waiting`: the latest request, by caller
+    /// and call.
     queued: Option<((NodeId, u64), (Term, Time))>,
     /// With [`Difference::CandidateInTerm`]: the term that the server has left last.
     left: Option<Term>,

@@ -184,7 +184,8 @@ impl Invariant for ResourceBounds {
                     let log = &mut self.log_bytes[node.slot()];
                     log.learn(change);
                     if matches!(change, DurableChange::Snapshot { .. }) {
-                        // A snapshot that conflicts with the log also replaces the entries after it.
+                        // A snapshot that conflicts with the log also replaces the entries after
+                        // it.
                         let from = known.server(*node).durable.log.last().next();
                         log.learn(&DurableChange::Truncated { from });
                     }

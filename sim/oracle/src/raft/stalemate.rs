@@ -7,9 +7,9 @@ use labrpc::sim::NodeSet;
 use labrpc::{NodeId, Role};
 use sim_model::system::QuorumFor;
 
-/// The end of the message of a timeout: the shape of the stalemate, if it is a known one, and a line
-/// for each running server. `reach` returns the running servers with which a server can exchange
-/// messages, itself included.
+/// The end of the message of a timeout: the shape of the stalemate, if it is a known one, and a
+/// line for each running server. `reach` returns the running servers with which a server can
+/// exchange messages, itself included.
 #[doc(hidden)]
 pub fn describe_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> String {
     let line = |(node, server): (NodeId, &GhostServer)| {

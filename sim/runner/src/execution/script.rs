@@ -237,7 +237,7 @@ impl PlanRunner {
     /// Expects that the servers of `on`, all of one group, apply a new command before the timeout.
     pub async fn expect_progress(
         &mut self,
-        on: NodeSet,
+        mut on: NodeSet,
         timeout: Duration,
         phase: &str,
     ) -> Result<(), Stop> {
@@ -261,6 +261,8 @@ impl PlanRunner {
                 );
                 return self.violate("progress", detail);
             }
+            // A change that the plan has given up may still have removed a server.
+            on = on.and(self.configuration(leader).members);
             self.lab.sleep(Duration::from_millis(50)).await;
         }
     }

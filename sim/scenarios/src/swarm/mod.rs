@@ -39,6 +39,13 @@ pub const TRANSITION_SWARMS: &[Scenario] = &[Scenario::swarm(
 )
 .requires(&[Requirement::MembershipChanges, Requirement::Snapshots, Requirement::RequestKinds])];
 
+/// The same scenario for the suite of Raft, in which `hunt` makes one run for each seed.
+pub(crate) const TRANSITIONS: &[Scenario] = &[{
+    let mut scenario = TRANSITION_SWARMS[0];
+    scenario.origin = Origin::Extended;
+    scenario
+}];
+
 /// Scenarios of a key/value service.
 pub const KV_SWARMS: &[Scenario] = &[Scenario::swarm(
     "kv-swarm",

@@ -1,4 +1,4 @@
-//! Short runs in which a fault interrupts each change of the voters, and each transfer of a snapshot.
+//! Short runs in which a fault interrupts each change of the voters, and each snapshot transfer.
 //!
 //! A transition that stops halfway often leaves a server stuck until the next election or change.
 //! In a long run, that comes soon and hides the mistake. So these runs have few transitions, and
@@ -48,12 +48,13 @@ pub(super) fn draw(builder: &mut PlanBuilder) -> Plan {
     plan
 }
 
-/// Adds a fault, and mostly a change at about the same time. Returns the end of the fault. Times are
-/// in milliseconds.
+/// Adds a fault, and mostly a change at about the same time. Returns the end of the fault. Times
+/// are in milliseconds.
 fn add_transition(rng: &mut Rng, plan: &mut Plan, from: u64) -> u64 {
+    let servers = plan.servers;
     let others = || Selector::Members.and(Selector::Leader.not());
     let voters = |rng: &mut Rng| {
-        let some = Selector::All.any(rng.in_range(1..=4) as u32);
+        let some = Selector::All.any(servers.min(rng.in_range(1..=4) as u32));
         let more = Selector::Members.or(Selector::Members.not().any(1));
         let fewer = Selector::Leader.or(others().any(rng.below(3) as u32 + 1));
         rng.pick(&[others(), others().any(1), Selector::Leader, some, more, fewer]).clone()

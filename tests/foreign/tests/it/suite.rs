@@ -76,6 +76,7 @@ const UNSUPPORTED: &[&str] = &[
     "membership-learner-far-behind",
     "membership-removed-unheard",
     "membership-chaos",
+    "transition-swarm",
     "transfer-to-a-server-that-is-down",
     "timeout-now-of-a-deposed-leader",
     "refusal-of-an-append-from-before-a-restart",

@@ -1,7 +1,7 @@
 //! The signature of a violation, `CHECK: PATTERN`: what stays equal across seeds, machines and
 //! versions of a library. Signatures group failures, and name those that are known.
 
-use crate::oracle::Violation;
+use super::Violation;
 use std::fmt;
 
 /// In place of a check, this matches all checks.
