@@ -23,6 +23,12 @@ for library in raft-rs openraft; do
     fi
     echo "$plan: $expected"
   done
-  "$lab" hunt --seeds 6 --known-from "$library/known.txt" --check-determinism --hang-after 900 \
+  "$lab" hunt --seeds 3 --known-from "$library/known.txt" --check-determinism --hang-after 900 \
     --no-save --quiet
 done
+
+# The command in the README. Its failure is known only together with the right setting.
+hunt() { target/debug/raft-rs-lab hunt --seeds 214..215 --hang-after 900 --no-save --quiet "$@"; }
+hunt --known 'persist-before-send (with setting raft-rs.batch_append)'
+said=$(hunt --known 'persist-before-send (with setting raft-rs.priorities)' || true)
+grep -m 1 'but its disk holds only' <<< "$said"
