@@ -5,11 +5,11 @@ cd "$(dirname "$0")"
 
 cargo fmt -- --check
 rustfmt --edition 2024 --check ../sim/getrandom/src/lib.rs
-# One build both lints and compiles. The controls need no laboratory.
+# One build both lints and compiles.
 CLIPPY_ARGS=-Dwarnings RUSTC_WORKSPACE_WRAPPER=$(command -v clippy-driver)
 export CLIPPY_ARGS RUSTC_WORKSPACE_WRAPPER
-cargo build --locked --target-dir target --bins --test openraft --test raft_rs
-cargo test --locked --target-dir target --quiet --test openraft --test raft_rs
+cargo build --locked --target-dir target --bins --test '*'
+cargo test --locked --target-dir target --quiet --test '*'
 
 for library in raft-rs openraft; do
   lab=target/debug/$library-lab

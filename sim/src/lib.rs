@@ -80,3 +80,5 @@ pub mod shard {
     #[doc(hidden)]
     pub use crate::compat::api::items::shard::*;
 }
+
+use sim_model::checks::signature;

@@ -45,13 +45,13 @@ pub use {
     summary::{coverage_notes, marks_text},
 };
 
+pub(crate) use crate::signature::{ANY_CHECK, Signature};
 pub(crate) use commands::{cargo_run, program_command};
 pub(crate) use failure_report::{divergence_report, finding_text, stuck_report};
 pub(crate) use hang::{HangLimits, watch, with_timeout};
 pub(crate) use interrupt::is_interrupted;
 pub(crate) use known::{KnownRuns, conclusion_with_known};
 pub(crate) use pool::{HangPolicy, RunPlace, describe_crash, run_in};
-pub(crate) use sim_model::checks::signature::{ANY_CHECK, Signature};
 pub(crate) use statistics::failure_bound;
 
 use crate::scenario::{Scenario, Suite};
