@@ -59,6 +59,7 @@ mod chaos {
     crate::common::scenarios! {
         chaos,
         chaos_snapshot,
+        transition_swarm,
     }
 }
 
