@@ -4,6 +4,8 @@
 #[cfg(feature = "net")]
 mod commands;
 mod features;
+#[cfg(feature = "sim")]
+mod go;
 
 use clap::Command;
 use shardlab_allocator as _;
@@ -12,7 +14,7 @@ use std::process::ExitCode;
 /// All commands of this build: the source of the parser, the help, completions and the man page.
 fn command() -> Command {
     #[cfg(feature = "sim")]
-    let program = course::add_commands(maelstrom::add_options(sim::cli::command()));
+    let program = course::add_commands(go::add_option(maelstrom::add_options(sim::cli::command())));
     #[cfg(not(feature = "sim"))]
     let program = Command::new("shardlab").about("Run and use a sharded key/value store on Raft");
     #[cfg(feature = "net")]
@@ -47,8 +49,10 @@ fn execute_in_laboratory(matches: &clap::ArgMatches) -> Option<ExitCode> {
     {
         userio::errln!("warning: cannot change the allocator, so `--memory` may not hold: {error}");
     }
-    course::execute(matches).or_else(|| maelstrom::execute(matches)).or_else(|| {
-        let suites = [&shardlab::suites::all()[..], &course::reference_suites()].concat();
-        sim::cli::execute(&suites, matches)
-    })
+    [course::execute, maelstrom::execute, go::execute].iter().find_map(|it| it(matches)).or_else(
+        || {
+            let suites = [&shardlab::suites::all()[..], &course::reference_suites()].concat();
+            sim::cli::execute(&suites, matches)
+        },
+    )
 }

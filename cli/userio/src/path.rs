@@ -24,6 +24,18 @@ pub fn from_env(name: &str) -> Option<PathBuf> {
     std::env::var_os(name).filter(|value| !value.is_empty()).map(expand)
 }
 
+/// Our directory in the user's cache. It may not exist yet.
+///
+/// # Errors
+/// If no variable names a cache.
+pub fn cache() -> Result<PathBuf, String> {
+    // The XDG Base Directory Specification ignores an empty or relative path.
+    let absolute = |name| from_env(name).filter(|it| it.is_absolute());
+    let cache = absolute("XDG_CACHE_HOME").or_else(|| Some(absolute("HOME")?.join(".cache")));
+    let cache = cache.ok_or("cannot find a cache directory (set `XDG_CACHE_HOME` or `HOME`)")?;
+    Ok(cache.join("shardlab"))
+}
+
 /// A path as one word of a command that a person pastes into a shell.
 pub fn quoted(path: impl AsRef<Path>) -> String {
     let text = path.as_ref().to_string_lossy();

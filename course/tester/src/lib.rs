@@ -19,6 +19,8 @@ mod txn;
 pub mod worker;
 pub mod workload;
 
+#[doc(hidden)]
+pub use raft::raft_scenarios;
 pub use sim::serializability;
 
 use shardlab_labs::Submission;

@@ -20,7 +20,7 @@ pub fn directory(
     files: &FileTree,
     finish: impl FnOnce(&Path) -> Result<(), String>,
 ) -> Result<PathBuf, String> {
-    directory_in(&root()?, kind, files, finish)
+    directory_in(&userio::path::cache()?, kind, files, finish)
 }
 
 /// Whether [`directory`] has created this directory.
@@ -41,14 +41,6 @@ pub fn files_of(dir: &Path) -> io::Result<FileTree> {
         }
     }
     Ok(files)
-}
-
-/// The XDG Base Directory Specification ignores an empty or relative path.
-fn root() -> Result<PathBuf, String> {
-    let absolute = |name| userio::path::from_env(name).filter(|it| it.is_absolute());
-    let cache = absolute("XDG_CACHE_HOME").or_else(|| Some(absolute("HOME")?.join(".cache")));
-    let cache = cache.ok_or("cannot find a cache directory (set `XDG_CACHE_HOME` or `HOME`)")?;
-    Ok(cache.join("shardlab"))
 }
 
 fn directory_in(

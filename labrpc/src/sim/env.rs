@@ -239,6 +239,13 @@ pub(crate) struct OpenCall<'a> {
     slot: Option<usize>,
 }
 
+impl OpenCall<'_> {
+    pub fn loss(&self) -> Option<super::DropReason> {
+        let mut world = self.env.shared.lock_without_time();
+        *world.nodes[self.env.boot_id.node.slot()].calls.loss(self.call)?
+    }
+}
+
 impl Future for OpenCall<'_> {
     type Output = Result<Bytes, CallError>;
 

@@ -304,6 +304,8 @@ impl World {
                 );
             }
             self.schedule(arrives.nanos(), Scheduled::Arrival(packet));
+        } else if let SendOutcome::Lost(why) = sending {
+            self.note_lost_call(&packet, why);
         }
     }
 
@@ -366,5 +368,18 @@ impl World {
 
     fn lose(&mut self, packet: &Packet, why: DropReason) {
         self.record(&Observed::Lost { packet, why });
+        self.note_lost_call(packet, why);
+    }
+
+    fn note_lost_call(&mut self, packet: &Packet, why: DropReason) {
+        let caller = match packet.direction {
+            Direction::OneWay => return,
+            Direction::Request => packet.from,
+            Direction::Reply => packet.to,
+        };
+        let calls = self.nodes.get_mut(caller.slot()).map(|node| &mut node.calls);
+        if let Some(loss) = calls.and_then(|calls| calls.loss(packet.call)) {
+            *loss = Some(why);
+        }
     }
 }

@@ -170,14 +170,17 @@ pub(crate) fn store_waker(slot: &mut Option<Waker>, context: &Context<'_>) {
 pub(crate) struct Calls {
     last: u64,
     /// In the order of their numbers.
-    waiting: VecDeque<(u64, Option<Bytes>, Option<Waker>)>,
+    waiting: VecDeque<(u64, Option<Bytes>, Option<Waker>, CallLoss)>,
 }
+
+/// Why the network has dropped the request or the reply of a call, if it has.
+type CallLoss = Option<super::DropReason>;
 
 impl Calls {
     /// A new call number, unique among all boots of the node.
     pub fn open(&mut self, boot: u32) -> u64 {
         self.last = self.last.max(u64::from(boot) << 32) + 1;
-        self.waiting.push_back((self.last, None, None));
+        self.waiting.push_back((self.last, None, None, None));
         self.last
     }
 
@@ -198,7 +201,7 @@ impl Calls {
     /// Stores the reply and wakes the caller.
     pub fn answer(&mut self, call: u64, body: Bytes) {
         let Some(at) = self.find(call) else { return };
-        let (_, answer, waker) = &mut self.waiting[at];
+        let (_, answer, waker, _) = &mut self.waiting[at];
         // A duplicate reply has no effect.
         answer.get_or_insert(body);
         if let Some(waker) = waker.take() {
@@ -208,12 +211,17 @@ impl Calls {
 
     pub fn take(&mut self, call: u64, context: &Context<'_>) -> Option<Bytes> {
         let at = self.find(call)?;
-        let (_, answer, waker) = &mut self.waiting[at];
+        let (_, answer, waker, _) = &mut self.waiting[at];
         let taken = answer.take();
         if taken.is_none() {
             store_waker(waker, context);
         }
         taken
+    }
+
+    /// `None` if the caller no longer waits.
+    pub fn loss(&mut self, call: u64) -> Option<&mut CallLoss> {
+        self.find(call).map(|at| &mut self.waiting[at].3)
     }
 
     pub fn close(&mut self, call: u64) {

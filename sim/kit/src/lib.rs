@@ -304,6 +304,8 @@ impl Suite {
         }
         plan.suite = self.name.into();
         plan.bug = bug.map(String::from);
+        self.system.adapt_plan(&mut plan);
+        plan.set_module(self.system.module());
         waivers::waive(&mut plan);
         plan
     }

@@ -42,7 +42,7 @@ impl RunCommands {
 
     /// A whole command, such as that for `replay`.
     pub fn of(&self, command: &str) -> String {
-        format!("{} {command} {}", self.program, self.arguments)
+        format!("{} {command} {}{}", self.program, self.arguments, super::guest::guest_options())
     }
 
     /// The command that prints the report of a finding again. One run cannot show a divergence.

@@ -28,7 +28,7 @@ impl Process {
     pub fn start(
         on_message: impl FnMut(Option<WorkerMessage>) -> bool + Send + 'static,
     ) -> std::io::Result<Process> {
-        let mut child = Command::new(this_program()?)
+        let mut child = super::guest::hand_over(&mut Command::new(this_program()?))
             .args([WORKER, message_prefix()])
             .args(handles_interrupts().then_some(SURVIVES_INTERRUPT))
             .stdin(Stdio::piped())

@@ -95,6 +95,11 @@ enum LabCommand {
     Zoo(zoo::ZooArgs),
 }
 
+/// The commands that use suites. Each needs the option that names a
+/// [guest](campaign::select_guest).
+pub const SUITE_COMMANDS: [&str; 10] =
+    ["list", "run", "hunt", "replay", "view", "explain", "shrink", "plan", "report", "zoo"];
+
 /// Why a command could not run, as one line for the user.
 struct Usage(String);
 

@@ -135,7 +135,12 @@ fn read_plan<'a>(suites: &'a [Suite], file: &str) -> Result<(&'a Suite, Plan), U
         return Err(Usage(format!("`{file}` exceeds the limit of {MAX_PLAN_VALUES} values")));
     }
     let invalid = |error| Usage(format!("`{file}`: {error}"));
-    let plan = Plan::from_json_unchecked(&text).map_err(invalid)?;
+    let mut plan = Plan::from_json_unchecked(&text).map_err(invalid)?;
+    let module = suites.iter().find_map(|suite| suite.system.module());
+    if plan.module().is_some() && module.is_none() {
+        let advice = "name the program with --go DIR or --bin FILE";
+        return Err(Usage(format!("`{file}` is the plan of a module for WASI; {advice}")));
+    }
     // Only a plan that disables checks needs their names.
     let names = (!plan.disabled_checks.is_empty()).then(|| suggest::check_names(suites));
     plan.check_with(&names.unwrap_or_default()).map_err(invalid)?;
@@ -143,6 +148,11 @@ fn read_plan<'a>(suites: &'a [Suite], file: &str) -> Result<(&'a Suite, Plan), U
         suggest::unknown_name("suite", &plan.suite, suites.iter().map(|suite| suite.name))
     })?;
     suite.check_fit(&plan).map_err(|why| Usage(format!("`{file}`: {why}")))?;
+    if let Some((old, new)) = plan.module().zip(module).filter(|(old, new)| old != new) {
+        let old = old.escape_debug();
+        userio::errln!("note: the plan is for the module {old}, not {new}, so its run may differ");
+    }
+    plan.set_module(module);
     Ok((suite, plan))
 }
 

@@ -45,6 +45,7 @@ pub fn shrink(plan: &Plan, tester: &mut dyn Tester) -> Plan {
     let mut smallest = search.plan;
     // This summary describes the original plan.
     smallest.sampled.clear();
+    smallest.set_module(plan.module());
     smallest
 }
 

@@ -183,6 +183,7 @@ const AREAS: &[Area] = &[
             "sim/oracle/src/",
             "sim/runner/src/",
             "sim/scenarios/src/",
+            "sim/wasm/src/guest/",
             "sim/src/history/",
             "sim/src/lib.rs",
             "sim/src/prelude.rs",

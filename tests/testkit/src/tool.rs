@@ -11,6 +11,16 @@ pub fn has_tool(program: &str, package: &str) -> bool {
     false
 }
 
+/// Whether a Go that builds for WASI is installed. If not, acts like [`has_tool`].
+pub fn has_go() -> bool {
+    let targets = Command::new("go").args(["tool", "dist", "list"]).output();
+    let fits = targets.is_ok_and(|it| String::from_utf8_lossy(&it.stdout).contains("wasip1/wasm"));
+    if !fits {
+        skip("Go 1.21 or later is not installed");
+    }
+    fits
+}
+
 /// A Python interpreter that has a module. If there is none, acts like [`has_tool`].
 pub fn python_with(module: &str, package: &str) -> Option<&'static str> {
     let has_module = |python: &&str| {

@@ -26,7 +26,12 @@ use std::sync::Arc;
 /// The suite of one of the parts 3A to 3D.
 pub fn suite(part: &'static str, submission: Submission) -> Suite {
     let system = Arc::new(SubmittedRaft(PartUnderTest { part, submission }));
-    Suite::of(system, scenarios::of_part(part).iter().chain(unreliable::of_part(part)))
+    Suite::of(system, raft_scenarios(part))
+}
+
+/// The tests of one of the parts 3A to 3D.
+pub fn raft_scenarios(part: &str) -> impl Iterator<Item = &'static sim::scenario::Scenario> {
+    scenarios::of_part(part).iter().chain(unreliable::of_part(part))
 }
 
 struct SubmittedRaft(PartUnderTest);

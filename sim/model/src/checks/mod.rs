@@ -6,6 +6,7 @@ mod names;
 pub mod signature;
 
 pub use fact_kind::FactKind;
+pub(crate) use names::NEED_DISKS;
 pub use names::{ALWAYS_ENABLED, CHECK_NAMES};
 
 use labrpc::sim::EventTime;

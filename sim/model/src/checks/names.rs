@@ -68,3 +68,26 @@ pub const CHECK_NAMES: &[&str] = &[
     "placement",
     "replica-convergence",
 ];
+
+/// The checks that need the log or the vote of a server, which begin with those on its disk.
+pub const NEED_DISKS: &[&str] = &[
+    "vote-once",
+    "monotonic",
+    "term-catch-up",
+    "persist-before-send",
+    "index-order",
+    "log-well-formed",
+    "unique-entry",
+    "leader-append-only",
+    "acked-entry-retained",
+    "replication-match",
+    "commit-quorum",
+    "membership-change",
+    "leader-completeness",
+    "recovery",
+    "resources",
+    "transfer-ends",
+    "check-quorum",
+    "disruptive-server",
+    "learner-caught-up",
+];

@@ -44,6 +44,8 @@ pub const FORMAT: u32 = 2;
 /// The version in the JSON of a plan that has [settings](Plan::settings). Nothing else differs.
 pub const FORMAT_WITH_SETTINGS: u32 = 3;
 
+const MODULE: &str = "module: ";
+
 /// A run as data.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(from = "keys::PlanKeys", into = "keys::PlanKeys")]
@@ -301,6 +303,18 @@ impl Plan {
         }));
         self.script.iter().for_each(|step| asked(step, &mut ops));
         ops
+    }
+
+    /// The hash of the [module](crate::system::SystemUnderTest::module) for which the plan was
+    /// drawn. It is a line of [`Plan::sampled`].
+    pub fn module(&self) -> Option<&str> {
+        self.sampled.iter().find_map(|line| line.strip_prefix(MODULE))
+    }
+
+    /// Replaces the hash of the module.
+    pub fn set_module(&mut self, hash: Option<&str>) {
+        self.sampled.retain(|line| !line.starts_with(MODULE));
+        self.sampled.extend(hash.map(|hash| [MODULE, hash].concat()));
     }
 
     /// The plan as JSON, ending with a newline.

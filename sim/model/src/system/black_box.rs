@@ -63,6 +63,16 @@ pub trait BlackBox: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// See [`SystemUnderTest::adapt_plan`].
+    fn adapt_plan(&self, plan: &mut Plan) {
+        let _ = plan;
+    }
+
+    /// See [`SystemUnderTest::module`].
+    fn module(&self) -> Option<&str> {
+        None
+    }
+
     /// See [`SystemUnderTest::has_short_steps`].
     fn has_short_steps(&self) -> bool {
         false
@@ -196,6 +206,14 @@ impl<B: BlackBox> SystemUnderTest for BlackBoxUnderTest<B> {
 
     fn has_short_steps(&self) -> bool {
         self.0.has_short_steps()
+    }
+
+    fn adapt_plan(&self, plan: &mut Plan) {
+        self.0.adapt_plan(plan);
+    }
+
+    fn module(&self) -> Option<&str> {
+        self.0.module()
     }
 
     fn as_black_box(&self) -> Option<&dyn BlackBox> {

@@ -61,6 +61,12 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     /// Why a server must refuse to start from the disk.
     fn recover(&self, node: NodeId, disk: &dyn Directory) -> Result<Recovered, String>;
 
+    /// Whether [`recover`](Self::recover) knows the format of the disks. If not, it returns the
+    /// default, and the checks that need a server's log or vote are reported as not checked.
+    fn reads_disks(&self) -> bool {
+        true
+    }
+
     /// Follows the durable state of a disk. The default reads the whole disk after each change.
     fn follow(self: Arc<Self>, node: NodeId) -> Box<dyn DiskTracker> {
         Box::new(WholeDisk::new(self, node))
@@ -134,6 +140,17 @@ pub trait SystemUnderTest: Send + Sync + 'static {
         &[]
     }
 
+    /// Changes the plan that a scenario has drawn, for what only the system knows. A plan from a
+    /// file stays as it is.
+    fn adapt_plan(&self, plan: &mut Plan) {
+        let _ = plan;
+    }
+
+    /// The hash of the module that the servers execute, if the user supplies one. Plans record it.
+    fn module(&self) -> Option<&str> {
+        None
+    }
+
     /// The shard controller, if the system has one.
     fn as_controller(&self) -> Option<&dyn ControllerSystem> {
         None
@@ -190,10 +207,10 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     }
 
     /// The checks that demand more than the interface for which the system was written. A run omits
-    /// them, and reports them as not checked. Only the adapters of earlier releases name any.
+    /// them, and reports them as not checked. The adapters of earlier releases name some.
     #[doc(hidden)]
     fn inapplicable_checks(&self) -> Vec<&'static str> {
-        Vec::new()
+        if self.reads_disks() { Vec::new() } else { crate::checks::NEED_DISKS.to_vec() }
     }
 }
 

@@ -29,6 +29,8 @@ pub(super) static INFO: CheckInfo = CheckInfo {
 
 #[derive(Default)]
 pub struct ElectionSafety {
+    /// The disks cannot be read, so only a second leader shows a wrong election.
+    pub(super) are_votes_hidden: bool,
     leaders: BTreeMap<Term, NodeId>,
     /// For each term and candidate: the servers with a durable vote for it. A vote still counts
     /// after its voter has moved on to a later term.
@@ -58,6 +60,7 @@ impl ElectionSafety {
         self.check_unique(node, term)?;
         if self.latest.replace((term, node)) == Some((term, node))
             || !self.elected.insert((term, node))
+            || self.are_votes_hidden
         {
             return Ok(());
         }

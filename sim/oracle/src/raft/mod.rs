@@ -150,8 +150,11 @@ impl Oracle {
         let service = system.clone();
         let is_operation =
             move |command: &[u8]| service.as_kv()?.decode_command(group, command).map(drop);
-        let invariants =
+        let mut invariants =
             Invariants::new(plan, Box::new(move |command| is_operation(command).is_some()));
+        if let Some(elections) = &mut invariants.election_safety {
+            elections.are_votes_hidden = !system.reads_disks();
+        }
         let voters = plan.voter_ids(group).into_iter().collect();
         let mut known = GhostState::with_voters(plan.group_servers(group)[0], plan.servers, voters);
         known.dialect = system.dialect();

@@ -1,0 +1,66 @@
+//go:build go1.21
+
+// Package labgob replaces that of the course: gob, with warnings for what gob loses silently.
+package labgob
+
+import (
+	"encoding/gob"
+	"fmt"
+	"io"
+	"reflect"
+)
+
+type LabEncoder struct{ inner *gob.Encoder }
+
+type LabDecoder struct{ inner *gob.Decoder }
+
+func NewEncoder(to io.Writer) *LabEncoder { return &LabEncoder{gob.NewEncoder(to)} }
+
+func NewDecoder(from io.Reader) *LabDecoder { return &LabDecoder{gob.NewDecoder(from)} }
+
+func Register(value any) { gob.Register(value) }
+
+func RegisterName(name string, value any) { gob.RegisterName(name, value) }
+
+func (e *LabEncoder) Encode(value any) error { return e.EncodeValue(reflect.ValueOf(value)) }
+
+// EncodeValue repeats its warning, so that the last events before a failure include it.
+func (e *LabEncoder) EncodeValue(value reflect.Value) error {
+	if value.IsValid() {
+		if field := hiddenField(value.Type()); field != "" {
+			fmt.Printf("labgob: %s is lost, because its name is lower case\n", field)
+		}
+	}
+	return e.inner.EncodeValue(value)
+}
+
+func (d *LabDecoder) Decode(into any) error { return d.inner.Decode(into) }
+
+var hiddenFields = map[reflect.Type]string{}
+
+// hiddenField names a field in the type that gob skips, if there is one.
+func hiddenField(of reflect.Type) string {
+	found, isKnown := hiddenFields[of]
+	if isKnown {
+		return found
+	}
+	// A type can contain itself.
+	hiddenFields[of] = ""
+	if _, encodesItself := reflect.New(of).Interface().(gob.GobEncoder); encodesItself {
+		return ""
+	}
+	switch of.Kind() {
+	case reflect.Array, reflect.Map, reflect.Pointer, reflect.Slice:
+		found = hiddenField(of.Elem())
+	case reflect.Struct:
+		for i := 0; i < of.NumField() && found == ""; i++ {
+			if field := of.Field(i); field.IsExported() {
+				found = hiddenField(field.Type)
+			} else {
+				found = of.Name() + "." + field.Name
+			}
+		}
+	}
+	hiddenFields[of] = found
+	return found
+}

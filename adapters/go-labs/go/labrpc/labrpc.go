@@ -1,0 +1,93 @@
+//go:build go1.21
+
+// Package labrpc replaces that of the course. Its calls cross the simulated network.
+package labrpc
+
+import (
+	"bytes"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"6.5840/shardlab/link"
+	"shardlab/guest"
+)
+
+// ClientEnd leads to one server.
+type ClientEnd struct{ server int }
+
+var (
+	lastCall uint64
+	calls    = map[uint64]chan guest.Frame{}
+	handlers = map[string]reflect.Value{}
+)
+
+// Call returns false if the request or the reply is lost.
+func (end *ClientEnd) Call(method string, args any, reply any) bool {
+	link.Touch()
+	link.Yield()
+	result := reflect.ValueOf(reply)
+	if result.Kind() != reflect.Pointer || result.IsNil() {
+		link.Fail("calls `%s` with a reply that is nil or no pointer; pass `&reply`", method)
+	}
+	request := encode(method+"\n", args)
+	lastCall++
+	done := make(chan guest.Frame, 1)
+	calls[lastCall] = done
+	guest.Send(link.Request, request, lastCall, uint64(end.server))
+	answer := <-done
+	if answer.Numbers[1] == 0 {
+		return false
+	}
+	link.Yield()
+	if !result.Elem().IsZero() {
+		fmt.Printf("labrpc: the reply of %s is reused, and keeps old values in place of 0\n", method)
+	}
+	decode(answer.Data, reply)
+	link.Touch()
+	return true
+}
+
+// Ends is for the adapter, as are the functions below.
+func Ends(servers int) []*ClientEnd {
+	ends := make([]*ClientEnd, servers)
+	for i := range ends {
+		ends[i] = &ClientEnd{i}
+	}
+	return ends
+}
+
+// Complete lets a call return.
+func Complete(answer guest.Frame) {
+	calls[answer.Numbers[0]] <- answer
+	delete(calls, answer.Numbers[0])
+}
+
+// Dispatch calls the method of the receiver that the request names, and sends the reply.
+func Dispatch(receiver any, request guest.Frame) {
+	link.Yield()
+	name, body, _ := bytes.Cut(request.Data, []byte("\n"))
+	method := handler(reflect.ValueOf(receiver), string(name))
+	args, reply := reflect.New(method.Type().In(0)), reflect.New(method.Type().In(1).Elem())
+	decode(body, args.Interface())
+	method.Call([]reflect.Value{args.Elem(), reply})
+	link.Touch()
+	guest.Send(link.Reply, encode("", reply.Interface()), request.Numbers[0])
+}
+
+func handler(receiver reflect.Value, name string) reflect.Value {
+	if known, ok := handlers[name]; ok {
+		return known
+	}
+	service := reflect.Indirect(receiver).Type().Name()
+	short, isOurs := strings.CutPrefix(name, service+".")
+	method := receiver.MethodByName(short)
+	if !isOurs || !method.IsValid() {
+		link.Fail("gets a call of `%s`, which is not `%s.` and an exported method", name, service)
+	}
+	if it := method.Type(); it.NumIn() != 2 || it.In(1).Kind() != reflect.Pointer || it.NumOut() > 0 {
+		link.Fail("cannot serve `%s`: a handler takes `args` and `*reply`, and returns nothing", name)
+	}
+	handlers[name] = method
+	return method
+}

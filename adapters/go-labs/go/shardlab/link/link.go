@@ -1,0 +1,68 @@
+//go:build go1.21
+
+// Package link is what the replaced packages share: the frames of the adapter, and seeded delays.
+//
+// No goroutine interrupts another under WASI, so these packages need no locks. Their build
+// constraint selects the version of the language, whatever the student's go.mod says.
+package link
+
+import (
+	"fmt"
+	"math/rand"
+	"runtime"
+	"time"
+
+	"shardlab/guest"
+)
+
+// The kinds of frames. The adapter's server.rs has their contents.
+const (
+	Boot     = 'b'
+	Request  = 'q'
+	Reply    = 'r'
+	Save     = 'w'
+	State    = 't'
+	Start    = 's'
+	Command  = 'c'
+	Snapshot = 'p'
+	Next     = 'n'
+	Misuse   = 'm'
+	Deadlock = 'd'
+)
+
+// Delays is separate from the student's generator, so that neither changes the other's numbers.
+var Delays *rand.Rand
+
+// Activity has an element if the server's term or role may have changed.
+var Activity = make(chan struct{}, 1)
+
+// Touch reports activity.
+func Touch() {
+	select {
+	case Activity <- struct{}{}:
+	default:
+	}
+}
+
+// Yield sometimes lets other goroutines run, as the scheduler of a real machine may.
+func Yield() {
+	switch draw := Delays.Intn(16); {
+	case draw == 0:
+		time.Sleep(time.Duration(Delays.Int63n(int64(2 * time.Millisecond))))
+	case draw < 4:
+		runtime.Gosched()
+	}
+}
+
+// Fail ends the run. The text continues a sentence that begins with the name of the server.
+func Fail(format string, values ...any) {
+	guest.Send(Misuse, fmt.Appendf(nil, format, values...))
+}
+
+// Flag is the number for a boolean.
+func Flag(value bool) uint64 {
+	if value {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,127 @@
+//go:build go1.21
+
+// Command server runs a student's Raft as one server, and plays the course's tester around it.
+//
+// The types of Make differ between the years, so the server reaches them by reflection.
+package main
+
+import (
+	"fmt"
+	"log"
+	"math/rand"
+	"reflect"
+	"strconv"
+
+	"6.5840/labrpc"
+	raft "6.5840/raft1"
+	"6.5840/shardlab/link"
+	tester "6.5840/tester1"
+	"shardlab/guest"
+)
+
+var (
+	peer interface {
+		Start(command any) (int, int, bool)
+		GetState() (int, bool)
+	}
+	// Closed when Make has returned.
+	made = make(chan struct{})
+	// What the service answers to each message of applyCh.
+	orders = make(chan guest.Frame, 2)
+)
+
+func main() {
+	// Each event has its time already.
+	log.SetFlags(log.Flags() &^ (log.LstdFlags | log.Lmicroseconds))
+	guest.Serve(func(frame guest.Frame) {
+		switch frame.Kind {
+		case link.Boot:
+			go boot(frame)
+		case link.Request:
+			go serve(frame)
+		case link.Reply:
+			labrpc.Complete(frame)
+		case link.Start:
+			go start(frame)
+		case link.Snapshot, link.Next:
+			orders <- frame
+		}
+	})
+}
+
+func boot(frame guest.Frame) {
+	me, servers, split := int(frame.Numbers[0]), int(frame.Numbers[1]), int(frame.Numbers[2])
+	link.Delays = rand.New(rand.NewSource(int64(frame.Numbers[3])))
+	// Without a seed, the student's timeouts would share a generator with maps and the collector.
+	rand.Seed(link.Delays.Int63())
+	go findDeadlock()
+
+	create, value := reflect.ValueOf(raft.Make), reflect.ValueOf
+	applyCh := reflect.MakeChan(reflect.ChanOf(reflect.BothDir, create.Type().In(3).Elem()), 0)
+	peers, persister := labrpc.Ends(servers), tester.OnDisk(frame.Data, split)
+	service.call("Make", func() {
+		result := create.Call([]reflect.Value{value(peers), value(me), value(persister), applyCh})
+		value(&peer).Elem().Set(value(result[0].Interface()))
+	})
+	close(made)
+	go reportState()
+	for {
+		link.Yield()
+		message, isOpen := applyCh.Recv()
+		if !isOpen {
+			link.Fail("closes `applyCh` while it runs")
+		}
+		// A server may hold its lock while the service works through a backlog.
+		observer.ticks = 0
+		apply(reflect.Indirect(message), frame.Numbers[4] == 1)
+	}
+}
+
+func serve(request guest.Frame) {
+	<-made
+	labrpc.Dispatch(peer, request)
+}
+
+func start(frame guest.Frame) {
+	<-made
+	// The course's commands are numbers, unless they must be large.
+	var command any = string(frame.Data)
+	if number, err := strconv.Atoi(string(frame.Data)); err == nil {
+		command = number
+	}
+	index, term, leads := peer.Start(command)
+	guest.Send(link.Start, nil, frame.Numbers[0], uint64(index), uint64(term), link.Flag(leads))
+}
+
+// Like the course's tester, apply calls Snapshot before it takes the next message.
+func apply(message reflect.Value, asksToInstall bool) {
+	field := message.FieldByName
+	if isSnapshot := field("SnapshotValid"); isSnapshot.IsValid() && isSnapshot.Bool() {
+		index, content := int(field("SnapshotIndex").Int()), field("Snapshot").Bytes()
+		if asksToInstall && !mayInstall(int(field("SnapshotTerm").Int()), index, content) {
+			return
+		}
+		guest.Send(link.Snapshot, content, uint64(index))
+	} else if field("CommandValid").Bool() {
+		command := fmt.Append(nil, field("Command").Interface())
+		guest.Send(link.Command, command, uint64(field("CommandIndex").Int()))
+	} else {
+		return
+	}
+	for order := <-orders; order.Kind == link.Snapshot; order = <-orders {
+		compactor, ok := peer.(interface{ Snapshot(int, []byte) })
+		if !ok {
+			link.Fail("has no method `Snapshot(index int, snapshot []byte)`")
+		}
+		link.Yield()
+		service.call("Snapshot", func() { compactor.Snapshot(int(order.Numbers[0]), order.Data) })
+	}
+}
+
+func mayInstall(term, index int, content []byte) bool {
+	may := true
+	if it, ok := peer.(interface{ CondInstallSnapshot(int, int, []byte) bool }); ok {
+		service.call("CondInstallSnapshot", func() { may = it.CondInstallSnapshot(term, index, content) })
+	}
+	return may
+}

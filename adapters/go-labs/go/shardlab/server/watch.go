@@ -1,0 +1,101 @@
+//go:build go1.21
+
+package main
+
+// Follows the term and the role of the server, and notices when it stops answering.
+
+import (
+	"fmt"
+	"runtime"
+	"sort"
+	"strings"
+	"time"
+
+	"6.5840/shardlab/link"
+	"shardlab/guest"
+)
+
+// A pause or a jump of the clock counts as one tick.
+const (
+	tick     = 250 * time.Millisecond
+	maxTicks = 12
+)
+
+// A caller is a goroutine whose calls of Raft must return.
+type caller struct {
+	method string
+	ticks  int
+}
+
+var service, observer caller
+
+func (c *caller) call(method string, call func()) {
+	*c = caller{method: method}
+	call()
+	c.method = ""
+}
+
+func reportState() {
+	var known, now struct {
+		term  int
+		leads bool
+	}
+	for range link.Activity {
+		runtime.Gosched()
+		observer.call("GetState", func() { now.term, now.leads = peer.GetState() })
+		if now != known {
+			known = now
+			guest.Send(link.State, nil, uint64(max(now.term, 0)), link.Flag(now.leads))
+		}
+	}
+}
+
+func findDeadlock() {
+	for {
+		link.Touch()
+		time.Sleep(tick)
+		for _, c := range []*caller{&service, &observer} {
+			if c.ticks++; c.method != "" && c.ticks > maxTicks {
+				text := "has not returned from `%s` for %v. Its goroutines wait here:\n%s"
+				guest.Send(link.Deadlock, fmt.Appendf(nil, text, c.method, maxTicks*tick, waits()))
+			}
+		}
+	}
+}
+
+// waits has a line for each place in the student's code at which goroutines wait.
+func waits() string {
+	dump := make([]byte, 4<<20)
+	var lines []string
+	isKnown := map[string]bool{}
+	for _, stack := range strings.Split(string(dump[:runtime.Stack(dump, true)]), "\n\n") {
+		if line := wait(strings.Split(stack, "\n")); line != "" && !isKnown[line] {
+			lines, isKnown[line] = append(lines, line), true
+		}
+	}
+	sort.Strings(lines)
+	return strings.Join(lines, "\n")
+}
+
+// A stack has a heading with the state, and then lines for a function and its place in turn.
+func wait(stack []string) string {
+	_, state, _ := strings.Cut(strings.TrimSuffix(stack[0], "]:"), "[")
+	state, _, _ = strings.Cut(state, ",")
+	var calls []string
+	for i := 1; i+1 < len(stack) && strings.HasSuffix(stack[i], ")") && len(calls) < 3; i += 2 {
+		place, _, _ := strings.Cut(strings.TrimSpace(stack[i+1]), " +")
+		inside, isInModule := strings.CutPrefix(place, "6.5840/")
+		switch directory, _, _ := strings.Cut(inside, "/"); {
+		case directory == "labrpc" && calls == nil:
+			state = "Call"
+		case isInModule && directory != "labrpc" && directory != "shardlab":
+			function := stack[i][:strings.LastIndex(stack[i], "(")]
+			function = function[strings.LastIndexAny(function, "/)")+1:]
+			calls = append(calls, strings.TrimPrefix(function, ".")+" ("+place+")")
+		}
+	}
+	if calls == nil {
+		return ""
+	}
+	return "  " + state + " in " + strings.Join(calls, ", called by ")
+}

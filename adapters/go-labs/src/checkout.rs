@@ -1,0 +1,164 @@
+//! Finds the Raft in a checkout of any year, and says how to build it with our packages.
+
+use serde::{Deserialize, Serialize};
+use sim_wasm::{GUEST_PACKAGE, GoBuild};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use userio::text::{self, TextLimits};
+
+macro_rules! carried {
+    ($($name:literal)+) => { &[$(($name, include_str!(concat!("../go/", $name)))),+] };
+}
+
+const OUR_FILES: &[(&str, &str)] = carried! {
+    "labgob/labgob.go" "labrpc/codec.go" "labrpc/labrpc.go" "shardlab/link/link.go"
+    "shardlab/server/main.go" "shardlab/server/watch.go" "tester1/annotation.go"
+    "tester1/persister.go"
+};
+
+/// The package of Raft since 2025 and before, each with the files of the course's tester in it.
+const LAYOUTS: [(&str, &[&str]); 2] =
+    [("raft1", &["proxy.go", "server.go", "test.go"]), ("raft", &["config.go", "persister.go"])];
+
+const BUGS_FILE: &str = "shardlab-bugs.txt";
+
+/// What runs need to know about a checkout.
+#[derive(Serialize, Deserialize)]
+pub struct GoCheckout {
+    /// The name in `go.mod`. The paths in a stack begin with it.
+    pub module: String,
+    /// What replaces this name and its slash, so that such a path leads to the file.
+    pub prefix: String,
+    /// Until 2022, the service calls `CondInstallSnapshot`.
+    pub asks_to_install: bool,
+    /// The methods that can handle a call, each with its file and line.
+    pub handlers: BTreeMap<String, String>,
+    /// The name and the description of each planted bug.
+    pub bugs: Vec<(String, String)>,
+}
+
+impl GoCheckout {
+    pub fn read(directory: &Path) -> Result<(GoCheckout, GoBuild), String> {
+        let (root, (package, of_tester)) = find_raft(directory)?;
+        let module = module_name(&root.join("go.mod"))?;
+        let (mut overlay, mut handlers) = (BTreeMap::new(), BTreeMap::new());
+        let mut tester = String::new();
+        for name in go_files(&root, package) {
+            let source = read(&root.join(&name))?;
+            if of_tester.iter().any(|it| name.ends_with(it)) {
+                tester += &source;
+                overlay.insert(name, None);
+            } else {
+                let file = root.join(name).display().to_string();
+                handlers
+                    .extend(find_handlers(&source).map(|(it, at)| (it, format!("{file}:{at}"))));
+            }
+        }
+        let replaced = ["labgob", "labrpc", "tester1"].map(|it| go_files(&root, it));
+        overlay.extend(replaced.into_iter().flatten().map(|name| (name, None)));
+        let (added, declarations) = (format!("{package}/shardlab.go"), stand_ins(&tester));
+        let generated = [("shardlab/guest/guest.go", GUEST_PACKAGE), (&added, &declarations)];
+        for (name, source) in OUR_FILES.iter().chain(&generated) {
+            let source = (source.replace("\"shardlab/", "\"6.5840/shardlab/"))
+                .replace("/raft1\"", &format!("/{package}\""))
+                .replace("\"6.5840/", &format!("\"{module}/"));
+            overlay.insert(name.into(), Some(source));
+        }
+        let checkout = GoCheckout {
+            module,
+            prefix: root.join("").display().to_string(),
+            asks_to_install: tester.contains(".CondInstallSnapshot("),
+            handlers,
+            bugs: read_bugs(&root.join(BUGS_FILE))?,
+        };
+        // The user's flags could let Go update `go.mod`, or ask for the race detector.
+        let settings = [("GOFLAGS", "-race=false"), ("GOWORK", "off"), ("GO111MODULE", "on")];
+        let environment = settings.map(|(name, value)| (name, value.into())).into();
+        let package = Some("./shardlab/server".into());
+        Ok((checkout, GoBuild { directory: root, package, overlay, environment }))
+    }
+}
+
+type Layout = (&'static str, &'static [&'static str]);
+
+/// The directory with `go.mod`. The user may name the checkout, its `src`, or the package of Raft.
+fn find_raft(directory: &Path) -> Result<(PathBuf, Layout), String> {
+    let place = directory.display();
+    let real = directory.read_dir().and_then(|_| directory.canonicalize());
+    let real = real.map_err(|why| format!("cannot read the directory `{place}`: {why}"))?;
+    let named = LAYOUTS.into_iter().filter(|(package, _)| real.ends_with(package));
+    let inside = [directory.join("src"), directory.into()].into_iter();
+    let inside = inside.flat_map(|root| LAYOUTS.map(|layout| (root.clone(), layout)));
+    let mut all = inside.chain(named.map(|layout| (directory.join(".."), layout)));
+    all.find(|(root, (package, _))| !go_files(root, package).is_empty()).ok_or_else(|| {
+        format!(
+            "`{place}` has neither `src/raft1` nor `src/raft`; give --go a checkout of the labs"
+        )
+    })
+}
+
+/// The files that Go compiles, by their paths from the root.
+fn go_files(root: &Path, package: &str) -> Vec<PathBuf> {
+    let entries = root.join(package).read_dir().into_iter().flatten().flatten();
+    let mut names = Vec::from_iter(entries.filter_map(|it| it.file_name().into_string().ok()));
+    names.retain(|it| {
+        it.ends_with(".go") && !it.ends_with("_test.go") && !it.starts_with(['.', '_'])
+    });
+    names.sort();
+    names.iter().map(|name| Path::new(package).join(name)).collect()
+}
+
+fn read(file: &Path) -> Result<String, String> {
+    text::read_lossy(file, TextLimits::SMALL)
+        .map_err(|why| format!("cannot read `{}`: {why}", file.display()))
+}
+
+fn module_name(file: &Path) -> Result<String, String> {
+    let text = read(file).map_err(|why| why + "; the labs have this file since 2021")?;
+    let rest = text.lines().find_map(|line| line.trim().strip_prefix("module"));
+    let name = rest.and_then(|rest| rest.split("//").next()?.split_whitespace().next());
+    let name = name.ok_or_else(|| format!("`{}` has no line `module`", file.display()))?;
+    Ok(name.trim_matches('"').into())
+}
+
+/// What a Raft may use of the tester's files in its own package.
+fn stand_ins(tester: &str) -> String {
+    let persister = "import tester \"6.5840/tester1\"\n\
+        type Persister = tester.Persister\nvar MakePersister = tester.MakePersister\n";
+    let all =
+        [("type Persister ", persister), ("SnapShotInterval =", "const SnapShotInterval = 10\n")];
+    let needed = all.into_iter().filter(|(original, _)| tester.contains(original));
+    needed.fold("package raft\n".into(), |source, (_, declaration)| source + declaration)
+}
+
+/// The exported methods with two parameters, of which the second is a pointer, and their lines.
+fn find_handlers(source: &str) -> impl Iterator<Item = (String, usize)> {
+    source.match_indices("\nfunc (").filter_map(|(at, _)| {
+        let (_, method) = source[at..].split_once(')')?;
+        let (name, rest) = method.trim_start().split_once('(')?;
+        let (parameters, body) = rest.split_once(')')?;
+        let (_, reply) = parameters.trim_end().trim_end_matches(',').split_once(',')?;
+        let fits =
+            reply.contains('*') && !reply.contains(',') && body.trim_start().starts_with('{');
+        (fits && name.starts_with(char::is_uppercase))
+            .then(|| (name.trim().into(), source[..at].matches('\n').count() + 2))
+    })
+}
+
+fn read_bugs(file: &Path) -> Result<Vec<(String, String)>, String> {
+    let text = if file.exists() { read(file)? } else { String::new() };
+    let lines = text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty());
+    let parse = |(line, number): (&str, usize)| match line.split_once(':') {
+        Some((name, about)) => Ok((name.trim().into(), about.trim().into())),
+        None => Err(format!("line {number} of `{}` is not `name: description`", file.display())),
+    };
+    lines.map(parse).collect()
+}
+
+#[test]
+fn handlers_are_found_in_any_formatting() {
+    let source = "package raft\r\n\r\nfunc (rf *Raft) Vote(a *A, r *R) {\r\n}\n\
+        func (rf *Raft) Beat (\n\ta A,\n\tr *R,\n){}\nfunc (rf *Raft) send(a *A, r *R) {}\n\
+        func (rf *Raft) Send(a *A, r *R) bool {}\nfunc (rf *Raft) Snapshot(i int, s []byte) {}";
+    assert_eq!(Vec::from_iter(find_handlers(source)), [("Vote".into(), 3), ("Beat".into(), 5)]);
+}

@@ -1,0 +1,131 @@
+//! A student's Raft as a system under test. Its formats are unknown, so the checks see only what it
+//! applies, what `GetState` returns, and how much it sends and saves.
+
+use crate::checkout::GoCheckout;
+use crate::{gob, lessons, plans, server};
+use futures::future::BoxFuture;
+use sim::prelude::*;
+use sim::system::Wording;
+use sim_wasm::{GUEST_CHECKS, GuestModule};
+use std::sync::Arc;
+
+/// The kind of a call whose handler the source does not show.
+const OTHER: Kind = Kind::new("call");
+
+pub fn suites(checkout: GoCheckout, module: &GuestModule) -> Vec<Suite> {
+    // Kinds and bugs need static names.
+    let checkout: &GoCheckout = Box::leak(checkout.into());
+    let mut kinds = [vec![], vec![], vec![]];
+    for name in checkout.handlers.keys() {
+        let words = [["vote", "elect"], ["snap", "install"]];
+        let class =
+            words.iter().position(|it| it.iter().any(|it| name.to_lowercase().contains(it)));
+        kinds[class.unwrap_or(2)].push(Kind::new(name));
+    }
+    let kinds = kinds.map(|class| &*class.leak());
+    let suite = |part| {
+        let system = GoRaft { part, checkout, module: module.clone(), kinds };
+        Suite::of(Arc::new(system), plans::scenarios(part))
+    };
+    ["3A", "3B", "3C", "3D"].map(suite).into()
+}
+
+#[derive(Clone)]
+pub struct GoRaft {
+    pub part: &'static str,
+    pub checkout: &'static GoCheckout,
+    pub module: GuestModule,
+    /// The calls for votes, for snapshots and for entries. A wrong guess only misdirects a fault.
+    kinds: [&'static [Kind]; 3],
+}
+
+impl GoRaft {
+    pub fn kind_of(&self, request: &[u8]) -> Kind {
+        let method = split_request(request).0.rsplit(|byte| *byte == b'.').next();
+        let mut all = self.kinds.into_iter().flatten();
+        *all.find(|kind| Some(kind.name().as_bytes()) == method).unwrap_or(&OTHER)
+    }
+}
+
+/// A request is a line with its method, and its arguments.
+fn split_request(request: &[u8]) -> (&[u8], &[u8]) {
+    let mut parts = request.splitn(2, |byte| *byte == b'\n');
+    (parts.next().unwrap_or_default(), parts.next().unwrap_or_default())
+}
+
+impl SystemUnderTest for GoRaft {
+    fn name(&self) -> &'static str {
+        self.part
+    }
+
+    fn boot(&self, env: Env, setup: PeerSetup) -> BoxFuture<'static, Result<Booted, String>> {
+        let system = self.clone();
+        Box::pin(async move { server::boot(system, env, setup) })
+    }
+
+    fn recover(&self, _: NodeId, _: &dyn Directory) -> Result<Recovered, String> {
+        Ok(Recovered::default())
+    }
+
+    fn reads_disks(&self) -> bool {
+        false
+    }
+
+    fn describe(&self, _: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        gob::describe(if direction == Direction::Reply { body } else { split_request(body).1 })
+    }
+
+    fn handlers(&self) -> Vec<(Kind, Option<String>)> {
+        self.checkout
+            .handlers
+            .iter()
+            .map(|(name, at)| (Kind::new(name), Some(at.clone())))
+            .collect()
+    }
+
+    fn kinds(&self, class: MessageClass) -> &'static [Kind] {
+        match class {
+            MessageClass::VoteRequest | MessageClass::VoteReply => self.kinds[0],
+            MessageClass::Install | MessageClass::InstallReply => self.kinds[1],
+            MessageClass::Append | MessageClass::AppendReply => self.kinds[2],
+            _ => &[],
+        }
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        Capabilities { snapshots: self.part == "3D", ..Capabilities::default() }
+    }
+
+    fn adapt_plan(&self, plan: &mut Plan) {
+        plans::adapt(plan);
+    }
+
+    fn module(&self) -> Option<&str> {
+        Some(self.module.hash())
+    }
+
+    fn checkers(&self, _: &Plan) -> Vec<Box<dyn RunChecker>> {
+        vec![Box::new(ChecksOfServers)]
+    }
+
+    fn wording(&self) -> Option<&dyn Wording> {
+        Some(self)
+    }
+
+    fn bugs(&self) -> Vec<BugInfo> {
+        let all = self.checkout.bugs.iter();
+        all.map(|(name, about)| BugInfo { name, about, directed: None, classification: None })
+            .collect()
+    }
+}
+
+/// Lists the checks that the servers report themselves.
+struct ChecksOfServers;
+
+impl RunChecker for ChecksOfServers {
+    fn checks(&self) -> Vec<&'static CheckInfo> {
+        [GUEST_CHECKS, [lessons::DEADLOCK, lessons::LAB_INTERFACE]].concat()
+    }
+
+    fn observe(&mut self, _: Time, _: &Observed<'_>, _: &View<'_>, _: &mut CheckFailures) {}
+}

@@ -1,0 +1,36 @@
+//! The program that the user has named on the command line, for suites that execute such a guest.
+//!
+//! Workers and printed commands must name the same guest. This module knows nothing else of it.
+
+use std::process::Command;
+use std::sync::OnceLock;
+
+const VARIABLE: &str = "SHARDLAB_GUEST";
+
+/// The options for people, and the text for workers.
+static SELECTED: OnceLock<(String, String)> = OnceLock::new();
+
+/// Appends `options`, which are quoted for a shell, to each printed command. Workers get `handover`
+/// from [`guest_of_worker`] with the same `kind`, so they need not build the guest again.
+///
+/// # Panics
+/// At the second call.
+pub fn select_guest(kind: &str, options: &str, handover: &str) {
+    let guest = (format!(" {options}"), format!("{kind}:{handover}"));
+    SELECTED.set(guest).expect("a process tests one guest");
+}
+
+/// What the parent has handed over, if this process is a worker for a guest of this kind.
+pub fn guest_of_worker(kind: &str) -> Option<String> {
+    std::env::args_os().nth(1).filter(|command| command == super::WORKER)?;
+    Some(std::env::var(VARIABLE).ok()?.strip_prefix(kind)?.strip_prefix(':')?.into())
+}
+
+/// Empty, or a space and the options.
+pub(crate) fn guest_options() -> &'static str {
+    SELECTED.get().map_or("", |(options, _)| options)
+}
+
+pub(super) fn hand_over(worker: &mut Command) -> &mut Command {
+    worker.env(VARIABLE, SELECTED.get().map_or("", |(_, handover)| handover))
+}

@@ -1,0 +1,3 @@
+module shardlab/guest
+
+go 1.21

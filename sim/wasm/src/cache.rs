@@ -1,0 +1,88 @@
+//! Compiled modules in the user's cache. Knows nothing about their content.
+//!
+//! The host executes these files, so each has a checksum beside it, and only its owner may write
+//! to the directory.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+/// Each edit of a Go program adds a file of about 20 MB.
+const KEPT_FILES: usize = 16;
+const EXTENSION: &str = "cwasm";
+
+/// The file of an entry. No process removes it while this value exists.
+pub struct CacheEntry {
+    pub path: PathBuf,
+    _lock: File,
+}
+
+pub fn path_of(name: &str) -> Result<PathBuf, String> {
+    Ok(userio::path::cache()?.join("modules").join(name).with_extension(EXTENSION))
+}
+
+/// Returns the entry at `path`. Calls `compile` if it is absent or damaged.
+pub fn entry(
+    path: PathBuf,
+    compile: impl FnOnce() -> Result<Vec<u8>, String>,
+) -> Result<CacheEntry, String> {
+    let directory = path.parent().expect("an entry is in a directory");
+    let failed = |why: io::Error| {
+        let (place, advice) = (directory.display(), "set `XDG_CACHE_HOME` to a writable directory");
+        format!("cannot write to the cache directory `{place}`: {why} ({advice})")
+    };
+    DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed)?;
+    // A second process waits for the first, instead of compiling the same module.
+    let turn = File::create(directory.join("lock")).map_err(failed)?;
+    turn.lock().map_err(failed)?;
+    let sum = path.with_extension("sum");
+    if !fs::read(&path).is_ok_and(|code| fs::read(&sum).is_ok_and(|it| it == checksum(&code))) {
+        let code = compile()?;
+        // A process that has mapped the old file keeps it.
+        let mut file = tempfile::NamedTempFile::new_in(directory).map_err(failed)?;
+        file.write_all(&code).and_then(|()| fs::write(sum, checksum(&code))).map_err(failed)?;
+        file.persist(&path).map_err(|it| failed(it.error))?;
+    }
+    let lock = File::open(&path).map_err(failed)?;
+    lock.lock_shared().and_then(|()| lock.set_modified(SystemTime::now())).map_err(failed)?;
+    remove_oldest(directory).map_err(failed)?;
+    Ok(CacheEntry { path, _lock: lock })
+}
+
+fn checksum(code: &[u8]) -> [u8; 8] {
+    xxhash_rust::xxh3::xxh3_64(code).to_le_bytes()
+}
+
+fn remove_oldest(directory: &Path) -> io::Result<()> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|it| it == EXTENSION) {
+            files.push((path.metadata()?.modified()?, path));
+        }
+    }
+    files.sort();
+    for (_, path) in files.iter().rev().skip(KEPT_FILES) {
+        if File::open(path)?.try_lock().is_ok() {
+            fs::remove_file(path)?;
+            _ = fs::remove_file(path.with_extension("sum"));
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn an_entry_stays_while_it_is_intact_and_recent_or_in_use() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |nth: usize| directory.path().join(format!("{nth:02}.{EXTENSION}"));
+    let add = |nth, code: u8| entry(path(nth), || Ok(vec![code])).unwrap();
+    add(0, 1);
+    assert_eq!(fs::read(add(0, 2).path).unwrap(), [1]);
+    fs::write(path(0), [9]).unwrap();
+    let in_use = add(0, 3);
+    (1..=KEPT_FILES + 1).for_each(|nth| drop(add(nth, 0)));
+    assert_eq!(fs::read(&in_use.path).unwrap(), [3]);
+    assert_eq!([path(1).exists(), path(2).exists()], [false, true]);
+}

@@ -1,0 +1,70 @@
+//! The clocks of a guest. Computing takes no time, so they stand still between two waits.
+
+use super::GuestSetup;
+use labrpc::{Env, Time};
+use std::time::Duration;
+
+const WALL_CLOCK: u32 = 0;
+/// 2026-01-01 in Unix time.
+const EPOCH: Duration = Duration::from_secs(1_767_225_600);
+/// The monotonic clock at the start. Go refuses a clock that shows 0.
+const UPTIME: u64 = 1_000_000_000;
+/// A guest that reads a clock this often without a wait seems to wait for the clock itself.
+const FREE_READINGS: u32 = 10_000;
+/// What each further reading takes.
+const READING: Duration = Duration::from_micros(10);
+/// No run lasts this many nanoseconds, and sums of such times do not overflow.
+const FOREVER: u64 = 1 << 60;
+
+pub struct GuestClock {
+    start: Time,
+    /// Ahead of the node's clock if the guest has polled its own.
+    pub now: Time,
+    readings: u32,
+    /// The wall clock at the start, with the steps of all readings.
+    wall: u64,
+    wall_step: u64,
+    /// A real timer fires a little late, and a program may test `elapsed > timeout` after it.
+    lateness: Duration,
+}
+
+impl GuestClock {
+    pub fn new(env: &Env, setup: &GuestSetup) -> GuestClock {
+        let (start, mut rng) = (env.now(), env.rng("guest clock"));
+        // Programs seed their generators with the time, so nodes must not start in one instant.
+        let wall = (EPOCH + setup.wall_clock).as_nanos() as u64 + rng.below(1_000_000);
+        let lateness = Duration::from_nanos(rng.in_range(50_000..=150_000));
+        let wall_step = setup.wall_clock_step.as_nanos() as u64;
+        GuestClock { start, now: start, readings: 0, wall, wall_step, lateness }
+    }
+
+    /// In nanoseconds. All clocks but the wall clock show the same time.
+    pub fn read(&mut self, clock: u32) -> u64 {
+        self.readings += 1;
+        if self.readings > FREE_READINGS {
+            self.now = self.now + READING;
+        }
+        if clock == WALL_CLOCK {
+            self.wall += self.wall_step;
+        }
+        self.shown(clock)
+    }
+
+    fn shown(&self, clock: u32) -> u64 {
+        self.now.nanos() - self.start.nanos() + if clock == WALL_CLOCK { self.wall } else { UPTIME }
+    }
+
+    /// The node's time at which a timer fires.
+    pub fn deadline(&self, clock: u32, nanos: u64, is_absolute: bool) -> Time {
+        match nanos.saturating_sub(if is_absolute { self.shown(clock) } else { 0 }) {
+            0 => self.now,
+            FOREVER.. => Time::NEVER,
+            ahead => self.now + Duration::from_nanos(ahead) + self.lateness,
+        }
+    }
+
+    /// The guest has waited until the node's clock showed `now`.
+    pub fn resume(&mut self, now: Time) {
+        (self.now, self.readings) = (self.now.max(now), 0);
+    }
+}

@@ -1,0 +1,259 @@
+//! The functions of WASI by name. All others, such as those for sockets and links, return an error.
+
+use super::failure::GuestStop;
+use super::files::{DEVICE, ROOT, file_type};
+use super::memory::{Errno, GuestMemory, WasiResult};
+use super::paths::APPEND;
+use super::{FUEL, GuestHost};
+use labrpc::Time;
+use rand::RngCore;
+use wasmtime::{Caller, ExternType, InstancePre, Linker, Module, Result, Val};
+
+const WASI: &str = "wasi_snapshot_preview1";
+const NONBLOCK: u32 = 4;
+/// The fuel for a call, so that a loop of calls ends about as soon as any other.
+const CALL_FUEL: u64 = 500;
+
+/// Connects a module to the host.
+pub fn link(module: &Module) -> Result<InstancePre<GuestHost>, String> {
+    let advice = "build a command for `wasip1`";
+    if let Some(name) = ["_start", "memory"].iter().find(|it| module.get_export(it).is_none()) {
+        return Err(format!("the module does not export `{name}`; {advice}"));
+    }
+    linker(module)
+        .and_then(|it| it.instantiate_pre(module))
+        .map_err(|why| format!("{}; {advice}", why.to_string().replace(char::is_control, " ")))
+}
+
+fn linker(module: &Module) -> Result<Linker<GuestHost>> {
+    let mut linker = Linker::new(module.engine());
+    linker.allow_shadowing(true);
+    for import in module.imports().filter(|it| it.module() == WASI) {
+        if let ExternType::Func(signature) = import.ty() {
+            linker.func_new(WASI, import.name(), signature, |mut caller, _, results| {
+                results.fill(Val::I32(finish(&mut caller, 0, Err(Errno::NotImplemented.into()))?));
+                Ok(())
+            })?;
+        }
+    }
+    [process, transfers, descriptors, paths].iter().try_for_each(|define| define(&mut linker))?;
+    Ok(linker)
+}
+
+/// How a call fails: for the guest to handle, or with the guest's end.
+enum CallFailure {
+    Errno(Errno),
+    Stop(GuestStop),
+}
+
+impl From<Errno> for CallFailure {
+    fn from(errno: Errno) -> CallFailure {
+        CallFailure::Errno(errno)
+    }
+}
+
+fn parts<'a>(caller: &'a mut Caller<'_, GuestHost>) -> (GuestMemory<'a>, &'a mut GuestHost) {
+    let (bytes, host) = match caller.data().memory {
+        Some(memory) => memory.data_and_store_mut(caller),
+        None => (&mut [][..], caller.data_mut()),
+    };
+    (GuestMemory::new(bytes), host)
+}
+
+fn finish(
+    caller: &mut Caller<'_, GuestHost>,
+    touched: u64,
+    outcome: Result<(), CallFailure>,
+) -> Result<i32> {
+    caller.set_fuel(caller.get_fuel()?.saturating_sub(CALL_FUEL + touched))?;
+    match outcome {
+        Ok(()) => Ok(0),
+        Err(CallFailure::Errno(errno)) => Ok(errno as i32),
+        Err(CallFailure::Stop(stop)) => Err(stop.into()),
+    }
+}
+
+/// Defines functions whose bodies may wait. A guest that has waited gets new fuel.
+macro_rules! define {
+    ($linker:ident, $host:ident, $memory:ident;
+     $($name:ident($($argument:ident: $type:ty),*) $body:block)+) => {$(
+        $linker.func_wrap_async(
+            WASI,
+            stringify!($name),
+            |mut caller: Caller<'_, GuestHost>, ($($argument,)*): ($($type,)*)| {
+                Box::new(async move {
+                    let ($memory, $host) = &mut parts(&mut caller);
+                    let before = $host.env.now();
+                    let outcome = async {
+                        // Only an exclusive reference to the host is `Send`.
+                        #[allow(unused_variables)]
+                        let $host = &mut **$host;
+                        let outcome: WasiResult = $body;
+                        outcome.map_err(CallFailure::Errno)
+                    };
+                    let (outcome, touched, now) = (outcome.await, $memory.touched, $host.env.now());
+                    if now > before {
+                        $host.clock.resume(now);
+                        caller.set_fuel(FUEL)?;
+                    }
+                    finish(&mut caller, touched, outcome)
+                })
+            },
+        )?;
+    )+};
+}
+
+fn process(linker: &mut Linker<GuestHost>) -> Result<()> {
+    linker.func_wrap(WASI, "proc_exit", |code| Err::<(), _>(GuestStop::Exit(code).into()))?;
+    // Most calls are of this function, so it does without a future.
+    let read_clock = |mut caller: Caller<'_, GuestHost>, clock: u32, _: u64, out: u32| {
+        let (mut memory, host) = parts(&mut caller);
+        let outcome = memory.put_words(out, [host.clock.read(clock)]);
+        finish(&mut caller, 0, outcome.map_err(CallFailure::Errno))
+    };
+    linker.func_wrap(WASI, "clock_time_get", read_clock)?;
+    define! { linker, host, memory;
+        args_get(list: u32, at: u32) { memory.put_strings(&host.arguments, list, at) }
+        args_sizes_get(count: u32, size: u32) {
+            memory.put_string_sizes(&host.arguments, count, size)
+        }
+        environ_get(list: u32, at: u32) { memory.put_strings(&host.environment, list, at) }
+        environ_sizes_get(count: u32, size: u32) {
+            memory.put_string_sizes(&host.environment, count, size)
+        }
+        clock_res_get(_clock: u32, out: u32) { memory.put_words(out, [1]) }
+        random_get(at: u32, len: u32) {
+            memory.slice(at, len).map(|bytes| host.entropy.fill_bytes(bytes))
+        }
+        sched_yield() { Ok(()) }
+        poll_oneoff(list: u32, events: u32, count: u32, out: u32) {
+            let count = host.poll(memory, (list, count), events).await?;
+            memory.put_size(out, count)
+        }
+    }
+    Ok(())
+}
+
+fn transfers(linker: &mut Linker<GuestHost>) -> Result<()> {
+    define! { linker, host, memory;
+        fd_read(file: u32, list: u32, count: u32, out: u32) {
+            let len = host.read(file, memory.buffer(list, count)?).await?;
+            memory.put_size(out, len)
+        }
+        fd_pread(file: u32, list: u32, count: u32, offset: u64, out: u32) {
+            let len = host.files.read(file, Some(offset), memory.buffer(list, count)?)?;
+            memory.put_size(out, len)
+        }
+        fd_write(file: u32, list: u32, count: u32, out: u32) {
+            let bytes = memory.buffer(list, count)?;
+            match host.streams.has(file) {
+                true => host.streams.write(file, bytes).map_err(CallFailure::Stop)?,
+                false => host.files.write(file, None, bytes).await?,
+            }
+            let len = bytes.len();
+            memory.put_size(out, len)
+        }
+        fd_pwrite(file: u32, list: u32, count: u32, offset: u64, out: u32) {
+            let bytes = memory.buffer(list, count)?;
+            let len = host.files.write(file, Some(offset), bytes).await.map(|()| bytes.len())?;
+            memory.put_size(out, len)
+        }
+        fd_readdir(directory: u32, at: u32, room: u32, skipped: u64, out: u32) {
+            let mut entries = host.files.entries(directory, skipped)?;
+            entries.truncate(room as usize);
+            memory.put(at, &entries).and_then(|()| memory.put_size(out, entries.len()))
+        }
+        fd_sync(file: u32) { host.files.sync(file).await }
+        fd_datasync(file: u32) { host.files.sync(file).await }
+        fd_filestat_set_size(file: u32, size: u64) { host.files.resize(file, size).await }
+    }
+    Ok(())
+}
+
+fn descriptors(linker: &mut Linker<GuestHost>) -> Result<()> {
+    define! { linker, host, memory;
+        fd_close(file: u32) { if host.streams.has(file) { Ok(()) } else { host.files.close(file) } }
+        fd_seek(file: u32, distance: i64, whence: u32, out: u32) {
+            memory.put_words(out, [host.files.seek(file, distance, whence)?])
+        }
+        fd_tell(file: u32, out: u32) { memory.put_words(out, [host.files.get(file)?.position]) }
+        fd_fdstat_get(file: u32, out: u32) {
+            let (kind, flags) = host.type_and_flags(file)?;
+            memory.put_words(out, [kind | u64::from(flags) << 16, u64::MAX, u64::MAX])
+        }
+        fd_fdstat_set_flags(file: u32, flags: u32) {
+            if host.streams.is_input(file) {
+                host.streams.is_nonblocking = flags & NONBLOCK != 0;
+            } else if !host.streams.has(file) {
+                host.files.get(file)?.appends = flags & APPEND != 0;
+            }
+            Ok(())
+        }
+        fd_filestat_get(file: u32, out: u32) {
+            match host.streams.has(file) {
+                true => memory.put_words(out, [0, 0, DEVICE, 1, 0, 0, 0, 0]),
+                false => memory.put_words(out, host.files.status(host.files.name(file)?)?),
+            }
+        }
+        fd_prestat_get(file: u32, out: u32) {
+            // A directory whose name has one byte.
+            if file == ROOT { memory.put_words(out, [1 << 32]) } else { Err(Errno::BadDescriptor) }
+        }
+        fd_prestat_dir_name(file: u32, at: u32, _len: u32) {
+            if file == ROOT { memory.put(at, b"/") } else { Err(Errno::BadDescriptor) }
+        }
+    }
+    Ok(())
+}
+
+fn paths(linker: &mut Linker<GuestHost>) -> Result<()> {
+    define! { linker, host, memory;
+        path_open(
+            base: u32, _links: u32, at: u32, len: u32, how: u32, rights: u64, _inherited: u64,
+            flags: u32, out: u32
+        ) {
+            let path = host.files.resolve(base, memory.slice(at, len)?)?;
+            memory.put_size(out, host.files.open(path, how, rights, flags).await? as usize)
+        }
+        path_filestat_get(base: u32, _links: u32, at: u32, len: u32, out: u32) {
+            let name = host.files.find(&host.files.resolve(base, memory.slice(at, len)?)?)?;
+            memory.put_words(out, host.files.status(&name)?)
+        }
+        path_create_directory(base: u32, at: u32, len: u32) {
+            host.files.create_directory(host.files.resolve(base, memory.slice(at, len)?)?).await
+        }
+        path_remove_directory(base: u32, at: u32, len: u32) {
+            host.files.remove(host.files.resolve(base, memory.slice(at, len)?)?, true).await
+        }
+        path_unlink_file(base: u32, at: u32, len: u32) {
+            host.files.remove(host.files.resolve(base, memory.slice(at, len)?)?, false).await
+        }
+        path_rename(base: u32, at: u32, len: u32, new_base: u32, new_at: u32, new_len: u32) {
+            let from = host.files.resolve(base, memory.slice(at, len)?)?;
+            let to = host.files.resolve(new_base, memory.slice(new_at, new_len)?)?;
+            host.files.rename(from, to).await
+        }
+    }
+    Ok(())
+}
+
+impl GuestHost {
+    async fn read(&mut self, file: u32, into: &mut [u8]) -> WasiResult<usize> {
+        if !self.streams.is_input(file) {
+            return if self.streams.has(file) { Ok(0) } else { self.files.read(file, None, into) };
+        }
+        if self.streams.is_nonblocking && self.streams.input.backlog() == 0 {
+            return Err(Errno::Again);
+        }
+        self.wait(Time::NEVER, true).await;
+        Ok(self.streams.input.read(into))
+    }
+
+    fn type_and_flags(&mut self, file: u32) -> WasiResult<(u64, u32)> {
+        if self.streams.has(file) {
+            let is_nonblocking = self.streams.is_input(file) && self.streams.is_nonblocking;
+            return Ok((DEVICE, NONBLOCK * u32::from(is_nonblocking)));
+        }
+        self.files.get(file).map(|it| (file_type(&it.name), APPEND * u32::from(it.appends)))
+    }
+}

@@ -1,0 +1,91 @@
+//! The memory of a guest, and the errors that its calls return. No address is trusted.
+
+use labrpc::DiskError;
+
+/// The error numbers of WASI.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Errno {
+    Again = 6,
+    BadDescriptor = 8,
+    Exists = 20,
+    Fault = 21,
+    FileTooLarge = 22,
+    Invalid = 28,
+    Io = 29,
+    IsDirectory = 31,
+    TooManyFiles = 33,
+    NameTooLong = 37,
+    NotFound = 44,
+    NoSpace = 51,
+    NotImplemented = 52,
+    NotDirectory = 54,
+    NotEmpty = 55,
+    NotCapable = 76,
+}
+
+pub type WasiResult<T = ()> = Result<T, Errno>;
+
+impl From<DiskError> for Errno {
+    fn from(error: DiskError) -> Errno {
+        match error {
+            DiskError::NotFound(_) => Errno::NotFound,
+            DiskError::Full(_) => Errno::NoSpace,
+            _ => Errno::Io,
+        }
+    }
+}
+
+/// As `IOV_MAX` on Linux.
+pub const MAX_LIST: u32 = 1024;
+
+pub struct GuestMemory<'a> {
+    bytes: &'a mut [u8],
+    /// How many bytes the host has touched, for which the guest pays with fuel.
+    pub touched: u64,
+}
+
+impl<'a> GuestMemory<'a> {
+    pub fn new(bytes: &'a mut [u8]) -> GuestMemory<'a> {
+        GuestMemory { bytes, touched: 0 }
+    }
+
+    pub fn slice(&mut self, at: u32, len: u32) -> WasiResult<&mut [u8]> {
+        self.touched += u64::from(len);
+        self.bytes.get_mut(at as usize..at as usize + len as usize).ok_or(Errno::Fault)
+    }
+
+    pub fn put(&mut self, at: u32, bytes: &[u8]) -> WasiResult {
+        self.slice(at, bytes.len() as u32).map(|place| place.copy_from_slice(bytes))
+    }
+
+    pub fn put_size(&mut self, at: u32, size: usize) -> WasiResult {
+        self.put(at, &(size as u32).to_le_bytes())
+    }
+
+    /// Writes a structure whose fields are aligned to 8 bytes.
+    pub fn put_words<const N: usize>(&mut self, at: u32, words: [u64; N]) -> WasiResult {
+        self.put(at, words.map(u64::to_le_bytes).as_flattened())
+    }
+
+    /// The first buffer of a list that is not empty. A read or a write may stop after it.
+    pub fn buffer(&mut self, list: u32, count: u32) -> WasiResult<&mut [u8]> {
+        let (entries, _) = self.slice(list, count.min(MAX_LIST) * 8)?.as_chunks();
+        let entry = entries.iter().map(|it| u64::from_le_bytes(*it)).find(|it| it >> 32 != 0);
+        let entry = entry.unwrap_or(0);
+        self.slice(entry as u32, (entry >> 32) as u32)
+    }
+
+    pub fn put_string_sizes(&mut self, strings: &[String], count: u32, size: u32) -> WasiResult {
+        self.put_size(count, strings.len())?;
+        self.put_size(size, strings.iter().map(|it| it.len() + 1).sum())
+    }
+
+    pub fn put_strings(&mut self, strings: &[String], mut list: u32, mut at: u32) -> WasiResult {
+        for string in strings {
+            self.put_size(list, at as usize)?;
+            self.put(at, &[string.as_bytes(), &[0]].concat())?;
+            (list, at) = (list + 4, at + string.len() as u32 + 1);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,92 @@
+//! One boot of a guest: its instance, and the state behind the functions that it imports.
+
+mod channel;
+mod clock;
+mod failure;
+mod files;
+mod imports;
+mod memory;
+mod paths;
+mod poll;
+mod streams;
+
+pub use channel::{GuestChannel, GuestFrame, GuestInput};
+pub use failure::{ENDLESS_LOOP, GUEST_CHECKS, GuestFailure, MEMORY_LIMIT};
+pub use imports::link;
+
+use bytes::Bytes;
+use labrpc::{Env, Rng};
+use std::time::Duration;
+use wasmtime::{InstancePre, Memory, Store};
+
+/// About as many instructions may pass between two waits of a guest.
+const FUEL: u64 = 2_000_000_000;
+
+type MessageSink = Box<dyn FnMut(Bytes) -> Result<(), GuestFailure> + Send>;
+
+/// All that a guest learns from outside its node.
+#[derive(Clone, Default)]
+pub struct GuestSetup {
+    /// The name of the node in a failure.
+    pub name: String,
+    /// The arguments after the name of the program.
+    pub arguments: Vec<String>,
+    /// The variables, each as `NAME=value`.
+    pub environment: Vec<String>,
+    /// How messages enter and leave.
+    pub channel: GuestChannel,
+    /// The messages for the guest.
+    pub input: GuestInput,
+    /// What the wall clock shows at the start, counted from 2026-01-01.
+    pub wall_clock: Duration,
+    /// What each reading adds to the wall clock. With zero, a new line in the program's log changes
+    /// no later time. With more, times can serve as unique ids.
+    pub wall_clock_step: Duration,
+}
+
+pub struct GuestHost {
+    env: Env,
+    arguments: Vec<String>,
+    environment: Vec<String>,
+    memory: Option<Memory>,
+    limits: failure::GrowthLimits,
+    entropy: Rng,
+    clock: clock::GuestClock,
+    streams: streams::GuestStreams,
+    files: files::GuestFiles,
+}
+
+pub async fn run(
+    linked: &InstancePre<GuestHost>,
+    env: Env,
+    setup: GuestSetup,
+    receive: MessageSink,
+) -> GuestFailure {
+    let host = GuestHost {
+        clock: clock::GuestClock::new(&env, &setup),
+        arguments: [vec!["node".into()], setup.arguments].concat(),
+        environment: setup.environment,
+        memory: None,
+        limits: failure::GrowthLimits,
+        entropy: env.rng("guest"),
+        streams: streams::GuestStreams::new(setup.channel, setup.input, receive),
+        files: files::GuestFiles::new(&env),
+        env: env.clone(),
+    };
+    let mut store = Store::new(linked.module().engine(), host);
+    store.limiter(|host| &mut host.limits);
+    let error = start(linked, &mut store).await.err();
+    // This never returns if the node has crashed in the guest's last step.
+    _ = env.disk().list().await;
+    failure::explain(&setup.name, error, store.data_mut().streams.last_words())
+}
+
+async fn start(
+    linked: &InstancePre<GuestHost>,
+    store: &mut Store<GuestHost>,
+) -> wasmtime::Result<()> {
+    store.set_fuel(FUEL)?;
+    let instance = linked.instantiate_async(&mut *store).await?;
+    store.data_mut().memory = instance.get_memory(&mut *store, "memory");
+    instance.get_typed_func(&mut *store, "_start")?.call_async(store, ()).await
+}

@@ -1,0 +1,152 @@
+//! Directories on a disk that has none.
+//!
+//! The name of a file is its path without the first `/`. A directory is an empty file whose name
+//! ends with `/`. The root has the empty name.
+
+use super::files::{GuestFiles, ORPHAN, OpenEntry, file_type, inode, is_directory};
+use super::memory::{Errno, WasiResult};
+
+const MAX_PATH: usize = 1024;
+/// Programs expect these directories, so they need no file.
+const BUILT_IN: [&str; 2] = ["", "tmp/"];
+
+/// `oflags`, `fdflags` and `rights` in WASI.
+const CREATE: u32 = 1;
+const ONLY_DIRECTORY: u32 = 2;
+const EXCLUSIVE: u32 = 4;
+const TRUNCATE: u32 = 8;
+pub const APPEND: u32 = 1;
+const SYNC: u32 = 2 | 16;
+const MAY_WRITE: u64 = 1 << 6;
+
+impl GuestFiles {
+    /// The name that a file at this path has. Its directory must exist.
+    pub fn resolve(&self, base: u32, path: &[u8]) -> WasiResult<String> {
+        let base =
+            Some(self.name(base)?).filter(|it| is_directory(it)).ok_or(Errno::NotDirectory)?;
+        if base.len() + path.len() > MAX_PATH {
+            return Err(Errno::NameTooLong);
+        }
+        let mut parts = Vec::new();
+        for part in base.split('/').chain(str::from_utf8(path).or(Err(Errno::Invalid))?.split('/'))
+        {
+            match part {
+                "" | "." => {}
+                ".." => _ = parts.pop().ok_or(Errno::NotCapable)?,
+                part => parts.push(part),
+            }
+        }
+        let parent = self.find(&parts[..parts.len().saturating_sub(1)].join("/"))?;
+        if is_directory(&parent) { Ok(parts.join("/")) } else { Err(Errno::NotDirectory) }
+    }
+
+    /// The name of the file or the directory at a resolved path.
+    pub fn find(&self, path: &str) -> WasiResult<String> {
+        let exists = |name: &String| BUILT_IN.contains(&&**name) || self.instant.open(name).is_ok();
+        [path.into(), format!("{path}/")].into_iter().find(exists).ok_or(Errno::NotFound)
+    }
+
+    pub async fn open(
+        &mut self,
+        path: String,
+        how: u32,
+        rights: u64,
+        flags: u32,
+    ) -> WasiResult<u32> {
+        let name = match self.find(&path) {
+            Ok(_) if how & (CREATE | EXCLUSIVE) == CREATE | EXCLUSIVE => return Err(Errno::Exists),
+            Err(_) if how & CREATE != 0 => self.disk.append(&path, "").await.map(|()| path)?,
+            found => found?,
+        };
+        match is_directory(&name) {
+            true if how & (CREATE | TRUNCATE) != 0 => return Err(Errno::IsDirectory),
+            false if how & ONLY_DIRECTORY != 0 => return Err(Errno::NotDirectory),
+            false if how & TRUNCATE != 0 && self.size(&name)? > 0 => {
+                self.disk.truncate(&name, 0).await?;
+            }
+            _ => {}
+        }
+        let (appends, syncs) = (flags & APPEND != 0, flags & SYNC != 0);
+        let is_writable = rights & MAY_WRITE != 0 && !is_directory(&name);
+        self.add(OpenEntry { name, position: 0, appends, syncs, is_writable })
+    }
+
+    pub async fn create_directory(&mut self, path: String) -> WasiResult {
+        match self.find(&path) {
+            Ok(_) => Err(Errno::Exists),
+            Err(_) => Ok(self.disk.append(&(path + "/"), "").await?),
+        }
+    }
+
+    pub async fn remove(&mut self, path: String, as_directory: bool) -> WasiResult {
+        let name = self.find(&path)?;
+        self.release(&name, as_directory)?;
+        Ok(self.disk.remove(&name).await?)
+    }
+
+    /// Checks that a name may go. Its descriptors continue with a copy of the file.
+    fn release(&mut self, name: &str, as_directory: bool) -> WasiResult {
+        match (is_directory(name), as_directory) {
+            (true, false) => return Err(Errno::IsDirectory),
+            (false, true) => return Err(Errno::NotDirectory),
+            (true, true) if BUILT_IN.contains(&name) => return Err(Errno::NotCapable),
+            (true, true) if self.tree(name)?.len() > 1 => return Err(Errno::NotEmpty),
+            _ => {}
+        }
+        let is_open = |name: &str| self.open.values().any(|entry| entry.name == name);
+        if !as_directory && is_open(name) {
+            let copy = (0..).map(|nth| format!("{ORPHAN}{nth}")).find(|it| !is_open(it));
+            let copy = copy.expect("few files are open");
+            self.instant.create(&copy)?.write_at(0, &self.instant.read(name)?)?;
+            self.redirect(name, &copy);
+        }
+        Ok(())
+    }
+
+    fn redirect(&mut self, from: &str, to: &str) {
+        self.open.values_mut().filter(|it| it.name == from).for_each(|it| it.name = to.into());
+    }
+
+    pub async fn rename(&mut self, from: String, to: String) -> WasiResult {
+        let old = self.find(&from)?;
+        if from == to {
+            return Ok(());
+        } else if BUILT_IN.contains(&&*old) || (is_directory(&old) && to.starts_with(&old)) {
+            return Err(Errno::Invalid);
+        }
+        if let Ok(replaced) = self.find(&to) {
+            self.release(&replaced, is_directory(&old))?;
+        }
+        if !is_directory(&old) {
+            return Ok(self.disk.rename(&old, &to).await.map(|()| self.redirect(&old, &to))?);
+        }
+        for name in self.tree(&old)? {
+            let new = [&to, &name[from.len()..]].concat();
+            self.instant.rename(&name, &new).map(|()| self.redirect(&name, &new))?;
+        }
+        // A power failure must not undo only some of these steps.
+        Ok(self.instant.sync_dir()?)
+    }
+
+    /// A directory, and everything below it.
+    fn tree(&self, directory: &str) -> WasiResult<Vec<String>> {
+        let all = BUILT_IN.map(String::from).into_iter().chain(self.instant.list()?);
+        Ok(all.filter(|name| name.starts_with(directory)).collect())
+    }
+
+    /// The entries of a directory as `fd_readdir` returns them, without the first `skipped`.
+    pub fn entries(&self, directory: u32, skipped: u64) -> WasiResult<Vec<u8>> {
+        let directory = self.name(directory)?;
+        if !is_directory(directory) {
+            return Err(Errno::NotDirectory);
+        }
+        let (tree, mut bytes) = (self.tree(directory)?, Vec::new());
+        let all = tree.iter().map(|name| (name, name[directory.len()..].trim_end_matches('/')));
+        let children = all.filter(|(_, short)| !short.is_empty() && !short.contains('/'));
+        for ((name, short), next) in children.zip(1..).skip(skipped as usize) {
+            let head = [next, inode(name), short.len() as u64 | file_type(name) << 32];
+            bytes.extend(head.into_iter().flat_map(u64::to_le_bytes).chain(short.bytes()));
+        }
+        Ok(bytes)
+    }
+}

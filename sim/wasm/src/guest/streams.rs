@@ -1,0 +1,99 @@
+//! The descriptors of a guest that are no files: its channel, and its log.
+
+use super::MessageSink;
+use super::channel::{GuestChannel, GuestInput};
+use super::failure::{GuestStop, LastWords};
+use bytes::BytesMut;
+
+/// The rest of a longer line of the log is left out, in bytes.
+const MAX_LOG_LINE: usize = 1_000;
+const MAX_PANIC_LINES: usize = 80;
+
+pub struct GuestStreams {
+    channel: GuestChannel,
+    pub input: GuestInput,
+    /// Whether a read fails instead of waiting. Go asks for that, so that other goroutines run.
+    pub is_nonblocking: bool,
+    receive: MessageSink,
+    output: BytesMut,
+    open_line: Vec<u8>,
+    last_line: String,
+    /// Lines that seem to report a panic. They become events only if the guest lives on.
+    panic: Vec<String>,
+}
+
+impl GuestStreams {
+    pub fn new(channel: GuestChannel, input: GuestInput, receive: MessageSink) -> GuestStreams {
+        let (is_nonblocking, output, open_line, last_line, panic) = Default::default();
+        GuestStreams {
+            channel,
+            input,
+            is_nonblocking,
+            receive,
+            output,
+            open_line,
+            last_line,
+            panic,
+        }
+    }
+
+    pub fn has(&self, descriptor: u32) -> bool {
+        descriptor <= 2 || self.is_input(descriptor)
+    }
+
+    pub fn is_input(&self, descriptor: u32) -> bool {
+        descriptor == self.channel.descriptors().0
+    }
+
+    pub fn write(&mut self, descriptor: u32, bytes: &[u8]) -> Result<(), GuestStop> {
+        if descriptor != self.channel.descriptors().1 {
+            bytes.split_inclusive(|byte| *byte == b'\n').for_each(|part| self.log(part));
+            return Ok(());
+        }
+        let (mut old, limit) = (self.output.len(), self.channel.limit());
+        let fits =
+            |len| if len > limit << 20 { Err(GuestStop::LongMessage(limit)) } else { Ok(()) };
+        self.output.extend_from_slice(bytes);
+        while let Some(message) = self.channel.split(&mut self.output, std::mem::take(&mut old)) {
+            fits(message.len())?;
+            (self.receive)(message).map_err(GuestStop::Refused)?;
+        }
+        fits(self.output.len())
+    }
+
+    fn log(&mut self, part: &[u8]) {
+        self.open_line.extend(part.iter().take(MAX_LOG_LINE - self.open_line.len()));
+        if part.ends_with(b"\n") {
+            self.end_line();
+        }
+    }
+
+    fn end_line(&mut self) {
+        if self.open_line.is_empty() {
+            return;
+        }
+        let line = String::from_utf8_lossy(self.open_line.trim_ascii_end()).into_owned();
+        self.open_line.clear();
+        let begins_panic = ["panic: ", "fatal error: "].iter().any(|it| line.starts_with(it));
+        if self.panic.is_empty() && !begins_panic {
+            labrpc::sim::print(format_args!("{line}\n"));
+            self.last_line = line;
+        } else if self.panic.len() < MAX_PANIC_LINES {
+            self.panic.push(line);
+        }
+    }
+
+    /// The guest is about to wait.
+    pub fn flush_log(&mut self) {
+        self.end_line();
+        self.panic.drain(..).for_each(|line| _ = labrpc::sim::print(format_args!("{line}\n")));
+    }
+
+    pub fn last_words(&mut self) -> LastWords {
+        self.end_line();
+        match std::mem::take(&mut self.panic) {
+            lines if lines.is_empty() => LastWords::Line(self.last_line.clone()),
+            lines => LastWords::Panic(lines),
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! Runs a program for WASI (preview 1) as a simulated node, on wasmtime.
+//!
+//! The clock of this *guest* is the node's, its entropy comes from the seed, and its files are on
+//! the simulated disk. It reaches nothing on the host. Its only link to the run is a channel of
+//! messages, whose meaning this package does not know. `docs/reference/wasi.md` has the limits.
+//!
+//! * Before a run: `go` builds a module, `module` compiles it, and `cache` keeps the result.
+//! * In a run: `guest` executes one boot.
+
+#![warn(missing_docs)]
+
+mod cache;
+mod go;
+mod guest;
+mod module;
+
+pub use go::{GUEST_PACKAGE, GoBuild};
+pub use guest::{
+    ENDLESS_LOOP, GUEST_CHECKS, GuestChannel, GuestFailure, GuestFrame, GuestInput, GuestSetup,
+    MEMORY_LIMIT,
+};
+pub use module::GuestModule;

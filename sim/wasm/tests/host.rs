@@ -1,0 +1,134 @@
+//! What a Go program sees of the host, and how it ends.
+
+use labrpc::sim::{
+    DiskConditions, EventTime, Observed, Observer, Setup, SimCommand, SimDuration, SimHandle, View,
+};
+use labrpc::{Env, NodeId, lock};
+use sim_wasm::{GuestInput, GuestModule, GuestSetup};
+use std::sync::{Arc, LazyLock, Mutex};
+use std::time::Duration;
+
+const NODE: NodeId = NodeId(1);
+const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/probe");
+
+static PROBE: LazyLock<Option<GuestModule>> =
+    LazyLock::new(|| testkit::tool::has_go().then(|| GuestModule::open(SOURCE.as_ref()).unwrap()));
+
+struct Unobserved;
+
+impl Observer for Unobserved {
+    fn observe(&mut self, _: EventTime, _: &Observed<'_>, _: &View<'_>, _: &mut Vec<SimCommand>) {}
+}
+
+/// The messages and the failure of the probe in 10 s. It gets the commands and a line after 5 s.
+fn probe(mode: &str, seed: u64, commands: Vec<SimCommand>) -> Option<Vec<String>> {
+    let (module, input, seen) = (PROBE.clone()?, GuestInput::default(), Arc::new(Mutex::default()));
+    let (arguments, name) = (vec![mode.into(), SOURCE.into()], "n1".into());
+    let setup = GuestSetup { name, arguments, input: input.clone(), ..GuestSetup::default() };
+    let lines: Arc<Mutex<Vec<String>>> = seen.clone();
+    let boot = move |env: Env| {
+        let (module, setup, lines, last) =
+            (module.clone(), setup.clone(), lines.clone(), lines.clone());
+        let receive = move |line: bytes::Bytes| {
+            lock(&lines).push(String::from_utf8_lossy(&line).into());
+            Ok(())
+        };
+        Box::pin(async move {
+            let failure = module.run(env, setup, receive).await;
+            lock(&last).push(format!("{}: {}", failure.check.id, failure.detail));
+        }) as _
+    };
+    let main = move |sim: SimHandle| async move {
+        sim.add_node(
+            NODE,
+            DiskConditions { keep: 0, tear: 0, ..Default::default() },
+            Arc::new(boot),
+        );
+        sim.execute(SimCommand::Boot { node: NODE });
+        sim.sleep(Duration::from_secs(5)).await;
+        commands.into_iter().for_each(|command| sim.execute(command));
+        input.send_line(b"hello");
+        sim.sleep(Duration::from_secs(5)).await;
+    };
+    let run = std::thread::spawn(move || {
+        let (net, limits) = Default::default();
+        let setup = Setup { seed, schedule: seed, net, limits, observer: Box::new(Unobserved) };
+        labrpc::sim::run(setup, main).outcome
+    });
+    run.join().unwrap().unwrap();
+    Some(lock(&seen).clone())
+}
+
+#[track_caller]
+fn expect(mode: &str, commands: Vec<SimCommand>, lines: &[&str]) {
+    probe(mode, 0, commands).inspect(|seen| assert_eq!(seen, lines));
+}
+
+#[test]
+fn maps_selects_and_random_numbers_follow_the_seed() {
+    let Some(first) = probe("chance", 0, vec![]) else { return };
+    assert_eq!(probe("chance", 0, vec![]).unwrap(), first);
+    assert_ne!(probe("chance", 1, vec![]).unwrap(), first);
+}
+
+#[test]
+fn the_clock_is_that_of_the_node_and_advances_for_a_loop_that_polls_it() {
+    expect("clock", vec![], &["2026 2s"]);
+    let jump = SimCommand::ClockJump { node: NODE, by: SimDuration::secs(55) };
+    expect("clock", vec![jump], &["2026 2s", "a minute later"]);
+}
+
+#[test]
+fn timers_fire_while_a_goroutine_waits_for_input() {
+    expect("echo", vec![], &["timer", "hello"]);
+}
+
+#[test]
+fn files_and_directories_behave_as_in_posix() {
+    expect("files", vec![], &["<nil> <nil>", "<nil> true", "[d b/] true true <nil>", "e two true"]);
+}
+
+#[test]
+fn a_guest_sees_no_file_and_no_variable_of_the_host() {
+    expect("host", vec![], &["true true true [d tmp/] []"]);
+}
+
+#[test]
+fn only_a_power_failure_loses_what_is_not_synced() {
+    for (power, left) in [(false, "synced, pending"), (true, "synced")] {
+        let restart =
+            vec![SimCommand::Crash { node: NODE, power }, SimCommand::Boot { node: NODE }];
+        expect("power", restart, &[left]);
+    }
+}
+
+#[test]
+fn each_end_of_a_guest_is_a_finding_that_names_its_place() {
+    for (mode, start, place) in [
+        ("spin", "endless-loop: n1 computes without an end", "in main.spin"),
+        ("allocate", "memory-limit: n1 needs more than 256 MiB", ""),
+        ("recurse", "memory-limit: n1 overflows its stack", "in main.recurse"),
+        ("flood", "memory-limit: n1 wrote over 4 MiB", ""),
+        ("exit", "panic: n1 ended with exit code 3", "`no config`"),
+        (
+            "panic",
+            "panic: n1 panicked: runtime error: index out of range",
+            "probe/main.go:20  main.",
+        ),
+    ] {
+        let Some(seen) = probe(mode, 0, vec![]) else { return };
+        assert!(seen[0].starts_with(start) && seen[0].contains(place), "{seen:?}");
+    }
+}
+
+#[test]
+fn a_file_that_is_no_command_for_wasi_gets_one_line() {
+    for (bytes, why) in [
+        (&b"\x7fELF"[..], "not a module of WebAssembly"),
+        (b"\0asm\x01\0\0\0\x01\x09", "the module is invalid"),
+        (b"\0asm\x01\0\0\0", "does not export `_start`"),
+    ] {
+        let error = GuestModule::compile(bytes).err().unwrap();
+        assert!(error.contains(why) && !error.contains('\n'), "{error}");
+    }
+}
