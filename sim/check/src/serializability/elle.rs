@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// The result of [`TxnCheck::run`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TxnVerdict {
-    /// A serial order exists.
+    /// A serial order exists, or a weak level has no anomaly.
     Ok,
     /// No serial order exists.
     Violated(TxnViolation),
@@ -71,10 +71,14 @@ impl<'h> TxnCheck<'h> {
 
     /// Decides whether a serial order exists. If `is_strict`, the order must respect real time.
     pub fn run(&self, is_strict: bool, limits: Limits, watch: &SearchWatch) -> TxnVerdict {
-        let mut verdict = match self.txns.workload {
+        self.with_steps(match self.txns.workload {
             TxnWorkload::ListAppend => self.check_lists(is_strict, limits),
             TxnWorkload::RwRegister => registers::check(self, is_strict, limits, watch),
-        };
+        })
+    }
+
+    /// Adds the transactions to evidence that has only one line.
+    pub(super) fn with_steps(&self, mut verdict: TxnVerdict) -> TxnVerdict {
         if let TxnVerdict::Violated(TxnViolation { evidence, txns, .. }) = &mut verdict
             && !evidence.contains('\n')
         {
@@ -139,7 +143,7 @@ impl<'h> TxnCheck<'h> {
     }
 
     /// A client may repeat an aborted append. Only the attempt that can take effect counts then.
-    fn lists(&self) -> Result<Vec<ListTxn>, String> {
+    pub(super) fn lists(&self) -> Result<Vec<ListTxn>, String> {
         let empty = |&(began, end): &(u64, TxnEnd)| ListTxn { began, steps: Vec::new(), end };
         let (mut history, mut writers) =
             (Vec::from_iter(self.spans.iter().map(empty)), BTreeMap::new());

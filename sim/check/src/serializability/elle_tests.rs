@@ -170,3 +170,37 @@ fn a_serial_order_of_many_clients_is_found_in_little_memory() {
         (String::from_iter(events.into_iter().map(|it| it.1)), Limits { memory: 4 << 20 });
     assert_eq!(with(&text, |it| it.run(true, limits, &SearchWatch::default())), TxnVerdict::Ok);
 }
+
+#[test]
+fn a_weak_level_forbids_only_its_own_anomalies() {
+    use super::WeakIsolation::{ReadCommitted, ReadUncommitted};
+    // `!` marks an aborted transaction.
+    for (txns, uncommitted, committed) in [
+        ("[:w 1 1]; [:r 1 nil] [:r 1 1] [:w 1 2] [:r 1 2] [:w 1 3]; [:r 1 1] [:w 1 4]", "ok", "ok"),
+        ("[:w 1 1]; [:r 1 0]", "garbage", "garbage"),
+        ("[:r 1 1] [:w 1 1]", "ok", "internal"),
+        ("![:w 1 1]; [:r 1 1]", "ok", "G1a"),
+        ("[:w 1 1] [:w 1 2]; [:r 1 1]", "ok", "G1b"),
+        ("[:w 1 1] [:r 2 1]; [:w 2 1] [:r 1 1]", "ok", "G1c"),
+        ("[:w 1 1] [:r 2 1] [:w 2 2]; [:w 2 1] [:r 1 1] [:w 1 2]", "G0", "G0"),
+        ("[:w 1 1]; [:w 1 1]", "unique", "unique"),
+        ("[:append 1 1]; [:r 1 []] [:append 1 2] [:r 1 [1 2]] [:append 1 3]", "ok", "ok"),
+        ("[:append 1 1]; [:r 1 [1 1]]", "duplicate", "duplicate"),
+        ("[:r 1 [1]] [:append 1 1]", "ok", "internal"),
+        ("![:append 1 1]; [:r 1 [1]]", "ok", "G1a"),
+        ("[:append 1 1] [:append 1 2]; [:r 1 [1]]", "ok", "G1b"),
+        ("[:append 1 1] [:r 2 [1]]; [:append 2 1] [:r 1 [1]]", "ok", "G1c"),
+        ("[:append 1 1] [:r 1 [1]]; [:append 1 2] [:r 1 [2]]", "ok", "incompatible"),
+        ("[:append 1 1] [:append 1 3]; [:append 1 2]; [:r 1 [1 2 3]]", "G0", "G0"),
+    ] {
+        let lines = |it: &str| it.strip_prefix('!').map_or(txn("ok", it), |it| txn("fail", it));
+        let text = String::from_iter(txns.split(';').map(lines));
+        for (level, expected) in [(ReadUncommitted, uncommitted), (ReadCommitted, committed)] {
+            let found = match with(&text, |check| check.run_weak(level)) {
+                TxnVerdict::Violated(found) => found.title.into(),
+                other => format!("{other:?}").to_lowercase(),
+            };
+            assert!(found.contains(expected), "{txns}, {level:?}: {found}");
+        }
+    }
+}

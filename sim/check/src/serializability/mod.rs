@@ -5,7 +5,8 @@
 //! transactions. A serial order exists exactly if each read is well-formed and the dependencies
 //! have no cycle. The names of the anomalies are from Adya's thesis (1999).
 //!
-//! [`TxnCheck`] checks the transactions of a history file, also those on registers.
+//! [`TxnCheck`] checks the transactions of a history file, also those on registers, and also for a
+//! [`WeakIsolation`].
 //!
 //! This module knows nothing of runs, servers and shards.
 
@@ -15,12 +16,14 @@ mod elle;
 #[cfg(test)]
 mod elle_tests;
 mod graph;
+mod isolation;
 mod reads;
 mod registers;
 #[cfg(test)]
 mod tests;
 
 pub use elle::{TxnCheck, TxnVerdict, TxnViolation};
+pub use isolation::WeakIsolation;
 
 use history::file::ValueLabels;
 use std::fmt;

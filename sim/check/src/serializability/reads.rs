@@ -1,5 +1,7 @@
 //! The anomalies that need no graph, and the order of the appends to each key.
 
+use super::dependencies::Dependency;
+use super::graph::DependencyGraph;
 use super::{AnomalyKind, ListStep, ListTxn, LocatedAnomaly, TxnEnd, labeled_list, txn_name};
 use history::file::ValueLabels;
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,7 +46,7 @@ pub fn examine<'h>(
                 ListStep::Read(key, list) => {
                     let (read, known) =
                         (ListRead { txn, key, list, labels }, keys.entry(key).or_default());
-                    read.check_values(known, history)?;
+                    read.check_values(known, &|txn| history[txn].end == TxnEnd::Aborted)?;
                     let before = read.check_own_steps(known, appended.entry(key).or_default())?;
                     read.check_other_txns(known, before)?;
                     read.extend_order(known)?;
@@ -53,6 +55,45 @@ pub fn examine<'h>(
             }
         }
     }
+    Ok(keys)
+}
+
+/// Like [`examine`], for a level at which the reads of a transaction may differ. Adds the
+/// write-read dependencies to the graph, unless reads may be dirty.
+pub fn examine_weakly<'h>(
+    history: &'h [ListTxn],
+    labels: &'h ValueLabels,
+    may_be_dirty: bool,
+    graph: &mut DependencyGraph<'h>,
+) -> Result<Observations<'h>, LocatedAnomaly> {
+    let (mut keys, mut unordered) = (index_appends(history), BTreeSet::new());
+    for (txn, ListTxn { steps, end, .. }) in history.iter().enumerate() {
+        for (nth, step) in steps.iter().enumerate() {
+            let (ListStep::Read(key, list), TxnEnd::Committed { .. }) = (step, end) else {
+                continue;
+            };
+            let (read, known) = (ListRead { txn, key, list, labels }, keys.entry(key).or_default());
+            read.check_values(known, &|txn| !may_be_dirty && history[txn].end == TxnEnd::Aborted)?;
+            if may_be_dirty {
+                unordered.extend(read.extend_order(known).is_err().then_some(&**key));
+                continue;
+            }
+            let is_shown = |later: &ListStep| match later {
+                ListStep::Append(to, value) => to == key && list.contains(value),
+                ListStep::Read(..) => false,
+            };
+            if steps[nth..].iter().any(is_shown) {
+                return read.fail(AnomalyKind::Internal, "which has a later append of it", None);
+            }
+            if let Some(last) = list.iter().rposition(|value| known.origins[value].txn != txn) {
+                read.check_other_txns(known, &list[..=last])?;
+                let value = list[last];
+                graph.add(known.origins[&value].txn, txn, Dependency::WriteRead { key, value });
+            }
+            read.extend_order(known)?;
+        }
+    }
+    keys.retain(|key, _| !unordered.contains(key));
     Ok(keys)
 }
 
@@ -101,7 +142,7 @@ impl<'h> ListRead<'h> {
     fn check_values(
         &self,
         known: &KeyObservations<'_>,
-        all: &[ListTxn],
+        is_aborted: &dyn Fn(usize) -> bool,
     ) -> Result<(), LocatedAnomaly> {
         let mut seen = BTreeSet::new();
         for value in self.list {
@@ -115,7 +156,7 @@ impl<'h> ListRead<'h> {
                 let why = format!("which has {value} twice; {} appended it", txn_name(origin.txn));
                 return self.fail(AnomalyKind::Duplicate, &why, Some(origin.txn));
             }
-            if all[origin.txn].end == TxnEnd::Aborted {
+            if is_aborted(origin.txn) {
                 let writer = txn_name(origin.txn);
                 let value = self.labels.text(*value);
                 let why = format!("but {value} is from {writer}, which was reported as aborted");
