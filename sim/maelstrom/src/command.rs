@@ -1,105 +1,272 @@
-//! The options that `run` gains for `run lin-kv` and `run echo`.
+//! Adds `--bin` to the commands of the laboratory, and decides what a command line asks for.
 
-use crate::client::Workload;
+use crate::options::RunShape;
+use crate::plans::{NemesisKind, NodeScenario, ONLY_PARTITIONS};
 use crate::process::NodeProgram;
-use crate::scenarios::{ProcessScenario, RunShape};
 use crate::suite::ProgramSuite;
-use crate::wire::FirstNode;
-use clap::{ArgMatches, Args, Command, FromArgMatches, Id, ValueEnum, value_parser};
-use sim::cli::{OK, RunArgs, USAGE};
+use crate::workload::Workload;
+use clap::builder::ArgPredicate;
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, ValueEnum};
+use sim::cli::{OK, RunArgs, SUITE_COMMANDS, USAGE};
+use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::Duration;
 
-/// The group of these options.
-const GROUP: &str = "program";
+/// The kind of guest, for workers.
+pub const GUEST: &str = "maelstrom";
+/// Fuel ends the loops of a module, and a correct run at a high --rate can take minutes.
+pub const HANG_AFTER: &str = "900";
+/// A widely copied command of Gossip Glomers has this, with an en dash.
+const MISPRINT: [&str; 2] = ["\u{2013}-nemesis", "partition"];
+
+// A doc comment would replace the description of each command.
+#[derive(Args)]
+#[group(skip)]
+pub struct ProgramArgs {
+    /// Test this program, which speaks the protocol of Maelstrom: a `.wasm` file, a directory with
+    /// Go code, or an executable file. See `run --help` for further options.
+    #[arg(long, value_name = "PATH")]
+    bin: Option<PathBuf>,
+    /// Send the requests of this workload.
+    #[arg(long, short, value_name = "NAME", hide_possible_values = true)]
+    pub workload: Option<Workload>,
+    /// Pass this argument to the program.
+    #[arg(long, value_name = "WORD", allow_hyphen_values = true)]
+    pub arg: Vec<OsString>,
+    #[command(flatten)]
+    pub shape: RunShape,
+}
 
 /// Run scenarios for many seeds, or test a program in any language (--bin).
 #[derive(Args)]
-#[group(id = GROUP)]
-#[command(next_help_heading = "Maelstrom options", after_help = workloads())]
-struct ProgramArgs {
-    /// Start this executable file as each server. It speaks the protocol of Maelstrom. The runs
-    /// take real time and do not replay exactly, so --seeds and --max-failures default to 1.
-    #[arg(long, value_name = "FILE")]
-    bin: Option<PathBuf>,
-    /// Run these scenarios.
-    #[arg(long, value_delimiter = ',', default_value = "no-faults,partitions,lossy,pauses")]
-    scenario: Vec<ProcessScenario>,
-    /// Start this many servers.
-    #[arg(long, default_value_t = 3, value_parser = value_parser!(u32).range(1..=15))]
-    nodes: u32,
-    /// Give the first server this name.
-    #[arg(long, value_name = "NAME", default_value = "n1")]
-    first_node: FirstNode,
-    /// Keep up the load and the faults of a run for this many seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = 10)]
-    #[arg(value_parser = value_parser!(u64).range(1..=600))]
-    time: u64,
-    /// Wait this many seconds for `init_ok`, and for a success before and after the faults.
-    #[arg(long, value_name = "SECONDS", default_value_t = 20)]
-    #[arg(value_parser = value_parser!(u64).range(1..=600))]
-    wait: u64,
-    /// Write the files of each run to a new directory in this one.
-    #[arg(long, value_name = "DIR", default_value = "maelstrom-runs")]
-    out: PathBuf,
+#[group(skip)]
+#[command(after_help = workloads())]
+struct ProgramRunArgs {
+    /// Run these scenarios [default: no-faults,partitions,lossy,pauses; with -w: no-faults].
+    #[arg(long, value_delimiter = ',')]
+    scenario: Vec<NodeScenario>,
+    /// Write the files of each run of processes to a new directory in this one [default:
+    /// maelstrom-runs].
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
 }
 
 fn workloads() -> String {
+    let start = "An executable file runs in real time and does not replay, so --seeds and \
+                 --max-failures\ndefault to 1. With -w, --seeds always does. For a module, \
+                 --hang-after defaults to 900.\n\n\
+                 With --bin, the target or -w names a workload:";
     let workloads = Workload::value_variants().iter().filter_map(Workload::to_possible_value);
-    workloads.fold("With --bin, the target is a workload:".into(), |text, it| {
+    workloads.fold(start.into(), |text, it| {
         format!("{text}\n  - {}: {}", it.get_name(), it.get_help().unwrap_or_default())
     })
 }
 
-/// Adds `--bin` and its options to the command `run` of [`sim::cli::command`].
+/// Adds `--bin` and its options to the commands of [`sim::cli::command`] that use suites.
 pub fn add_options(program: Command) -> Command {
-    program.mut_subcommands(|command| match command.get_name() {
-        "run" => ProgramArgs::augment_args(RunArgs::unrepeatable_with(command, "bin")),
-        _ => command,
+    let shape = options_of::<RunShape>();
+    program.mut_subcommands(|command| {
+        if !SUITE_COMMANDS.contains(&command.get_name()) {
+            return command;
+        }
+        let command = ProgramArgs::augment_args(command.next_help_heading("Maelstrom options"));
+        let command = match command.get_name() {
+            "run" => ProgramRunArgs::augment_args(command)
+                .mut_args(|arg| if arg.is_last_set() { arg.hide(false) } else { arg }),
+            _ => command.mut_args(|arg| {
+                let is_shape = shape.get_arguments().any(|it| it.get_id() == arg.get_id());
+                if is_shape { arg.hide(true) } else { arg }
+            }),
+        };
+        command.next_help_heading(None).mut_args(|arg| match arg.get_long() {
+            Some("hang-after") => arg.default_value_if("bin", ArgPredicate::IsPresent, HANG_AFTER),
+            _ => arg,
+        })
     })
 }
 
-/// Executes `run` if it has a workload, or an option of [`add_options`]. Returns the exit code, or
-/// `None` for any other command line.
+/// Executes a command that has a workload or an option of [`add_options`], and the workers of such
+/// a command. Returns the exit code, or `None` for any other command line.
 pub fn execute(matches: &ArgMatches) -> Option<ExitCode> {
-    let matches = matches.subcommand_matches("run")?;
-    let run = RunArgs::from_arg_matches(matches).unwrap_or_else(|error| error.exit());
-    let args = ProgramArgs::from_arg_matches(matches).unwrap_or_else(|error| error.exit());
-    let outcome = match run.targets.iter().find_map(|it| Workload::from_str(it, false).ok()) {
-        Some(workload) => test_program(workload, &run, args),
-        None => {
-            let option = matches.get_one::<Id>(GROUP)?.as_str().replace('_', "-");
-            Err(format!("--{option} needs one workload as the target: `run echo` or `run lin-kv`"))
-        }
+    let outcome = match sim::campaign::guest_of_worker(GUEST) {
+        #[cfg(feature = "wasm")]
+        Some(handover) => crate::module::work(&handover, matches),
+        _ => ProgramCommand::read(matches).transpose()?.and_then(ProgramCommand::execute),
     };
-    Some(ExitCode::from(outcome.unwrap_or_else(|error| {
+    Some(outcome.unwrap_or_else(|error| {
         userio::errln!("error: {error}");
-        USAGE
-    })))
+        ExitCode::from(USAGE)
+    }))
 }
 
-fn test_program(workload: Workload, run: &RunArgs, args: ProgramArgs) -> Result<u8, String> {
-    let (name, wait) = (workload.name(), Duration::from_secs(args.wait));
-    if run.targets.len() > 1 {
-        return Err(format!("`run {name}` takes no other target; put arguments after `--`"));
+pub fn options_of<T: Args>() -> Command {
+    T::augment_args(Command::new("shardlab").no_binary_name(true))
+}
+
+pub fn parsed<T: FromArgMatches>(matches: &ArgMatches) -> T {
+    T::from_arg_matches(matches).unwrap_or_else(|error| error.exit())
+}
+
+/// Those of these options that the command line has, as one word for each value.
+pub fn given(options: &Command, matches: &ArgMatches) -> Vec<OsString> {
+    let mut words = Vec::new();
+    for arg in options.get_arguments() {
+        let (id, Some(long)) = (arg.get_id().as_str(), arg.get_long()) else { continue };
+        if matches.value_source(id) == Some(ValueSource::CommandLine) {
+            words.extend(matches.get_raw(id).into_iter().flatten().map(|value| {
+                let parts = ["--".as_ref(), long.as_ref(), "=".as_ref(), value];
+                let count = if arg.get_action().takes_values() { 4 } else { 2 };
+                OsString::from_iter(parts.into_iter().take(count))
+            }));
+        }
     }
-    let file = args
-        .bin
-        .as_deref()
-        .ok_or_else(|| format!("`run {name}` needs the program to test; add `--bin ./node.py`"))?;
-    let program =
-        Arc::new(NodeProgram { file: executable(file)?, arguments: run.arguments.clone() });
-    let shape = RunShape { workload, servers: args.nodes, millis: args.time * 1_000, wait };
-    let (scenarios, names) = (args.scenario, args.first_node);
-    let suite = ProgramSuite { program, shape, scenarios, names, warnings: Arc::default() };
-    let code = run.record_each(&suite, &args.out)?;
-    if code == OK {
-        labrpc::lock(&suite.warnings).values().for_each(|text| userio::errln!("warning: {text}"));
+    words
+}
+
+/// A command line that tests a program.
+pub struct ProgramCommand<'a> {
+    pub matches: &'a ArgMatches,
+    /// With the workload and the arguments from all places that can have them.
+    pub args: ProgramArgs,
+    pub file: PathBuf,
+    /// Those to run, or the one that another command names.
+    pub scenarios: Vec<NodeScenario>,
+    pub out: Option<PathBuf>,
+}
+
+impl<'a> ProgramCommand<'a> {
+    fn read(matches: &'a ArgMatches) -> Result<Option<Self>, String> {
+        let Some((name, own)) = matches.subcommand().filter(|it| SUITE_COMMANDS.contains(&it.0))
+        else {
+            return Ok(None);
+        };
+        let texts = |id| own.try_get_many::<String>(id).ok().flatten().into_iter().flatten();
+        let mut targets = Vec::from_iter(texts("targets").chain(texts("suites")).map(|it| &**it));
+        let mut options = given(&options_of::<ProgramArgs>(), own);
+        let (mut args, mut scenarios, mut out) = (parsed::<ProgramArgs>(own), Vec::new(), None);
+        if name == "run" {
+            ProgramRunArgs { scenario: scenarios, out } = parsed(own);
+            options.extend(given(&options_of::<ProgramRunArgs>(), own));
+            args.arg.extend(parsed::<RunArgs>(own).arguments);
+        }
+        let is_like_maelstrom = args.workload.is_some();
+        let named = targets.iter().find_map(|it| Workload::from_str(it, false).ok());
+        args.workload = args.workload.or(named);
+        let is_campaign = matches!(name, "run" | "hunt");
+        let file = match (args.bin.take(), args.workload, options.first()) {
+            (_, None, None) => return Ok(None),
+            (_, None, Some(option)) if is_campaign => {
+                let option = option.to_string_lossy();
+                let option = option.split('=').next().unwrap_or_default();
+                return Err(format!(
+                    "{option} needs one workload as the target, such as `{name} lin-kv`"
+                ));
+            }
+            (Some(file), ..) => file,
+            _ => return Err(format!("`{name}` needs the program to test; add `--bin PATH`")),
+        };
+        if targets.ends_with(&MISPRINT) {
+            targets.truncate(targets.len() - MISPRINT.len());
+            args.shape.nemesis.push(NemesisKind::Partition);
+        }
+        if !(args.shape.nemesis.is_empty() || scenarios.iter().all(|it| *it == NodeScenario::Swarm))
+        {
+            return Err("--scenario and --nemesis both choose the faults; omit one".into());
+        }
+        let scenario = |text: &str| NodeScenario::from_str(text, false).ok();
+        for target in
+            targets.into_iter().filter(|it| Some(*it) != args.workload.map(Workload::name))
+        {
+            scenarios.push(scenario(target).filter(|_| name == "run").ok_or_else(|| {
+                format!(
+                    "`{name}` takes no other target than a workload; pass `{target}` with --arg"
+                )
+            })?);
+        }
+        let runs = texts("what").chain(texts("against")).chain(texts("scenario"));
+        scenarios.extend(runs.filter_map(|it| scenario(it)));
+        if name == "run" && scenarios.is_empty() {
+            scenarios = default_scenarios(&args.shape, is_like_maelstrom);
+        }
+        Ok(Some(ProgramCommand { matches, args, file, scenarios, out }))
     }
-    Ok(code)
+
+    pub fn subcommand(&self) -> (&'a str, &'a ArgMatches) {
+        self.matches.subcommand().expect("`read` has found it")
+    }
+
+    /// The options that the command has without this package. Their defaults and conflicts depend
+    /// on the kind of the program, so the caller parses them again.
+    pub fn laboratory_options(&self) -> (Command, Vec<OsString>) {
+        let (name, own) = self.subcommand();
+        let command = sim::cli::command().find_subcommand(name).expect("it uses suites").clone();
+        let words = given(&command, own);
+        (userio::expand_paths!(command), [vec![name.into()], words].concat())
+    }
+
+    fn faults(&self) -> impl Iterator<Item = NodeScenario> {
+        self.args.shape.nemesis.iter().map(|it| it.scenario()).chain(self.scenarios.clone())
+    }
+
+    fn execute(self) -> Result<ExitCode, String> {
+        match self.args.workload {
+            Some(workload) => self.args.shape.check(workload)?,
+            None if self.scenarios.is_empty() => {}
+            None => return Err("a scenario needs a workload; add `--workload NAME`".into()),
+        }
+        if self.args.shape.availability.is_some() && self.faults().any(NodeScenario::loses_requests)
+        {
+            return Err(ONLY_PARTITIONS.into());
+        }
+        if !self.file.is_dir() && self.file.extension().is_none_or(|it| it != "wasm") {
+            return self.run_processes().map(ExitCode::from);
+        }
+        #[cfg(feature = "wasm")]
+        return crate::module::execute(&self);
+        #[cfg(not(feature = "wasm"))]
+        Err(format!(
+            "cannot run `{}` as a module for WASI: build shardlab with `--features wasm`",
+            self.file.display()
+        ))
+    }
+
+    fn run_processes(self) -> Result<u8, String> {
+        let (file, (name, own)) = (executable(&self.file)?, self.subcommand());
+        let advice = "give --bin a `.wasm` file or a directory with Go code";
+        let Some(workload) = self.args.workload.filter(|_| name == "run") else {
+            return Err(format!("`{name}` needs runs that replay, unlike processes; {advice}"));
+        };
+        if self.faults().any(|it| it == NodeScenario::PowerFailures) {
+            return Err(format!("a process has no simulated disk that could lose power; {advice}"));
+        }
+        let (run, mut words) = self.laboratory_options();
+        words.push("--bin=FILE".into());
+        let bin = Arg::new("bin").long("bin").value_name("FILE");
+        let run = RunArgs::unrepeatable_with(run, "bin").arg(bin).get_matches_from(words);
+        let program = Arc::new(NodeProgram { file, arguments: self.args.arg });
+        let (shape, scenarios) = (self.args.shape, self.scenarios);
+        let suite =
+            ProgramSuite { program, workload, shape, scenarios, remarks: Default::default() };
+        let out = self.out.unwrap_or("maelstrom-runs".into());
+        let code = parsed::<RunArgs>(&run).record_each(&suite, &out)?;
+        if code == OK {
+            labrpc::lock(&suite.remarks).print(!own.get_flag("quiet"));
+        }
+        Ok(code)
+    }
+}
+
+fn default_scenarios(shape: &RunShape, is_like_maelstrom: bool) -> Vec<NodeScenario> {
+    use NodeScenario::*;
+    match &*shape.nemesis {
+        [] if is_like_maelstrom => vec![NoFaults],
+        [] if shape.availability.is_some() => vec![NoFaults, LongPartitions],
+        [] => vec![NoFaults, Partitions, Lossy, Pauses],
+        chosen => chosen.iter().map(|it| it.scenario()).collect(),
+    }
 }
 
 /// The absolute path, so that a bare name is not looked up in `PATH`.

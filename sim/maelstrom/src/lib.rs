@@ -1,23 +1,37 @@
 //! Runs programs that speak the protocol of Maelstrom in the laboratory.
 //!
-//! Each server is a real process that reads and writes lines of JSON. Its messages cross the
-//! simulated network, so the faults, the history, the checker and the page are those of any other
-//! run. A process has real timers. So virtual time keeps pace with real time, and a seed repeats
-//! the faults of a run, but not the run. `docs/how-to/use-any-language.md` is the guide.
+//! Each server reads and writes lines of JSON. Its messages cross the simulated network, so the
+//! faults and the page are those of any other run. `docs/how-to/use-any-language.md` is the guide.
 //!
-//! * `wire`: the messages; `process`: one process and its pipes; `services`: stores for nodes;
-//! * `cluster`: the servers of a run, and the pace of time; `client`: the workloads;
-//! * `scenarios`: the plans; `suite`: one run and its files; `command`: the options of `run`.
+//! A server is a real process, or with the feature `wasm` a module for WASI. A process has real
+//! timers. So virtual time keeps pace with real time, and a seed repeats the faults of a run, but
+//! not the run. A module runs in virtual time, as an ordinary suite.
+//!
+//! * Before a run: `command` and `options` read the command line; `workload` and `plans` describe
+//!   the run.
+//! * In a run: `cluster` has its state, `relay` routes the messages of `wire` to nodes and
+//!   `services`, and `client` reports to `checkers`, `statistics` and `remarks`.
+//! * Only for processes: `process`, `process_host` and `suite`. Only for modules: `module`.
 
+mod checkers;
 mod client;
 mod cluster;
 mod command;
 mod compat;
+#[cfg(feature = "wasm")]
+mod module;
+mod options;
+mod plans;
 mod process;
-mod scenarios;
+mod process_host;
+mod relay;
+mod remarks;
 mod services;
+mod statistics;
 mod suite;
+mod topology;
 mod wire;
+mod workload;
 
 pub use command::{add_options, execute};
 #[doc(hidden)]

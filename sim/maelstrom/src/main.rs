@@ -1,9 +1,11 @@
-//! `run lin-kv` and `run echo` without the rest of `shardlab`.
+//! The commands with `--bin`, without the rest of `shardlab`.
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    maelstrom::main().unwrap_or_else(|| {
+    let others =
+        || maelstrom::execute(&sim::cli::parse(maelstrom::add_options(sim::cli::command())));
+    maelstrom::main().or_else(others).unwrap_or_else(|| {
         userio::errln!("{}", maelstrom::ABOUT);
         ExitCode::from(sim::cli::USAGE)
     })

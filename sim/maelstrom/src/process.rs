@@ -15,7 +15,7 @@ use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitSta
 /// The longest line that a program may write, in bytes.
 pub const MAX_LINE: usize = 4 << 20;
 /// Unread input in bytes above which further lines are lost, as in a full socket buffer.
-const MAX_BACKLOG: usize = 16 << 20;
+pub const MAX_BACKLOG: usize = 16 << 20;
 /// The bytes of standard error that a log keeps.
 const MAX_LOG: usize = 1 << 20;
 /// The most bytes that one poll takes from a pipe.

@@ -1,29 +1,31 @@
-//! A program and its workload as a suite whose runs do not repeat.
+//! Processes and their workload as a suite whose runs do not repeat.
 
-use crate::client::Workload;
-use crate::cluster::{
-    ENOUGH_OPERATIONS, NODE_PROTOCOL, ProgramUnderTest, ProtocolWarnings, ServerTable,
-};
+use crate::checkers::{ENOUGH_OPERATIONS, NODE_PROTOCOL};
+use crate::cluster::ProgramUnderTest;
+use crate::options::RunShape;
+use crate::plans::NodeScenario;
 use crate::process::NodeProgram;
-use crate::scenarios::{ProcessScenario, RunShape};
-use crate::wire::FirstNode;
+use crate::process_host::ProcessHost;
+use crate::remarks::RunRemarks;
+use crate::workload::Workload;
+use labrpc::lock;
 use sim::cli::UnrepeatableSuite;
 use sim::runner::{Record, RunReport, run_plan};
 use sim::system::SystemUnderTest;
 use sim::system::black_box::BlackBoxUnderTest;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 pub struct ProgramSuite {
     pub program: Arc<NodeProgram>,
+    pub workload: Workload,
     pub shape: RunShape,
-    pub scenarios: Vec<ProcessScenario>,
-    pub names: FirstNode,
-    pub warnings: ProtocolWarnings,
+    pub scenarios: Vec<NodeScenario>,
+    pub remarks: Mutex<RunRemarks>,
 }
 
 impl UnrepeatableSuite for ProgramSuite {
     fn name(&self) -> &'static str {
-        self.shape.workload.name()
+        self.workload.name()
     }
 
     fn scenarios(&self) -> Vec<&'static str> {
@@ -32,22 +34,23 @@ impl UnrepeatableSuite for ProgramSuite {
 
     fn record(&self, scenario: &str, seed: u64) -> (RunReport, Vec<(String, Vec<u8>)>) {
         let scenario = self.scenarios.iter().find(|known| known.name() == scenario);
-        let plan = scenario.expect("the suite has named the scenario").plan(&self.shape, seed);
-        let servers = Arc::new(ServerTable::default());
+        let plan = scenario.expect("the suite has named it").plan(self.workload, &self.shape, seed);
+        let host = Arc::new(ProcessHost::new(self.program.clone()));
         let system: Arc<dyn SystemUnderTest> = Arc::new(BlackBoxUnderTest(ProgramUnderTest {
-            program: self.program.clone(),
-            workload: self.shape.workload,
-            wait: self.shape.wait,
-            servers: servers.clone(),
-            names: self.names,
-            warnings: self.warnings.clone(),
+            host: host.clone(),
+            workload: self.workload,
+            shape: self.shape.clone(),
         }));
         let report = run_plan(&system, &plan, Record::Everything);
-        let logs = servers.shut_down().into_iter();
+        let (logs, names) = (host.shut_down().into_iter(), self.shape.rules().first_node);
         let mut files =
-            Vec::from_iter(logs.map(|(server, log)| (self.names.name_of(server) + ".log", log)));
-        if self.shape.workload == Workload::LinKv {
+            Vec::from_iter(logs.map(|(server, log)| (names.name_of(server) + ".log", log)));
+        let txns = std::mem::take(&mut lock(&host.remarks).history);
+        lock(&self.remarks).merge(std::mem::take(&mut lock(&host.remarks)));
+        if self.workload == Workload::LinKv {
             files.push(("history.jsonl".into(), report.history.to_lines().into()));
+        } else if !txns.is_empty() {
+            files.push(("history.jsonl".into(), txns.into()));
         }
         (report, files)
     }

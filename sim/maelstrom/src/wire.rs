@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use labrpc::NodeId;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -22,6 +22,8 @@ pub struct JsonMessage {
     pub body: Map<String, Value>,
     #[serde(flatten)]
     pub other_fields: Map<String, Value>,
+    #[serde(skip)]
+    line: Vec<u8>,
 }
 
 impl JsonMessage {
@@ -33,9 +35,18 @@ impl JsonMessage {
                 "wrote a line that is not a JSON object: `{line}`; write logs to standard error"
             ));
         };
-        serde_json::from_value(json).map_err(|why| {
+        let message = serde_json::from_value(json).map_err(|why| {
             let (line, why) = (excerpt(line), excerpt(why.to_string().as_bytes()));
             format!("wrote `{line}`: {why}; a message has `src`, `dest` and an object `body`")
+        })?;
+        Ok(JsonMessage { line: line.into(), ..message })
+    }
+
+    /// A field of the body as its sender has written it, with all digits of its numbers.
+    pub fn exact_field(&self, name: &str) -> Option<&str> {
+        ["body", name].into_iter().try_fold(str::from_utf8(&self.line).ok()?, |object, name| {
+            let fields: BTreeMap<String, &RawValue> = serde_json::from_str(object).ok()?;
+            Some(fields.get(name).copied()?.get())
         })
     }
 
@@ -78,7 +89,8 @@ pub fn excerpt(output: &[u8]) -> String {
 }
 
 /// The names of the servers in messages.
-#[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "kebab-case")]
 pub enum FirstNode {
     /// As Maelstrom does with --node-count
     N0 = 0,

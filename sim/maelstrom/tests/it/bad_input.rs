@@ -8,12 +8,35 @@ fn a_program_that_cannot_run_is_named() {
     for (program, text) in [
         (None, "needs the program to test; add `--bin"),
         (Some("missing.py"), "there is no such file"),
-        (Some("examples"), "it is not a file"),
+        (
+            Some("missing.wasm"),
+            if cfg!(feature = "wasm") { "cannot read" } else { "--features wasm" },
+        ),
         (Some("Cargo.toml"), "it is not executable"),
     ] {
         let trial = NodeTrial::run(program, "lin-kv");
         assert_eq!(trial.expect(USAGE, text).output.lines().count(), 1);
     }
+}
+
+#[test]
+fn an_option_that_cannot_apply_is_refused() {
+    for (line, text) in [
+        ("--rate 5", "needs one workload"),
+        ("-w echo kafka", "takes no other target"),
+        ("echo --topology line", "has no effect on `echo`"),
+        ("echo --nodes 60", "lower --concurrency"),
+        ("echo --rate 100000", "change --rate"),
+        ("echo --nemesis power", "no simulated disk"),
+        ("echo --nemesis kill --scenario lossy", "omit one"),
+        ("echo --availability total --scenario lossy", "allows only partitions"),
+    ] {
+        let trial = NodeTrial::run(Some(QUIRKY), line);
+        assert_eq!(trial.expect(USAGE, text).output.lines().count(), 1);
+    }
+    let mut trial = NodeTrial::run(Some(QUIRKY), "echo --jobs 2");
+    trial.expect(USAGE, "cannot be used with");
+    trial.shell("shardlab hunt echo --bin /bin/sh").expect(USAGE, "needs runs that replay");
 }
 
 #[test]

@@ -35,6 +35,17 @@ impl NodeTrial {
         NodeTrial { directory, code: result.status.code(), output }
     }
 
+    /// Executes a further line in the same directory, as if a user had pasted it.
+    pub fn shell(&mut self, line: &str) -> &NodeTrial {
+        let script = format!("shardlab() {{ \"$0\" \"$@\"; }}; {line}");
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &script, env!("CARGO_BIN_EXE_shardlab-maelstrom")]);
+        let result = shell.current_dir(&self.directory).output().unwrap();
+        self.output = String::from_utf8([result.stdout, result.stderr].concat()).unwrap();
+        self.code = result.status.code();
+        self
+    }
+
     /// One server of `tests/quirky.py`, without faults.
     pub fn quirky(workload: &str, quirk: &str) -> NodeTrial {
         let arguments = format!("{workload} --nodes 1 --time 2 --scenario no-faults -- {quirk}");

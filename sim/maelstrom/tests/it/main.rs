@@ -3,6 +3,8 @@
 
 mod bad_input;
 mod harness;
+#[cfg(feature = "wasm")]
+mod modules;
 mod operations;
 mod processes;
 mod verdicts;

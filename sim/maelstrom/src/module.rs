@@ -1,0 +1,202 @@
+//! A module for WASI as an ordinary suite, which all commands of the laboratory can use.
+
+use crate::checkers::NODE_PROTOCOL;
+use crate::cluster::{NodeCluster, ProgramHost, ProgramUnderTest};
+use crate::command::{GUEST, HANG_AFTER, ProgramArgs, ProgramCommand, given, options_of, parsed};
+use crate::options::RunShape;
+use crate::plans::NodeScenario;
+use crate::process::MAX_BACKLOG;
+use crate::relay::NodeRelay;
+use crate::remarks::RunRemarks;
+use crate::workload::Workload;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Command, ValueEnum};
+use labrpc::{Env, Time, lock};
+use sim::campaign::select_guest;
+use sim::oracle::CheckInfo;
+use sim::scenario::{PlanBuilder, Scenario, Suite};
+use sim::system::black_box::BlackBoxUnderTest;
+use sim_wasm::{GUEST_CHECKS, GuestFailure, GuestInput, GuestModule, GuestSetup};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use userio::path::quoted;
+
+/// With more, the file of a plan could exceed what `replay` reads.
+const MAX_OPERATIONS: f64 = 80_000.0;
+/// The time for `init` counts in such steps, so that a pause does not use it up.
+const START_STEP: Duration = Duration::from_millis(100);
+
+struct ModuleHost {
+    module: GuestModule,
+    arguments: Vec<String>,
+    /// The hash and the arguments: a change of either changes the runs.
+    identity: String,
+    /// A worker reports only verdicts. So each process has a file here, with all its remarks.
+    mailbox: Option<PathBuf>,
+    remarks: Mutex<RunRemarks>,
+}
+
+impl ProgramHost for ModuleHost {
+    fn boot(self: Arc<Self>, cluster: Arc<NodeCluster>, env: Env) {
+        let (input, referee) = (GuestInput::default(), cluster.referee.clone());
+        let setup = GuestSetup {
+            name: cluster.name_of(env.id()),
+            arguments: self.arguments.clone(),
+            input: input.clone(),
+            wall_clock: referee.now().since(Time::ZERO),
+            // Programs use the time as an id or a version.
+            wall_clock_step: Duration::from_micros(1),
+            ..GuestSetup::default()
+        };
+        let write = move |line: &[u8]| {
+            if input.backlog() < MAX_BACKLOG {
+                input.send_line(line);
+            }
+        };
+        let relay = NodeRelay::start(cluster, env.clone(), Box::new(write));
+        env.spawn(await_start(relay.clone()));
+        let route = move |line| {
+            let detail = |problem| format!("{} {problem}", relay.name);
+            relay
+                .route(line)
+                .map_err(|it| GuestFailure { check: NODE_PROTOCOL, detail: detail(it) })
+        };
+        env.clone().spawn(async move {
+            let GuestFailure { check, detail } = self.module.run(env, setup, route).await;
+            referee.violate(check, detail);
+        });
+    }
+
+    fn keep(&self, remarks: RunRemarks) {
+        let Some(mailbox) = &self.mailbox else { return };
+        let (mut all, file) = (lock(&self.remarks), mailbox.join(std::process::id().to_string()));
+        all.merge(remarks);
+        if let Err(why) = std::fs::write(&file, serde_json::json!(*all).to_string()) {
+            userio::errln!("warning: cannot write the figures to `{}`: {why}", file.display());
+        }
+    }
+
+    fn module(&self) -> Option<&str> {
+        Some(&self.identity)
+    }
+
+    fn checks(&self) -> &[&'static CheckInfo] {
+        &GUEST_CHECKS
+    }
+}
+
+async fn await_start(relay: Arc<NodeRelay>) {
+    for steps in 0.. {
+        match relay.is_ready(steps * START_STEP) {
+            Ok(false) => relay.env.sleep(START_STEP).await,
+            Ok(true) => return,
+            Err(problem) => return relay.fail(&problem),
+        }
+    }
+}
+
+/// Without a workload, a plan may name any.
+fn suites(module: GuestModule, args: &ProgramArgs, mailbox: Option<PathBuf>) -> Vec<Suite> {
+    let arguments = Vec::from_iter(args.arg.iter().map(|it| it.to_string_lossy().into_owned()));
+    let shown = arguments.iter().map(|it| format!(" --arg={}", it.escape_debug()));
+    let identity = format!("{}{}", module.hash(), String::from_iter(shown));
+    let host =
+        Arc::new(ModuleHost { module, arguments, identity, mailbox, remarks: Mutex::default() });
+    let scenarios = Vec::from_iter(NodeScenario::value_variants().iter().map(|it| {
+        let help = it.to_possible_value().and_then(|it| it.get_help().cloned());
+        let new = if *it == NodeScenario::Swarm { Scenario::swarm } else { Scenario::extended };
+        // `adapt_plan` draws the plan.
+        let empty = |builder: &mut PlanBuilder| builder.plan(1);
+        new(it.name(), format!("{}.", help.unwrap_or_default()).leak(), empty)
+    }));
+    let suite = |&workload: &Workload| {
+        let (host, shape) = (host.clone(), args.shape.clone());
+        let system = BlackBoxUnderTest(ProgramUnderTest { host, workload, shape });
+        Suite::of(Arc::new(system), scenarios.iter())
+    };
+    let is_chosen = |it: &&Workload| args.workload.is_none_or(|chosen| chosen == **it);
+    Workload::value_variants().iter().filter(is_chosen).map(suite).collect()
+}
+
+fn execute_with(suites: &[Suite], matches: &ArgMatches) -> ExitCode {
+    sim::cli::execute(suites, matches).expect("the command is one of the laboratory")
+}
+
+/// Serves as a worker of [`execute`].
+pub fn work(handover: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
+    let (hash, words, mailbox): (String, Vec<String>, _) = serde_json::from_str(handover)
+        .map_err(|why| format!("invalid options of a worker: {why}"))?;
+    let args = parsed(&options_of::<ProgramArgs>().get_matches_from(words));
+    Ok(execute_with(&suites(GuestModule::of_parent(&hash)?, &args, mailbox), matches))
+}
+
+pub fn execute(command: &ProgramCommand<'_>) -> Result<ExitCode, String> {
+    let (name, own) = command.subcommand();
+    if command.out.is_some() {
+        return Err("--out is for processes; a module saves only failures (see --save-to)".into());
+    }
+    let steps = command.args.shape.max_txn_length.unwrap_or(0).max(4);
+    command.args.shape.check_operations(MAX_OPERATIONS * 4.0 / steps as f64)?;
+    let (words, module) = (guest_options(command)?, GuestModule::open(&command.file)?);
+    let for_shell = |word: &String| match word.split_once('=') {
+        // `quoted` would turn this value into a path.
+        Some((_, value)) if value.starts_with('-') => format!(" '{}'", word.replace('\'', r"'\''")),
+        Some((option, value)) => format!(" {option} {}", quoted(value)),
+        None => format!(" {word}"),
+    };
+    let (file, options) = (quoted(&command.file), String::from_iter(words.iter().map(for_shell)));
+    let directory = matches!(name, "run" | "hunt" | "replay").then(tempfile::tempdir).transpose();
+    let directory =
+        directory.map_err(|why| format!("cannot create a temporary directory: {why}"))?;
+    let mailbox = directory.as_ref().map(|it| it.path());
+    let handover =
+        serde_json::json!([module.hash(), words, mailbox.map(Path::to_string_lossy)]).to_string();
+    select_guest(GUEST, &format!("--bin {file}{options}"), &handover);
+    let suites = suites(module, &command.args, mailbox.map(PathBuf::from));
+    let code = match name {
+        "run" | "hunt" => run_campaign(command, &suites[0]),
+        _ => execute_with(&suites, command.matches),
+    };
+    if let Some(mailbox) = mailbox.filter(|_| code == ExitCode::SUCCESS) {
+        remarks_in(mailbox).print(name == "replay" || !own.get_flag("quiet"));
+    }
+    Ok(code)
+}
+
+/// The options with which another process gets the same suite.
+fn guest_options(command: &ProgramCommand<'_>) -> Result<Vec<String>, String> {
+    let args = &command.args;
+    let mut words = Vec::from_iter(args.workload.map(|it| format!("--workload={}", it.name())));
+    let shape = given(&options_of::<RunShape>(), command.subcommand().1);
+    words.extend(shape.iter().map(|it| it.to_string_lossy().into_owned()));
+    // The command line may have these among its targets.
+    words.retain(|word| !word.starts_with("--nemesis="));
+    let faults = args.shape.nemesis.iter().filter_map(ValueEnum::to_possible_value);
+    words.extend(faults.map(|it| format!("--nemesis={}", it.get_name())));
+    for word in &args.arg {
+        words.push(format!("--arg={}", word.to_str().ok_or("a module needs arguments in UTF-8")?));
+    }
+    Ok(words)
+}
+
+fn run_campaign(command: &ProgramCommand<'_>, suite: &Suite) -> ExitCode {
+    let ((_, own), (options, mut words)) = (command.subcommand(), command.laboratory_options());
+    if own.contains_id("workload") && own.value_source("seeds") == Some(ValueSource::DefaultValue) {
+        words.push("--seeds=1".into());
+    }
+    if own.value_source("hang_after") == Some(ValueSource::DefaultValue) {
+        words.push(format!("--hang-after={HANG_AFTER}").into());
+    }
+    words.extend(command.scenarios.iter().map(|it| it.name().into()));
+    let program = Command::new("shardlab").no_binary_name(true).subcommand(options);
+    execute_with(std::slice::from_ref(suite), &program.get_matches_from(words))
+}
+
+fn remarks_in(mailbox: &Path) -> RunRemarks {
+    let (mut all, files) = (RunRemarks::default(), mailbox.read_dir().into_iter().flatten());
+    let read = |file: PathBuf| serde_json::from_slice(&std::fs::read(file).ok()?).ok();
+    files.filter_map(|file| read(file.ok()?.path())).for_each(|remarks| all.merge(remarks));
+    all
+}
