@@ -11,9 +11,9 @@ macro_rules! carried {
 }
 
 const OUR_FILES: &[(&str, &str)] = carried! {
-    "labgob/labgob.go" "labrpc/codec.go" "labrpc/labrpc.go" "shardlab/link/link.go"
-    "shardlab/server/main.go" "shardlab/server/watch.go" "tester1/annotation.go"
-    "tester1/persister.go"
+    "labgob/labgob.go" "labrpc/labrpc.go" "tester1/annotation.go" "tester1/persister.go"
+    "shardlab/codec/decoder.go" "shardlab/codec/encoder.go" "shardlab/codec/plain.go"
+    "shardlab/link/link.go" "shardlab/server/main.go" "shardlab/server/watch.go"
 };
 
 /// The package of Raft since 2025 and before, each with the files of the course's tester in it.
@@ -77,6 +77,22 @@ impl GoCheckout {
         let package = Some("./shardlab/server".into());
         Ok((checkout, GoBuild { directory: root, package, overlay, environment }))
     }
+}
+
+/// Go would download the libraries of the course's tests, although few Rafts need any. So the first
+/// attempt hides them.
+pub fn build_module(mut build: GoBuild) -> Result<Vec<u8>, String> {
+    let manifest = read(&build.directory.join("go.mod"))?;
+    let is_basic = |line: &&str| matches!(line.split_whitespace().next(), Some("module" | "go"));
+    let basic = Vec::from_iter(manifest.lines().filter(is_basic)).join("\n");
+    build.overlay.insert("go.mod".into(), Some(basic + "\n"));
+    build.run().or_else(|why| {
+        if !["module", "go.mod", "is not in "].iter().any(|lack| why.contains(lack)) {
+            return Err(why);
+        }
+        build.overlay.remove(Path::new("go.mod"));
+        build.run()
+    })
 }
 
 type Layout = (&'static str, &'static [&'static str]);

@@ -175,3 +175,23 @@ impl<'a> GobReader<'a> {
         }
     }
 }
+
+#[test]
+fn a_stream_of_go_is_shown_with_its_zeros_and_a_damaged_one_causes_no_panic() {
+    let hex = "\
+        437f030101044172677301ff8000010501045465726d0104000104446f6e650102000107456e747269657301\
+        ff840001045365656e01ff8600010444617461010a0000001bff830201010c5b5d6d61696e2e456e74727901\
+        ff840001ff82000028ff8103010105456e74727901ff8200010201045465726d0104000107436f6d6d616e64\
+        01100000001cff850401010c6d61705b696e745d626f6f6c01ff86000104010200002bff8001fe0257020301\
+        0201076d61696e2e4f70ff87030101024f7001ff8800010101034b6579010c0000001eff880401016b000001\
+        040103696e740402000e0000010102010102010200";
+    let byte = |nth: usize| u8::from_str_radix(&hex[2 * nth..][..2], 16).unwrap();
+    let stream = Vec::from_iter((0..hex.len() / 2).map(byte));
+    let shown = "Term:-300 Done:false Entries:[{Term:1 Command:{Key:\"k\"}} {Term:2 Command:7} +1] \
+                 Seen:[1:true] Data:(2 bytes)";
+    assert_eq!(describe(&stream).unwrap(), shown);
+    for at in 0..stream.len() {
+        assert_eq!(describe(&stream[..at]), None);
+        describe(&[&stream[..at], &[0xf8], &stream[at..]].concat());
+    }
+}

@@ -29,7 +29,7 @@ const GUEST: &str = "go-labs";
 /// A message for the user.
 pub fn select(directory: &Path) -> Result<Vec<Suite>, String> {
     let (checkout, build) = GoCheckout::read(directory)?;
-    let module = GuestModule::compile(&build.run()?)?;
+    let module = GuestModule::compile(&checkout::build_module(build)?)?;
     let options = format!("--go {}", userio::path::quoted(directory));
     let handover = serde_json::json!([module.hash(), checkout]).to_string();
     sim::campaign::select_guest(GUEST, &options, &handover);

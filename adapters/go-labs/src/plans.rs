@@ -1,11 +1,29 @@
 //! The scenarios of our lab 3, without the demands that the course at MIT does not make.
 
-use sim::plan::Step;
+use Selector::{All, Leader};
+use labrpc::sim::Effect;
+use sim::plan::{Condition, OnTimeout, Step};
 use sim::prelude::*;
+
+/// No check sees the votes and logs of a Go server. So these scenarios drive two rare mistakes to
+/// their effect, whatever the timeouts are.
+const PERSISTENCE: &[Scenario] = &[
+    Scenario::extended(
+        "3c-second-candidate",
+        "A voter restarts, and meets another candidate of the same term; it must refuse.",
+        second_candidate,
+    ),
+    Scenario::extended(
+        "3c-overwritten-majority",
+        "An entry of an old term reaches a majority, and is overwritten; no server may apply it.",
+        overwritten_majority,
+    ),
+];
 
 /// The course has no cluster of one server, and most solutions count votes only in replies.
 pub fn scenarios(part: &str) -> impl Iterator<Item = &'static Scenario> {
-    tester::raft_scenarios(part).filter(|it| it.name != "3b-single-server")
+    let own = if part == "3C" { PERSISTENCE } else { &[] };
+    tester::raft_scenarios(part).filter(|it| it.name != "3b-single-server").chain(own)
 }
 
 pub fn adapt(plan: &mut Plan) {
@@ -15,6 +33,11 @@ pub fn adapt(plan: &mut Plan) {
     let (scenario, unhurried) = (&*plan.scenario, SimDuration::secs(30));
     plan.script.retain_mut(|step| {
         match (scenario, step) {
+            // The course's tester looks for an agreement only every 20 ms. Without this pause, a
+            // leader repeats more entries than the course's limit assumes.
+            ("3b-rpc-bytes", step @ Step::Agree { .. }) => *step = with_pauses(step.clone()),
+            // A jump must outlast the student's timeout.
+            (_, Step::Do(Action::ClockJump { by, .. })) => *by = SimDuration::secs(3),
             // The course allows 30 calls, and each has two messages.
             ("3b-count", Step::ExpectCount { since, at_most, .. }) if since == "election" => {
                 *at_most = Some(60);
@@ -23,6 +46,10 @@ pub fn adapt(plan: &mut Plan) {
             | ("3b-steady-load", Step::ExpectCommitted { within, .. }) => *within = unhurried,
             ("3b-quick-repair", Step::ExpectCount { .. })
             | ("3b-late-reply", Step::ExpectCommitted { .. }) => return false,
+            // The course has no one-way messages.
+            (_, Step::Do(Action::CrashAt { effect: effect @ Effect::Send, .. })) => {
+                *effect = Effect::Reply
+            }
             _ => {}
         }
         true
@@ -31,4 +58,45 @@ pub fn adapt(plan: &mut Plan) {
         plan.waived
             .push("the speed of repairs and commits: the course allows slower designs".into());
     }
+}
+
+fn with_pauses(mut step: Step) -> Step {
+    let Step::Agree { count, .. } = &mut step else { return step };
+    Step::Repeat {
+        times: std::mem::replace(count, 1),
+        steps: vec![step, Step::Sleep(SimDuration::millis(20))],
+    }
+}
+
+fn three_servers(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = builder.plan(3);
+    plan.final_phase.converge = false;
+    plan
+}
+
+fn second_candidate(builder: &mut PlanBuilder) -> Plan {
+    let (mut plan, late, first) =
+        (three_servers(builder), Selector::s(3), Selector::bound("first"));
+    let (voter, moment) = (first.clone().or(late.clone()).not(), SimDuration::millis(10));
+    plan.sleep(moment).crash(late.clone()).lose("heartbeats", MessageClass::Append, All, All);
+    plan.wait_leader(All).bind("first", Leader).disconnect(first).crash(voter.clone());
+    plan.hold("request", MessageClass::VoteRequest, late.clone(), voter.clone()).restart(late);
+    let (condition, within) =
+        (Condition::Held { rule: "request".into(), count: 1 }, SimDuration::secs(5));
+    plan.then(Step::Await { condition, within, on_timeout: OnTimeout::SkipRest });
+    plan.restart(voter).sleep(moment).release("request").sleep(SimDuration::millis(300));
+    plan
+}
+
+/// Figure 8 with three servers.
+fn overwritten_majority(builder: &mut PlanBuilder) -> Plan {
+    let (mut plan, [first, second]) =
+        (three_servers(builder), ["first", "second"].map(Selector::bound));
+    plan.agree(All).check_one_leader().lose("entries", MessageClass::Append, All, All);
+    plan.bind("first", Leader).propose(first.clone(), 1, "old").crash(first.clone());
+    plan.wait_leader(All).bind("second", Leader).propose(second.clone(), 1, "new");
+    plan.crash(second.clone()).remove_rule("entries").restart(first.clone()).wait_leader(All);
+    plan.sleep(SimDuration::secs(1)).crash(first.clone()).restart(second);
+    plan.agree_among(1, first.not());
+    plan
 }

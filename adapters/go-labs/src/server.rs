@@ -32,6 +32,10 @@ const STUCK: u8 = b'd';
 /// The student's code sees command 7 of client 2 as the number 2000000007.
 const COMMANDS_OF_CLIENT: u64 = 1_000_000_000;
 
+/// `rand.Seed` has an effect. Few runs collect garbage, because a collection reorders goroutines,
+/// and a line that the student adds to the log would move it.
+const ENVIRONMENT: [&str; 3] = ["GODEBUG=randseednop=0", "GOGC=1600", "GOMEMLIMIT=224MiB"];
+
 struct GoPeer {
     env: Env,
     input: GuestInput,
@@ -66,7 +70,7 @@ pub fn boot(system: GoRaft, env: Env, setup: PeerSetup) -> Result<Booted, String
     peer.input.send_frame(BOOT, &[me, servers, split, seed, asks.into()], &saved);
     env.spawn(peer.clone().accept());
 
-    let mut environment = vec!["GODEBUG=randseednop=0".into()];
+    let mut environment = Vec::from(ENVIRONMENT.map(String::from));
     environment.extend(setup.bug.map(|bug| format!("SHARDLAB_BUG={bug}")));
     let guest = GuestSetup {
         name: setup.me.to_string(),

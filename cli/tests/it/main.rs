@@ -12,6 +12,7 @@ mod debugging;
 mod determinism;
 #[cfg(feature = "zoo")]
 mod forks;
+mod go_labs;
 mod installation;
 #[cfg(feature = "zoo")]
 mod reference;

@@ -315,10 +315,11 @@ pub fn coverage_notes(
     for (why, runs) in waived {
         let _ = writeln!(text, "waived in {}: {why}", format_count(*runs, "run"));
     }
-    for (check, runs) in not_checked {
-        let runs = format_count(*runs, "run");
-        let _ =
-            writeln!(text, "NOT CHECKED in {runs}, since the system reports too little: {check}");
+    let mut by_runs = BTreeMap::<u64, Vec<&str>>::new();
+    not_checked.iter().for_each(|(check, runs)| by_runs.entry(*runs).or_default().push(check));
+    for (runs, checks) in by_runs {
+        let (runs, checks) = (format_count(runs, "run"), checks.join(", "));
+        _ = writeln!(text, "NOT CHECKED in {runs}, since the system reports too little: {checks}");
     }
     text
 }

@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"io"
 	"os"
+	"sync"
 	"syscall"
 )
 
@@ -20,11 +21,16 @@ type Frame struct {
 	Data    []byte
 }
 
-// No goroutine can interrupt Send, so all share this buffer.
-var output []byte
+var (
+	// The garbage collector can switch goroutines at any allocation.
+	sending sync.Mutex
+	output  []byte
+)
 
-// Send returns when the adapter has handled the frame. No other goroutine runs meanwhile.
+// Send returns when the adapter has handled the frame.
 func Send(kind byte, data []byte, numbers ...uint64) {
+	sending.Lock()
+	defer sending.Unlock()
 	output = binary.LittleEndian.AppendUint32(output[:0], uint32(2+8*len(numbers)+len(data)))
 	output = append(output, kind, byte(len(numbers)))
 	for _, number := range numbers {

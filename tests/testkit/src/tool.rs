@@ -35,7 +35,8 @@ pub fn python_with(module: &str, package: &str) -> Option<&'static str> {
     found
 }
 
-fn skip(reason: &str) {
+/// Prints why the calling test does nothing. In CI, the test fails instead.
+pub fn skip(reason: &str) {
     assert!(std::env::var_os("CI").is_none(), "{reason}");
     println!("SKIPPED: {reason}");
 }

@@ -8,13 +8,16 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"sync"
+
+	"6.5840/shardlab/codec"
 )
 
-type LabEncoder struct{ inner *gob.Encoder }
+type LabEncoder struct{ inner codec.Encoder }
 
 type LabDecoder struct{ inner *gob.Decoder }
 
-func NewEncoder(to io.Writer) *LabEncoder { return &LabEncoder{gob.NewEncoder(to)} }
+func NewEncoder(to io.Writer) *LabEncoder { return &LabEncoder{codec.NewEncoder(to)} }
 
 func NewDecoder(from io.Reader) *LabDecoder { return &LabDecoder{gob.NewDecoder(from)} }
 
@@ -27,7 +30,10 @@ func (e *LabEncoder) Encode(value any) error { return e.EncodeValue(reflect.Valu
 // EncodeValue repeats its warning, so that the last events before a failure include it.
 func (e *LabEncoder) EncodeValue(value reflect.Value) error {
 	if value.IsValid() {
-		if field := hiddenField(value.Type()); field != "" {
+		searching.Lock()
+		field := hiddenField(value.Type())
+		searching.Unlock()
+		if field != "" {
 			fmt.Printf("labgob: %s is lost, because its name is lower case\n", field)
 		}
 	}
@@ -36,7 +42,10 @@ func (e *LabEncoder) EncodeValue(value reflect.Value) error {
 
 func (d *LabDecoder) Decode(into any) error { return d.inner.Decode(into) }
 
-var hiddenFields = map[reflect.Type]string{}
+var (
+	searching    sync.Mutex
+	hiddenFields = map[reflect.Type]string{}
+)
 
 // hiddenField names a field in the type that gob skips, if there is one.
 func hiddenField(of reflect.Type) string {

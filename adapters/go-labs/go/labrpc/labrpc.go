@@ -8,7 +8,10 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+	"sync"
 
+	"6.5840/labgob"
+	"6.5840/shardlab/codec"
 	"6.5840/shardlab/link"
 	"shardlab/guest"
 )
@@ -17,6 +20,9 @@ import (
 type ClientEnd struct{ server int }
 
 var (
+	// Guards the variables below.
+	shared   sync.Mutex
+	encoded  bytes.Buffer
 	lastCall uint64
 	calls    = map[uint64]chan guest.Frame{}
 	handlers = map[string]reflect.Value{}
@@ -30,11 +36,12 @@ func (end *ClientEnd) Call(method string, args any, reply any) bool {
 	if result.Kind() != reflect.Pointer || result.IsNil() {
 		link.Fail("calls `%s` with a reply that is nil or no pointer; pass `&reply`", method)
 	}
-	request := encode(method+"\n", args)
+	shared.Lock()
 	lastCall++
 	done := make(chan guest.Frame, 1)
 	calls[lastCall] = done
-	guest.Send(link.Request, request, lastCall, uint64(end.server))
+	guest.Send(link.Request, encode(method+"\n", args), lastCall, uint64(end.server))
+	shared.Unlock()
 	answer := <-done
 	if answer.Numbers[1] == 0 {
 		return false
@@ -59,6 +66,8 @@ func Ends(servers int) []*ClientEnd {
 
 // Complete lets a call return.
 func Complete(answer guest.Frame) {
+	shared.Lock()
+	defer shared.Unlock()
 	calls[answer.Numbers[0]] <- answer
 	delete(calls, answer.Numbers[0])
 }
@@ -72,10 +81,14 @@ func Dispatch(receiver any, request guest.Frame) {
 	decode(body, args.Interface())
 	method.Call([]reflect.Value{args.Elem(), reply})
 	link.Touch()
+	shared.Lock()
+	defer shared.Unlock()
 	guest.Send(link.Reply, encode("", reply.Interface()), request.Numbers[0])
 }
 
 func handler(receiver reflect.Value, name string) reflect.Value {
+	shared.Lock()
+	defer shared.Unlock()
 	if known, ok := handlers[name]; ok {
 		return known
 	}
@@ -90,4 +103,20 @@ func handler(receiver reflect.Value, name string) reflect.Value {
 	}
 	handlers[name] = method
 	return method
+}
+
+// As in the course, each message is a stream of its own. The result lasts until the next call.
+func encode(head string, value any) []byte {
+	encoded.Reset()
+	encoded.WriteString(head)
+	if err := labgob.NewEncoder(&encoded).Encode(value); err != nil {
+		link.Fail("cannot send a %T: %v", value, err)
+	}
+	return encoded.Bytes()
+}
+
+func decode(stream []byte, into any) {
+	if err := codec.Decode(stream, into); err != nil {
+		link.Fail("cannot receive a %T: %v", into, err)
+	}
 }

@@ -133,9 +133,10 @@ fn go_stack(lines: &[String]) -> String {
                 let function = call.strip_suffix(')').and_then(|it| it.rsplit_once('('));
                 let (function, place) =
                     (function.map_or(&*call, |it| it.0), place.split(" +").next());
-                shown.push(format!("  {}  {function}", place.unwrap_or_default()));
+                shown.push(format!("  {}{function}", place.unwrap_or_default()));
             }
-            None => shown.push(line.trim_start_matches("panic: ").trim().into()),
+            None if shown.is_empty() => shown.push(line.trim_start_matches("panic: ").into()),
+            None => shown.push(format!("  {}", line.trim())),
         }
     }
     shown.join("\n")

@@ -2,8 +2,8 @@
 
 // Package link is what the replaced packages share: the frames of the adapter, and seeded delays.
 //
-// No goroutine interrupts another under WASI, so these packages need no locks. Their build
-// constraint selects the version of the language, whatever the student's go.mod says.
+// The build constraint of these packages selects the version of the language, whatever the
+// student's go.mod says.
 package link
 
 import (

@@ -67,14 +67,38 @@ func boot(frame guest.Frame) {
 	go reportState()
 	for {
 		link.Yield()
-		message, isOpen := applyCh.Recv()
-		if !isOpen {
-			link.Fail("closes `applyCh` while it runs")
+		for _, message := range receive(applyCh) {
+			// A server may hold its lock while the service works through a backlog.
+			observer.ticks = 0
+			apply(reflect.Indirect(message), frame.Numbers[4] == 1)
 		}
-		// A server may hold its lock while the service works through a backlog.
-		observer.ticks = 0
-		apply(reflect.Indirect(message), frame.Numbers[4] == 1)
 	}
+}
+
+// Under WASI, goroutines run in the order in which they become ready. On a real machine, either of
+// two waiting senders could have been the first. So receive sometimes swaps their messages.
+func receive(applyCh reflect.Value) []reflect.Value {
+	if link.Delays.Intn(4) == 0 {
+		// A garbage collection can switch goroutines. Then one sender may have sent both messages.
+		hasSwitched := false
+		go func() { hasSwitched = true }()
+		if first, ok := applyCh.TryRecv(); ok {
+			switch second, ok := applyCh.TryRecv(); {
+			case !ok:
+				return []reflect.Value{first}
+			case hasSwitched:
+				return []reflect.Value{first, second}
+			default:
+				fmt.Println("tester: two goroutines send to applyCh at once, and the later one wins")
+				return []reflect.Value{second, first}
+			}
+		}
+	}
+	message, isOpen := applyCh.Recv()
+	if !isOpen {
+		link.Fail("closes `applyCh` while it runs")
+	}
+	return []reflect.Value{message}
 }
 
 func serve(request guest.Frame) {

@@ -1,16 +1,11 @@
 //go:build go1.21
 
-package labrpc
-
-// As in the course, each message is a stream of gob: the definitions of its types, and one value.
-// Most of gob's work is for the definitions, so messages of one type share a decoder.
+package codec
 
 import (
 	"bytes"
 	"encoding/gob"
-
-	"6.5840/labgob"
-	"6.5840/shardlab/link"
+	"sync"
 )
 
 type primedDecoder struct {
@@ -18,32 +13,28 @@ type primedDecoder struct {
 	decoder *gob.Decoder
 }
 
+var decoding sync.Mutex
+
 // By the definitions that they have read.
 var decoders = map[string]*primedDecoder{}
 
-func encode(head string, value any) []byte {
-	buffer := bytes.NewBuffer(append(make([]byte, 0, 512), head...))
-	if err := labgob.NewEncoder(buffer).Encode(value); err != nil {
-		link.Fail("cannot send a %T: %v", value, err)
-	}
-	return buffer.Bytes()
-}
-
-func decode(stream []byte, into any) {
+// Decode reads a stream with one value. Most of gob's work is for the definitions before the value,
+// so streams of one type share a decoder.
+func Decode(stream []byte, into any) error {
+	decoding.Lock()
+	defer decoding.Unlock()
 	split := definitionsEnd(stream)
 	if primed := decoders[string(stream[:split])]; primed != nil {
 		primed.input.Reset(stream[split:])
 		// This fails if the value defines a type for an interface again.
 		if primed.decoder.Decode(into) == nil {
-			return
+			return nil
 		}
 	}
 	fresh := &primedDecoder{input: *bytes.NewReader(stream)}
 	fresh.decoder = gob.NewDecoder(&fresh.input)
-	if err := fresh.decoder.Decode(into); err != nil {
-		link.Fail("cannot receive a %T: %v", into, err)
-	}
 	decoders[string(stream[:split])] = fresh
+	return fresh.decoder.Decode(into)
 }
 
 // Each part of a stream has a length and a type id. The id of a definition is odd on the wire.

@@ -1,0 +1,86 @@
+//! The solution in `go/raft1` passes, and each of its planted mistakes fails.
+
+use sim::plan::Plan;
+use sim::runner::{Record, run_plan};
+use sim::scenario::Suite;
+use sim::shrink::{Options, Runner, shrink};
+use std::sync::LazyLock;
+use std::time::Duration;
+
+static SUITES: LazyLock<Option<Vec<Suite>>> =
+    LazyLock::new(|| testkit::tool::has_go().then(|| go_labs::select("go".as_ref()).unwrap()));
+
+/// The bug, a scenario, the check that fails, and a part of the detail.
+const MISTAKES: &[[&str; 4]] = &[
+    ["misspelled-method", "3a-initial-election", "lab-interface", "`Raft.requestVote`"],
+    ["busy-wait", "3a-initial-election", "endless-loop", "Raft.applier"],
+    ["heartbeat-keeps-timer", "3a-initial-election", "message-count", "the term changed"],
+    ["return-without-unlock", "3a-many-elections", "deadlock", "Lock in RequestVote (go/raft1/"],
+    ["votes-twice", "3a-split-votes", "election-safety", ""],
+    ["late-votes-count", "3a-late-votes", "election-safety", ""],
+    ["half-is-majority", "3a-split-votes", "election-safety", ""],
+    ["longest-log-wins", "3b-rejoin", "committed-immutable", ""],
+    ["index-beyond-log", "3b-fail-agree", "panic", "\n  go/raft1/replication.go:"],
+    ["always-truncates", "3b-swarm", "committed-immutable", ""],
+    ["match-from-own-log", "3b-unreliable-logs", "committed-immutable", ""],
+    ["apply-in-goroutines", "3b-concurrent-starts", "apply-order", ""],
+    ["commits-old-term", "3c-overwritten-majority", "committed-immutable", ""],
+    ["start-not-persisted", "3c-persist-3", "committed-immutable", ""],
+    ["entries-not-persisted", "3c-persist-1", "committed-immutable", ""],
+    ["vote-not-persisted", "3c-second-candidate", "election-safety", ""],
+    ["apply-under-lock", "3d-snapshot-basic", "deadlock", "chan send in applier"],
+    ["log-never-trimmed", "3d-stale-snapshot", "disk-size", ""],
+    ["snapshot-not-read", "3d-snapshot-init", "apply-order", ""],
+    ["installs-old-snapshot", "3d-late-snapshots", "panic", ""],
+];
+
+#[test]
+fn both_correct_designs_pass_each_scenario() {
+    for suite in SUITES.iter().flatten() {
+        for (scenario, design) in
+            suite.scenarios.iter().flat_map(|it| [(it, None), (it, Some("patient"))])
+        {
+            let report = run_plan(&suite.system, &suite.plan(scenario, 0, design), Record::Nothing);
+            assert_eq!(report.violation(), None, "{}, {design:?}", scenario.name);
+            assert!(report.not_checked.contains(&"persist-before-send"));
+        }
+    }
+}
+
+#[test]
+fn each_mistake_is_found_replayed_and_shrunk() {
+    let Some(suites) = &*SUITES else { return };
+    let planted = suites[0].system.bugs().into_iter().map(|bug| bug.name);
+    assert!(planted.eq(MISTAKES.iter().map(|[bug, ..]| *bug).chain(["patient"])));
+    for [bug, scenario, check, detail] in MISTAKES {
+        let (suite, scenario) =
+            suites.iter().find_map(|it| Some((it, it.scenario(scenario)?))).unwrap();
+        let run = |plan: &Plan| run_plan(&suite.system, plan, Record::Nothing);
+        let plans = (0..200).map(|seed| suite.plan(scenario, seed, Some(bug)));
+        let mut runs = plans.map(|plan| (run(&plan), plan));
+        let found = runs.find(|(it, _)| it.violation().is_some_and(|it| it.check == *check));
+        let (report, plan) = found.expect(bug);
+        assert!(report.violation().unwrap().detail.contains(detail), "{:?}", report.violation());
+        assert_eq!(
+            run_plan(&suite.system, &plan, Record::Everything).digest,
+            report.digest,
+            "{bug}"
+        );
+
+        let hang_after = Duration::from_secs(900);
+        let options = Options { jobs: 1, budget: 8, time: None, hang_after, quiet: true };
+        let smaller = shrink(&plan, &mut Runner::new(&suite.system, &plan, options).unwrap());
+        assert_eq!(smaller.module(), suite.system.module());
+        assert_eq!(run(&smaller).violation().expect(bug).check, *check);
+    }
+}
+
+#[test]
+fn the_codec_agrees_with_gob() {
+    if testkit::tool::has_go() {
+        let mut go = std::process::Command::new("go");
+        let test =
+            go.args(["test", "-vet=off", "./shardlab/codec"]).current_dir("go").output().unwrap();
+        assert!(test.status.success(), "{test:?}");
+    }
+}

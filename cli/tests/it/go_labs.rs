@@ -1,0 +1,103 @@
+//! `--go` as a student uses it, with a checkout in the layout of 2021.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+const SOLUTION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../adapters/go-labs/go");
+
+/// Executes a line in a shell, where `$0` is the program. Returns all output.
+#[track_caller]
+fn shell(home: &Path, line: &str, code: i32) -> String {
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-c", line, env!("CARGO_BIN_EXE_shardlab")]).env_remove("CARGO");
+    let output = shell.current_dir(home).output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{line}\n{text}");
+    text
+}
+
+/// The files of the course's tester would not compile. The Raft prints each vote.
+fn old_checkout() -> Option<tempfile::TempDir> {
+    let home =
+        (cfg!(feature = "wasm") && testkit::tool::has_go()).then(tempfile::tempdir)?.unwrap();
+    let read = |name: &str| std::fs::read_to_string(Path::new(SOLUTION).join(name)).unwrap();
+    let ported = |name| {
+        (read(name).replace("\t\"6.5840/raftapi\"\n\ttester \"6.5840/tester1\"\n", ""))
+            .replace("6.5840", "6.824")
+            .replace("raftapi.Raft", "*Raft")
+            .replace("raftapi.", "")
+            .replace("tester.", "")
+            .replace("Save(", "SaveStateAndSnapshot(")
+            .replace("args.CandidateId, true", "args.CandidateId, true; println(\"my vote\")")
+    };
+    let api = read("raftapi/raftapi.go").replace("package raftapi", "package raft");
+    let install = "func (*Raft) CondInstallSnapshot(int, int, []byte) bool { panic(\"asked\") }";
+    for (name, text) in [
+        ("go.mod", "module 6.824\r\n\r\ngo 1.15\r\nrequire absent.invalid/x v1.0.0\r\n".into()),
+        ("shardlab-bugs.txt", read("shardlab-bugs.txt")),
+        ("labrpc/network.go", "package labrpc\ntype ClientEnd missing".into()),
+        ("raft/config.go", "package raft\nvar _ = missing.CondInstallSnapshot()".into()),
+        ("raft/persister.go", "package raft\ntype Persister missing".into()),
+        ("raft/server.go", api.replace("type Raft ", "type unused ") + install),
+        ("raft/raft.go", ported("raft1/raft.go")),
+        ("raft/election.go", ported("raft1/election.go")),
+        ("raft/replication.go", ported("raft1/replication.go")),
+    ] {
+        let file = home.path().join("my labs/src").join(name);
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(file, text).unwrap();
+    }
+    Some(home)
+}
+
+fn files(path: PathBuf) -> BTreeMap<PathBuf, Vec<u8>> {
+    match path.read_dir() {
+        Ok(entries) => entries.flat_map(|entry| files(entry.unwrap().path())).collect(),
+        Err(_) => [(path.clone(), std::fs::read(path).unwrap())].into(),
+    }
+}
+
+#[test]
+fn a_student_gets_from_an_unchanged_checkout_to_the_line_of_a_mistake() {
+    let Some(home) = old_checkout() else { return };
+    let (home, before) = (home.path(), files(home.path().join("my labs")));
+    let lab = |line: &str, code| shell(home, &format!("\"$0\" {line} --hang-after 900"), code);
+    let passed = lab("hunt 3A 3B 3C --go 'my labs/src/raft' --seeds 2 --check-determinism", 0);
+    assert!(passed.contains("NOT CHECKED in 6 runs"), "{passed}");
+    assert!(lab("replay 3d-snapshot-install --go 'my labs'", 1).contains("panicked: asked"));
+
+    let report = lab("run 3b-fail-agree --go 'my labs' --bug index-beyond-log --seeds 1", 1);
+    assert!(report.contains("  my labs/src/raft/replication.go:116  "), "{report}");
+    let pasted = |label| report.lines().find_map(|line| line.trim().strip_prefix(label)).unwrap();
+    let trace = shell(home, pasted("Full trace:"), 1);
+    assert!(trace.contains("my vote") && trace.contains("Term:1 VoteGranted:true"), "{trace}");
+    shell(home, pasted("View:"), 0);
+    assert_eq!(files(home.join("my labs")), before);
+
+    // The original prints nothing, and has the same run.
+    let saved = "replay failures/3b-fail-agree-0-panic";
+    let original = lab(&format!("{saved} --go '{SOLUTION}'"), 1);
+    let digest = |text: &str| text.split_once("digest ").unwrap().1[..16].to_owned();
+    assert_eq!(digest(&original), digest(&trace));
+    assert!(original.contains("note: the plan is for the module"), "{original}");
+    assert!(lab(saved, 2).contains("name the program with --go"));
+}
+
+#[test]
+fn what_is_missing_or_wrong_is_one_line() {
+    if !cfg!(feature = "wasm") {
+        assert!(shell(".".as_ref(), "\"$0\" run 3A --go .", 2).contains("`--features wasm`"));
+    }
+    let Some(home) = old_checkout() else { return };
+    std::fs::write(home.path().join("my labs/src/raft/new.go"), "package raft\nvar _ = x").unwrap();
+    for (line, cause) in [
+        ("\"$0\" run 3A --go nowhere", "cannot read the directory `nowhere`"),
+        ("\"$0\" run 3A --go .", "neither `src/raft1` nor `src/raft`"),
+        ("PATH=/nowhere \"$0\" run 3A --go 'my labs'", "install Go 1.21 or later"),
+        ("\"$0\" run 3A --go 'my labs'", "my labs/src/raft/new.go:2:9: undefined: x"),
+    ] {
+        let error = shell(home.path(), line, 2);
+        assert!(error.contains(cause) && error.lines().count() == 1, "{error}");
+    }
+}
