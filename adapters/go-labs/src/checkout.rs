@@ -13,7 +13,7 @@ macro_rules! carried {
 const OUR_FILES: &[(&str, &str)] = carried! {
     "labgob/labgob.go" "labrpc/labrpc.go" "tester1/annotation.go" "tester1/persister.go"
     "shardlab/codec/decoder.go" "shardlab/codec/encoder.go" "shardlab/codec/plain.go"
-    "shardlab/link/link.go" "shardlab/server/main.go" "shardlab/server/watch.go"
+    "shardlab/link/link.go" "shardlab/server/main.go" "shardlab/server/watch.go" "tester1/random.go"
 };
 
 /// The package of Raft since 2025 and before, each with the files of the course's tester in it.
@@ -31,6 +31,8 @@ pub struct GoCheckout {
     pub prefix: String,
     /// Until 2022, the service calls `CondInstallSnapshot`.
     pub asks_to_install: bool,
+    /// In 2021, the service does not read the persister, and ignores commands that it has already.
+    pub is_of_2021: bool,
     /// The methods that can handle a call, each with its file and line.
     pub handlers: BTreeMap<String, String>,
     /// The name and the description of each planted bug.
@@ -45,7 +47,9 @@ impl GoCheckout {
         let mut tester = String::new();
         for name in go_files(&root, package) {
             let source = read(&root.join(&name))?;
-            if of_tester.iter().any(|it| name.ends_with(it)) {
+            // The tester has a proxy only since 2026.
+            let is_own = name.ends_with("proxy.go") && !source.contains("Clnt");
+            if !is_own && of_tester.iter().any(|it| name.ends_with(it)) {
                 tester += &source;
                 overlay.insert(name, None);
             } else {
@@ -68,6 +72,7 @@ impl GoCheckout {
             module,
             prefix: root.join("").display().to_string(),
             asks_to_install: tester.contains(".CondInstallSnapshot("),
+            is_of_2021: tester.contains(".CondInstallSnapshot(") && !tester.contains("ingestSnap"),
             handlers,
             bugs: read_bugs(&root.join(BUGS_FILE))?,
         };
@@ -88,11 +93,31 @@ pub fn build_module(mut build: GoBuild) -> Result<Vec<u8>, String> {
     build.overlay.insert("go.mod".into(), Some(basic + "\n"));
     build.run().or_else(|why| {
         if !["module", "go.mod", "is not in "].iter().any(|lack| why.contains(lack)) {
-            return Err(why);
+            return Err(with_hidden_name(&build, why));
         }
         build.overlay.remove(Path::new("go.mod"));
         build.run()
     })
+}
+
+/// Explains an error of the compiler that the student's own `go build` does not have.
+fn with_hidden_name(build: &GoBuild, why: String) -> String {
+    let Some(name) = why.split("undefined: ").nth(1).and_then(|it| it.split_whitespace().next())
+    else {
+        return why;
+    };
+    let declares = |line: &str| {
+        let mut words = line.split([' ', '(']);
+        matches!(words.next(), Some("const" | "func" | "type" | "var"))
+            && words.next() == Some(name)
+    };
+    let mut hidden = build.overlay.keys().map(|file| build.directory.join(file));
+    match hidden.find(|file| read(file).is_ok_and(|source| source.lines().any(declares))) {
+        Some(file) => {
+            format!("{why}; move `{name}` out of `{}`, which is the tester's", file.display())
+        }
+        None => why,
+    }
 }
 
 type Layout = (&'static str, &'static [&'static str]);
@@ -139,12 +164,22 @@ fn module_name(file: &Path) -> Result<String, String> {
 
 /// What a Raft may use of the tester's files in its own package.
 fn stand_ins(tester: &str) -> String {
-    let persister = "import tester \"6.5840/tester1\"\n\
-        type Persister = tester.Persister\nvar MakePersister = tester.MakePersister\n";
-    let all =
-        [("type Persister ", persister), ("SnapShotInterval =", "const SnapShotInterval = 10\n")];
+    let all = [
+        ("type Persister ", "type Persister = tester.Persister"),
+        ("func MakePersister(", "var MakePersister = tester.MakePersister"),
+        ("func makeSeed(", "var makeSeed = tester.Seed"),
+        ("func randstring(", "var randstring = tester.Randstring"),
+        ("SnapShotInterval =", "const SnapShotInterval = 10"),
+    ];
+    let head = "package raft
+import tester \"6.5840/tester1\"
+var _ tester.Persister";
     let needed = all.into_iter().filter(|(original, _)| tester.contains(original));
-    needed.fold("package raft\n".into(), |source, (_, declaration)| source + declaration)
+    needed.fold(head.into(), |source, (_, declaration)| {
+        source
+            + "
+" + declaration
+    })
 }
 
 /// The exported methods with two parameters, of which the second is a pointer, and their lines.

@@ -17,7 +17,8 @@ pub const DEADLOCK: &CheckInfo = &CheckInfo::external(
 
 pub const LAB_INTERFACE: &CheckInfo = &CheckInfo::external(
     "lab-interface",
-    "Each call reaches a handler that can decode it, and the term of `GetState` never decreases",
+    "Each call reaches a handler that can decode it, and `GetState` and `Start` return the \
+     current term",
     "the comments in the skeleton; Figure 2",
     "The names of handlers, and of all fields in their messages, begin with a capital letter. A \
      server adopts the term of a message only if that term is higher than its own.",
@@ -54,7 +55,11 @@ const ADVICE: &[(&[&str], &str, &str)] = &[
         "A leader sends at most ten heartbeats a second, and each resets the election timer of its \
          follower. The timeout must be several times as long.",
     ),
-    (&["message-count"], "3B", "Send only the entries from `nextIndex` on."),
+    (
+        &["message-count"],
+        "3B",
+        "Send only the entries from `nextIndex` on, and at most one new request for a refusal.",
+    ),
     (
         &["committed-immutable"],
         "3A",
@@ -73,6 +78,11 @@ const ADVICE: &[(&[&str], &str, &str)] = &[
         "3D",
         "Each save must include the current snapshot. After a restart, the service has that \
          snapshot and expects the entry after it. A snapshot must never take the service back.",
+    ),
+    (
+        &["budget-exceeded"],
+        "3A",
+        "Look for a loop with too short a pause: `time.Sleep(100)` lasts 100 nanoseconds.",
     ),
     (&["disk-size"], "3A", "`Snapshot` must discard the log up to its index, and save the rest."),
     (
@@ -106,15 +116,15 @@ impl Wording for GoRaft {
     }
 
     fn sentence(&self, text: String) -> String {
-        text.replace("DISK ERROR on persister.next", "disk: a save begins")
+        text.replace("disk: synced the directory", "saves its state")
     }
 
     fn message(&self, _: &MessageSummary) -> Option<String> {
         None
     }
 
-    /// `GetState` does not tell the vote.
+    /// `GetState` does not tell the vote, and a save is one step.
     fn is_familiar(&self, text: &str) -> bool {
-        text != "vote"
+        text != "vote" && !text.contains("persister.next")
     }
 }

@@ -5,6 +5,7 @@ use labrpc::{DiskError, Env};
 
 const FILE: &str = "persister";
 const NEXT_FILE: &str = "persister.next";
+const MARK: &[u8] = b"service:";
 
 /// `content` is the state of Raft up to `split`, and then the snapshot.
 pub fn save(env: &Env, split: u64, content: &[u8]) -> Result<(), DiskError> {
@@ -26,4 +27,25 @@ pub fn load(env: &Env) -> Result<(u64, Bytes), DiskError> {
     disk.sync_dir()?;
     let split = content.try_get_u64_le().ok().filter(|split| *split <= content.len() as u64);
     Ok((split.ok_or(DiskError::Failed(FILE.into()))?, content))
+}
+
+/// The service's snapshot as the student's code gets it.
+pub fn marked(content: &[u8]) -> Vec<u8> {
+    [MARK, &(content.len() as u32).to_le_bytes(), content].concat()
+}
+
+/// Reverses [`marked`]. With `anywhere`, other bytes may surround the snapshot.
+pub fn unmarked(bytes: &Bytes, anywhere: bool) -> Option<Bytes> {
+    let start =
+        bytes.windows(MARK.len()).position(|it| it == MARK).filter(|at| anywhere || *at == 0)?;
+    let mut rest = bytes.slice(start + MARK.len()..);
+    let len = rest.try_get_u32_le().ok()? as usize;
+    (len <= rest.len()).then(|| rest.split_to(len))
+}
+
+#[test]
+fn a_snapshot_is_found_among_the_fields_of_a_student_only_if_the_year_allows_them() {
+    let saved = Bytes::from([&b"term"[..], &marked(b"state"), b"index"].concat());
+    assert_eq!([true, false].map(|it| unmarked(&saved, it)), [Some("state".into()), None]);
+    assert_eq!(unmarked(&saved.slice(..18), true), None);
 }

@@ -54,6 +54,13 @@ pub fn adapt(plan: &mut Plan) {
         }
         true
     });
+    if let Some(every) =
+        plan.knobs.snapshot_every.filter(|_| scenario.starts_with("3d-snapshot-install"))
+    {
+        // The course allows 2,000 bytes for ten entries. The state may repeat the snapshot.
+        let at_most = u64::from(2_000 + 100 * every + 2 * plan.knobs.snapshot_ballast);
+        plan.script.push(Step::ExpectDiskUsage { on: All, at_most, within: unhurried });
+    }
     if ["3b-quick-repair", "3b-steady-load", "3b-late-reply"].contains(&scenario) {
         plan.waived
             .push("the speed of repairs and commits: the course allows slower designs".into());

@@ -36,12 +36,18 @@ const COMMANDS_OF_CLIENT: u64 = 1_000_000_000;
 /// and a line that the student adds to the log would move it.
 const ENVIRONMENT: [&str; 3] = ["GODEBUG=randseednop=0", "GOGC=1600", "GOMEMLIMIT=224MiB"];
 
+/// A server that makes more calls in a second of its clock answers each reply with several calls.
+const MAX_CALLS: u32 = 10_000;
+
+/// The term before a call of `Start`, and where its result goes.
+type OpenStart = (Term, oneshot::Sender<(Index, Term)>);
+
 struct GoPeer {
     env: Env,
     input: GuestInput,
     /// The last result of `GetState`.
     state: Mutex<(Term, bool)>,
-    starts: Mutex<BTreeMap<u64, oneshot::Sender<(Index, Term)>>>,
+    starts: Mutex<BTreeMap<u64, OpenStart>>,
     requests: Mutex<BTreeMap<u64, Request>>,
 }
 
@@ -54,12 +60,16 @@ struct FrameHandler {
     applied: Index,
     restored: Index,
     patience: Rng,
+    /// A second, and the calls in it.
+    calls: (u64, u32),
 }
 
 pub fn boot(system: GoRaft, env: Env, setup: PeerSetup) -> Result<Booted, String> {
     let (split, saved) = persister::load(&env).map_err(|why| why.to_string())?;
     // As in the course, the service starts from the saved snapshot.
-    let content = saved.slice(split as usize..);
+    let (stored, is_of_2021) = (saved.slice(split as usize..), system.checkout.is_of_2021);
+    let content = persister::unmarked(&stored, is_of_2021);
+    let content = content.unwrap_or(if is_of_2021 { Bytes::new() } else { stored });
     let index = labgob::decode(&content).map_or(Index(0), |it: ServiceSnapshot| it.index);
     let first = (!content.is_empty()).then_some(ApplyMsg::Snapshot { index, content });
 
@@ -82,8 +92,15 @@ pub fn boot(system: GoRaft, env: Env, setup: PeerSetup) -> Result<Booted, String
     };
     let ((applies, messages), module) = (mpsc::unbounded(), system.module.clone());
     let (applied, restored, patience) = (index, index, env.rng("patience"));
-    let mut handler =
-        FrameHandler { system, peer: peer.clone(), applies, applied, restored, patience };
+    let mut handler = FrameHandler {
+        system,
+        peer: peer.clone(),
+        applies,
+        applied,
+        restored,
+        patience,
+        calls: (0, 0),
+    };
     peer.env.spawn(async move {
         let failure = module.run(env, guest, move |frame| handler.handle(frame)).await;
         setup.observer.violate(failure.check, failure.detail);
@@ -114,7 +131,7 @@ impl GoPeer {
 impl RaftPeer for GoPeer {
     fn start(&self, mut command: Bytes) -> BoxFuture<'_, Option<(Index, Term)>> {
         let (id, (result, started)) = (self.env.next_id_in_boot(), oneshot::channel());
-        lock(&self.starts).insert(id, result);
+        lock(&self.starts).insert(id, (self.state().0, result));
         let number = command.get_u64_le() * COMMANDS_OF_CLIENT + command.get_u64_le();
         self.input.send_frame(START, &[id], &[number.to_string().as_bytes(), &command].concat());
         Box::pin(async move { started.await.ok() })
@@ -125,7 +142,7 @@ impl RaftPeer for GoPeer {
     }
 
     fn snapshot(&self, index: Index, content: Bytes) {
-        self.input.send_frame(SNAPSHOT, &[index.0], &content);
+        self.input.send_frame(SNAPSHOT, &[index.0], &persister::marked(&content));
     }
 }
 
@@ -145,7 +162,7 @@ impl FrameHandler {
         let unknown = || fail(LAB_INTERFACE, "writes to the descriptor of the laboratory");
         let GuestFrame { kind, numbers, data } = GuestFrame::decode(frame).ok_or_else(unknown)?;
         match (kind, &*numbers) {
-            (REQUEST, &[id, to]) => self.call(id, NodeId(to as u32 + 1), data),
+            (REQUEST, &[id, to]) => self.call(id, NodeId(to as u32 + 1), data)?,
             (REPLY, [id]) => {
                 peer.env.reply(&lock(&peer.requests).remove(id).ok_or_else(unknown)?, data)
             }
@@ -157,7 +174,16 @@ impl FrameHandler {
                     .map_err(|why| fail(LAB_INTERFACE, &why))?;
             }
             (START, &[id, index, term, leads]) => {
-                if let Some(result) = lock(&peer.starts).remove(&id).filter(|_| leads == 1) {
+                if let Some((before, result)) =
+                    lock(&peer.starts).remove(&id).filter(|_| leads == 1)
+                {
+                    if (index as i64) < 1 || (term as i64) < before.0 as i64 {
+                        let (index, term) = (index as i64, term as i64);
+                        return Err(fail(
+                            LAB_INTERFACE,
+                            &format!("returns ({index}, {term}, true) from `Start` in {before}"),
+                        ));
+                    }
                     _ = result.send((Index(index), Term(term)));
                 }
             }
@@ -172,13 +198,23 @@ impl FrameHandler {
         Ok(())
     }
 
-    fn call(&mut self, id: u64, to: NodeId, request: Bytes) {
+    fn call(&mut self, id: u64, to: NodeId, request: Bytes) -> Result<(), GuestFailure> {
         let (peer, kind) = (self.peer.clone(), self.system.kind_of(&request));
+        let second = peer.env.now().nanos() / 1_000_000_000;
+        self.calls = (second, if self.calls.0 == second { self.calls.1 + 1 } else { 1 });
+        if self.calls.1 > MAX_CALLS {
+            let detail = format!(
+                "{} makes over {MAX_CALLS} calls in a second, such as `{kind}`",
+                peer.env.id()
+            );
+            return Err(GuestFailure { check: sim::oracle::runner_check("message-count"), detail });
+        }
         let patience = self.patience.duration_between(Duration::ZERO, calls::LONGEST_WAIT);
         self.peer.env.spawn(async move {
             let reply = calls::call(&peer.env, (to, kind), request, patience).await;
             peer.input.send_frame(REPLY, &[id, reply.is_some().into()], &reply.unwrap_or_default());
         });
+        Ok(())
     }
 
     fn update_state(&self, term: Term, leads: bool) -> Result<(), String> {
@@ -196,15 +232,17 @@ impl FrameHandler {
     }
 
     fn apply(&mut self, kind: u8, index: Index, data: Bytes) {
-        // Raft may repeat the snapshot of a restart. With `CondInstallSnapshot`, it learns of an
-        // installation only when further commands are on their way.
+        // Raft may repeat the snapshot of a restart.
         let is_covered = (Index(1)..=self.restored).contains(&index);
         let message = match kind {
             SNAPSHOT if index != self.applied => {
                 self.restored = index;
-                ApplyMsg::Snapshot { index, content: data }
+                ApplyMsg::Snapshot {
+                    index,
+                    content: persister::unmarked(&data, false).unwrap_or(data),
+                }
             }
-            COMMAND if !(is_covered && self.system.checkout.asks_to_install) => ApplyMsg::Command {
+            COMMAND if !(is_covered && self.system.checkout.is_of_2021) => ApplyMsg::Command {
                 index,
                 term: None,
                 command: original_command(&data).unwrap_or(data),

@@ -19,6 +19,7 @@ const MISTAKES: &[[&str; 4]] = &[
     ["votes-twice", "3a-split-votes", "election-safety", ""],
     ["late-votes-count", "3a-late-votes", "election-safety", ""],
     ["half-is-majority", "3a-split-votes", "election-safety", ""],
+    ["start-without-term", "3b-basic-agree", "lab-interface", "(1, -1, true)"],
     ["longest-log-wins", "3b-rejoin", "committed-immutable", ""],
     ["index-beyond-log", "3b-fail-agree", "panic", "\n  go/raft1/replication.go:"],
     ["always-truncates", "3b-swarm", "committed-immutable", ""],
@@ -29,7 +30,7 @@ const MISTAKES: &[[&str; 4]] = &[
     ["entries-not-persisted", "3c-persist-1", "committed-immutable", ""],
     ["vote-not-persisted", "3c-second-candidate", "election-safety", ""],
     ["apply-under-lock", "3d-snapshot-basic", "deadlock", "chan send in applier"],
-    ["log-never-trimmed", "3d-stale-snapshot", "disk-size", ""],
+    ["log-never-trimmed", "3d-snapshot-install", "disk-size", ""],
     ["snapshot-not-read", "3d-snapshot-init", "apply-order", ""],
     ["installs-old-snapshot", "3d-late-snapshots", "panic", ""],
 ];

@@ -37,7 +37,7 @@ fn old_checkout() -> Option<tempfile::TempDir> {
         ("go.mod", "module 6.824\r\n\r\ngo 1.15\r\nrequire absent.invalid/x v1.0.0\r\n".into()),
         ("shardlab-bugs.txt", read("shardlab-bugs.txt")),
         ("labrpc/network.go", "package labrpc\ntype ClientEnd missing".into()),
-        ("raft/config.go", "package raft\nvar _ = missing.CondInstallSnapshot()".into()),
+        ("raft/config.go", "package raft\nvar x = missing.CondInstallSnapshot()".into()),
         ("raft/persister.go", "package raft\ntype Persister missing".into()),
         ("raft/server.go", api.replace("type Raft ", "type unused ") + install),
         ("raft/raft.go", ported("raft1/raft.go")),
@@ -62,7 +62,7 @@ fn files(path: PathBuf) -> BTreeMap<PathBuf, Vec<u8>> {
 fn a_student_gets_from_an_unchanged_checkout_to_the_line_of_a_mistake() {
     let Some(home) = old_checkout() else { return };
     let (home, before) = (home.path(), files(home.path().join("my labs")));
-    let lab = |line: &str, code| shell(home, &format!("\"$0\" {line} --hang-after 900"), code);
+    let lab = |line: &str, code| shell(home, &format!("\"$0\" {line}"), code);
     let passed = lab("hunt 3A 3B 3C --go 'my labs/src/raft' --seeds 2 --check-determinism", 0);
     assert!(passed.contains("NOT CHECKED in 6 runs"), "{passed}");
     assert!(lab("replay 3d-snapshot-install --go 'my labs'", 1).contains("panicked: asked"));
@@ -94,8 +94,9 @@ fn what_is_missing_or_wrong_is_one_line() {
     for (line, cause) in [
         ("\"$0\" run 3A --go nowhere", "cannot read the directory `nowhere`"),
         ("\"$0\" run 3A --go .", "neither `src/raft1` nor `src/raft`"),
+        ("\"$0\" run 2A --go .", "as the parts 3A to 3D"),
         ("PATH=/nowhere \"$0\" run 3A --go 'my labs'", "install Go 1.21 or later"),
-        ("\"$0\" run 3A --go 'my labs'", "my labs/src/raft/new.go:2:9: undefined: x"),
+        ("\"$0\" run 3A --go 'my labs'", "my labs/src/raft/new.go:2:9: undefined: x; move `x`"),
     ] {
         let error = shell(home.path(), line, 2);
         assert!(error.contains(cause) && error.lines().count() == 1, "{error}");

@@ -79,6 +79,9 @@ func (rf *Raft) Start(command interface{}) (int, int, bool) {
 	if bug != "patient" {
 		rf.broadcast()
 	}
+	if bug == "start-without-term" {
+		return rf.lastIndex(), -1, true
+	}
 	return rf.lastIndex(), rf.currentTerm, true
 }
 
