@@ -28,7 +28,7 @@ const MISPRINT: [&str; 2] = ["\u{2013}-nemesis", "partition"];
 pub struct ProgramArgs {
     /// Test this program, which speaks the protocol of Maelstrom: a `.wasm` file, a directory with
     /// Go code, or an executable file. See `run --help` for further options.
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "FILE")]
     bin: Option<PathBuf>,
     /// Send the requests of this workload.
     #[arg(long, short, value_name = "NAME", hide_possible_values = true)]
@@ -155,19 +155,15 @@ impl<'a> ProgramCommand<'a> {
         let is_like_maelstrom = args.workload.is_some();
         let named = targets.iter().find_map(|it| Workload::from_str(it, false).ok());
         args.workload = args.workload.or(named);
-        let is_campaign = matches!(name, "run" | "hunt");
-        let file = match (args.bin.take(), args.workload, options.first()) {
-            (_, None, None) => return Ok(None),
-            (_, None, Some(option)) if is_campaign => {
-                let option = option.to_string_lossy();
+        match (args.workload, options.first().map(|it| it.to_string_lossy())) {
+            (None, None) => return Ok(None),
+            (None, Some(option)) if matches!(name, "run" | "hunt") => {
                 let option = option.split('=').next().unwrap_or_default();
-                return Err(format!(
-                    "{option} needs one workload as the target, such as `{name} lin-kv`"
-                ));
+                return Err(format!("{option} needs one workload as the target: `{name} lin-kv`"));
             }
-            (Some(file), ..) => file,
-            _ => return Err(format!("`{name}` needs the program to test; add `--bin PATH`")),
-        };
+            _ => {}
+        }
+        let title = args.workload.map_or(name.into(), |it| format!("{name} {}", it.name()));
         if targets.ends_with(&MISPRINT) {
             targets.truncate(targets.len() - MISPRINT.len());
             args.shape.nemesis.push(NemesisKind::Partition);
@@ -181,9 +177,7 @@ impl<'a> ProgramCommand<'a> {
             targets.into_iter().filter(|it| Some(*it) != args.workload.map(Workload::name))
         {
             scenarios.push(scenario(target).filter(|_| name == "run").ok_or_else(|| {
-                format!(
-                    "`{name}` takes no other target than a workload; pass `{target}` with --arg"
-                )
+                format!("`{title}` takes no other target; pass `{target}` with --arg")
             })?);
         }
         let runs = texts("what").chain(texts("against")).chain(texts("scenario"));
@@ -191,6 +185,8 @@ impl<'a> ProgramCommand<'a> {
         if name == "run" && scenarios.is_empty() {
             scenarios = default_scenarios(&args.shape, is_like_maelstrom);
         }
+        let missing = || format!("`{title}` needs the program to test; add `--bin FILE`");
+        let file = args.bin.take().ok_or_else(missing)?;
         Ok(Some(ProgramCommand { matches, args, file, scenarios, out }))
     }
 
@@ -234,9 +230,10 @@ impl<'a> ProgramCommand<'a> {
     }
 
     fn run_processes(self) -> Result<u8, String> {
-        let (file, (name, own)) = (executable(&self.file)?, self.subcommand());
+        let (name, own) = self.subcommand();
         let advice = "give --bin a `.wasm` file or a directory with Go code";
         let Some(workload) = self.args.workload.filter(|_| name == "run") else {
+            executable(&self.file)?;
             return Err(format!("`{name}` needs runs that replay, unlike processes; {advice}"));
         };
         if self.faults().any(|it| it == NodeScenario::PowerFailures) {
@@ -245,8 +242,10 @@ impl<'a> ProgramCommand<'a> {
         let (run, mut words) = self.laboratory_options();
         words.push("--bin=FILE".into());
         let bin = Arg::new("bin").long("bin").value_name("FILE");
-        let run = RunArgs::unrepeatable_with(run, "bin").arg(bin).get_matches_from(words);
-        let program = Arc::new(NodeProgram { file, arguments: self.args.arg });
+        let run = RunArgs::unrepeatable_with(run, "bin").arg(bin).bin_name("shardlab run");
+        let run = run.get_matches_from(words);
+        let program =
+            Arc::new(NodeProgram { file: executable(&self.file)?, arguments: self.args.arg });
         let (shape, scenarios) = (self.args.shape, self.scenarios);
         let suite =
             ProgramSuite { program, workload, shape, scenarios, remarks: Default::default() };

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-var txnVariants = []string{"local-reads", "available", "step-by-step"}
+var txnVariants = []string{"local-reads", "available", "step-by-step", "zeros"}
 
 func transactions(n *Node) {
 	store := map[any]any{}
@@ -16,6 +16,9 @@ func transactions(n *Node) {
 			switch key := step[1]; step[0] {
 			case "r":
 				m.Body.Txn[i][2] = store[key]
+				if store[key] == nil && variant("zeros") {
+					m.Body.Txn[i][2] = 0
+				}
 			case "w":
 				store[key] = step[2]
 			case "append":

@@ -87,11 +87,21 @@ impl WorkloadClient {
                 let rule = format!("its `txn` must be {steps}, with {form} or null in each read");
                 self.reject("txn", reply, &rule);
             }
-            done
+            done.map(|done| self.without_zeros(done.clone()))
         });
-        let end = done.map_or(if self.was_refused() { "fail" } else { "info" }, |_| "ok");
-        lock(&self.cluster.checkers).txns.record(txn, end, done.unwrap_or(&steps));
+        let end = done.as_ref().map_or(if self.was_refused() { "fail" } else { "info" }, |_| "ok");
+        lock(&self.cluster.checkers).txns.record(txn, end, done.as_ref().unwrap_or(&steps));
         done.map(drop)
+    }
+
+    /// No client writes 0, but a map in Go returns it for an absent key.
+    fn without_zeros(&self, mut steps: Value) -> Value {
+        for read in steps.as_array_mut().into_iter().flatten().filter(|step| step[2] == 0) {
+            let rule = "Maelstrom accepts that, but specifies `null` for an absent register";
+            self.cluster.warn("a transaction read 0", rule);
+            read[2] = Value::Null;
+        }
+        steps
     }
 }
 

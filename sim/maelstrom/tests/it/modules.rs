@@ -61,6 +61,14 @@ fn each_checker_passes_the_example_and_catches_its_mistake() {
 }
 
 #[test]
+fn zero_stands_for_an_absent_register_but_not_for_a_list() {
+    if has_go() {
+        run("txn-rw-register --time 1 -- zeros").expect(OK, "warning: a transaction read 0");
+        run("txn-list-append --time 1 -- zeros").expect(VIOLATION, "a list of integers or null");
+    }
+}
+
+#[test]
 fn a_kill_keeps_unsynced_files() {
     if has_go() {
         run("g-set --nodes 1 --time 2 --nemesis kill -- no-sync").expect(OK, "kills, seed 0");
