@@ -38,6 +38,16 @@ pub enum Difference {
     RefusalKeepsTerm,
     /// Without check quorum, a server grants pre-votes although it has a leader.
     PreVoteIgnoresLeader,
+    /// A candidate requests votes while it still stores its own.
+    CampaignsBeforeOwnVote,
+    /// A leader uses a new configuration once it has stored the entry.
+    MembersWhenStored,
+    /// A leader that waits for its disk sends heartbeats, but does not check its quorum.
+    HeartbeatsDuringWrites,
+    /// A follower that rejects entries does not restart its election timer.
+    RejectionKeepsTimer,
+    /// A TimeoutNow request has no term. The system reports term 0 for it.
+    TimeoutNowWithoutTerm,
 }
 
 impl Difference {
@@ -88,6 +98,23 @@ impl Difference {
             }
             Difference::PreVoteIgnoresLeader => {
                 "A server that hears from its leader must deny pre-votes if check quorum is on"
+            }
+            Difference::CampaignsBeforeOwnVote => {
+                "A candidate's term is durable before it requests votes, and its own vote before \
+                 that vote counts"
+            }
+            Difference::MembersWhenStored => {
+                "The previous voters may commit the entries before a change. The only voter may \
+                 also commit the change itself"
+            }
+            Difference::HeartbeatsDuringWrites => {
+                "A leader without a quorum must step down as soon as its log is durable"
+            }
+            Difference::RejectionKeepsTimer => {
+                "A server has heard from its leader when it has accepted entries or a heartbeat"
+            }
+            Difference::TimeoutNowWithoutTerm => {
+                "Each TimeoutNow request permits one campaign against a leader, in any term"
             }
         }
     }

@@ -72,6 +72,8 @@ pub struct GhostServer {
     steady_since: Time,
     /// Its latest role events, the last one in the lowest bit: 1 for a campaign.
     pub(crate) campaigns: u16,
+    /// The latest snapshot that it has acknowledged, and how often it has.
+    pub(crate) installs: (Index, u32),
     /// The rate of its clock relative to virtual time, in parts per million.
     pub clock_rate: u32,
     /// The term and the last entry on its disk before the plan removed or damaged data. After
@@ -167,6 +169,7 @@ impl GhostState {
             lost_data: false,
             steady_since: Time::ZERO,
             campaigns: u16::MAX,
+            installs: (Index(0), 0),
             clock_rate: 1_000_000,
             before_loss: (Term(0), Index(0)),
         };
@@ -360,12 +363,17 @@ impl GhostState {
             Fact::Sent {
                 packet,
                 wire: Some(MessageSummary::AppendReply { term, match_index: Some(matched) }),
+            } => {
+                let server = self.server_mut(packet.from);
+                server.acked = server.acked.max((*term, *matched));
             }
-            | Fact::Sent {
+            Fact::Sent {
                 packet,
                 wire: Some(MessageSummary::InstallReply { term, match_index: Some(matched) }),
             } => {
                 let server = self.server_mut(packet.from);
+                let (latest, count) = server.installs;
+                server.installs = (*matched, if latest == *matched { count + 1 } else { 1 });
                 server.acked = server.acked.max((*term, *matched));
             }
             Fact::Applied { node, index, term, hash } => {

@@ -14,7 +14,7 @@
 
 use crate::ghost::ghost_state::HANDLED_WITHIN;
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap, Quorums};
-use labrpc::{Event, NodeId, Role, Time};
+use labrpc::{Event, Index, NodeId, Role, Time};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::plan::Plan;
 use sim_model::system::MessageSummary;
@@ -53,9 +53,26 @@ struct Leadership {
     /// The limit counts from this time. A majority has answered at this time or later, or the
     /// leader was elected then, or this check noticed then that the voters had changed.
     confirmed: Time,
+    /// With [`Difference::HeartbeatsDuringWrites`]: since when the leader is known to be beyond the
+    /// limit with a durable log, and where this log ends.
+    overdue: Option<(Time, Index)>,
 }
 
 impl Leadership {
+    /// Whether [`Difference::HeartbeatsDuringWrites`] applies: the leader writes, or may just have
+    /// finished a write.
+    fn waits_for_disk(&mut self, known: &GhostState, me: NodeId) -> bool {
+        if !known.dialect.has(Difference::HeartbeatsDuringWrites) {
+            return false;
+        }
+        let stored = known.server(me).durable.log.last();
+        self.overdue.take_if(|(since, last)| *last != stored || *since < self.confirmed);
+        known.memory(me).is_some_and(|memory| memory.log.last() > stored) || {
+            let (since, _) = self.overdue.get_or_insert((known.stamp.at, stored));
+            known.min_elapsed(me, *since) <= HANDLED_WITHIN
+        }
+    }
+
     /// The latest time such that a majority has answered at this time or later. The leader counts
     /// as if it answered now.
     fn last_majority(&self, me: NodeId, now: Time) -> Option<Time> {
@@ -91,7 +108,7 @@ impl CheckQuorum {
         let last = leader.last_majority(node, now);
         leader.confirmed = leader.confirmed.max(last.unwrap_or(now));
         let silence = known.min_elapsed(node, leader.confirmed);
-        if silence <= limit {
+        if silence <= limit || leader.waits_for_disk(known, node) {
             return Ok(());
         }
         Err(format!(
@@ -114,7 +131,12 @@ impl Invariant for CheckQuorum {
         match fact {
             Fact::Emitted { node, event: Event::Role { role: Role::Leader, .. } } => {
                 let quorums = known.quorums_of(*node);
-                let leader = Leadership { quorums, answered: NodeMap::default(), confirmed: now };
+                let leader = Leadership {
+                    quorums,
+                    answered: NodeMap::default(),
+                    confirmed: now,
+                    overdue: None,
+                };
                 self.leaders.insert(*node, leader);
             }
             Fact::Emitted { node, event: Event::Role { .. } } => _ = self.leaders.remove(node),

@@ -5,7 +5,7 @@ use crate::ghost::{CheckResult, Fact, GhostState, Invariant, LogView};
 use labrpc::sim::NodeSet;
 use labrpc::{Event, Index, NodeId, Role};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
-use sim_model::system::QuorumFor;
+use sim_model::system::{Difference, QuorumFor};
 
 pub(super) static INFO: CheckInfo = CheckInfo {
     id: "commit-quorum",
@@ -67,6 +67,14 @@ fn committed(known: &GhostState, node: NodeId, index: Index) -> CheckResult {
         ));
     }
     let copies = known.lasting_copies(index, item.term, item.hash);
+    if known.dialect.has(Difference::MembersWhenStored)
+        && let Some((change, _)) = memory.log.configurations().last()
+        && let previous = known.quorums_at(change.prev())
+        && (index < *change || (index == *change && previous.voters() == node.into()))
+        && previous.unmet(QuorumFor::Commit, copies).is_none()
+    {
+        return Ok(());
+    }
     majority(known, node, "commits", index, copies)
 }
 

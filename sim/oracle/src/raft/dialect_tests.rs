@@ -264,3 +264,79 @@ fn a_waiting_vote_counts_only_behind_a_later_durable_term() {
         assert_eq!(it.lead(1, 2).is_ok(), durable == 3);
     }
 }
+
+#[test]
+fn an_early_vote_request_needs_a_durable_term_and_is_no_vote() {
+    let asks = |differences: &[Difference], term| {
+        let check = super::persist_before_send::PersistBeforeSend::default();
+        let mut it = cluster(2, check, differences);
+        it.enter_term(1, term, None);
+        it.send(1, 2, &vote_request(false)).is_ok()
+    };
+    let declared = &[CampaignsBeforeOwnVote];
+    assert!(asks(declared, 2) && !asks(declared, 1) && !asks(&[], 2));
+
+    let grants = |differences: &[Difference], own_vote| {
+        let mut it = cluster(2, super::vote_once::VoteOnce::default(), differences);
+        it.enter_term(2, 2, own_vote);
+        it.send(2, 1, &vote_request(false)).unwrap();
+        reply(&mut it, MessageSummary::VoteReply { term: Term(2), granted: true, pre: false })
+            .is_ok()
+    };
+    assert!(grants(declared, None) && !grants(declared, Some(2)) && !grants(&[], None));
+}
+
+#[test]
+fn the_previous_voters_commit_only_up_to_a_change() {
+    let commits = |differences: &[Difference], servers: u32, copies, index| {
+        let mut it = cluster(4, CommitQuorum, differences);
+        it.lead(1, 1).unwrap();
+        let voters = |count| Vec::from_iter(1..=count);
+        (1..=4).for_each(|n| change(&mut it, n, 1, &[&voters(servers)]).unwrap());
+        commit(&mut it, 1).unwrap();
+        for n in 1..=copies {
+            it.append(n, 2, 1, "a");
+            change(&mut it, n, 3, &[&voters(servers + 1)]).unwrap();
+            it.append(n, 4, 1, "b");
+        }
+        commit(&mut it, index).is_ok()
+    };
+    let declared = &[MembersWhenStored];
+    assert!(commits(declared, 3, 2, 2) && !commits(&[], 3, 2, 2));
+    assert!(!commits(declared, 3, 1, 2) && !commits(declared, 3, 2, 3));
+    assert!(commits(declared, 1, 1, 3) && !commits(declared, 1, 1, 4));
+}
+
+#[test]
+fn a_write_delays_check_quorum_until_it_is_durable() {
+    let leads = |differences: &[Difference], is_durable: bool| {
+        let mut plan = Plan::default();
+        plan.knobs.check_quorum = true;
+        let mut it = cluster(3, super::check_quorum::CheckQuorum::new(&plan), differences);
+        it.lead(1, 1).unwrap();
+        it.emit(1, appended(1, 1, "a")).unwrap();
+        is_durable.then(|| it.persist(1, crate::ghost::testing::entry(1, 1, "a")).unwrap());
+        (0..2).all(|_| {
+            it.now += Duration::from_secs(2);
+            it.send(1, 2, &heartbeat(1)).is_ok()
+        })
+    };
+    let declared = &[HeartbeatsDuringWrites];
+    assert!(leads(declared, false) && !leads(declared, true) && !leads(&[], false));
+}
+
+#[test]
+fn a_rejection_or_a_timeout_now_excuses_a_campaign_only_if_declared() {
+    let campaigns = |difference, answer| {
+        let check = DisruptiveServer::new(&Plan::default());
+        let mut it = cluster(2, check, &[QueuedRequests, difference]);
+        request(&mut it, MessageSummary::Other { term: Term(0) });
+        request(&mut it, heartbeat(1));
+        reply(&mut it, answer).unwrap();
+        [(); 2].map(|()| it.emit(2, Event::Role { role: Role::Candidate, term: Term(2) }).is_ok())
+    };
+    let rejection = MessageSummary::AppendReply { term: Term(1), match_index: None };
+    assert_eq!(campaigns(RejectionKeepsTimer, rejection), [true; 2]);
+    assert_eq!(campaigns(RejectionKeepsTimer, ACK), [false; 2]);
+    assert_eq!(campaigns(TimeoutNowWithoutTerm, rejection), [true, false]);
+}

@@ -58,6 +58,8 @@ struct LeaderContact {
     handled: Option<(Term, Time)>,
     /// The latest term in which a leader may have asked the server to campaign.
     asked_in: Option<Term>,
+    /// With [`Difference::TimeoutNowWithoutTerm`]: such requests that have excused no campaign.
+    unused_requests: u32,
     /// With [`Difference::QueuedRequests`], in place of `waiting`: the latest request, by caller
     /// and call.
     queued: Option<((NodeId, u64), (Term, Time))>,
@@ -114,6 +116,11 @@ impl DisruptiveServer {
                     contact.waiting = Some((*term, now));
                 }
             }
+            MessageSummary::Other { term: Term(0) }
+                if known.dialect.has(Difference::TimeoutNowWithoutTerm) =>
+            {
+                self.servers.slot(to).get_or_insert_default().unused_requests += 1;
+            }
             // A TimeoutNow request has this summary. Other messages may have it too.
             MessageSummary::Other { term } => {
                 let asked_in = &mut self.servers.slot(to).get_or_insert_default().asked_in;
@@ -154,12 +161,14 @@ impl Invariant for DisruptiveServer {
                 self.delivered(known, packet, wire);
                 Ok(())
             }
-            Fact::Sent { packet, wire: Some(MessageSummary::AppendReply { .. }) }
+            Fact::Sent { packet, wire: Some(MessageSummary::AppendReply { match_index, .. }) }
                 if known.dialect.has(Difference::QueuedRequests) =>
             {
                 let contact = self.servers.slot(packet.from).get_or_insert_default();
                 let answered = contact.queued.take_if(|it| it.0 == (packet.to, packet.call));
-                contact.handled = answered.map(|it| it.1).or(contact.handled);
+                let counts =
+                    match_index.is_some() || !known.dialect.has(Difference::RejectionKeepsTimer);
+                contact.handled = answered.filter(|_| counts).map(|it| it.1).or(contact.handled);
                 Ok(())
             }
             Fact::Emitted { node, event: Event::Term { .. } }
@@ -183,7 +192,11 @@ impl Invariant for DisruptiveServer {
                 if asked_in == Some(own) || is_alone {
                     return Ok(());
                 }
-                self.check(known, *node, own, "campaigns")
+                self.check(known, *node, own, "campaigns").or_else(|why| {
+                    let unused =
+                        &mut self.servers.slot(*node).get_or_insert_default().unused_requests;
+                    unused.checked_sub(1).map(|left| *unused = left).ok_or(why)
+                })
             }
             Fact::Sent {
                 packet,

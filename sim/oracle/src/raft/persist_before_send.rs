@@ -68,7 +68,11 @@ impl Invariant for PersistBeforeSend {
             ));
         }
         match wire {
-            MessageSummary::VoteRequest { term, pre: false, .. } => voted(known, from, *term, from),
+            MessageSummary::VoteRequest { term, pre: false, .. }
+                if !known.dialect.has(Difference::CampaignsBeforeOwnVote) =>
+            {
+                voted(known, from, *term, from)
+            }
             MessageSummary::VoteReply { term, granted: true, pre: false } => {
                 voted(known, from, *term, to)
             }

@@ -4,7 +4,7 @@
 
 use crate::ghost::{GhostServer, GhostState, Memory};
 use labrpc::sim::NodeSet;
-use labrpc::{NodeId, Role};
+use labrpc::{Index, NodeId, Role};
 use sim_model::system::QuorumFor;
 
 /// The end of the message of a timeout: the shape of the stalemate, if it is a known one, and a
@@ -33,6 +33,17 @@ pub(super) fn removed_leader(known: &GhostState, node: NodeId) -> Option<String>
         .then(|| format!("{node} still leads, although it is no voter"))
 }
 
+/// Says so if the server has acknowledged this snapshot more often than lost replies explain.
+fn snapshot_loop(known: &GhostState, node: NodeId, snapshot: Index) -> Option<String> {
+    let (latest, count) = known.server(node).installs;
+    let log = match known.memory(node)?.log.last() > snapshot {
+        true => "although it has later entries",
+        false => "and accepts no entry after it",
+    };
+    (latest == snapshot && count >= 50)
+        .then(|| format!("{node} gets the same snapshot again and again, {log}"))
+}
+
 fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Option<String> {
     let running = || known.servers().filter_map(|(node, it)| Some((node, it.memory.as_ref()?)));
     running().next()?;
@@ -44,6 +55,10 @@ fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Opti
             return Some(text);
         }
         let members = known.configuration_of(leader).members.and(reach(leader));
+        if let Some(text) = members.iter().find_map(|it| snapshot_loop(known, it, memory.log.base))
+        {
+            return Some(text);
+        }
         let mut followers = running().filter(|(node, _)| members.contains(*node));
         let (node, behind) =
             followers.find(|(_, it)| it.term > memory.term || it.log.last() < memory.log.base)?;

@@ -3,7 +3,7 @@
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap};
 use labrpc::{Event, NodeId, Term};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
-use sim_model::system::{DurableChange, MessageSummary};
+use sim_model::system::{Difference, DurableChange, MessageSummary};
 use std::collections::BTreeMap;
 
 pub(super) static INFO: CheckInfo = CheckInfo {
@@ -66,7 +66,9 @@ impl Invariant for VoteOnce {
             Fact::Sent {
                 packet,
                 wire: Some(MessageSummary::VoteRequest { term, pre: false, .. }),
-            } => self.votes(packet.from, *term, packet.from, "campaigns and thereby votes for"),
+            } if !known.dialect.has(Difference::CampaignsBeforeOwnVote) => {
+                self.votes(packet.from, *term, packet.from, "campaigns and thereby votes for")
+            }
             // Only the vote that is left on the disk still binds the server.
             Fact::DataLost { node, .. } => {
                 self.latest.remove(node);
