@@ -3,7 +3,7 @@
 # The exit codes are those of `hunt`; 2 also means that the release could not be built.
 set -euo pipefail
 
-usage="usage: scripts/hunt-library.sh raft-rs|openraft VERSION [options of hunt]"
+usage="usage: scripts/hunt-library.sh raft-rs|openraft|hashicorp VERSION [options of hunt]"
 fail() { echo "error: $*" >&2; exit 2; }
 
 case ${1-} in -h | --help) echo "$usage"; exit 0 ;; esac
@@ -13,12 +13,25 @@ shift 2
 case $library in
   raft-rs) crate=raft supported="0.7.0" pattern='^0\.7\.0$' ;;
   openraft) crate=openraft supported="0.9.7 and later 0.9" pattern='^0\.9\.([7-9]|[1-9][0-9]+)$' ;;
-  *) fail "there is no adapter for \`$library\`; the libraries are raft-rs and openraft" ;;
+  hashicorp)
+    supported="1.1.2 and later 1.x" pattern='^1\.(1\.[2-9]|([2-9]|[1-9][0-9]+)\.[0-9]+)$' ;;
+  *) fail "there is no adapter for \`$library\`; use raft-rs, openraft or hashicorp" ;;
 esac
 [[ $version =~ $pattern ]] || fail "the adapter of $library supports $supported, not \`$version\`"
 command -v cargo > /dev/null || fail "cargo is not installed; see https://rustup.rs"
 
 adapters=$(cd "$(dirname "$0")/../adapters" && pwd -P)
+
+# One program serves all releases of this library, because it builds the Go code itself.
+if [ "$library" = hashicorp ]; then
+  command -v go > /dev/null || fail "Go is not installed; see https://go.dev/dl"
+  built=$(cd "$adapters/.." &&
+    cargo build --release -p hashicorp-lab --message-format json-render-diagnostics) ||
+    fail "cannot build the adapter of $library"
+  program=$(sed -n 's/.*"executable":"\([^"]*hashicorp-lab\)".*/\1/p' <<< "$built")
+  exec "${program/#"$PWD"\//./}" hunt --library "$version" "$@"
+fi
+
 target=$adapters/target
 program=$target/bin/$library-$version
 

@@ -1,0 +1,115 @@
+//! hashicorp/raft as a system under test: what it can do, and how it differs from the thesis.
+
+use crate::{server, settings, wire};
+use futures::future::BoxFuture;
+use sim::prelude::*;
+use sim::system::{Dialect, Difference, DiskTracker, OwnSetting};
+use sim_library::{CLIENT, KvClerks, StoreTracker};
+use sim_wasm::{GUEST_CHECKS, GuestModule};
+use std::sync::Arc;
+
+pub struct Hashicorp {
+    pub module: GuestModule,
+    /// Whether clerks use the service. Otherwise the runner proposes and reads at the servers.
+    pub has_clerks: bool,
+}
+
+impl SystemUnderTest for Hashicorp {
+    fn name(&self) -> &'static str {
+        if self.has_clerks { "hashicorp-kv" } else { "hashicorp" }
+    }
+
+    fn boot(&self, env: Env, setup: PeerSetup) -> BoxFuture<'static, Result<Booted, String>> {
+        Box::pin(server::boot(self.module.clone(), env, setup))
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            snapshots: true,
+            check_quorum: true,
+            noop: true,
+            transfer: true,
+            reads: true,
+            own_state: true,
+            membership: true,
+            ..Capabilities::default()
+        }
+    }
+
+    fn dialect(&self) -> Dialect {
+        let lease = "`docs/divergence.md`, Rejecting votes when there's already a leader";
+        Dialect::default()
+            .with(Difference::QueuedRequests, "`Transport.Consumer`")
+            .with(Difference::LeaseRefusesVotes, lease)
+            .with(Difference::RefusalKeepsTerm, lease)
+            .with(
+                Difference::HeartbeatsDuringWrites,
+                "`docs/divergence.md`, Asynchronous Heartbeats",
+            )
+            .with(Difference::CampaignsBeforeOwnVote, "`Raft.electSelf`")
+            .with(Difference::MembersWhenStored, "`Raft.appendConfigurationEntry`")
+            .with(Difference::RejectionKeepsTimer, "`Raft.appendEntries`")
+            .with(Difference::TimeoutNowWithoutTerm, "`TimeoutNowRequest`")
+    }
+
+    /// The library has no options for these knobs, and the checks must know what it does.
+    fn adapt_plan(&self, Plan { knobs, .. }: &mut Plan) {
+        (knobs.noop, knobs.check_quorum, knobs.pre_vote) = (true, true, false);
+        knobs.election.max = SimDuration(2 * knobs.election.min.0);
+    }
+
+    fn module(&self) -> Option<&str> {
+        Some(self.module.hash())
+    }
+
+    fn checkers(&self, _: &Plan) -> Vec<Box<dyn RunChecker>> {
+        vec![Box::new(HostChecks)]
+    }
+
+    fn own_settings(&self) -> &'static [OwnSetting] {
+        settings::ALL
+    }
+
+    fn supported_settings(&self) -> Vec<&'static str> {
+        vec!["log_rewrite_bytes"]
+    }
+
+    fn as_kv(&self) -> Option<&dyn KvSystem> {
+        self.has_clerks.then_some(&KvClerks)
+    }
+
+    fn recover(&self, node: NodeId, disk: &dyn Directory) -> Result<Recovered, String> {
+        sim_library::recover(node, disk)
+    }
+
+    fn follow(self: Arc<Self>, node: NodeId) -> Box<dyn DiskTracker> {
+        Box::new(StoreTracker::new(node))
+    }
+
+    fn kinds(&self, class: MessageClass) -> &'static [Kind] {
+        wire::kinds(class)
+    }
+
+    fn decodes_messages(&self) -> bool {
+        true
+    }
+
+    fn decode(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
+        wire::summary(kind, direction, body)
+    }
+
+    fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        (kind == CLIENT).then(|| sim_library::describe_client_message(direction, body))?
+    }
+}
+
+/// Lists the checks that the host makes.
+struct HostChecks;
+
+impl RunChecker for HostChecks {
+    fn checks(&self) -> Vec<&'static CheckInfo> {
+        GUEST_CHECKS.into()
+    }
+
+    fn observe(&mut self, _: Time, _: &Observed<'_>, _: &View<'_>, _: &mut CheckFailures) {}
+}
