@@ -125,6 +125,8 @@ impl Application {
         {
             return None;
         }
+        // A leader that resumes its term has not reported a commit yet.
+        let commit = commit.max(applied.0);
         let current = metrics.replication?.into_iter().filter(|it| position(it.1).0 >= commit);
         let current = current.map(|(id, _)| NodeId(id)).collect();
         next_change(&types::members(stored.membership()), wanted, current, true)

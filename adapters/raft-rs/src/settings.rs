@@ -94,7 +94,8 @@ pub fn config(env: &Env, knobs: &Knobs, applied: u64) -> Config {
         id,
         applied,
         election_tick,
-        max_election_tick: ticks(knobs.election.max.0).max(election_tick) + 1,
+        // The limit is exclusive. With a single timeout, votes can split without end.
+        max_election_tick: ticks(knobs.election.max.0).max(election_tick + 1) + 1,
         heartbeat_tick: HEARTBEAT_TICKS as usize,
         max_size_per_msg: message.min(limit(UNCOMMITTED)),
         max_inflight_msgs: knobs.max_inflight as usize,
