@@ -342,7 +342,12 @@ const AREAS: &[Area] = &[
     Area { places: &["tests/fuzz/"], may_name: ANY_DEPENDENCY, ..AROUND },
     // Other people's libraries. Their controls and tests run without the simulator.
     Area {
-        places: &["adapters/controls/", "adapters/*/src/main.rs"],
+        places: &[
+            "adapters/controls/",
+            "adapters/*/src/main.rs",
+            "adapters/*/tests/",
+            "adapters/go-labs/src/checkout.rs",
+        ],
         may_name: ANY_DEPENDENCY,
         ..AROUND
     },

@@ -12,6 +12,10 @@ pub static KIT: LazyLock<Kit> =
 /// The arguments of `cargo build` that select these tests.
 pub fn this_build() -> String {
     let profile = if cfg!(debug_assertions) { "test" } else { "release" };
-    let packages = if cfg!(feature = "net") { "--workspace --features net" } else { "-p course" };
+    let packages = match (cfg!(feature = "net"), cfg!(feature = "wasm")) {
+        (true, true) => "--workspace --features net,wasm",
+        (true, false) => "--workspace --features net",
+        (false, _) => "-p course",
+    };
     format!("--profile {profile} {packages} --test it")
 }
