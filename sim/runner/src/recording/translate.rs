@@ -43,7 +43,9 @@ impl Recording {
         let mut insights = self.insights.iter().peekable();
         for (recorded, number) in self.events().zip(self.skipped + 1..) {
             let mut event = TimelineEvent { time: recorded.at.nanos(), ..builder.event(recorded) };
-            let source = recorded.source.map(|at| format!("{}:{}", at.file(), at.line()).into());
+            // The lines of a module are unknown, and those of its host would mislead.
+            let source = recorded.source.filter(|_| self.system.module().is_none());
+            let source = source.map(|at| format!("{}:{}", at.file(), at.line()).into());
             event.source = event.source.or(source);
             builder.faults.end_stalls(plan, recorded.at, &mut event.changes);
             while let Some((_, insight)) = insights.next_if(|(of, _)| *of <= number) {
