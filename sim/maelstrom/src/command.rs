@@ -1,6 +1,6 @@
 //! Adds `--bin` to the commands of the laboratory, and decides what a command line asks for.
 
-use crate::options::RunShape;
+use crate::options::{ConsoleLogs, RunShape};
 use crate::plans::{NemesisKind, NodeScenario, ONLY_PARTITIONS};
 use crate::process::NodeProgram;
 use crate::suite::ProgramSuite;
@@ -52,6 +52,8 @@ struct ProgramRunArgs {
     /// maelstrom-runs].
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
+    #[command(flatten)]
+    logs: ConsoleLogs,
 }
 
 fn workloads() -> String {
@@ -83,6 +85,7 @@ pub fn add_options(program: Command) -> Command {
         };
         command.next_help_heading(None).mut_args(|arg| match arg.get_long() {
             Some("hang-after") => arg.default_value_if("bin", ArgPredicate::IsPresent, HANG_AFTER),
+            Some("seeds") => arg.alias("test-count"),
             _ => arg,
         })
     })
@@ -135,6 +138,7 @@ pub struct ProgramCommand<'a> {
     /// Those to run, or the one that another command names.
     pub scenarios: Vec<NodeScenario>,
     pub out: Option<PathBuf>,
+    pub logs: ConsoleLogs,
 }
 
 impl<'a> ProgramCommand<'a> {
@@ -147,8 +151,9 @@ impl<'a> ProgramCommand<'a> {
         let mut targets = Vec::from_iter(texts("targets").chain(texts("suites")).map(|it| &**it));
         let mut options = given(&options_of::<ProgramArgs>(), own);
         let (mut args, mut scenarios, mut out) = (parsed::<ProgramArgs>(own), Vec::new(), None);
+        let mut logs = ConsoleLogs::default();
         if name == "run" {
-            ProgramRunArgs { scenario: scenarios, out } = parsed(own);
+            ProgramRunArgs { scenario: scenarios, out, logs } = parsed(own);
             options.extend(given(&options_of::<ProgramRunArgs>(), own));
             args.arg.extend(parsed::<RunArgs>(own).arguments);
         }
@@ -187,7 +192,7 @@ impl<'a> ProgramCommand<'a> {
         }
         let missing = || format!("`{title}` needs the program to test; add `--bin FILE`");
         let file = args.bin.take().ok_or_else(missing)?;
-        Ok(Some(ProgramCommand { matches, args, file, scenarios, out }))
+        Ok(Some(ProgramCommand { matches, args, file, scenarios, out, logs }))
     }
 
     pub fn subcommand(&self) -> (&'a str, &'a ArgMatches) {
@@ -244,8 +249,8 @@ impl<'a> ProgramCommand<'a> {
         let bin = Arg::new("bin").long("bin").value_name("FILE");
         let run = RunArgs::unrepeatable_with(run, "bin").arg(bin).bin_name("shardlab run");
         let run = run.get_matches_from(words);
-        let program =
-            Arc::new(NodeProgram { file: executable(&self.file)?, arguments: self.args.arg });
+        let file = executable(&self.file)?;
+        let program = Arc::new(NodeProgram { file, arguments: self.args.arg, logs: self.logs });
         let (shape, scenarios) = (self.args.shape, self.scenarios);
         let suite =
             ProgramSuite { program, workload, shape, scenarios, remarks: Default::default() };

@@ -137,6 +137,9 @@ pub fn execute(command: &ProgramCommand<'_>) -> Result<ExitCode, String> {
     if command.out.is_some() {
         return Err("--out is for processes; a module saves only failures (see --save-to)".into());
     }
+    if command.logs != Default::default() {
+        userio::errln!("warning: a module prints its log and messages only in `replay --trace`");
+    }
     let steps = command.args.shape.max_txn_length.unwrap_or(0).max(4);
     command.args.shape.check_operations(MAX_OPERATIONS * 4.0 / steps as f64)?;
     let (words, module) = (guest_options(command)?, GuestModule::open(&command.file)?);

@@ -19,9 +19,9 @@ const WAIT_SECONDS: u64 = 20;
 #[derive(Clone, clap::Args)]
 #[group(skip)]
 pub struct RunShape {
-    /// Start this many servers.
-    #[arg(long, default_value_t = 3, value_parser = value_parser!(u32).range(1..=60))]
-    nodes: u32,
+    /// Start this many servers. A list such as n1,n2 stands for its length [default: 3].
+    #[arg(long, value_parser = node_number)]
+    nodes: Option<u32>,
     /// Start this many servers, with Maelstrom's defaults: --first-node n0 --concurrency 1n
     /// --latency 0.
     #[arg(long, value_name = "N", conflicts_with = "nodes")]
@@ -42,14 +42,15 @@ pub struct RunShape {
     #[arg(long, value_name = "N", value_parser = concurrency)]
     concurrency: Option<(u16, bool)>,
     /// Begin about this many operations in a second [default: 20 for each client].
-    #[arg(long, value_name = "N", value_parser = positive)]
+    #[arg(long, value_name = "N", value_parser = rate)]
     rate: Option<f64>,
     /// Delay the messages between servers and services by this many milliseconds [default: all
     /// messages take 0.5 to 2].
     #[arg(long, value_name = "MILLIS", value_parser = value_parser!(u64).range(..=5_000))]
     latency: Option<u64>,
-    /// Keep this delay constant, or draw it from 0 to twice --latency [default: constant].
-    #[arg(long, value_name = "TYPE", requires = "latency", value_parser = ["constant", "uniform"])]
+    /// Draw each delay from this distribution, whose mean is --latency [default: constant].
+    #[arg(long, value_name = "TYPE", requires = "latency")]
+    #[arg(value_parser = ["constant", "uniform", "exponential"])]
     latency_dist: Option<String>,
     /// Inject these faults: `run` has a scenario for each, and `hunt` mixes them.
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
@@ -77,6 +78,31 @@ pub struct RunShape {
     pub max_txn_length: Option<u64>,
 }
 
+// No plan depends on these. A doc comment would replace the description of `run`.
+#[derive(Clone, Copy, PartialEq, Default, clap::Args)]
+#[group(skip)]
+pub struct ConsoleLogs {
+    /// Print what the processes write to standard error.
+    #[arg(long)]
+    pub log_stderr: bool,
+    /// Print each message that a process sends.
+    #[arg(long)]
+    pub log_net_send: bool,
+    /// Print each message that a process receives.
+    #[arg(long)]
+    pub log_net_recv: bool,
+}
+
+fn node_number(text: &str) -> Result<u32, &'static str> {
+    let next = |count: u32, name| (name == format!("n{}", count + 1)).then_some(count + 1);
+    let number = text.parse().ok().or_else(|| text.split(',').try_fold(0, next));
+    number.filter(|it| (1..=60).contains(it)).ok_or("use 1 to 60, or the names n1,n2 and so on")
+}
+
+fn rate(text: &str) -> Result<f64, &'static str> {
+    if text.parse() == Ok(0.0) { Ok(0.0) } else { positive(text) }
+}
+
 /// The number, and whether it counts for each server.
 fn concurrency(text: &str) -> Result<(u16, bool), &'static str> {
     let number = text.strip_suffix('n').unwrap_or(text).parse().ok().filter(|it| *it > 0);
@@ -97,7 +123,7 @@ fn share(text: &str) -> Result<u32, &'static str> {
 
 impl RunShape {
     pub fn servers(&self) -> u32 {
-        self.node_count.unwrap_or(self.nodes)
+        self.node_count.or(self.nodes).unwrap_or(3)
     }
 
     pub fn clients(&self) -> u32 {
@@ -127,6 +153,7 @@ impl RunShape {
             first_node: FirstNode::N1,
             wait: SimDuration::secs(WAIT_SECONDS),
             latency: DurationRange::ZERO,
+            is_exponential: false,
             topology: BroadcastTopology::default(),
             consistency_model: ConsistencyModel::StrictSerializable,
             availability_ppm: 0,
@@ -138,12 +165,14 @@ impl RunShape {
     /// Replaces the rules that the command line names.
     pub fn applied_to(&self, rules: &RunRules) -> RunRules {
         let first_node = self.first_node.or(self.node_count.map(|_| FirstNode::N0));
+        let is_exponential = self.latency_dist.as_ref().map(|it| it == "exponential");
         let strongest = self.consistency_models.iter().copied().max();
         RunRules {
-            servers: self.node_count.unwrap_or(rules.servers),
+            servers: self.node_count.or(self.nodes).unwrap_or(rules.servers),
             first_node: first_node.unwrap_or(rules.first_node),
             wait: self.wait.map_or(rules.wait, SimDuration::secs),
             latency: self.latency().unwrap_or(rules.latency),
+            is_exponential: is_exponential.unwrap_or(rules.is_exponential),
             topology: self.topology.unwrap_or(rules.topology),
             consistency_model: strongest.unwrap_or(rules.consistency_model),
             availability_ppm: self.availability.unwrap_or(rules.availability_ppm),
@@ -177,7 +206,7 @@ impl RunShape {
     }
 
     pub fn check_operations(&self, most: f64) -> Result<(), String> {
-        if (1.0..=most).contains(&(self.rate() * self.time as f64)) {
+        if self.rate() == 0.0 || (1.0..=most).contains(&(self.rate() * self.time as f64)) {
             return Ok(());
         }
         Err(format!("a run has 1 to {most:.0} operations; change --rate or --time"))

@@ -41,6 +41,12 @@ impl ServerSlot {
     }
 }
 
+fn print_lines(server: &str, verb: &str, output: &[u8]) {
+    for line in String::from_utf8_lossy(output).lines() {
+        userio::errln!("{server} {verb}: {}", line.replace(char::is_control, " "));
+    }
+}
+
 impl ProgramHost for ProcessHost {
     fn boot(self: Arc<Self>, cluster: Arc<NodeCluster>, env: Env) {
         env.clone().spawn(async move {
@@ -97,7 +103,11 @@ impl ProcessHost {
     ) -> Result<Infallible, String> {
         let (host, node) = (self.clone(), env.id());
         self.spawn(node)?;
+        let name = cluster.name_of(node);
         let input = move |line: &[u8]| {
+            if host.program.logs.log_net_recv {
+                print_lines(&name, "receives", line);
+            }
             host.with_process(node, |process, _| {
                 process.queue_line(line);
                 process.flush();
@@ -152,9 +162,16 @@ impl ProcessHost {
             process.flush();
             // The status comes first, so that the pipes have the last output of an ended process.
             let status = process.exit_status();
-            log.push(&process.read_stderr());
+            let logged = process.read_stderr();
+            if self.program.logs.log_stderr {
+                print_lines(&relay.name, "prints", &logged);
+            }
+            log.push(&logged);
             (status, process.read_lines(), process.partial_len())
         });
+        if self.program.logs.log_net_send {
+            lines.iter().for_each(|line| print_lines(&relay.name, "sends", line));
+        }
         lines.into_iter().try_for_each(|line| relay.route(line.into()))?;
         if partial > MAX_LINE {
             let limit = MAX_LINE >> 20;

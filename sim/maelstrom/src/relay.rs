@@ -10,7 +10,7 @@ use crate::workload::Workload;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
-use labrpc::{Env, NodeId, Time, lock};
+use labrpc::{Env, NodeId, Rng, Time, lock};
 use serde_json::{Map, Value, json};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
@@ -35,6 +35,7 @@ pub struct NodeRelay {
     /// With the time at which each request left.
     to_services: UnboundedSender<(Time, JsonMessage)>,
     state: Mutex<RelayState>,
+    delays: Mutex<Rng>,
 }
 
 #[derive(Default)]
@@ -57,7 +58,8 @@ impl NodeRelay {
         let (name, state) = (cluster.name_of(env.id()), Mutex::default());
         let all =
             Value::from_iter(cluster.plan.all_servers().iter().map(|it| cluster.name_of(*it)));
-        let relay = Arc::new(NodeRelay { cluster, env, name, input, to_services, state });
+        let delays = Mutex::new(env.rng("to servers"));
+        let relay = Arc::new(NodeRelay { cluster, env, name, input, to_services, state, delays });
         relay.ask("init", 1, json!({ "node_id": relay.name, "node_ids": all }));
         relay.env.spawn(relay.clone().receive());
         relay.env.spawn(relay.clone().delay("to services", requests, move |relay, request| {
@@ -120,18 +122,28 @@ impl NodeRelay {
     }
 
     /// One direction of the link to the services. As in Maelstrom, no partition cuts it.
-    async fn delay<T>(
+    async fn delay<T: Send + 'static>(
         self: Arc<Self>,
         direction: &str,
         mut link: UnboundedReceiver<(Time, T)>,
-        arrive: impl Fn(&Self, T),
+        arrive: impl Fn(&Self, T) + Clone + Send + 'static,
     ) {
-        let (mut rng, latency) = (self.env.rng(direction), self.cluster.rules.latency);
-        let (min, max) = (latency.min.0 + SERVICE_DELAY[0], latency.max.0 + SERVICE_DELAY[1]);
+        let (mut rng, rules) = (self.env.rng(direction), self.cluster.rules);
         while let Some((sent, message)) = link.next().await {
             lock(&self.cluster.statistics).server_messages += 1;
-            self.env.sleep_until(sent + rng.duration_between(min, max)).await;
-            arrive(&self, message);
+            let way = rng.duration_between(SERVICE_DELAY[0], SERVICE_DELAY[1]);
+            let due = sent + way + rules.draw_latency(&mut rng);
+            let (relay, arrive) = (self.clone(), arrive.clone());
+            let travel = async move {
+                relay.env.sleep_until(due).await;
+                arrive(&relay, message);
+            };
+            // Only a constant latency keeps the order. Otherwise, a queue would raise the mean.
+            if rules.is_exponential || rules.latency.min != rules.latency.max {
+                self.env.spawn(travel);
+            } else {
+                travel.await;
+            }
         }
     }
 
@@ -187,7 +199,16 @@ impl NodeRelay {
             false => lock(&self.cluster.statistics).client_messages += 1,
         }
         self.update(|state| state.has_sent = true);
-        self.env.send(to, self.cluster.kind(message.type_name()), line);
+        let kind = self.cluster.kind(message.type_name());
+        if rules.is_exponential && self.cluster.is_server(to) {
+            let (env, delay) = (self.env.clone(), rules.draw_latency(&mut lock(&self.delays)));
+            self.env.spawn(async move {
+                env.sleep(delay).await;
+                env.send(to, kind, line);
+            });
+        } else {
+            self.env.send(to, kind, line);
+        }
         Ok(())
     }
 

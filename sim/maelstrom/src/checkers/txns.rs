@@ -8,12 +8,16 @@ use sim::history::file::{HistoryFile, HistoryOptions, TxnWorkload};
 use sim::serializability::{TxnCheck, TxnVerdict, WeakIsolation};
 use std::collections::BTreeSet;
 
-/// Each model implies those before it.
+/// Each model implies those before it, but the four in the middle share one check.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum ConsistencyModel {
     ReadUncommitted,
     ReadCommitted,
+    MonotonicAtomicView,
+    ReadAtomic,
+    RepeatableRead,
+    SnapshotIsolation,
     Serializable,
     #[value(alias = "strong-serializable")]
     StrictSerializable,
@@ -60,6 +64,18 @@ impl TxnJournal {
             ConsistencyModel::ReadCommitted => check.run_weak(WeakIsolation::ReadCommitted),
             ConsistencyModel::Serializable => serial(false),
             ConsistencyModel::StrictSerializable => serial(true),
+            // The others follow from serializability, and imply read committed.
+            _ => match check.run_weak(WeakIsolation::ReadCommitted) {
+                TxnVerdict::Ok => match serial(false) {
+                    TxnVerdict::Violated(found) => TxnVerdict::Invalid(format!(
+                        "the history is read committed but not serializable ({}), and no checker \
+                         here decides the models between these two",
+                        found.title
+                    )),
+                    verdict => verdict,
+                },
+                verdict => verdict,
+            },
         }
     }
 }

@@ -49,7 +49,8 @@ impl WorkloadClient {
         let attempts = lock(statistics).attempts;
         let served = lock(statistics).latencies.len() as u64;
         let successes = lock(&self.cluster.load).successes;
-        let needed = rules.min_successes.max((attempts >= MANY_ATTEMPTS || !has_faults).into());
+        let needs_one = attempts >= if *has_faults { MANY_ATTEMPTS } else { 1 };
+        let needed = rules.min_successes.max(needs_one.into());
         let (check, count, rule) = if successes < needed {
             (ENOUGH_OPERATIONS, successes, format!("{needed} (a short run may need more --time)"))
         } else if served * 1_000_000 < attempts * u64::from(rules.availability_ppm) {

@@ -15,7 +15,7 @@ pub fn clients(rng: &mut Rng, workload: Workload, shape: &RunShape, millis: u64)
     let mut clients = Vec::from_iter((0..shape.clients()).map(|it| idle_client(server(it))));
     let keys = Vec::from_iter((0..shape.key_count.unwrap_or(10)).map(|key| (key, 0)));
     let (mut source, mut micros) = (OpSource { rng, shape, keys }, 0);
-    while micros < millis * 1_000 {
+    while micros < millis * 1_000 && shape.rate() > 0.0 {
         let client = source.rng.below(clients.len() as u64) as u32;
         // At a server of `lin-kv` that is cut off, the writers mostly wait for their timeouts. So
         // only a client that never writes sees its stale values.

@@ -13,6 +13,7 @@ use crate::options::MAX_NODES;
 use crate::topology::BroadcastTopology;
 use crate::wire::FirstNode;
 use crate::workload::{Workload, WorkloadOp};
+use labrpc::Rng;
 use labrpc::sim::{DurationRange, NetConditions, SimDuration};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -35,6 +36,8 @@ pub struct RunRules {
     pub wait: SimDuration,
     /// To and from a service. Between servers, a rule of the script adds the same.
     pub latency: DurationRange,
+    /// Whether `latency` is only the mean. No rule can draw such delays, so each sender does.
+    pub is_exponential: bool,
     pub topology: BroadcastTopology,
     pub consistency_model: ConsistencyModel,
     pub availability_ppm: u32,
@@ -61,6 +64,17 @@ impl RunRules {
             return Err("the script must begin with the warm-up (see `plan`)".into());
         };
         RunRules::deserialize(rules).map_err(|why| format!("script[0]: {why}"))
+    }
+
+    pub fn draw_latency(&self, rng: &mut Rng) -> Duration {
+        let latency = rng.duration_between(self.latency.min.0, self.latency.max.0);
+        if !self.is_exponential {
+            return latency;
+        }
+        // A logarithm could differ between machines. On average, this takes 12 steps and a half.
+        let step = latency * 2 / 25;
+        let steps = (0..200).take_while(|_| rng.below(13) > 0).count() as u32;
+        steps * step + rng.duration_between(Duration::ZERO, step)
     }
 
     fn warm_up(&self) -> [Step; 2] {

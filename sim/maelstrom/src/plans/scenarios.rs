@@ -87,7 +87,7 @@ impl NodeScenario {
         plan.script = rules.warm_up().into();
         if let Some(latency) = shape.latency() {
             plan.net.delay = DurationRange::of(SHORTEST_DELAY, SHORTEST_DELAY);
-            if latency != DurationRange::ZERO && plan.servers > 1 {
+            if latency != DurationRange::ZERO && plan.servers > 1 && !rules.is_exponential {
                 plan.act(Action::Rule {
                     name: "latency".into(),
                     from: Selector::All,

@@ -69,6 +69,46 @@ fn zero_stands_for_an_absent_register_but_not_for_a_list() {
 }
 
 #[test]
+fn a_model_without_its_own_checker_is_decided_only_by_its_neighbors() {
+    if has_go() {
+        let line = "txn-rw-register --consistency-models snapshot-isolation --time 2 --rate 100";
+        run(&format!("{line} -- local-reads")).expect(OK, "messages per operation");
+        run(&format!("{line} -- available step-by-step")).expect(VIOLATION, "G1");
+        run(&format!("{line} --nemesis partition -- available"))
+            .expect(VIOLATION, "checker-inconclusive");
+    }
+}
+
+#[test]
+fn a_random_latency_keeps_its_distribution_under_load() {
+    let figure = |line: &str, name: &str| -> f64 {
+        let trial = run(&format!("{line} --latency 100 --rate 100 --concurrency 60"));
+        let rest = trial.expect(OK, name).output.rsplit(name).next().unwrap();
+        rest.split(' ').next().unwrap().parse().unwrap()
+    };
+    // The median of the sum of two delays.
+    for (name, median) in [("uniform", 200.0), ("exponential", 168.0)] {
+        if has_go() {
+            let found =
+                figure(&format!("lin-kv --nodes 1 --time 8 --latency-dist {name}"), "median ");
+            assert!((found - median).abs() < 25.0, "{name}: {found}");
+        }
+    }
+    if has_go() {
+        let longest = figure("broadcast --nodes 2 --time 3 --latency-dist exponential", "maximum ");
+        assert!(longest > 210.0, "a constant link and a pause take 200 ms: {longest}");
+    }
+}
+
+#[test]
+fn a_module_says_where_its_logs_are() {
+    if has_go() {
+        let trial = run("echo --nodes n1,n2 --rate 0 --time 1 --test-count 2 --log-stderr");
+        trial.expect(OK, "`replay --trace`").expect(OK, "2 runs").expect(OK, "0 of 0 succeeded");
+    }
+}
+
+#[test]
 fn a_kill_keeps_unsynced_files() {
     if has_go() {
         run("g-set --nodes 1 --time 2 --nemesis kill -- no-sync").expect(OK, "kills, seed 0");
@@ -126,6 +166,7 @@ fn a_failure_of_a_hunt_replays_and_shrinks_to_a_plan_that_the_correct_node_passe
     trial.shell(&format!("{small} --arg no-retry")).expect(VIOLATION, "lacks 1 of");
     trial.shell(&small).expect(OK, "so its run may differ");
     trial.shell(&format!("{small} --latency 7")).expect(USAGE, "contradicts");
+    trial.shell(&format!("{small} --nodes 5")).expect(USAGE, "contradicts");
 }
 
 #[test]

@@ -61,3 +61,16 @@ fn eventually(holds: impl Fn() -> bool) -> bool {
     }
     holds()
 }
+
+#[test]
+fn each_option_for_logs_prints_only_its_own_lines() {
+    let logs = [
+        ("--log-stderr -- exits", "n1 prints: out of luck"),
+        ("--log-net-send -- chatty", "n1 sends: starting [2J"),
+        ("--log-net-recv -- exits", "n1 receives: {"),
+    ];
+    for (option, own) in logs {
+        let output = NodeTrial::run(Some(QUIRKY), &format!("-w echo --nodes n1 {option}")).output;
+        assert!(logs.iter().all(|(_, text)| output.contains(text) == (*text == own)), "{output}");
+    }
+}
