@@ -42,7 +42,7 @@ impl GuestClock {
     pub fn read(&mut self, clock: u32) -> u64 {
         self.readings += 1;
         if self.readings > FREE_READINGS {
-            self.now = self.now + READING;
+            self.now += READING;
         }
         if clock == WALL_CLOCK {
             self.wall += self.wall_step;
