@@ -340,3 +340,22 @@ fn a_rejection_or_a_timeout_now_excuses_a_campaign_only_if_declared() {
     assert_eq!(campaigns(RejectionKeepsTimer, ACK), [false; 2]);
     assert_eq!(campaigns(TimeoutNowWithoutTerm, rejection), [true, false]);
 }
+
+#[test]
+fn a_timeout_now_excuses_no_campaign_after_it_has_left_the_queue() {
+    let campaigns_again = |is_sent_later, matched| {
+        let check = DisruptiveServer::new(&Plan::default());
+        let mut it = cluster(2, check, &[QueuedRequests, TimeoutNowWithoutTerm]);
+        let before = it.now;
+        request(&mut it, MessageSummary::Other { term: Term(0) });
+        it.emit(2, Event::Role { role: Role::Candidate, term: Term(2) }).unwrap();
+        let packet = Packet { sent: if is_sent_later { it.now } else { before }, ..packet(1, 2) };
+        it.observe(&Fact::Delivered { packet: &packet, wire: Some(&heartbeat(2)) }).unwrap();
+        let match_index = Some(Index(matched));
+        reply(&mut it, MessageSummary::AppendReply { term: Term(2), match_index }).unwrap();
+        it.emit(2, Event::Role { role: Role::Candidate, term: Term(3) }).is_ok()
+    };
+    assert!(!campaigns_again(true, 1));
+    assert!(campaigns_again(false, 1), "the entries may have been ahead in the queue");
+    assert!(campaigns_again(true, 0), "a heartbeat may bypass the queue");
+}

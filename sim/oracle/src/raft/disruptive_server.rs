@@ -14,12 +14,12 @@
 use crate::ghost::ghost_state::HANDLED_WITHIN;
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant, NodeMap};
 use labrpc::sim::Packet;
-use labrpc::{Event, NodeId, Role, Term, Time};
+use labrpc::{Event, Index, NodeId, Role, Term, Time};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 use sim_model::plan::Plan;
 use sim_model::system::Difference;
 use sim_model::system::MessageSummary;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 pub(super) static INFO: CheckInfo = CheckInfo {
@@ -58,8 +58,10 @@ struct LeaderContact {
     handled: Option<(Term, Time)>,
     /// The latest term in which a leader may have asked the server to campaign.
     asked_in: Option<Term>,
-    /// With [`Difference::TimeoutNowWithoutTerm`]: such requests that have excused no campaign.
-    unused_requests: u32,
+    /// With [`Difference::TimeoutNowWithoutTerm`]: when such requests arrived. Each excuses one
+    /// campaign, until the server accepts entries that were queued behind it. Neither a campaign
+    /// nor a heartbeat shows that it has left the queue: timers and heartbeats may overtake it.
+    unused_requests: VecDeque<Time>,
     /// With [`Difference::QueuedRequests`], in place of `waiting`: the latest request, by caller
     /// and call.
     queued: Option<((NodeId, u64), (Term, Time))>,
@@ -119,7 +121,11 @@ impl DisruptiveServer {
             MessageSummary::Other { term: Term(0) }
                 if known.dialect.has(Difference::TimeoutNowWithoutTerm) =>
             {
-                self.servers.slot(to).get_or_insert_default().unused_requests += 1;
+                self.servers
+                    .slot(to)
+                    .get_or_insert_default()
+                    .unused_requests
+                    .push_back(known.stamp.at);
             }
             // A TimeoutNow request has this summary. Other messages may have it too.
             MessageSummary::Other { term } => {
@@ -166,6 +172,9 @@ impl Invariant for DisruptiveServer {
             {
                 let contact = self.servers.slot(packet.from).get_or_insert_default();
                 let answered = contact.queued.take_if(|it| it.0 == (packet.to, packet.call));
+                if let Some((_, (_, sent))) = answered.filter(|_| *match_index > Some(Index(0))) {
+                    contact.unused_requests.retain(|arrived| *arrived >= sent);
+                }
                 let counts =
                     match_index.is_some() || !known.dialect.has(Difference::RejectionKeepsTimer);
                 contact.handled = answered.filter(|_| counts).map(|it| it.1).or(contact.handled);
@@ -195,7 +204,7 @@ impl Invariant for DisruptiveServer {
                 self.check(known, *node, own, "campaigns").or_else(|why| {
                     let unused =
                         &mut self.servers.slot(*node).get_or_insert_default().unused_requests;
-                    unused.checked_sub(1).map(|left| *unused = left).ok_or(why)
+                    unused.pop_front().map(drop).ok_or(why)
                 })
             }
             Fact::Sent {
