@@ -21,6 +21,9 @@ import (
 // No election timer expires unless a test waits this long.
 const timeout = time.Minute
 
+// What a request takes to reach its link.
+const flight = time.Millisecond
+
 var errLost = errors.New("lost")
 
 // A link decides the fate of a request. It may call deliver early, late or never.
@@ -88,6 +91,8 @@ func (s *server) start() {
 
 // campaign starts one election, as a timeout would.
 func (s *server) campaign() {
+	// A request in flight would carry the new term back across a link that was just cut.
+	time.Sleep(2 * flight)
 	reply := &raft.TimeoutNowResponse{}
 	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: 3}}
 	must(0, s.network.InmemTransport.TimeoutNow(s.id, s.address(), request, reply))
@@ -128,8 +133,10 @@ type network struct {
 }
 
 func (n *network) send(to raft.ServerID, request any, deliver func() error) error {
-	time.Sleep(time.Millisecond)
-	return n.link.Load().(link)(n.all[to[0]-'0'], request, deliver)
+	// A change of the link does not affect a request in flight.
+	by := n.link.Load().(link)
+	time.Sleep(flight)
+	return by(n.all[to[0]-'0'], request, deliver)
 }
 
 func (n *network) SetHeartbeatHandler(handler func(raft.RPC)) { n.fastPath = handler }
@@ -219,8 +226,8 @@ func (frozen) Release() {}
 
 func (f frozen) Persist(sink raft.SnapshotSink) error {
 	time.Sleep(f.latency)
-	_, err := io.WriteString(sink, f.text)
-	return err
+	must(io.WriteString(sink, f.text))
+	return sink.Close()
 }
 
 func must[T any](value T, err error) T {

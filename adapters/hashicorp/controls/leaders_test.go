@@ -126,10 +126,11 @@ func TestLateTimeoutNow(t *testing.T) {
 			return deliver()
 		})
 		s[0].LeadershipTransferToServer(s[2].id, s[2].address())
-		deliver := <-late
+		time.Sleep(time.Second)
+		expect(t, "the late requests", len(late), 1)
 		s[1].campaign()
 		expect(t, "the next leader", s[1].State(), raft.Leader)
-		must(0, deliver())
+		must(0, (<-late)())
 		time.Sleep(time.Second)
 		expect(t, "the next leader after the request", s[1].State(), raft.Follower)
 	})

@@ -63,6 +63,7 @@ func TestOldSnapshotIsInstalled(t *testing.T) {
 			return deliver()
 		})
 		time.Sleep(retried)
+		expect(t, "the late requests", len(late), 1)
 		must(0, s[0].RemoveServer(s[1].id, 0, 0).Error())
 		s[0].propose("d")
 		members := func() int { return len(s[3].GetConfiguration().Configuration().Servers) }
