@@ -28,7 +28,8 @@ impl GoServer {
         }
     }
 
-    /// The library stores a vote in two writes. The checks see the vote with the second.
+    /// The library stores a vote in two writes. The checks see the vote with the second. So they
+    /// also object if a crash loses only a second write that repeats the previous candidate.
     pub fn write_vote(&self, [term, vote_term, candidate, ends_vote]: [u64; 4]) -> LogRecord {
         let ((old_term, old_vote, _), term) = (self.store.image().vote, Term(term));
         let vote = match ends_vote == 1 && Term(vote_term) == term {

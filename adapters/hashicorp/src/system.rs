@@ -36,15 +36,17 @@ impl SystemUnderTest for Hashicorp {
         }
     }
 
+    /// Release 1.1.2 lacks `docs/divergence.md`. Commit 5297629 of hashicorp/raft has added it.
     fn dialect(&self) -> Dialect {
-        let lease = "`docs/divergence.md`, Rejecting votes when there's already a leader";
+        let lease =
+            "`docs/divergence.md` at 5297629, Rejecting votes when there's already a leader";
         Dialect::default()
             .with(Difference::QueuedRequests, "`Transport.Consumer`")
             .with(Difference::LeaseRefusesVotes, lease)
             .with(Difference::RefusalKeepsTerm, lease)
             .with(
                 Difference::HeartbeatsDuringWrites,
-                "`docs/divergence.md`, Asynchronous Heartbeats",
+                "`docs/divergence.md` at 5297629, Asynchronous Heartbeats",
             )
             .with(Difference::CampaignsBeforeOwnVote, "`Raft.electSelf`")
             .with(Difference::MembersWhenStored, "`Raft.appendConfigurationEntry`")
