@@ -14,5 +14,5 @@ pub use sim_model::system::{
     ApplyMsg, Booted, BugInfo, Capabilities, CheckFailures, LogStep, MessageSummary, PeerSetup,
     RaftPeer, Recovered, RunChecker, SystemUnderTest,
 };
-pub use sim_oracle::replicated_log::{LogChecker, ReplicatedLog, StoredSlots};
+pub use sim_runner::replicated_log::{LogChecker, ReplicatedLog, StoredSlots};
 pub use sim_scenarios::{PlanBuilder, Scenario, Suite};

@@ -1,6 +1,6 @@
 //! Adds `--bin` to the commands of the laboratory, and decides what a command line asks for.
 
-use crate::options::{ConsoleLogs, RunShape};
+use crate::plans::options::{ConsoleLogs, RunShape};
 use crate::plans::{NemesisKind, NodeScenario, ONLY_PARTITIONS};
 use crate::process::NodeProgram;
 use crate::suite::ProgramSuite;

@@ -7,20 +7,17 @@
 //! timers. So virtual time keeps pace with real time, and a seed repeats the faults of a run, but
 //! not the run. A module runs in virtual time, as an ordinary suite.
 //!
-//! * Before a run: `command` and `options` read the command line; `workload` and `plans` describe
-//!   the run.
+//! * Before a run: `command` reads the command line; `workload` and `plans` describe the run.
 //! * In a run: `cluster` has its state, `relay` routes the messages of `wire` to nodes and
-//!   `services`, and `client` reports to `checkers`, `statistics` and `remarks`.
+//!   `services`, and the clients report to `checkers`, `statistics` and `remarks`.
 //! * Only for processes: `process`, `process_host` and `suite`. Only for modules: `module`.
 
 mod checkers;
-mod client;
 mod cluster;
 mod command;
 mod compat;
 #[cfg(feature = "wasm")]
 mod module;
-mod options;
 mod plans;
 mod process;
 mod process_host;

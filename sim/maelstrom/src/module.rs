@@ -3,8 +3,8 @@
 use crate::checkers::NODE_PROTOCOL;
 use crate::cluster::{NodeCluster, ProgramHost, ProgramUnderTest};
 use crate::command::{GUEST, HANG_AFTER, ProgramArgs, ProgramCommand, given, options_of, parsed};
-use crate::options::RunShape;
 use crate::plans::NodeScenario;
+use crate::plans::options::RunShape;
 use crate::process::MAX_BACKLOG;
 use crate::relay::NodeRelay;
 use crate::remarks::RunRemarks;

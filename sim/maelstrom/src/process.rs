@@ -29,7 +29,7 @@ const WATCHDOG: &str = r#"read -r line; kill -s KILL -- "-$0""#;
 pub struct NodeProgram {
     pub file: PathBuf,
     pub arguments: Vec<OsString>,
-    pub logs: crate::options::ConsoleLogs,
+    pub logs: crate::plans::options::ConsoleLogs,
 }
 
 /// The end of what a server has written to standard error, in all its boots.

@@ -2,8 +2,8 @@
 
 use crate::checkers::{ENOUGH_OPERATIONS, NODE_PROTOCOL};
 use crate::cluster::ProgramUnderTest;
-use crate::options::RunShape;
 use crate::plans::NodeScenario;
+use crate::plans::options::RunShape;
 use crate::process::NodeProgram;
 use crate::process_host::ProcessHost;
 use crate::remarks::RunRemarks;

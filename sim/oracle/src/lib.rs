@@ -16,7 +16,6 @@ mod ghost;
 mod groups;
 mod marks;
 mod raft;
-pub mod replicated_log;
 pub mod ring;
 pub mod shard;
 mod store;

@@ -12,6 +12,8 @@
 //! 3. `monitor`: the path of each event to the checks;
 //! 4. `execution`: the script, faults and clients, and the interface `Protocol`;
 //! 5. `protocols`: its implementations for Raft, the ring and black boxes.
+//!
+//! [`replicated_log`] imports none of these. It is a checker that a black box can add to its runs.
 
 #![warn(missing_docs)]
 
@@ -19,6 +21,7 @@ mod execution;
 mod monitor;
 mod protocols;
 mod recording;
+pub mod replicated_log;
 mod report;
 mod reports;
 

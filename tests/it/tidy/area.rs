@@ -349,6 +349,7 @@ const AREAS: &[Area] = &[
             "adapters/go-labs/src/checkout.rs",
         ],
         may_name: ANY_DEPENDENCY,
+        prints: true,
         ..AROUND
     },
     Area { places: &["adapters/"], may_name: ANY_DEPENDENCY, ..INSIDE },

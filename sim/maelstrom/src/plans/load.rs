@@ -1,7 +1,7 @@
 //! Draws the operations of the clients, in about the mix of Maelstrom's generators.
 
 use super::TimedOp;
-use crate::options::RunShape;
+use crate::plans::options::RunShape;
 use crate::workload::{KEYS, PlannedAccess, RegisterOp, Workload, WorkloadOp};
 use labrpc::Rng;
 use labrpc::sim::SimDuration;

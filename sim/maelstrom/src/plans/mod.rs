@@ -4,12 +4,13 @@
 //! load and the faults begin after that.
 
 mod load;
+pub mod options;
 mod scenarios;
 
 pub use scenarios::{NemesisKind, NodeScenario};
 
 use crate::checkers::ConsistencyModel;
-use crate::options::MAX_NODES;
+use crate::plans::options::MAX_NODES;
 use crate::topology::BroadcastTopology;
 use crate::wire::FirstNode;
 use crate::workload::{Workload, WorkloadOp};

@@ -1,7 +1,7 @@
 //! Draws the faults. A program does not say which node leads, so the seed picks the victims.
 
 use super::{fingerprint, load};
-use crate::options::RunShape;
+use crate::plans::options::RunShape;
 use crate::workload::Workload;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, NetConditions, RunLimits, SimDuration};

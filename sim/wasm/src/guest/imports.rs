@@ -31,7 +31,7 @@ fn linker(module: &Module) -> Result<Linker<GuestHost>> {
     for import in module.imports().filter(|it| it.module() == WASI) {
         if let ExternType::Func(signature) = import.ty() {
             linker.func_new(WASI, import.name(), signature, |mut caller, _, results| {
-                results.fill(Val::I32(finish(&mut caller, 0, Err(Errno::NotImplemented.into()))?));
+                results.fill(Val::from(finish(&mut caller, 0, Err(Errno::NotImplemented.into()))?));
                 Ok(())
             })?;
         }

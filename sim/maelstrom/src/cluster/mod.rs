@@ -1,10 +1,12 @@
 //! A program as a black box, and the state of one run. Does not know what executes the program.
 
+mod client;
+
 use crate::checkers::{
     self, CLIENT_AVAILABILITY, ENOUGH_OPERATIONS, NODE_PROTOCOL, WorkloadCheckers,
 };
-use crate::client::{LoadRecord, WorkloadClient};
-use crate::options::RunShape;
+use crate::cluster::client::{LoadRecord, WorkloadClient};
+use crate::plans::options::RunShape;
 use crate::plans::{self, NodeScenario, RunRules};
 use crate::remarks::RunRemarks;
 use crate::services::ServiceStates;
