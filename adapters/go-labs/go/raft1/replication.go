@@ -65,7 +65,7 @@ func (rf *Raft) send(server int, method string, args interface{}, term, last int
 	if bug == "match-from-own-log" {
 		last = rf.lastIndex()
 	}
-	if reply.Success && last > rf.matchIndex[server] {
+	if reply.Success && last >= rf.matchIndex[server] {
 		rf.matchIndex[server], rf.nextIndex[server] = last, last+1
 		rf.tryToCommit(last)
 	} else if !reply.Success && reply.Retry < rf.nextIndex[server] {
