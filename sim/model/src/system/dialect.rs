@@ -114,7 +114,8 @@ impl Difference {
                 "A server has heard from its leader when it has accepted entries or a heartbeat"
             }
             Difference::TimeoutNowWithoutTerm => {
-                "Each TimeoutNow request permits one campaign against a leader, in any term"
+                "Each TimeoutNow request permits one campaign against a leader, in any term, \
+                 until the server accepts entries that were sent later"
             }
         }
     }

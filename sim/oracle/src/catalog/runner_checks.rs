@@ -189,10 +189,10 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
     },
     CheckInfo {
         id: "checker-inconclusive",
-        property: "The linearizability checker reaches a verdict for every history",
+        property: "The checker of histories reaches a verdict for every history",
         source: "the runner: a history without a verdict does not count as passed",
-        lesson: "This says nothing about the system. Too many concurrent operations have an \
-                 unknown outcome: give clients longer deadlines, or use fewer clients.",
+        lesson: "This says nothing about the system. If many concurrent operations have an \
+                 unknown outcome, give clients longer deadlines, or use fewer clients.",
         watches: &[],
         when: When::After,
         needs: Needs::Nothing,
