@@ -41,6 +41,12 @@ pub trait BlockingFile: Send + Sync {
     fn is_on_device(&self, _offset: u64, _bytes: &[u8]) -> bool {
         false
     }
+    /// Gives up the bytes after `len`. The default keeps them.
+    fn truncate(&self, _len: u64) -> Result<(), DiskError> {
+        Ok(())
+    }
+    /// A hint that these bytes will be read soon.
+    fn prefetch(&self, _bytes: std::ops::Range<u64>) {}
 }
 
 impl BlockingDisk {

@@ -34,6 +34,7 @@ pub(crate) mod damage;
 pub(crate) mod limits;
 pub(crate) mod links;
 pub(crate) mod pairs;
+pub(crate) mod space;
 pub(crate) mod stale;
 pub(crate) mod syncs;
 pub(crate) mod work;
@@ -59,6 +60,7 @@ pub(crate) fn cards(suite: &str) -> Vec<sim_model::system::BugInfo> {
         syncs::cards,
         links::cards,
         commands::cards,
+        space::cards,
     ];
     let all = kinds.into_iter().flat_map(|cards| cards());
     all.filter(|(of, _)| cfg!(feature = "zoo") && *of == suite).map(|(_, card)| card).collect()

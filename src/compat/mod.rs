@@ -3,3 +3,4 @@
 
 #[doc(hidden)]
 pub mod api;
+pub(crate) mod redb_engine;

@@ -19,13 +19,11 @@
 //! * `table`: [`Table`], what a state machine uses;
 //! * `view`: [`ReadView`], the rows at one moment;
 //! * `memory`: [`MemoryEngine`], the default, and the model for the other engine;
-//! * `disk`: [`DiskEngine`], a B-tree in a file, for a state that is larger than memory;
-//! * `pages`: the checksums under that B-tree;
+//! * `disk`: [`DiskEngine`], records in a file, for a state that is larger than memory;
 //! * [`stream`]: a checkpoint as a sequence of bytes, for followers and backups.
 
-mod disk;
+pub(crate) mod disk;
 pub(crate) mod memory;
-mod pages;
 pub mod stream;
 pub(crate) mod table;
 #[cfg(test)]
@@ -33,10 +31,10 @@ mod tests;
 pub(crate) mod types;
 pub(crate) mod view;
 
-pub use disk::{DiskEngine, DiskOptions, ReadOnly};
-pub use pages::HEADERS_END;
+pub use disk::header::HEADERS_END;
 #[cfg(feature = "sim")]
-pub(crate) use pages::have_same_commit;
+pub(crate) use disk::header::have_same_commit;
+pub use disk::{DiskEngine, DiskOptions, ReadOnly};
 pub use table::{AnyTable, Changes, RowValue, Table};
 pub use types::{Batch, CacheStats, Checkpoint, EngineError, Label, Malformed, TableId};
 pub use view::ReadView;
@@ -45,7 +43,7 @@ use labrpc::{Tuning, lock};
 use memory::MemoryState;
 use std::sync::Mutex;
 
-/// Stores checkpoints. Both methods may block.
+/// Stores checkpoints. Methods that can fail may block.
 pub trait Engine: Send + Sync {
     /// The state after the latest commit. Later commits do not change it.
     ///
@@ -63,6 +61,40 @@ pub trait Engine: Send + Sync {
     /// What the cache has counted. All zeros if the engine has no cache.
     fn cache_stats(&self) -> CacheStats {
         CacheStats::default()
+    }
+
+    /// Does a bounded step towards a smaller file, and returns whether another should follow soon.
+    /// Commits take such steps too, so this does nothing if there was one since the last call.
+    ///
+    /// # Errors
+    /// As for [`Engine::commit`].
+    fn reclaim_space(&self) -> Result<bool, EngineError> {
+        Ok(false)
+    }
+
+    /// The bytes of the file that the latest commit needs; 0 if the engine does not count them.
+    fn live_bytes(&self) -> u64 {
+        0
+    }
+
+    /// Reads the whole index, and compares it with what the engine counts as live.
+    ///
+    /// # Errors
+    /// [`EngineError::Damaged`], if they differ.
+    fn verify_space(&self) -> Result<(), EngineError> {
+        Ok(())
+    }
+
+    /// While the result exists, the latest commit stays where it is in the file. A checkpoint keeps
+    /// only its content, which is not enough for a second reader of the file.
+    fn pin(&self) -> Box<dyn Send> {
+        Box::new(self.checkpoint())
+    }
+
+    /// Whether the file has the format of an earlier release. To convert it, copy its [`stream`]
+    /// into a new engine.
+    fn has_earlier_format(&self) -> bool {
+        false
     }
 }
 

@@ -1,9 +1,12 @@
 //! Both engines against an ordered map, and the disk engine against damage. The laboratory tests
 //! crashes.
 
-use super::pages::Pages;
+#[path = "space_tests.rs"]
+mod space;
+
 use super::stream::{self, Encoder, Loader};
 use super::*;
+use crate::compat::redb_engine::{RedbEngine, pages::Pages};
 use bytes::Bytes;
 use labrpc::{BlockingFile, DiskError, Index, Rng, lock};
 use redb::StorageBackend;
@@ -39,6 +42,11 @@ impl BlockingFile for File {
         Ok(())
     }
 
+    fn truncate(&self, len: u64) -> Result<(), DiskError> {
+        lock(&self.0).truncate(len as usize);
+        Ok(())
+    }
+
     fn sync(&self) -> Result<(), DiskError> {
         Ok(())
     }
@@ -47,6 +55,15 @@ impl BlockingFile for File {
 fn on_disk() -> (DiskEngine, File) {
     let file = File::default();
     (DiskEngine::create(Box::new(file.clone()), OPTIONS).unwrap(), file)
+}
+
+/// An engine with small segments, nodes and pieces.
+fn small_parts() -> (DiskEngine, File) {
+    let limits =
+        vec![("engine_segment_bytes", 2_048), ("engine_node_bytes", 128), ("head_piece_bytes", 64)];
+    let (file, tuning) = (File::default(), Tuning::new(limits, None));
+    let options = DiskOptions { cache_bytes: 20_000, ..OPTIONS };
+    (DiskEngine::create_tuned(Box::new(file.clone()), options, &tuning).unwrap(), file)
 }
 
 fn rows(view: &ReadView) -> Rows {
@@ -149,7 +166,7 @@ fn a_stream_can_be_read_at_any_offset_and_loaded_with_interruptions() {
 }
 
 #[test]
-fn a_file_spans_several_blocks_of_checksums_and_reuses_free_pages() {
+fn values_span_segments_and_a_dropped_table_frees_them() {
     let (engine, file) = on_disk();
     let values = || (0..12).map(|nth| (format!("{nth:02}"), vec![nth; 1 << 20]));
     let written = rows(&engine.commit(&batch(1, values())).unwrap().view);
@@ -170,9 +187,14 @@ fn the_file_of_another_owner_is_refused() {
     assert!(matches!(other.checkpoint(), Err(EngineError::WrongOwner { .. })));
 }
 
-/// A small file with a branch, several leaves, and the remains of earlier commits.
-fn small_file() -> (Vec<u8>, Checkpoint) {
-    let (engine, file) = on_disk();
+/// For each format, a file with a branch, several leaves, and the remains of earlier commits.
+fn small_files() -> [(Vec<u8>, Checkpoint); 2] {
+    let ((engine, file), earlier) = (small_parts(), File::default());
+    let redb = RedbEngine::create(Box::new(earlier.clone()), OPTIONS).unwrap();
+    [small_file(&engine, &file), small_file(&redb, &earlier)]
+}
+
+fn small_file(engine: &dyn Engine, file: &File) -> (Vec<u8>, Checkpoint) {
     for index in 1..=2 {
         let values = (0..12).map(|nth| (format!("{nth:02}"), vec![index as u8 * 16 + nth; 500]));
         engine.commit(&batch(index, values)).unwrap();
@@ -203,24 +225,27 @@ fn is_noticed(content: Vec<u8>, expected: &(Label, Bytes, Rows)) -> bool {
 
 #[test]
 fn no_flipped_byte_causes_a_panic_or_a_wrong_value() {
-    let (content, last) = small_file();
-    let expected = (last.label, last.head, rows(&last.view));
-    assert!(!is_noticed(content.clone(), &expected));
-    let noticed = (0..content.len()).filter(|at| {
-        let mut damaged = content.clone();
-        damaged[*at] ^= 1 << (at % 8);
-        is_noticed(damaged, &expected)
-    });
-    // The other bytes are in free pages, or in one copy of the header.
-    assert!(noticed.count() > 12 * 500);
+    for (content, last) in small_files() {
+        let expected = (last.label, last.head, rows(&last.view));
+        assert!(!is_noticed(content.clone(), &expected));
+        let noticed = (0..content.len()).filter(|at| {
+            let mut damaged = content.clone();
+            damaged[*at] ^= 1 << (at % 8);
+            is_noticed(damaged, &expected)
+        });
+        // The other bytes are unused, or in one copy of the header.
+        assert!(noticed.count() > 12 * 500);
+    }
 }
 
 #[test]
 fn no_truncation_causes_a_panic_or_a_wrong_value() {
-    let (content, last) = small_file();
-    let expected = (last.label, last.head, rows(&last.view));
-    let noticed = (0..content.len()).filter(|len| is_noticed(content[..*len].to_vec(), &expected));
-    assert!(noticed.count() > 12 * 500);
+    for (content, last) in small_files() {
+        let expected = (last.label, last.head, rows(&last.view));
+        let noticed =
+            (0..content.len()).filter(|len| is_noticed(content[..*len].to_vec(), &expected));
+        assert!(noticed.count() > 12 * 500);
+    }
 }
 
 type Hook = Arc<Mutex<Option<Box<dyn FnMut(&str) -> Result<(), DiskError> + Send>>>>;

@@ -11,10 +11,10 @@ use std::sync::{Arc, OnceLock, atomic::AtomicU64, atomic::Ordering::Relaxed};
 const ROW_OVERHEAD: u64 = 160;
 
 /// Keys with their values, in order.
-pub(super) type Rows<'a> = Box<dyn Iterator<Item = (Bytes, Bytes)> + 'a>;
+pub(crate) type Rows<'a> = Box<dyn Iterator<Item = (Bytes, Bytes)> + 'a>;
 
 /// The rows behind a view. After a failure, a source reports it to its [`Health`] and omits rows.
-pub(super) trait RowSource: Send + Sync {
+pub(crate) trait RowSource: Send + Sync {
     fn get(&self, table: TableId, key: &[u8]) -> Option<Bytes>;
     fn range(&self, table: TableId, from: Bound<Bytes>) -> Rows<'_>;
     /// The tables, in order. Some may be empty.
@@ -23,12 +23,16 @@ pub(super) trait RowSource: Send + Sync {
 
 /// What all views of one engine share.
 #[derive(Debug, Default)]
-pub(super) struct Health {
+pub(crate) struct Health {
     failure: OnceLock<EngineError>,
     bytes_read: AtomicU64,
 }
 
 impl Health {
+    pub fn check(&self) -> Result<(), EngineError> {
+        self.failure.get().map_or(Ok(()), |error| Err(error.clone()))
+    }
+
     /// Records a failure. Returns the first one, which is the cause of the others.
     pub fn fail(&self, error: EngineError) -> EngineError {
         self.failure.get_or_init(|| error).clone()
@@ -49,7 +53,7 @@ pub struct ReadView {
 }
 
 impl ReadView {
-    pub(super) fn new(source: impl RowSource + 'static, health: Arc<Health>) -> ReadView {
+    pub(crate) fn new(source: impl RowSource + 'static, health: Arc<Health>) -> ReadView {
         ReadView { source: Some(Arc::new(source)), health }
     }
 
@@ -63,7 +67,7 @@ impl ReadView {
     /// # Errors
     /// The first failure of this view, or of another view of the same engine.
     pub fn check(&self) -> Result<(), EngineError> {
-        self.health.failure.get().map_or(Ok(()), |error| Err(error.clone()))
+        self.health.check()
     }
 
     pub(super) fn fail(&self, error: EngineError) {

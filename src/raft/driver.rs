@@ -64,6 +64,8 @@ pub(super) struct Driver {
     shared: Arc<Shared>,
     disk: DiskState,
     snapshots: Box<dyn SnapshotStore>,
+    /// Whether the store still has snapshots before the latest one.
+    has_old_snapshots: bool,
     /// For each follower, the chunk that the store is reading, with its request.
     reading: QueueMap<NodeId, (InstallSnapshot, BoxFuture<'static, (Bytes, bool)>)>,
     /// Completes when the store has room for another chunk from the leader.
@@ -110,6 +112,7 @@ impl Driver {
             options,
             disk: DiskState::Idle(Box::new(persister)),
             snapshots,
+            has_old_snapshots: false,
             reading: QueueMap::new(),
             receiving: None,
             waiting_chunk: None,
@@ -406,6 +409,19 @@ impl Driver {
         });
         drain(&mut self.raft.errands, |errand| self.errands.run(errand, &self.env, &self.shared));
         self.raft.recycle(ready);
+        if self.has_old_snapshots {
+            self.release_old_snapshots();
+        }
+    }
+
+    /// An idle server writes no further snapshot, and would keep the space of the old ones.
+    #[inline(never)]
+    fn release_old_snapshots(&mut self) {
+        let latest = self.raft.persistent.snapshot.last;
+        if self.raft.needed_snapshots().all(|needed| needed == latest) {
+            self.snapshots.release_before(latest);
+            self.has_old_snapshots = false;
+        }
     }
 
     #[inline(always)]
@@ -472,6 +488,7 @@ impl Driver {
         };
         let snapshot = write.snapshot.as_ref().map(|snapshot| {
             let needed: Vec<EntryId> = self.raft.needed_snapshots().collect();
+            self.has_old_snapshots = true;
             self.snapshots.persist(snapshot, &needed)
         });
         let state = snapshot.as_ref().and_then(|_| self.shorter_log(persister.log_size()));

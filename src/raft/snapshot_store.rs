@@ -28,6 +28,9 @@ pub trait SnapshotStore: Send {
     /// it needs only those in `needed` from now on.
     fn persist(&mut self, write: &SnapshotWrite, needed: &[EntryId]) -> PersistSteps;
 
+    /// The core needs no snapshot before this one any more.
+    fn release_before(&mut self, _last: EntryId) {}
+
     /// At most `length` bytes of a snapshot from `offset`, and whether the snapshot ends with them.
     fn read(
         &mut self,

@@ -7,7 +7,7 @@ use super::machine::{Malformed, StateMachine};
 use super::sessions::{ApplyOutcome, DedupResult, SessionId, Sessions};
 use crate::engine::memory;
 use crate::engine::stream::Encoder;
-use crate::engine::types::{Batch, Checkpoint, Label};
+use crate::engine::types::{Batch, Checkpoint, Label, TableId};
 use crate::engine::view::ReadView;
 use bytes::Bytes;
 use labrpc::{Event, Index, Term, Tuning};
@@ -192,18 +192,25 @@ impl<M: StateMachine> Replica<M> {
         self.view.bytes_read() + self.generated_bytes
     }
 
+    /// The tables of the view that the state has removed or replaced.
+    pub(super) fn dropped_tables(&mut self) -> Vec<TableId> {
+        let mut dropped = self.view.tables();
+        self.machine.visit_tables(&mut |table| {
+            if let (false, Ok(at)) = (table.is_new(), dropped.binary_search(&table.id())) {
+                dropped.remove(at);
+            }
+        });
+        dropped
+    }
+
     /// Moves all changes since the last call into a batch for the engine. `term` is the term of the
     /// last applied entry. The state reads them from the batch until [`Replica::attach`].
     pub fn take_batch(&mut self, term: Term) -> Arc<Batch> {
         let label = Label { index: self.applied, term, received: None };
-        let dropped = if bug!(self, DroppedTableStays) { Vec::new() } else { self.view.tables() };
+        let dropped =
+            if bug!(self, DroppedTableStays) { Vec::new() } else { self.dropped_tables() };
         let mut batch = Batch { label, head: Some(self.head()), dropped, ..Batch::default() };
-        self.machine.visit_tables(&mut |table| {
-            if let (false, Ok(at)) = (table.is_new(), batch.dropped.binary_search(&table.id())) {
-                batch.dropped.remove(at);
-            }
-            table.move_changes(&mut batch);
-        });
+        self.machine.visit_tables(&mut |table| table.move_changes(&mut batch));
         let batch = Arc::new(batch);
         if !bug!(self, ReadsMissOpenBatch) {
             self.view = self.view.with(batch.clone());

@@ -189,6 +189,7 @@ impl<M: StateMachine> Driver<M> {
             let mut progress = self.accept_requests(context);
             progress |= self.poll_proposals(context);
             progress |= self.poll_checkpoint(context);
+            progress |= self.poll_upkeep(context);
             match self.poll_deliveries(context) {
                 Ok(delivered) => progress |= delivered,
                 Err(error) => return Poll::Ready(error),

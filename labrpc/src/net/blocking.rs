@@ -109,20 +109,6 @@ struct NetFile {
     ahead: Mutex<ReadAhead>,
 }
 
-impl NetFile {
-    /// Asks the kernel to read these bytes into its cache, in the background.
-    #[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
-    fn prefetch(&self, bytes: Range<u64>) {
-        #[cfg(target_os = "linux")]
-        let _ = rustix::fs::fadvise(
-            &self.file,
-            bytes.start,
-            std::num::NonZero::new(bytes.end - bytes.start),
-            rustix::fs::Advice::WillNeed,
-        );
-    }
-}
-
 /// Reads past the page cache. `None` if the file ends too early, if the device fails, or if the
 /// file system has no direct I/O.
 #[cfg(target_os = "linux")]
@@ -168,6 +154,23 @@ impl BlockingFile for NetFile {
         self.disk.0.disk.counts.reads.fetch_add(1, Ordering::Relaxed);
         let read = |path: &Path| Ok(read_direct(&path.join(&self.name), offset, bytes.len()));
         matches!(self.disk.run(&self.name, read), Ok(Some(found)) if found == bytes)
+    }
+
+    /// Asks the kernel to read these bytes into its cache, in the background.
+    #[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
+    fn prefetch(&self, bytes: Range<u64>) {
+        #[cfg(target_os = "linux")]
+        let _ = rustix::fs::fadvise(
+            &self.file,
+            bytes.start,
+            std::num::NonZero::new(bytes.end - bytes.start),
+            rustix::fs::Advice::WillNeed,
+        );
+    }
+
+    fn truncate(&self, len: u64) -> Result<(), DiskError> {
+        self.disk.0.disk.counts.others.fetch_add(1, Ordering::Relaxed);
+        self.disk.run(&self.name, |_| self.file.set_len(len))
     }
 
     fn sync(&self) -> Result<(), DiskError> {

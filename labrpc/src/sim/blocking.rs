@@ -80,6 +80,10 @@ impl BlockingFile for SimFile {
         self.disk.read(&self.name, |disk| disk.is_on_device(&self.name, offset, bytes)) == Ok(true)
     }
 
+    fn truncate(&self, len: u64) -> Result<(), DiskError> {
+        self.disk.execute(DiskOp::Truncate { file: self.name.as_str().into(), len })
+    }
+
     fn sync(&self) -> Result<(), DiskError> {
         self.disk.execute(DiskOp::Sync { file: self.name.as_str().into() })
     }

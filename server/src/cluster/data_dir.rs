@@ -135,6 +135,18 @@ impl DataDir {
             .map_err(|error| DataDirError::Io { path: self.path.clone(), error })
     }
 
+    /// Call this before the disk engine writes. An earlier release would take its file for damaged.
+    pub(crate) fn raise_format(&self) -> Result<(), DataDirError> {
+        if self.identity.format == NODE_FORMAT {
+            return Ok(());
+        }
+        tracing::info!(
+            target: "shardlab::node", node = %self.identity.node,
+            "converts its state to format {NODE_FORMAT}, which earlier releases cannot open"
+        );
+        record_stage(&self.path, read_stage(&self.path))
+    }
+
     /// Checks that a data directory is new, or has the format of this release. Changes nothing.
     ///
     /// # Errors
@@ -291,7 +303,7 @@ pub(crate) fn read_stage(path: &Path) -> RolloutStage {
     toml::from_str(&text).map_or(RolloutStage::Mixed, |it: RecordedStage| it.rollout)
 }
 
-/// Records a stage after the first one, and raises the format with it.
+/// Records a stage, and raises the format with it.
 pub(crate) fn record_stage(path: &Path, rollout: RolloutStage) -> Result<(), DataDirError> {
     let found =
         read_identity(path)?.ok_or_else(|| DataDirError::NoIdentity { path: path.into() })?;

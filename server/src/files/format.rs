@@ -9,7 +9,7 @@ use userio::text::{self, TextLimits};
 pub(crate) const FORMAT: u32 = 2;
 /// The format of a cluster's data directories. Raise it with any change that an earlier release
 /// cannot read, also inside logs, snapshots and engines: a node would take those for damage. Format
-/// 3 is format 2 with extended operations in the log.
+/// 3 is format 2 with extended operations in the log, and with format 2 of the disk engine.
 pub(crate) const NODE_FORMAT: u32 = 3;
 
 pub(crate) const UPGRADE_PAGE: &str = "docs/how-to/upgrade.md";

@@ -16,6 +16,7 @@ pub(super) struct Sources<'a> {
     pub status: &'a Status,
     pub requests: &'a Requests,
     pub system: SystemUsage,
+    pub engine_live_bytes: u64,
     pub certificates: &'a [CertificateExpiry],
     /// The start of the process.
     pub start: SystemTime,
@@ -256,13 +257,17 @@ pub(super) const METRICS: &[Metric] = &[
         optional(from.system.engine_bytes)
     })
     .like("etcd_mvcc_db_total_size_in_bytes"),
-    gauge("shardlab_engine_cache_bytes", "Size of the page cache of the disk engine.", |from| {
+    gauge("shardlab_engine_live_bytes", "The part of these files that is in use.", |from| {
+        one(from.engine_live_bytes)
+    })
+    .like("etcd_mvcc_db_total_size_in_use_in_bytes"),
+    gauge("shardlab_engine_cache_bytes", "Size of the cache of the disk engine.", |from| {
         one(from.status.counters.cache.bytes)
     }),
-    counter("shardlab_engine_cache_hits_total", "Pages that were in the cache.", |from| {
+    counter("shardlab_engine_cache_hits_total", "Index nodes that were in the cache.", |from| {
         one(from.status.counters.cache.hits)
     }),
-    counter("shardlab_engine_cache_misses_total", "Pages that were read from the file.", |from| {
+    counter("shardlab_engine_cache_misses_total", "Index nodes read from the file.", |from| {
         one(from.status.counters.cache.misses)
     }),
     gauge("shardlab_disk_available_bytes", "Free space for the data directory.", |from| {

@@ -29,6 +29,7 @@ use labrpc::Request;
 use labrpc::net::{FIRST_CLIENT, ReplyObserver, TlsFiles};
 use requests::Requests;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 use system::SystemUsage;
 use text::Families;
@@ -43,6 +44,8 @@ pub struct Metrics {
     start: SystemTime,
     requests: Requests,
     certificates: Vec<CertificateExpiry>,
+    /// [`Status`] is a message between releases, so it cannot carry this.
+    pub(crate) engine_live_bytes: AtomicU64,
 }
 
 impl Metrics {
@@ -58,6 +61,7 @@ impl Metrics {
             start: SystemTime::now(),
             requests: Requests::default(),
             certificates: Vec::new(),
+            engine_live_bytes: AtomicU64::new(0),
         }
     }
 
@@ -96,6 +100,7 @@ impl Metrics {
             system: SystemUsage::measure(&self.data_dir),
             certificates: &self.certificates,
             start: self.start,
+            engine_live_bytes: self.engine_live_bytes.load(Ordering::Relaxed),
         };
         let families = METRICS.iter().map(|metric| (metric, (metric.read)(&sources))).collect();
         let labels = [("node", &self.node), ("role", &self.role)];

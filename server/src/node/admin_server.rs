@@ -9,6 +9,7 @@ use crate::cluster::pings::SilentPeers;
 use crate::cluster::registry::{NodeInfo, Registry};
 use crate::cluster::scrub::Scrubber;
 use crate::cluster::status::{self, DiskSpace, GroupMembers, NodeCounters, ServiceStatus, Status};
+use crate::metrics::Metrics;
 use labrpc::net::{AdminRequests, Counters, Host};
 use labrpc::{Env, NodeId};
 use shardlab::raft::{self, ProposeError};
@@ -28,6 +29,7 @@ pub(super) struct Admin {
     pub own: NodeInfo,
     pub server: rsm::Server,
     pub registry: Registry,
+    pub metrics: Arc<Metrics>,
     pub load: LoadRecorder,
     pub recorder: Arc<EventRecorder>,
     pub rollout: Arc<NodeRollout>,
@@ -35,7 +37,7 @@ pub(super) struct Admin {
 
 impl Admin {
     pub async fn serve(self, requests: AdminRequests, stop_requested: Arc<AtomicBool>) {
-        let Admin { host, own, server, registry, load, recorder, rollout } = self;
+        let Admin { host, own, server, registry, metrics, load, recorder, rollout } = self;
         let (env, scrubber) = (host.env(), Scrubber::default());
         let silent = SilentPeers::default();
         env.spawn(silent.clone().monitor(env.clone(), registry.clone()));
@@ -63,6 +65,9 @@ impl Admin {
                 Ok(AdminRequest::Status) => {
                     let (env, own, server) = (env.clone(), own.clone(), server.clone());
                     let counters = host.counters();
+                    metrics
+                        .engine_live_bytes
+                        .store(server.storage().live_bytes(), Ordering::Relaxed);
                     host.env().spawn(async move {
                         let status = status_of(&env, own, &server, counters).await;
                         reply(&env, &request, &AdminReply::Status(Box::new(status)));

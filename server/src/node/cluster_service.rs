@@ -141,12 +141,21 @@ impl NodeService for ClusterService<'_> {
     ) -> Result<Self::Server, NodeError> {
         let ClusterService { cluster, node, bug, .. } = *self;
         data_dir.record_identity()?;
+        if node.role != NodeRole::Controller && cluster.storage.budget().is_some() {
+            data_dir.raise_format()?;
+        }
         let rollout = NodeRollout::resume(host.clone(), &node.dir);
         let (env, load) = (host.env(), LoadRecorder::new());
         let own = NodeInfo { boot: env.boot().0, ..own_info(cluster, node) };
         // The gateways forward requests, so they need not wait for this node's server.
         let start = |bound| {
-            start_gateway(cluster, (&own, host, &rollout), (metrics, load.clone()), bound, &options)
+            start_gateway(
+                cluster,
+                (&own, host, &rollout),
+                (metrics.clone(), load.clone()),
+                bound,
+                &options,
+            )
         };
         *gateway = listeners.map(start).transpose()?;
         let registry = Registry::from_config(cluster);
@@ -161,6 +170,7 @@ impl NodeService for ClusterService<'_> {
             own,
             server,
             registry: registry.clone(),
+            metrics,
             load,
             recorder,
             rollout,

@@ -4,7 +4,7 @@
 use crate::builder::{FocusChoice, PlanBuilder};
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
-use sim_model::plan::Plan;
+use sim_model::plan::{Engines, Plan};
 
 /// Settings, each with the least and the greatest value that a swarm draws.
 type LimitRanges = &'static [(&'static str, u64, u64)];
@@ -72,6 +72,20 @@ pub fn lower(builder: &PlanBuilder, plan: &mut Plan) {
     }
     if builder.abilities.engines && builder.supports("stale_snapshot_bytes") {
         plan.set("stale_snapshot_bytes", size_between(&mut rng, 64, 4_000));
+    }
+}
+
+/// Most disk engines get a deep index and many segments. Some must first convert their files.
+pub fn vary_engine(builder: &PlanBuilder, plan: &mut Plan) {
+    let mut rng = builder.separate_rng("layout of the engine");
+    for (name, least, most, chance) in [
+        ("engine_segment_bytes", 256, 4_000, 850_000),
+        ("engine_node_bytes", 32, 400, 850_000),
+        ("earlier_engine_boots", 1, 3, 120_000),
+    ] {
+        if plan.knobs.engines != Engines::Memory && builder.supports(name) && rng.chance(chance) {
+            plan.set(name, size_between(&mut rng, least, most));
+        }
     }
 }
 

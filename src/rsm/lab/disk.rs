@@ -159,6 +159,7 @@ impl SnapshotReader {
                 let whole = Encoder::new(head).read((0, u64::MAX), |id, key| view.rows(id, key));
                 comparable.of(label.index, whole.0)
             });
+            self.comparable.as_ref().map_or(Ok(()), |_| engine.verify_space())?;
             view.check().map(|()| (label.index, label.term, snapshot))
         };
         let snapshot = read().map_err(|error| error.to_string())?;
@@ -223,7 +224,7 @@ impl DiskTracker for ServiceDisk {
         Ok(snapshots.complete(self.log.expected_state(disk)?, disk)?.summary())
     }
 
-    /// The file of an engine has a minimum size and free pages. So each engine counts with the size
+    /// The file of an engine has a minimum size and free segments. So each engine counts with the size
     /// of the state, which includes rows that should have been deleted.
     fn used_bytes(&self, disk: &DiskView<'_>) -> u64 {
         let state = self.reported.snapshot.as_ref().map_or(0, |(_, _, content)| content.len());

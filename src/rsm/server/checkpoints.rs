@@ -27,12 +27,23 @@ const ENTRY_OVERHEAD: u64 = 24;
 const MAX_EXPORTS: usize = 4;
 /// How long an exported checkpoint stays after the last request for it.
 const EXPORT_LEASE_MILLIS: u64 = 30_000;
+/// The pause between two steps in which an idle engine reclaims space, and between two checks.
+const RECLAIM_PAUSE: Duration = Duration::from_millis(20);
+const UPKEEP_PAUSE: Duration = Duration::from_secs(1);
+/// If the changes since the last checkpoint may have freed this many bytes, they wait only for
+/// [`PATIENT_UPKEEPS`] checks. Without further writes, no checkpoint would return their space.
+const FREED_BYTES: u64 = 256 << 10;
+const PATIENT_UPKEEPS: u32 = 3;
 
 pub(super) struct Checkpoints {
     pub storage: Storage,
     /// The latest committed or restored checkpoint.
     latest: Arc<Stored>,
     committing: Option<BoxFuture<'static, Arc<Stored>>>,
+    /// The next attempt of the disk engine to reclaim space. Returns whether it had work.
+    upkeep: Option<BoxFuture<'static, bool>>,
+    /// The attempts without work since the last checkpoint began.
+    upkeeps: u32,
     /// The last applied entry.
     applied: EntryId,
     /// The approximate size of the log since the last checkpoint began, in bytes.
@@ -52,6 +63,8 @@ pub(super) struct Checkpoints {
 impl Checkpoints {
     pub fn new(storage: Storage, latest: &Arc<Stored>, knows_members: bool, chunk: u64) -> Self {
         Checkpoints {
+            upkeep: storage.reclaim_space(latest, UPKEEP_PAUSE),
+            upkeeps: 0,
             storage,
             latest: latest.clone(),
             committing: None,
@@ -106,10 +119,27 @@ impl<M: StateMachine> Driver<M> {
         let (batch, checkpoints) = (self.replica.take_batch(term), &mut self.checkpoints);
         checkpoints.committing = Some(checkpoints.storage.commit(&checkpoints.latest, batch));
         (checkpoints.log_bytes, checkpoints.buffered_bytes) = (0, 0);
-        checkpoints.is_requested = false;
+        (checkpoints.is_requested, checkpoints.upkeeps) = (false, 0);
         if bug!(self, CompactionBeforeCommit) {
             self.node.snapshot(index, Bytes::new());
         }
+    }
+
+    /// Lets the file of the disk engine shrink, even if no further entry arrives.
+    pub(super) fn poll_upkeep(&mut self, context: &mut Context<'_>) -> bool {
+        let it = &mut self.checkpoints;
+        let Some(upkeep) = &mut it.upkeep else { return false };
+        let Poll::Ready(had_work) = upkeep.as_mut().poll(context) else { return false };
+        let pause = if had_work { RECLAIM_PAUSE } else { UPKEEP_PAUSE };
+        it.upkeep = it.storage.reclaim_space(&it.latest, pause);
+        it.upkeeps += u32::from(!had_work);
+        it.expire_exports(&self.env);
+        if it.upkeeps >= PATIENT_UPKEEPS && it.log_bytes > 0 && it.committing.is_none() {
+            it.is_requested |= it.buffered_bytes - it.log_bytes > FREED_BYTES
+                || !self.replica.dropped_tables().is_empty();
+            self.checkpoint_if_due();
+        }
+        true
     }
 
     /// Compacts the log when the engine has committed a batch.

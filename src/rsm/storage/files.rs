@@ -7,6 +7,7 @@
 //! state.incoming           a disk engine that is receiving a snapshot
 //! ```
 
+use crate::compat::redb_engine::RedbEngine;
 use crate::engine::stream::{self, Encoder, Loader};
 use crate::engine::{
     Batch, Checkpoint, DiskEngine, DiskOptions, Engine, EngineError, Label, Malformed, MemoryEngine,
@@ -44,7 +45,7 @@ pub(in crate::rsm) struct Stored {
     pub engine: Arc<dyn Engine>,
     /// The file of the engine; `None` for the memory engine.
     pub file: Option<String>,
-    /// The bytes that the next checkpoint writes even if nothing has changed.
+    /// The bytes that the next checkpoint encodes even if nothing has changed.
     pub fixed_cost: u64,
     encoder: Mutex<Encoder>,
 }
@@ -103,6 +104,8 @@ pub(super) struct Files {
     pub owner: String,
     pub config: ServiceConfig,
     pub tuning: Tuning,
+    /// A simulation lets the first boots write the format of an earlier release.
+    wants_earlier_format: bool,
     receiving: Option<Receiving>,
 }
 
@@ -115,6 +118,8 @@ impl Files {
             owner: owner.into(),
             config,
             tuning: env.tuning(),
+            wants_earlier_format: env.tuning().get("earlier_engine_boots")
+                >= Some(env.boot().0.into()),
             receiving: None,
         }
     }
@@ -183,9 +188,7 @@ impl Files {
         if !self.disk.list()?.iter().any(|name| name == INCOMING) {
             return Ok(None);
         }
-        let is_useful = |draft: &Stored| {
-            self.config.engine.kind == EngineKind::Disk && draft.last().index > base
-        };
+        let is_useful = |draft: &Stored| self.is_as_configured(draft) && draft.last().index > base;
         // A crash can leave a file without a commit. Whatever is wrong, the leader can start again.
         let draft = self.open(INCOMING).ok().filter(is_useful);
         let received = draft.as_ref().and_then(|draft| draft.checkpoint.label.received);
@@ -245,6 +248,9 @@ impl Files {
                 let file = self.disk.create(INCOMING)?;
                 // Otherwise a power failure could take the name, and with it all that is received.
                 self.disk.sync_dir()?;
+                if self.wants_earlier_format {
+                    return Ok(Arc::new(RedbEngine::create(file, self.options(INCOMING))?));
+                }
                 Arc::new(DiskEngine::create_tuned(file, self.options(INCOMING), &self.tuning)?)
             }
         })
@@ -273,9 +279,15 @@ impl Files {
         self.open(&name)
     }
 
-    /// Copies a checkpoint into the configured engine, if it is in the other one.
+    fn is_as_configured(&self, stored: &Stored) -> bool {
+        stored.file.is_some() == (self.config.engine.kind == EngineKind::Disk)
+            && (!stored.engine.has_earlier_format() || self.wants_earlier_format)
+    }
+
+    /// Copies a checkpoint into the configured engine, if it is in the other one or in an earlier
+    /// format. The original stays in force until the whole copy is durable.
     pub fn convert(&mut self, stored: Stored) -> Result<Stored, EngineError> {
-        if stored.file.is_some() == (self.config.engine.kind == EngineKind::Disk) {
+        if self.is_as_configured(&stored) {
             return Ok(stored);
         }
         let (mut offset, length) = (0, stream::copy_chunk_size(&self.tuning) as u64);
@@ -283,7 +295,7 @@ impl Files {
             let (data, done) = stored.read(offset, length, &self.tuning)?;
             let chunk = ReceivedChunk { snapshot: stored.last(), offset, done, data };
             offset += chunk.data.len() as u64;
-            if let Some(copy) = self.receive(&chunk)? {
+            if let Some(copy) = self.receive(&chunk).inspect_err(|error| self.make_room(error))? {
                 return Ok(copy);
             }
         }

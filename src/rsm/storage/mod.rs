@@ -116,6 +116,25 @@ impl Storage {
         self.newest().engine.cache_stats()
     }
 
+    /// The bytes that the latest checkpoint needs in the file of the disk engine.
+    pub fn live_bytes(&self) -> u64 {
+        self.newest().engine.live_bytes()
+    }
+
+    /// After a pause, runs [`crate::engine::Engine::reclaim_space`]. `None` for the memory engine.
+    pub(super) fn reclaim_space(
+        &self,
+        stored: &Stored,
+        pause: Duration,
+    ) -> Option<BoxFuture<'static, bool>> {
+        stored.file.as_ref()?;
+        let (storage, engine) = (self.clone(), stored.engine.clone());
+        Some(Box::pin(async move {
+            storage.env.sleep(pause).await;
+            storage.run(move |_| engine.reclaim_space()).await
+        }))
+    }
+
     fn newest(&self) -> Arc<Stored> {
         lock(&self.shared).stored.values().next_back().expect("the latest one stays").clone()
     }
@@ -282,6 +301,10 @@ impl SnapshotStore for Storage {
             Ok(())
         };
         PersistSteps { before, after: after.boxed() }
+    }
+
+    fn release_before(&mut self, last: EntryId) {
+        lock(&self.shared).stored.retain(|other, _| other.index >= last.index);
     }
 
     fn read(

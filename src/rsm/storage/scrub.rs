@@ -1,6 +1,6 @@
 //! Scrubbing: a running server reads all its files and verifies their checksums.
 //!
-//! A server reads its log only when it starts, and some pages of its engine never. Damage there
+//! A server reads its log only when it starts, and some records of its engine never. Damage there
 //! stays unnoticed until it is needed, and by then other copies may be damaged too.
 
 use super::files::{Files, Stored};
@@ -36,7 +36,7 @@ pub struct ScrubReport {
 }
 
 impl Storage {
-    /// Verifies every record of the log and of the snapshots, and every page with rows, at about
+    /// Verifies every record of the log, of the snapshots and of the state, at about
     /// `rate` bytes per second. Calls `progress` from time to time.
     ///
     /// The server continues even if a file is damaged. It repairs its files when it next starts.
@@ -79,10 +79,13 @@ impl Storage {
         let step = self.env.tuning().limit("scrub_step_bytes", STEP);
         let mut next = Some(RowKey::default());
         while next.is_some() {
-            // While this checkpoint exists, the engine reuses no page of it, or of a later one.
             let (pinned, since) = (self.newest(), self.env.now());
             let Some(file) = pinned.file.clone() else { break };
-            let stored = Arc::new(self.run(move |files| Ok(open_again(files, &file))).await?);
+            // In one job, so that both concern the same commit.
+            let engine = pinned.engine.clone();
+            let (_pin, stored) =
+                self.run(move |files| Ok((engine.pin(), open_again(files, &file)))).await;
+            let stored = Arc::new(stored?);
             while self.env.now().since(since) < MAX_PIN
                 && let Some(from) = next.take()
             {

@@ -33,8 +33,10 @@ const LABS: [&str; 9] =
 /// Writes the source of all labs without their planted bugs to `out/src`, formatted.
 pub fn labs(root: &Path, out: &Path) -> Result<()> {
     let mut library = "//! The labs without their planted bugs.\n\n".to_string();
-    for lab in LABS {
-        library += &format!("pub mod {lab};\n");
+    library.extend(LABS.map(|lab| format!("pub mod {lab};\n")));
+    // The names of earlier releases are left out, but their files must open.
+    library += "mod compat { pub mod redb_engine; }\n";
+    for lab in LABS.into_iter().chain(["compat/redb_engine"]) {
         for file in WalkDir::new(root.join("src").join(lab)) {
             let file = file.map_err(|why| format!("cannot read the source of {lab}: {why}"))?;
             let path = file.path().strip_prefix(root).expect("the file is in the workspace");

@@ -79,6 +79,17 @@ pub const SETTINGS: &[SettingInfo] = &[
     setting("snapshot_frame_bytes", 16..=1 << 20, "bytes in one frame of a snapshot file"),
     setting("head_piece_bytes", 16..=64 << 10, "bytes in one piece of the disk engine's head"),
     setting("engine_sync_bytes", 1..=512 << 10, "bytes that a commit writes between two syncs"),
+    setting(
+        "engine_segment_bytes",
+        256..=256 << 10,
+        "bytes in one segment of the disk engine, rounded up to a power of two",
+    ),
+    setting("engine_node_bytes", 32..=1 << 10, "bytes in one node of the disk engine's index"),
+    setting(
+        "earlier_engine_boots",
+        0..=100,
+        "the first boots of each server, in which its disk engine has the earlier format",
+    ),
     setting("stream_mark_bytes", 1..=1 << 20, "distance between the known offsets of a stream"),
     setting(
         "copy_chunk_bytes",

@@ -46,6 +46,12 @@ pub const SCENARIOS: &[Scenario] = &[
     )
     .requires(ENGINES),
     Scenario::extended(
+        "kv-power-failure-in-a-conversion",
+        "The power fails while servers convert the engine of an earlier release; no key may be lost.",
+        interrupted_conversion,
+    )
+    .requires(ENGINES),
+    Scenario::extended(
         "kv-snapshot-resumed",
         "A follower loses power while it receives a snapshot; the transfer must continue where it was.",
         resumed_transfer,
@@ -93,6 +99,7 @@ fn cluster_on_disk(builder: &mut PlanBuilder) -> Plan {
     plan.knobs.engines = Engines::Disk;
     plan.knobs.snapshot_bytes = Some(500);
     (plan.knobs.cache_bytes, plan.knobs.buffer_bytes, plan.knobs.chunk) = (16 << 10, 2_000, 256);
+    sim_kit::small_limits::vary_engine(builder, &mut plan);
     plan
 }
 
@@ -124,9 +131,9 @@ fn fill(plan: &mut Plan, size: usize) {
 fn power_failures(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster_on_disk(builder);
     plan.disk = DiskConditions { keep: 400_000, tear: 400_000, ..plan.disk };
-    // A commit has about 25 writes and 5 syncs.
+    // A commit has a write for each segment, two for its header, and three syncs.
     for round in 0..8 {
-        let (effect, most) = *builder.rng.pick(&[(Effect::Write, 30), (Effect::Sync, 6)]);
+        let (effect, most) = *builder.rng.pick(&[(Effect::Write, 12), (Effect::Sync, 6)]);
         plan.act(Action::CrashAt {
             who: s(2 + round % 2),
             effect,
@@ -143,6 +150,30 @@ fn power_failures(builder: &mut PlanBuilder) -> Plan {
         }
         plan.await_done(1).sleep_millis(400);
     }
+    plan
+}
+
+fn interrupted_conversion(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = cluster_with_elections(builder);
+    plan.disk = DiskConditions { keep: 400_000, tear: 400_000, ..plan.disk };
+    if builder.supports("earlier_engine_boots") {
+        plan.set("earlier_engine_boots", 1).set("copy_chunk_bytes", 3_000);
+    }
+    fill(&mut plan, VALUE);
+    for server in 1..=3 {
+        plan.sleep_millis(300).power_off(s(server)).act(Action::CrashAt {
+            who: s(server),
+            effect: *builder.rng.pick(&[Effect::Write, Effect::Sync]),
+            on: "state".into(),
+            nth: builder.rng.in_range(1..=16) as u32,
+            edge: *builder.rng.pick(&[CrashTiming::Before, CrashTiming::After]),
+            power: true,
+            back_after: Some(SimDuration::millis(10)),
+        });
+        plan.restart(s(server)).sleep_millis(2_000);
+    }
+    (0..KEYS).for_each(|nth| _ = plan.invoke(1, get(&key(nth))));
+    plan.await_done(1);
     plan
 }
 
@@ -224,16 +255,16 @@ fn damaged_state(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster_on_disk(builder);
     plan.knobs.engines = *builder.rng.pick(&[Engines::Disk, Engines::Disk, Engines::Memory]);
     plan.clients.extend(super::idle_clients(&[s(3)]));
-    // With large values, most pages have rows, and a start does not read them.
+    // With large values, most blocks have rows, and a start does not read them.
     (plan.knobs.buffer_bytes, plan.knobs.chunk) = (20_000, 4 << 10);
     plan.knobs.snapshot_bytes = Some(20_000);
     fill(&mut plan, 2_000);
     plan.sleep_millis(500).crash(s(3));
-    // Damages headers and checksums, or pages that may or may not be in use.
+    // Damages headers, or records that may or may not be in use.
     let (file, blocks) = match plan.knobs.engines {
         Engines::Memory => ("snap-", 0..=0),
         _ if builder.rng.chance(600_000) => {
-            let block = builder.rng.in_range(3..=50);
+            let block = builder.rng.in_range(3..=24);
             ("state-", block..=block)
         }
         _ => ("state-", builder.rng.pick(&[0..=0, 0..=1, 2..=2, 3..=40]).clone()),

@@ -260,6 +260,7 @@ fn choose_engines(builder: &PlanBuilder, plan: &mut Plan) {
     let Knobs { engines, cache_bytes, chunk, .. } = *knobs;
     let engines = if engines == Engines::Disk { "disk" } else { "memory and disk, in turns" };
     summarize(plan, format!("engines: {engines}; cache of {cache_bytes} bytes, chunks of {chunk}"));
+    small_limits::vary_engine(builder, plan);
     if rng.chance(500_000) {
         add_large_state(rng, plan, FAULT_DURATION);
     }

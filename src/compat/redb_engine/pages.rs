@@ -14,12 +14,11 @@
 //! Any thread may write: when a reader needs room in the cache, `redb` lets it write out pages of
 //! the running commit. Such a reader waits while the committer syncs.
 
-use super::EngineError;
-use super::view::Health;
-use crate::bugs::bug;
+use crate::engine::EngineError;
+use crate::engine::disk::header;
+use crate::engine::view::Health;
 use crate::few::inserted;
-use labgob::frame;
-use labrpc::{BlockingFile, DiskError, Tuning, lock};
+use labrpc::{BlockingFile, DiskError, lock};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
@@ -32,23 +31,17 @@ const BLOCK: u64 = 4 << 10;
 const CHECKSUM: u64 = 4;
 /// The number of pages for which one block has the checksums.
 const GROUP: u64 = BLOCK / CHECKSUM;
-/// The offsets of the two copies of the header.
-const HEADERS: [u64; 2] = [0, BLOCK];
-/// The size of a copy of the header, in bytes. It has a checksum, and ends with zeros.
-const HEADER_SIZE: usize = 512;
-/// A commit changes these first bytes of the file, and nothing else does.
-pub const HEADERS_END: usize = HEADERS[1] as usize + HEADER_SIZE;
 /// The room for the header of `redb`, which needs 320 bytes.
 const REDB_HEADER: usize = 384;
 /// The version of this layout.
-const FORMAT: u8 = 1;
+pub const FORMAT: u8 = 1;
 /// A commit to an existing file syncs after this many bytes. One large sync at its end would occupy
 /// the device, and the syncs of the log would wait for it.
 const SYNC_AFTER: u64 = 512 << 10;
 
 /// The offsets of the checksum and of the content of a page.
 fn locate(page: u64) -> (u64, u64) {
-    let group = (HEADERS.len() as u64 + page / GROUP * (GROUP + 1)) * BLOCK;
+    let group = header::BODY + page / GROUP * (GROUP + 1) * BLOCK;
     (group + page % GROUP * CHECKSUM, group + (1 + page % GROUP) * BLOCK)
 }
 
@@ -71,41 +64,19 @@ struct Header {
 
 impl Header {
     fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        frame::append(&mut bytes, &[&[FORMAT][..], &self.len.to_le_bytes(), &self.redb].concat());
-        bytes.resize(HEADER_SIZE, 0);
-        bytes
+        [&[FORMAT][..], &self.len.to_le_bytes(), &self.redb].concat()
     }
 
     fn decode(bytes: &[u8]) -> Option<Header> {
-        let payload = frame::parse(bytes, HEADER_SIZE).ok()?.payload.strip_prefix(&[FORMAT])?;
+        let payload = bytes.strip_prefix(&[FORMAT])?;
         let (len, redb) = payload.split_first_chunk()?;
         Some(Header { len: u64::from_le_bytes(*len), redb: redb.try_into().ok()? })
     }
 }
 
-/// Whether the headers of two versions of a file lead to the same commit.
-#[cfg(feature = "sim")]
-pub(crate) fn have_same_commit(first: &[u8], second: &[u8]) -> bool {
-    // The header of `redb` has two slots. Its flags say which is the primary, and whether a commit
-    // in two phases wrote that. Then `redb` ignores the other slot, where the next commit begins.
-    const FLAGS: usize = 9;
-    const SECOND_IS_PRIMARY: u8 = 1;
-    const TWO_PHASES: u8 = 4;
-    let commit = |file: &[u8]| {
-        let mut header = Header::decode(file.get(..HEADER_SIZE)?)?;
-        let flags = header.redb[FLAGS];
-        if flags & TWO_PHASES != 0 {
-            header.redb[if flags & SECOND_IS_PRIMARY == 0 { 192..320 } else { 64..192 }].fill(0);
-        }
-        Some(header)
-    };
-    commit(first).is_some_and(|first| Some(first) == commit(second))
-}
-
 /// The pages of one file. Clones refer to the same file.
 #[derive(Clone)]
-pub(super) struct Pages(Arc<Inner>);
+pub(crate) struct Pages(Arc<Inner>);
 
 struct Inner {
     file: Box<dyn BlockingFile>,
@@ -140,40 +111,15 @@ impl Pages {
         Pages::with(Header { len: 0, redb: [0; REDB_HEADER] }, u64::MAX, file, name, health)
     }
 
-    /// Opens a file, and restores a torn or damaged copy of its header. Otherwise the next commit
-    /// could tear the only valid copy.
     pub fn open(
         file: Box<dyn BlockingFile>,
         name: &str,
         health: Arc<Health>,
-        tuning: &Tuning,
+        header: &[u8],
     ) -> Result<Pages, EngineError> {
-        let mut copies = [None, None];
-        for (copy, offset) in copies.iter_mut().zip(HEADERS) {
-            let mut bytes = [0; HEADER_SIZE];
-            *copy = file.read_at(offset, &mut bytes)?.then(|| Header::decode(&bytes)).flatten();
-        }
-        // The first copy is never older than the second.
-        let Some(header) = copies.iter().flatten().next().cloned() else {
-            let detail = "both copies of its header are invalid".into();
-            return Err(EngineError::Damaged { file: name.into(), detail });
-        };
-        // An earlier process may have left writes pending.
-        file.sync()?;
-        // If its last sync has failed, a copy may be only in the cache. The pages of that header
-        // are durable: a header is written only after their sync has succeeded.
-        let bytes = header.encode();
-        let is_durable =
-            |at| file.is_on_device(at, &bytes) || bug!(tuning, syncs::CACHED_HEADER_TRUSTED);
-        // An invalid copy goes first, so that no write endangers the only valid one.
-        let order = if copies[1].is_none() { [1, 0] } else { [0, 1] };
-        for (copy, offset) in order.map(|nth| (&copies[nth], HEADERS[nth])) {
-            if copy.as_ref() != Some(&header) || !is_durable(offset) {
-                file.write_at(offset, &bytes)?;
-                file.sync()?;
-            }
-        }
-        Ok(Pages::with(header, tuning.limit("engine_sync_bytes", SYNC_AFTER), file, name, health))
+        let invalid =
+            || EngineError::Damaged { file: name.into(), detail: "its header is invalid".into() };
+        Ok(Pages::with(Header::decode(header).ok_or_else(invalid)?, SYNC_AFTER, file, name, health))
     }
 
     fn with(
@@ -324,10 +270,7 @@ impl Inner {
         if header == writer.durable_header {
             return Ok(());
         }
-        for offset in HEADERS {
-            self.file.write_at(offset, &header.encode())?;
-            self.file.sync()?;
-        }
+        header::write(&*self.file, &header.encode())?;
         writer.durable_header = header;
         Ok(())
     }

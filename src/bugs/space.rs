@@ -1,0 +1,27 @@
+//! Bugs that need a disk engine which appends records and reuses their space.
+
+named_bugs! {
+    /// The disk engine reuses a segment as soon as its latest commit has no record there. An earlier
+    /// checkpoint that is being sent then reads other records.
+    SEGMENT_REUSED_UNDER_VIEW = "segment-reused-under-view" {
+        suite: "kvraft",
+        layer: Snapshot,
+        difficulty: (Hard, because "a transfer must outlast the segments of its checkpoint"),
+        rule: "a view never changes",
+    }
+    /// The disk engine syncs the records of a commit only together with the header.
+    HEADER_BEFORE_RECORDS = "header-before-records" {
+        suite: "kvraft",
+        layer: Persistence,
+        difficulty: (Hard, because "the power must fail in that sync, and spare the header"),
+        rule: "a record is durable before anything refers to it",
+    }
+    /// The disk engine removes a key from its index, but still counts the value as live. Its segment
+    /// is never reused.
+    DELETED_VALUE_STAYS_LIVE = "deleted-value-stays-live" {
+        suite: "kvraft",
+        layer: Snapshot,
+        difficulty: (Medium, because "a value with its own record must be deleted"),
+        rule: "the space of deleted data returns",
+    }
+}

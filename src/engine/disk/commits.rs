@@ -1,0 +1,213 @@
+//! The commits of an engine, and the views that keep them readable.
+
+use super::head::{self, HEAD_PIECE};
+use super::header::BODY;
+use super::index::{Cursor, IndexReader};
+use super::index_writer::{IndexWriter, REMOVED};
+use super::manifest::Manifest;
+use super::node::IndexNode;
+use super::space::Appender;
+use super::sweep::Sweep;
+use crate::bugs::bug;
+use crate::engine::view::{RowSource, Rows};
+use crate::engine::{Batch, Checkpoint, EngineError, ReadView, TableId};
+use bytes::Bytes;
+use labrpc::{Tuning, lock};
+use std::ops::Bound;
+use std::sync::{Arc, Mutex, Weak};
+
+/// A commit syncs after this many bytes. One large sync at its end would occupy the device, and the
+/// syncs of the log would wait for it.
+const SYNC_AFTER: u64 = 1 << 20;
+/// A step of a sweep reads at least the size of this many segments.
+const STEP_SEGMENTS: u64 = 8;
+/// The most sweeps between two batches. A sweep leaves some waste itself.
+const MAX_SWEEPS: u32 = 8;
+
+/// The rows after one batch. A sweep replaces the manifest, so that its readers keep no old places.
+#[derive(Clone)]
+struct StoredRows {
+    index: Arc<IndexReader>,
+    manifest: Arc<Mutex<Arc<Manifest>>>,
+}
+
+impl StoredRows {
+    /// The records of a manifest stay as long as it exists.
+    fn manifest(&self) -> Arc<Manifest> {
+        lock(&self.manifest).clone()
+    }
+
+    fn read<T>(
+        &self,
+        table: TableId,
+        read: impl FnOnce(&[u8]) -> Result<Option<T>, EngineError>,
+    ) -> Option<T> {
+        let manifest = self.manifest();
+        let root = manifest.roots.get(&table).filter(|root| !root.is_empty())?;
+        read(root).map_err(|error| self.index.records.health.fail(error)).ok()?
+    }
+}
+
+impl RowSource for StoredRows {
+    fn get(&self, table: TableId, key: &[u8]) -> Option<Bytes> {
+        self.read(table, |root| self.index.get(root, key))
+    }
+
+    fn range(&self, table: TableId, from: Bound<Bytes>) -> Rows<'_> {
+        let mut cursor = Cursor::new(from);
+        Box::new(std::iter::from_fn(move || self.read(table, |it| cursor.next(&self.index, it))))
+    }
+
+    fn tables(&self) -> Vec<TableId> {
+        self.manifest().roots.keys().copied().collect()
+    }
+}
+
+/// The only writer of a file.
+pub struct Committer {
+    latest: StoredRows,
+    head: Bytes,
+    /// The manifests before the latest one.
+    earlier: Vec<Weak<Manifest>>,
+    sweep: Option<Sweep>,
+    sweeps_since_batch: u32,
+    /// The bytes that the last batch has written; 0 after [`Committer::reclaim_if_idle`].
+    batch_bytes: u64,
+    tuning: Tuning,
+}
+
+impl Committer {
+    pub fn new(
+        index: Arc<IndexReader>,
+        manifest: Manifest,
+        tuning: Tuning,
+    ) -> Result<Self, EngineError> {
+        let head = index.records.read(&manifest.head_places())?.into();
+        let latest = StoredRows { index, manifest: Arc::new(Mutex::new(Arc::new(manifest))) };
+        let (earlier, sweep, sweeps_since_batch, batch_bytes) = Default::default();
+        Ok(Committer { latest, head, earlier, sweep, sweeps_since_batch, batch_bytes, tuning })
+    }
+
+    pub fn manifest(&self) -> Arc<Manifest> {
+        self.latest.manifest()
+    }
+
+    pub fn checkpoint(&self) -> Checkpoint {
+        let view = ReadView::new(self.latest.clone(), self.latest.index.records.health.clone());
+        Checkpoint { label: self.manifest().label, head: self.head.clone(), view }
+    }
+
+    pub fn commit(&mut self, batch: &Batch) -> Result<Checkpoint, EngineError> {
+        self.reclaim(self.batch_bytes.max(1))?;
+        let (index, mut manifest) = (self.latest.index.clone(), Manifest::clone(&self.manifest()));
+        let mut writer = self.begin(&index, &manifest);
+        write_rows(&mut writer, &mut manifest, batch)?;
+        if let Some(new) = &batch.head {
+            let size = self.tuning.limit("head_piece_bytes", HEAD_PIECE);
+            let mut pieces = head::write(&mut writer.out, (&self.head, &manifest.head), new, size)?;
+            if bug!(self.tuning, limits::OLD_HEAD_PIECES_STAY) && new.len() + size < self.head.len()
+            {
+                pieces
+                    .extend(manifest.head.pop().inspect(|last| writer.out.usage.add(&last.place)));
+            }
+            (manifest.head, self.head) = (pieces, new.clone());
+        }
+        manifest.label = batch.label;
+        self.latest.manifest = Arc::new(Mutex::new(self.finish(&mut writer, manifest)?));
+        (self.batch_bytes, self.sweeps_since_batch) = (writer.out.written, 0);
+        Ok(self.checkpoint())
+    }
+
+    /// Takes one step, unless a batch has done so since the last call.
+    pub fn reclaim_if_idle(&mut self) -> Result<bool, EngineError> {
+        if std::mem::take(&mut self.batch_bytes) > 0 { Ok(false) } else { self.reclaim(0) }
+    }
+
+    /// Cuts free segments off the file, and takes a step of a sweep if one is due. The step outpaces
+    /// batches of this size. Returns whether there was a step.
+    fn reclaim(&mut self, batch_bytes: u64) -> Result<bool, EngineError> {
+        let (index, latest, is_taken) = (self.latest.index.clone(), self.manifest(), self.taken());
+        let (size, reserve) = (latest.usage.segment_bytes, 2 * batch_bytes);
+        let end = BODY + (is_taken.len() as u64 + reserve.div_ceil(size)) * size;
+        if index.records.file.size()? > end + reserve {
+            index.records.file.truncate(end)?;
+        }
+        if self.sweep.is_none() && self.sweeps_since_batch < MAX_SWEEPS {
+            self.sweep = Sweep::if_due(&latest.usage, &is_taken, reserve);
+            self.sweeps_since_batch += u32::from(self.sweep.is_some());
+        }
+        let Some(mut sweep) = self.sweep.take() else { return Ok(false) };
+        let mut manifest = Manifest::clone(&latest);
+        if sweep.empties(manifest.tail) {
+            manifest.tail = 0;
+        }
+        let mut writer = self.begin(&index, &manifest);
+        let budget = (2 * batch_bytes).max(STEP_SEGMENTS * size) as usize;
+        self.sweep = sweep.step(&mut writer, &mut manifest, budget)?.then_some(sweep);
+        let manifest = self.finish(&mut writer, manifest)?;
+        *lock(&self.latest.manifest) = manifest;
+        Ok(true)
+    }
+
+    /// For each segment up to the last such one, whether a view or a restart can read it.
+    fn taken(&self) -> Vec<bool> {
+        let is_kept = |_: &_| !bug!(self.tuning, space::SEGMENT_REUSED_UNDER_VIEW);
+        let viewed = self.earlier.iter().filter_map(Weak::upgrade).filter(is_kept);
+        let mut is_taken = Vec::new();
+        for manifest in viewed.chain([self.manifest()]) {
+            is_taken.resize(is_taken.len().max(manifest.usage.live.len()), false);
+            is_taken.iter_mut().zip(&manifest.usage.live).for_each(|(it, live)| *it |= *live > 0);
+        }
+        is_taken
+    }
+
+    fn begin<'a>(&self, index: &'a IndexReader, manifest: &Manifest) -> IndexWriter<'a> {
+        let space = (manifest.usage.clone(), manifest.tail);
+        let sync_after = self.tuning.limit("engine_sync_bytes", SYNC_AFTER);
+        let out = Appender::new(&*index.records.file, space, self.taken(), sync_after);
+        IndexWriter::new(index, out, self.tuning.clone())
+    }
+
+    fn finish(
+        &mut self,
+        writer: &mut IndexWriter<'_>,
+        mut manifest: Manifest,
+    ) -> Result<Arc<Manifest>, EngineError> {
+        manifest.write(&mut writer.out, &*writer.reader.records.file, &self.tuning)?;
+        writer.replaced.iter().for_each(|offset| lock(&writer.reader.cache).remove(*offset));
+        self.sweep.take_if(|sweep| !sweep.forget_empty(&manifest.usage));
+        self.earlier.retain(|manifest| manifest.strong_count() > 0);
+        self.earlier.push(Arc::downgrade(&self.manifest()));
+        Ok(Arc::new(manifest))
+    }
+}
+
+/// Writes all values before all nodes. Nodes are replaced sooner, so their segments empty by
+/// themselves.
+fn write_rows(
+    writer: &mut IndexWriter<'_>,
+    manifest: &mut Manifest,
+    batch: &Batch,
+) -> Result<(), EngineError> {
+    for table in &batch.dropped {
+        if let Some(root) = manifest.roots.remove(table).filter(|root| !root.is_empty()) {
+            writer.reader.places(&root, |place| writer.out.usage.release(place))?;
+        }
+    }
+    let mut tables = Vec::new();
+    for (table, rows) in &batch.rows {
+        let mut changes = IndexNode::new(0);
+        for (key, value) in rows.range(Bound::Unbounded) {
+            match value {
+                Some(value) => writer.add_value(&mut changes, &key, &value)?,
+                None => changes.push(&key, REMOVED),
+            }
+        }
+        tables.push((*table, changes));
+    }
+    for (table, changes) in tables {
+        let root = manifest.roots.entry(table).or_default();
+        *root = writer.update(root, &changes)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,158 @@
+//! Reads the index: a B-tree for each table, from keys to the places of their values.
+
+use super::cache::NodeCache;
+use super::node::{IndexNode, Target};
+use super::records::{RecordFile, extents, size_at};
+use crate::engine::EngineError;
+use bytes::Bytes;
+use labrpc::lock;
+use std::collections::VecDeque;
+use std::ops::Bound;
+use std::sync::{Arc, Mutex};
+
+/// A scan reads at most about this many bytes of values at once.
+const SCAN_BYTES: usize = 64 << 10;
+
+/// The key of a node in the cache.
+pub fn offset_of(place: &[u8]) -> u64 {
+    extents(place).next().map_or(u64::MAX, |first| first.offset)
+}
+
+/// What the commits and the views of an engine share.
+pub struct IndexReader {
+    pub records: RecordFile,
+    pub cache: Mutex<NodeCache>,
+}
+
+impl IndexReader {
+    /// A scan passes false for `caches_leaf`, so that it displaces nothing.
+    pub fn node(&self, place: &[u8], caches_leaf: bool) -> Result<Arc<IndexNode>, EngineError> {
+        if let Some(node) = lock(&self.cache).get(offset_of(place)) {
+            return Ok(node);
+        }
+        let node = IndexNode::decode(self.records.read(place)?);
+        let node = Arc::new(node.ok_or_else(|| self.records.damaged("its index is malformed"))?);
+        if caches_leaf || node.height() > 0 {
+            lock(&self.cache).insert(offset_of(place), node.clone());
+        }
+        Ok(node)
+    }
+
+    pub fn get(&self, root: &[u8], key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        let mut node = self.node(root, true)?;
+        while node.height() > 0 {
+            node = self.node(node.entry(node.child_for(key)).1.place(), true)?;
+        }
+        Ok(match node.search(key).map(|at| node.entry(at).1) {
+            Ok(Target::Inline(value)) => Some(Bytes::copy_from_slice(value)),
+            Ok(Target::Place(place)) => Some(self.records.read(place)?.into()),
+            Err(_) => None,
+        })
+    }
+
+    /// The leaf for a key, and the first key of the next leaf.
+    fn leaf(
+        &self,
+        root: &[u8],
+        key: &[u8],
+    ) -> Result<(Arc<IndexNode>, Option<Bytes>), EngineError> {
+        let (mut node, mut next) = (self.node(root, true)?, None);
+        while node.height() > 0 {
+            let at = node.child_for(key);
+            if at + 1 < node.count() {
+                next = Some(Bytes::copy_from_slice(node.entry(at + 1).0));
+            }
+            node = self.node(node.entry(at).1.place(), false)?;
+        }
+        Ok((node, next))
+    }
+
+    /// Visits the nodes for the keys from `from` on, each with its place and before its children.
+    /// Stops and returns false when `visit` does.
+    pub fn walk(
+        &self,
+        (place, from): (&[u8], &[u8]),
+        visit: &mut impl FnMut(&[u8], &IndexNode) -> Result<bool, EngineError>,
+    ) -> Result<bool, EngineError> {
+        let node = self.node(place, false)?;
+        let (mut goes_on, mut at) = (visit(place, &node)?, node.child_for(from));
+        while goes_on && node.height() > 0 && at < node.count() {
+            goes_on = self.walk((node.entry(at).1.place(), from), visit)?;
+            at += 1;
+        }
+        Ok(goes_on)
+    }
+
+    /// Visits the places of all nodes and values of a table.
+    pub fn places(&self, root: &[u8], mut visit: impl FnMut(&[u8])) -> Result<(), EngineError> {
+        let mut of_node = |place: &[u8], node: &IndexNode| {
+            visit(place);
+            if node.height() == 0 {
+                (0..node.count()).for_each(|at| visit(node.entry(at).1.place()));
+            }
+            Ok(true)
+        };
+        self.walk((root, &[]), &mut of_node).map(drop)
+    }
+}
+
+/// A position in the rows of a table.
+pub struct Cursor {
+    /// The rows after those in `ready`; `None` at the end.
+    rest: Option<Bound<Bytes>>,
+    ready: VecDeque<(Bytes, Bytes)>,
+    /// The most rows for the next read. It grows, because many scans want only their first rows.
+    step: usize,
+}
+
+impl Cursor {
+    pub fn new(from: Bound<Bytes>) -> Cursor {
+        Cursor { rest: Some(from), ready: VecDeque::new(), step: 2 }
+    }
+
+    pub fn next(
+        &mut self,
+        index: &IndexReader,
+        root: &[u8],
+    ) -> Result<Option<(Bytes, Bytes)>, EngineError> {
+        while self.ready.is_empty()
+            && let Some(from) = self.rest.take()
+        {
+            self.read(index, root, &from)?;
+        }
+        Ok(self.ready.pop_front())
+    }
+
+    fn read(
+        &mut self,
+        index: &IndexReader,
+        root: &[u8],
+        from: &Bound<Bytes>,
+    ) -> Result<(), EngineError> {
+        let (key, skipped) = match from {
+            Bound::Included(key) => (&key[..], 0),
+            Bound::Excluded(key) => (&key[..], 1),
+            Bound::Unbounded => (&[][..], 0),
+        };
+        let (leaf, next_leaf) = index.leaf(root, key)?;
+        let first = leaf.search(key).map_or_else(|at| at, |at| at + skipped);
+        let (mut end, mut places, mut size) = (first, Vec::new(), 0);
+        while end < leaf.count().min(first + self.step) && size < SCAN_BYTES {
+            let place = leaf.entry(end).1.place();
+            places.extend_from_slice(place);
+            (end, size) = (end + 1, size + size_at(place));
+        }
+        let mut values = Bytes::from(index.records.read_scattered(&places)?);
+        for (key, target) in (first..end).map(|at| leaf.entry(at)) {
+            let value = match target {
+                Target::Inline(value) => Bytes::copy_from_slice(value),
+                Target::Place(place) => values.split_to(size_at(place)),
+            };
+            self.ready.push_back((Bytes::copy_from_slice(key), value));
+        }
+        let next = (end < leaf.count()).then(|| Bytes::copy_from_slice(leaf.entry(end).0));
+        (self.rest, self.step) =
+            (next.or(next_leaf).map(Bound::Included), (4 * self.step).min(512));
+        Ok(())
+    }
+}

@@ -1,0 +1,125 @@
+//! What the disk engine writes, and how its file shrinks.
+
+use super::*;
+
+fn key(nth: u64) -> Bytes {
+    format!("key{nth:06}").into()
+}
+
+fn changes(rows: impl Iterator<Item = (u64, Option<Bytes>)>) -> Batch {
+    let rows = BTreeMap::from_iter(rows.map(|(nth, value)| (key(nth), value)));
+    Batch { rows: [(TABLES[0], Arc::new(rows) as Arc<dyn Changes>)].into(), ..Batch::default() }
+}
+
+fn noise(rng: &mut Rng, size: u64) -> Bytes {
+    (0..size).map(|_| rng.below(256) as u8).collect()
+}
+
+/// Reclaims all that an idle engine would, and returns the size of its file.
+fn settle(engine: &DiskEngine, file: &File) -> u64 {
+    engine.reclaim_space().unwrap();
+    assert!((0..10_000).any(|_| !engine.reclaim_space().unwrap()), "the sweeps never end");
+    engine.verify_space().unwrap();
+    file.size().unwrap()
+}
+
+#[test]
+fn a_deep_index_equals_the_memory_engine_through_sweeps_and_restarts() {
+    for seed in 0..12 {
+        let ((mut engine, file), model) = (small_parts(), MemoryEngine::default());
+        let (mut rng, mut head, mut kept) = (Rng::new(seed, "index"), Vec::new(), Vec::new());
+        for round in 0..60 {
+            let (from, span) = (rng.below(1_000), *rng.pick(&[3, 100, 2_000]));
+            let (count, puts) = (rng.below(2 * span), *rng.pick(&[0, 500_000, 1_000_000]));
+            let mut batch = changes((0..count).map(|_| {
+                let size = if rng.chance(1_000) { 9_000 } else { rng.below(60) };
+                (from + rng.below(span), rng.chance(puts).then(|| noise(&mut rng, size)))
+            }));
+            let [at, removed, added] =
+                [head.len() as u64 + 1, 300, 500].map(|most| rng.below(most));
+            head.splice(
+                at as usize..head.len().min((at + removed) as usize),
+                noise(&mut rng, added),
+            );
+            batch.head = Some(head.clone().into());
+            batch.dropped.extend(rng.chance(30_000).then_some(TABLES[0]));
+            kept.retain(|_| rng.chance(600_000));
+            kept.push([engine.commit(&batch), model.commit(&batch)].map(|it| it.unwrap().view));
+            (0..rng.below(6)).for_each(|_| _ = engine.reclaim_space().unwrap());
+            engine.verify_space().unwrap();
+            for [found, expected] in &kept {
+                assert!(rows(found) == rows(expected), "seed {seed}, round {round}");
+                let key = key(rng.below(2_000));
+                assert_eq!(found.get(TABLES[0], &key), expected.get(TABLES[0], &key));
+            }
+            let opened = DiskEngine::open(Box::new(file.clone()), OPTIONS).unwrap();
+            assert!(opened.checkpoint().unwrap().head == head, "seed {seed}, round {round}");
+            if round > 40 && rng.chance(200_000) {
+                (engine, kept) = (opened, Vec::new());
+            }
+        }
+    }
+}
+
+#[test]
+fn the_file_shrinks_after_deletes_whether_the_engine_is_idle_or_busy() {
+    for (size, is_busy) in [(4, false), (300, false), (5_000, false), (300, true)] {
+        let ((engine, file), keys) = (small_parts(), 2_000_000 / (size as u64 + 20));
+        let value = Some(Bytes::from(vec![7; size]));
+        let reader = engine.commit(&changes((0..keys).map(|nth| (nth, value.clone())))).unwrap();
+        let full = file.size().unwrap();
+        let deletes = changes((0..keys).filter(|nth| nth % 10 > 0).map(|nth| (nth, None)));
+        let mut latest = engine.commit(&deletes).unwrap();
+        assert!(settle(&engine, &file) > full && rows(&reader.view).len() as u64 == keys);
+        drop(reader);
+        for _ in 0..if is_busy { 100 } else { 0 } {
+            latest = engine.commit(&changes([(0, value.clone())].into_iter())).unwrap();
+        }
+        let left = if is_busy { file.size().unwrap() } else { settle(&engine, &file) };
+        assert!(left < full / 4, "values of {size} bytes: {left} of {full} bytes");
+        assert!((full / 12..left).contains(&engine.live_bytes()));
+        assert_eq!(rows(&latest.view).len() as u64, keys.div_ceil(10));
+    }
+}
+
+#[test]
+fn sweeps_keep_up_with_random_overwrites() {
+    let ((engine, file), mut rng) = (small_parts(), Rng::new(1, "overwrites"));
+    let value = Some(Bytes::from(vec![7; 300]));
+    engine.commit(&changes((0..5_000).map(|nth| (nth, value.clone())))).unwrap();
+    for _ in 0..600 {
+        engine.commit(&changes((0..50).map(|_| (rng.below(5_000), value.clone())))).unwrap();
+        assert!(file.size().unwrap() < engine.live_bytes() * 5 / 2);
+    }
+}
+
+#[test]
+fn a_commit_writes_only_the_new_part_of_a_head_that_shifts() {
+    // Ten queues of 1 MB, whose items differ only in their numbers.
+    let head = |first: u64| {
+        let items = (0..10).flat_map(|queue| (first..first + 1_000).map(move |it| 10 * it + queue));
+        let head = String::from_iter(items.map(|item| format!("{item:.<1000}")));
+        Batch { head: Some(head.into()), ..Batch::default() }
+    };
+    let (engine, file) = on_disk();
+    engine.commit(&head(0)).unwrap();
+    let before = file.size().unwrap();
+    engine.commit(&head(50)).unwrap();
+    let written = file.size().unwrap() - before;
+    assert!((500_000..750_000).contains(&written), "{written} bytes");
+    let opened = DiskEngine::open(Box::new(file), OPTIONS).unwrap();
+    assert!(Some(opened.checkpoint().unwrap().head) == head(50).head);
+}
+
+#[test]
+fn a_program_can_commit_to_an_earlier_format_and_a_newer_one_is_refused() {
+    let [_, (content, _)] = small_files();
+    let file = File(Arc::new(Mutex::new(content)));
+    let engine = DiskEngine::open(Box::new(file.clone()), OPTIONS).unwrap();
+    assert!(engine.has_earlier_format());
+    let added = changes([(0, Some(Bytes::new()))].into_iter());
+    assert_eq!(rows(&engine.commit(&added).unwrap().view).len(), 13);
+    disk::header::write(&file, &[3]).unwrap();
+    let error = DiskEngine::open(Box::new(file), OPTIONS).err().unwrap().to_string();
+    assert!(error.contains("a newer release with engine format 3"), "{error}");
+}
