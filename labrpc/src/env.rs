@@ -411,6 +411,18 @@ impl Env {
         }
     }
 
+    /// Runs a computation that may outlast a heartbeat. If a real node has only one worker thread,
+    /// another thread takes over its other tasks.
+    #[inline]
+    pub fn run_long<T>(&self, job: impl FnOnce() -> T) -> T {
+        match &self.backend {
+            #[cfg(feature = "sim")]
+            Backend::Sim(_) => job(),
+            #[cfg(feature = "net")]
+            Backend::Net(env) => env.run_long(job),
+        }
+    }
+
     pub(crate) async fn disk_op(&self, op: DiskOp<'_>) -> Result<(), DiskError> {
         match &self.backend {
             #[cfg(feature = "sim")]

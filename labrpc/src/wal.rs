@@ -158,6 +158,11 @@ pub struct Records {
 }
 
 impl Records {
+    /// Has room for this many records, of this total size in bytes.
+    pub fn with_capacity(records: usize, bytes: usize) -> Records {
+        Records { bytes: Vec::with_capacity(bytes + 128), ranges: Vec::with_capacity(records) }
+    }
+
     /// Appends the record that `write` writes.
     pub fn push_with(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         let start = self.bytes.len();

@@ -1,8 +1,8 @@
 //! Bugs that need a disk engine which appends records and reuses their space.
 
 named_bugs! {
-    /// The disk engine reuses a segment as soon as its latest commit has no record there. An earlier
-    /// checkpoint that is being sent then reads other records.
+    /// The disk engine reuses a segment as soon as its latest commit has no record there. An
+    /// earlier checkpoint that is being sent then reads other records.
     SEGMENT_REUSED_UNDER_VIEW = "segment-reused-under-view" {
         suite: "kvraft",
         layer: Snapshot,
@@ -13,11 +13,11 @@ named_bugs! {
     HEADER_BEFORE_RECORDS = "header-before-records" {
         suite: "kvraft",
         layer: Persistence,
-        difficulty: (Hard, because "the power must fail in that sync, and spare the header"),
+        difficulty: (Hard, because "a power failure must keep the header, and lose a record"),
         rule: "a record is durable before anything refers to it",
     }
-    /// The disk engine removes a key from its index, but still counts the value as live. Its segment
-    /// is never reused.
+    /// The disk engine removes a key from its index, but still counts the value as live. Its
+    /// segment is never reused.
     DELETED_VALUE_STAYS_LIVE = "deleted-value-stays-live" {
         suite: "kvraft",
         layer: Snapshot,

@@ -16,7 +16,7 @@
 //! Read the files in this order:
 //!
 //! * `types`: [`Batch`] and [`Checkpoint`];
-//! * `table`: [`Table`], what a state machine uses;
+//! * `table`: [`Table`], what a state machine uses, and its `write_buffer`;
 //! * `view`: [`ReadView`], the rows at one moment;
 //! * `memory`: [`MemoryEngine`], the default, and the model for the other engine;
 //! * `disk`: [`DiskEngine`], records in a file, for a state that is larger than memory;
@@ -30,6 +30,7 @@ pub(crate) mod table;
 mod tests;
 pub(crate) mod types;
 pub(crate) mod view;
+mod write_buffer;
 
 pub use disk::header::HEADERS_END;
 #[cfg(feature = "sim")]

@@ -89,6 +89,7 @@ fn sweeps_keep_up_with_random_overwrites() {
     engine.commit(&changes((0..5_000).map(|nth| (nth, value.clone())))).unwrap();
     for _ in 0..600 {
         engine.commit(&changes((0..50).map(|_| (rng.below(5_000), value.clone())))).unwrap();
+        assert!(!engine.reclaim_space().unwrap(), "the engine is busy");
         assert!(file.size().unwrap() < engine.live_bytes() * 5 / 2);
     }
 }
@@ -122,4 +123,18 @@ fn a_program_can_commit_to_an_earlier_format_and_a_newer_one_is_refused() {
     disk::header::write(&file, &[3]).unwrap();
     let error = DiskEngine::open(Box::new(file), OPTIONS).err().unwrap().to_string();
     assert!(error.contains("a newer release with engine format 3"), "{error}");
+}
+
+#[test]
+fn long_keys_in_any_order_keep_the_index_shallow() {
+    for number in [|nth| nth, |nth| 1_000 - nth, |nth: u64| nth * 387 % 1_000] {
+        let engine = on_disk().0;
+        for nth in 0..1_000 {
+            let row = (format!("{:01000}", number(nth)), Vec::new());
+            engine.commit(&batch(nth, [row].into_iter())).unwrap();
+        }
+        let (view, before) = (engine.checkpoint().unwrap().view, engine.cache_stats().misses);
+        assert!(view.get(TABLES[0], format!("{:01000}", 500).as_bytes()).is_some());
+        assert!(engine.cache_stats().misses - before <= 10 && rows(&view).len() == 1_000);
+    }
 }

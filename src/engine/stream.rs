@@ -7,10 +7,10 @@
 //! The rows are sorted, so equal states have equal streams, whatever their engines. Neither side
 //! needs the whole stream in memory.
 
-use super::table::Changes;
+use super::table::{Changes, RowValue};
 use super::types::{Batch, Checkpoint, Label, Malformed, TableId};
 use crate::few::inserted;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use labgob::size_of_number;
 use labrpc::Tuning;
 use serde::{Serialize, Serializer};
@@ -84,6 +84,8 @@ impl Encoder {
         rows: impl FnOnce(TableId, Bytes) -> I,
     ) -> (Bytes, bool) {
         let (end, mut chunk) = (offset.saturating_add(length), Vec::new());
+        // Only a later chunk is likely to be full.
+        chunk.reserve(length.min(offset.saturating_mul(2)).min(MARK_DISTANCE) as usize);
         let mut copy = |at: u64, bytes: &[u8]| {
             let within = |position: u64| position.saturating_sub(at).min(bytes.len() as u64);
             chunk.extend_from_slice(&bytes[within(offset) as usize..within(end) as usize]);
@@ -101,8 +103,10 @@ impl Encoder {
             if offset < next && at < end {
                 record.clear();
                 record.extend_from_slice(&((next - at - 4) as u32).to_le_bytes());
-                labgob::encode_into(&mut record, &(table, &key, &value)).expect("a row is bounded");
+                labgob::encode_into(&mut record, &(table, &key, value.len() as u64))
+                    .expect("a row is bounded");
                 copy(at, &record);
+                copy(at + record.len() as u64, &value);
             }
             if next > end {
                 self.mark(at, (table, key));
@@ -189,12 +193,26 @@ fn split_item(bytes: &[u8], width: usize) -> Option<(&[u8], &[u8])> {
     rest.split_at_checked(usize::try_from(length).ok()?)
 }
 
+/// A value that shares its allocation with others. An engine gets a copy, which it can keep.
+#[derive(Clone)]
+struct LoadedValue(Bytes);
+
+impl RowValue for LoadedValue {
+    fn encode(&self) -> Bytes {
+        Bytes::copy_from_slice(&self.0)
+    }
+
+    fn decode(bytes: &[u8]) -> Result<LoadedValue, Malformed> {
+        Bytes::decode(bytes).map(LoadedValue)
+    }
+}
+
 /// Turns the stream of a checkpoint into batches for an empty engine.
 #[derive(Default)]
 pub struct Loader {
     decoder: Decoder,
     head: Option<Bytes>,
-    rows: BTreeMap<TableId, Vec<(Bytes, Option<Bytes>)>>,
+    rows: BTreeMap<TableId, Vec<(Bytes, Option<LoadedValue>)>>,
     /// The number of bytes pushed so far.
     offset: u64,
 }
@@ -210,14 +228,28 @@ impl Loader {
     /// [`Malformed`].
     pub fn push(&mut self, chunk: &[u8]) -> Result<(), Malformed> {
         self.offset += chunk.len() as u64;
+        if self.decoder.has_head {
+            return self.push_rows(chunk);
+        }
+        // The head can be large, so it stays in the buffer in which it has arrived.
+        self.decoder.pending.extend_from_slice(chunk);
+        let Some((head, _)) = split_item(&self.decoder.pending, 8) else { return Ok(()) };
+        let end = 8 + head.len();
+        let bytes = Bytes::from(std::mem::take(&mut self.decoder.pending));
+        (self.head, self.decoder.has_head) = (Some(bytes.slice(8..end)), true);
+        self.push_rows(&bytes[end..])
+    }
+
+    fn push_rows(&mut self, chunk: &[u8]) -> Result<(), Malformed> {
+        let mut values = BytesMut::new();
         self.decoder.push(chunk, |item| {
-            match item {
-                Item::Head(head) => self.head = Some(Bytes::copy_from_slice(head)),
-                Item::Row(table, key, value) => {
-                    let row = (Bytes::copy_from_slice(key), Some(Bytes::copy_from_slice(value)));
-                    self.rows.entry(table).or_default().push(row);
-                }
+            let Item::Row(table, key, value) = item else { return Err(Malformed) };
+            if values.capacity() < value.len() {
+                values = BytesMut::with_capacity(value.len().max(chunk.len() / 16));
             }
+            values.extend_from_slice(value);
+            let row = (Bytes::copy_from_slice(key), Some(LoadedValue(values.split().freeze())));
+            self.rows.entry(table).or_default().push(row);
             Ok(())
         })
     }

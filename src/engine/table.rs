@@ -3,6 +3,7 @@
 
 use super::types::{Batch, Malformed, TableId};
 use super::view::{ReadView, merge};
+use super::write_buffer::WriteBuffer;
 use bytes::Bytes;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -51,19 +52,29 @@ impl<V: RowValue> Changes for BTreeMap<Bytes, Option<V>> {
     }
 }
 
+impl<V: RowValue> Changes for WriteBuffer<Option<V>> {
+    fn get(&self, key: &[u8]) -> Option<Option<Bytes>> {
+        WriteBuffer::get(self, key).map(|value| value.as_ref().map(V::encode))
+    }
+
+    fn range(&self, from: Bound<Bytes>) -> Box<dyn Iterator<Item = (Bytes, Option<Bytes>)> + '_> {
+        Box::new(self.starting_at(from).map(|(key, it)| (key.clone(), it.as_ref().map(V::encode))))
+    }
+}
+
 /// An ordered map from byte strings to values. A new table is empty, and works without an engine.
 #[derive(Clone, Debug)]
 pub struct Table<V> {
     id: TableId,
     /// The changes since the last checkpoint. `None` hides a row of the view.
-    buffer: BTreeMap<Bytes, Option<V>>,
+    buffer: WriteBuffer<Option<V>>,
     /// `None` until the table is part of a checkpoint.
     view: Option<ReadView>,
 }
 
 impl<V: RowValue> Table<V> {
     pub fn new(id: TableId) -> Table<V> {
-        Table { id, buffer: BTreeMap::new(), view: None }
+        Table { id, buffer: WriteBuffer::default(), view: None }
     }
 
     pub fn get(&self, key: &[u8]) -> Option<Cow<'_, V>> {
@@ -73,13 +84,24 @@ impl<V: RowValue> Table<V> {
         }
     }
 
+    /// Speeds up the next accesses to these keys. `content` returns the bytes of a value.
+    pub(crate) fn preload<'a>(
+        &self,
+        keys: impl Iterator<Item = &'a Bytes>,
+        content: impl Fn(&V) -> &[u8],
+    ) {
+        let lines =
+            |value: &V| content(value).iter().step_by(64).take(4).fold(0, |sum, it| sum ^ it);
+        self.buffer.preload(keys, |value| value.as_ref().map_or(0, lines));
+    }
+
     /// The value of a key, to change it in place; `None` if the key is absent.
     pub fn entry(&mut self, key: &Bytes) -> &mut Option<V> {
-        self.buffer.entry(key.clone()).or_insert_with(|| stored(self.view.as_ref(), self.id, key))
+        self.buffer.get_or_insert_with(key, || stored(self.view.as_ref(), self.id, key))
     }
 
     pub fn insert(&mut self, key: Bytes, value: V) {
-        self.buffer.insert(key, Some(value));
+        *self.buffer.get_or_insert_with(&key, || None) = Some(value);
     }
 
     /// Removes a row, and returns its value.
@@ -89,13 +111,13 @@ impl<V: RowValue> Table<V> {
             return value.take();
         }
         let value = stored(Some(view), self.id, key)?;
-        self.buffer.insert(key.clone(), None);
+        self.buffer.get_or_insert_with(key, || None);
         Some(value)
     }
 
     /// The rows in the order of their keys.
     pub fn range(&self, from: Bound<Bytes>) -> impl Iterator<Item = (Bytes, Cow<'_, V>)> {
-        let buffered = self.buffer.range((from.clone(), Bound::Unbounded));
+        let buffered = self.buffer.starting_at(from.clone());
         let buffered =
             buffered.map(|(key, value)| (key.clone(), value.as_ref().map(Cow::Borrowed)));
         let stored = self.view.as_ref().map(|view| {

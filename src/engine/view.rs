@@ -8,7 +8,7 @@ use std::ops::Bound;
 use std::sync::{Arc, OnceLock, atomic::AtomicU64, atomic::Ordering::Relaxed};
 
 /// The approximate memory of a row in a write buffer without its key and value, in bytes.
-const ROW_OVERHEAD: u64 = 160;
+const ROW_OVERHEAD: u64 = 224;
 
 /// Keys with their values, in order.
 pub(crate) type Rows<'a> = Box<dyn Iterator<Item = (Bytes, Bytes)> + 'a>;

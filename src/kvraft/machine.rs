@@ -11,7 +11,7 @@ mod txn;
 
 pub(crate) use expiry::ClockStatus;
 
-use super::change_log::ChangeLog;
+use super::change_log::{ChangeLog, KindRef};
 use super::operation::{Expect, KvAnswer, KvCommand, KvQuery, KvReply, MAX_VALUE, page_limits};
 use crate::engine::stream;
 use crate::engine::table::{AnyTable, RowValue, Table};
@@ -23,7 +23,7 @@ use crate::rsm::machine::{Malformed, StateMachine, TooLarge};
 use crate::rsm::snapshot_codec as codec;
 use bytes::Bytes;
 use expiry::{Deadline, Deadlines};
-use kvapi::{ChangeKind, Ttl};
+use kvapi::Ttl;
 use labrpc::{Index, Tuning};
 use serde::{Deserialize, Serialize};
 use slot::Slot;
@@ -145,12 +145,12 @@ impl Kv {
     }
 
     /// Edits a key as one change of the store. Returns the version of the key.
-    fn change(&mut self, key: &Bytes, kind: ChangeKind, edit: impl FnOnce(&mut Slot)) -> u64 {
+    fn change(&mut self, key: &Bytes, kind: KindRef<'_>, edit: impl FnOnce(&mut Slot)) -> u64 {
         let revision = self.changes.revision() + 1;
         let version = self.edit(key, |slot| {
             edit(slot);
             slot.revision = revision;
-            if kind != ChangeKind::Touch {
+            if kind != KindRef::Touch {
                 (slot.version, slot.value_revision) = (slot.version + 1, revision);
             }
         });
@@ -160,7 +160,7 @@ impl Kv {
 
     fn set(&mut self, key: &Bytes, value: &Bytes, flags: u32, ttl: Ttl) -> u64 {
         let deadline = self.deadline(key, ttl);
-        self.change(key, ChangeKind::Put(value.clone()), |slot| {
+        self.change(key, KindRef::Put(value), |slot| {
             slot.replace(value);
             (slot.flags, slot.deadline) = (flags, deadline);
         })
@@ -175,7 +175,7 @@ impl Kv {
     }
 
     fn append(&mut self, key: &Bytes, more: &Bytes) -> u64 {
-        let version = self.change(key, ChangeKind::Append(more.clone()), |slot| slot.append(more));
+        let version = self.change(key, KindRef::Append(more), |slot| slot.append(more));
         if bug!(self, AppendDropsFlags) {
             self.edit(key, |slot| slot.flags = 0);
         }
@@ -183,7 +183,7 @@ impl Kv {
     }
 
     fn prepend(&mut self, key: &Bytes, more: &Bytes) {
-        self.change(key, ChangeKind::Prepend(more.clone()), |slot| {
+        self.change(key, KindRef::Prepend(more), |slot| {
             slot.replace(&[more, slot.value()].concat());
         });
     }
@@ -192,18 +192,18 @@ impl Kv {
         let Some(slot) = self.slot(key) else { return };
         if ttl != Ttl::Keep && (ttl, slot.deadline) != (Ttl::Never, None) {
             let deadline = self.deadline(key, ttl);
-            self.change(key, ChangeKind::Touch, |slot| slot.deadline = deadline);
+            self.change(key, KindRef::Touch, |slot| slot.deadline = deadline);
         }
     }
 
     /// Removes a key. Returns whether the key existed.
-    fn remove(&mut self, key: &Bytes, kind: ChangeKind) -> bool {
+    fn remove(&mut self, key: &Bytes, kind: KindRef<'_>) -> bool {
         let Some(slot) = self.map.remove(key) else { return false };
         self.totals.count(-1, key, &slot);
         if let Some(deadline) = slot.deadline {
             self.deadlines.remove(deadline, key);
         }
-        if bug!(self, ExpiredKeyResurrects) && kind == ChangeKind::Expire {
+        if bug!(self, ExpiredKeyResurrects) && kind == KindRef::Expire {
             let mut slot = slot;
             (slot.version, slot.deadline) = (0, None);
             self.map.insert(key.clone(), slot);
@@ -267,6 +267,11 @@ impl Kv {
         self.changes.save(bytes);
     }
 
+    /// About the bytes that [`Kv::save`] appends.
+    pub(crate) fn saved_size(&self) -> usize {
+        self.changes.saved_size()
+    }
+
     /// Reads into an empty store what [`Kv::save`] has appended.
     pub(crate) fn load(mut self, mut bytes: &[u8]) -> Result<Kv, Malformed> {
         let first;
@@ -304,7 +309,7 @@ impl Kv {
 
     /// Adds a key that another store has written `version` times. Watchers see no change.
     pub(crate) fn import(&mut self, key: &Bytes, value: &[u8], version: u64) {
-        self.changes.record(key, version, ChangeKind::Touch, 0);
+        self.changes.record(key, version, KindRef::Touch, 0);
         let revision = self.changes.revision();
         self.edit(key, |slot| {
             slot.replace(value);
@@ -353,7 +358,7 @@ impl StateMachine for Kv {
                 size => KvReply::TooLarge(TooLarge { size: size as u64, limit: MAX_VALUE as u64 }),
             },
             KvCommand::Delete { key } => {
-                KvReply::Deleted { existed: self.remove(key, ChangeKind::Delete) }
+                KvReply::Deleted { existed: self.remove(key, KindRef::Delete) }
             }
             KvCommand::Cas { key, expect, value } => self.cas(key, expect, value),
             KvCommand::Batch(batch) => KvReply::Batch(self.execute_batch(batch)),

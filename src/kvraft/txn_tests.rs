@@ -209,7 +209,9 @@ fn a_page_of_changes_is_full_at_exactly_its_limit_of_bytes() {
 #[test]
 fn a_limit_of_zero_removes_the_changes_that_an_earlier_limit_has_kept() {
     let mut log = ChangeLog::default();
-    [1_000, 0].into_iter().for_each(|limit| log.record(&"a".into(), 1, ChangeKind::Touch, limit));
+    [1_000, 0]
+        .into_iter()
+        .for_each(|limit| log.record(&"a".into(), 1, super::change_log::KindRef::Touch, limit));
     assert_eq!(log.page(b"", 1, &Default::default()), ChangePage::Compacted { oldest: 2 });
 }
 

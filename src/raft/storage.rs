@@ -81,7 +81,9 @@ fn push(records: &mut Records, record: &impl Serialize) {
 /// entries and snapshots that may belong to it. Otherwise a server could restart in an older term
 /// than that of its last entry.
 pub fn records(write: &Write) -> Records {
-    let mut records = Records::default();
+    let entries = write.log.as_ref().map_or(&[][..], |log| &log.entries);
+    let bytes = entries.iter().map(|entry| entry.payload.size() + 24).sum();
+    let mut records = Records::with_capacity(entries.len() + 1, bytes);
     let mut add = |record: RecordRef<'_>| push(&mut records, &record);
     if let Some(hard_state) = write.hard_state {
         add(Record::HardState(hard_state));

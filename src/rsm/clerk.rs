@@ -116,6 +116,8 @@ pub struct ServiceClerk<M: StateMachine> {
     replica: NodeId,
     /// The number of these queries.
     replica_queries: u32,
+    /// The size of the last request, as a guess for the next one.
+    last_size: usize,
     /// The session; `None` before the first command, and after the session was evicted.
     session: Option<SessionId>,
     /// Serial number of the last command.
@@ -145,6 +147,7 @@ impl<M: StateMachine> ServiceClerk<M> {
             shared_servers,
             replica: servers[0],
             replica_queries: 0,
+            last_size: 0,
             servers,
             kinds,
             config,
@@ -290,18 +293,18 @@ impl<M: StateMachine> ServiceClerk<M> {
     /// # Errors
     /// If the deadline passes first: [`Failure::Unknown`], or [`Failure::Unavailable`] if nothing
     /// was sent.
-    pub(crate) fn request(
+    pub(crate) async fn request(
         &mut self,
         request: Request<M::Command, M::Query>,
         deadline: Time,
-    ) -> impl Future<Output = Result<FinalResponse<M>, Failure>> {
-        self.request_with_overtime(request, deadline, deadline)
+    ) -> Result<FinalResponse<M>, Failure> {
+        self.request_with_overtime(&request, deadline, deadline).await
     }
 
     /// Like [`ServiceClerk::request`], but an attempt that makes progress may last until `end`.
     pub(crate) async fn request_with_overtime(
         &mut self,
-        request: Request<M::Command, M::Query>,
+        request: &Request<M::Command, M::Query>,
         deadline: Time,
         end: Time,
     ) -> Result<FinalResponse<M>, Failure> {
@@ -311,7 +314,7 @@ impl<M: StateMachine> ServiceClerk<M> {
         let leader = self.presumed_leader();
         self.select_replica();
         let first_attempt = deadline.min(self.env.now() + self.config.attempt_timeout);
-        let response = self.send(request.clone(), first_attempt, end).await;
+        let response = self.send(request, first_attempt, end).await;
         self.replica = self.presumed_leader();
         self.presume_leader(leader);
         // If the replica does not answer, the leader probably does.
@@ -337,12 +340,13 @@ impl<M: StateMachine> ServiceClerk<M> {
     /// As for [`ServiceClerk::request`].
     async fn send(
         &mut self,
-        request: Request<M::Command, M::Query>,
+        request: &Request<M::Command, M::Query>,
         deadline: Time,
         end: Time,
     ) -> Result<FinalResponse<M>, Failure> {
-        let kind = self.kinds.for_request(&request);
-        let body = encoded(&request);
+        let kind = self.kinds.for_request(request);
+        let body = encoded(request, self.last_size + self.last_size / 2);
+        self.last_size = body.len().min(64 << 10);
         let is_large =
             body.len() as u64 >= LARGE_MESSAGE && !matches!(request, Request::ReplicaQuery { .. });
         // After the first attempt the outcome is unknown, even if all servers reject the request:
@@ -359,12 +363,12 @@ impl<M: StateMachine> ServiceClerk<M> {
             }
             let until = deadline.min(now + self.config.attempt_timeout);
             self.refresh_servers();
-            let body = match &request {
-                &Request::Operate { session, ref command, .. }
+            let body = match *request {
+                Request::Operate { session, ref command, .. }
                     if bug!(self, RetryNewSeq) && was_sent =>
                 {
                     self.seq += 1;
-                    encoded::<_, M::Query>(&Request::Operate { session, seq: self.seq, command })
+                    encoded::<_, M::Query>(&Request::Operate { session, seq: self.seq, command }, 0)
                 }
                 _ => body.clone(),
             };
@@ -424,6 +428,11 @@ impl<M: StateMachine> ServiceClerk<M> {
     }
 }
 
-fn encoded<C: serde::Serialize, Q: serde::Serialize>(request: &Request<C, Q>) -> Bytes {
-    labgob::encode(request).expect("its size was checked").into()
+fn encoded<C: serde::Serialize, Q: serde::Serialize>(
+    request: &Request<C, Q>,
+    room: usize,
+) -> Bytes {
+    let mut bytes = Vec::with_capacity(room.max(64));
+    labgob::encode_into(&mut bytes, request).expect("its size was checked");
+    bytes.into()
 }

@@ -30,7 +30,7 @@ pub enum EngineKind {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct EngineConfig {
     pub kind: EngineKind,
-    /// The size of the page cache of [`EngineKind::Disk`].
+    /// The size of the cache for the index of [`EngineKind::Disk`].
     pub cache_bytes: u64,
     /// With [`EngineKind::Disk`], a checkpoint begins when the changes since the last one take this
     /// much memory. If the last one is still being committed, the server stops applying entries
@@ -42,11 +42,9 @@ pub struct EngineConfig {
 }
 
 impl EngineConfig {
-    /// A server that receives a snapshot commits it in parts of this size. The new engine has a
-    /// cache of `buffer_bytes`, and the pages of a commit must fit into half of that. Otherwise
-    /// `redb` writes them twice.
+    /// A server that receives a snapshot commits it in parts of this size.
     pub fn snapshot_batch_bytes(&self) -> u64 {
-        self.buffer_bytes / 4
+        self.buffer_bytes / 2
     }
 }
 
@@ -65,9 +63,10 @@ pub struct ServiceConfig {
     /// evict the same session.
     pub max_sessions: u64,
     /// Take a checkpoint when the log since the last one exceeds both this many bytes and what that
-    /// checkpoint had to write in any case: the whole state, or with [`EngineKind::Disk`] its head.
-    /// The amortized cost per command is then constant, whatever the size of the log or the state
-    /// (thesis 5.1.2). `None`: the size of the log causes no checkpoints.
+    /// checkpoint had to encode in any case: the whole state, or with [`EngineKind::Disk`] its
+    /// head. The amortized cost per command is then constant, whatever the size of the log or the
+    /// state (thesis 5.1.2). A large state in memory waits for up to 48 MiB more. `None`: the size
+    /// of the log causes no checkpoints.
     pub snapshot_after: Option<u64>,
     pub engine: EngineConfig,
     pub reads: Reads,

@@ -94,6 +94,23 @@ impl AppendableDigest {
         powers
     };
 
+    /// Longer strings take steps of this size, with vector instructions.
+    const BLOCK: usize = 128;
+
+    /// The powers for a block, each as four signed digits of 16 bits; and `BASE^BLOCK`.
+    const DIGITS: ([[i16; AppendableDigest::BLOCK]; 4], u64) = {
+        let (mut digits, mut power, mut done) = ([[0; Self::BLOCK]; 4], 1, 0);
+        while done < Self::BLOCK {
+            let (mut rest, mut digit) = (power as i64, 0);
+            while digit < 4 {
+                digits[digit][Self::BLOCK - 1 - done] = rest as i16;
+                (rest, digit) = ((rest - rest as i16 as i64) >> 16, digit + 1);
+            }
+            (power, done) = (Self::reduce(power as u128 * Self::BASE as u128), done + 1);
+        }
+        (digits, power)
+    };
+
     pub fn of(bytes: &[u8]) -> AppendableDigest {
         let mut digest = AppendableDigest::default();
         digest.append(bytes);
@@ -101,6 +118,13 @@ impl AppendableDigest {
     }
 
     pub fn append(&mut self, bytes: &[u8]) {
+        let (blocks, bytes) = bytes.as_chunks::<{ AppendableDigest::BLOCK }>();
+        for block in blocks {
+            let (digits, highest) = &AppendableDigest::DIGITS;
+            let sums = dot_products(block, digits);
+            let sum = sums.iter().rfold(0, |sum, digit| (sum << 16) + i128::from(*digit));
+            self.0 = Self::reduce(u128::from(self.0) * u128::from(*highest) + sum as u128);
+        }
         let (steps, rest) = bytes.as_chunks::<{ AppendableDigest::STEP }>();
         for step in steps {
             let [highest, powers @ ..] = AppendableDigest::POWERS;
@@ -129,6 +153,18 @@ impl AppendableDigest {
     pub fn value(self) -> u64 {
         self.0
     }
+}
+
+/// Multiplies the bytes of a block, each plus 1, with four lists of digits. Inlined, this loop
+/// would be unrolled instead of vectorized.
+#[inline(never)]
+fn dot_products(block: &[u8], digits: &[[i16; AppendableDigest::BLOCK]; 4]) -> [i32; 4] {
+    let [mut a, mut b, mut c, mut d] = [0; 4];
+    for at in 0..block.len().min(AppendableDigest::BLOCK) {
+        let term = |digit: usize| (i32::from(block[at]) + 1) * i32::from(digits[digit][at]);
+        (a, b, c, d) = (a + term(0), b + term(1), c + term(2), d + term(3));
+    }
+    [a, b, c, d]
 }
 
 #[cfg(test)]

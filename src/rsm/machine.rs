@@ -115,6 +115,11 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
     /// Encodes the whole state, except for the rows of its [tables](StateMachine::visit_tables).
     fn snapshot(&self) -> Vec<u8>;
 
+    /// Appends [`StateMachine::snapshot`]. A large state can save a copy by overriding this.
+    fn append_snapshot(&self, bytes: &mut Vec<u8>) {
+        bytes.extend_from_slice(&self.snapshot());
+    }
+
     /// Decodes a state that [`StateMachine::snapshot`] encoded. Its tables get their rows
     /// afterwards.
     ///

@@ -17,6 +17,8 @@ use std::sync::Arc;
 
 /// The version of the snapshot format, stored in the first byte of the head.
 const FORMAT: u8 = 4;
+/// The first byte of an encoded [`LogCommand::Sessionless`].
+pub(super) const SESSIONLESS: u8 = 3;
 
 /// The content of a log entry that the service has created.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -206,10 +208,15 @@ impl<M: StateMachine> Replica<M> {
     /// Moves all changes since the last call into a batch for the engine. `term` is the term of the
     /// last applied entry. The state reads them from the batch until [`Replica::attach`].
     pub fn take_batch(&mut self, term: Term) -> Arc<Batch> {
+        self.take_batch_reusing(term, Vec::new())
+    }
+
+    /// Like [`Replica::take_batch`], and encodes the head into this buffer.
+    pub(super) fn take_batch_reusing(&mut self, term: Term, buffer: Vec<u8>) -> Arc<Batch> {
         let label = Label { index: self.applied, term, received: None };
         let dropped =
             if bug!(self, DroppedTableStays) { Vec::new() } else { self.dropped_tables() };
-        let mut batch = Batch { label, head: Some(self.head()), dropped, ..Batch::default() };
+        let mut batch = Batch { label, head: Some(self.head(buffer)), dropped, ..Batch::default() };
         self.machine.visit_tables(&mut |table| table.move_changes(&mut batch));
         let batch = Arc::new(batch);
         if !bug!(self, ReadsMissOpenBatch) {
@@ -231,12 +238,11 @@ impl<M: StateMachine> Replica<M> {
     }
 
     /// Encodes the state without the rows of its tables.
-    fn head(&self) -> Bytes {
-        let mut header = vec![FORMAT, M::TAG];
-        self.sessions.save(&mut header);
-        // The state can be large, and a second buffer would cost more than moving it.
-        let mut bytes = self.machine.snapshot();
-        bytes.splice(..0, header);
+    fn head(&self, mut bytes: Vec<u8>) -> Bytes {
+        bytes.clear();
+        bytes.extend([FORMAT, M::TAG]);
+        self.sessions.save(&mut bytes);
+        self.machine.append_snapshot(&mut bytes);
         bytes.into()
     }
 
@@ -281,7 +287,7 @@ impl<M: StateMachine> Replica<M> {
             rows.extend(table.encoded(Bound::Unbounded).map(|(key, row)| (table.id(), key, row)));
         });
         rows.sort_unstable();
-        Encoder::new(self.head()).read((0, u64::MAX), |_, _| rows.into_iter()).0.into()
+        Encoder::new(self.head(Vec::new())).read((0, u64::MAX), |_, _| rows.into_iter()).0.into()
     }
 
     /// Decodes a snapshot that was taken at `index`, and verifies all its rows.

@@ -25,7 +25,7 @@ use super::message::{Request, Response};
 use super::observation::{Observation, Observer};
 use super::pending_replies::{OperationKey, PendingReplies};
 use super::reconciler::{ERROR_BACKOFF, Reconciler};
-use super::replica::{LogCommand, Replica};
+use super::replica::{LogCommand, Replica, SESSIONLESS};
 use super::sessions::ApplyOutcome;
 use super::storage::Storage;
 use crate::engine::EngineError;
@@ -39,6 +39,9 @@ use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::task::{Context, Poll};
+
+/// The bytes of entries that a server applies in far less than a heartbeat.
+const QUICK_BYTES: usize = 1 << 20;
 
 /// The settings of one server of a service.
 pub trait ServerConfig {
@@ -101,7 +104,6 @@ impl Server {
             reconciler,
             reconciler_in_log: 0,
             reconciler_backoff: None,
-            scratch: Vec::new(),
         };
         Box::new(driver).spawn(&env);
         Ok(Server { node, storage })
@@ -166,8 +168,6 @@ struct Driver<M: StateMachine> {
     reconciler_in_log: usize,
     /// Set after Raft rejected a command of the reconciler.
     reconciler_backoff: Option<Sleep>,
-    /// The buffer in which commands are encoded.
-    scratch: Vec<u8>,
 }
 
 impl<M: StateMachine> Driver<M> {
@@ -220,8 +220,12 @@ impl<M: StateMachine> Driver<M> {
                     self.respond(&request, Response::Malformed)
                 }
                 Ok(Request::Register { nonce }) => {
-                    let command = LogCommand::Register { capacity: self.config.max_sessions };
-                    self.submit(OperationKey::Register(request.from, nonce), request, command);
+                    let command = LogCommand::<()>::Register { capacity: self.config.max_sessions };
+                    self.submit(
+                        OperationKey::Register(request.from, nonce),
+                        request,
+                        encoded(&command),
+                    );
                 }
                 Ok(Request::Operate { command, .. }) if M::is_internal(&command) => {
                     self.respond(&request, Response::Malformed)
@@ -237,8 +241,10 @@ impl<M: StateMachine> Driver<M> {
                         }
                         self.respond(&request, self.response(&outcome));
                     } else {
-                        let key = OperationKey::Operate(session, seq);
-                        self.submit(key, request, LogCommand::Operate { session, seq, command });
+                        // Such a request has the encoding of its `LogCommand`. The log gets a copy,
+                        // because the body keeps the whole buffer of its connection.
+                        let command = Bytes::copy_from_slice(&request.body);
+                        self.submit(OperationKey::Operate(session, seq), request, command);
                     }
                 }
                 Ok(Request::ApplyIdempotent(command)) => self.submit_idempotent(request, command),
@@ -279,27 +285,22 @@ impl<M: StateMachine> Driver<M> {
             // Equal idempotent commands share one log entry, whichever clients sent them.
             let bytes = labgob::encode(&command).expect("the command was decoded from a request");
             let key = OperationKey::Idempotent(digest::of(&bytes));
-            self.submit(key, request, LogCommand::Sessionless(command));
+            self.submit(key, request, encoded(&LogCommand::Sessionless(command)));
         }
     }
 
     /// Proposes a client's command, unless an earlier try is still in flight.
-    fn submit(
-        &mut self,
-        key: OperationKey,
-        request: labrpc::Request,
-        command: LogCommand<M::Command>,
-    ) {
+    fn submit(&mut self, key: OperationKey, request: labrpc::Request, command: Bytes) {
         if self.pending_replies.add(key, request) || bug!(self, EachRetryIsLogged) {
-            self.propose(command, Waiter::Client(key));
+            self.propose_encoded(command, Waiter::Client(key));
         }
     }
 
     fn propose(&mut self, command: LogCommand<M::Command>, waiter: Waiter<M>) {
-        // The log keeps the command, so it must not take the spare capacity of a growing buffer.
-        self.scratch.clear();
-        labgob::encode_into(&mut self.scratch, &command).expect("its size was checked");
-        let command = Bytes::copy_from_slice(&self.scratch);
+        self.propose_encoded(encoded(&command), waiter);
+    }
+
+    fn propose_encoded(&mut self, command: Bytes, waiter: Waiter<M>) {
         if bug!(self, AckOnAppend)
             && let (Waiter::Client(key), (_, true)) = (&waiter, self.node.state())
             && self.proposals.is_empty()
@@ -367,15 +368,23 @@ impl<M: StateMachine> Driver<M> {
     // --- the log
 
     fn poll_deliveries(&mut self, context: &mut Context<'_>) -> Result<bool, EngineError> {
-        let before = self.replica.applied();
+        let (before, mut bytes) = (self.replica.applied(), 0);
         while !self.node.has_no_delivery()
             && self.has_room_for_changes()
             && let Poll::Ready(delivery) = self.node.poll_deliver(context)
         {
             match delivery {
-                Delivery::Entry(entry) => self.apply(entry)?,
+                Delivery::Entry(entry) => {
+                    bytes += entry.payload.size();
+                    // One tick can let any number of keys expire.
+                    if bytes > QUICK_BYTES || is_sessionless(&entry.payload) {
+                        self.env.clone().run_long(|| self.apply(entry))?;
+                    } else {
+                        self.apply(entry)?;
+                    }
+                }
                 Delivery::Snapshot { meta, .. } => {
-                    self.restore(meta.last)?;
+                    self.env.clone().run_long(|| self.restore(meta.last))?;
                     self.reply_up_to(meta.last.index, |_| false, &ApplyOutcome::Nothing);
                 }
             }
@@ -420,7 +429,7 @@ impl<M: StateMachine> Driver<M> {
     }
 
     fn observe_refusal(&mut self, command: &LogCommand<M::Command>) {
-        let command = Bytes::from(labgob::encode(command).expect("it was decoded from a request"));
+        let command = encoded(command);
         self.observe(|replica| Observation::Refused {
             index: replica.applied(),
             request: &command,
@@ -508,15 +517,18 @@ impl<M: StateMachine> Driver<M> {
         }
     }
 
-    fn response(&self, outcome: &ApplyOutcome<M::Reply>) -> Response<M::Reply, M::Answer> {
+    fn response<'a>(
+        &self,
+        outcome: &'a ApplyOutcome<M::Reply>,
+    ) -> Response<&'a M::Reply, M::Answer> {
         match outcome {
             ApplyOutcome::Registered(session) => Response::Registered(*session),
             ApplyOutcome::Executed(index, reply)
             | ApplyOutcome::Repeated(index, reply)
             | ApplyOutcome::SessionlessDone(index, reply) => {
-                Response::Done { index: *index, reply: reply.clone() }
+                Response::Done { index: *index, reply }
             }
-            ApplyOutcome::Refused(reply) => Response::RefusedByState(reply.clone()),
+            ApplyOutcome::Refused(reply) => Response::RefusedByState(reply),
             ApplyOutcome::Expired => Response::Expired,
             ApplyOutcome::Stale => Response::Stale,
             ApplyOutcome::Nothing => Response::Unknown(self.leader()),
@@ -529,14 +541,14 @@ impl<M: StateMachine> Driver<M> {
     }
 
     /// Sends the response to every request that waits for the operation.
-    fn reply(&mut self, key: OperationKey, response: &Response<M::Reply, M::Answer>) {
+    fn reply(&mut self, key: OperationKey, response: &Response<&M::Reply, M::Answer>) {
         for request in self.pending_replies.take(key) {
             self.respond(&request, response.clone());
         }
     }
 
     #[track_caller]
-    fn respond(&self, request: &labrpc::Request, response: Response<M::Reply, M::Answer>) {
+    fn respond(&self, request: &labrpc::Request, response: Response<&M::Reply, M::Answer>) {
         // After a failed read, the response may be wrong. The server is about to stop.
         if self.replica.view().check().is_err() {
             return;
@@ -558,4 +570,23 @@ fn rejection<R, A>(error: ProposeError) -> Response<R, A> {
             Response::Busy
         }
     }
+}
+
+fn is_sessionless(payload: &Payload) -> bool {
+    let Payload::Command(command) = payload else { return false };
+    command.first() == Some(&SESSIONLESS)
+}
+
+/// The log keeps the result, so it has no spare capacity.
+fn encoded(command: &LogCommand<impl serde::Serialize>) -> Bytes {
+    Bytes::copy_from_slice(&labgob::encode(command).expect("its size was checked"))
+}
+
+#[cfg(test)]
+#[test]
+fn the_driver_can_rely_on_the_encodings_of_commands() {
+    let (session, seq, command) = (super::sessions::SessionId(300), 7, "put");
+    let request = labgob::encode(&Request::<_, ()>::Operate { session, seq, command }).unwrap();
+    assert_eq!(encoded(&LogCommand::Operate { session, seq, command }), request);
+    assert!(is_sessionless(&Payload::Command(encoded(&LogCommand::Sessionless(command)))));
 }

@@ -39,6 +39,9 @@ struct Session<R> {
     seq: u64,
     /// The log index at which the last operation was executed, and its reply.
     last: Option<(Index, R)>,
+    /// Its part of [`Sessions::digest`].
+    #[serde(skip)]
+    counted: u64,
 }
 
 impl<R: Hash> Session<R> {
@@ -148,12 +151,12 @@ impl<R: Clone + Hash + Serialize + DeserializeOwned> Sessions<R> {
     /// Adds a session that was registered in another log. If there are more than `capacity`
     /// sessions, evicts those with the smallest ids, but not the new one.
     pub fn insert(&mut self, id: SessionId, capacity: u64) {
-        self.put(id, Session { seq: 0, last: None });
+        self.put(id, Session { seq: 0, last: None, counted: 0 });
         while self.table.len() as u64 > capacity.max(1)
             && let Some(oldest) = self.table.keys().copied().find(|other| *other != id)
             && let Some(session) = self.table.remove(&oldest)
         {
-            self.sum = self.sum.wrapping_sub(session.digest(oldest));
+            self.sum = self.sum.wrapping_sub(session.counted);
             self.watermark = self.watermark.max(oldest);
             self.evicted.push(oldest);
         }
@@ -164,10 +167,11 @@ impl<R: Clone + Hash + Serialize + DeserializeOwned> Sessions<R> {
         std::mem::take(&mut self.evicted)
     }
 
-    fn put(&mut self, id: SessionId, session: Session<R>) {
-        self.sum = self.sum.wrapping_add(session.digest(id));
+    fn put(&mut self, id: SessionId, mut session: Session<R>) {
+        session.counted = session.digest(id);
+        self.sum = self.sum.wrapping_add(session.counted);
         if let Some(before) = self.table.insert(id, session) {
-            self.sum = self.sum.wrapping_sub(before.digest(id));
+            self.sum = self.sum.wrapping_sub(before.counted);
         }
     }
 
@@ -199,7 +203,7 @@ impl<R: Clone + Hash + Serialize + DeserializeOwned> Sessions<R> {
     /// operation. Has no effect if the session was evicted.
     pub fn record(&mut self, index: Index, id: SessionId, seq: u64, reply: R) {
         if self.table.contains_key(&id) {
-            self.put(id, Session { seq, last: Some((index, reply)) });
+            self.put(id, Session { seq, last: Some((index, reply)), counted: 0 });
         }
     }
 
@@ -213,7 +217,7 @@ impl<R: Clone + Hash + Serialize + DeserializeOwned> Sessions<R> {
         codec::put(bytes, &(self.watermark, self.table.len() as u64));
         for (id, session) in &self.table {
             let session = if bug!(self, DedupNotInSnapshot) {
-                &Session { seq: 0, last: None }
+                &Session { seq: 0, last: None, counted: 0 }
             } else {
                 session
             };

@@ -371,7 +371,7 @@ impl Clerk {
                 // Do not wait for a dead group until the deadline: another group may own the shard
                 // by now.
                 let until = deadline.min(now + policy.attempt_timeout * servers + policy.backoff);
-                let answer = clerk.request_with_overtime(request.clone(), until, end).await;
+                let answer = clerk.request_with_overtime(request, until, end).await;
                 if let Some(failure) = answer
                     .as_ref()
                     .ok()

@@ -479,28 +479,34 @@ impl StateMachine for ShardKv {
 
     fn snapshot(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
-        codec::put(&mut bytes, &self.current);
-        codec::put(&mut bytes, self.unassigned.rows());
-        codec::put(&mut bytes, &(self.awaiting_delete.rows().len() as u64));
+        self.append_snapshot(&mut bytes);
+        bytes
+    }
+
+    fn append_snapshot(&self, bytes: &mut Vec<u8>) {
+        let size: usize = self.owned().map(|(_, shard)| shard.kv.saved_size()).sum();
+        bytes.reserve(size + size / 16);
+        codec::put(bytes, &self.current);
+        codec::put(bytes, self.unassigned.rows());
+        codec::put(bytes, &(self.awaiting_delete.rows().len() as u64));
         for (key, source) in self.awaiting_delete.rows() {
-            codec::put(&mut bytes, &(key, source));
+            codec::put(bytes, &(key, source));
         }
         let counts =
             [self.owned.rows().len(), self.incoming.rows().len(), self.frozen.rows().len()];
-        codec::put(&mut bytes, &counts.map(|count| count as u64));
+        codec::put(bytes, &counts.map(|count| count as u64));
         for (shard, owned) in self.owned.rows() {
-            codec::put(&mut bytes, shard);
-            owned.put(&mut bytes);
+            codec::put(bytes, shard);
+            owned.put(bytes);
         }
         for (shard, incoming) in self.incoming.rows() {
-            codec::put(&mut bytes, shard);
-            incoming.put(&mut bytes);
+            codec::put(bytes, shard);
+            incoming.put(bytes);
         }
         for (key, frozen) in self.frozen.rows() {
-            codec::put(&mut bytes, &(key, frozen.to));
-            frozen.content.put(&mut bytes);
+            codec::put(bytes, &(key, frozen.to));
+            frozen.content.put(bytes);
         }
-        bytes
     }
 
     fn restore(settings: &GroupSettings, mut bytes: &[u8]) -> Result<ShardKv, Malformed> {

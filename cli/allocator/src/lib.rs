@@ -137,5 +137,8 @@ pub fn make_compact() -> std::io::Result<()> {
     }
     let mut again = process::Command::new(env::current_exe()?);
     again.args(env::args_os().skip(1)).env(choice, "system").env(HEAPS, "1");
+    // A block of this size gets its own mapping. In the heap, freed heads would leave large holes.
+    let large = (4 << 20).to_string();
+    again.env("MALLOC_MMAP_THRESHOLD_", &large).env("MALLOC_TRIM_THRESHOLD_", &large);
     Err(again.exec())
 }

@@ -8,7 +8,7 @@ use super::tls_args::TlsArgs;
 use super::{CliError, CliResult, block_on, print};
 use bytesize::ByteSize;
 use clap::{Parser, Subcommand};
-use server::{ClusterConfig, ConfigError, node};
+use server::{ClusterConfig, ConfigError, NodeConfig, node};
 use std::path::PathBuf;
 use tokio::runtime::Builder;
 use tracing_subscriber::filter::Targets;
@@ -127,9 +127,19 @@ fn run(start: &Start) -> CliResult {
         tracing::warn!("cannot change the allocator, so the node may exceed `memory`: {error}");
     }
     let (bug, events) = (start.planted_bug(), start.events.as_deref());
-    foreground::run(Builder::new_multi_thread().worker_threads(2), async |stop| {
-        node::run(&config, name, bug, events, stop).await
-    })
+    foreground::run(
+        Builder::new_multi_thread().worker_threads(workers(&config, this_node)),
+        async |stop| node::run(&config, name, bug, events, stop).await,
+    )
+}
+
+/// If the nodes of a machine outnumber its cores, a second worker only adds wake-ups. The disk
+/// engine needs it in any case, because its reads block one.
+fn workers(config: &ClusterConfig, this_node: &NodeConfig) -> usize {
+    let host = |node: &NodeConfig| node.address.rsplit_once(':').map(|it| it.0.to_owned());
+    let neighbours = config.nodes.values().filter(|node| host(node) == host(this_node)).count();
+    let is_crowded = std::thread::available_parallelism().is_ok_and(|it| it.get() < neighbours);
+    if is_crowded && config.storage.budget().is_none() { 1 } else { 2 }
 }
 
 impl Start {

@@ -113,3 +113,38 @@ fn promtool_accepts_the_alerts_and_the_expressions_of_the_dashboard() {
     }
     assert_accepted(promtool(&["check", "config", "prometheus.yml"], ""), "prometheus.yml");
 }
+
+#[test]
+fn the_file_of_a_serving_node_shrinks_after_deletes_and_after_its_shards_leave() {
+    let (mut sandbox, port) = (Sandbox::new("shrink"), free_http_ports());
+    let up = format!(
+        "cluster up --groups 2 --replicas 1 --shards 1 --engine disk --http {port} --dir data"
+    );
+    sandbox.start_cluster(&args(&up), "up");
+    let run = |command: &str| sandbox.run_ok(&args(&format!("{command} --dir data")));
+    let wait_for_sizes = |holds: &dyn Fn(f64, f64) -> bool| {
+        wait_until("the engine has the expected size", || {
+            let text = metrics(port + 2);
+            let [live, file] =
+                ["live", "file"].map(|it| total(&text, &format!("shardlab_engine_{it}_bytes"), ""));
+            (0.0 < live && live <= file && holds(live, file)).then_some(file)
+        })
+    };
+    run("cluster move 0 1");
+    run("bench --keys 400 --value-size 100000 --clients 4 --reads 100 --warm-up 0s --for 100ms");
+    let full = wait_for_sizes(&|live, _| live > 30e6);
+    let rows = run("kv scan");
+    let keys = rows.lines().map(|row| row.split('\t').next().unwrap());
+    let deleted = keys.zip(0..).filter(|(_, nth)| nth % 10 > 0);
+    let deletes = String::from_iter(deleted.map(|(key, _)| format!("delete {key}\n")));
+    assert!(
+        sandbox
+            .run_with_input(&args("kv shell --dir data --timeout 60s"), &deletes)
+            .status
+            .success()
+    );
+    wait_for_sizes(&|_, file| file < full / 3.0);
+    assert!(run("kv scan").lines().eq(rows.lines().step_by(10)));
+    run("cluster leave 1");
+    wait_for_sizes(&|live, file| live < 10e3 && file < 2e6);
+}

@@ -52,10 +52,10 @@ fn a_node_converts_its_files_and_repairs_its_engine_and_its_log_from_its_group()
         serde_json::from_str(&run(&sandbox, "cluster status g1-1 --json --dir data")).unwrap();
     assert!(status.to_string().contains("\"misses\":"), "{status}");
 
-    // Damages every page of rows, but neither the header nor the checksums.
+    // Damages every block of records, but not the header.
     let file = find_file(&sandbox, "g1-1", "state-");
     let mut content = fs::read(&file).unwrap();
-    content.iter_mut().skip(3 << 12).step_by(1 << 12).for_each(|byte| *byte ^= 1);
+    content.iter_mut().skip(2 << 12).step_by(1 << 12).for_each(|byte| *byte ^= 1);
     fs::write(&file, content).unwrap();
     let (code, error) = sandbox.run_err(&args("node scrub g1-1 --dir data"));
     assert!(code == 1 && error.contains("wrong checksum; restart the node"), "{error}");

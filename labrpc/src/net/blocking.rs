@@ -14,8 +14,18 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
+use tokio::runtime::RuntimeFlavor;
 
 impl NetEnv {
+    pub fn run_long<T>(&self, job: impl FnOnce() -> T) -> T {
+        let has_threads = self.runtime.runtime_flavor() == RuntimeFlavor::MultiThread;
+        if has_threads && self.runtime.metrics().num_workers() == 1 {
+            tokio::task::block_in_place(job)
+        } else {
+            job()
+        }
+    }
+
     pub async fn run_blocking<T: Send + 'static>(
         &self,
         job: impl FnOnce() -> T + Send + 'static,

@@ -47,7 +47,7 @@ pub(crate) struct Counts {
 }
 
 /// Whether the persister appends records to this file. The draft of a new log has another ending.
-fn is_log(file: &str) -> bool {
+pub(super) fn is_log(file: &str) -> bool {
     file.starts_with("log-") && !file.ends_with(".tmp")
 }
 
@@ -82,6 +82,7 @@ pub(crate) struct DiskThread {
     /// Closed when the thread has ended and released the directory.
     ended: tokio::sync::Mutex<Option<oneshot::Receiver<()>>>,
     pub counts: Arc<Counts>,
+    pub preallocates_log: Arc<AtomicBool>,
 }
 
 impl DiskThread {
@@ -93,6 +94,7 @@ impl DiskThread {
             is_over: Arc::default(),
             ended: tokio::sync::Mutex::new(None),
             counts: Arc::default(),
+            preallocates_log: Arc::default(),
         }
     }
 
@@ -102,13 +104,21 @@ impl DiskThread {
         let (end, ended) = oneshot::channel::<()>();
         let (is_over, counts) = (Arc::<AtomicBool>::default(), directory.counts.clone());
         let (over, path) = (is_over.clone(), Some(directory.path.clone()));
+        let preallocates_log = directory.preallocates_log.clone();
         std::thread::Builder::new().name(name).spawn(move || {
             serve(&incoming, &mut directory, &over);
             drop(directory);
             drop(end);
         })?;
         let ended = tokio::sync::Mutex::new(Some(ended));
-        Ok(DiskThread { requests: Mutex::new(Some(requests)), path, is_over, ended, counts })
+        Ok(DiskThread {
+            requests: Mutex::new(Some(requests)),
+            path,
+            is_over,
+            ended,
+            counts,
+            preallocates_log,
+        })
     }
 
     /// Discards all requests that have not started.

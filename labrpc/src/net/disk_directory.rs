@@ -4,7 +4,7 @@
 //! write back a page, it reports the error once and then marks the page clean. The next sync would
 //! succeed even though data was lost.
 
-use super::disk::Counts;
+use super::disk::{Counts, is_log};
 use super::latest_boots::LatestBoots;
 use crate::boots::{BootHistory, PeerBoots};
 use crate::disk_op::{DiskError, DiskOp};
@@ -17,7 +17,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 /// Locked by the process that uses the directory.
@@ -34,6 +34,8 @@ const PEERS_DRAFT: &str = "PEERS.draft";
 const PEERS_DAMAGED: &str = "PEERS.damaged";
 /// Names that a node must not use.
 const RESERVED: [&str; 6] = [LOCK, BOOTS, BOOTS_DRAFT, PEERS, PEERS_DRAFT, PEERS_DAMAGED];
+/// A log that has reached this size grows in steps of it, if it is preallocated.
+const PREALLOCATED: u64 = 512 << 10;
 
 /// Creates a directory and its missing parents. On return, all their names are durable: otherwise a
 /// power failure could remove the directory with all durable files in it.
@@ -78,6 +80,8 @@ pub(crate) struct Directory {
     /// The error of the first failed operation.
     failure: Option<DiskError>,
     pub counts: Arc<Counts>,
+    /// See [`super::Host::preallocate_log`].
+    pub preallocates_log: Arc<AtomicBool>,
 }
 
 impl Drop for Directory {
@@ -93,6 +97,22 @@ impl Drop for Directory {
 struct OpenFile {
     file: File,
     len: u64,
+    /// The file may have zeros from `len` up to here.
+    allocated: u64,
+}
+
+impl OpenFile {
+    /// Call this after a write of this size. For a large one, the zeros cost more than they save.
+    /// Returns the number of new zeros.
+    fn preallocate(&mut self, written: usize) -> u64 {
+        if self.len > self.allocated.max(PREALLOCATED) && (written as u64) < PREALLOCATED / 8 {
+            // On a full disk, the write that needs the room reports the error.
+            _ = self.file.write_all_at(&vec![0; PREALLOCATED as usize], self.len);
+            self.allocated = self.len + PREALLOCATED;
+            return PREALLOCATED;
+        }
+        0
+    }
 }
 
 impl Directory {
@@ -108,6 +128,7 @@ impl Directory {
             lock: None,
             failure: None,
             counts: Arc::default(),
+            preallocates_log: Arc::default(),
         })
     }
 
@@ -257,7 +278,7 @@ impl Directory {
             DiskOp::Truncate { file, len } => {
                 let open = self.file(file, false)?;
                 open.file.set_len(*len)?;
-                open.len = *len;
+                (open.len, open.allocated) = (*len, 0);
                 Ok(())
             }
             DiskOp::Rename { from, to } => {
@@ -290,11 +311,16 @@ impl Directory {
 
     /// Writes at an offset, or at the end of the file.
     fn write(&mut self, file: &str, offset: Option<u64>, bytes: &[u8]) -> io::Result<()> {
+        let preallocates = is_log(file) && self.preallocates_log.load(Ordering::Relaxed);
         let open = self.file(file, true)?;
         let offset = offset.unwrap_or(open.len);
         let start = Instant::now();
         open.file.write_all_at(bytes, offset)?;
         open.len = open.len.max(offset + bytes.len() as u64);
+        if preallocates {
+            let zeros = open.preallocate(bytes.len());
+            self.counts.bytes.fetch_add(zeros, Ordering::Relaxed);
+        }
         self.counts.record_write(file, bytes.len(), start.elapsed());
         Ok(())
     }
@@ -311,7 +337,7 @@ impl Directory {
                 .truncate(false)
                 .open(path)?;
             let len = file.metadata()?.len();
-            self.open.insert(name.into(), OpenFile { file, len });
+            self.open.insert(name.into(), OpenFile { file, len, allocated: 0 });
         }
         Ok(self.open.get_mut(name).expect("the file was opened above"))
     }

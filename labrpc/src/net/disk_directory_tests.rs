@@ -234,3 +234,21 @@ fn a_missing_file_is_an_error_that_does_not_stop_the_disk() {
     assert_eq!(directory.execute(DiskOp::Remove { file: "f".into() }), Err(missing));
     assert_eq!(directory.execute(append("f", b"x")), Ok(()));
 }
+
+#[test]
+fn a_preallocated_log_rarely_changes_its_length_and_recovers_all_records() {
+    let home = tempfile::tempdir().unwrap();
+    let mut directory = Directory::open(home.path()).unwrap();
+    directory.preallocates_log.store(true, Ordering::Relaxed);
+    let (mut tail, mut lengths) = (crate::wal::Tail::new(1), Vec::new());
+    for _ in 0..200 {
+        let mut frame = Vec::new();
+        tail.write_next(&mut frame, &[7; 10_000]);
+        tail.synced();
+        directory.execute(DiskOp::Append { file: "log-1".into(), bytes: frame.into() }).unwrap();
+        lengths.extend(directory.len("log-1").ok().filter(|len| *len > PREALLOCATED));
+    }
+    lengths.dedup();
+    let scan = crate::wal::scan(&directory.read("log-1").unwrap(), 1).unwrap();
+    assert_eq!((lengths.len(), scan.records.len(), scan.tail.end), (3, 200, tail.end));
+}

@@ -267,6 +267,13 @@ impl Host {
         self.env.identity.peers.fence().close();
     }
 
+    /// From now on, a busy log of the [persister](crate::persister) is extended with zeros ahead of
+    /// its records. A sync then writes no metadata, but the log costs twice the bytes. Readers of
+    /// the file see the zeros, which recovery drops like a torn write.
+    pub fn preallocate_log(&self) {
+        self.env.disk.preallocates_log.store(true, Ordering::Relaxed);
+    }
+
     /// Sends the messages for `peer`, a host of this process, directly to its queues, until
     /// [`Host::set_peer`] gives it an address. The peer checks no secret or certificate.
     pub fn link_to(&self, peer: &Host) {

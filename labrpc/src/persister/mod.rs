@@ -420,7 +420,10 @@ impl Persister {
 
     /// Encodes these records as the next frames of the log.
     fn frames<'a>(&mut self, records: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
-        let mut frames = Vec::with_capacity(256);
+        // Guesses that the records are like the first, so that the buffer rarely moves.
+        let mut records = records.peekable();
+        let first = wal::framed(records.peek().map_or(0, |it| it.len() + it.len() / 8));
+        let mut frames = Vec::with_capacity((first * records.size_hint().0).min(1 << 20));
         for record in records {
             self.tail.write_next(&mut frames, record);
             if bug!(self, EarlyMark) {

@@ -172,7 +172,7 @@ pub struct NodeCounters {
     pub disk_latencies: DiskLatencies,
     /// Counters of the Raft server.
     pub raft: Totals,
-    /// The page cache of the disk engine; all zeros with the memory engine.
+    /// The cache of the disk engine; all zeros with the memory engine.
     pub cache: CacheStats,
 }
 

@@ -11,15 +11,13 @@ use std::str::FromStr;
 const DEFAULT_MEMORY: ByteSize = ByteSize::mib(512);
 /// Below this, the parts that do not depend on the setting take most of the memory.
 const MIN_MEMORY: ByteSize = ByteSize::mib(64);
-/// About what a node uses for parts that do not depend on the setting.
-const FIXED_MEMORY: u64 = 64 << 20;
 /// The bytes per second at which a node sends snapshots and backups.
-const TRANSFER_RATE: u64 = 200_000_000;
+const TRANSFER_RATE: u64 = 500_000_000;
 /// The log that the memory engine keeps in memory: always, and for a follower that catches up.
 const RETAINED_LOG: u64 = 256 << 10;
 const TRANSFER_LOG: u64 = 8 << 20;
 /// The largest size of a chunk of a snapshot.
-const CHUNK: u64 = 256 << 10;
+const CHUNK: u64 = 1 << 20;
 /// The heartbeats for which a leader waits in the middle of a snapshot: 30 s, enough for a restart.
 const SNAPSHOT_PATIENCE: u32 = 300;
 
@@ -56,8 +54,8 @@ pub struct StorageConfig {
     /// The memory of a node with [`Engine::Disk`]. The default is 512 MiB.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory: Option<ByteSize>,
-    /// The part of that memory for the page cache. The default is a quarter of what exceeds 64 MiB,
-    /// and at least a sixteenth of the memory.
+    /// The part of that memory for the cache of the index. The default is a sixteenth of the
+    /// memory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cache: Option<ByteSize>,
     /// The size of a write buffer. Twice as much of the log stays for slow followers. The default
@@ -108,10 +106,7 @@ impl StorageConfig {
         (raft.retained_bytes, raft.transfer_log_bytes) = (RETAINED_LOG, Some(TRANSFER_LOG));
         (raft.snapshot_patience, raft.chunk) = (SNAPSHOT_PATIENCE, CHUNK);
         let Some(memory) = self.budget() else { return };
-        // The pages that a commit changes should fit into half of the cache. Otherwise `redb`
-        // writes some of them twice.
-        let spare = memory.saturating_sub(FIXED_MEMORY).max(memory / 4);
-        let cache_bytes = self.cache.map_or(spare / 4, |cache| cache.as_u64());
+        let cache_bytes = self.cache.map_or(memory / 16, |cache| cache.as_u64());
         let buffer_bytes = self.buffer.map_or(memory / 32, |buffer| buffer.as_u64());
         let kind = EngineKind::Disk;
         service.engine = EngineConfig { kind, cache_bytes, buffer_bytes, transfer_rate };

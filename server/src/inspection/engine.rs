@@ -13,7 +13,7 @@ use std::path::Path;
 const CACHE_BYTES: u64 = 16 << 20;
 
 /// The latest checkpoint in the file `name` of a disk. Its reads fail once a running node has
-/// committed another checkpoint, because the node can then reuse its pages.
+/// committed another checkpoint, because the node can then reuse or cut off its records.
 pub(super) fn open(disk: &Path, name: &str, owner: &str) -> Result<Checkpoint, EngineError> {
     let failed = DiskError::Failed(name.into());
     let file = File::open(disk.join(name)).map_err(|_| failed.clone())?;
@@ -25,8 +25,8 @@ pub(super) fn open(disk: &Path, name: &str, owner: &str) -> Result<Checkpoint, E
     };
     let opened_at = commit(&file);
     let read = move |offset: u64, buffer: &mut [u8]| match file.read_exact_at(buffer, offset) {
-        Ok(()) if commit(&file) == opened_at => Ok(true),
-        Ok(()) => Err(DiskError::Locked),
+        _ if commit(&file) != opened_at => Err(DiskError::Locked),
+        Ok(()) => Ok(true),
         Err(why) if why.kind() == ErrorKind::UnexpectedEof => Ok(false),
         _ => Err(failed.clone()),
     };

@@ -197,7 +197,10 @@ impl Inspection {
                 problems.push(DiskProblem::from(error));
                 None
             });
-            files.push(InspectedFile { name: name.clone(), bytes: bytes.len() as u64, valid });
+            // The zeros of a preallocated log are no unfinished write.
+            let used = valid.filter(|end| bytes[*end as usize..].iter().all(|byte| *byte == 0));
+            let bytes = used.unwrap_or(bytes.len() as u64);
+            files.push(InspectedFile { name: name.clone(), bytes, valid });
         }
         let mut report = |problem: DiskProblem| {
             if !problems.contains(&problem) {

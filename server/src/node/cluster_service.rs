@@ -143,6 +143,8 @@ impl NodeService for ClusterService<'_> {
         data_dir.record_identity()?;
         if node.role != NodeRole::Controller && cluster.storage.budget().is_some() {
             data_dir.raise_format()?;
+        } else {
+            host.preallocate_log();
         }
         let rollout = NodeRollout::resume(host.clone(), &node.dir);
         let (env, load) = (host.env(), LoadRecorder::new());
@@ -163,6 +165,13 @@ impl NodeService for ClusterService<'_> {
         let requests = host.admin_requests(admin::KIND);
         let members = data_dir.initial_members();
         let server = boot_service(cluster, node, bug, &env, &registry, members).await?;
+        if server.storage().has_earlier_format() {
+            tracing::warn!(
+                target: "shardlab::node", node = %node.id,
+                "the disk has no room to convert the state, so it keeps its slower format and does \
+                 not shrink: make room for a second copy, and restart the node"
+            );
+        }
         let booted = (server.node().clone(), recorder.clone());
         env.spawn(rollout.clone().drive(registry.clone()));
         let admin = Admin {

@@ -1,5 +1,5 @@
-//! The disk engine of release 6f36aba7. A server only reads such a file, to convert it. Programs
-//! that open one with [`crate::engine::DiskEngine`] can still commit to it.
+//! The disk engine of release 6f36aba7. A server converts such a file if its disk has room.
+//! Otherwise it commits to the file, as programs do that open it with a `DiskEngine`.
 //!
 //! The file is a `redb` database: a copy-on-write B-tree for each table. A batch is one write
 //! transaction, and a view is a read transaction.

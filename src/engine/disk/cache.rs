@@ -5,8 +5,8 @@ use crate::engine::CacheStats;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Evicts with the clock algorithm: a hand passes over the nodes, and drops those that nobody has
-/// used since its last visit.
+/// Evicts with the clock algorithm: a hand passes over the nodes, and drops those that no reader
+/// has used since its last visit.
 #[derive(Default)]
 pub struct NodeCache {
     /// By offset, each with whether it was used.

@@ -71,8 +71,10 @@ pub struct Committer {
     earlier: Vec<Weak<Manifest>>,
     sweep: Option<Sweep>,
     sweeps_since_batch: u32,
-    /// The bytes that the last batch has written; 0 after [`Committer::reclaim_if_idle`].
+    /// The bytes that the last batch has written.
     batch_bytes: u64,
+    /// Whether there was a batch since the last [`Committer::reclaim_if_idle`].
+    is_busy: bool,
     tuning: Tuning,
 }
 
@@ -85,7 +87,16 @@ impl Committer {
         let head = index.records.read(&manifest.head_places())?.into();
         let latest = StoredRows { index, manifest: Arc::new(Mutex::new(Arc::new(manifest))) };
         let (earlier, sweep, sweeps_since_batch, batch_bytes) = Default::default();
-        Ok(Committer { latest, head, earlier, sweep, sweeps_since_batch, batch_bytes, tuning })
+        Ok(Committer {
+            latest,
+            head,
+            earlier,
+            sweep,
+            sweeps_since_batch,
+            batch_bytes,
+            is_busy: false,
+            tuning,
+        })
     }
 
     pub fn manifest(&self) -> Arc<Manifest> {
@@ -104,27 +115,30 @@ impl Committer {
         write_rows(&mut writer, &mut manifest, batch)?;
         if let Some(new) = &batch.head {
             let size = self.tuning.limit("head_piece_bytes", HEAD_PIECE);
-            let mut pieces = head::write(&mut writer.out, (&self.head, &manifest.head), new, size)?;
-            if bug!(self.tuning, limits::OLD_HEAD_PIECES_STAY) && new.len() + size < self.head.len()
+            let pieces = head::write(&mut writer.out, (&self.head, &manifest.head), new, size)?;
+            manifest.head = if bug!(self.tuning, limits::OLD_HEAD_PIECES_STAY)
+                && new.len() + size < self.head.len()
             {
+                let stale = manifest.head.pop().inspect(|last| writer.out.usage.add(&last.place));
+                pieces.into_iter().chain(stale).collect()
+            } else {
                 pieces
-                    .extend(manifest.head.pop().inspect(|last| writer.out.usage.add(&last.place)));
-            }
-            (manifest.head, self.head) = (pieces, new.clone());
+            };
+            self.head = new.clone();
         }
         manifest.label = batch.label;
         self.latest.manifest = Arc::new(Mutex::new(self.finish(&mut writer, manifest)?));
-        (self.batch_bytes, self.sweeps_since_batch) = (writer.out.written, 0);
+        (self.batch_bytes, self.sweeps_since_batch, self.is_busy) = (writer.out.written, 0, true);
         Ok(self.checkpoint())
     }
 
     /// Takes one step, unless a batch has done so since the last call.
     pub fn reclaim_if_idle(&mut self) -> Result<bool, EngineError> {
-        if std::mem::take(&mut self.batch_bytes) > 0 { Ok(false) } else { self.reclaim(0) }
+        if std::mem::take(&mut self.is_busy) { Ok(false) } else { self.reclaim(0) }
     }
 
-    /// Cuts free segments off the file, and takes a step of a sweep if one is due. The step outpaces
-    /// batches of this size. Returns whether there was a step.
+    /// Cuts free segments off the file, and takes a step of a sweep if one is due. The step
+    /// outpaces batches of this size. Returns whether there was a step.
     fn reclaim(&mut self, batch_bytes: u64) -> Result<bool, EngineError> {
         let (index, latest, is_taken) = (self.latest.index.clone(), self.manifest(), self.taken());
         let (size, reserve) = (latest.usage.segment_bytes, 2 * batch_bytes);
@@ -143,16 +157,23 @@ impl Committer {
         }
         let mut writer = self.begin(&index, &manifest);
         let budget = (2 * batch_bytes).max(STEP_SEGMENTS * size) as usize;
+        let moves_manifest = sweep.moves(&manifest.own_places);
         self.sweep = sweep.step(&mut writer, &mut manifest, budget)?.then_some(sweep);
-        let manifest = self.finish(&mut writer, manifest)?;
-        *lock(&self.latest.manifest) = manifest;
+        if moves_manifest || !writer.out.is_empty() {
+            let manifest = self.finish(&mut writer, manifest)?;
+            *lock(&self.latest.manifest) = manifest;
+        }
         Ok(true)
     }
 
     /// For each segment up to the last such one, whether a view or a restart can read it.
     fn taken(&self) -> Vec<bool> {
-        let is_kept = |_: &_| !bug!(self.tuning, space::SEGMENT_REUSED_UNDER_VIEW);
-        let viewed = self.earlier.iter().filter_map(Weak::upgrade).filter(is_kept);
+        let earlier = if bug!(self.tuning, space::SEGMENT_REUSED_UNDER_VIEW) {
+            &[]
+        } else {
+            &self.earlier[..]
+        };
+        let viewed = earlier.iter().filter_map(Weak::upgrade);
         let mut is_taken = Vec::new();
         for manifest in viewed.chain([self.manifest()]) {
             is_taken.resize(is_taken.len().max(manifest.usage.live.len()), false);

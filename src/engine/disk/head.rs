@@ -1,20 +1,22 @@
 //! Writes only the new parts of a head.
 //!
 //! A head is opaque to the engine, and its unchanged parts shift: the changes for watchers are
-//! queues. So the engine looks for the pieces of the old head at every offset of the new one, with
+//! queues. So the engine looks for the pieces of the old head at any offset of the new one, with
 //! a rolling sum. (Tridgell and Mackerras, *The rsync algorithm*, 1996.)
 
 use super::records::size_at;
 use super::space::Appender;
+use bytes::Bytes;
 use labrpc::DiskError;
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 
 /// The size of a whole piece, in bytes. A shorter piece is never reused, so they do not accumulate.
 pub const HEAD_PIECE: usize = 8 << 10;
 
 #[derive(Clone, Serialize, Deserialize)]
 pub struct HeadPiece {
-    pub place: Vec<u8>,
+    pub place: Bytes,
     sum: u32,
 }
 
@@ -24,7 +26,14 @@ struct RollingSum(u32, u32);
 
 impl RollingSum {
     fn of(window: &[u8]) -> RollingSum {
-        window.iter().fold(RollingSum(0, 0), |sum, byte| sum.roll(0, *byte, 0))
+        // In this form, the compiler uses vector instructions.
+        let (mut bytes, mut prefixes, mut weight) = (0_i32, 0_i32, window.len() as i16);
+        for byte in window {
+            bytes += i32::from(*byte);
+            prefixes = prefixes.wrapping_add(i32::from(*byte) * i32::from(weight));
+            weight -= 1;
+        }
+        RollingSum(bytes as u32, prefixes as u32)
     }
 
     #[inline(always)]
@@ -67,10 +76,11 @@ impl<'a> OldPieces<'a> {
     }
 
     /// Takes a piece that begins within the first window of these bytes, and returns its offset and
-    /// number. Otherwise `sum` advances from the first window to the second.
-    fn find(&mut self, bytes: &[u8], sum: &mut RollingSum) -> Option<(usize, usize)> {
-        let (size, mask, mut rolling) = (self.size, self.by_sum.len() - 1, *sum);
+    /// number.
+    fn find(&mut self, bytes: &[u8]) -> Option<(usize, usize)> {
+        let (size, mask) = (self.size, self.by_sum.len() - 1);
         let (first, rest) = bytes.split_at_checked(size)?;
+        let mut rolling = RollingSum::of(first);
         for (at, (leaving, entering)) in first.iter().zip(rest).enumerate() {
             let slot = rolling.value() as usize & mask;
             let nth = self.by_sum[slot] as usize;
@@ -83,8 +93,26 @@ impl<'a> OldPieces<'a> {
             }
             rolling = rolling.roll(*leaving, *entering, size);
         }
-        *sum = rolling;
         None
+    }
+
+    /// Takes the next run of old pieces in these bytes, and returns its offset and their numbers.
+    /// One hit reveals a whole run, so the search takes strides through a long new part.
+    fn find_run(&mut self, bytes: &[u8], expected: usize) -> Option<(usize, Range<usize>)> {
+        let (size, mut from) = (self.size, 0);
+        let mut found = self.take(expected, bytes).then_some((0, expected));
+        while found.is_none() {
+            found = self.find(bytes.get(from..)?).map(|(at, nth)| (from + at, nth));
+            from += from.clamp(size, 8 * size);
+        }
+        let (mut at, mut run) = found.map(|(at, nth)| (at, nth..nth + 1))?;
+        while at >= size && run.start > 0 && self.take(run.start - 1, &bytes[at - size..]) {
+            (at, run.start) = (at - size, run.start - 1);
+        }
+        while self.take(run.end, &bytes[at + run.len() * size..]) {
+            run.end += 1;
+        }
+        Some((at, run))
     }
 }
 
@@ -96,22 +124,15 @@ pub fn write(
     size: usize,
 ) -> Result<Vec<HeadPiece>, DiskError> {
     let (mut old, mut pieces) = (OldPieces::new(old, size), Vec::new());
-    let (mut expected, mut rolling) = (0, None);
+    let mut expected = 0;
     while !head.is_empty() {
-        if !old.take(expected, head) {
-            let window = &head[..size.min(head.len())];
-            let rolling = rolling.get_or_insert_with(|| RollingSum::of(window));
-            let (sum, found) = (rolling.value(), old.find(head, rolling));
-            let new;
-            (new, head) = head.split_at(found.map_or(window.len(), |(at, _)| at));
-            if !new.is_empty() {
-                pieces.push(HeadPiece { place: out.append(new)?, sum });
-            }
-            let Some((_, nth)) = found else { continue };
-            expected = nth;
+        let (at, run) = old.find_run(head, expected).unwrap_or((head.len(), 0..0));
+        for new in head[..at].chunks(size) {
+            let sum = RollingSum::of(new).value();
+            pieces.push(HeadPiece { place: out.append(new)?.into(), sum });
         }
-        pieces.push(old.pieces[expected].clone());
-        (head, expected, rolling) = (&head[size..], expected + 1, None);
+        (head, expected) = (&head[at + run.len() * size..], run.end);
+        pieces.extend_from_slice(&old.pieces[run]);
     }
     let unused = old.pieces.iter().zip(old.unused).filter(|(_, content)| content.is_some());
     unused.for_each(|(piece, _)| out.usage.release(&piece.place));

@@ -41,6 +41,7 @@ pub fn write(file: &dyn BlockingFile, header: &[u8]) -> Result<(), DiskError> {
 
 /// Reads the header, and restores a torn or damaged copy. Otherwise the next commit could tear the
 /// only valid copy.
+#[allow(unused_variables, reason = "only a planted bug uses `tuning`")]
 pub fn recover(
     file: &dyn BlockingFile,
     name: &str,

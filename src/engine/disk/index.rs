@@ -1,7 +1,7 @@
 //! Reads the index: a B-tree for each table, from keys to the places of their values.
 
 use super::cache::NodeCache;
-use super::node::{IndexNode, Target};
+use super::node::{IndexNode, KeyTarget};
 use super::records::{RecordFile, extents, size_at};
 use crate::engine::EngineError;
 use bytes::Bytes;
@@ -44,8 +44,8 @@ impl IndexReader {
             node = self.node(node.entry(node.child_for(key)).1.place(), true)?;
         }
         Ok(match node.search(key).map(|at| node.entry(at).1) {
-            Ok(Target::Inline(value)) => Some(Bytes::copy_from_slice(value)),
-            Ok(Target::Place(place)) => Some(self.records.read(place)?.into()),
+            Ok(KeyTarget::Inline(value)) => Some(Bytes::copy_from_slice(value)),
+            Ok(KeyTarget::Place(place)) => Some(self.records.read(place)?.into()),
             Err(_) => None,
         })
     }
@@ -145,8 +145,8 @@ impl Cursor {
         let mut values = Bytes::from(index.records.read_scattered(&places)?);
         for (key, target) in (first..end).map(|at| leaf.entry(at)) {
             let value = match target {
-                Target::Inline(value) => Bytes::copy_from_slice(value),
-                Target::Place(place) => values.split_to(size_at(place)),
+                KeyTarget::Inline(value) => Bytes::copy_from_slice(value),
+                KeyTarget::Place(place) => values.split_to(size_at(place)),
             };
             self.ready.push_back((Bytes::copy_from_slice(key), value));
         }

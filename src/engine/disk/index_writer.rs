@@ -1,7 +1,7 @@
 //! Changes the index. A commit appends a new copy of each node that it changes, once.
 
 use super::index::{IndexReader, offset_of};
-use super::node::{IndexNode, Target};
+use super::node::{IndexNode, KeyTarget};
 use super::space::Appender;
 use crate::bugs::bug;
 use crate::engine::EngineError;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// block of the disk.
 const NODE_BYTES: usize = 1 << 10;
 /// The change that removes a key.
-pub const REMOVED: Target<'static> = Target::Place(&[]);
+pub const REMOVED: KeyTarget<'static> = KeyTarget::Place(&[]);
 
 /// Some of the changes to a table. They have the form of a leaf of any size.
 type ChangeRange<'a> = (&'a IndexNode, Range<usize>);
@@ -41,9 +41,9 @@ impl<'a> IndexWriter<'a> {
         value: &[u8],
     ) -> Result<(), EngineError> {
         if value.len() <= self.node_bytes / 16 {
-            changes.push(key, Target::Inline(value));
+            changes.push(key, KeyTarget::Inline(value));
         } else {
-            changes.push(key, Target::Place(&self.out.append(value)?));
+            changes.push(key, KeyTarget::Place(&self.out.append(value)?));
         }
         Ok(())
     }
@@ -54,7 +54,7 @@ impl<'a> IndexWriter<'a> {
         let mut top = IndexNode::new(old.height());
         self.merge(&old, (changes, 0..changes.count()), &mut top)?;
         while top.height() == 0 || top.count() > 1 {
-            let mut parent = IndexNode::new(top.height() + 1);
+            let mut parent = IndexNode::new(top.height().checked_add(1).expect("nodes branch"));
             self.write(&mut top, &mut parent)?;
             top = parent;
         }
@@ -138,7 +138,7 @@ impl<'a> IndexWriter<'a> {
     ) -> Result<(), EngineError> {
         for node in entries.split(self.node_bytes) {
             let place = self.out.append(node.bytes())?;
-            parent.push(node.entry(0).0, Target::Place(&place));
+            parent.push(node.entry(0).0, KeyTarget::Place(&place));
             // This also evicts a node from an earlier use of the segment.
             lock(&self.reader.cache).insert(offset_of(&place), Arc::new(node));
         }

@@ -4,17 +4,17 @@ use std::ops::Range;
 
 /// What the index has for a key.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Target<'a> {
+pub enum KeyTarget<'a> {
     /// A value that is too small for a record of its own.
     Inline(&'a [u8]),
     /// The place of a value, or of the child that begins with the key.
     Place(&'a [u8]),
 }
 
-impl<'a> Target<'a> {
+impl<'a> KeyTarget<'a> {
     /// Empty for an inline value.
     pub fn place(self) -> &'a [u8] {
-        if let Target::Place(place) = self { place } else { &[] }
+        if let KeyTarget::Place(place) = self { place } else { &[] }
     }
 }
 
@@ -60,12 +60,12 @@ impl IndexNode {
     }
 
     #[inline]
-    pub fn entry(&self, nth: usize) -> (&[u8], Target<'_>) {
+    pub fn entry(&self, nth: usize) -> (&[u8], KeyTarget<'_>) {
         self.entry_at(self.starts[nth])
     }
 
     #[inline]
-    fn entry_at(&self, start: u32) -> (&[u8], Target<'_>) {
+    fn entry_at(&self, start: u32) -> (&[u8], KeyTarget<'_>) {
         take_entry(&mut &self.bytes[start as usize..]).expect("the node was checked")
     }
 
@@ -79,9 +79,9 @@ impl IndexNode {
         self.search(key).unwrap_or_else(|after| after.saturating_sub(1))
     }
 
-    pub fn push(&mut self, key: &[u8], target: Target<'_>) {
-        let (Target::Inline(bytes) | Target::Place(bytes)) = target;
-        let is_inline = matches!(target, Target::Inline(_));
+    pub fn push(&mut self, key: &[u8], target: KeyTarget<'_>) {
+        let (KeyTarget::Inline(bytes) | KeyTarget::Place(bytes)) = target;
+        let is_inline = matches!(target, KeyTarget::Inline(_));
         self.starts.push(self.bytes.len() as u32);
         for mut number in [key.len(), 2 * bytes.len() + usize::from(is_inline)] {
             while number >= 0x80 {
@@ -107,14 +107,15 @@ impl IndexNode {
     }
 
     /// Moves the entries into nodes of similar size, each of at most about `most` bytes. However
-    /// long the keys are, all nodes but the last get four entries.
+    /// long the keys are, a split gives each node at least two entries.
     pub fn split(&mut self, most: usize) -> Vec<IndexNode> {
         let size = self.bytes.len().div_ceil(self.bytes.len().div_ceil(most));
         let (mut parts, mut from) = (Vec::new(), 0);
         while from < self.count() {
             let to = self.starts.partition_point(|at| (*at as usize) < self.start(from) + size);
-            let (to, mut part) =
-                (to.max(from + 4).min(self.count()), IndexNode::new(self.height()));
+            let to =
+                Some(to.max(from + 3)).filter(|to| to + 2 <= self.count()).unwrap_or(self.count());
+            let mut part = IndexNode::new(self.height());
             part.extend(self, from..to);
             parts.push(part);
             from = to;
@@ -126,10 +127,13 @@ impl IndexNode {
 }
 
 #[inline(always)]
-fn take_entry<'a>(bytes: &mut &'a [u8]) -> Option<(&'a [u8], Target<'a>)> {
+fn take_entry<'a>(bytes: &mut &'a [u8]) -> Option<(&'a [u8], KeyTarget<'a>)> {
     let (key, target) = (take_number(bytes)?, take_number(bytes)?);
     let (key, content) = (bytes.split_off(..key)?, bytes.split_off(..target / 2)?);
-    Some((key, if target % 2 == 1 { Target::Inline(content) } else { Target::Place(content) }))
+    Some((
+        key,
+        if target % 2 == 1 { KeyTarget::Inline(content) } else { KeyTarget::Place(content) },
+    ))
 }
 
 #[inline(always)]

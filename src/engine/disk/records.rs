@@ -1,8 +1,8 @@
 //! Records: byte strings in the file, which never change while something refers to them.
 //!
-//! The reference to a record is its *place*: a list of extents, one for each segment that the record
-//! touches. An extent contains the checksum of its bytes. So a read also detects a write that was
-//! lost or went elsewhere.
+//! The reference to a record is its *place*: a list of extents, one for each segment that the
+//! record touches. An extent contains the checksum of its bytes. So a read also detects a write
+//! that was lost or went elsewhere.
 
 use super::header::BODY;
 use crate::engine::EngineError;

@@ -1,7 +1,7 @@
 //! Which segments of the file are in use, and how a commit fills the others.
 
 use super::header::BODY;
-use super::records::{Extent, extents};
+use super::records::{Extent, SEGMENT, extents};
 use labrpc::{BlockingFile, DiskError};
 use serde::{Deserialize, Serialize};
 
@@ -46,7 +46,7 @@ impl Usage {
 pub struct Appender<'a> {
     file: &'a dyn BlockingFile,
     pub usage: Usage,
-    /// For each segment, whether someone can still read it.
+    /// For each segment, whether a view can still read it.
     is_taken: Vec<bool>,
     /// No segment before this one is free.
     next_segment: usize,
@@ -80,6 +80,10 @@ impl<'a> Appender<'a> {
         }
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.written == 0 && self.buffer.is_empty()
+    }
+
     /// Adds a record, and returns its place.
     pub fn append(&mut self, mut record: &[u8]) -> Result<Vec<u8>, DiskError> {
         let (mut place, size) = (Vec::with_capacity(16), self.usage.segment_bytes);
@@ -98,16 +102,18 @@ impl<'a> Appender<'a> {
     }
 
     fn begin_segment(&mut self) -> Result<(), DiskError> {
-        self.flush()?;
+        while self.is_taken.get(self.next_segment) == Some(&true) {
+            self.next_segment += 1;
+        }
+        let start = self.next_segment as u64 * self.usage.segment_bytes;
+        if start != self.tail || self.buffer.len() as u64 >= self.sync_after.min(SEGMENT) {
+            self.flush()?;
+        }
         if self.unsynced >= self.sync_after {
             self.file.sync()?;
             self.unsynced = 0;
         }
-        while self.is_taken.get(self.next_segment) == Some(&true) {
-            self.next_segment += 1;
-        }
-        self.tail = self.next_segment as u64 * self.usage.segment_bytes;
-        self.next_segment += 1;
+        (self.tail, self.next_segment) = (start, self.next_segment + 1);
         Ok(())
     }
 

@@ -1,11 +1,12 @@
 //! A sweep empties some segments: it passes over the index in steps, and copies each record that it
-//! finds in them. So values need no keys beside them, and the copies are in the order of their keys.
+//! finds in them. So values need no keys beside them, and the copies are in the order of their
+//! keys.
 //!
 //! Each step is a commit that changes no row. After a restart, a new sweep begins.
 
 use super::index_writer::IndexWriter;
 use super::manifest::Manifest;
-use super::node::{IndexNode, Target};
+use super::node::{IndexNode, KeyTarget};
 use super::records::{extents, size_at};
 use super::space::Usage;
 use crate::engine::{EngineError, TableId};
@@ -19,7 +20,7 @@ pub struct Sweep {
 }
 
 impl Sweep {
-    /// A sweep, if the file wastes enough for one. `is_taken` has the segments that someone can
+    /// A sweep, if the file wastes enough for one. `is_taken` has the segments that a view can
     /// read. `reserve` is the free space that further commits will need; 0 if none are expected.
     pub fn if_due(usage: &Usage, is_taken: &[bool], reserve: u64) -> Option<Sweep> {
         let (size, live) = (usage.segment_bytes, usage.live_bytes());
@@ -41,7 +42,7 @@ impl Sweep {
         self.is_chosen.get((offset / self.segment_bytes) as usize) == Some(&true)
     }
 
-    fn moves(&self, place: &[u8]) -> bool {
+    pub fn moves(&self, place: &[u8]) -> bool {
         extents(place).any(|extent| self.empties(extent.offset))
     }
 
@@ -63,7 +64,7 @@ impl Sweep {
         for piece in manifest.head.iter_mut().filter(|piece| self.moves(&piece.place)) {
             let content = writer.reader.records.read(&piece.place)?;
             writer.out.usage.release(&piece.place);
-            piece.place = writer.out.append(&content)?;
+            piece.place = writer.out.append(&content)?.into();
             budget = budget.saturating_sub(content.len());
             if budget == 0 {
                 return Ok(true);
@@ -118,7 +119,7 @@ impl Sweep {
                 let value;
                 (value, values) = values.split_at(size);
                 let copy = out.append(value)?;
-                changes.push(key, if size == 0 { target } else { Target::Place(&copy) });
+                changes.push(key, if size == 0 { target } else { KeyTarget::Place(&copy) });
             }
             Ok(next.is_none())
         })?;

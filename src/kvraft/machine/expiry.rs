@@ -4,9 +4,10 @@
 use super::Kv;
 use crate::engine::table::{AnyTable, Table};
 use crate::engine::types::{Malformed, TableId};
+use crate::kvraft::change_log::KindRef;
 use crate::rsm::bugs::bug;
 use bytes::Bytes;
-use kvapi::{ChangeKind, ClockTick, MAX_TTL_MILLIS, Ttl};
+use kvapi::{ClockTick, MAX_TTL_MILLIS, Ttl};
 use serde::{Deserialize, Serialize};
 use std::ops::Bound;
 
@@ -146,7 +147,7 @@ impl Kv {
                     let deadline = Deadline::At(to.saturating_add(micros));
                     self.edit(&key, |slot| slot.deadline = Some(deadline));
                 }
-                Deadline::At(_) => _ = self.remove(&key, ChangeKind::Expire),
+                Deadline::At(_) => _ = self.remove(&key, KindRef::Expire),
             }
         }
     }

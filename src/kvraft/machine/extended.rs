@@ -3,9 +3,10 @@
 use super::expiry::Deadlines;
 use super::{Kv, Totals};
 use crate::engine::table::{AnyTable, Table};
+use crate::kvraft::change_log::KindRef;
 use crate::rsm::bugs::bug;
 use bytes::Bytes;
-use kvapi::{ChangeKind, ExtendedOp, MAX_VALUE, OpStatus, Requirement, Ttl, Txn, decimal_sum};
+use kvapi::{ExtendedOp, MAX_VALUE, OpStatus, Requirement, Ttl, Txn, decimal_sum};
 use std::ops::Bound;
 
 impl Kv {
@@ -70,7 +71,7 @@ impl Kv {
         } else {
             source.deadline
         };
-        self.change(to, ChangeKind::Put(value.clone()), |slot| {
+        self.change(to, KindRef::Put(&value), |slot| {
             slot.replace(&value);
             (slot.flags, slot.deadline) = (flags, deadline);
         });
@@ -80,7 +81,7 @@ impl Kv {
     fn clear(&mut self, listed: u64) {
         if self.totals.keys <= listed {
             let keys: Vec<Bytes> = self.map.range(Bound::Unbounded).map(|(key, _)| key).collect();
-            return keys.iter().for_each(|key| _ = self.remove(key, ChangeKind::Delete));
+            return keys.iter().for_each(|key| _ = self.remove(key, KindRef::Delete));
         }
         if !bug!(self.tuning, commands::FLUSH_HIDDEN_FROM_WATCHERS) {
             self.changes.skip(self.totals.keys);

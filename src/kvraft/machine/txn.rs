@@ -3,17 +3,23 @@
 //! A transaction is part of one log entry, so no other command can come between its operations.
 
 use super::Kv;
+use crate::kvraft::change_log::KindRef;
 use crate::kvraft::operation::check_batch;
 use crate::rsm::bugs::bug;
 use bytes::Bytes;
 use kvapi::{
-    ChangeKind, ExtendedOp, KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpKind, OpResult, OpStatus,
-    Precondition, Ttl, Txn, TxnOp, TxnReply,
+    ExtendedOp, KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpKind, OpResult, OpStatus, Precondition, Ttl,
+    Txn, TxnOp, TxnReply,
 };
 
 impl Kv {
     /// Executes transactions in order, until their replies are large enough.
     pub(super) fn execute_batch(&mut self, batch: &[Txn]) -> Vec<TxnReply> {
+        if batch.len() > 1 {
+            self.map.preload(batch.iter().filter_map(|txn| Some(&txn.ops.first()?.key)), |it| {
+                it.value()
+            });
+        }
         run_batch(batch, |txn| {
             if !self.guards_hold(txn) {
                 if bug!(self, ExecHalfApplied) {
@@ -94,7 +100,7 @@ impl Kv {
             OpKind::Read => {}
             OpKind::Delete
             | OpKind::Set { ttl: Ttl::Millis(0), .. }
-            | OpKind::Touch(Ttl::Millis(0)) => _ = self.remove(key, ChangeKind::Delete),
+            | OpKind::Touch(Ttl::Millis(0)) => _ = self.remove(key, KindRef::Delete),
             OpKind::Set { value, flags, ttl } => _ = self.set(key, value, *flags, *ttl),
             OpKind::Append(more) | OpKind::Prepend(more)
                 if self.size_after_adding(key, more) > MAX_VALUE =>

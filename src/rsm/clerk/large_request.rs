@@ -15,7 +15,7 @@ use futures::stream::FuturesUnordered;
 use labrpc::{Kind, NodeId, Time};
 
 fn probe_body() -> Bytes {
-    encoded::<(), ()>(&Request::Barrier)
+    encoded::<(), ()>(&Request::Barrier, 0)
 }
 
 impl<M: StateMachine> ServiceClerk<M> {

@@ -224,8 +224,8 @@ impl DiskTracker for ServiceDisk {
         Ok(snapshots.complete(self.log.expected_state(disk)?, disk)?.summary())
     }
 
-    /// The file of an engine has a minimum size and free segments. So each engine counts with the size
-    /// of the state, which includes rows that should have been deleted.
+    /// The file of an engine has a minimum size and free segments. So each engine counts with the
+    /// size of the state, which includes rows that should have been deleted.
     fn used_bytes(&self, disk: &DiskView<'_>) -> u64 {
         let state = self.reported.snapshot.as_ref().map_or(0, |(_, _, content)| content.len());
         let size = |file: &str| match file.starts_with("state") {

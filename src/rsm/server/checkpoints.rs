@@ -25,6 +25,8 @@ use std::time::Duration;
 const ENTRY_OVERHEAD: u64 = 24;
 /// The maximum number of checkpoints that are being exported.
 const MAX_EXPORTS: usize = 4;
+/// An export does not adapt its chunks to the link, so they stay small.
+const MAX_EXPORT_CHUNK: u64 = 256 << 10;
 /// How long an exported checkpoint stays after the last request for it.
 const EXPORT_LEASE_MILLIS: u64 = 30_000;
 /// The pause between two steps in which an idle engine reclaims space, and between two checks.
@@ -74,7 +76,7 @@ impl Checkpoints {
             knows_members,
             is_requested: false,
             exports: QueueMap::new(),
-            chunk,
+            chunk: chunk.min(MAX_EXPORT_CHUNK),
         }
     }
 
@@ -109,14 +111,17 @@ impl<M: StateMachine> Driver<M> {
 
     pub(super) fn checkpoint_if_due(&mut self) {
         let Checkpoints { latest, committing, log_bytes, is_requested, .. } = &self.checkpoints;
-        let is_long = |after: u64| *log_bytes > after.max(latest.fixed_cost);
+        let is_long = |after: u64| *log_bytes > after.max(latest.worthwhile_log());
         let is_due = self.config.snapshot_after.is_some_and(is_long) || self.is_buffer_full();
         if !(is_due || *is_requested) || committing.is_some() || !self.checkpoints.knows_members {
             return;
         }
         let EntryId { term, index } = self.checkpoints.applied;
         self.observe(|replica| Observation::Snapshot { index, digest: replica.digest() });
-        let (batch, checkpoints) = (self.replica.take_batch(term), &mut self.checkpoints);
+        let checkpoints = &mut self.checkpoints;
+        let spare =
+            checkpoints.storage.swap_spare_head(Bytes::new()).try_into_mut().unwrap_or_default();
+        let batch = self.env.run_long(|| self.replica.take_batch_reusing(term, spare.into()));
         checkpoints.committing = Some(checkpoints.storage.commit(&checkpoints.latest, batch));
         (checkpoints.log_bytes, checkpoints.buffered_bytes) = (0, 0);
         (checkpoints.is_requested, checkpoints.upkeeps) = (false, 0);
@@ -133,6 +138,9 @@ impl<M: StateMachine> Driver<M> {
         let pause = if had_work { RECLAIM_PAUSE } else { UPKEEP_PAUSE };
         it.upkeep = it.storage.reclaim_space(&it.latest, pause);
         it.upkeeps += u32::from(!had_work);
+        if it.upkeeps > 1 {
+            it.storage.swap_spare_head(Bytes::new());
+        }
         it.expire_exports(&self.env);
         if it.upkeeps >= PATIENT_UPKEEPS && it.log_bytes > 0 && it.committing.is_none() {
             it.is_requested |= it.buffered_bytes - it.log_bytes > FREED_BYTES
@@ -150,9 +158,14 @@ impl<M: StateMachine> Driver<M> {
         }
         let Some(committing) = &mut self.checkpoints.committing else { return false };
         let Poll::Ready(stored) = committing.as_mut().poll(context) else { return false };
-        self.replica.attach(&stored.checkpoint.view);
+        // This frees the rows of the batch.
+        self.env.run_long(|| self.replica.attach(&stored.checkpoint.view));
         // Raft gets the content from the storage.
         self.node.snapshot(stored.last().index, Bytes::new());
+        if stored.file.is_some() {
+            let Checkpoints { storage, latest, .. } = &self.checkpoints;
+            storage.swap_spare_head(latest.checkpoint.head.clone());
+        }
         (self.checkpoints.committing, self.checkpoints.latest) = (None, stored);
         if !self.checkpoints.exports.is_empty() {
             self.checkpoints.expire_exports(&self.env);
@@ -164,17 +177,20 @@ impl<M: StateMachine> Driver<M> {
     /// Replaces the state with the snapshot that Raft has delivered.
     pub(super) fn restore(&mut self, last: EntryId) -> Result<(), EngineError> {
         let stored = self.checkpoints.storage.take_delivered();
-        let open = || {
-            Replica::open(self.config, self.replica.settings().clone(), &stored.checkpoint)
+        let open = |settings| {
+            Replica::open(self.config, settings, &stored.checkpoint)
                 .map(|replica| replica.tuned(&self.env.tuning()))
         };
+        let settings = self.replica.settings().clone();
         self.replica =
             if bug!(self, CacheKeptOverInstall) && self.checkpoints.applied != EntryId::ZERO {
-                let mut replica = open()?;
+                let mut replica = open(settings)?;
                 replica.attach(self.replica.view());
                 replica
             } else {
-                open()?
+                // The old state gives up its memory first.
+                self.replica = Replica::new(self.config, settings.clone());
+                open(settings)?
             };
         self.observe(|replica| Observation::Restored {
             index: last.index,

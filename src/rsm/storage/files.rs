@@ -22,6 +22,8 @@ use std::sync::{Arc, Mutex};
 
 const INCOMING: &str = "state.incoming";
 const DAMAGED: &str = ".damaged";
+/// The log is in memory, so it exceeds the size of a snapshot by at most this many bytes.
+const EXTRA_LOG: u64 = 48 << 20;
 
 fn engine_name(first: Index) -> String {
     format!("state-{:08x}", first.0)
@@ -46,7 +48,7 @@ pub(in crate::rsm) struct Stored {
     /// The file of the engine; `None` for the memory engine.
     pub file: Option<String>,
     /// The bytes that the next checkpoint encodes even if nothing has changed.
-    pub fixed_cost: u64,
+    fixed_cost: u64,
     encoder: Mutex<Encoder>,
 }
 
@@ -64,6 +66,17 @@ impl Stored {
         file: Option<String>,
     ) -> Result<Self, EngineError> {
         Ok(Stored::new(engine.checkpoint()?, Arc::new(engine), file))
+    }
+
+    /// The bytes of log that justify the next checkpoint. A whole snapshot of more than a megabyte
+    /// waits for up to four times its size (thesis 5.1.2), as far as [`EXTRA_LOG`] allows.
+    pub fn worthwhile_log(&self) -> u64 {
+        self.fixed_cost + (3 * self.excess_in_memory()).min(EXTRA_LOG)
+    }
+
+    /// The bytes by which a state of the memory engine exceeds a megabyte.
+    pub fn excess_in_memory(&self) -> u64 {
+        if self.file.is_some() { 0 } else { self.fixed_cost.saturating_sub(1 << 20) }
     }
 
     /// The last entry that the checkpoint covers.
@@ -295,8 +308,16 @@ impl Files {
             let (data, done) = stored.read(offset, length, &self.tuning)?;
             let chunk = ReceivedChunk { snapshot: stored.last(), offset, done, data };
             offset += chunk.data.len() as u64;
-            if let Some(copy) = self.receive(&chunk).inspect_err(|error| self.make_room(error))? {
-                return Ok(copy);
+            match self.receive(&chunk).inspect_err(|error| self.make_room(error)) {
+                Ok(None) => {}
+                Ok(Some(copy)) => return Ok(copy),
+                // The earlier format still works, and the next start tries again.
+                Err(EngineError::Disk(DiskError::Full(file)))
+                    if file == INCOMING && stored.file.is_some() =>
+                {
+                    return Ok(stored);
+                }
+                Err(error) => return Err(error),
             }
         }
     }

@@ -58,6 +58,8 @@ struct KeptCheckpoints {
     recorded: Option<(SnapshotMeta, Arc<Stored>)>,
     /// The checkpoints that Raft has delivered, until the service restores them.
     delivered: VecDeque<Arc<Stored>>,
+    /// The head before the latest one. A busy disk engine reuses its memory, to avoid page faults.
+    spare_head: Bytes,
     /// The rate limit allows the next chunk at this time.
     next_chunk_at: Time,
     /// The jobs of the latest chunks from a leader.
@@ -121,6 +123,11 @@ impl Storage {
         self.newest().engine.live_bytes()
     }
 
+    /// Whether the disk had no room to convert the engine of an earlier release.
+    pub fn has_earlier_format(&self) -> bool {
+        self.newest().engine.has_earlier_format()
+    }
+
     /// After a pause, runs [`crate::engine::Engine::reclaim_space`]. `None` for the memory engine.
     pub(super) fn reclaim_space(
         &self,
@@ -133,6 +140,10 @@ impl Storage {
             storage.env.sleep(pause).await;
             storage.run(move |_| engine.reclaim_space()).await
         }))
+    }
+
+    pub(super) fn swap_spare_head(&self, head: Bytes) -> Bytes {
+        std::mem::replace(&mut lock(&self.shared).spare_head, head)
     }
 
     fn newest(&self) -> Arc<Stored> {
@@ -273,6 +284,8 @@ impl SnapshotStore for Storage {
     /// The chunks for the next commit may queue up, so that the leader reads while this server
     /// writes.
     fn receive(&mut self, chunk: ReceivedChunk) -> Option<BoxFuture<'static, ()>> {
+        // The snapshot brings another head.
+        self.swap_spare_head(Bytes::new());
         let (shared, bytes) = (self.shared.clone(), chunk.data.len() as u64);
         let job = self.run(move |files| {
             let complete = files.receive(&chunk).inspect_err(|error| files.make_room(error))?;
@@ -304,7 +317,14 @@ impl SnapshotStore for Storage {
     }
 
     fn release_before(&mut self, last: EntryId) {
-        lock(&self.shared).stored.retain(|other, _| other.index >= last.index);
+        let take = || lock(&self.shared).stored.pop_first_if(|other| other.index < last.index);
+        // Raft must not wait while many rows are freed.
+        for (_, stored) in std::iter::from_fn(take).filter(|(_, it)| it.excess_in_memory() > 0) {
+            self.spawn(move |_| {
+                drop(stored);
+                Ok(())
+            });
+        }
     }
 
     fn read(

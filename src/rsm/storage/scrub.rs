@@ -20,6 +20,8 @@ const REPAIR_ADVICE: &str = "restart the node to repair it from its group; but i
 const STEP: u64 = 1 << 20;
 /// After this time, a scrub continues in a newer checkpoint. The file grows while it keeps one.
 const MAX_PIN: Duration = Duration::from_secs(2);
+/// How often a file that seems damaged is read again.
+const READ_ATTEMPTS: u32 = 4;
 
 /// A key of a table.
 type RowKey = (TableId, Bytes);
@@ -46,7 +48,7 @@ impl Storage {
         let (names, owner) = listed.await;
         for name in names {
             let (disk, file, owner) = (self.env.blocking_disk(), name.clone(), owner.clone());
-            match self.env.run_blocking(move || verify_file(&disk, &file, &owner)).await {
+            match self.env.run_blocking(move || verify_live_file(&disk, &file, &owner)).await {
                 Ok(None) => continue,
                 Ok(Some(bytes)) => {
                     report.bytes += bytes;
@@ -128,6 +130,12 @@ fn open_again(files: &Files, name: &str) -> Result<Stored, EngineError> {
     let file = ReadOnly(move |offset: u64, buffer: &mut [u8]| file.read_at(offset, buffer));
     let options = DiskOptions { cache_bytes: STEP, ..files.options(name) };
     Stored::latest(DiskEngine::open(Box::new(file), options)?, Some(name.into()))
+}
+
+/// A read of a preallocated log can miss a write and see later ones. Real damage stays.
+fn verify_live_file(disk: &BlockingDisk, name: &str, owner: &str) -> Result<Option<u64>, String> {
+    let verify = || verify_file(disk, name, owner);
+    (0..READ_ATTEMPTS).find_map(|_| verify().ok()).map_or_else(verify, Ok)
 }
 
 /// Verifies a file of the persister, and returns its size. `None` for other files, and for one that

@@ -46,7 +46,7 @@ impl SourceClient {
         loop {
             let deadline = self.env.now() + self.timing.retry_policy.deadline;
             let request = Request::Query(query.clone());
-            match self.clerk.request_with_overtime(request, deadline, Time::NEVER).await {
+            match self.clerk.request_with_overtime(&request, deadline, Time::NEVER).await {
                 Ok(Response::Read { answer: GroupAnswer::Chunk { total, piece }, .. })
                     if is_valid_piece(offset, total, &piece) =>
                 {

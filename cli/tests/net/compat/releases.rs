@@ -1,8 +1,8 @@
 //! Everything that any release has stored opens with the same content. Rings are tested in
 //! `ring`, because they cannot run beside these tests.
 
-use super::fixture::{Fixture, served, wait_until_settled};
-use crate::sandbox::{Sandbox, args};
+use super::fixture::{Fixture, SECOND, served, wait_until_settled};
+use crate::sandbox::{Sandbox, args, wait_until};
 
 #[test]
 fn each_cluster_serves_its_keys_and_versions_and_continues() {
@@ -49,4 +49,26 @@ fn each_backup_restores_its_keys() {
         let expected: String = columns.map(|it| format!("{}\t{}\n", it[0], it[2])).collect();
         assert_eq!(sandbox.run_ok(&args("kv scan --dir data")), expected, "{fixture:?}");
     }
+}
+
+#[test]
+fn a_node_converts_the_engine_of_the_second_release_when_it_starts() {
+    let (mut sandbox, fixture) = (Sandbox::new("compat-engine"), Fixture::of(SECOND, "disk"));
+    let disk = fixture.unpack(&sandbox, "data").join("g1-1/disk");
+    let formats = || {
+        let files = std::fs::read_dir(&disk).unwrap().map(|file| file.unwrap());
+        let engines = files.filter(|file| file.file_name().to_str().unwrap().starts_with("state"));
+        Vec::from_iter(
+            engines.map(|file| std::fs::read(file.path()).unwrap()[labgob::frame::HEADER]),
+        )
+    };
+    let keys = |sandbox: &Sandbox| sandbox.run_ok(&args("inspect data/g1-1 --keys"));
+    let before = keys(&sandbox);
+    assert!(formats() == [1] && !before.is_empty());
+    let node = sandbox.spawn(&args("node start --config data/cluster.toml --name g1-1"), "node");
+    wait_until("the node serves", || sandbox.read("node").contains("is serving").then_some(()));
+    sandbox.stop(node, "-KILL");
+    assert_eq!((formats(), keys(&sandbox)), (vec![2], before));
+    let owner = sandbox.read("data/g1-1/owner");
+    assert!(owner.contains("format = 3") && owner.contains("mixed"), "{owner}");
 }

@@ -32,7 +32,7 @@ pub fn strip(before: &str, text: &str) -> Result<String> {
 /// The tree without the dropped names; `None` if nothing is left.
 fn render(tree: &UseTree, is_dropped: &impl Fn(&str) -> bool) -> Option<String> {
     match tree {
-        UseTree::Path(path) if path.ident == "bugs" || path.ident == "compat" => None,
+        UseTree::Path(path) if path.ident == "bugs" || path.ident == "api" => None,
         UseTree::Path(path) => Some(format!("{}::{}", path.ident, render(&path.tree, is_dropped)?)),
         UseTree::Name(name) => {
             let name = name.ident.to_string();

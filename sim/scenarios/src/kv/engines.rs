@@ -131,7 +131,7 @@ fn fill(plan: &mut Plan, size: usize) {
 fn power_failures(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster_on_disk(builder);
     plan.disk = DiskConditions { keep: 400_000, tear: 400_000, ..plan.disk };
-    // A commit has a write for each segment, two for its header, and three syncs.
+    // A commit has a few writes of records, two of its header, and three syncs.
     for round in 0..8 {
         let (effect, most) = *builder.rng.pick(&[(Effect::Write, 12), (Effect::Sync, 6)]);
         plan.act(Action::CrashAt {
@@ -230,6 +230,8 @@ fn replaced_transfer(builder: &mut PlanBuilder) -> Plan {
 
 fn resumed_transfer(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster_on_disk(builder);
+    // A conversion discards a partly received snapshot.
+    plan.unset("earlier_engine_boots");
     start_transfer(&mut plan, 4_000);
     // The transfer takes more than two seconds. To start it again would take as long.
     plan.sleep_millis(1_900).power_off(s(3)).boot(s(3));

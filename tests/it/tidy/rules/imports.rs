@@ -45,6 +45,7 @@ const PURE: &[&str] = &[
     "std::error",
     "std::fmt",
     "std::hash",
+    "std::hint",
     "std::iter",
     "std::marker",
     "std::mem",
