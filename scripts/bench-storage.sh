@@ -10,6 +10,7 @@
 #   MEMORY     the memory of each replica in MiB (512)
 #   SHARDS     the number of shards (4)
 #   DURATION   the seconds of one measurement (20)
+#   ROUNDS     measurements of each state, in turn; the result is their median (5)
 #   DATA       a directory on the disk to measure (target)
 #
 # The script needs jq. It also needs root, to put each replica into a control group: that limits
@@ -19,24 +20,27 @@ shopt -s inherit_errexit
 export LC_ALL=C
 
 [ $# -eq 0 ] || { sed -n '2,/^set /s/^# \?//p' "$0"; exit 2; }
-source "$(dirname "$0")/bench-common.sh"
 : "${SMALL:=100}" "${LARGE:=10000}" "${MEMORY:=512}" "${SHARDS:=4}" "${DURATION:=20}"
-command -v jq > /dev/null || fail "\`jq\` is missing: install it"
+# shellcheck source=scripts/compare-common.sh
+source "$(dirname "$0")/compare-common.sh"
+need jq
 cgroups=/sys/fs/cgroup limit=memory.max
 [ ! -d $cgroups/memory ] || cgroups=$cgroups/memory limit=memory.limit_in_bytes
 [ -w $cgroups ] || fail "cannot create control groups in $cgroups: run this script as root"
 pid=
-trap '[ -z "$pid" ] || kill -CONT "$pid" 2> /dev/null || true; stop_cluster
+trap '[ -z "$pid" ] || kill -CONT "$pid" 2> /dev/null || true; stop_servers
   rm -rf "$dir"; rmdir "$cgroups"/shardlab-$$-* 2> /dev/null' EXIT
 
 status() { "$SHARDLAB" cluster status "$1" --json | jq -er ".nodes[0].$2"; }
 
 peak_memory() { awk '/VmHWM/ { print int($2 / 1024) }' "/proc/$(status "$1" status.pid)/status"; }
 
+cgroup_of() { echo "$cgroups/shardlab-$$-${SHARDLAB_DIR##*/}-$1"; }
+
 confine() {
-  mkdir -p "$cgroups/shardlab-$$-$1"
-  echo $((MEMORY << 20)) > "$cgroups/shardlab-$$-$1/$limit"
-  status "$1" status.pid > "$cgroups/shardlab-$$-$1/cgroup.procs"
+  mkdir -p "$(cgroup_of "$1")"
+  echo $((MEMORY << 20)) > "$(cgroup_of "$1")/$limit"
+  status "$1" status.pid > "$(cgroup_of "$1")/cgroup.procs"
 }
 
 # Runs `shardlab bench` on a state of this many MB.
@@ -64,7 +68,7 @@ wait_until_current() {
   local goal
   goal=$(status g1-leader status.log.applied)
   until [ "$(status "$1" status.log.applied 2> /dev/null || true)" -ge "$goal" ] 2> /dev/null; do
-    [ -n "$(cat "$cgroups/shardlab-$$-$1/cgroup.procs")" ] ||
+    [ -n "$(cat "$(cgroup_of "$1")/cgroup.procs")" ] ||
       fail "$1 has exited: if \`dmesg\` shows that it ran out of memory, raise MEMORY"
     sleep 0.05
   done
@@ -80,15 +84,25 @@ time_restart() {
   seconds_since "$start"
 }
 
+# Prints the operations per second on the state of this many MB, of which half are reads.
+throughput() {
+  SHARDLAB_DIR=$dir/$1 run_bench "$1" --no-load --warm-up 1s --for "${DURATION}s"
+  jq '.reads.per_second + .writes.per_second' "$dir/bench.json"
+}
+
 for size in "$SMALL" "$LARGE"; do
-  stop_cluster
-  start_cluster --groups 1 --shards "$SHARDS" --memory "${MEMORY}MiB"
+  SHARDLAB_DIR=$dir/$size
+  start_group --memory "${MEMORY}MiB"
   for node in g1-1 g1-2 g1-3; do confine $node; done
   start=$EPOCHREALTIME
   load "$size"
   echo "$size MB: loaded in $(seconds_since "$start") s"
-  echo "  zipfian, half reads: $(bench "$size" --no-load --zipf --warm-up 5s --for "${DURATION}s")"
-  echo "  file of g1-1: $(du -cm "$SHARDLAB_DIR"/g1-1/disk/state-* | tail -n 1 | cut -f 1) MiB"
+done
+echo "| median of $ROUNDS rounds | $LARGE MB | $SMALL MB | ratio |"
+compare "operations per second" "throughput $LARGE" "throughput $SMALL"
+for size in "$SMALL" "$LARGE"; do
+  SHARDLAB_DIR=$dir/$size
+  echo "$size MB: g1-1 has $(du -cm "$SHARDLAB_DIR"/g1-1/disk/state-* | tail -n 1 | cut -f 1) MiB"
   for node in g1-1 g1-2 g1-3; do
     wait_until_current $node
     echo "  peak memory of $node: $(peak_memory $node) MiB"

@@ -10,7 +10,7 @@
 use libmimalloc_sys::{mi_free, mi_malloc, mi_realloc, mi_zalloc};
 use mimalloc::MiMalloc;
 use std::alloc::{GlobalAlloc, Layout, System};
-use std::ffi::{CStr, c_char, c_void};
+use std::ffi::{CStr, c_char, c_int, c_long, c_void};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -23,6 +23,9 @@ unsafe extern "C" {
 
     /// A faster `mi_malloc`, for at most [`SMALL`] bytes.
     fn mi_malloc_small(size: usize) -> *mut c_void;
+
+    /// The environment overrides this value.
+    fn mi_option_set_default(option: c_int, value: c_long);
 }
 
 /// `MI_SMALL_SIZE_MAX`, in bytes.
@@ -112,6 +115,15 @@ unsafe impl GlobalAlloc for ChosenAllocator {
         layout,
         resize(block, layout.size(), size)
     );
+}
+
+/// Lets mimalloc keep freed memory for 30 s. A node frees its log at each snapshot, and would pay
+/// with page faults to get that memory back. Call this before a second thread starts.
+pub fn keep_freed_memory() {
+    /// `mi_option_purge_delay`, in milliseconds. Versions 2 and 3 give it this number.
+    const PURGE_DELAY: c_int = 15;
+    // SAFETY: the function checks the number of the option, and stores one integer.
+    unsafe { mi_option_set_default(PURGE_DELAY, 30_000) }
 }
 
 /// Changes to the compact allocator, unless the environment has chosen another. An allocator cannot

@@ -36,6 +36,8 @@ const PEERS_DAMAGED: &str = "PEERS.damaged";
 const RESERVED: [&str; 6] = [LOCK, BOOTS, BOOTS_DRAFT, PEERS, PEERS_DRAFT, PEERS_DAMAGED];
 /// A log that has reached this size grows in steps of it, if it is preallocated.
 const PREALLOCATED: u64 = 512 << 10;
+/// Closing a removed file of this size frees its blocks for so long that the log must not wait.
+const SLOW_TO_FREE: u64 = 8 << 20;
 
 /// Creates a directory and its missing parents. On return, all their names are durable: otherwise a
 /// power failure could remove the directory with all durable files in it.
@@ -291,7 +293,10 @@ impl Directory {
             }
             DiskOp::Remove { file } => {
                 fs::remove_file(self.path.join(&**file))?;
-                self.open.remove(&**file);
+                if let Some(open) = self.open.remove(&**file).filter(|it| it.len > SLOW_TO_FREE) {
+                    // If no thread starts, this one closes the file.
+                    _ = std::thread::Builder::new().spawn(move || drop(open));
+                }
                 Ok(())
             }
             DiskOp::Sync { file } => {

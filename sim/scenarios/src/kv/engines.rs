@@ -131,9 +131,14 @@ fn fill(plan: &mut Plan, size: usize) {
 fn power_failures(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster_on_disk(builder);
     plan.disk = DiskConditions { keep: 400_000, tear: 400_000, ..plan.disk };
-    // A commit has a few writes of records, two of its header, and three syncs.
+    // A commit has about 10 writes and 3 syncs; with pages in place of records, 25 and 5.
     for round in 0..8 {
-        let (effect, most) = *builder.rng.pick(&[(Effect::Write, 12), (Effect::Sync, 6)]);
+        let (effect, most) = *builder.rng.pick(&[
+            (Effect::Write, 12),
+            (Effect::Write, 30),
+            (Effect::Sync, 6),
+            (Effect::Sync, 6),
+        ]);
         plan.act(Action::CrashAt {
             who: s(2 + round % 2),
             effect,
@@ -266,7 +271,8 @@ fn damaged_state(builder: &mut PlanBuilder) -> Plan {
     let (file, blocks) = match plan.knobs.engines {
         Engines::Memory => ("snap-", 0..=0),
         _ if builder.rng.chance(600_000) => {
-            let block = builder.rng.in_range(3..=24);
+            let last = *builder.rng.pick(&[24, 50]);
+            let block = builder.rng.in_range(3..=last);
             ("state-", block..=block)
         }
         _ => ("state-", builder.rng.pick(&[0..=0, 0..=1, 2..=2, 3..=40]).clone()),
