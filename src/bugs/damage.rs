@@ -17,4 +17,11 @@ named_bugs! {
         difficulty: (Hard, because "a leader must first meet the damage when a follower lags"),
         rule: "§7: a snapshot is the state after its last entry",
     }
+    /// A node of a ring takes an old copy of its files for an empty disk, and continues.
+    OLD_COPY_TRUSTED = "old-copy-trusted" {
+        suite: "ring",
+        layer: Ring,
+        difficulty: (Medium, because "a key must be deleted and collected after the copy"),
+        rule: "this program: no replaced value outlives its tombstone",
+    }
 }

@@ -31,4 +31,11 @@ named_bugs! {
         difficulty: (Medium, because "two homes must share more keys than fit into a list"),
         rule: "anti-entropy finds each key in which two homes differ",
     }
+    /// A node stops its search for hints when its window is full, and never continues it.
+    HANDOFF_ENDS_WITH_WINDOW = "handoff-ends-with-window" {
+        suite: "ring",
+        layer: Ring,
+        difficulty: (Medium, because "a node must have more hints than its window holds"),
+        rule: "Dynamo §4.6: hinted handoff",
+    }
 }

@@ -31,4 +31,11 @@ named_bugs! {
         difficulty: (Medium, because "the homes must be cut off during a handoff"),
         rule: "Dynamo §4.6: hinted handoff",
     }
+    /// The removal of a lost member ends before the new homes of its keys have their copies.
+    REMOVAL_ENDS_BEFORE_COPIES = "removal-ends-before-copies" {
+        suite: "ring",
+        layer: Ring,
+        difficulty: (Medium, because "a read must ask only a new home and one that lags"),
+        rule: "Dynamo §4.9: keys are transferred to a new node",
+    }
 }

@@ -104,6 +104,14 @@ impl<V: RowValue> Table<V> {
         *self.buffer.get_or_insert_with(&key, || None) = Some(value);
     }
 
+    /// Removes a row without reading it.
+    pub(crate) fn discard(&mut self, key: &Bytes) {
+        match self.view {
+            Some(_) => *self.buffer.get_or_insert_with(key, || None) = None,
+            None => _ = self.buffer.remove(key),
+        }
+    }
+
     /// Removes a row, and returns its value.
     pub fn remove(&mut self, key: &Bytes) -> Option<V> {
         let Some(view) = &self.view else { return self.buffer.remove(key).flatten() };

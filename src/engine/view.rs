@@ -17,6 +17,11 @@ pub(crate) type Rows<'a> = Box<dyn Iterator<Item = (Bytes, Bytes)> + 'a>;
 pub(crate) trait RowSource: Send + Sync {
     fn get(&self, table: TableId, key: &[u8]) -> Option<Bytes>;
     fn range(&self, table: TableId, from: Bound<Bytes>) -> Rows<'_>;
+    /// All rows of a table that no damage hides. Damage is no failure here.
+    fn readable(&self, table: TableId) -> Rows<'_> {
+        self.range(table, Bound::Unbounded)
+    }
+
     /// The tables, in order. Some may be empty.
     fn tables(&self) -> Vec<TableId>;
 }
@@ -93,6 +98,11 @@ impl ReadView {
             Some(source) => source.range(table, from),
             None => Box::new(std::iter::empty()),
         }
+    }
+
+    /// See [`RowSource::readable`].
+    pub(crate) fn readable(&self, table: TableId) -> impl Iterator<Item = (Bytes, Bytes)> {
+        self.source.iter().flat_map(move |source| source.readable(table))
     }
 
     /// The tables, in order. Some may be empty.

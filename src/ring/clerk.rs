@@ -1,16 +1,22 @@
 //! The client of the ring. It tries one node after another, but never sends a write twice.
 
+mod scan;
+
+pub use scan::RingPage;
+
 use super::config::Quorums;
-use super::driver::encode;
 use super::membership::{MoveTarget, RingView};
-use super::message::{RingError, RingReply, RingRequest, Versions, WriteRequest, kind};
+use super::message::{RingError, RingReply, RingRequest, Versions, WriteRequest, encode, kind};
+use super::packet::{self, ClerkAnswer, ClerkRequest, FIRST_MARKED_ID};
 use super::status::RingStatus;
+use super::version::Object;
 use crate::few::map::QueueMap;
 use crate::few::sort_few;
 use crate::pacing::{LARGE_MESSAGE, LONGEST_DELAY, await_reply, longest_crossing};
 use bytes::Bytes;
 use futures::future::{Either, select};
 use labrpc::{Env, NodeId, PendingCall, Rng, Time, lock};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -24,15 +30,42 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_millis(250);
 const PAUSE: Duration = Duration::from_millis(20);
 /// After a node has not replied, the clerk prefers the others for this long.
 const AVOIDANCE: Duration = Duration::from_secs(10);
+/// The clerk uses the ticket of a reply for this long. If the node has failed since its reply, the
+/// outcome of the write is unknown, whereas a request for a ticket would have found another node.
+const TICKET_AGE: Duration = Duration::from_millis(100);
+
+/// What clerks have learned about a node.
+#[derive(Default)]
+struct NodeContact {
+    /// Until when they avoid the node, because it was silent.
+    avoided_until: Time,
+    /// Whether its latest ticket was one of a node that understands marked requests.
+    is_marked: bool,
+    /// Unused tickets with their arrivals, the oldest first.
+    tickets: VecDeque<(Time, u64)>,
+}
+
+impl NodeContact {
+    fn has_ticket(&mut self, now: Time) -> bool {
+        while self.tickets.front().is_some_and(|(arrival, _)| *arrival + TICKET_AGE < now) {
+            self.tickets.pop_front();
+        }
+        !self.tickets.is_empty()
+    }
+}
+
+/// Asks for the next ticket too, if the node understands that.
+fn and_ticket(request: RingRequest, is_marked: bool) -> ClerkRequest {
+    if is_marked { ClerkRequest::AndTicket(request) } else { ClerkRequest::Plain(request) }
+}
 
 /// A client of the ring.
 pub struct RingClerk {
     env: Env,
     nodes: Vec<NodeId>,
     view: Option<Arc<RingView>>,
-    /// Until when the clerk avoids each node that was silent.
-    avoided: Arc<Mutex<QueueMap<NodeId, Time>>>,
-    rng: Rng,
+    contacts: Arc<Mutex<QueueMap<NodeId, NodeContact>>>,
+    rng: Arc<Mutex<Rng>>,
     /// How long after its deadline an operation may wait for a busy link.
     overtime: Duration,
 }
@@ -41,17 +74,19 @@ impl RingClerk {
     /// A client that may contact these nodes.
     pub fn new(env: Env, nodes: Vec<NodeId>) -> RingClerk {
         let rng = env.rng(&format!("ring clerk {}", env.next_id_in_boot()));
-        RingClerk { env, nodes, view: None, avoided: Arc::default(), rng, overtime: Duration::ZERO }
+        let (contacts, rng) = (Arc::default(), Arc::new(Mutex::new(rng)));
+        RingClerk { env, nodes, view: None, contacts, rng, overtime: Duration::ZERO }
     }
 
-    /// A clerk for another task. Both share what they learn about silent nodes.
+    /// A clerk for another task. Both share their tickets, and what they learn about silent nodes.
     pub fn another(&self) -> RingClerk {
-        let (view, avoided) = (self.view.clone(), self.avoided.clone());
         RingClerk {
-            view,
-            avoided,
+            env: self.env.clone(),
+            nodes: self.nodes.clone(),
+            view: self.view.clone(),
+            contacts: self.contacts.clone(),
+            rng: self.rng.clone(),
             overtime: self.overtime,
-            ..RingClerk::new(self.env.clone(), self.nodes.clone())
         }
     }
 
@@ -68,7 +103,8 @@ impl RingClerk {
 
     /// Asks a node what it knows about the ring. `None` if it does not reply.
     pub async fn status(&self, node: NodeId) -> Option<RingStatus> {
-        match self.call(node, &RingRequest::Status, REPLY_TIMEOUT, Time::NEVER).await? {
+        let request = ClerkRequest::Plain(RingRequest::Status);
+        match self.call(node, &request, REPLY_TIMEOUT, Time::NEVER).await? {
             RingReply::Status(status) => Some(status),
             _ => None,
         }
@@ -84,9 +120,10 @@ impl RingClerk {
         quorums: Option<Quorums>,
         deadline: Time,
     ) -> Result<Versions, RingError> {
-        let nodes = self.nodes_in_turn(&key);
-        let request = RingRequest::Get(key, quorums);
-        for node in nodes {
+        for node in self.nodes_in_turn(&key, false) {
+            // A write often follows.
+            let wants_ticket = self.contact(node, |it, now| it.is_marked && !it.has_ticket(now));
+            let request = and_ticket(RingRequest::Get(key.clone(), quorums), wants_ticket);
             match self.call(node, &request, READ_TIMEOUT, deadline).await {
                 Some(RingReply::Versions(versions)) => return Ok(versions),
                 Some(RingReply::Failed(error)) if error != RingError::Unavailable => {
@@ -104,8 +141,44 @@ impl RingClerk {
     /// # Errors
     /// After [`RingError::Unknown`], the write may still take effect.
     pub async fn write(&mut self, write: WriteRequest, deadline: Time) -> Result<(), RingError> {
-        let nodes = self.nodes_in_turn(&write.key);
-        self.call_once(nodes, |ticket| RingRequest::Write(ticket, write.clone()), deadline).await
+        let nodes = self.nodes_in_turn(&write.key, true);
+        let request = |ticket| {
+            Some(and_ticket(RingRequest::Write(ticket, write.clone()), ticket >= FIRST_MARKED_ID))
+        };
+        self.call_once(nodes, request, deadline).await
+    }
+
+    /// Merges an object from [`RingClerk::scan`] into its key, with its siblings and their past.
+    ///
+    /// # Errors
+    /// As for [`RingClerk::write`], but it is safe to repeat the call.
+    pub async fn restore(
+        &mut self,
+        key: Bytes,
+        object: Object,
+        deadline: Time,
+    ) -> Result<(), RingError> {
+        let nodes = self.nodes_in_turn(&key, true);
+        let request = |ticket| {
+            let restore = || ClerkRequest::Restore(ticket, key.clone(), object.clone());
+            (ticket >= FIRST_MARKED_ID).then(restore)
+        };
+        self.call_once(nodes, request, deadline).await
+    }
+
+    /// Begins to remove members that are lost for good. They can never join again. The removal has
+    /// ended when their rows have no virtual nodes, and needs all other members for that.
+    ///
+    /// # Errors
+    /// [`RingError::InvalidMove`] if a node is unknown, or fewer than N would remain.
+    /// [`RingError::Unavailable`] also while a member runs the second release. It is safe to repeat
+    /// the call.
+    pub async fn start_removal(&self, lost: &[NodeId], deadline: Time) -> Result<(), RingError> {
+        let mut nodes = self.nodes.clone();
+        nodes.retain(|node| !lost.contains(node));
+        let request =
+            |ticket| (ticket >= FIRST_MARKED_ID).then(|| ClerkRequest::Remove(ticket, lost.into()));
+        self.call_once(nodes.into_iter().cycle(), request, deadline).await
     }
 
     /// Lets a node begin to join, to leave, or to change its weight.
@@ -118,32 +191,51 @@ impl RingClerk {
         target: MoveTarget,
         deadline: Time,
     ) -> Result<(), RingError> {
-        let request = |ticket| RingRequest::Move(ticket, target);
+        let request = |ticket| Some(ClerkRequest::Plain(RingRequest::Move(ticket, target)));
         self.call_once(std::iter::repeat(node), request, deadline).await
     }
 
     /// All nodes again and again, in a random order that spreads the load.
-    fn nodes_in_turn(&mut self, key: &[u8]) -> impl Iterator<Item = NodeId> + use<> {
-        self.rng.shuffle(&mut self.nodes);
-        let (homes, avoided) =
-            (self.view.as_ref().map(|view| view.homes(key)), lock(&self.avoided));
-        sort_few(&mut self.nodes, |node| {
-            let is_avoided = avoided.get(node).is_some_and(|until| self.env.now() < *until);
-            (is_avoided, homes.as_ref().is_some_and(|homes| !homes.contains(*node)))
-        });
-        self.nodes.clone().into_iter().cycle()
+    fn nodes_in_turn(&mut self, key: &[u8], writes: bool) -> impl Iterator<Item = NodeId> + use<> {
+        lock(&self.rng).shuffle(&mut self.nodes);
+        let (now, homes) = (self.env.now(), self.view.as_ref().map(|view| view.homes(key)));
+        let mut contacts = lock(&self.contacts);
+        let mut ranked = Vec::from_iter(self.nodes.iter().map(|&node| {
+            let contact = contacts.get_or_insert_with(node, NodeContact::default);
+            let is_proxy = homes.as_ref().is_some_and(|homes| !homes.contains(node));
+            ((now < contact.avoided_until, is_proxy, writes && !contact.has_ticket(now)), node)
+        }));
+        sort_few(&mut ranked, |(rank, _)| *rank);
+        (0..ranked.len()).cycle().map(move |nth| ranked[nth].1)
     }
 
+    fn contact<T>(&self, node: NodeId, visit: impl FnOnce(&mut NodeContact, Time) -> T) -> T {
+        let now = self.env.now();
+        visit(lock(&self.contacts).get_or_insert_with(node, NodeContact::default), now)
+    }
+
+    async fn ticket(&self, node: NodeId, deadline: Time) -> Option<u64> {
+        let kept = self.contact(node, |it, now| it.has_ticket(now).then(|| it.tickets.pop_front()));
+        if let Some((_, ticket)) = kept.flatten() {
+            return Some(ticket);
+        }
+        let request = ClerkRequest::Plain(RingRequest::Ticket);
+        let reply = self.call(node, &request, TICKET_TIMEOUT, deadline).await?;
+        let RingReply::Ticket(ticket) = reply else { return None };
+        self.contact(node, |it, _| it.is_marked = ticket >= FIRST_MARKED_ID);
+        Some(ticket)
+    }
+
+    /// `request` gets a ticket, and returns `None` if the node of that ticket cannot serve it.
     async fn call_once(
         &self,
         nodes: impl Iterator<Item = NodeId>,
-        request: impl Fn(u64) -> RingRequest,
+        request: impl Fn(u64) -> Option<ClerkRequest>,
         deadline: Time,
     ) -> Result<(), RingError> {
         for node in nodes {
-            let ticket = self.call(node, &RingRequest::Ticket, TICKET_TIMEOUT, deadline).await;
-            if let Some(RingReply::Ticket(ticket)) = ticket {
-                match self.call(node, &request(ticket), REPLY_TIMEOUT, deadline).await {
+            if let Some(request) = self.ticket(node, deadline).await.and_then(&request) {
+                match self.call(node, &request, REPLY_TIMEOUT, deadline).await {
                     Some(RingReply::Done) => return Ok(()),
                     Some(RingReply::Failed(RingError::Unavailable)) => {}
                     Some(RingReply::Failed(error)) => return Err(error),
@@ -160,29 +252,54 @@ impl RingClerk {
     async fn call(
         &self,
         node: NodeId,
-        request: &RingRequest,
+        request: &ClerkRequest,
         timeout: Duration,
         deadline: Time,
     ) -> Option<RingReply> {
-        let (body, now, end) = (encode(request), self.env.now(), deadline + self.overtime);
+        match self.exchange(node, request, timeout, deadline).await? {
+            ClerkAnswer::Plain(reply) | ClerkAnswer::AndTicket(reply, _) => Some(reply),
+            ClerkAnswer::Page(_) => None,
+        }
+    }
+
+    async fn exchange(
+        &self,
+        node: NodeId,
+        request: &ClerkRequest,
+        timeout: Duration,
+        deadline: Time,
+    ) -> Option<ClerkAnswer> {
+        let (writes, reads) = match request {
+            ClerkRequest::Plain(it) | ClerkRequest::AndTicket(it) => {
+                (matches!(it, RingRequest::Write(..)), matches!(it, RingRequest::Get(..)))
+            }
+            other => (matches!(other, ClerkRequest::Restore(..)), false),
+        };
+        let Some(body) = request.encode() else {
+            return Some(ClerkAnswer::Plain(RingReply::Failed(RingError::TooLarge)));
+        };
+        let (now, end) = (self.env.now(), deadline + self.overtime);
         let until = match body.len() as u64 {
             // A write is never repeated, so giving up early gains nothing.
-            size @ LARGE_MESSAGE.. if matches!(request, RingRequest::Write(..)) => {
-                end.min(now + timeout + longest_crossing(size))
-            }
+            size @ LARGE_MESSAGE.. if writes => end.min(now + timeout + longest_crossing(size)),
             _ => deadline.min(now + timeout),
         };
         let mut call = self.env.start_call(node, kind::CLIENT, body, until);
-        let reply = if matches!(request, RingRequest::Get(..) | RingRequest::Write(..)) {
+        let reply = if reads || writes {
             self.await_coordinator(&mut call, node, until, end).await
         } else {
             await_reply(&self.env, &mut call, node, end).await
         };
-        match reply {
-            Some(_) => lock(&self.avoided).remove(&node),
-            None => lock(&self.avoided).insert(node, self.env.now() + AVOIDANCE),
-        };
-        labgob::decode(&reply?).ok()
+        let answer = reply.and_then(|reply| packet::decode(&reply, ClerkAnswer::Plain));
+        self.contact(node, |contact, now| {
+            contact.avoided_until = Time::ZERO;
+            match answer {
+                Some(ClerkAnswer::AndTicket(_, ticket)) => contact.tickets.push_back((now, ticket)),
+                Some(_) => {}
+                None => *contact = NodeContact { avoided_until: now + AVOIDANCE, ..<_>::default() },
+            }
+        });
+        answer
     }
 
     /// Waits until `until`, and longer while the node says that it waits for a busy link.

@@ -16,6 +16,7 @@ use crate::few::{inserted, sort_few};
 use crate::pacing::limits::{LARGE_MESSAGE, LONGEST_DELAY};
 use bytes::Bytes;
 use labrpc::{NodeId, Time};
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -72,8 +73,9 @@ impl RingNode {
     /// Adds the write to the local object, and sends the whole object to the replicas.
     pub(super) fn coordinate_write(&mut self, requester: Requester, write: WriteRequest) {
         let WriteRequest { key, value, context, quorums } = write;
-        let mut object = self.store.object(&key);
-        let epoch = match self.store.get(&key).and_then(|stored| stored.epoch) {
+        let stored = self.store.get(&key).map(Cow::into_owned);
+        let (mut object, epoch) = stored.map(|it| (it.object, it.epoch)).unwrap_or_default();
+        let epoch = match epoch.filter(|epoch| self.is_of_this_boot(*epoch)) {
             Some(epoch) => epoch,
             None if bug!(self, NoNewEpoch) => 0,
             None if bug!(self, EpochKeptAfterHandoff) => self.first_id,
@@ -88,9 +90,15 @@ impl RingNode {
             return self.reply(requester, RingReply::Failed(RingError::TooLarge));
         }
         self.emit(RingEvent::Minted { key: key.clone(), dot, value });
-        self.put(&key, object);
-        self.store.get_mut(&key).expect("the object was just stored").epoch = Some(epoch);
+        self.put(&key, object, Some(epoch));
         let call = self.new_call(requester, key, quorums.unwrap_or(self.config.quorums));
+        self.start_call(call);
+    }
+
+    /// Like a write, but the object brings its own dots.
+    pub(super) fn coordinate_merge(&mut self, requester: Requester, key: Bytes, object: &Object) {
+        self.merge(&key, object);
+        let call = self.new_call(requester, key, self.config.quorums);
         self.start_call(call);
     }
 
@@ -116,7 +124,7 @@ impl RingNode {
     }
 
     fn new_call(&self, requester: Requester, key: Bytes, quorums: Quorums) -> Box<QuorumCall> {
-        let (homes, deadline) = (self.view.homes(&key), self.now + self.config.timeout);
+        let (homes, deadline) = (Homes::default(), self.now + self.config.timeout);
         let (asked, answered, read) = Default::default();
         let (requester, asked_at) = (Some(requester), self.now);
         let call = QuorumCall {
@@ -143,7 +151,7 @@ impl RingNode {
             self.new_id()
         };
         (call.homes, call.widened_at) = (self.view.homes(&call.key), self.now);
-        (call.asked, call.answered) = (inserted(call.homes.all()), BTreeSet::new());
+        (call.asked, call.answered) = (inserted(call.homes.all().iter().copied()), BTreeSet::new());
         if let Some(read) = &mut call.read {
             let known = call.asked.iter().filter_map(|home| self.generations.get_key_value(home));
             let generations = inserted(known.map(|(home, generation)| (*home, *generation)));
@@ -199,6 +207,7 @@ impl RingNode {
         let key = call.key.clone();
         match call.read {
             Some(_) => self.send(node, RingMessage::Read { id, key }),
+            None if node == self.config.me => self.acknowledge(node, id, &key),
             None => _ = self.send_object(node, &key, StoreReason::Write(id)),
         }
     }
@@ -264,10 +273,10 @@ impl RingNode {
 
     /// Lets the running reads of a key see the local object.
     pub(super) fn merge_into_reads(&mut self, key: &Bytes) {
-        let object = self.store.object(key);
         let calls = self.calls.values_mut().filter(|call| call.key == key);
         for read in calls.filter_map(|call| call.read.as_mut()) {
-            Versioning { config: &self.config, key }.merge(&mut read.merged, &object);
+            Versioning { config: &self.config, key }
+                .merge(&mut read.merged, &self.store.object(key));
         }
     }
 
@@ -319,7 +328,7 @@ impl RingNode {
         let Some(ReadReplies { merged, digests, generations }) = call.read else { return };
         let (key, digest) = (call.key.clone(), merged.digest(&call.key));
         let merged = if bug!(self, ReadRepairPrunes) { merged.without_history() } else { merged };
-        for home in call.homes.all() {
+        for &home in call.homes.all() {
             if digests.get(&home).is_none_or(|theirs| *theirs == digest) {
                 continue;
             }

@@ -6,17 +6,19 @@ use super::bugs::bug;
 use super::config::RingConfig;
 use super::coordinator::QuorumCall;
 use super::gossip::FailureDetector;
+use super::handoffs::HandoffWindow;
 use super::links::{Cargo, NO_TICKET, PeerLink};
 use super::load::LoadTable;
 use super::membership::{MemberTable, RingView};
-use super::merkle::{KeyRange, MerkleTree};
+use super::merkle::KeyRange;
 use super::message::{Envelope, RingMessage, RingRequest, StoreReason};
 use super::outbox::{Output, RingOutbox, RingReady};
-use super::placement::position;
+use super::packet::FIRST_MARKED_ID;
 use super::proxy::ForwardedWrite;
 use super::repair::RepairBudget;
+use super::stamps::{StampKeeper, StampTable};
 use super::store::{ObjectStore, StoreRecord};
-use super::tombstones::Collection;
+use super::tombstones::{Collection, TombstonePin};
 use super::transfer::{ExpectedKeys, ObjectTransfer};
 use super::version::{Dot, Object, Versioning};
 use crate::few::inserted;
@@ -76,8 +78,7 @@ pub struct RingNode {
     pub(super) view: RingView,
     pub(super) detector: FailureDetector,
     pub(super) store: ObjectStore,
-    /// For each other node, the objects of which both nodes are homes.
-    pub(super) trees: QueueMap<NodeId, MerkleTree>,
+    pub(super) stamps: StampKeeper,
     pub(super) repair_budget: RepairBudget,
     pub(super) loads: LoadTable,
 
@@ -90,15 +91,13 @@ pub struct RingNode {
     /// See [`RingNode::set_wall_clock`]. In nanoseconds.
     pub(super) wall_clock: Option<u64>,
 
-    /// The homes that must still confirm an object of this node.
-    pub(super) handoffs: BTreeMap<Bytes, BTreeSet<NodeId>>,
+    pub(super) handoffs: HandoffWindow,
     /// The members that have sent all keys for the move of this node, in the current view.
     pub(super) drained: BTreeSet<NodeId>,
 
     /// The generation of each node as last heard, and of this node.
     pub(super) generations: BTreeMap<NodeId, u64>,
-    /// The keys whose objects are tombstones.
-    pub(super) tombstones: BTreeSet<Bytes>,
+    pub(super) pins: BTreeMap<Bytes, TombstonePin>,
     pub(super) collection: Option<Collection>,
     /// How often the size of a collection is halved, because earlier ones took too long.
     pub(super) collection_halvings: u32,
@@ -119,29 +118,25 @@ pub struct RingNode {
 impl RingNode {
     /// Starts a node from the records of its log. `rng` must differ at each start.
     pub fn new(config: RingConfig, log: Vec<StoreRecord>, now: Time, rng: Rng) -> RingNode {
-        RingNode::tuned(config, Tuning::default(), log, now, rng)
+        let members = log.iter().rev().find_map(|record| match record {
+            StoreRecord::Members(table) => Some(table),
+            _ => None,
+        });
+        let config = Arc::new(config);
+        let view = RingView::new(&config, members.unwrap_or(&config.seeds).clone());
+        let mut store = ObjectStore::new(true);
+        log.into_iter().for_each(|record| store.replay(&view, record));
+        RingNode::recovered((config, Tuning::default()), (view, store, None), now, rng)
     }
 
-    pub(super) fn tuned(
-        config: RingConfig,
-        tuning: Tuning,
-        log: Vec<StoreRecord>,
+    /// A driver that stores stamps also understands packets.
+    pub(super) fn recovered(
+        (config, tuning): (Arc<RingConfig>, Tuning),
+        (view, store, stamps): (RingView, ObjectStore, Option<StampTable>),
         now: Time,
         mut rng: Rng,
     ) -> RingNode {
-        let (mut store, mut table) = (ObjectStore::default(), config.seeds.clone());
-        for record in log {
-            match record {
-                StoreRecord::Put(key, object) => store.put(&key, object),
-                StoreRecord::Remove(key) => store.remove(&key),
-                StoreRecord::Members(members) => table = members,
-            }
-        }
-        let mut loads = LoadTable::new(now);
-        store.iter().for_each(|(key, it)| loads.count_change(key, None, Some(it.object.size())));
-        let tombstones = store.iter().filter(|(_, stored)| stored.object.is_tombstone());
-        let config = Arc::new(config);
-        let first_id = rng.below(1 << 63);
+        let first_id = rng.below(1 << 62) + if stamps.is_some() { FIRST_MARKED_ID } else { 0 };
         let mut node = RingNode {
             now,
             outbox: RingOutbox::default(),
@@ -150,19 +145,19 @@ impl RingNode {
             // Nodes that start together must not gossip in step.
             next_round: now + rng.duration_between(config.round / 4, config.round),
             next_retry: Time::NEVER,
-            view: RingView::new(&config, table),
+            view,
             detector: FailureDetector::new(config.clone()),
-            trees: QueueMap::new(),
+            stamps: StampKeeper::new(config.me, stamps.unwrap_or_default(), store.is_empty()),
             repair_budget: RepairBudget::new(config.round_bytes),
             calls: QueueMap::new(),
             forwarded: QueueMap::new(),
             tickets: QueueMap::new(),
             clock: 0,
             wall_clock: None,
-            handoffs: BTreeMap::new(),
+            handoffs: HandoffWindow::new(&tuning),
             drained: BTreeSet::new(),
             generations: inserted([(config.me, first_id)]),
-            tombstones: inserted(tombstones.map(|(key, _)| key.clone())),
+            pins: BTreeMap::new(),
             collection: None,
             collection_halvings: 0,
             past_generations: VecDeque::new(),
@@ -172,38 +167,55 @@ impl RingNode {
             transfers: QueueMap::new(),
             expected: QueueMap::new(),
             unoffered_bytes: 0,
-            loads,
+            loads: LoadTable::new(now),
             store,
             rng,
             tuning,
             config,
         };
-        node.adapt_to_view();
+        node.find_handoffs();
         node
     }
 
     /// Processes an input.
     pub fn step(&mut self, now: Time, input: RingInput) {
+        self.step_with(now, |node| match input {
+            RingInput::Alarm => node.on_alarm(),
+            RingInput::Message(from, envelope) => node.on_envelope(from, envelope),
+            RingInput::Request(number, request) => node.on_request(number, request),
+            RingInput::Durable => {
+                node.stamps.durable = node.stamps.writing;
+                node.outbox.write_finished();
+            }
+        });
+    }
+
+    pub(super) fn step_with(&mut self, now: Time, step: impl FnOnce(&mut RingNode)) {
         self.now = now;
-        match input {
-            RingInput::Alarm => self.on_alarm(),
-            RingInput::Message(from, envelope) => self.on_envelope(from, envelope),
-            RingInput::Request(number, request) => self.on_request(number, request),
-            RingInput::Durable => self.outbox.write_finished(),
-        }
+        let (me, checked) = (self.config.me, self.outbox.ready.outputs.len());
+        step(self);
         // A coordinator treats its own replica like any other.
-        let me = self.config.me;
-        let is_local = |output: &Output| matches!(output, Output::Message(to, _) if *to == me);
-        while let Some(at) = self.outbox.ready.outputs.iter().position(is_local) {
-            if let Output::Message(_, envelope) = self.outbox.ready.outputs.remove(at) {
-                self.on_envelope(me, envelope);
+        let is_local = |output: &mut Output| matches!(output, Output::Message(to, _) if *to == me);
+        loop {
+            let local = Vec::from_iter(self.outbox.ready.outputs.extract_if(checked.., is_local));
+            if local.is_empty() {
+                return;
+            }
+            for output in local {
+                if let Output::Message(_, envelope) = output {
+                    self.on_envelope(me, envelope);
+                }
             }
         }
     }
 
     /// Takes the work that the steps so far have caused.
     pub fn ready(&mut self) -> RingReady {
-        self.outbox.take_ready()
+        let ready = self.outbox.take_ready();
+        if !ready.records.is_empty() {
+            self.stamps.writing = self.stamps.table.get(&self.config.me).copied();
+        }
+        ready
     }
 
     /// The time at which the node needs an [`RingInput::Alarm`].
@@ -223,9 +235,10 @@ impl RingNode {
         &self.view
     }
 
-    /// The objects of this node, including hints and tombstones.
+    /// The objects of this node, including hints and tombstones. A node of
+    /// [`RingServer::start_with`](super::RingServer::start_with) lists none: use a scan.
     pub fn objects(&self) -> impl Iterator<Item = (&Bytes, &Object)> {
-        self.store.iter().map(|(key, stored)| (key, &stored.object))
+        self.store.mirror.iter().flatten()
     }
 
     /// Whether this node believes that a member is unreachable.
@@ -256,6 +269,7 @@ impl RingNode {
             if self.loads.round() {
                 self.report_load(others);
             }
+            self.handoffs.sent = 0;
             self.send_handoffs();
             self.advance_move();
             self.start_anti_entropy();
@@ -300,6 +314,8 @@ impl RingNode {
                 others.for_each(|(node, report)| self.loads.learn(node, report));
             }
             RingMessage::Outcome { id, reply } => self.on_outcome(id, reply),
+            // No collection waits for a removed node, so it may have deleted values.
+            _ if self.view.is_removed(from) => {}
             message if is_same_view => self.on_message(from, message),
             // The sender tries again when both have the same table.
             _ => {}
@@ -344,7 +360,7 @@ impl RingNode {
             // Handoff and anti-entropy repeat in the next round.
             Outdated { .. } => {}
             HandedOff { key, digest } => self.on_handed_off(from, &key, digest),
-            Drain if self.handoffs.is_empty() => self.send_when_durable(from, Drained),
+            Drain if self.handoffs.is_done() => self.send_when_durable(from, Drained),
             Drain => {}
             Drained => _ = self.drained.insert(from),
             Compare(ranges) => self.on_compare(from, ranges),
@@ -369,22 +385,16 @@ impl RingNode {
         if (bug!(self, ReadRepairOverwrites) && reason == StoreReason::ReadRepair)
             || (bug!(self, StaleTombstoneWins) && object.is_tombstone())
         {
-            self.put(&key, object.clone());
+            self.put(&key, object.clone(), None);
         } else if bug!(self, MerkleMissesHandoff) && reason == StoreReason::Handoff {
-            let trees = std::mem::take(&mut self.trees);
+            let cells = self.store.cells.clone();
             self.merge(&key, &object);
-            self.trees = trees;
+            self.store.cells = cells;
         } else {
             self.merge(&key, &object);
         }
         match reason {
-            StoreReason::Write(id) if bug!(self, AckBeforeDurable) => {
-                self.send(from, RingMessage::Stored { id });
-            }
-            StoreReason::Write(id) => {
-                self.loads.count_request(&key);
-                self.send_when_durable(from, RingMessage::Stored { id });
-            }
+            StoreReason::Write(id) => self.acknowledge(from, id, &key),
             StoreReason::Handoff if bug!(self.tuning, pairs::HANDOFF_ACKED_FROM_MEMORY) => {
                 self.send(from, RingMessage::HandedOff { digest: object.digest(&key), key });
             }
@@ -396,35 +406,38 @@ impl RingNode {
         }
     }
 
+    pub(super) fn acknowledge(&mut self, coordinator: NodeId, id: u64, key: &[u8]) {
+        self.loads.count_request(key);
+        if bug!(self, AckBeforeDurable) {
+            self.send(coordinator, RingMessage::Stored { id });
+        } else {
+            self.send_when_durable(coordinator, RingMessage::Stored { id });
+        }
+    }
+
     // --- changes to the durable state
 
     /// Adds what `other` has seen to the object of a key.
     pub(super) fn merge(&mut self, key: &Bytes, other: &Object) {
-        if self.store.get(key).is_some_and(|stored| stored.object == *other) {
-            return;
-        }
-        let mut object = self.store.object(key);
+        let (stored, absent) = (self.store.get(key), Object::default());
+        let before = stored.as_ref().map_or(&absent, |stored| &stored.object);
+        let mut object = before.clone();
         Versioning { config: &self.config, key }.merge(&mut object, other);
-        self.put(key, object);
+        if object != *before {
+            self.put(key, object, None);
+        }
     }
 
-    pub(super) fn put(&mut self, key: &Bytes, object: Object) {
-        let (stored, absent) = (self.store.get(key), Object::default());
-        let (before, old_digest) =
-            stored.map_or((&absent, None), |it| (&it.object, Some(it.digest)));
-        if object == *before {
-            return;
-        }
-        self.loads.count_change(key, old_digest.map(|_| before.size()), Some(object.size()));
-        let (before, after) = (before.values(), object.values());
-        if object.is_tombstone() {
-            self.tombstones.insert(key.clone());
-        } else {
-            self.tombstones.remove(key);
-        }
+    /// `epoch` is that of this node, if it has coordinated the change.
+    pub(super) fn put(&mut self, key: &Bytes, object: Object, epoch: Option<u64>) {
         self.outbox.ready.records.push(StoreRecord::Put(key.clone(), object.clone()));
-        self.store.put(key, object);
-        let is_hint = !self.index(key, old_digest);
+        let after = object.values();
+        let before = self.store.put(&self.view, key, object, epoch).values();
+        let homes = self.view.homes(key);
+        let is_hint = !homes.contains(self.config.me);
+        if is_hint {
+            self.handoffs.add_hint(key, homes.all());
+        }
         self.emit(RingEvent::Changed { key: key.clone(), before, after, is_hint });
     }
 
@@ -434,58 +447,37 @@ impl RingNode {
         if self.calls.values().any(|call| call.is_write_of(key)) {
             return false;
         }
-        let old_digest = self.store.digest(key);
-        self.loads.count_change(key, self.store.get(key).map(|it| it.object.size()), None);
-        self.store.remove(key);
-        self.tombstones.remove(key);
+        self.store.remove(&self.view, key);
+        self.pins.remove(key);
         self.handoffs.remove(key);
         self.outbox.ready.records.push(StoreRecord::Remove(key.clone()));
-        self.index(key, old_digest);
         self.end_generation(key);
         true
     }
 
-    /// Puts the object of a key into the Merkle trees if this node is a home, or else hands it off.
-    /// Returns whether it is a home.
-    fn index(&mut self, key: &Bytes, old_digest: Option<u64>) -> bool {
-        let (homes, digest) = (self.view.homes(key).all(), self.store.digest(key));
-        let is_home = homes.contains(&self.config.me);
-        if is_home {
-            for peer in homes.into_iter().filter(|node| *node != self.config.me) {
-                let tree = self.trees.get_or_insert_with(peer, MerkleTree::default);
-                tree.replace(position(key), old_digest, digest);
-            }
-        } else if digest.is_some() {
-            self.handoffs.insert(key.clone(), inserted(homes));
-        }
-        is_home
-    }
-
-    pub(super) fn set_members(&mut self, table: MemberTable) {
-        self.outbox.ready.records.push(StoreRecord::Members(table.clone()));
-        let old = std::mem::replace(&mut self.view, RingView::new(&self.config, table));
-        for (key, stored) in self.store.iter() {
-            let [was_hint, is_hint] =
-                [&old, &self.view].map(|view| !view.homes(key).all().contains(&self.config.me));
-            if was_hint != is_hint {
-                let (key, values) = (key.clone(), stored.object.values());
-                self.outbox.ready.events.push(RingEvent::Rehomed { key, values, is_hint });
-            }
-        }
-        self.adapt_to_view();
+    /// Causes a write. With the members, the driver stores the stamps.
+    pub(super) fn record_members(&mut self) {
+        let records = &mut self.outbox.ready.records;
+        records.pop_if(|last| matches!(last, StoreRecord::Members(_)));
+        records.push(StoreRecord::Members(self.view.table().clone()));
     }
 
     /// Discards all that other nodes have confirmed in another view.
-    fn adapt_to_view(&mut self) {
-        (self.trees, self.handoffs, self.drained, self.collection) = Default::default();
-        for key in Vec::from_iter(self.store.iter().map(|(key, _)| key.clone())) {
-            // Later writes reach the new homes through their quorums.
-            let added = self.view.homes(&key).added();
-            if !added.is_empty() {
-                self.handoffs.insert(key.clone(), inserted(added));
+    pub(super) fn set_members(&mut self, table: MemberTable) {
+        let old = std::mem::replace(&mut self.view, RingView::new(&self.config, table));
+        self.record_members();
+        for (key, object) in self.store.mirror.iter().flatten() {
+            let [was_hint, is_hint] =
+                [&old, &self.view].map(|view| !view.homes(key).contains(self.config.me));
+            if was_hint != is_hint {
+                let (key, values) = (key.clone(), object.values());
+                self.outbox.ready.events.push(RingEvent::Rehomed { key, values, is_hint });
             }
-            self.index(&key, None);
         }
+        self.store.adapt_to(&self.view);
+        (self.drained, self.collection) = Default::default();
+        self.handoffs = HandoffWindow::new(&self.tuning);
+        self.find_handoffs();
         self.restart_calls();
     }
 
@@ -495,6 +487,10 @@ impl RingNode {
     pub(super) fn new_id(&mut self) -> u64 {
         self.ids_used += 1;
         self.first_id + self.ids_used
+    }
+
+    pub(super) fn is_of_this_boot(&self, id: u64) -> bool {
+        (self.first_id..=self.first_id + self.ids_used).contains(&id)
     }
 
     pub(super) fn emit(&mut self, event: RingEvent) {
@@ -518,12 +514,12 @@ impl RingNode {
 
     /// About the size of a message with the object of a key.
     pub(super) fn size_of(&self, key: &Bytes) -> u64 {
-        self.store.get(key).map_or(0, |stored| key.len() as u64 + stored.object.size())
+        self.store.summary(key).map_or(0, |summary| summary.size)
     }
 
     /// Sends the current object of a key, if there is one. Returns about the size of the message.
     pub(super) fn send_object(&mut self, to: NodeId, key: &Bytes, reason: StoreReason) -> u64 {
-        let Some(object) = self.store.get(key).map(|stored| stored.object.clone()) else {
+        let Some(object) = self.store.get(key).map(|stored| stored.into_owned().object) else {
             return 0;
         };
         let (size, generation) =

@@ -1,235 +1,226 @@
 //! Runs a [`RingNode`]: waits for its inputs, and carries out its work. It makes no decisions.
 
-use super::config::RingConfig;
-use super::core::{RingEvent, RingInput, RingNode};
+use super::core::{RingInput, RingNode};
 use super::links::NO_TICKET;
-use super::message::{RingReply, kind};
+use super::message::{RingReply, encode, kind};
 use super::outbox::{Output, RingReady};
-use super::store::StoreRecord;
+use super::packet::{self, ClerkAnswer, ClerkRequest, RingPacket};
+use super::server::{RingObserver, RingServer};
+use super::storage::RingStorage;
+use crate::engine::EngineError;
 use crate::few::map::QueueMap;
 use crate::pacing::TransferLog;
-use futures::FutureExt;
-use futures::future::BoxFuture;
-use labrpc::persister::Persister;
-use labrpc::{DiskError, Env, NodeId, Request, Sleep, lock};
+use futures::channel::mpsc::UnboundedReceiver;
+use futures::{FutureExt, StreamExt};
+use labrpc::{Env, NodeId, Request, Sleep, Time, lock};
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Context, Poll};
-use std::time::Duration;
 
-/// The number of messages, and of requests, that the node takes before it sends anything.
+/// The number of packets, and of requests, that the node takes before it sends anything.
 const BATCH: usize = 64;
 
-/// Receives the events of a node, before their effects leave it.
-pub type RingObserver = Box<dyn Fn(RingEvent) + Send + Sync>;
-
-/// Reads the time since 1970. Only a real node has such a clock.
-type WallClock = Arc<OnceLock<fn() -> Duration>>;
-
-/// A running node of the ring.
-#[derive(Clone)]
-pub struct RingServer {
-    node: Arc<Mutex<RingNode>>,
-    wall_clock: WallClock,
+/// Why a driver cannot continue.
+pub(super) enum DriverEnd {
+    Failed(EngineError),
+    Refused(&'static str),
 }
 
-impl RingServer {
-    /// Recovers a node from the disk of `env`, and runs it until the boot ends. `ring` names the
-    /// ring: the node refuses a disk that has another name.
-    ///
-    /// # Errors
-    /// Why the node cannot use its disk, as a message for an operator.
-    pub async fn start(
-        env: Env,
-        ring: &str,
-        config: RingConfig,
-        observer: RingObserver,
-    ) -> Result<RingServer, String> {
-        let owner = format!("{} of {ring}, N = {}", config.me, config.n);
-        let opened = Persister::open(env.disk(), &owner, None).await;
-        let (persister, records) = opened.map_err(|error| error.to_string())?;
-        let records: Result<Vec<StoreRecord>, _> = records.iter().map(labgob::decode).collect();
-        let records = records.map_err(|why| format!("the log is from another version: {why}"))?;
-        let log = ObjectLog { rewrite_after: config.rewrite_after, rewritten: 0, persister };
-        let node = RingNode::tuned(config, env.tuning(), records, env.now(), env.rng("ring"));
-        let (alarm, node) = (env.sleep_until(node.deadline()), Arc::new(Mutex::new(node)));
-        let (log, writing, requests) = (Some(log), None, QueueMap::new());
-        let server = RingServer { node: node.clone(), wall_clock: WallClock::default() };
-        let batch = env.tuning().limit("ring_inputs", BATCH);
-        let driver = RingDriver {
-            env: env.clone(),
-            node,
-            wall_clock: server.wall_clock.clone(),
-            observer,
-            alarm,
-            batch,
-            log,
-            writing,
-            requests,
-            transfer_logs: QueueMap::new(),
-        };
-        env.spawn(driver.run());
-        Ok(server)
-    }
-
-    /// Looks at the state of the node, which waits in the meantime.
-    pub fn inspect<T>(&self, look: impl FnOnce(&RingNode) -> T) -> T {
-        look(&lock(&self.node))
-    }
-
-    /// Lets the node read this clock before each step: see [`RingNode::set_wall_clock`]. Only the
-    /// first call counts.
-    pub fn follow_wall_clock(&self, read: fn() -> Duration) {
-        self.wall_clock.get_or_init(|| read);
-    }
+enum DriverInput {
+    Alarm,
+    Durable,
+    Packet(NodeId, RingPacket),
+    Request(Request, ClerkRequest),
 }
 
-struct ObjectLog {
-    persister: Persister,
-    rewrite_after: u64,
-    /// The size after the last rewrite, in bytes.
-    rewritten: u64,
-}
-
-impl ObjectLog {
-    fn is_too_long(&self) -> bool {
-        self.persister.log_size() > self.rewrite_after.max(2 * self.rewritten)
-    }
-
-    /// Appends the records, or replaces the log with them if it is too long.
-    async fn write(mut self, records: Vec<StoreRecord>) -> Result<ObjectLog, DiskError> {
-        let encoded: Vec<Vec<u8>> = records.iter().map(encode).collect();
-        let records = encoded.iter().map(Vec::as_slice);
-        if self.is_too_long() {
-            self.persister.rewrite(records).await?;
-            self.rewritten = self.persister.log_size();
-        } else {
-            self.persister.append_and_sync(records).await?;
-        }
-        Ok(self)
-    }
-}
-
-pub(super) fn encode(value: &impl serde::Serialize) -> Vec<u8> {
-    labgob::encode(value).expect("objects have a limited size")
-}
-
-struct RingDriver {
+pub(super) struct RingDriver {
     env: Env,
-    node: Arc<Mutex<RingNode>>,
-    wall_clock: WallClock,
-    observer: RingObserver,
+    server: RingServer,
+    storage: RingStorage,
+    damage: UnboundedReceiver<()>,
     alarm: Sleep,
     /// [`BATCH`], unless a simulation lowers it.
     batch: usize,
-    /// `writing` has the log during a write.
-    log: Option<ObjectLog>,
-    writing: Option<BoxFuture<'static, Result<ObjectLog, DiskError>>>,
-    /// The requests that wait for their replies, by number.
-    requests: QueueMap<u64, Request>,
+    has_room: bool,
+    /// The requests that wait for their replies, by number, and whether each wants a ticket.
+    requests: QueueMap<u64, (Request, bool)>,
+    answers: Vec<(Request, ClerkAnswer)>,
     transfer_logs: QueueMap<NodeId, TransferLog<String>>,
 }
 
 impl RingDriver {
-    async fn run(mut self) {
+    pub fn new(
+        env: &Env,
+        server: RingServer,
+        storage: RingStorage,
+        damage: UnboundedReceiver<()>,
+    ) -> RingDriver {
+        RingDriver {
+            env: env.clone(),
+            alarm: env.sleep_until(server.inspect(RingNode::deadline)),
+            server,
+            storage,
+            damage,
+            batch: env.tuning().limit("ring_inputs", BATCH),
+            has_room: true,
+            requests: QueueMap::new(),
+            answers: Vec::new(),
+            transfer_logs: QueueMap::new(),
+        }
+    }
+
+    pub async fn run(mut self, observer: &RingObserver) -> (DriverEnd, RingStorage) {
+        let mut inputs = Vec::new();
         loop {
-            match poll_fn(|context| self.poll_inputs(context)).await {
-                Ok(inputs) => self.process(inputs),
-                Err(error) => {
-                    let why = format!("{error}: the node stops; restart it when the disk works");
-                    self.env.halt(&why).await;
-                }
+            if let Err(end) = self.process(&mut inputs, observer) {
+                return (end, self.storage);
+            }
+            if let Err(error) = poll_fn(|context| self.poll_inputs(context, &mut inputs)).await {
+                return (DriverEnd::Failed(error), self.storage);
             }
         }
     }
 
-    /// Messages and requests that do not decode are dropped, like those that the network loses.
     fn poll_inputs(
         &mut self,
         context: &mut Context<'_>,
-    ) -> Poll<Result<Vec<RingInput>, DiskError>> {
-        let mut inputs = Vec::new();
-        if let Some(Poll::Ready(log)) = self.writing.as_mut().map(|it| it.poll_unpin(context)) {
-            (self.log, self.writing) = (Some(log?), None);
-            inputs.push(RingInput::Durable);
+        inputs: &mut Vec<DriverInput>,
+    ) -> Poll<Result<(), EngineError>> {
+        if self.storage.poll_write(context)?.is_ready() {
+            inputs.push(DriverInput::Durable);
         }
+        let mut has_work = self.storage.poll_checkpoint(context, &self.server.node)?.is_ready();
+        if let Poll::Ready(Some(())) = self.damage.poll_next_unpin(context) {
+            self.storage.replace_damaged_files();
+            has_work = true;
+        }
+        if self.has_room {
+            has_work |= self.poll_network(context, inputs);
+            if self.alarm.poll_unpin(context).is_ready() {
+                inputs.push(DriverInput::Alarm);
+            }
+        }
+        if has_work || !inputs.is_empty() { Poll::Ready(Ok(())) } else { Poll::Pending }
+    }
+
+    /// Messages and requests that do not decode are dropped, like those that the network loses.
+    fn poll_network(&mut self, context: &mut Context<'_>, inputs: &mut Vec<DriverInput>) -> bool {
         let mut has_received = false;
         for _ in 0..self.batch {
             let Poll::Ready(message) = self.env.poll_recv(context) else { break };
             has_received = true;
-            let envelope = labgob::decode(&message.body).ok();
-            inputs.extend(envelope.map(|envelope| RingInput::Message(message.from, envelope)));
+            let packet = packet::decode(&message.body, RingPacket::of);
+            inputs.extend(packet.map(|packet| DriverInput::Packet(message.from, packet)));
         }
         for _ in 0..self.batch {
             let Poll::Ready(request) = self.env.poll_accept(context) else { break };
             has_received = true;
             if request.kind == kind::PROGRESS {
                 self.report_progress(&request);
-            } else if let Ok(decoded) = labgob::decode(&request.body) {
-                let number = self.env.next_id_in_boot();
-                self.requests.insert(number, request);
-                inputs.push(RingInput::Request(number, decoded));
+            } else if let Some(decoded) = packet::decode(&request.body, ClerkRequest::Plain) {
+                inputs.push(DriverInput::Request(request, decoded));
             }
         }
-        if self.alarm.poll_unpin(context).is_ready() {
-            inputs.push(RingInput::Alarm);
-        }
-        if inputs.is_empty() && !has_received { Poll::Pending } else { Poll::Ready(Ok(inputs)) }
+        has_received
     }
 
     fn report_progress(&self, probe: &Request) {
-        let is_its = |number| self.requests.get(&number).is_some_and(|it| it.from == probe.from);
-        let is_delayed = lock(&self.node).delayed_requests().any(is_its);
-        if is_delayed {
+        let is_its = |number| self.requests.get(&number).is_some_and(|it| it.0.from == probe.from);
+        if self.server.inspect(|node| node.delayed_requests().any(is_its)) {
             self.env.reply(probe, encode(&RingReply::Ticket(NO_TICKET)));
         }
     }
 
-    fn process(&mut self, inputs: Vec<RingInput>) {
-        let now = self.env.now();
-        let mut node = lock(&self.node);
-        if let Some(read) = self.wall_clock.get() {
+    fn process(
+        &mut self,
+        inputs: &mut Vec<DriverInput>,
+        observer: &RingObserver,
+    ) -> Result<(), DriverEnd> {
+        let (now, shared) = (self.env.now(), self.server.node.clone());
+        let mut node = lock(&shared);
+        if let Some(read) = self.server.wall_clock.get() {
             node.set_wall_clock(read());
         }
         if inputs.iter().any(depends_on_links) {
             node.set_receiving_from(self.env.receiving_from());
         }
-        inputs.into_iter().for_each(|input| node.step(now, input));
+        inputs.drain(..).for_each(|input| self.step(&mut node, now, input));
+        // After either failure, no effect of these steps leaves the node.
+        node.store.check().map_err(DriverEnd::Failed)?;
+        node.refusal().map_or(Ok(()), |why| Err(DriverEnd::Refused(why)))?;
         if !(node.transfers.is_empty() && self.transfer_logs.is_empty()) {
             log_transfers(&self.env, &node, &mut self.transfer_logs);
         }
+        self.storage.prepare(&mut node);
         let RingReady { events, outputs, records } = node.ready();
         if !records.is_empty() {
-            let log = self.log.take().expect("the core begins one write at a time");
-            let records = if log.is_too_long() { node.all_records() } else { records };
-            self.writing = Some(log.write(records).boxed());
+            self.storage.write(&mut node, &records);
         }
-        self.alarm.reset(node.deadline());
-        drop(node);
-        events.into_iter().for_each(&self.observer);
+        let mut packets = Vec::new();
         for output in outputs {
             match output {
-                // Keys with colliding hashes can make a list too large. It counts as lost.
-                Output::Message(to, message) => {
-                    if let Ok(body) = labgob::encode(&message) {
-                        self.env.send(to, message.kind(), body);
-                    }
-                }
-                Output::Reply(number, reply) => {
-                    if let Some((request, reply)) = self.requests.remove(&number).zip(reply) {
-                        self.env.reply(&request, encode(&reply));
-                    }
-                }
+                Output::Message(to, message) => node.pack(&mut packets, to, message),
+                Output::Reply(number, reply) => self.answer(&mut node, number, reply),
             }
+        }
+        self.has_room = self.storage.has_room(&node);
+        self.alarm.reset(node.deadline());
+        drop(node);
+        events.into_iter().for_each(observer);
+        for packet in packets {
+            packet.encode().into_iter().for_each(|it| self.env.send(packet.to, packet.kind, it));
+        }
+        for (request, answer) in self.answers.drain(..) {
+            answer.encode().into_iter().for_each(|body| self.env.reply(&request, body));
+        }
+        Ok(())
+    }
+
+    fn step(&mut self, node: &mut RingNode, now: Time, input: DriverInput) {
+        match input {
+            DriverInput::Alarm => node.step(now, RingInput::Alarm),
+            DriverInput::Durable => node.step(now, RingInput::Durable),
+            DriverInput::Packet(from, packet) => {
+                packet.stamps.iter().for_each(|(of, stamp)| node.learn_stamp(*of, *stamp));
+                packet.into_envelopes().for_each(|it| node.step(now, RingInput::Message(from, it)));
+            }
+            DriverInput::Request(request, decoded) => {
+                node.step_with(now, |node| self.accept(node, request, decoded));
+            }
+        }
+    }
+
+    fn accept(&mut self, node: &mut RingNode, request: Request, decoded: ClerkRequest) {
+        let number = self.env.next_id_in_boot();
+        let wants_ticket = !matches!(decoded, ClerkRequest::Plain(_));
+        match decoded {
+            ClerkRequest::Plain(it) | ClerkRequest::AndTicket(it) => node.on_request(number, it),
+            ClerkRequest::Restore(ticket, key, it) => node.on_restore(number, ticket, key, &it),
+            ClerkRequest::Remove(ticket, lost) => node.on_remove(number, ticket, &lost),
+            ClerkRequest::Scan { prefix, after } => {
+                let failed = |error| ClerkAnswer::Plain(RingReply::Failed(error));
+                let page = node.scan(&prefix, after).map_or_else(failed, ClerkAnswer::Page);
+                return self.answers.push((request, page));
+            }
+        }
+        self.requests.insert(number, (request, wants_ticket));
+    }
+
+    fn answer(&mut self, node: &mut RingNode, number: u64, reply: Option<RingReply>) {
+        if let Some(((request, wants_ticket), reply)) = self.requests.remove(&number).zip(reply) {
+            let answer = match wants_ticket && !matches!(reply, RingReply::Failed(_)) {
+                true => ClerkAnswer::AndTicket(reply, node.new_ticket()),
+                false => ClerkAnswer::Plain(reply),
+            };
+            self.answers.push((request, answer));
         }
     }
 }
 
-fn depends_on_links(input: &RingInput) -> bool {
+fn depends_on_links(input: &DriverInput) -> bool {
     match input {
-        RingInput::Alarm => true,
-        RingInput::Message(_, envelope) => envelope.is_patient_offer(),
-        RingInput::Request(..) | RingInput::Durable => false,
+        DriverInput::Alarm => true,
+        DriverInput::Packet(_, packet) => packet.is_patient_offer(),
+        DriverInput::Request(..) | DriverInput::Durable => false,
     }
 }
 

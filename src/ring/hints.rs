@@ -17,27 +17,26 @@ use labrpc::NodeId;
 
 impl RingNode {
     pub(super) fn send_handoffs(&mut self) {
-        let mut keys = Vec::from_iter(self.handoffs.keys().cloned());
+        let confirmed = self.handoffs.waiting.iter().filter(|(_, homes)| homes.is_empty());
+        let confirmed = confirmed.map(|(key, _)| key).filter(|key| !self.is_pinned(key));
+        Vec::from_iter(confirmed.cloned()).iter().for_each(|key| self.end_handoff(key));
+        self.find_handoffs();
+        let keys = self.handoffs.waiting.keys().filter(|key| !self.is_pinned(key));
+        let mut keys = Vec::from_iter(keys.cloned());
         // Keys whose homes are silent must not use up the budget of each round.
         self.rng.shuffle(&mut keys);
-        let mut sent = 0;
         for key in keys {
-            if sent >= self.config.round_bytes {
+            if self.handoffs.sent >= self.config.round_bytes {
                 break;
             }
-            let pin = self.store.get(&key).and_then(|stored| stored.pin);
-            if pin.is_some_and(|pin| self.now < pin.until) {
-                continue;
-            }
-            for home in self.handoffs[&key].clone() {
+            for home in self.handoffs.waiting[&key].clone() {
                 if !self.is_dead(home) {
-                    sent += self.deliver(home, &key, StoreReason::Handoff);
+                    self.handoffs.sent += self.deliver(home, &key, StoreReason::Handoff);
                 }
             }
-            if self.handoffs[&key].is_empty()
-                || bug!(self, HintDroppedAfterOneTry)
+            if bug!(self, HintDroppedAfterOneTry)
                 || (bug!(self.tuning, pairs::HINT_SKIPS_DEAD_HOMES)
-                    && self.handoffs[&key].iter().all(|home| self.is_dead(*home)))
+                    && self.handoffs.waiting[&key].iter().all(|home| self.is_dead(*home)))
             {
                 self.end_handoff(&key);
             }
@@ -49,9 +48,14 @@ impl RingNode {
         if (self.view.homes(key).contains(self.config.me)
             || self.store.digest(key) == Some(digest)
             || bug!(self.tuning, stale::LATE_ACK_ENDS_HANDOFF))
-            && let Some(waiting) = self.handoffs.get_mut(key)
+            && let Some(waiting) = self.handoffs.waiting.get_mut(key)
         {
-            waiting.remove(&from);
+            let is_last = waiting[..] == [from];
+            waiting.retain(|home| *home != from);
+            if is_last && self.handoffs.count_confirmation() {
+                self.send_handoffs();
+                self.advance_transfers();
+            }
         }
     }
 
@@ -86,7 +90,9 @@ impl RingNode {
             return Err(RingError::InvalidMove);
         }
         let mut row = self.own_row();
-        if target != row.target {
+        if row.is_removed() {
+            return Err(RingError::InvalidMove);
+        } else if target != row.target {
             // The virtual nodes so far keep their positions, because they have or get their keys.
             let placed = row.virtual_nodes.max(row.target);
             row.ranges.retain(|nth, _| *nth < placed);
@@ -96,24 +102,65 @@ impl RingNode {
         Ok(())
     }
 
+    pub(super) fn start_removal(&mut self, lost: &[NodeId]) -> Result<(), RingError> {
+        let mut table = self.view.table().clone();
+        for node in lost.iter().filter(|node| !self.view.is_removed(**node)) {
+            let row = table.get_mut(node).ok_or(RingError::InvalidMove)?;
+            *row = row.removed();
+        }
+        let staying = table.values().filter(|row| row.virtual_nodes.min(row.target) > 0);
+        // The second release would hand keys off to a removed node, and wait forever.
+        let may_be_earlier = |node| !self.uses_packets(node);
+        if staying.count() < self.config.n {
+            return Err(RingError::InvalidMove);
+        } else if lost.contains(&self.config.me)
+            || self.view.members().filter(|node| !lost.contains(node)).any(may_be_earlier)
+        {
+            return Err(RingError::Unavailable);
+        } else if table != *self.view.table() {
+            self.set_members(table);
+        }
+        Ok(())
+    }
+
+    fn end_move(&mut self, mover: NodeId) {
+        if mover == self.config.me {
+            let row = self.own_row();
+            self.emit(RingEvent::Moved { virtual_nodes: row.target });
+            return self.announce(Member { virtual_nodes: row.target, ..row });
+        }
+        let mut table = self.view.table().clone();
+        for row in table.values_mut().filter(|row| row.is_removed()) {
+            (row.version, row.virtual_nodes) = (u64::MAX, 0);
+        }
+        self.set_members(table);
+    }
+
     pub(super) fn advance_move(&mut self) {
-        let row = self.own_row();
-        if self.view.active_mover() == Some(self.config.me) {
+        let (me, own) = (self.config.me, self.own_row());
+        let is_in_charge = |mover: &NodeId| match self.view.is_removed(*mover) {
+            true => self.view.members().next() == Some(me),
+            false => *mover == me,
+        };
+        if let Some(mover) = self.view.active_mover().filter(is_in_charge) {
+            let row = self.view.table()[&mover].clone();
             let waiting = self.view.members().filter(|node| !self.drained.contains(node));
             let waiting: Vec<NodeId> = waiting.collect();
-            if self.would_leave_too_few(row.target) {
+            if mover == me && self.would_leave_too_few(row.target) {
                 // Another node has left since this move began.
                 self.announce(Member { target: row.virtual_nodes, ..row });
-            } else if waiting.is_empty() || bug!(self, ServesBeforeTransfer) {
-                self.emit(RingEvent::Moved { virtual_nodes: row.target });
-                self.announce(Member { virtual_nodes: row.target, ..row });
+            } else if waiting.is_empty()
+                || bug!(self, ServesBeforeTransfer)
+                || (bug!(self.tuning, pairs::REMOVAL_ENDS_BEFORE_COPIES) && mover != me)
+            {
+                self.end_move(mover);
             } else {
                 waiting.into_iter().for_each(|node| self.send(node, RingMessage::Drain));
             }
-        } else if (row.virtual_nodes, row.target, row.has_left) == (0, 0, false)
-            && self.objects().next().is_none()
+        } else if (own.virtual_nodes, own.target, own.has_left) == (0, 0, false)
+            && self.store.is_empty()
         {
-            self.announce(Member { has_left: true, ..row });
+            self.announce(Member { has_left: true, ..own });
         }
     }
 }

@@ -1,7 +1,9 @@
 //! Connects the ring to the simulator.
 
 use super::bugs::Bug;
-use super::message::{Envelope, RingMessage, kind};
+use super::message::{RingMessage, kind};
+use super::packet::{self, RingPacket};
+use super::storage::{RingLog, RingStart};
 use super::version::Object;
 use super::{
     CausalContext, Member, MemberStatus, MoveTarget, Quorums, RingClerk, RingConfig, RingError,
@@ -9,8 +11,10 @@ use super::{
 };
 use crate::few::inserted;
 use crate::handlers::handler;
+use crate::rsm::{EngineConfig, EngineKind};
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use labrpc::persister::{Persister, read_records};
 use labrpc::{Direction, Env, Kind, NodeId, Time};
 use sim_model::system::ring::{
     KeyState, LWW_PREFIX, MemberState, RingClient, RingKnobs, RingProbe, RingQuorums, RingSetup,
@@ -19,6 +23,7 @@ use sim_model::system::ring::{
 use sim_model::system::{BugInfo, MessageClass};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// This repository's ring, as a system under test.
 pub struct ShardlabRing;
@@ -42,6 +47,38 @@ fn config(me: NodeId, knobs: &RingKnobs, servers: u32) -> RingConfig {
     }
 }
 
+fn engine(env: &Env) -> EngineConfig {
+    let tuning = env.tuning();
+    let is_on_disk = match tuning.get("ring_engines") {
+        Some(1) => true,
+        Some(2) => (env.id().0 + env.boot().0).is_multiple_of(2),
+        _ => false,
+    };
+    let kind = if is_on_disk { EngineKind::Disk } else { EngineKind::Memory };
+    let buffer_bytes = tuning.limit("ring_buffer_bytes", 1 << 20);
+    EngineConfig { kind, cache_bytes: 4 << 10, buffer_bytes, transfer_rate: None }
+}
+
+/// Acts as the operator of a node that has refused an old copy of its files.
+async fn empty_refused_disk(env: &Env, owner: &str) -> Result<(), labrpc::DiskError> {
+    let (disk, mut logs) = (env.disk(), BTreeMap::new());
+    let names = disk.list().await?;
+    for name in names.iter().filter(|name| name.starts_with("log-")) {
+        logs.insert(name.clone(), disk.read(name).await?);
+    }
+    let records = read_records(&logs, owner).ok().flatten().unwrap_or_default();
+    if RingLog::read(&records).is_ok_and(|log| log.refusal.is_some()) {
+        // The refusal must be durable while the other files go.
+        Persister::replace(disk.clone(), owner, &records).await?;
+        for name in names.iter().filter(|name| name.starts_with("state")) {
+            disk.remove(name).await?;
+        }
+        disk.sync_dir().await?;
+        Persister::replace(disk, owner, &Default::default()).await?;
+    }
+    Ok(())
+}
+
 impl RingSystem for ShardlabRing {
     fn name(&self) -> &'static str {
         "ring"
@@ -53,7 +90,20 @@ impl RingSystem for ShardlabRing {
         let config = RingConfig { bug, ..config(env.id(), &knobs, servers) };
         Box::pin(async move {
             let observer = Box::new(move |event| observer(step(event)));
-            let server = RingServer::start(env, "the ring", config, observer).await?;
+            let (owner, engine) = (RingLog::owner("the ring", &config), engine(&env));
+            let is_on_disk = engine.kind == EngineKind::Disk;
+            empty_refused_disk(&env, &owner).await.map_err(|error| error.to_string())?;
+            let config = config.into();
+            let start = RingStart { env: env.clone(), owner, config, engine, has_mirror: true };
+            let server = RingServer::launch(start, observer).await?;
+            if is_on_disk && env.boot().0 > 1 {
+                // An operator scrubs, or else damage to a key that no client uses would stay.
+                let (pause, server) = (env.sleep(Duration::from_secs(3)), server.clone());
+                env.spawn(async move {
+                    pause.await;
+                    server.scrub(u64::MAX, |_| {}).await;
+                });
+            }
             Ok(Arc::new(move || server.inspect(state)) as RingProbe)
         })
     }
@@ -73,7 +123,8 @@ impl RingSystem for ShardlabRing {
     fn describe(&self, _: Kind, direction: Direction, body: &[u8]) -> Option<String> {
         let body = (direction == Direction::OneWay).then_some(body)?;
         let siblings = |object: Object| sim_model::system::ring::describe(&object.values());
-        match labgob::decode::<Envelope>(body).ok()?.message {
+        let envelopes = packet::decode(body, RingPacket::of)?.into_envelopes();
+        let texts = envelopes.map(|envelope| match envelope.message {
             RingMessage::Store { key, object, .. } => {
                 Some(format!("{} = {}", key.escape_ascii(), siblings(object)))
             }
@@ -82,7 +133,8 @@ impl RingSystem for ShardlabRing {
                 Some(key.escape_ascii().to_string())
             }
             _ => None,
-        }
+        });
+        Some(texts.collect::<Option<Vec<String>>>()?.join("; "))
     }
 
     fn handlers(&self) -> Vec<(Kind, Option<String>)> {
@@ -140,13 +192,14 @@ fn step(event: RingEvent) -> RingStep {
 }
 
 fn state(node: &RingNode) -> RingState {
-    let members = node.status().members.into_iter().filter(|(_, member)| !member.row.has_left);
+    let members = node.status().members.into_iter();
+    let members = members.filter(|(_, it)| !it.row.has_left || it.row.virtual_nodes > 0);
     let members = members.map(|(peer, MemberStatus { row, is_dead, merkle_root, .. })| {
         let is_moving = row.virtual_nodes == 0 || row.virtual_nodes != row.target;
         (peer, MemberState { is_moving, is_dead, merkle_root })
     });
     let keys = node.objects().map(|(key, object)| {
-        let homes = node.view().homes(key).all();
+        let homes = node.view().homes(key).all().into();
         (key.clone(), KeyState { values: object.values(), digest: object.digest(key), homes })
     });
     RingState { members: inserted(members), keys: inserted(keys) }
@@ -190,6 +243,10 @@ impl RingClient for ClerkWithContexts {
         let context = self.contexts.get(&key).cloned().unwrap_or_default();
         let write = WriteRequest { key, value, context, quorums: Some(quorums(chosen)) };
         Box::pin(async move { outcome(self.clerk.write(write, deadline).await) })
+    }
+
+    fn remove_member(&mut self, server: NodeId, deadline: Time) -> BoxFuture<'_, WriteOutcome> {
+        Box::pin(async move { outcome(self.clerk.start_removal(&[server], deadline).await) })
     }
 
     fn set_virtual_nodes(

@@ -1,7 +1,8 @@
 //! How much each node stores and serves, by range of the circle. Nodes pass these figures on, so
 //! each of them can show the whole ring. No decision of a node depends on them.
 
-use super::placement::{RANGES, range_of};
+use super::merkle::RingCells;
+use super::placement::{RANGES, range_at, range_of};
 use crate::few::inserted;
 use labrpc::{NodeId, Rng, Time, Tuning};
 use serde::{Deserialize, Serialize};
@@ -55,8 +56,8 @@ impl NodeLoad {
 
 /// Counts the load of one node, and keeps the reports of all nodes.
 pub(super) struct LoadTable {
-    /// `requests` counts those since `measured_at`.
-    own: [RangeLoad; RANGES as usize],
+    /// The requests since `measured_at`.
+    requests: [u64; RANGES as usize],
     measured_at: Time,
     rounds: u32,
     pub reports: BTreeMap<NodeId, NodeLoad>,
@@ -64,20 +65,12 @@ pub(super) struct LoadTable {
 
 impl LoadTable {
     pub fn new(now: Time) -> LoadTable {
-        let (own, rounds, reports) = Default::default();
-        LoadTable { own, measured_at: now, rounds, reports }
+        let (requests, rounds, reports) = Default::default();
+        LoadTable { requests, measured_at: now, rounds, reports }
     }
 
     pub fn count_request(&mut self, key: &[u8]) {
-        self.own[range_of(key) as usize].requests += 1;
-    }
-
-    /// The sizes are those of the key's object before and after a change. `None`: there is none.
-    pub fn count_change(&mut self, key: &[u8], before: Option<u64>, after: Option<u64>) {
-        let range = &mut self.own[range_of(key) as usize];
-        let bytes = |size: Option<u64>| size.map_or(0, |size| key.len() as u64 + size);
-        range.keys = range.keys + u64::from(after.is_some()) - u64::from(before.is_some());
-        range.bytes = range.bytes + bytes(after) - bytes(before);
+        self.requests[range_of(key) as usize] += 1;
     }
 
     /// Begins a round. Returns whether a report is due.
@@ -88,13 +81,17 @@ impl LoadTable {
     }
 
     /// Ends a measurement. Returns the ranges that have any load.
-    pub fn measure(&mut self, now: Time) -> BTreeMap<u32, RangeLoad> {
+    pub fn measure(&mut self, now: Time, cells: &RingCells) -> BTreeMap<u32, RangeLoad> {
         let millis = (now.since(self.measured_at).as_millis() as u64).max(1);
         self.measured_at = now;
-        let loads = self.own.iter_mut().map(|own| {
-            let requests = (std::mem::take(&mut own.requests) * 1_000).div_ceil(millis);
-            RangeLoad { requests, ..*own }
+        let mut loads = std::mem::take(&mut self.requests).map(|count| RangeLoad {
+            requests: (count * 1_000).div_ceil(millis),
+            ..RangeLoad::default()
         });
+        for cell in cells.iter() {
+            let load = &mut loads[range_at(cell.first) as usize];
+            (load.keys, load.bytes) = (load.keys + cell.digest.keys, load.bytes + cell.bytes);
+        }
         inserted((0..).zip(loads).filter(|(_, load)| *load != RangeLoad::default()))
     }
 

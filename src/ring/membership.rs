@@ -7,6 +7,10 @@
 //! strict quorum then needs the old homes and the new ones, as in Raft's joint consensus. The move
 //! ends only after every member has seen it: see `hints`. So the tables of two members always share
 //! a placement, and their quorums intersect.
+//!
+//! The exception is a member that is lost for good. Any node can *remove* it, with a row that no
+//! row of the member can follow. It then is a mover for which nothing waits, and the first member
+//! ends its move.
 
 use super::config::RingConfig;
 use super::placement::{Placement, position};
@@ -18,6 +22,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// The most virtual nodes that one node can have.
 pub const MAX_VIRTUAL_NODES: u32 = 4_096;
+/// The version of the row that begins a removal. The next one ends it.
+const REMOVED: u64 = u64::MAX - 1;
 
 /// What a node has announced about itself. The greater of two rows is the later one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -42,6 +48,15 @@ impl Member {
         let (target, ranges) = (virtual_nodes, BTreeMap::new());
         Member { version: 0, virtual_nodes, target, zone, has_left: false, ranges }
     }
+
+    /// Whether the others have removed this node. They copy its keys until it has no virtual nodes.
+    pub fn is_removed(&self) -> bool {
+        self.version >= REMOVED
+    }
+
+    pub(super) fn removed(&self) -> Member {
+        Member { version: REMOVED, target: 0, has_left: true, ..self.clone() }
+    }
 }
 
 /// Where a move takes a node.
@@ -56,29 +71,34 @@ pub struct MoveTarget {
 /// The rows of all nodes that have ever been members.
 pub type MemberTable = BTreeMap<NodeId, Member>;
 
-/// The homes of one key: in the current placement, and then in that of each mover.
-pub(super) struct Homes(Vec<Vec<NodeId>>);
+/// The homes of one key.
+#[derive(Clone, Default)]
+pub(super) struct Homes {
+    all: Vec<NodeId>,
+    /// During a move: the homes in the current placement, and then in that of each mover.
+    by_placement: Vec<Vec<NodeId>>,
+}
 
 impl Homes {
-    /// All homes, those of the current placement first.
-    pub fn all(&self) -> Vec<NodeId> {
-        let mut seen = BTreeSet::new();
-        self.0.iter().flatten().copied().filter(|node| seen.insert(*node)).collect()
+    /// All homes that are not removed, those of the current placement first.
+    pub fn all(&self) -> &[NodeId] {
+        &self.all
     }
 
     /// The homes that the moves add.
-    pub fn added(&self) -> Vec<NodeId> {
-        self.all().into_iter().filter(|node| !self.0[0].contains(node)).collect()
+    pub fn added(&self) -> impl Iterator<Item = NodeId> {
+        let current = self.by_placement.first().unwrap_or(&self.all);
+        self.all.iter().copied().filter(|node| !current.contains(node))
     }
 
     pub fn contains(&self, node: NodeId) -> bool {
-        self.0.iter().any(|homes| homes.contains(&node))
+        self.all.contains(&node)
     }
 
     /// Whether `nodes` include `count` homes of each placement.
     pub fn has_quorum(&self, nodes: &BTreeSet<NodeId>, count: usize) -> bool {
         let among = |homes: &Vec<NodeId>| nodes.iter().filter(|node| homes.contains(node)).count();
-        self.0.iter().all(|homes| among(homes) >= count)
+        self.by_placement.iter().chain([&self.all]).all(|homes| among(homes) >= count)
     }
 }
 
@@ -118,7 +138,8 @@ impl RingView {
     pub fn preference_list(&self, key: &[u8]) -> Vec<NodeId> {
         let homes = self.homes(key);
         let others = self.placements[0].successors(position(key));
-        homes.all().into_iter().chain(others.filter(|node| !homes.contains(*node))).collect()
+        let others = others.filter(|node| !homes.contains(*node) && !self.is_removed(*node));
+        homes.all().iter().copied().chain(others).collect()
     }
 
     /// The position and the node of each virtual node in the current placement, in order.
@@ -127,8 +148,33 @@ impl RingView {
     }
 
     pub(super) fn homes(&self, key: &[u8]) -> Homes {
-        let position = position(key);
-        Homes(self.placements.iter().map(|placement| placement.homes(position)).collect())
+        self.homes_at(position(key))
+    }
+
+    pub(super) fn homes_at(&self, position: u64) -> Homes {
+        if let [only] = &self.placements[..] {
+            return Homes { all: only.homes(position), by_placement: Vec::new() };
+        }
+        let by_placement = Vec::from_iter(self.placements.iter().map(|it| it.homes(position)));
+        let (mut all, mut seen) = (by_placement.concat(), BTreeSet::new());
+        all.retain(|node| seen.insert(*node) && !self.is_removed(*node));
+        Homes { all, by_placement }
+    }
+
+    /// The part of `within` around a position in which no placement has a border.
+    pub(super) fn arc(&self, position: u64, within: (u64, u64)) -> (u64, u64) {
+        let arcs = self.placements.iter().map(|placement| placement.arc(position));
+        arcs.fold(within, |(first, last), arc| (first.max(arc.0), last.min(arc.1)))
+    }
+
+    /// Whether `nodes` include `count` homes of every key.
+    pub(super) fn has_quorum_everywhere(&self, nodes: &BTreeSet<NodeId>, count: usize) -> bool {
+        let mut borders = self.placements.iter().flat_map(Placement::circle);
+        borders.all(|(position, _)| self.homes_at(position).has_quorum(nodes, count))
+    }
+
+    pub(super) fn is_removed(&self, node: NodeId) -> bool {
+        self.table.get(&node).is_some_and(Member::is_removed)
     }
 
     pub(super) fn is_member(&self, node: NodeId) -> bool {
@@ -137,7 +183,7 @@ impl RingView {
 
     /// The number of nodes that have keys.
     pub(super) fn owner_count(&self) -> usize {
-        self.placements[0].node_count()
+        self.table.values().filter(|row| row.virtual_nodes > 0 && !row.has_left).count()
     }
 
     /// The mover whose turn it is. No placement prepares for two moves that end together.

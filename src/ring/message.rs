@@ -37,6 +37,30 @@ pub mod kind {
     pub const MOVE: Kind = Kind::new("move");
     pub const ANTI_ENTROPY: Kind = Kind::new("anti-entropy");
     pub const COLLECT: Kind = Kind::new("collect");
+
+    /// The kinds of all messages of a ring. A received message has only the hash of its kind.
+    pub const MESSAGE_KINDS: &[Kind] = &[
+        CLIENT,
+        PROGRESS,
+        PING,
+        PING_ACK,
+        MEMBERS,
+        LOAD,
+        TICKET,
+        FORWARD,
+        OUTCOME,
+        READ,
+        READ_REPLY,
+        REPLICATE,
+        REPLICATE_ACK,
+        OUTDATED,
+        READ_REPAIR,
+        HANDOFF,
+        HANDOFF_ACK,
+        MOVE,
+        ANTI_ENTROPY,
+        COLLECT,
+    ];
 }
 
 /// A request of a client.
@@ -250,4 +274,8 @@ impl Envelope {
             }
         }
     }
+}
+
+pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
+    labgob::encode(value).expect("objects have a limited size")
 }

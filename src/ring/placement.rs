@@ -6,7 +6,7 @@
 
 use super::bugs::bug;
 use super::config::RingConfig;
-use super::membership::MemberTable;
+use super::membership::{Member, MemberTable};
 use labrpc::NodeId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +23,11 @@ const RANGE_BITS: u32 = 5;
 
 /// The range of a key, from 0.
 pub fn range_of(key: &[u8]) -> u32 {
-    (position(key) >> (u64::BITS - RANGE_BITS)) as u32
+    range_at(position(key))
+}
+
+pub fn range_at(position: u64) -> u32 {
+    (position >> (u64::BITS - RANGE_BITS)) as u32
 }
 
 /// A virtual node.
@@ -46,11 +50,14 @@ pub struct Placement {
 
 impl Placement {
     /// Places the virtual nodes of the members. The `mover` gets the number that it is moving to.
+    /// Removed members move together, or one would become the new home for the keys of another.
     pub fn new(config: Arc<RingConfig>, members: &MemberTable, mover: Option<NodeId>) -> Placement {
         let mut placement = Placement { config, circle: Vec::new(), nodes: 0, zones: 0 };
         let mut zones = BTreeSet::new();
+        let is_removed = |node| members.get(&node).is_some_and(Member::is_removed);
         for (&node, member) in members {
-            let count = if mover == Some(node) { member.target } else { member.virtual_nodes };
+            let moves = mover.is_some_and(|it| it == node || is_removed(it) && is_removed(node));
+            let count = if moves { member.target } else { member.virtual_nodes };
             let zone = if bug!(placement, ZoneIgnoredAfterJoin) && member.version > 0 {
                 u32::MAX - node.0
             } else {
@@ -74,9 +81,12 @@ impl Placement {
         placement
     }
 
-    /// The number of nodes that have keys.
-    pub fn node_count(&self) -> usize {
-        self.nodes
+    /// The first and the last position between the two virtual nodes around a position.
+    pub fn arc(&self, position: u64) -> (u64, u64) {
+        let (before, after) =
+            self.circle.split_at(self.circle.partition_point(|it| it.position < position));
+        let first = before.last().map_or(0, |it| it.position + 1);
+        (first, after.first().map_or(u64::MAX, |it| it.position))
     }
 
     /// The position and the node of each virtual node, in order.

@@ -5,7 +5,8 @@
 //!
 //! The network can duplicate a write. A second dot for it would be a false conflict, and a late one
 //! could bring back a replaced value. So a write needs a *ticket* from its receiver, which is good
-//! for one use in one boot. The request for a ticket also finds a node that is reachable.
+//! for one use in one boot. The request for a ticket also finds a node that is reachable. A busy
+//! client needs no such request, because each reply brings its next ticket.
 
 use super::bugs::bug;
 use super::config::Quorums;
@@ -13,13 +14,19 @@ use super::core::RingNode;
 use super::links::Cargo;
 use super::message::{RingError, RingMessage, RingReply, RingRequest, WriteRequest};
 use super::outbox::Output;
-use super::version::CausalContext;
+use super::packet::LocalPage;
+use super::version::{CausalContext, Object};
 use crate::pacing::limits::LONGEST_DELAY;
+use bytes::Bytes;
 use labrpc::{NodeId, Time};
+use std::ops::Bound;
 use std::time::Duration;
 
 /// The maximum size of a key, in bytes.
 const MAX_KEY: usize = 4 << 10;
+/// A page of a scan ends after this many keys, or this many bytes.
+const PAGE_KEYS: usize = 1_024;
+const PAGE_BYTES: u64 = 256 << 10;
 
 /// Where the reply of a coordinator goes.
 #[derive(Clone, Copy)]
@@ -86,6 +93,53 @@ impl RingNode {
         }
     }
 
+    pub(super) fn on_remove(&mut self, number: u64, ticket: u64, lost: &[NodeId]) {
+        let reply = self.use_ticket(ticket).then(|| {
+            let begun = self.admit(None).and_then(|_| self.start_removal(lost));
+            begun.map_or_else(RingReply::Failed, |()| RingReply::Done)
+        });
+        self.outbox.when_durable(Output::Reply(number, reply));
+    }
+
+    /// Concurrent writes can make an object larger than one write may, so its size has no limit.
+    pub(super) fn on_restore(&mut self, number: u64, ticket: u64, key: Bytes, object: &Object) {
+        let client = Requester::Client(number);
+        if !self.use_ticket(ticket) {
+            self.outbox.ready.outputs.push(Output::Reply(number, None));
+        } else if key.len() > MAX_KEY {
+            self.reply(client, RingReply::Failed(RingError::TooLarge));
+        } else if let Err(error) = self.admit(None) {
+            self.reply(client, RingReply::Failed(error));
+        } else {
+            self.coordinate_merge(client, key, object);
+        }
+    }
+
+    pub(super) fn scan(
+        &self,
+        prefix: &Bytes,
+        after: Option<Bytes>,
+    ) -> Result<LocalPage, RingError> {
+        self.admit(None)?;
+        let after = after.filter(|after| after >= prefix);
+        let from = after.map_or(Bound::Included(prefix.clone()), Bound::Excluded);
+        let mut all = self.store.objects(from).take_while(|(key, _)| key.starts_with(prefix));
+        let (mut objects, mut bytes) = (Vec::new(), 0);
+        while objects.len() < self.tuning.limit("page_items", PAGE_KEYS)
+            && bytes < PAGE_BYTES
+            && let Some((key, object)) = all.next()
+        {
+            bytes += key.len() as u64 + object.size();
+            objects.push((key, object));
+        }
+        Ok(LocalPage {
+            members: self.view.table().clone(),
+            stamps: self.stamps.table.clone(),
+            objects,
+            has_more: all.next().is_some(),
+        })
+    }
+
     /// Returns the quorums of a request, if this node can serve it.
     fn admit(&self, quorums: Option<Quorums>) -> Result<Quorums, RingError> {
         let quorums = quorums.unwrap_or(self.config.quorums);
@@ -127,7 +181,7 @@ impl RingNode {
                 self.send(coordinator, RingMessage::Forward { id, ticket, write });
             }
         } else {
-            for home in self.view.homes(&forwarded.write.key).all() {
+            for &home in self.view.homes(&forwarded.write.key).all() {
                 self.send(home, RingMessage::NeedTicket { id });
             }
         }

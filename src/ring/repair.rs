@@ -3,37 +3,53 @@
 //! In each round, a node sends a Merkle root to one peer. The two then take turns, and descend into
 //! the ranges that differ. For a small range they compare the keys. The exchange has no state: if a
 //! message is lost or the budget is spent, a later round finds the rest.
+//!
+//! If the peer lacks many keys of a range, a descent would save little. A transfer then offers all.
 
 use super::bugs::bug;
 use super::core::RingNode;
 use super::links::Cargo;
-use super::merkle::{KeyRange, RangeDigest};
+use super::merkle::{KeyRange, ObjectSummary, RangeDigest, RingCell};
 use super::message::{RingMessage, StoreReason};
 use super::version::CausalContext;
 use crate::few::inserted;
 use crate::pacing::limits::LARGE_MESSAGE;
 use bytes::Bytes;
 use labrpc::NodeId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A list of this many keys is no larger than the digests of the children.
 const FEW_KEYS: u64 = 16;
 /// About the size of a digest in a message, in bytes.
 const DIGEST_SIZE: u64 = 12;
+/// A peer lacks many keys of a range if it lacks this many, and an eighth of all.
+const MANY_KEYS: u64 = 128;
+/// The most summaries that a node reads in a round, for the digests of leaves.
+const READS_PER_ROUND: u64 = 32 << 10;
+
+fn digest_budget(round_bytes: u64) -> u64 {
+    (round_bytes / 4).min(256 << 10)
+}
 
 /// The bytes that anti-entropy may still send in this round. With a single budget, the digests
 /// could use it up in every round, before any object is sent.
 pub(super) struct RepairBudget {
     digests: u64,
     objects: u64,
+    reads: u64,
     /// The greatest depth of a range that this node has answered in this round.
     depth: u32,
 }
 
 impl RepairBudget {
     pub fn new(bytes: u64) -> RepairBudget {
-        RepairBudget { digests: bytes / 4, objects: bytes - bytes / 4, depth: 0 }
+        let digests = digest_budget(bytes);
+        RepairBudget { digests, objects: bytes - digests, reads: 0, depth: 0 }
+    }
+
+    fn count_reads(&mut self, range: KeyRange, digest: RangeDigest) {
+        self.reads += if range.is_leaf() { digest.keys } else { 0 };
     }
 
     /// Whether the node may answer a range that differs. One descent may always continue: each
@@ -41,7 +57,7 @@ impl RepairBudget {
     fn admits(&mut self, range: KeyRange) -> bool {
         let is_deeper = range.depth() > self.depth;
         self.depth = self.depth.max(range.depth());
-        self.digests > 0 || is_deeper
+        self.digests > 0 && self.reads < READS_PER_ROUND || is_deeper
     }
 }
 
@@ -50,7 +66,10 @@ impl RingNode {
         self.repair_budget = RepairBudget::new(self.config.round_bytes);
         // A peer that has more than this node starts the exchange itself.
         let is_ready = |peer: &NodeId| !self.is_dead(*peer) && !self.is_repairing(*peer);
-        let peers = Vec::from_iter(self.trees.keys().copied().filter(is_ready));
+        let own = self.store.cells.iter().filter(|cell| cell.homes.contains(self.config.me));
+        let mut peers: BTreeSet<NodeId> = inserted(own.flat_map(|it| it.homes.all()).copied());
+        peers.remove(&self.config.me);
+        let peers = Vec::from_iter(peers.into_iter().filter(is_ready));
         if !peers.is_empty() {
             let peer = *self.rng.pick(&peers);
             let root = self.range_digest(peer, KeyRange::ROOT);
@@ -59,29 +78,48 @@ impl RingNode {
     }
 
     pub(super) fn range_digest(&self, peer: NodeId, range: KeyRange) -> RangeDigest {
-        self.trees.get(&peer).map(|tree| tree.get(range)).unwrap_or_default()
+        if range.is_leaf() {
+            let objects = self.shared_objects(peer, range.positions());
+            objects.map(|(_, _, summary)| RangeDigest { sum: summary.digest, keys: 1 }).sum()
+        } else {
+            self.shared_cells(peer, range.positions()).map(|cell| cell.digest).sum()
+        }
     }
 
-    /// The keys in a range of which both nodes are homes, with their digests.
+    /// The cells of which both nodes are homes.
+    fn shared_cells(&self, peer: NodeId, positions: (u64, u64)) -> impl Iterator<Item = &RingCell> {
+        let (me, cells) = (self.config.me, self.store.cells.overlapping(positions));
+        cells.filter(move |cell| peer != me && cell.homes.contains(peer) && cell.homes.contains(me))
+    }
+
+    pub(super) fn shared_objects(
+        &self,
+        peer: NodeId,
+        positions: (u64, u64),
+    ) -> impl Iterator<Item = (u64, Bytes, ObjectSummary)> {
+        self.shared_cells(peer, positions).flat_map(move |it| self.store.summaries(it, positions))
+    }
+
     fn shared_keys(&self, peer: NodeId, range: KeyRange) -> Vec<(Bytes, u64)> {
-        let shared = self.store.in_range(range).filter(|(key, _)| {
-            let homes = self.view.homes(key);
-            homes.contains(peer) && homes.contains(self.config.me)
-        });
-        shared.map(|(key, stored)| (key.clone(), stored.digest)).collect()
+        let shared = self.shared_objects(peer, range.positions());
+        shared.map(|(_, key, summary)| (key, summary.digest)).collect()
     }
 
     pub(super) fn on_compare(&mut self, peer: NodeId, ranges: Vec<(KeyRange, RangeDigest)>) {
         let few_keys = self.tuning.limit("ring_listed_keys", FEW_KEYS);
+        let many_keys = self.tuning.limit("ring_offered_keys", MANY_KEYS);
         for (range, theirs) in ranges {
             let own = self.range_digest(peer, range);
+            self.repair_budget.count_reads(range, own);
             if own == theirs
                 || range == KeyRange::ROOT && self.is_repairing(peer)
                 || !self.repair_budget.admits(range)
             {
                 continue;
             }
-            if range.is_leaf() || own.keys.max(theirs.keys) <= few_keys {
+            if own.keys.saturating_sub(theirs.keys) >= many_keys.max(own.keys / 8) {
+                self.offer_range(peer, range.positions());
+            } else if range.is_leaf() || own.keys.max(theirs.keys) <= few_keys {
                 let keys = self.shared_keys(peer, range);
                 self.spend_on_digests(
                     peer,
@@ -95,6 +133,7 @@ impl RingNode {
                 } else {
                     children.collect()
                 };
+                children.iter().for_each(|(range, it)| self.repair_budget.count_reads(*range, *it));
                 self.spend_on_digests(peer, children.len() as u64 * DIGEST_SIZE);
                 self.send(peer, RingMessage::Compare(children));
             }
@@ -158,7 +197,7 @@ impl RingNode {
     fn spend_on_digests(&mut self, peer: NodeId, bytes: u64) {
         self.withdraw_offers(peer);
         self.repair_budget.digests = self.repair_budget.digests.saturating_sub(bytes);
-        if self.config.round_bytes / 4 - self.repair_budget.digests >= LARGE_MESSAGE {
+        if digest_budget(self.config.round_bytes) - self.repair_budget.digests >= LARGE_MESSAGE {
             self.track(peer, Cargo::Digests, Duration::ZERO);
         }
     }

@@ -86,14 +86,16 @@ impl RingNode {
             let merkle_root = self.range_digest(node, KeyRange::ROOT).sum;
             (node, MemberStatus { row, is_dead: self.is_dead(node), load, merkle_root })
         });
-        let hints = self.handoffs.len() as u64;
+        let hints = self.handoff_count();
         RingStatus { node: self.config.me, members: inserted(members), hints }
     }
 
     /// Measures the load of this node, and passes it to some of the other members.
     pub(super) fn report_load(&mut self, mut others: Vec<NodeId>) {
-        let (hints, tombstones) = (self.handoffs.len() as u64, self.tombstones.len() as u64);
-        let own = NodeLoad { age: 0, ranges: self.loads.measure(self.now), hints, tombstones };
+        let (hints, cells) = (self.handoff_count(), &self.store.cells);
+        let tombstones = cells.iter().map(|cell| cell.tombstones).sum();
+        let own =
+            NodeLoad { age: 0, ranges: self.loads.measure(self.now, cells), hints, tombstones };
         self.loads.reports.insert(self.config.me, own);
         let reports = self.loads.sample(self.config.me, &mut self.rng, &self.tuning);
         for _ in 0..self.config.load_fanout.min(others.len()) {

@@ -13,15 +13,14 @@
 //! the current generation before it had the object. For bulk data, an earlier generation of the
 //! same boot is enough if the node has forgotten only other keys since.
 //!
-//! While a member is unreachable, tombstones stay. A disk that is restored from before a collection
-//! brings its deleted values back: start such a node with an empty disk instead.
+//! While a member is unreachable, tombstones stay. `stamps` detects a disk that is restored from
+//! before a collection.
 
 use super::bugs::bug;
 use super::core::{RingEvent, RingNode};
 use super::links::Cargo;
 use super::message::RingMessage;
 use super::placement::position;
-use super::store::TombstonePin;
 use super::version::Object;
 use crate::pacing::limits::LARGE_MESSAGE;
 use bytes::Bytes;
@@ -33,8 +32,19 @@ use std::collections::{BTreeMap, BTreeSet};
 const BATCH_BYTES: u64 = 256 << 10;
 /// Slow links reduce that to 4 KiB at most.
 const MAX_HALVINGS: u32 = 6;
+/// The collections of all members together have at most about this many tombstones.
+const PINS: usize = 4 << 10;
 /// The number of past generations that a node remembers.
 const PAST_GENERATIONS: usize = 8 << 10;
+
+/// Proves to a collection of tombstones that a node has kept an object.
+#[derive(Clone, Copy)]
+pub(super) struct TombstonePin {
+    collection: u64,
+    receipt: u64,
+    /// Handoff waits until this time.
+    until: Time,
+}
 
 /// A collection that this node has begun.
 pub(super) struct Collection {
@@ -71,7 +81,12 @@ impl RingNode {
         self.past_generations.extend(ended.map(|ended| (ended, position(key))));
     }
 
+    pub(super) fn is_pinned(&self, key: &Bytes) -> bool {
+        self.pins.get(key).is_some_and(|pin| self.now < pin.until)
+    }
+
     pub(super) fn advance_collection(&mut self) {
+        self.pins.retain(|_, pin| self.now < pin.until + self.config.timeout);
         if self.collection.as_ref().is_none_or(|collection| self.now >= collection.deadline) {
             if bug!(self, ReapedByTime) && self.collection.is_some() {
                 return self.reap();
@@ -85,14 +100,26 @@ impl RingNode {
     }
 
     fn new_collection(&mut self) -> Option<Collection> {
-        let is_first_home =
-            |key: &&Bytes| self.view.homes(key).all().first() == Some(&self.config.me);
-        let keys = self.tombstones.iter().filter(is_first_home);
+        let cells = self.store.cells.iter().filter(|cell| cell.tombstones > 0);
+        let cells = cells.filter(|cell| cell.homes.all().first() == Some(&self.config.me));
+        let mut keys = cells.flat_map(|cell| self.store.tombstones(cell)).peekable();
+        keys.peek()?;
+        let members: Vec<NodeId> = if bug!(self, HintAfterCollection) {
+            self.view.homes(keys.peek()?).all().into()
+        } else if bug!(self, ReapedWithoutTheDead) {
+            self.view.members().filter(|node| !self.is_dead(*node)).collect()
+        } else {
+            self.view.members().collect()
+        };
+        // The collection could not end, and would only leave hints on the other members.
+        if members.iter().any(|node| self.is_dead(*node)) && !bug!(self, ReapedByTime) {
+            return None;
+        }
         let (mut tombstones, mut bytes) = (Vec::new(), 0);
-        for key in keys {
-            let tombstone = self.store.object(key);
+        for key in keys.take(PINS.div_ceil(members.len().max(1))) {
+            let tombstone = self.store.object(&key);
             bytes += key.len() as u64 + tombstone.size();
-            tombstones.push((key.clone(), tombstone));
+            tombstones.push((key, tombstone));
             if bytes
                 >= self
                     .tuning
@@ -101,17 +128,6 @@ impl RingNode {
             {
                 break;
             }
-        }
-        let members: Vec<NodeId> = match tombstones.first()? {
-            (key, _) if bug!(self, HintAfterCollection) => self.view.homes(key).all(),
-            _ if bug!(self, ReapedWithoutTheDead) => {
-                self.view.members().filter(|node| !self.is_dead(*node)).collect()
-            }
-            _ => self.view.members().collect(),
-        };
-        // The collection could not end, and would only leave hints on the other members.
-        if members.iter().any(|node| self.is_dead(*node)) && !bug!(self, ReapedByTime) {
-            return None;
         }
         let (id, deadline) = (self.new_id(), self.now + self.config.timeout);
         let (receipts, confirmed) = Default::default();
@@ -145,16 +161,17 @@ impl RingNode {
 
     pub(super) fn on_pin(&mut self, from: NodeId, id: u64, tombstones: Vec<(Bytes, Object)>) {
         // The request is repeated if the answer is slow. That must not void the first receipt.
-        let pin = tombstones.first().and_then(|(key, _)| self.store.get(key)?.pin);
+        let pin = tombstones.first().and_then(|(key, _)| self.pins.get(key).copied());
         if let Some(TombstonePin { receipt, .. }) = pin.filter(|pin| pin.collection == id) {
             return self.send_when_durable(from, RingMessage::Pinned { id, receipt });
+        }
+        if !self.count_pin() {
+            return;
         }
         let (receipt, until) = (self.new_id(), self.now + self.config.timeout);
         for (key, tombstone) in tombstones {
             self.merge(&key, &tombstone);
-            if let Some(stored) = self.store.get_mut(&key) {
-                stored.pin = Some(TombstonePin { collection: id, receipt, until });
-            }
+            self.pins.insert(key, TombstonePin { collection: id, receipt, until });
         }
         self.send_when_durable(from, RingMessage::Pinned { id, receipt });
     }
@@ -173,11 +190,11 @@ impl RingNode {
     }
 
     pub(super) fn on_confirm(&mut self, from: NodeId, id: u64, receipt: u64, keys: &[Bytes]) {
-        let pin = |key| self.store.get(key).and_then(|stored| stored.pin);
-        if keys.iter().all(|key| pin(key).is_some_and(|pin| pin.receipt == receipt)) {
+        if keys.iter().all(|key| self.pins.get(key).is_some_and(|pin| pin.receipt == receipt)) {
             // A running read may have a replaced value, and its later replies may lack the key.
             keys.iter().for_each(|key| self.merge_into_reads(key));
-            self.send(from, RingMessage::Confirmed { id });
+            // The request has brought the stamps of all members.
+            self.send_when_durable(from, RingMessage::Confirmed { id });
         }
     }
 

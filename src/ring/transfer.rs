@@ -20,15 +20,21 @@ use labrpc::{NodeId, Time};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// An offer ends at this many keys if they fill a piece, and in any case at this many bytes of
-/// objects.
+/// An offer ends at this many keys if they fill a piece, and in any case at eight times as many,
+/// or at this many bytes of objects.
 const OFFER_KEYS: usize = 128;
 const OFFER_BYTES: u64 = 512 << 10;
+/// The memory of the queues of all transfers, and about that of a key in them besides its bytes.
+const QUEUED_BYTES: usize = 3 << 20;
+const KEY_OVERHEAD: usize = 128;
 
 /// The objects for one peer. Each key is queued, then offered, and then perhaps wanted.
 #[derive(Default)]
 pub(super) struct ObjectTransfer {
     queue: VecDeque<Bytes>,
+    queued_bytes: usize,
+    /// The first and last positions of ranges whose keys follow when the queue is empty.
+    ranges: BTreeMap<u64, u64>,
     /// Why each key is in the queue.
     reasons: BTreeMap<Bytes, StoreReason>,
     /// The last two offers, because the answer to a probe can overtake that to an offer.
@@ -44,6 +50,17 @@ pub(super) struct ObjectTransfer {
 }
 
 impl ObjectTransfer {
+    fn enqueue(&mut self, key: &Bytes, reason: StoreReason) {
+        let known = self.reasons.entry(key.clone()).or_insert_with(|| {
+            self.queue.push_back(key.clone());
+            self.queued_bytes += key.len() + KEY_OVERHEAD;
+            reason
+        });
+        if reason == StoreReason::Handoff {
+            *known = reason;
+        }
+    }
+
     /// Whether the peer has wanted any object so far.
     pub fn has_sent(&self) -> bool {
         self.bytes > 0 || self.piece.is_some()
@@ -69,21 +86,43 @@ impl RingNode {
             self.unoffered_bytes += size;
             return self.send_object(to, key, reason);
         }
+        let share = QUEUED_BYTES / self.transfers.len().max(1);
         let transfer = self.transfers.get_or_insert_with(to, ObjectTransfer::default);
-        let known = transfer.reasons.entry(key.clone()).or_insert_with(|| {
-            transfer.queue.push_back(key.clone());
-            reason
-        });
-        if reason == StoreReason::Handoff {
-            *known = reason;
+        if transfer.queued_bytes < share {
+            transfer.enqueue(key, reason);
         }
         transfer.active_at = self.now;
         size
     }
 
+    /// Offers all shared keys from one position to another.
+    pub(super) fn offer_range(&mut self, to: NodeId, (first, last): (u64, u64)) {
+        let transfer = self.transfers.get_or_insert_with(to, ObjectTransfer::default);
+        if transfer.ranges.range(..=last).next_back().is_none_or(|(_, end)| *end < first) {
+            transfer.ranges.insert(first, last);
+        }
+        transfer.active_at = self.now;
+        self.advance_transfer(to);
+    }
+
+    fn next_in_queue(&self, to: NodeId, transfer: &mut ObjectTransfer) -> Option<Bytes> {
+        while transfer.queue.is_empty() {
+            let (first, last) = transfer.ranges.pop_first()?;
+            for (position, key, _) in self.shared_objects(to, (first, last)) {
+                if transfer.queue.len() >= OFFER_KEYS && position > first {
+                    transfer.ranges.insert(position, last);
+                    break;
+                }
+                transfer.enqueue(&key, StoreReason::AntiEntropy);
+            }
+        }
+        transfer.queue.pop_front().inspect(|key| transfer.queued_bytes -= key.len() + KEY_OVERHEAD)
+    }
+
     pub(super) fn is_transferring(&self, to: NodeId) -> bool {
         self.transfers.get(&to).is_some_and(|it| {
-            it.queue.len() + it.wanted.len() > 0 || self.is_in_flight(to, Cargo::Transfer)
+            it.queue.len() + it.ranges.len() + it.wanted.len() > 0
+                || self.is_in_flight(to, Cargo::Transfer)
         })
     }
 
@@ -128,18 +167,20 @@ impl RingNode {
         let (mut offer, mut keys, mut bytes) = (BTreeMap::new(), Vec::new(), 0);
         while bytes < OFFER_BYTES
             && (keys.len() < OFFER_KEYS || bytes < transfer.pace.piece())
-            && let Some(key) = transfer.queue.pop_front()
+            && keys.len() < 8 * OFFER_KEYS
+            && let Some(key) = self.next_in_queue(to, transfer)
         {
-            let is_awaited = self.handoffs.get(&key).is_some_and(|homes| homes.contains(&to));
-            if let Some((reason, digest)) =
-                transfer.reasons.remove(&key).zip(self.store.digest(&key))
+            let is_awaited =
+                self.handoffs.waiting.get(&key).is_some_and(|homes| homes.contains(&to));
+            if let Some((reason, summary)) =
+                transfer.reasons.remove(&key).zip(self.store.summary(&key))
                 && (is_awaited
                     || reason != StoreReason::Handoff && self.view.homes(&key).contains(to))
             {
                 // A key that is offered twice is still sent once.
                 transfer.offers[0].remove(&key);
-                bytes += self.size_of(&key);
-                keys.push((key.clone(), !digest));
+                bytes += summary.size;
+                keys.push((key.clone(), !summary.digest));
                 offer.insert(key, if is_awaited { StoreReason::Handoff } else { reason });
             }
         }
@@ -187,7 +228,8 @@ impl RingNode {
     /// Renews the budgets, and forgets the transfers that have ended, in both directions.
     pub(super) fn begin_transfer_round(&mut self) {
         let (now, timeout) = (self.now, self.config.timeout);
-        self.unoffered_bytes = if self.handoffs.len() < OFFER_KEYS { 0 } else { LARGE_MESSAGE };
+        self.unoffered_bytes =
+            if self.handoffs.waiting.len() < OFFER_KEYS { 0 } else { LARGE_MESSAGE };
         if self.transfers.is_empty() && self.expected.is_empty() {
             return;
         }

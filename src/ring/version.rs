@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// The author of dots: one node, for as long as it has one key in its memory.
+/// The author of dots: one node, for as long as it keeps one key in one boot.
 ///
 /// A vector entry claims that all earlier dots of the actor were seen. After a restart or a
 /// handoff, a node no longer knows its dots, so it begins a new epoch. The epoch is random because
@@ -183,6 +183,7 @@ impl Versioning<'_> {
             object.siblings.retain(|own| is_current(own.dot) || !other.context.covers(own.dot));
             new.retain(|sibling| !object.context.covers(sibling.dot));
         }
+        object.siblings.reserve_exact(new.len());
         object.siblings.extend(new);
         object.context.join(&other.context);
         self.normalize(object);

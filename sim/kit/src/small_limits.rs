@@ -35,6 +35,8 @@ const OF_RINGS: LimitRanges = &[
     ("ring_collection_bytes", 30, 300),
     ("ring_load_reports", 1, 2),
     ("ring_object_bytes", 200, 600),
+    ("ring_handoff_bytes", 160, 1_000),
+    ("ring_offered_keys", 1, 4),
 ];
 
 /// The seeds before this one keep the limits of real nodes.
@@ -83,7 +85,9 @@ pub fn vary_engine(builder: &PlanBuilder, plan: &mut Plan) {
         ("engine_node_bytes", 32, 400, 850_000),
         ("earlier_engine_boots", 1, 3, 120_000),
     ] {
-        if plan.knobs.engines != Engines::Memory && builder.supports(name) && rng.chance(chance) {
+        let is_of_ring = builder.ring.is_some() && name.starts_with("engine_");
+        let applies = plan.knobs.engines != Engines::Memory || is_of_ring;
+        if applies && builder.supports(name) && rng.chance(chance) {
             plan.set(name, size_between(&mut rng, least, most));
         }
     }

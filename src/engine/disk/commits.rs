@@ -58,6 +58,13 @@ impl RowSource for StoredRows {
         Box::new(std::iter::from_fn(move || self.read(table, |it| cursor.next(&self.index, it))))
     }
 
+    fn readable(&self, table: TableId) -> Rows<'_> {
+        let mut cursor = Cursor::new(Bound::Unbounded);
+        Box::new(std::iter::from_fn(move || {
+            self.read(table, |root| cursor.next_readable(&self.index, root))
+        }))
+    }
+
     fn tables(&self) -> Vec<TableId> {
         self.manifest().roots.keys().copied().collect()
     }

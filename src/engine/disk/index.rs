@@ -50,21 +50,23 @@ impl IndexReader {
         })
     }
 
-    /// The leaf for a key, and the first key of the next leaf.
+    /// The leaf for a key. `next` becomes the first key after that leaf, or after the damaged node
+    /// on the way to it.
     fn leaf(
         &self,
         root: &[u8],
         key: &[u8],
-    ) -> Result<(Arc<IndexNode>, Option<Bytes>), EngineError> {
-        let (mut node, mut next) = (self.node(root, true)?, None);
+        next: &mut Option<Bound<Bytes>>,
+    ) -> Result<Arc<IndexNode>, EngineError> {
+        let mut node = self.node(root, true)?;
         while node.height() > 0 {
             let at = node.child_for(key);
             if at + 1 < node.count() {
-                next = Some(Bytes::copy_from_slice(node.entry(at + 1).0));
+                *next = Some(Bound::Included(Bytes::copy_from_slice(node.entry(at + 1).0)));
             }
             node = self.node(node.entry(at).1.place(), false)?;
         }
-        Ok((node, next))
+        Ok(node)
     }
 
     /// Visits the nodes for the keys from `from` on, each with its place and before its children.
@@ -118,7 +120,27 @@ impl Cursor {
         while self.ready.is_empty()
             && let Some(from) = self.rest.take()
         {
-            self.read(index, root, &from)?;
+            self.read(index, root, &from).inspect_err(|_| self.rest = None)?;
+        }
+        Ok(self.ready.pop_front())
+    }
+
+    /// Like [`Cursor::next`], but passes over damaged values and nodes.
+    pub fn next_readable(
+        &mut self,
+        index: &IndexReader,
+        root: &[u8],
+    ) -> Result<Option<(Bytes, Bytes)>, EngineError> {
+        while self.ready.is_empty()
+            && let Some(from) = self.rest.take()
+        {
+            match self.read(index, root, &from) {
+                Err(EngineError::Damaged { .. }) if self.step > 1 => {
+                    (self.rest, self.step) = (Some(from), 1);
+                }
+                Err(EngineError::Damaged { .. }) => {}
+                other => other?,
+            }
         }
         Ok(self.ready.pop_front())
     }
@@ -134,13 +156,16 @@ impl Cursor {
             Bound::Excluded(key) => (&key[..], 1),
             Bound::Unbounded => (&[][..], 0),
         };
-        let (leaf, next_leaf) = index.leaf(root, key)?;
+        let leaf = index.leaf(root, key, &mut self.rest)?;
         let first = leaf.search(key).map_or_else(|at| at, |at| at + skipped);
         let (mut end, mut places, mut size) = (first, Vec::new(), 0);
         while end < leaf.count().min(first + self.step) && size < SCAN_BYTES {
             let place = leaf.entry(end).1.place();
             places.extend_from_slice(place);
             (end, size) = (end + 1, size + size_at(place));
+        }
+        if end < leaf.count() {
+            self.rest = Some(Bound::Included(Bytes::copy_from_slice(leaf.entry(end).0)));
         }
         let mut values = Bytes::from(index.records.read_scattered(&places)?);
         for (key, target) in (first..end).map(|at| leaf.entry(at)) {
@@ -150,9 +175,7 @@ impl Cursor {
             };
             self.ready.push_back((Bytes::copy_from_slice(key), value));
         }
-        let next = (end < leaf.count()).then(|| Bytes::copy_from_slice(leaf.entry(end).0));
-        (self.rest, self.step) =
-            (next.or(next_leaf).map(Bound::Included), (4 * self.step).min(512));
+        self.step = (4 * self.step).min(512);
         Ok(())
     }
 }

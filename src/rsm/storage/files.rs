@@ -42,7 +42,7 @@ pub fn engine_file(names: &[String], base: Index) -> Option<&String> {
 }
 
 /// A durable checkpoint, with its engine. The engine keeps the rows while this value exists.
-pub(in crate::rsm) struct Stored {
+pub(crate) struct Stored {
     pub checkpoint: Checkpoint,
     pub engine: Arc<dyn Engine>,
     /// The file of the engine; `None` for the memory engine.
@@ -111,14 +111,14 @@ struct Receiving {
     committed: u64,
 }
 
-pub(super) struct Files {
+pub(crate) struct Files {
     pub disk: BlockingDisk,
     snapshots: Snapshots,
     pub owner: String,
     pub config: ServiceConfig,
     pub tuning: Tuning,
     /// A simulation lets the first boots write the format of an earlier release.
-    wants_earlier_format: bool,
+    pub wants_earlier_format: bool,
     receiving: Option<Receiving>,
 }
 
@@ -147,13 +147,22 @@ impl Files {
 
     /// Opens the file of a disk engine, unless an earlier boot has found damage in it.
     pub fn open(&self, name: &str) -> Result<Stored, EngineError> {
+        self.check_note(name)?;
+        self.open_despite_damage(name)
+    }
+
+    /// Fails if [`Files::mark_damage`] has left a note about this file.
+    pub fn check_note(&self, name: &str) -> Result<(), EngineError> {
         match self.disk.read(&format!("{name}{DAMAGED}")) {
-            Err(DiskError::NotFound(_)) => {}
+            Err(DiskError::NotFound(_)) => Ok(()),
             detail => {
                 let detail = String::from_utf8_lossy(&detail?).into();
-                return Err(EngineError::Damaged { file: name.into(), detail });
+                Err(EngineError::Damaged { file: name.into(), detail })
             }
         }
+    }
+
+    pub fn open_despite_damage(&self, name: &str) -> Result<Stored, EngineError> {
         let engine =
             DiskEngine::open_tuned(self.disk.open(name)?, self.options(name), &self.tuning)?;
         Stored::latest(engine, Some(name.into()))
@@ -254,7 +263,7 @@ impl Files {
         }
     }
 
-    fn new_engine(&self) -> Result<Arc<dyn Engine>, EngineError> {
+    pub fn new_engine(&self) -> Result<Arc<dyn Engine>, EngineError> {
         Ok(match self.config.engine.kind {
             EngineKind::Memory => Arc::new(MemoryEngine::default()),
             EngineKind::Disk => {
@@ -270,7 +279,7 @@ impl Files {
     }
 
     /// Gives a completely received snapshot its final name.
-    fn finish(
+    pub fn finish(
         &self,
         checkpoint: Checkpoint,
         engine: Arc<dyn Engine>,

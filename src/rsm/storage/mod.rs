@@ -15,8 +15,9 @@ mod files;
 mod repair;
 mod scrub;
 
-pub(super) use files::Stored;
 pub use files::engine_file;
+pub(crate) use files::{Files, Stored};
+pub(crate) use scrub::REPAIR_ADVICE;
 pub use scrub::ScrubReport;
 
 use super::bugs::bug;
@@ -30,7 +31,6 @@ use crate::raft::{
 };
 use boot::Booted;
 use bytes::Bytes;
-use files::Files;
 use futures::channel::{mpsc, oneshot};
 use futures::future::{self, BoxFuture};
 use futures::{FutureExt, StreamExt};
@@ -39,6 +39,11 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+/// After a chunk of this size, the link is so fast that it would wait for the next read.
+const READ_AHEAD_FROM: u64 = 1 << 20;
+
+/// A snapshot, an offset and a length.
+type ChunkPlace = (EntryId, u64, u64);
 type Job = Box<dyn FnOnce(&mut Files) -> Result<(), EngineError> + Send>;
 
 /// The checkpoints of a running server. Clones are handles to the same storage.
@@ -62,6 +67,8 @@ struct KeptCheckpoints {
     spare_head: Bytes,
     /// The rate limit allows the next chunk at this time.
     next_chunk_at: Time,
+    /// The chunk after the one that was sent last.
+    next_chunk: Option<(ChunkPlace, oneshot::Receiver<(Bytes, bool)>)>,
     /// The jobs of the latest chunks from a leader.
     arriving: Window<BoxFuture<'static, ()>>,
 }
@@ -113,6 +120,20 @@ impl Storage {
         Ok((node, storage, stored))
     }
 
+    /// A storage for a log that is not Raft's. Jobs run while the caller polls the future, which
+    /// ends at the first failure.
+    pub(crate) fn without_raft(
+        env: &Env,
+        files: Arc<Mutex<Files>>,
+        stored: &Arc<Stored>,
+    ) -> (Storage, BoxFuture<'static, EngineError>) {
+        let stored = inserted([(stored.last(), stored.clone())]);
+        let shared = Mutex::new(KeptCheckpoints { stored, ..KeptCheckpoints::default() }).into();
+        let ((jobs, queue), config) = (mpsc::unbounded(), lock(&files).config);
+        let storage = Storage { env: env.clone(), config, jobs, shared };
+        (storage, first_failure(env.clone(), files, queue).boxed())
+    }
+
     /// What the cache of the engine has counted.
     pub fn cache_stats(&self) -> CacheStats {
         self.newest().engine.cache_stats()
@@ -129,7 +150,7 @@ impl Storage {
     }
 
     /// After a pause, runs [`crate::engine::Engine::reclaim_space`]. `None` for the memory engine.
-    pub(super) fn reclaim_space(
+    pub(crate) fn reclaim_space(
         &self,
         stored: &Stored,
         pause: Duration,
@@ -159,26 +180,24 @@ impl Storage {
         let job: Job = Box::new(move |files| job(files).map(|outcome| drop(sender.send(outcome))));
         // The queue closes only when the boot is over.
         _ = self.jobs.unbounded_send(job);
-        Box::pin(async {
-            match outcome.await {
-                Ok(outcome) => outcome,
-                Err(oneshot::Canceled) => future::pending().await,
-            }
-        })
+        unless_cancelled(outcome)
     }
 
     /// Queues a job without waiting for its result.
-    fn spawn(&self, job: impl FnOnce(&mut Files) -> Result<(), EngineError> + Send + 'static) {
+    pub(crate) fn spawn(
+        &self,
+        job: impl FnOnce(&mut Files) -> Result<(), EngineError> + Send + 'static,
+    ) {
         drop(self.run(job));
     }
 
     /// Halts the node because of this error.
-    pub(super) fn fail(&self, error: EngineError) {
+    pub(crate) fn fail(&self, error: EngineError) {
         self.spawn(|_| Err(error));
     }
 
     /// Commits a batch to the engine of `previous`. Completes when the result is durable.
-    pub(super) fn commit(
+    pub(crate) fn commit(
         &self,
         previous: &Arc<Stored>,
         batch: Arc<Batch>,
@@ -238,6 +257,16 @@ impl Storage {
             }
         })
     }
+}
+
+/// Never ends if the sender is dropped.
+fn unless_cancelled<T: Send + 'static>(outcome: oneshot::Receiver<T>) -> BoxFuture<'static, T> {
+    Box::pin(async {
+        match outcome.await {
+            Ok(outcome) => outcome,
+            Err(oneshot::Canceled) => future::pending().await,
+        }
+    })
 }
 
 /// The share of the rate limit that a chunk has reserved.
@@ -338,7 +367,24 @@ impl SnapshotStore for Storage {
         } else {
             lock(&self.shared).stored.get(&last).expect("the core needs this snapshot").clone()
         };
-        self.read_chunk(&stored, offset, length)
+        if length < READ_AHEAD_FROM {
+            return self.read_chunk(&stored, offset, length);
+        }
+        let known = lock(&self.shared).next_chunk.take();
+        let is_alone = known.as_ref().is_none_or(|(place, _)| *place == (last, offset, length));
+        let read = match known.filter(|_| is_alone) {
+            Some((_, read)) => unless_cancelled(read),
+            None => self.read_chunk(&stored, offset, length),
+        };
+        let storage = self.clone();
+        Box::pin(read.inspect(move |(_, is_done)| {
+            if is_alone && !is_done {
+                let (sender, read) = oneshot::channel();
+                let job = storage.read_chunk(&stored, offset + length, length);
+                storage.env.spawn(job.map(|chunk| _ = sender.send(chunk)));
+                lock(&storage.shared).next_chunk = Some(((last, offset + length, length), read));
+            }
+        }))
     }
 
     fn deliver(&mut self, last: EntryId) -> Bytes {
@@ -350,7 +396,7 @@ impl SnapshotStore for Storage {
 }
 
 /// Runs a job beside the other tasks. Notes damage that the job has met, for the next boot.
-async fn run_job<T: Send + 'static>(
+pub(crate) async fn run_job<T: Send + 'static>(
     env: &Env,
     files: &Arc<Mutex<Files>>,
     job: impl FnOnce(&mut Files) -> Result<T, EngineError> + Send + 'static,
@@ -364,18 +410,30 @@ async fn run_job<T: Send + 'static>(
     env.run_blocking(job).await
 }
 
-async fn work(env: Env, files: Arc<Mutex<Files>>, mut queue: mpsc::UnboundedReceiver<Job>) {
+async fn first_failure(
+    env: Env,
+    files: Arc<Mutex<Files>>,
+    mut queue: mpsc::UnboundedReceiver<Job>,
+) -> EngineError {
     while let Some(job) = queue.next().await {
-        let Err(error) = run_job(&env, &files, job).await else { continue };
-        let advice = match error {
-            EngineError::Disk(_) => "restart it when the disk works again",
-            EngineError::Damaged { .. } => "restart it, and it gets a new copy from its group",
-            EngineError::WrongOwner { .. } | EngineError::Malformed(_) => {
-                "it cannot restore the snapshot, so check that all servers run the same version"
-            }
-        };
-        env.halt(&format!("{error}: the server stops; {advice}")).await;
+        if let Err(error) = run_job(&env, &files, job).await {
+            return error;
+        }
     }
+    drop(files);
+    future::pending().await
+}
+
+async fn work(env: Env, files: Arc<Mutex<Files>>, queue: mpsc::UnboundedReceiver<Job>) {
+    let error = first_failure(env.clone(), files, queue).await;
+    let advice = match error {
+        EngineError::Disk(_) => "restart it when the disk works again",
+        EngineError::Damaged { .. } => "restart it, and it gets a new copy from its group",
+        EngineError::WrongOwner { .. } | EngineError::Malformed(_) => {
+            "it cannot restore the snapshot, so check that all servers run the same version"
+        }
+    };
+    env.halt(&format!("{error}: the server stops; {advice}")).await;
 }
 
 #[cfg(test)]

@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The running node may be the only one that can still provide the data.
-const REPAIR_ADVICE: &str = "restart the node to repair it from its group; but if the group has no \
-                             majority without this node, first take a backup";
+pub(crate) const REPAIR_ADVICE: &str = "restart the node to repair it from its group; but if the \
+                                        group has no majority without this node, first take a backup";
 /// The bytes of rows that are verified between two pauses.
 const STEP: u64 = 1 << 20;
 /// After this time, a scrub continues in a newer checkpoint. The file grows while it keeps one.

@@ -125,6 +125,12 @@ pub const SETTINGS: &[SettingInfo] = &[
     setting("ring_collection_bytes", 1..=256 << 10, "bytes of tombstones in one collection"),
     setting("ring_load_reports", 0..=8, "reports on the load of other nodes in one message"),
     setting("ring_object_bytes", 200..=1 << 20, "bytes of a key and its object after a write"),
+    setting("ring_handoff_bytes", 1..=1 << 20, "memory for the keys that a node hands off at once"),
+    setting("ring_offered_keys", 1..=128, "missing keys from which anti-entropy offers a range"),
+    setting("ring_engines", 0..=2, "0: in memory; 1: on disk; 2: the other one in each boot"),
+    setting("ring_buffer_bytes", 1..=1 << 20, "size of the write buffer of a ring on disk"),
+    setting("ring_lost_server", 1..=64, "the others remove this server when it is told to leave"),
+    setting("ring_old_copies", 0..=1, "1: no deleted value may return from one restored disk"),
     setting(
         "link_queue_bytes",
         1..=1 << 30,

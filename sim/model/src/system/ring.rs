@@ -136,6 +136,13 @@ pub trait RingClient: Send {
         deadline: Time,
     ) -> BoxFuture<'_, WriteOutcome>;
 
+    /// Lets the other servers begin to remove one that is lost for good. Only a ring that supports
+    /// the setting `ring_lost_server` needs this.
+    fn remove_member(&mut self, server: NodeId, deadline: Time) -> BoxFuture<'_, WriteOutcome> {
+        let _ = (server, deadline);
+        Box::pin(future::ready(WriteOutcome::Refused))
+    }
+
     /// Lets a server begin to join, to leave, or to change its weight. New virtual nodes lie in
     /// `range`, one of [`RANGES`], or else anywhere.
     fn set_virtual_nodes(

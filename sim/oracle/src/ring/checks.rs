@@ -69,7 +69,7 @@ pub const RING_CHECKS: &[CheckInfo] = &[
     check(
         "no-resurrection",
         "In the end, no value is left that an acknowledged write or delete has seen. This holds \
-         while fewer than W disks are lost, and no disk is restored from an old copy",
+         while fewer than W disks are lost, and the ring detects each disk that is an old copy",
         "Dynamo §4.4; Cassandra's documentation of tombstones",
         "A tombstone may go only when no replaced value is left: on a home that is down, in a \
          hint, or in a message. With last-writer-wins, a timestamp must exceed all that it has seen.",

@@ -67,6 +67,9 @@ pub struct RingOracle {
     lost_disks: u32,
     has_restored_disk: bool,
     has_moved: bool,
+    has_requested_move: bool,
+    removed: BTreeSet<NodeId>,
+    detects_old_copies: bool,
     /// The checks that have failed, and the details. The caller takes them after each step.
     pub violations: Vec<(&'static str, String)>,
     /// The promises that did not apply to some write of this run, and why.
@@ -99,6 +102,22 @@ impl RingOracle {
     pub fn disk_lost(&mut self, is_restored: bool) {
         self.lost_disks += 1;
         self.has_restored_disk |= is_restored;
+    }
+
+    /// The ring promises that no value returns from a restored disk, unless another one is lost.
+    pub fn expect_detection_of_old_copies(&mut self) {
+        self.detects_old_copies = true;
+    }
+
+    /// A client asks the others to remove this member. Its disk counts as lost, but strict reads
+    /// stay current.
+    pub fn member_removed(&mut self, member: NodeId) {
+        self.removed.insert(member);
+    }
+
+    /// A client asks a server to join, to leave or to change its weight.
+    pub fn move_requested(&mut self) {
+        self.has_requested_move = true;
     }
 
     /// Checks a step of a client.
@@ -165,6 +184,10 @@ impl RingOracle {
                 self.waived.insert("regular-register: a quorum is sloppy, or R + W <= N");
             } else if self.lost_disks > 0 {
                 self.waived.insert("regular-register: a disk is lost");
+            } else if self.removed.len() as u32 >= quorums.r.min(write.w) {
+                self.waived.insert("regular-register: R or W members are removed");
+            } else if !self.removed.is_empty() && self.has_requested_move {
+                self.waived.insert("regular-register: a member is removed beside a move");
             } else {
                 let (values, name) = (describe(values), self.name(at));
                 let detail = format!("{reader} {values}, after {name} was acknowledged");
@@ -225,13 +248,16 @@ impl RingOracle {
         let values = copies.flat_map(|copy| &copy.values);
         let left: WriteSet = values.filter_map(|value| self.by_value.get(value).copied()).collect();
         let seen = self.with_past(&left);
+        let lost_disks = self.lost_disks + self.removed.len() as u32;
+        let is_detected = self.detects_old_copies && lost_disks == 1;
         // A server that has left, and then loses its disk, takes writes as a member for a moment.
-        let may_return = self.has_restored_disk || (self.has_moved && self.lost_disks > 0);
+        let may_return =
+            (self.has_restored_disk && !is_detected) || (self.has_moved && lost_disks > 0);
         for at in Vec::from_iter(self.acknowledged_writes()) {
             let write = &self.writes[at];
             let returned = write.past.intersection(&left).next().copied();
             let is_lost = self.is_lost(at, &seen);
-            if (is_lost || returned.is_some()) && self.lost_disks >= write.quorums.w {
+            if (is_lost || returned.is_some()) && lost_disks >= write.quorums.w {
                 self.waived.insert("no-lost-write and no-resurrection: W or more disks are lost");
             } else if returned.is_some() && may_return {
                 self.waived.insert("no-resurrection: a disk is restored, or lost beside a move");

@@ -1,5 +1,6 @@
 //! Scenarios of a ring under load: with one kind of fault, and with faults drawn from the seed.
 
+use super::losses::{sample_losses, sample_storage};
 use super::story::{SLOPPY, ring_plan};
 use labrpc::Rng;
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
@@ -131,6 +132,7 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
     let mut plan = sample_ring(builder);
     let abilities = builder.ring_abilities;
     sample_clients(&mut builder.rng, &mut plan, abilities);
+    sample_storage(builder, &mut plan);
     if crate::focus::install(builder, &mut plan, DURATION) {
         return plan;
     }
@@ -164,6 +166,7 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
     if rng.chance(150_000) {
         lose_disk(rng, &mut plan);
     }
+    sample_losses(builder, &mut plan);
     small_limits::add_to_some(builder, &mut plan);
     plan.sleep(DURATION);
     plan

@@ -1,6 +1,7 @@
 //! Scenarios for a ring: a leaderless store in the style of Dynamo.
 
 mod load;
+mod losses;
 mod story;
 mod targeted;
 

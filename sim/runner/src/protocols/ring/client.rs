@@ -1,11 +1,13 @@
 //! A client of a ring. It runs its operations one after another, and reports them to the oracle.
 
 use super::RingRun;
+use super::monitor::RingMonitor;
 use crate::execution::{ClientNode, ClientWorker, bytes};
+use crate::monitor::Monitored;
 use labrpc::{NodeId, Time};
 use sim_model::plan::KvOp;
 use sim_model::system::ring::{RingClient, RingQuorums, WriteOutcome};
-use sim_oracle::ring::RingClientStep;
+use sim_oracle::ring::{RingClientStep, RingOracle};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -53,7 +55,12 @@ impl RingWorker {
                 self.quorums = *quorums;
                 WriteOutcome::Acknowledged
             }
+            KvOp::SetVirtualNodes { server, count: 0, .. } if self.is_lost(*server) => {
+                self.tell_oracle(|oracle| oracle.member_removed(NodeId(*server)));
+                self.clerk.remove_member(NodeId(*server), deadline).await
+            }
             KvOp::SetVirtualNodes { server, count, range } => {
+                self.tell_oracle(RingOracle::move_requested);
                 self.clerk.set_virtual_nodes(NodeId(*server), *count, *range, deadline).await
             }
             _ => unreachable!("the plan fits the system under test"),
@@ -80,6 +87,14 @@ impl RingWorker {
         let outcome = self.clerk.write(key, value, quorums, deadline).await;
         self.report(RingClientStep::Written(outcome));
         outcome
+    }
+
+    fn is_lost(&self, server: u32) -> bool {
+        self.client.shared.plan.settings().get("ring_lost_server") == Some(&server.into())
+    }
+
+    fn tell_oracle(&self, call: impl FnOnce(&mut RingOracle)) {
+        self.client.lab.with_monitor_as(|monitor: &mut RingMonitor| monitor.with_oracle(call));
     }
 
     fn report(&self, step: RingClientStep) {

@@ -89,7 +89,10 @@ impl ProtocolMonitor for RingMonitor {
 
 impl RingMonitor {
     pub fn new(ledger: RunLedger) -> RingMonitor {
-        let oracle = RingOracle::new(ledger.plan.knobs.ring.n);
+        let mut oracle = RingOracle::new(ledger.plan.knobs.ring.n);
+        if ledger.plan.settings().get("ring_old_copies") == Some(&1) {
+            oracle.expect_detection_of_old_copies();
+        }
         RingMonitor { ledger, oracle, probes: BTreeMap::new() }
     }
 
