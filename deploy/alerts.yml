@@ -12,7 +12,7 @@ groups:
           description: >-
             The other servers of the group continue while a majority runs. Read the end of the
             node's log, and restart the node with `shardlab cluster restart`. If it refuses its
-            disk, use `shardlab cluster replace`.
+            disk, use `shardlab cluster replace`. In a ring, use `ring start` and `ring replace`.
 
       - alert: ShardlabNoLeader
         expr: max by (role) (shardlab_server_has_leader) == 0
@@ -81,7 +81,7 @@ groups:
           description: >-
             A node with a full disk stops. Free some space, but delete nothing in the data
             directory. If the data has grown, add a group with `shardlab cluster join`, and it takes
-            over shards.
+            over shards. In a ring, use `shardlab ring join`.
 
       - alert: ShardlabRequestsFail
         expr: >-
@@ -148,3 +148,37 @@ groups:
           description: >-
             Open connections outlive a certificate, so the cluster can seem healthy until a node
             restarts or reconnects. Renew the certificate now, and restart the nodes one by one.
+
+      - alert: ShardlabRingMemberDead
+        expr: max(shardlab_ring_members{state="dead"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node of the ring does not hear {{ $value }} of the members"
+          description: >-
+            Some keys have fewer copies, and hints and tombstones pile up. `shardlab ring status`
+            names the members. Start them, or use `ring replace` for a lost disk and `ring remove`
+            for a lost machine.
+
+      - alert: ShardlabRingHandoffStuck
+        expr: >-
+          min_over_time(shardlab_ring_hints[10m]) > 0 and delta(shardlab_ring_hints[10m]) >= 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} cannot hand off its keys"
+          description: >-
+            Strict reads miss these writes, and no move can end. Check that all members are up, and
+            that their disks and links keep up with the writes.
+
+      - alert: ShardlabRingTombstonesStay
+        expr: >-
+          min_over_time(shardlab_ring_tombstones[10m]) > 10000
+          and delta(shardlab_ring_tombstones[10m]) >= 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} cannot forget its deleted keys"
+          description: >-
+            They take space and slow scans down. A collection needs a reply from every member within
+            a second: look for a dead or slow one with `shardlab ring status`.

@@ -116,3 +116,19 @@ tests:
           - {labels: '{severity="warning", node="m1", certificate="authority"}', value: 1}
           - {labels: '{severity="critical", node="m2", certificate="node"}', value: 1}
           - {labels: '{severity="critical", node="m3", certificate="node"}', value: 1}
+
+  - name: a ring in which S1 is stuck, and S2 makes progress
+    interval: 15s
+    input_series:
+      - {series: 'shardlab_ring_members{node="S1", state="dead"}', values: 1x80}
+      - {series: 'shardlab_ring_hints{node="S1"}', values: 500+1x80}
+      - {series: 'shardlab_ring_hints{node="S2"}', values: 500-1x80}
+      - {series: 'shardlab_ring_tombstones{node="S1"}', values: 20000x80}
+      - {series: 'shardlab_ring_tombstones{node="S2"}', values: 20000-10x80}
+    promql_expr_test:
+      - expr: count by (alertname, node) (ALERTS{alertstate="firing"})
+        eval_time: 18m
+        exp_samples:
+          - {labels: '{alertname="ShardlabRingMemberDead"}', value: 1}
+          - {labels: '{alertname="ShardlabRingHandoffStuck", node="S1"}', value: 1}
+          - {labels: '{alertname="ShardlabRingTombstonesStay", node="S1"}', value: 1}

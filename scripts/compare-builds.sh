@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Compares the real nodes of two programs, each with its own clients and a group of three replicas.
 #
-#   [NAME=VALUE ...] scripts/compare-builds.sh OLD_PROGRAM NEW_PROGRAM [requests|catch-up]
+#   [NAME=VALUE ...] scripts/compare-builds.sh OLD_PROGRAM NEW_PROGRAM [requests|catch-up|ring]
 #
 # `requests` has the loads and the variables of compare-redis.sh. `catch-up` times `cluster replace`
-# of a follower, with the disk engine and values of 1,000 bytes. By default, both run.
+# of a follower, with the disk engine and values of 1,000 bytes. `ring` writes to five nodes in three
+# zones. By default, all run.
 #
 #   STATE    the size of the state for `catch-up` in MB (300)
 #   MEMORY   the memory of each replica for `catch-up` in MiB (128)
@@ -14,7 +15,7 @@ set -euo pipefail
 shopt -s inherit_errexit
 export LC_ALL=C
 
-if [ $# -lt 2 ] || [[ ! ${*:3} =~ ^(requests|catch-up)?$ ]]; then
+if [ $# -lt 2 ] || [[ ! ${*:3} =~ ^(requests|catch-up|ring)?$ ]]; then
   sed -n '2,/^set /s/^# \?//p' "$0"
   exit 2
 fi
@@ -28,6 +29,8 @@ need redis-benchmark jq
 # Runs a function with the program and the cluster of one side.
 on() { SHARDLAB=${programs[$1]} SHARDLAB_DIR=$dir/$1 "${@:2}"; }
 compare_both() { compare "$1" "on new $2" "on old $2"; }
+
+start_ring() { start_server ' is up: ' "$SHARDLAB" ring up --nodes 5 --zones 3; }
 
 start_with_state() {
   start_group --memory "${MEMORY}MiB"
@@ -45,7 +48,7 @@ replace_follower() {
 }
 
 printf '| median of %s rounds | new | old | ratio |\n|---|---:|---:|---:|\n' "$ROUNDS"
-if [ "${3-}" != catch-up ]; then
+if [ "${3:-requests}" = requests ]; then
   for side in old new; do on $side start_group; done
   compare_both "native writes" "shardlab_native 0"
   compare_both "native reads" "shardlab_native 100"
@@ -57,7 +60,13 @@ if [ "${3-}" != catch-up ]; then
   stop_servers
   rm -rf "$dir"/{old,new}
 fi
-if [ "${3-}" != requests ]; then
+if [ "${3:-catch-up}" = catch-up ]; then
   for side in old new; do on $side start_with_state; done
   compare_both "MB/s to an empty follower" replace_follower
+  stop_servers
+  rm -rf "$dir"/{old,new}
+fi
+if [ "${3:-ring}" = ring ]; then
+  for side in old new; do on $side start_ring; done
+  compare_both "writes to a ring" "shardlab_native 0"
 fi

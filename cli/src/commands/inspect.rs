@@ -6,15 +6,17 @@ use super::local::CONFIG_FILE;
 use super::{CliError, CliResult, print};
 use clap::Parser;
 use server::ClusterConfig;
-use server::inspection::{InspectedKey, InspectionError, inspect as read};
+use server::inspection::{DiskProblem, InspectedKey, InspectionError, inspect as read, ring};
 use server::key_text::json_line;
+use server::ring::RingFile;
 use std::path::{Path, PathBuf};
 
 /// Show the content of a node's data directory, and verify all checksums. Exits with 1 if a file is
 /// damaged or missing.
 ///
 /// Changes nothing, and also works while the node is running. Shows the owner, the term, the vote,
-/// the snapshot, the log after the snapshot, and the state of the service.
+/// the snapshot, the log after the snapshot, and the state of the service. For a node of a ring,
+/// shows its members, its checkpoint and the number of its keys.
 ///
 /// The disk does not record how much of the log is committed, so the state includes the whole log.
 /// The last entries may never be committed: other servers can replace them. Use --at to exclude
@@ -38,8 +40,11 @@ pub struct InspectArgs {
     json: bool,
 }
 
-pub fn inspect(InspectArgs { dir, keys, encoded, at, json }: &InspectArgs) -> CliResult {
-    let found = read(dir, *at, *keys).map_err(|error| describe(error, dir))?;
+pub fn inspect(args @ InspectArgs { dir, keys, encoded, at, json }: &InspectArgs) -> CliResult {
+    let found = match read(dir, *at, *keys) {
+        Err(InspectionError::NoNode(_)) => return inspect_ring(args),
+        found => found.map_err(|error| describe(error, dir))?,
+    };
     if *json {
         print(json_line(&found.to_json(*keys)))?;
     } else if *keys {
@@ -50,14 +55,37 @@ pub fn inspect(InspectArgs { dir, keys, encoded, at, json }: &InspectArgs) -> Cl
     } else {
         print(found.to_string())?;
     }
-    if found.problems.is_empty() {
-        return Ok(());
-    }
-    let problems: Vec<&str> = found.problems.iter().map(|problem| &*problem.message).collect();
     let advice = match found.problems.iter().all(|problem| problem.is_repairable) {
         true => "the node repairs this from its group, when it starts or after `node scrub`",
         false => "replace the node (see `cluster replace`)",
     };
+    report(&found.problems, advice)
+}
+
+fn inspect_ring(InspectArgs { dir, keys, encoded, at, json }: &InspectArgs) -> CliResult {
+    let found = ring::inspect(dir, *keys).map_err(|error| describe(error, dir))?;
+    if at.is_some() {
+        return Err(CliError::usage("the log of a ring has no indexes: omit --at"));
+    } else if *json {
+        print(json_line(&found.to_json(*keys)))?;
+    } else if *keys {
+        let format = KeyFormat::new(false, *encoded);
+        found.keys.iter().try_for_each(|(key, values)| print(format.lines(key, values)))?;
+    } else {
+        print(found.to_string())?;
+    }
+    let advice = match found.is_repairable() {
+        true => "the node repairs this from other replicas, at the latest after `ring scrub`",
+        false => "replace the node (see `ring replace`)",
+    };
+    report(&found.problems, advice)
+}
+
+fn report(problems: &[DiskProblem], advice: &str) -> CliResult {
+    if problems.is_empty() {
+        return Ok(());
+    }
+    let problems: Vec<&str> = problems.iter().map(|problem| &*problem.message).collect();
     Err(CliError::failed(format!("{}; {advice}", problems.join("; "))))
 }
 
@@ -66,8 +94,10 @@ fn describe(error: InspectionError, dir: &Path) -> CliError {
         InspectionError::NoNode(_) => {
             let config = ClusterConfig::load(&dir.join(CONFIG_FILE)).ok();
             let node = config.as_ref().and_then(|config| config.nodes.values().next());
-            let hint = node.map_or_else(String::new, |node| {
-                format!("; inspect one of its nodes, such as `{}`", node.dir.display())
+            let ring = RingFile::load(dir).ok();
+            let of_ring = ring.and_then(|ring| Some(ring.data_dir(ring.members().next()?.id)));
+            let hint = node.map(|it| it.dir.clone()).or(of_ring).map_or_else(String::new, |dir| {
+                format!("; inspect one of its nodes, such as `{}`", dir.display())
             });
             CliError::usage(format!("{error}{hint}"))
         }

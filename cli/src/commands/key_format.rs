@@ -58,6 +58,11 @@ impl KeyFormat {
         line
     }
 
+    /// A line for each sibling of a key.
+    pub fn lines(self, key: &[u8], values: &[Bytes]) -> Vec<u8> {
+        values.iter().flat_map(|value| self.line(key, Some(value))).collect()
+    }
+
     fn key(self, key: &[u8]) -> Vec<u8> {
         if self.encoded {
             return encode(key).into();

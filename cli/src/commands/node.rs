@@ -9,6 +9,7 @@ use super::{CliError, CliResult, block_on, print};
 use bytesize::ByteSize;
 use clap::{Parser, Subcommand};
 use server::{ClusterConfig, ConfigError, NodeConfig, node};
+use shardlab::rsm::storage::ScrubReport;
 use std::path::PathBuf;
 use tokio::runtime::Builder;
 use tracing_subscriber::filter::Targets;
@@ -83,12 +84,18 @@ struct Start {
 }
 
 #[derive(Parser)]
+pub(super) struct ScrubPace {
+    /// Read at most this much per second.
+    #[arg(long, value_name = "SIZE", default_value = "50MB", value_parser = parse_rate)]
+    pub rate: u64,
+}
+
+#[derive(Parser)]
 struct ScrubArgs {
     /// Name or address of the node. `g1-leader` is the leader of group 1.
     node: String,
-    /// Read at most this much per second.
-    #[arg(long, value_name = "SIZE", default_value = "50MB", value_parser = parse_rate)]
-    rate: u64,
+    #[command(flatten)]
+    pace: ScrubPace,
     #[command(flatten)]
     cluster: ClusterArgs,
 }
@@ -121,11 +128,7 @@ fn run(start: &Start) -> CliResult {
         check_data_dir(file, config.cluster, this_node)?;
     }
     let name = &this_node.name;
-    let allocator = config.storage.budget().map_or(Ok(()), |_| shardlab_allocator::make_compact());
-    foreground::init_log(start.log_format, start.log.clone());
-    if let Err(error) = allocator {
-        tracing::warn!("cannot change the allocator, so the node may exceed `memory`: {error}");
-    }
+    foreground::prepare(&config.storage, start.log_format, start.log.clone());
     let (bug, events) = (start.planted_bug(), start.events.as_deref());
     foreground::run(
         Builder::new_multi_thread().worker_threads(workers(&config, this_node)),
@@ -179,11 +182,14 @@ impl Start {
     }
 }
 
-async fn scrub(ScrubArgs { node, rate, cluster }: &ScrubArgs) -> CliResult {
+async fn scrub(ScrubArgs { node, pace, cluster }: &ScrubArgs) -> CliResult {
     let (client, _) = cluster.connect().await?;
     let node = find_node(&client, node, cluster.timeout).await?;
-    let name = &node.name;
-    let Some(report) = client.scrub(node.id, *rate).await else {
+    print_scrub(&node.name, client.scrub(node.id, pace.rate).await)
+}
+
+pub(super) fn print_scrub(name: &str, report: Option<ScrubReport>) -> CliResult {
+    let Some(report) = report else {
         let problem =
             format!("{name} does not reply: check a stopped node with `shardlab inspect`");
         return Err(CliError::unknown(problem));

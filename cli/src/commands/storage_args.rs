@@ -10,7 +10,7 @@ pub struct StorageArgs {
     /// starts with the other engine [default: memory, or disk with --memory]
     #[arg(long)]
     engine: Option<Engine>,
-    /// Limit the memory of each node of a group, for example to 512MiB or 2GB. Implies --engine
+    /// Limit the memory of each node with keys, for example to 512MiB or 2GB. Implies --engine
     /// disk [default: 512MiB with that engine]
     #[arg(long, value_name = "SIZE")]
     memory: Option<ByteSize>,

@@ -9,24 +9,24 @@ use serde_json::Value;
 use std::path::Path;
 
 /// Starts a ring in the directory `r`. Returns the number of the command, and the URL of a node.
-fn start(sandbox: &mut Sandbox, options: &str) -> (usize, String) {
+pub fn start(sandbox: &mut Sandbox, options: &str) -> (usize, String) {
     let port = free_http_ports();
     let up =
         sandbox.start_cluster(&args(&format!("ring up --dir r --http {port} {options}")), "up");
     (up, format!("http://127.0.0.1:{}", port + 1))
 }
 
-fn ring(sandbox: &Sandbox, command: &str) -> String {
+pub fn ring(sandbox: &Sandbox, command: &str) -> String {
     sandbox.run_ok(&args(&format!("ring {command} --dir r")))
 }
 
-fn fails(sandbox: &Sandbox, command: &str, code: i32, expected: &str) {
+pub fn fails(sandbox: &Sandbox, command: &str, code: i32, expected: &str) {
     let (actual, line) = sandbox.run_err(&args(&format!("{command} --dir r")));
     assert!(actual == code && line.contains(expected), "{command}: {actual}, {line}");
 }
 
 /// Waits until the nodes store this many objects together.
-fn await_copies(sandbox: &Sandbox, count: u64) {
+pub fn await_copies(sandbox: &Sandbox, count: u64) {
     wait_until(&format!("there are {count} copies"), || {
         let status: Value = serde_json::from_str(&ring(sandbox, "status --json")).unwrap();
         let keys = status["ranges"].as_array().unwrap().iter().flat_map(|it| it["keys"].as_u64());
@@ -123,6 +123,7 @@ fn curl_reads_siblings_and_replaces_them() {
         test $(code $key) = 404
         curl -s {url}/metrics | tee metrics | promtool check metrics
         grep -F 'shardlab_ring_members{{node="S1",state="up"}} 3' metrics
+        grep '^shardlab_disk_available_bytes' metrics
         shardlab ring kill S2 --dir r
         test $(code -X PUT "$key?w=3") = 504
         test $(code "$key?r=3") = 503"#
@@ -157,10 +158,10 @@ fn the_dashboard_draws_the_ring_its_hot_range_and_a_dead_node() {
 fn the_ring_of_each_release_serves_its_values_and_siblings() {
     let rings: Vec<_> = Fixture::all(".tar.gz").into_iter().filter(Fixture::is_ring).collect();
     assert!(!rings.is_empty());
-    for fixture in rings {
+    for (fixture, engine) in rings.iter().flat_map(|it| [(it, "memory"), (it, "disk")]) {
         let mut sandbox = Sandbox::for_ring("compat-ring");
         fixture.unpack(&sandbox, "ring");
-        sandbox.start_cluster(&args("ring up --dir ring"), "up");
+        sandbox.start_cluster(&args(&format!("ring up --dir ring --engine {engine}")), "up");
         for (key, values) in fixture.expected().lines().map(|it| it.split_once('\t').unwrap()) {
             let output = sandbox.run(&["ring", "get", key, "--dir", "ring"]);
             assert_eq!(output.status.code(), Some(values.is_empty().into()), "{output:?}");

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use labrpc::{NodeId, Rng, lock};
 use rustix::process::Signal;
 use server::processes::{running_pid_in, signal_in};
-use server::ring::{RingConnection, RingFile, RingNodeEntry, RingStatuses};
+use server::ring::{RingConnection, RingFile, RingNodeEntry, RingSettings, RingStatuses};
 use shardlab::ring::{Bug, CausalContext, MoveTarget, Quorums, RingError, WriteRequest};
 use sim::oracle::Mark;
 use sim::oracle::ring::{RingClientStep, RingOracle};
@@ -114,7 +114,13 @@ impl RingNemesis {
             bug,
             nodes,
         };
-        file.save().unwrap();
+        let mut settings = RingSettings::default();
+        if !seed.is_multiple_of(3) {
+            // With so small a buffer, many kills meet a checkpoint.
+            settings.storage.engine = Some(server::Engine::Disk);
+            settings.storage.buffer = Some("16KiB".parse().unwrap());
+        }
+        file.save_with(&settings).unwrap();
         let runtime = Runtime::new().unwrap();
         let connection =
             runtime.block_on(async { RingConnection::new(&file, None, Duration::from_secs(2)) });

@@ -1,11 +1,13 @@
 //! The file of a backup: a sequence of [checksummed frames](labgob::frame), each with its number
 //! and one part. The parts are a header, any number of keys, and an end.
 
+use super::ring::RingSummary;
 use super::{BackupError, Coverage, Summary};
 use crate::files::format::describe_newer;
 use bytes::Bytes;
 use labgob::frame::{self, FrameError};
 use serde::{Deserialize, Serialize};
+use shardlab::ring::Object;
 use shardlab::shardmaster::{MAX_SHARDS, ShardId};
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -17,6 +19,8 @@ const HEADER: &str = "shardlab backup ";
 const COMPLETE_FORMAT: u32 = 1;
 /// Only a partial backup has this format, so that no earlier release takes it for a complete one.
 const FORMAT: u32 = 2;
+const RING_HEADER: &str = "shardlab ring backup ";
+const RING_FORMAT: u32 = 1;
 /// A part ends after this many keys or bytes. So it fits into one transaction.
 const PART_KEYS: usize = 1 << 10;
 const PART_BYTES: usize = 1 << 20;
@@ -28,6 +32,9 @@ pub enum Part {
     End(Summary),
     /// The end of a backup that lacks these shards.
     PartialEnd(Summary, BTreeSet<ShardId>),
+    /// The keys of a ring, each with its siblings and their past.
+    Objects(Vec<(Bytes, Object)>),
+    RingEnd(RingSummary),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -60,9 +67,17 @@ fn count(summary: &mut Summary, keys: &[SavedKey]) {
 
 impl BackupWriter {
     pub fn create(path: &Path) -> Result<BackupWriter, BackupError> {
+        BackupWriter::with_header(path, format!("{HEADER}{COMPLETE_FORMAT}"))
+    }
+
+    pub fn for_ring(path: &Path) -> Result<BackupWriter, BackupError> {
+        BackupWriter::with_header(path, format!("{RING_HEADER}{RING_FORMAT}"))
+    }
+
+    fn with_header(path: &Path, header: String) -> Result<BackupWriter, BackupError> {
         let file = File::create(path).map_err(file_error(path))?;
         let mut writer = BackupWriter { path: path.into(), file, position: Position::default() };
-        writer.write(&Part::Header(format!("{HEADER}{COMPLETE_FORMAT}")))?;
+        writer.write(&Part::Header(header))?;
         Ok(writer)
     }
 
@@ -83,11 +98,14 @@ impl BackupWriter {
             self.position = Position::default();
             self.write(&Part::Header(format!("{HEADER}{FORMAT}")))?;
         }
-        self.file.sync_all().map_err(file_error(&self.path))?;
-        Ok(Coverage { summary, missing })
+        self.sync().map(|()| Coverage { summary, missing })
     }
 
-    fn write(&mut self, part: &Part) -> Result<(), BackupError> {
+    pub fn sync(self) -> Result<(), BackupError> {
+        self.file.sync_all().map_err(file_error(&self.path))
+    }
+
+    pub fn write(&mut self, part: &Part) -> Result<(), BackupError> {
         let (mut bytes, Position { offset, parts, summary }) = (Vec::new(), &mut self.position);
         frame::append(&mut bytes, &labgob::encode(&(*parts, part)).expect("a part is limited"));
         (*offset, *parts) = (*offset + bytes.len() as u64, *parts + 1);
@@ -125,6 +143,23 @@ impl SavedKey {
     }
 }
 
+/// Lets `write` fill a draft, which replaces the file only if that succeeds.
+pub async fn through_draft<T, E: From<BackupError>, F: Future<Output = Result<T, E>>>(
+    path: &Path,
+    write: impl FnOnce(PathBuf) -> F,
+) -> Result<T, E> {
+    let mut draft = path.as_os_str().to_owned();
+    draft.push(".draft");
+    let saved = write(draft.clone().into()).await.and_then(|result| {
+        let directory = path.parent().filter(|parent| *parent != Path::new(""));
+        std::fs::rename(&draft, path)
+            .and_then(|()| File::open(directory.unwrap_or(Path::new(".")))?.sync_all())
+            .map_err(file_error(path))?;
+        Ok(result)
+    });
+    saved.inspect_err(|_| _ = std::fs::remove_file(&draft))
+}
+
 pub fn file_error(path: &Path) -> impl Fn(io::Error) -> BackupError {
     move |error| BackupError::File { path: path.into(), error }
 }
@@ -139,25 +174,49 @@ pub struct BackupReader {
 
 impl BackupReader {
     pub fn open(path: &Path) -> Result<BackupReader, BackupError> {
+        let other = (RING_HEADER, "it is the backup of a ring; use `ring restore`");
+        BackupReader::with_header(path, (HEADER, FORMAT), other)
+    }
+
+    pub fn for_ring(path: &Path) -> Result<BackupReader, BackupError> {
+        let other = (HEADER, "it is the backup of a cluster; use `cluster restore`");
+        BackupReader::with_header(path, (RING_HEADER, RING_FORMAT), other)
+    }
+
+    fn with_header(
+        path: &Path,
+        (header, latest): (&str, u32),
+        (other_header, advice): (&str, &str),
+    ) -> Result<BackupReader, BackupError> {
         let file = BufReader::new(File::open(path).map_err(file_error(path))?);
         let mut reader = BackupReader { path: path.into(), file, parts: 0, is_partial: false };
         let format = match reader.next_part()? {
-            Part::Header(text) => text.strip_prefix(HEADER).and_then(|it| it.parse().ok()),
+            Part::Header(text) if text.starts_with(other_header) => {
+                return Err(file_error(path)(io::Error::other(advice)));
+            }
+            Part::Header(text) => text.strip_prefix(header).and_then(|it| it.parse().ok()),
             _ => None,
         };
         match format {
-            Some(found @ (COMPLETE_FORMAT | FORMAT)) => {
+            Some(found) if (1..=latest).contains(&found) => {
                 Ok(BackupReader { is_partial: found == FORMAT, ..reader })
             }
-            Some(found) if found > FORMAT => {
-                let problem = format!("it has {}", describe_newer(found, FORMAT));
+            Some(found) if found > latest => {
+                let problem = format!("it has {}", describe_newer(found, latest));
                 Err(file_error(path)(io::Error::new(io::ErrorKind::Unsupported, problem)))
             }
             _ => Err(reader.damaged("it has no header")),
         }
     }
 
-    fn damaged(&self, detail: impl ToString) -> BackupError {
+    pub fn check_end(&mut self) -> Result<(), BackupError> {
+        match self.file.read(&mut [0]).map_err(file_error(&self.path))? {
+            0 => Ok(()),
+            _ => Err(self.damaged("bytes follow its end")),
+        }
+    }
+
+    pub fn damaged(&self, detail: impl ToString) -> BackupError {
         BackupError::Damaged { path: self.path.clone(), detail: detail.to_string() }
     }
 
@@ -195,11 +254,10 @@ pub fn examine(path: &Path) -> Result<Coverage, BackupError> {
             Part::End(summary) => break (summary, BTreeSet::new()),
             Part::PartialEnd(summary, missing) => break (summary, missing),
             Part::Header(_) => return Err(reader.damaged("it has two headers")),
+            Part::Objects(_) | Part::RingEnd(_) => return Err(reader.damaged("it mixes stores")),
         }
     };
-    if reader.file.read(&mut [0]).map_err(file_error(path))? > 0 {
-        return Err(reader.damaged("bytes follow its end"));
-    }
+    reader.check_end()?;
     let has_shards = (1..=MAX_SHARDS).contains(&summary.shards);
     if !has_shards || (summary.keys, summary.bytes) != (counted.keys, counted.bytes) {
         return Err(reader.damaged("its totals do not fit its keys"));

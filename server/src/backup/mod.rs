@@ -6,6 +6,7 @@
 
 mod file;
 mod restoring;
+pub mod ring;
 mod saving;
 
 pub use file::{examine, verify};

@@ -47,7 +47,13 @@ async fn restore_keys(
             count += keys.len() as u64;
             Some(Ok(keys))
         }
-        Ok(Part::Header(_) | Part::End(_) | Part::PartialEnd(..)) => None,
+        Ok(
+            Part::Objects(_)
+            | Part::RingEnd(_)
+            | Part::Header(_)
+            | Part::End(_)
+            | Part::PartialEnd(..),
+        ) => None,
         Err(error) => Some(Err(error)),
     });
     let writes = stream::iter(parts).map(|keys| write_keys(client, shards as u32, keys));

@@ -1,6 +1,6 @@
 //! Downloads the state of each group, and writes the keys of its shards to a backup.
 
-use super::file::{BackupReader, BackupWriter, SavedKey, file_error};
+use super::file::{BackupReader, BackupWriter, SavedKey, file_error, through_draft};
 use super::{BackupError, Coverage, Summary};
 use crate::client::{Client, ClientError};
 use crate::cluster::config::NodeRole;
@@ -15,7 +15,6 @@ use shardlab::rsm::{Replica, ServiceClerk};
 use shardlab::shardkv::{self, GroupQuery, ShardKv};
 use shardlab::shardmaster::{GroupId, ShardConfig, ShardId, shard_of};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -61,23 +60,16 @@ struct BackupJob<'a> {
 
 impl BackupJob<'_> {
     async fn run(self, path: &Path) -> Result<Coverage, BackupError> {
-        let mut draft = path.as_os_str().to_owned();
-        draft.push(".draft");
-        let draft = PathBuf::from(draft);
-        let saving = async {
+        let save = |draft: PathBuf| async move {
             let coverage = self.save_shards(BackupWriter::create(&draft)?).await?;
             let replaces_complete = || BackupReader::open(path).is_ok_and(|old| !old.is_partial);
             if !coverage.missing.is_empty() && replaces_complete() {
                 let problem = "a partial backup does not replace a complete one; use another file";
                 return Err(file_error(path)(io::Error::other(problem)));
             }
-            let directory = path.parent().filter(|parent| *parent != Path::new(""));
-            fs::rename(&draft, path)
-                .and_then(|()| File::open(directory.unwrap_or(Path::new(".")))?.sync_all())
-                .map_err(file_error(path))?;
             Ok(coverage)
         };
-        saving.await.inspect_err(|_| _ = fs::remove_file(&draft))
+        through_draft(path, save).await
     }
 
     async fn save_shards(self, mut writer: BackupWriter) -> Result<Coverage, BackupError> {

@@ -84,7 +84,7 @@ impl BenchStore {
         Ok(Reply::Written { version })
     }
 
-    /// Whether the store has none of the keys of a test. A ring cannot scan, so it reads them.
+    /// Whether the store has none of the keys of a test. A ring may be too old to scan.
     pub(super) async fn is_empty(&self, settings: &Settings) -> Result<bool, NoReply> {
         if let BenchStore::Cluster(client) = self {
             let (found, more) = client.scan(settings.prefix.clone(), 1).await?;

@@ -6,6 +6,7 @@ use crate::cluster::config::{ClusterConfig, NodeRole};
 use crate::cluster::health::GroupHealth;
 use crate::cluster::load::LoadReport;
 use crate::cluster::registry::NodeInfo;
+use crate::cluster::scrub;
 use crate::cluster::status::Status;
 use crate::hosts::{host_of, is_loopback_everywhere};
 use labrpc::NodeId;
@@ -113,21 +114,7 @@ impl Client {
     /// Lets a running node verify all its files, at `rate` bytes per second. Waits for a scrub that
     /// is already running, and then starts a new one. Returns `None` if the node stops replying.
     pub async fn scrub(&self, node: NodeId, rate: u64) -> Option<ScrubReport> {
-        let env = self.host.env();
-        let id = u64::from(env.id().0) << 32 | env.next_id_in_boot();
-        let mut replied_at = env.now();
-        while env.now().since(replied_at) < self.retry_policy.deadline {
-            let request = AdminRequest::Scrub { id, rate };
-            match admin::call(&env, node, &request, env.now() + ADMIN_TIMEOUT).await {
-                Some(AdminReply::Scrub(it)) if it.id == id && !it.is_running => {
-                    return Some(it.report);
-                }
-                Some(_) => replied_at = env.now(),
-                None => {}
-            }
-            env.sleep(STEP_INTERVAL).await;
-        }
-        None
+        scrub::run_on(&self.host.env(), node, rate, self.retry_policy.deadline).await
     }
 
     /// Like [`Client::configuration`], but returns `None` after `timeout`.

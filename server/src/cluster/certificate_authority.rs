@@ -109,7 +109,7 @@ impl CertificateAuthority {
     }
 
     /// Certificates of nodes have a DNS name; certificates of clients have none.
-    fn sign(
+    pub(crate) fn sign(
         &self,
         cluster: &ClusterConfig,
         name: &str,

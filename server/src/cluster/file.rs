@@ -45,12 +45,12 @@ struct TomlConfig {
     removed: Vec<TomlRemovedNode>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct TomlTls {
-    ca_file: String,
-    cert_file: String,
-    key_file: String,
+pub(crate) struct TomlTls {
+    pub ca_file: String,
+    pub cert_file: String,
+    pub key_file: String,
 }
 
 #[derive(PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -11,7 +11,7 @@ pub(crate) mod admin;
 pub(crate) mod certificate_authority;
 pub(crate) mod config;
 pub(crate) mod data_dir;
-mod file;
+pub(crate) mod file;
 pub(crate) mod handover;
 pub(crate) mod health;
 pub mod load;

@@ -117,6 +117,14 @@ impl StorageConfig {
         raft.max_backlog_bytes = memory / 16;
     }
 
+    /// The engine of a ring's node. Its write buffer can fill up twice during a checkpoint.
+    pub(crate) fn ring_engine(&self) -> EngineConfig {
+        let Some(memory) = self.budget() else { return EngineConfig::default() };
+        let [cache_bytes, buffer_bytes] =
+            [self.cache, self.buffer].map(|size| size.map_or(memory / 16, |it| it.as_u64()));
+        EngineConfig { kind: EngineKind::Disk, cache_bytes, buffer_bytes, transfer_rate: None }
+    }
+
     /// The limits of the queues of a group's server.
     pub(crate) fn limits(&self) -> Limits {
         let limits = Limits::default();

@@ -41,8 +41,21 @@ pub(crate) fn read_secret(path: &Path) -> Result<Secret, ConfigError> {
 
 /// Parses a file. The error is one line, which refers to the `page` about its format.
 pub(crate) fn parse_toml<T: DeserializeOwned>(text: &str, page: &str) -> Result<T, String> {
+    parse_toml_without(text, page, &[])
+}
+
+/// Like [`parse_toml`], but leaves these keys of the top level to another reader.
+pub(crate) fn parse_toml_without<T: DeserializeOwned>(
+    text: &str,
+    page: &str,
+    keys: &[&str],
+) -> Result<T, String> {
     format::check_config(text)?;
-    toml::from_str(text).map_err(|error| {
+    let parsed = toml::de::DeTable::parse(text).and_then(|mut table| {
+        keys.iter().for_each(|key| _ = table.get_mut().remove(*key));
+        T::deserialize(toml::de::Deserializer::from(table))
+    });
+    parsed.map_err(|error| {
         let line = error.span().map(|span| text[..span.start].matches('\n').count() + 1);
         // Text from a web page has spaces and quotes that only look like those of TOML.
         let source = line.and_then(|line| text.lines().nth(line - 1)?.split('#').next());

@@ -4,13 +4,14 @@
 use serde::Deserialize;
 use userio::text::{self, TextLimits};
 
-/// The format of configurations, and of the data directories of a ring. Also the earliest format
-/// with which a node of a cluster starts.
+/// The format of configurations. Also the earliest format with which a node starts.
 pub(crate) const FORMAT: u32 = 2;
 /// The format of a cluster's data directories. Raise it with any change that an earlier release
 /// cannot read, also inside logs, snapshots and engines: a node would take those for damage. Format
 /// 3 is format 2 with extended operations in the log, and with format 2 of the disk engine.
 pub(crate) const NODE_FORMAT: u32 = 3;
+/// The format of a ring's data directories. Format 3 adds checkpoints and stamps to the log.
+pub(crate) const RING_FORMAT: u32 = 3;
 
 pub(crate) const UPGRADE_PAGE: &str = "docs/how-to/upgrade.md";
 

@@ -37,7 +37,7 @@ pub(super) fn open(disk: &Path, name: &str, owner: &str) -> Result<Checkpoint, E
 pub(super) fn problem(name: &str, error: &EngineError) -> DiskProblem {
     let message = match error {
         EngineError::Disk(DiskError::Locked) => {
-            format!("`{name}` changes too fast to be read: stop the node, or use `node scrub`")
+            format!("`{name}` changes too fast to be read: stop the node, or let it `scrub`")
         }
         EngineError::Malformed(_) => format!("`{name}` is {error}"),
         _ => error.to_string(),

@@ -6,6 +6,7 @@
 mod command_text;
 mod engine;
 mod report;
+pub mod ring;
 
 use crate::cluster::config::NodeRole;
 use crate::cluster::data_dir::{self, NodeIdentity};
@@ -16,7 +17,7 @@ use bytes::Bytes;
 use labrpc::Index;
 use labrpc::persister::{self, RecoveryError};
 use shardlab::engine::{Checkpoint, Engine, EngineError, Label, MemoryEngine};
-use shardlab::raft::{Payload, Saved, storage};
+use shardlab::raft::{EntryId, Payload, Saved, storage};
 use shardlab::rsm::storage::engine_file;
 use shardlab::rsm::{Replica, ServiceConfig, StateMachine};
 use shardlab::shardkv::{Shard, ShardKv};
@@ -113,6 +114,17 @@ pub fn inspect(
 ) -> Result<Inspection, InspectionError> {
     let node = data_dir::read_identity(path)?
         .ok_or_else(|| InspectionError::NoNode(path.to_path_buf()))?;
+    let examine =
+        |pid, files: &Contents<'_>| Inspection::of(node.clone(), pid, files, (until, with_keys));
+    read_steadily(path, examine, |found| found.problems.is_empty())
+}
+
+/// Examines the files until they are intact, or have not changed meanwhile.
+fn read_steadily<T>(
+    path: &Path,
+    examine: impl Fn(Option<i32>, &Contents<'_>) -> Result<T, InspectionError>,
+    is_intact: fn(&T) -> bool,
+) -> Result<T, InspectionError> {
     let disk = path.join(DISK);
     let unreadable = |error| InspectionError::Unreadable { path: disk.clone(), error };
     let mut attempt = 1;
@@ -124,8 +136,8 @@ pub fn inspect(
         }
         let pid = running_pid(path).map_err(unreadable)?;
         let contents = Contents { disk: &disk, sizes: &before, files };
-        let found = Inspection::of(node.clone(), pid, &contents, (until, with_keys));
-        let is_intact = found.as_ref().is_ok_and(|found| found.problems.is_empty());
+        let found = examine(pid, &contents);
+        let is_intact = found.as_ref().is_ok_and(is_intact);
         if is_intact || attempt == ATTEMPTS || list(&disk).map_err(unreadable)? == before {
             return found;
         }
@@ -182,6 +194,31 @@ struct Contents<'a> {
     files: BTreeMap<String, Vec<u8>>,
 }
 
+impl Contents<'_> {
+    /// Verifies all files except those of an engine.
+    fn verify(&self, owner: &str) -> (Vec<InspectedFile>, Vec<DiskProblem>) {
+        let (mut files, mut problems) = (Vec::new(), Vec::new());
+        for (name, bytes) in &self.files {
+            let valid = persister::verify_file(name, bytes, owner).unwrap_or_else(|error| {
+                problems.push(DiskProblem::from(error));
+                None
+            });
+            // The zeros of a preallocated log are no unfinished write.
+            let used = valid.filter(|end| bytes[*end as usize..].iter().all(|byte| *byte == 0));
+            let bytes = used.unwrap_or(bytes.len() as u64);
+            files.push(InspectedFile { name: name.clone(), bytes, valid });
+        }
+        (files, problems)
+    }
+
+    fn list_engines(&self, files: &mut Vec<InspectedFile>, verified: Option<String>) {
+        for (name, (bytes, _)) in self.sizes.iter().filter(|(it, _)| it.starts_with("state")) {
+            let valid = (verified.as_ref() == Some(name)).then_some(*bytes);
+            files.push(InspectedFile { name: name.clone(), bytes: *bytes, valid });
+        }
+    }
+}
+
 impl Inspection {
     fn of(
         node: NodeIdentity,
@@ -191,17 +228,7 @@ impl Inspection {
     ) -> Result<Inspection, InspectionError> {
         let content = &contents.files;
         let owner = node.disk_owner();
-        let (mut files, mut problems) = (Vec::new(), Vec::new());
-        for (name, bytes) in content {
-            let valid = persister::verify_file(name, bytes, &owner).unwrap_or_else(|error| {
-                problems.push(DiskProblem::from(error));
-                None
-            });
-            // The zeros of a preallocated log are no unfinished write.
-            let used = valid.filter(|end| bytes[*end as usize..].iter().all(|byte| *byte == 0));
-            let bytes = used.unwrap_or(bytes.len() as u64);
-            files.push(InspectedFile { name: name.clone(), bytes, valid });
-        }
+        let (mut files, mut problems) = contents.verify(&owner);
         let mut report = |problem: DiskProblem| {
             if !problems.contains(&problem) {
                 problems.push(problem);
@@ -209,7 +236,7 @@ impl Inspection {
         };
         let saved = saved(content, &owner).map_err(&mut report).ok();
         let start = saved.as_ref().and_then(|saved| {
-            Some((saved, checkpoint(contents, saved, &owner).map_err(&mut report).ok()?))
+            Some((saved, checkpoint(contents, saved.base(), &owner).map_err(&mut report).ok()?))
         });
         let mut state = None;
         let mut verified = None;
@@ -219,10 +246,7 @@ impl Inspection {
             state = found.map_err(|error| report(engine::problem(&file, &error))).ok();
             verified = state.is_some().then_some(file);
         }
-        for (name, (bytes, _)) in contents.sizes.iter().filter(|(it, _)| it.starts_with("state")) {
-            let valid = (verified.as_ref() == Some(name)).then_some(*bytes);
-            files.push(InspectedFile { name: name.clone(), bytes: *bytes, valid });
-        }
+        contents.list_engines(&mut files, verified);
         Ok(Inspection { node, pid, files, problems, saved, state })
     }
 }
@@ -255,10 +279,10 @@ fn until_index(
 /// The checkpoint from which a server would start, and the name of its file.
 fn checkpoint(
     contents: &Contents<'_>,
-    saved: &Saved,
+    base: EntryId,
     owner: &str,
 ) -> Result<(String, Checkpoint), DiskProblem> {
-    let (base, names): (_, Vec<_>) = (saved.base(), contents.sizes.keys().cloned().collect());
+    let names = Vec::from_iter(contents.sizes.keys().cloned());
     if let Some(name) = engine_file(&names, base.index) {
         let opened = engine::open(contents.disk, name, owner);
         let checkpoint = opened.map_err(|error| engine::problem(name, &error))?;
@@ -267,7 +291,7 @@ fn checkpoint(
         }
     }
     let name = String::from("snapshot");
-    if saved.snapshot.is_none() {
+    if base == EntryId::ZERO {
         return Ok((name, Checkpoint::default()));
     }
     let stream = persister::read_snapshot(&contents.files, storage::snapshot_id(base), owner)?;

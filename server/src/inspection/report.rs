@@ -1,7 +1,7 @@
 //! The result of an inspection, as text for people and as JSON for programs.
 
 use super::command_text::describe;
-use super::{InspectedFile, InspectedKey, Inspection};
+use super::{DiskProblem, InspectedFile, InspectedKey, Inspection};
 use history::json_text;
 use labrpc::{Members, NodeId};
 use serde_json::{Value, json};
@@ -11,19 +11,7 @@ impl Inspection {
     /// The content of the directory as JSON. Keys and values are in the object only if `with_keys`
     /// is true.
     pub fn to_json(&self, with_keys: bool) -> Value {
-        let files = self.files.iter().map(|file| {
-            let InspectedFile { name, bytes, valid } = file;
-            json!({ "name": name, "bytes": bytes, "valid": valid })
-        });
-        let problems = self.problems.iter().map(|problem| {
-            json!({ "file": problem.file, "offset": problem.offset, "message": problem.message })
-        });
-        let mut report = json!({
-            "node": self.node,
-            "pid": self.pid,
-            "files": files.collect::<Vec<_>>(),
-            "problems": problems.collect::<Vec<_>>(),
-        });
+        let mut report = files_to_json(json!(self.node), self.pid, &self.files, &self.problems);
         if let Some(saved) = &self.saved {
             report["term"] = json!(saved.hard_state.term.0);
             report["vote"] = json!(saved.hard_state.vote);
@@ -47,20 +35,54 @@ impl Inspection {
         }
         report
     }
+}
 
-    fn state_of(&self, file: &InspectedFile) -> String {
-        let problem = self.problems.iter().find(|problem| problem.file == file.name);
-        match (problem.map(|problem| problem.offset), file.valid) {
-            (Some(Some(offset)), _) => format!("damaged at offset {offset}"),
-            (Some(None), _) if file.name.starts_with("state") => "not usable".into(),
-            (Some(None), _) => "written by another node or version".into(),
-            (None, Some(valid)) if valid < file.bytes => {
-                format!("intact up to offset {valid}, then an unfinished write")
-            }
-            (None, Some(_)) => "intact".into(),
-            (None, None) => "not verified".into(),
+pub(super) fn files_to_json(
+    node: Value,
+    pid: Option<i32>,
+    files: &[InspectedFile],
+    problems: &[DiskProblem],
+) -> Value {
+    let files = files.iter().map(|file| {
+        let InspectedFile { name, bytes, valid } = file;
+        json!({ "name": name, "bytes": bytes, "valid": valid })
+    });
+    let problems = problems.iter().map(|problem| {
+        json!({ "file": problem.file, "offset": problem.offset, "message": problem.message })
+    });
+    json!({
+        "node": node,
+        "pid": pid,
+        "files": files.collect::<Vec<_>>(),
+        "problems": problems.collect::<Vec<_>>(),
+    })
+}
+
+fn state_of(problems: &[DiskProblem], file: &InspectedFile) -> String {
+    let problem = problems.iter().find(|problem| problem.file == file.name);
+    match (problem.map(|problem| problem.offset), file.valid) {
+        (Some(Some(offset)), _) => format!("damaged at offset {offset}"),
+        (Some(None), _) if file.name.starts_with("state") => "not usable".into(),
+        (Some(None), _) => "written by another node or version".into(),
+        (None, Some(valid)) if valid < file.bytes => {
+            format!("intact up to offset {valid}, then an unfinished write")
         }
+        (None, Some(_)) => "intact".into(),
+        (None, None) => "not verified".into(),
     }
+}
+
+pub(super) fn write_files(
+    f: &mut fmt::Formatter<'_>,
+    files: &[InspectedFile],
+    problems: &[DiskProblem],
+) -> fmt::Result {
+    writeln!(f, "\nFILE                              BYTES  STATE")?;
+    for file in files {
+        let state = state_of(problems, file);
+        writeln!(f, "{:<28}  {:>9}  {state}", file.name, file.bytes)?;
+    }
+    Ok(())
 }
 
 fn key_to_json(InspectedKey { key, value, version, shard }: &InspectedKey) -> Value {
@@ -91,11 +113,7 @@ impl fmt::Display for Inspection {
         if let Some(state) = &self.state {
             writeln!(f, "service   {}, after entry {}", state.service, state.applied)?;
         }
-        writeln!(f, "\nFILE                              BYTES  STATE")?;
-        for file in &self.files {
-            let state = self.state_of(file);
-            writeln!(f, "{:<28}  {:>9}  {state}", file.name, file.bytes)?;
-        }
+        write_files(f, &self.files, &self.problems)?;
         let Some(saved) = &self.saved else { return Ok(()) };
         writeln!(f, "\n     INDEX   TERM  COMMAND")?;
         for entry in &saved.entries {

@@ -6,20 +6,30 @@
 use super::certificates::CertificateExpiry;
 use super::requests::Requests;
 use super::system::SystemUsage;
-use crate::cluster::status::{ServiceStatus, Status};
+use crate::cluster::status::{DiskSpace, NodeCounters, ServiceStatus, Status};
 use labrpc::net::{Durations, MessageCounters};
 use prometheus_client::metrics::MetricType;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Where the values come from.
 pub(super) struct Sources<'a> {
-    pub status: &'a Status,
+    pub counters: &'a NodeCounters,
+    pub disk_space: Option<DiskSpace>,
+    pub boot: u32,
+    /// `None` in a ring, which reads only the metrics that [`Metric::is_of_any_store`] accepts.
+    pub raft: Option<&'a Status>,
     pub requests: &'a Requests,
     pub system: SystemUsage,
     pub engine_live_bytes: u64,
     pub certificates: &'a [CertificateExpiry],
     /// The start of the process.
     pub start: SystemTime,
+}
+
+impl Sources<'_> {
+    fn status(&self) -> &Status {
+        self.raft.expect("only a node of a cluster reads this metric")
+    }
 }
 
 #[derive(Debug)]
@@ -100,6 +110,11 @@ const fn histogram(name: &'static str, help: &'static str, read: Read) -> Metric
 }
 
 impl Metric {
+    pub fn is_of_any_store(&self) -> bool {
+        let topic = self.name.trim_start_matches("shardlab_").split('_').next();
+        matches!(topic, Some("disk" | "engine" | "certificate" | "boot" | "build" | "process"))
+    }
+
     const fn with_labels(self, labels: &'static [&'static str]) -> Metric {
         Metric { labels, ..self }
     }
@@ -133,7 +148,7 @@ fn by<const N: usize>(samples: [(&str, u64); N]) -> Vec<Sample> {
 }
 
 fn by_message_kind(from: &Sources<'_>, read: fn(&MessageCounters) -> u64) -> Vec<Sample> {
-    let messages = &from.status.counters.messages;
+    let messages = &from.counters.messages;
     each(messages.iter().map(|(kind, counters)| ([kind.clone()], read(counters))))
 }
 
@@ -152,42 +167,42 @@ pub fn reference_table() -> String {
 
 pub(super) const METRICS: &[Metric] = &[
     gauge("shardlab_server_has_leader", "Whether the node knows a leader of its group.", |from| {
-        one(from.status.leader.is_some())
+        one(from.status().leader.is_some())
     })
     .like("etcd_server_has_leader"),
     gauge("shardlab_server_is_leader", "Whether the node leads its group.", |from| {
-        one(from.status.is_leader)
+        one(from.status().is_leader)
     })
     .like("etcd_server_is_leader"),
     gauge(
         "shardlab_server_is_learner",
         "Whether the node receives the log of its group without a vote.",
-        |from| one(from.status.members.learners.contains(&from.status.id)),
+        |from| one(from.status().members.learners.contains(&from.status().id)),
     )
     .like("etcd_server_is_learner"),
     counter(
         "shardlab_server_leader_changes_seen_total",
         "How many times the node learned of a leader.",
-        |from| one(from.status.counters.raft.leader_changes),
+        |from| one(from.counters.raft.leader_changes),
     )
     .like("etcd_server_leader_changes_seen_total"),
     counter(
         "shardlab_server_proposals_committed_total",
         "Log entries that the node learned to be committed.",
-        |from| one(from.status.counters.raft.committed),
+        |from| one(from.counters.raft.committed),
     )
     .like("etcd_server_proposals_committed_total"),
     counter(
         "shardlab_server_proposals_applied_total",
         "Log entries that the node has applied.",
-        |from| one(from.status.counters.raft.applied),
+        |from| one(from.counters.raft.applied),
     )
     .like("etcd_server_proposals_applied_total"),
     gauge(
         "shardlab_server_proposals_pending",
         "Log entries that the leader has not committed yet. 0 on other nodes.",
         |from| {
-            let Status { is_leader, log, .. } = from.status;
+            let Status { is_leader, log, .. } = from.status();
             one(if *is_leader { log.last.saturating_sub(log.commit) } else { 0 })
         },
     )
@@ -196,27 +211,27 @@ pub(super) const METRICS: &[Metric] = &[
         "shardlab_server_proposals_failed_total",
         "Commands that the leader refused, because they were too large, because too many entries \
          were uncommitted, or because it was transferring its leadership.",
-        |from| one(from.status.counters.raft.refused),
+        |from| one(from.counters.raft.refused),
     )
     .like("etcd_server_proposals_failed_total"),
-    gauge("shardlab_raft_term", "The current term.", |from| one(from.status.term)),
+    gauge("shardlab_raft_term", "The current term.", |from| one(from.status().term)),
     gauge("shardlab_raft_last_index", "Index of the last log entry.", |from| {
-        one(from.status.log.last)
+        one(from.status().log.last)
     }),
     gauge("shardlab_raft_durable_index", "Index of the last entry that is durable.", |from| {
-        one(from.status.log.durable)
+        one(from.status().log.durable)
     }),
     gauge("shardlab_raft_commit_index", "Index of the last entry known to be committed.", |from| {
-        one(from.status.log.commit)
+        one(from.status().log.commit)
     }),
     gauge("shardlab_raft_applied_index", "Index of the last applied entry.", |from| {
-        one(from.status.log.applied)
+        one(from.status().log.applied)
     }),
     gauge("shardlab_raft_snapshot_index", "Index of the last entry in the snapshot.", |from| {
-        one(from.status.log.first.saturating_sub(1))
+        one(from.status().log.first.saturating_sub(1))
     }),
     gauge("shardlab_raft_members", "Members of the group, by type.", |from| {
-        let members = &from.status.members;
+        let members = &from.status().members;
         let (voters, learners) = (members.voters.len(), members.learners.len());
         by([("voter", voters as u64), ("learner", learners as u64)])
     })
@@ -231,21 +246,21 @@ pub(super) const METRICS: &[Metric] = &[
     })
     .with_labels(&["interface", "command"]),
     histogram("shardlab_disk_wal_fsync_duration_seconds", "Time of an fsync of the log.", |from| {
-        one(from.status.counters.disk_latencies.log_syncs)
+        one(from.counters.disk_latencies.log_syncs)
     })
     .like("etcd_disk_wal_fsync_duration_seconds"),
     histogram(
         "shardlab_disk_wal_write_duration_seconds",
         "Time to append to the log, without the fsync.",
-        |from| one(from.status.counters.disk_latencies.log_writes),
+        |from| one(from.counters.disk_latencies.log_writes),
     )
     .like("etcd_disk_wal_write_duration_seconds"),
     histogram("shardlab_snap_fsync_duration_seconds", "Time of an fsync of a snapshot.", |from| {
-        one(from.status.counters.disk_latencies.snapshot_syncs)
+        one(from.counters.disk_latencies.snapshot_syncs)
     })
     .like("etcd_snap_fsync_duration_seconds"),
     counter("shardlab_disk_written_bytes_total", "Bytes written to the disk.", |from| {
-        one(from.status.counters.bytes)
+        one(from.counters.bytes)
     }),
     gauge("shardlab_disk_log_bytes", "Size of the log on the disk.", |from| {
         optional(from.system.log_bytes)
@@ -262,19 +277,19 @@ pub(super) const METRICS: &[Metric] = &[
     })
     .like("etcd_mvcc_db_total_size_in_use_in_bytes"),
     gauge("shardlab_engine_cache_bytes", "Size of the cache of the disk engine.", |from| {
-        one(from.status.counters.cache.bytes)
+        one(from.counters.cache.bytes)
     }),
     counter("shardlab_engine_cache_hits_total", "Index nodes that were in the cache.", |from| {
-        one(from.status.counters.cache.hits)
+        one(from.counters.cache.hits)
     }),
     counter("shardlab_engine_cache_misses_total", "Index nodes read from the file.", |from| {
-        one(from.status.counters.cache.misses)
+        one(from.counters.cache.misses)
     }),
     gauge("shardlab_disk_available_bytes", "Free space for the data directory.", |from| {
-        optional(from.status.disk_space.map(|space| space.free))
+        optional(from.disk_space.map(|space| space.free))
     }),
     gauge("shardlab_disk_size_bytes", "Size of the disk with the data directory.", |from| {
-        optional(from.status.disk_space.map(|space| space.total))
+        optional(from.disk_space.map(|space| space.total))
     }),
     counter("shardlab_network_sent_messages_total", "Messages accepted for sending.", |from| {
         by_message_kind(from, |counters| counters.sent)
@@ -295,16 +310,16 @@ pub(super) const METRICS: &[Metric] = &[
     counter(
         "shardlab_network_dropped_messages_total",
         "Messages dropped because a queue was full or the receiver was unreachable.",
-        |from| one(from.status.counters.dropped),
+        |from| one(from.counters.dropped),
     ),
     counter("shardlab_network_refused_connections_total", "Refused connections.", |from| {
-        one(from.status.counters.refused_connections)
+        one(from.counters.refused_connections)
     }),
     gauge(
         "shardlab_network_queue_messages",
         "Waiting messages: `one_way` and `requests` were received, `outgoing` will be sent.",
         |from| {
-            let queues = from.status.counters.queues;
+            let queues = from.counters.queues;
             by([
                 ("one_way", queues.one_way),
                 ("requests", queues.requests),
@@ -317,7 +332,7 @@ pub(super) const METRICS: &[Metric] = &[
         "shardlab_configuration_number",
         "Number of the latest shard configuration on the node.",
         |from| {
-            optional(from.status.service.as_ref().map(|service| match service {
+            optional(from.status().service.as_ref().map(|service| match service {
                 ServiceStatus::Controller { config, .. } | ServiceStatus::Group { config, .. } => {
                     config.0
                 }
@@ -325,7 +340,7 @@ pub(super) const METRICS: &[Metric] = &[
         },
     ),
     gauge("shardlab_groups", "Groups in the configuration. Only on the controller.", |from| {
-        match &from.status.service {
+        match &from.status().service {
             Some(ServiceStatus::Controller { groups, .. }) => one(*groups as u64),
             _ => Vec::new(),
         }
@@ -334,7 +349,7 @@ pub(super) const METRICS: &[Metric] = &[
         "shardlab_shards",
         "Shards of the group: `owned` are served, `incoming` are being fetched, `outgoing` are \
          kept for their new owner.",
-        |from| match &from.status.service {
+        |from| match &from.status().service {
             Some(ServiceStatus::Group { owned, incoming, outgoing, .. }) => by([
                 ("owned", owned.len() as u64),
                 ("incoming", *incoming as u64),
@@ -345,7 +360,7 @@ pub(super) const METRICS: &[Metric] = &[
     )
     .with_labels(&["state"]),
     gauge("shardlab_shard_keys", "Keys in each shard that the group serves.", |from| {
-        match &from.status.service {
+        match &from.status().service {
             Some(ServiceStatus::Group { owned, keys, .. }) => {
                 each(owned.iter().zip(keys).map(|(shard, keys)| ([shard.0.to_string()], *keys)))
             }
@@ -364,7 +379,7 @@ pub(super) const METRICS: &[Metric] = &[
     )
     .with_labels(&["certificate", "position"]),
     gauge("shardlab_boot_number", "Number of boots with this data directory.", |from| {
-        one(u64::from(from.status.boot))
+        one(u64::from(from.boot))
     }),
     gauge("shardlab_build_info", "The version of the program. The value is 1.", |_| {
         by([(env!("CARGO_PKG_VERSION"), 1)])

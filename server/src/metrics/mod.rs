@@ -22,7 +22,7 @@ mod text;
 pub use catalogue::reference_table;
 
 use crate::cluster::registry::NodeInfo;
-use crate::cluster::status::Status;
+use crate::cluster::status::{DiskSpace, NodeCounters, Status};
 use catalogue::{METRICS, Sources};
 use certificates::CertificateExpiry;
 use labrpc::Request;
@@ -54,10 +54,14 @@ impl Metrics {
 
     /// Starts to count. `own` describes the node and names its data directory.
     pub fn new(own: &NodeInfo) -> Metrics {
+        Metrics::of(own.name.clone(), own.role.to_string(), own.data_dir.clone().into())
+    }
+
+    pub(crate) fn of(node: String, role: String, data_dir: PathBuf) -> Metrics {
         Metrics {
-            node: own.name.clone(),
-            role: own.role.to_string(),
-            data_dir: own.data_dir.clone().into(),
+            node,
+            role,
+            data_dir,
             start: SystemTime::now(),
             requests: Requests::default(),
             certificates: Vec::new(),
@@ -94,15 +98,29 @@ impl Metrics {
     /// Returns all metrics in the text format of Prometheus. `status` is the current status of the
     /// node.
     pub fn render(&self, status: &Status) -> String {
+        self.render_from(&status.counters, status.boot, Some(status))
+    }
+
+    /// Without a status, returns only the metrics that do not depend on the store.
+    pub(crate) fn render_from(
+        &self,
+        counters: &NodeCounters,
+        boot: u32,
+        raft: Option<&Status>,
+    ) -> String {
         let sources = Sources {
-            status,
+            counters,
+            disk_space: raft.map_or_else(|| DiskSpace::of(&self.data_dir), |it| it.disk_space),
+            boot,
+            raft,
             requests: &self.requests,
             system: SystemUsage::measure(&self.data_dir),
             certificates: &self.certificates,
             start: self.start,
             engine_live_bytes: self.engine_live_bytes.load(Ordering::Relaxed),
         };
-        let families = METRICS.iter().map(|metric| (metric, (metric.read)(&sources))).collect();
+        let metrics = METRICS.iter().filter(|metric| raft.is_some() || metric.is_of_any_store());
+        let families = metrics.map(|metric| (metric, (metric.read)(&sources))).collect();
         let labels = [("node", &self.node), ("role", &self.role)];
         let labels = labels.into_iter().map(|(name, value)| (name.into(), value.clone().into()));
         Families(families).into_text(labels)

@@ -203,6 +203,10 @@ fn the_dashboard_the_alerts_and_the_documentation_name_only_existing_metrics() {
         include_str!("../../../deploy/alerts_test.yml"),
         include_str!("../../../docs/reference/metrics.md"),
     ];
+    let status =
+        shardlab::ring::RingStatus { node: labrpc::NodeId(1), members: [].into(), hints: 0 };
+    let of_ring = crate::ring::report::metrics(&status);
+    let exists = |name: &str| exists(name) || of_ring.contains(&format!("# TYPE {name} "));
     for file in files {
         let words = file.split(|one: char| !(one.is_ascii_alphanumeric() || one == '_'));
         let is_metric = |word: &&str| word.starts_with("shardlab_") || word.starts_with("process_");

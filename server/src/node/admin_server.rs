@@ -10,6 +10,7 @@ use crate::cluster::registry::{NodeInfo, Registry};
 use crate::cluster::scrub::Scrubber;
 use crate::cluster::status::{self, DiskSpace, GroupMembers, NodeCounters, ServiceStatus, Status};
 use crate::metrics::Metrics;
+use futures::FutureExt;
 use labrpc::net::{AdminRequests, Counters, Host};
 use labrpc::{Env, NodeId};
 use shardlab::raft::{self, ProposeError};
@@ -81,7 +82,9 @@ impl Admin {
                     reply(&env, &request, &AdminReply::Load(load.report()));
                 }
                 Ok(AdminRequest::Scrub { id, rate }) => {
-                    let progress = scrubber.request(&env, server.storage(), id, rate);
+                    let storage = server.storage().clone();
+                    let scrub = |report| async move { storage.scrub(rate, report).await }.boxed();
+                    let progress = scrubber.request(&env, id, scrub);
                     reply(&env, &request, &AdminReply::Scrub(progress));
                 }
                 Ok(AdminRequest::RecentEvents) => {

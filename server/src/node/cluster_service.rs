@@ -125,7 +125,7 @@ impl NodeService for ClusterService<'_> {
         let certificates = self.cluster.tls_files(&self.node.name);
         let metrics = Metrics::new(&own_info(self.cluster, self.node));
         let metrics = Arc::new(metrics.with_certificates(certificates.as_ref()));
-        let recorder = open_recorder(self.node, self.events)?;
+        let recorder = Arc::new(EventRecorder::new(self.node, self.events)?);
         host.reply_observer = Some(metrics.clone());
         host.event_observer = Some(recorder.clone());
         let (secret, tls) = (host.secret.clone(), host.tls.clone());
@@ -211,16 +211,6 @@ impl NodeService for ClusterService<'_> {
         let NodeConfig { id, name, .. } = self.node;
         tracing::info!(target: "shardlab::node", node = %id, "{name} has stopped");
     }
-}
-
-fn open_recorder(
-    node: &NodeConfig,
-    file: Option<&Path>,
-) -> Result<Arc<EventRecorder>, ConfigError> {
-    EventRecorder::new(node, file).map(Arc::new).map_err(|error| ConfigError {
-        location: file.map(|file| file.display().to_string()).unwrap_or_default(),
-        problem: format!("cannot write the events: {error}; choose another file"),
-    })
 }
 
 fn limits(cluster: &ClusterConfig, node: &NodeConfig) -> Limits {

@@ -6,6 +6,7 @@
 
 use crate::cluster::admin;
 use crate::cluster::config::NodeConfig;
+use crate::files::ConfigError;
 use crate::metrics;
 use bytes::Bytes;
 use labrpc::net::frame::FramedMessage;
@@ -44,6 +45,7 @@ enum NodeActivity {
         size: usize,
     },
     Dropped(u64),
+    Note(String),
 }
 
 type TimedActivity = (SystemTime, NodeActivity);
@@ -67,12 +69,28 @@ struct RecorderState {
 
 impl EventRecorder {
     /// Appends to `file`, so that one file holds all boots of the node.
-    pub fn new(node: &NodeConfig, file: Option<&Path>) -> io::Result<EventRecorder> {
-        let (name, group) = (node.id.to_string().into(), node.role.to_string());
-        let lane = NodeLane { name, group, alias: node.name.clone(), client: false };
-        let (kinds, translator) = (metrics::messages::kinds(), Translator::default());
-        let formatter = LineFormatter { id: node.id, lane, kinds, translator, knows_shards: true };
-        let file = file.map(|path| start_writer(path, formatter.clone())).transpose()?;
+    pub fn new(node: &NodeConfig, file: Option<&Path>) -> Result<EventRecorder, ConfigError> {
+        let names = (node.name.clone(), node.role.to_string());
+        EventRecorder::of(node.id, names, metrics::messages::kinds(), file)
+    }
+
+    /// For a node of any store, with the kinds of its messages.
+    pub fn of(
+        id: NodeId,
+        (alias, group): (String, String),
+        kinds: Vec<Kind>,
+        file: Option<&Path>,
+    ) -> Result<EventRecorder, ConfigError> {
+        let lane = NodeLane { name: id.to_string().into(), group, alias, client: false };
+        let translator = Translator::default();
+        let formatter = LineFormatter { id, lane, kinds, translator, knows_shards: true };
+        let start = |path| {
+            start_writer(path, formatter.clone()).map_err(|error| ConfigError {
+                location: path.display().to_string(),
+                problem: format!("cannot write the events: {error}; choose another file"),
+            })
+        };
+        let file = file.map(start).transpose()?;
         let (recent, fields, indexes) = Default::default();
         Ok(EventRecorder(Mutex::new(RecorderState {
             recent,
@@ -98,6 +116,10 @@ impl EventRecorder {
             state.evict();
         }
         state.recent.push_back((now, activity));
+    }
+
+    pub fn note(&self, text: String) {
+        self.add(NodeActivity::Note(text));
     }
 
     fn add_message(&self, is_sent: bool, peer: NodeId, message: &FramedMessage) {
@@ -282,6 +304,9 @@ impl LineFormatter {
             NodeActivity::Emitted(ref emitted, size) => {
                 let event = self.translate(emitted, size);
                 self.line(*time, event).to_json()
+            }
+            NodeActivity::Note(ref text) => {
+                self.line(*time, TimelineEvent::new(0, EventKind::Note, text.clone())).to_json()
             }
             NodeActivity::Dropped(count) => {
                 let text =

@@ -13,7 +13,7 @@
 pub(crate) mod addresses;
 mod admin_server;
 mod cluster_service;
-mod event_recorder;
+pub(crate) mod event_recorder;
 mod listeners;
 pub(crate) mod planted_bug;
 mod rollout;

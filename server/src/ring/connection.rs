@@ -2,12 +2,15 @@
 
 use super::file::RingFile;
 use crate::client::{ClientError, random_client_id};
+use crate::cluster::scrub;
 use crate::cluster::survey::survey;
+use bytes::Bytes;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use labrpc::net::Host;
 use labrpc::{Env, NodeId, Time};
-use shardlab::ring::{RingClerk, RingConfig, RingStatus, RingView};
+use shardlab::ring::{RingClerk, RingConfig, RingError, RingPage, RingStatus, RingView};
+use shardlab::rsm::storage::ScrubReport;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,6 +80,20 @@ impl RingConnection {
     /// Whether the last writer of a key wins.
     pub fn is_lww(&self, key: &[u8]) -> bool {
         self.config.is_lww(key)
+    }
+
+    /// See [`RingClerk::scan`].
+    ///
+    /// # Errors
+    /// [`RingError`].
+    pub async fn scan(&self, prefix: Bytes, after: Option<Bytes>) -> Result<RingPage, RingError> {
+        self.clerk().with_overtime().scan(&self.config, prefix, after, self.deadline()).await
+    }
+
+    /// Lets a running node verify all its files, at `rate` bytes per second, and repair them.
+    /// Returns `None` if the node stops replying.
+    pub async fn scrub(&self, node: NodeId, rate: u64) -> Option<ScrubReport> {
+        scrub::run_on(&self.env(), node, rate, self.timeout).await
     }
 
     /// The status from the first node that replies.

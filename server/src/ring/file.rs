@@ -1,9 +1,10 @@
 //! The file `ring.toml`, which all nodes and clients of a ring share. `docs/reference/ring.md` has
 //! an example.
 
+use super::settings::RingSettings;
 use crate::cluster::config::is_host_and_port;
 use crate::files::format;
-use crate::files::{ConfigError, TomlLayout, parse_toml, read_secret};
+use crate::files::{ConfigError, TomlLayout, parse_toml_without, read_secret, read_tls};
 use labrpc::NodeId;
 use labrpc::net::{FIRST_CLIENT, HostConfig};
 use serde::{Deserialize, Serialize};
@@ -14,6 +15,9 @@ use userio::text::{self, TextLimits};
 
 /// The name of the file in the directory of a ring.
 pub const RING_FILE: &str = "ring.toml";
+pub(super) const PAGE: &str = "docs/reference/ring.md";
+/// The bytes that a node may send in a round of repairs. Transfers keep to the pace of their links.
+const ROUND_BYTES: u64 = 8 << 20;
 
 /// The configuration of a ring. Its paths are relative to [`RingFile::dir`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -70,8 +74,7 @@ impl RingFile {
             true => invalid(error.to_string()),
             false => invalid(format!("{error}; create a ring with `ring up`")),
         })?;
-        format::check_config(&text).map_err(invalid)?;
-        let file = parse_toml(&without_format(&text), "docs/reference/ring.md").map_err(invalid)?;
+        let (file, _) = parse(&text).map_err(invalid)?;
         let file = RingFile { dir: dir.into(), ..file };
         file.check().map_err(invalid)?;
         Ok(file)
@@ -79,21 +82,28 @@ impl RingFile {
 
     /// Writes the file atomically and durably. An existing file keeps its comments.
     pub fn save(&self) -> std::io::Result<()> {
+        self.save_with(&RingSettings::load(&self.dir).unwrap_or_default())
+    }
+
+    /// Like [`RingFile::save`], and replaces the further settings too.
+    pub fn save_with(&self, settings: &RingSettings) -> std::io::Result<()> {
         let normalize = &|text: &str| {
-            let file: RingFile = toml::from_str(&without_format(text)).ok()?;
-            Some(file.to_text(format::format_of(text)))
+            let (file, settings) = parse(text).ok()?;
+            Some(file.to_text(format::format_of(text), &settings))
         };
         let path = self.dir.join(RING_FILE);
         let layout = TomlLayout { identity: "id", aliases: &[], normalize };
-        layout.save(&path, &self.to_text(format::to_write(&path)))
+        layout.save(&path, &self.to_text(format::to_write(&path), settings))
     }
 
-    fn to_text(&self, format: Option<u32>) -> String {
+    fn to_text(&self, format: Option<u32>, settings: &RingSettings) -> String {
         let text = toml::to_string(self).expect("the configuration is valid TOML");
         let format = format.map(|format| format!("format = {format}\n"));
         // The first line has the id, and the top level ends at the first node.
         let (first, rest) = text.split_once('\n').expect("the file has several keys");
-        format!("{first}\n{}{rest}", format.unwrap_or_default())
+        let tables = toml::to_string(settings).expect("the settings are valid TOML");
+        let gap = if tables.is_empty() { "" } else { "\n" };
+        format!("{first}\n{}{rest}{gap}{tables}", format.unwrap_or_default())
     }
 
     /// Returns what is wrong with the configuration, in one line.
@@ -155,18 +165,21 @@ impl RingFile {
             n: self.n,
             quorums: self.quorums(),
             lww_prefixes: self.lww_prefixes.iter().map(|prefix| prefix.clone().into()).collect(),
+            round_bytes: ROUND_BYTES,
             bug: self.bug,
             ..RingConfig::new(id, self.seeds())
         }
     }
 
-    /// The settings of a host that can reach all nodes. Fails if the secret is unusable.
+    /// The settings of a host that can reach all nodes. Fails if a secret is unusable.
     pub(super) fn host_config(&self, id: NodeId) -> Result<HostConfig, ConfigError> {
         let secret = self
             .secret_file
             .as_ref()
             .map(|file| read_secret(&userio::path::resolve(&self.dir, file)));
+        let certificates = RingSettings::load(&self.dir)?.tls_files(self, id);
         Ok(HostConfig {
+            tls: certificates.as_ref().map(read_tls).transpose()?,
             peers: self.nodes.iter().map(|node| (node.id, node.address.clone())).collect(),
             secret: secret.transpose()?,
             // A node may return with an empty disk, which anti-entropy refills.
@@ -176,14 +189,7 @@ impl RingFile {
     }
 }
 
-/// Blanks out the key `format`, which [`RingFile`] does not have. Line numbers stay the same.
-fn without_format(text: &str) -> String {
-    let mut rest = text.to_string();
-    if let Ok(table) = toml::de::DeTable::parse(text)
-        && let Some((key, value)) = table.get_ref().get_key_value("format")
-        && format::format_of(text).is_some()
-    {
-        rest.replace_range(key.span().start..value.span().end, "");
-    }
-    rest
+fn parse(text: &str) -> Result<(RingFile, RingSettings), String> {
+    let file = parse_toml_without(text, PAGE, &["format", "storage", "tls", "http"])?;
+    Ok((file, RingSettings::parse(text)?))
 }

@@ -4,6 +4,7 @@
 //! that node's side of a partition.
 
 use super::report;
+use crate::cluster::status::NodeCounters;
 use crate::gateway::dashboard;
 use crate::gateway::http::problem::{HandlerResult, Problem, json_line};
 use crate::gateway::http::request::{key, single};
@@ -18,6 +19,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use bytes::Bytes;
+use labrpc::net::Host;
 use labrpc::{Env, Time};
 use serde_json::json;
 use shardlab::ring::{
@@ -25,6 +27,7 @@ use shardlab::ring::{
     WriteRequest,
 };
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 const PREFIX: &str = "/v1/ring/";
@@ -39,6 +42,10 @@ pub(super) struct RingContext {
     pub server: RingServer,
     pub config: Arc<RingConfig>,
     pub access: Access,
+    pub host: Arc<Host>,
+    pub metrics: Metrics,
+    /// Contacts only this node. The requests share its tickets.
+    pub clerk: RingClerk,
 }
 
 type NodeState = State<Arc<RingContext>>;
@@ -62,10 +69,7 @@ pub(super) fn router(context: RingContext, limits: ClientLimits) -> Router {
 
 impl RingContext {
     fn clerk(&self) -> (RingClerk, Time) {
-        (
-            RingClerk::new(self.env.clone(), vec![self.env.id()]).with_overtime(),
-            self.env.now() + TIMEOUT,
-        )
+        (self.clerk.another(), self.env.now() + TIMEOUT)
     }
 
     /// The key, and the quorums of the ring as the query changes them. `count` is the name of the
@@ -141,7 +145,13 @@ async fn status(State(node): NodeState) -> Response {
 
 /// Whether this node hears enough members for the quorums of the ring.
 async fn readiness(State(node): NodeState) -> Result<&'static str, Problem> {
-    let members = node.server.inspect(RingNode::status).members.into_values();
+    let status = node.server.inspect(RingNode::status);
+    if node.server.storage().is_none() {
+        return Err(Problem::unavailable("not ready: this node repairs its files"));
+    } else if status.members.get(&status.node).is_some_and(|own| own.row.is_removed()) {
+        return Err(Problem::unavailable("not ready: this node was removed from the ring"));
+    }
+    let members = status.members.into_values().filter(|member| !member.row.has_left);
     let live = members.filter(|it| !it.is_dead && it.row.virtual_nodes > 0).count();
     let needed = node.config.quorums.r.max(node.config.quorums.w);
     if live < needed {
@@ -152,6 +162,11 @@ async fn readiness(State(node): NodeState) -> Result<&'static str, Problem> {
 }
 
 async fn metrics(State(node): NodeState) -> Response {
-    let text = report::metrics(&node.server.inspect(RingNode::status));
+    let storage = node.server.storage();
+    let (cache, live) = storage.map(|it| (it.cache_stats(), it.live_bytes())).unwrap_or_default();
+    node.metrics.engine_live_bytes.store(live, Ordering::Relaxed);
+    let counters = NodeCounters::new(node.host.counters(), Default::default(), cache);
+    let text = report::metrics(&node.server.inspect(RingNode::status))
+        + &node.metrics.render_from(&counters, node.env.boot().0, None);
     ([(CONTENT_TYPE, Metrics::CONTENT_TYPE)], text).into_response()
 }

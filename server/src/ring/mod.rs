@@ -1,7 +1,7 @@
 //! The ring as real processes. A node boots the same [`shardlab::ring::RingServer`] as the
 //! simulator.
 //!
-//! * `file`: the configuration of a ring; `service`: a node in this process; `http`: its paths;
+//! * `file`, `settings`: the configuration; `service`: a node in this process; `http`: its paths;
 //! * `connection`: the client; `report`: the status as a table, as JSON and as metrics.
 
 mod connection;
@@ -9,7 +9,10 @@ mod file;
 mod http;
 pub mod report;
 mod service;
+mod settings;
 
 pub use connection::{RingConnection, RingStatuses};
 pub use file::{RING_FILE, RingFile, RingNodeEntry};
-pub use service::run;
+pub(crate) use service::check_format;
+pub use service::{run, run_with_events};
+pub use settings::RingSettings;

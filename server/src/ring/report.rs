@@ -94,7 +94,11 @@ fn table_with(file: &RingFile, status: &RingStatus, has_replied: HasReplied<'_>)
         let share = 100.0 * requests as f64 / all as f64;
         format!("range {range} of {RANGES} is hot: it gets {share:.0} % of the requests\n")
     });
-    table.trim_fmt() + "\n" + &hot.collect::<String>()
+    let removed = status.members.iter().filter(|(_, member)| member.row.is_removed());
+    let removals = removed.filter(|(_, member)| member.row.virtual_nodes > 0).map(|(id, _)| {
+        format!("{id} is removed, and its keys are being copied: this needs all other members\n")
+    });
+    table.trim_fmt() + "\n" + &removals.chain(hot).collect::<String>()
 }
 
 /// The status for programs and for the dashboard, as the node with these settings computes it.

@@ -3,18 +3,25 @@
 
 use super::file::{RING_FILE, RingFile, RingNodeEntry};
 use super::http::{RingContext, router};
-use crate::files::format::{FORMAT, describe_newer, format_of};
+use super::settings::RingSettings;
+use crate::cluster::admin::{self, AdminReply, AdminRequest};
+use crate::cluster::scrub::Scrubber;
+use crate::files::format::{RING_FORMAT, describe_newer, format_of};
 use crate::files::{ConfigError, DataDirError, PidLock, lock_pid, write_atomically};
 use crate::gateway::Gateway;
 use crate::gateway::http::{Access, ClientLimits, Listener};
+use crate::metrics::Metrics;
 use crate::node::addresses::{AddressPlan, NodeAddresses};
+use crate::node::event_recorder::EventRecorder;
 use crate::node::shell::{self, NodeError, NodeService, NodeShell, ShellConfig, resolve};
 use crate::stop::{StopSignal, with_stop};
+use futures::FutureExt;
 use futures::future::BoxFuture;
-use labrpc::NodeId;
-use labrpc::net::{Host, HostConfig, create_dir_durably};
-use shardlab::ring::{RingConfig, RingEvent, RingServer};
+use labrpc::net::{AdminRequests, Host, HostConfig, create_dir_durably};
+use labrpc::{Env, NodeId};
+use shardlab::ring::{MESSAGE_KINDS, RingClerk, RingConfig, RingEvent, RingServer};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use userio::text::{self, TextLimits};
 
@@ -32,22 +39,37 @@ pub async fn run(
     id: NodeId,
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
-    with_stop(stop, |stop| run_boxed(file, id, stop)).await
+    run_with_events(file, id, None, stop).await
+}
+
+/// Like [`run`]. The node appends its events and messages to the file `events`.
+///
+/// # Errors
+/// As for [`run`].
+pub async fn run_with_events(
+    file: &RingFile,
+    id: NodeId,
+    events: Option<&Path>,
+    stop: impl Future<Output = ()>,
+) -> Result<(), NodeError> {
+    with_stop(stop, |stop| run_boxed(file, id, events, stop)).await
 }
 
 #[inline(never)]
-fn run_boxed(
-    file: &RingFile,
+fn run_boxed<'a>(
+    file: &'a RingFile,
     id: NodeId,
+    events: Option<&'a Path>,
     stop: StopSignal,
-) -> BoxFuture<'_, Result<(), NodeError>> {
+) -> BoxFuture<'a, Result<(), NodeError>> {
     Box::pin(async move {
         let location = file.dir.join(RING_FILE).display().to_string();
         let Some(node) = file.find(id) else {
             return Err(ConfigError { location, problem: format!("there is no node {id}") }.into());
         };
+        let settings = RingSettings::load(&file.dir)?;
         let config = ShellConfig {
-            host: file.host_config(id)?,
+            host: HostConfig { limits: settings.storage.limits(), ..file.host_config(id)? },
             addresses: AddressPlan {
                 own: addresses(node),
                 others: file.members().filter(|it| it.id != id).map(addresses).collect(),
@@ -57,10 +79,21 @@ fn run_boxed(
             },
             data_dir: file.data_dir(id),
             location,
-            protections: "`secret_file`",
+            protections: "`secret_file` or `[tls]`",
         };
-        shell::run(config, RingService { file, node }, stop).await
+        shell::run(config, RingService { file, node, settings, events }, stop).await
     })
+}
+
+/// Returns the format of a data directory, unless it is that of a newer release.
+pub(crate) fn check_format(dir: &Path) -> Result<Option<u32>, DataDirError> {
+    match text::read(&dir.join(FORMAT_FILE), TextLimits::SMALL).ok().and_then(|it| format_of(&it)) {
+        Some(found) if found > RING_FORMAT => {
+            let difference = describe_newer(found, RING_FORMAT);
+            Err(DataDirError::WrongIdentity { path: dir.into(), difference })
+        }
+        found => Ok(found),
+    }
 }
 
 fn addresses(node: &RingNodeEntry) -> NodeAddresses {
@@ -72,52 +105,75 @@ fn addresses(node: &RingNodeEntry) -> NodeAddresses {
 struct RingService<'a> {
     file: &'a RingFile,
     node: &'a RingNodeEntry,
+    settings: RingSettings,
+    events: Option<&'a Path>,
 }
 
 impl NodeService for RingService<'_> {
     type Lock = PidLock;
-    type Prepared = Option<(Listener, Access)>;
-    type Server = ();
+    type Prepared = (Option<(Listener, Access)>, Self::Server);
+    type Server = Option<Arc<EventRecorder>>;
 
     /// Creates and locks the data directory of a node. Fails if a newer release has used it.
     fn lock(&self, dir: &Path) -> Result<PidLock, DataDirError> {
         let failed = |error| DataDirError::Io { path: dir.into(), error };
         create_dir_durably(dir).map_err(failed)?;
-        let (lock, file) = (lock_pid(dir)?, dir.join(FORMAT_FILE));
-        match text::read(&file, TextLimits::SMALL).ok().and_then(|text| format_of(&text)) {
-            Some(found) if found > FORMAT => {
-                let difference = describe_newer(found, FORMAT);
-                return Err(DataDirError::WrongIdentity { path: dir.into(), difference });
-            }
-            Some(_) => {}
-            None => write_atomically(&file, &format!("format = {FORMAT}\n")).map_err(failed)?,
+        let lock = lock_pid(dir)?;
+        if check_format(dir)? != Some(RING_FORMAT) {
+            let text = format!(
+                "format = {RING_FORMAT}
+"
+            );
+            write_atomically(&dir.join(FORMAT_FILE), &text).map_err(failed)?;
         }
         Ok(lock)
     }
 
-    fn prepare(&self, _: &mut HostConfig) -> Result<Self::Prepared, NodeError> {
-        let RingService { file, node } = self;
-        let Some(address) = node.http.as_deref().map(resolve).transpose()? else { return Ok(None) };
+    fn prepare(&self, host: &mut HostConfig) -> Result<Self::Prepared, NodeError> {
+        let RingService { file, node, settings, events } = self;
+        let names = (node.id.to_string(), format!("zone {}", node.zone));
+        let open = |path| EventRecorder::of(node.id, names, MESSAGE_KINDS.into(), Some(path));
+        let recorder = events.map(open).transpose()?.map(Arc::new);
+        host.event_observer = recorder.clone().map(|recorder| recorder as _);
+        let Some(address) = node.http.as_deref().map(resolve).transpose()? else {
+            return Ok((None, recorder));
+        };
         let token_file =
             file.token_file.as_ref().map(|token| userio::path::resolve(&file.dir, token));
         let access = Access::for_ring(token_file.as_deref(), address)?;
-        Ok(Some((Listener::bind(address, None, ClientLimits::default())?, access)))
+        let tls = host.tls.clone().filter(|_| settings.has_https());
+        Ok((Some((Listener::bind(address, tls, ClientLimits::default())?, access)), recorder))
     }
 
     async fn boot(
         &self,
         NodeShell { host, listen, gateway }: &mut NodeShell,
         _: &PidLock,
-        http: Self::Prepared,
-    ) -> Result<(), NodeError> {
-        let (id, server) = (self.node.id, start_server(self.file, host).await?);
+        (http, recorder): Self::Prepared,
+    ) -> Result<Self::Server, NodeError> {
+        let (file, id, env) = (self.file, self.node.id, host.env());
+        if self.settings.storage.budget().is_none() {
+            host.preallocate_log();
+        }
+        let requests = host.admin_requests(admin::KIND);
+        let server = start_server(self, host.env(), recorder.clone()).await?;
+        env.spawn(serve_scrubs(host.env(), requests, server.clone()));
         *gateway = http.map(|(listener, access)| {
-            let (env, config) = (host.env(), self.file.ring_config(id).into());
-            let router = router(RingContext { env, server, config, access }, listener.limits);
+            let metrics = Metrics::of(id.to_string(), "ring".into(), file.data_dir(id));
+            let context = RingContext {
+                clerk: RingClerk::new(host.env(), vec![id]).with_overtime(),
+                metrics: metrics.with_certificates(self.settings.tls_files(file, id).as_ref()),
+                config: file.ring_config(id).into(),
+                host: host.clone(),
+                env,
+                server,
+                access,
+            };
+            let router = router(context, listener.limits);
             Gateway::start_http(listener, router, host.env())
         });
         tracing::info!(target: "shardlab::node", node = %id, "{id} is serving at {listen}");
-        Ok(())
+        Ok(recorder)
     }
 
     /// Follows the file forever. An invalid file changes nothing: an operator may be editing it.
@@ -134,10 +190,46 @@ impl NodeService for RingService<'_> {
             known = current;
         }
     }
+
+    fn close(&self, recorder: Self::Server) {
+        recorder.inspect(|recorder| recorder.close());
+    }
 }
 
-async fn start_server(file: &RingFile, host: &Host) -> Result<RingServer, NodeError> {
-    let (env, id) = (host.env(), host.env().id());
+async fn serve_scrubs(env: Env, requests: AdminRequests, server: RingServer) {
+    let scrubber = Scrubber::default();
+    loop {
+        let (request, server) = (requests.accept().await, server.clone());
+        if let Ok(AdminRequest::Scrub { id, rate }) = labgob::decode(&request.body) {
+            let scrub = |report| async move { server.scrub(rate, report).await }.boxed();
+            let reply = AdminReply::Scrub(scrubber.request(&env, id, scrub));
+            env.reply(&request, labgob::encode(&reply).expect("a report is small"));
+        }
+    }
+}
+
+/// Keys and values may be confidential, so a recording has only the hash of each key.
+fn describe(event: &RingEvent) -> String {
+    let name = |key: &[u8]| format!("key #{:08x}", xxhash_rust::xxh3::xxh3_64(key) >> 32);
+    match event {
+        RingEvent::Minted { key, .. } => format!("coordinates a write of {}", name(key)),
+        RingEvent::Changed { key, after: values, is_hint, .. }
+        | RingEvent::Rehomed { key, values, is_hint } => {
+            let role = if *is_hint { " as a hint" } else { "" };
+            format!("stores {}{role}, values: {}", name(key), values.len())
+        }
+        RingEvent::HandedOff { key } => format!("has handed off {}", name(key)),
+        RingEvent::Collected { key } => format!("forgets the tombstone of {}", name(key)),
+        RingEvent::Moved { virtual_nodes } => format!("has {virtual_nodes} virtual nodes"),
+    }
+}
+
+async fn start_server(
+    RingService { file, settings, .. }: &RingService<'_>,
+    env: Env,
+    recorder: Option<Arc<EventRecorder>>,
+) -> Result<RingServer, NodeError> {
+    let id = env.id();
     let wall_clock = || SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     // For the requests that the server takes before it follows the clock.
     let clock_offset = wall_clock().saturating_sub(Duration::from_nanos(env.now().nanos()));
@@ -146,11 +238,13 @@ async fn start_server(file: &RingFile, host: &Host) -> Result<RingServer, NodeEr
         tracing::warn!(target: "shardlab::node", node = %id, "this node runs with the planted bug {bug}");
     }
     let observer = Box::new(move |event| {
-        if let RingEvent::Moved { virtual_nodes } = event {
-            tracing::info!(target: "shardlab::node", node = %id, "has {virtual_nodes} virtual nodes");
+        if let RingEvent::Moved { .. } = event {
+            tracing::info!(target: "shardlab::node", node = %id, "{}", describe(&event));
         }
+        recorder.as_ref().inspect(|recorder| recorder.note(describe(&event)));
     });
-    let started = RingServer::start(env, &format!("ring {}", file.ring), config, observer).await;
+    let (name, engine) = (format!("ring {}", file.ring), settings.storage.ring_engine());
+    let started = RingServer::start_with(env, &name, config, engine, observer).await;
     let server = started.map_err(|why| NodeError::Halted(format!("{why} (see `ring replace`)")))?;
     server.follow_wall_clock(wall_clock);
     Ok(server)

@@ -45,8 +45,18 @@ impl Write for NamedLog {
     }
 }
 
+/// Sets up the allocator and the log of a node. This may replace the process, so call it early.
+pub fn prepare(storage: &server::StorageConfig, format: LogFormat, filter: Targets) {
+    let allocator = storage.budget().map_or(Ok(()), |_| shardlab_allocator::make_compact());
+    shardlab_allocator::keep_freed_memory();
+    init_log(format, filter);
+    if let Err(error) = allocator {
+        tracing::warn!("cannot change the allocator, so the node may exceed `memory`: {error}");
+    }
+}
+
 /// Sends the log to standard error.
-pub fn init_log(format: LogFormat, filter: Targets) {
+fn init_log(format: LogFormat, filter: Targets) {
     let lines = tracing_subscriber::fmt::layer().with_writer(move || NamedLog(format));
     let lines = match format {
         LogFormat::Text => lines.with_ansi(io::stderr().is_terminal()).boxed(),

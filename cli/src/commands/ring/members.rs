@@ -11,10 +11,15 @@ use labrpc::NodeId;
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::Signal;
 use server::hosts;
-use server::ring::{RING_FILE, RingConnection, RingFile, RingNodeEntry, RingStatuses};
+use server::ring::{
+    RING_FILE, RingConnection, RingFile, RingNodeEntry, RingSettings, RingStatuses,
+};
 use shardlab::ring::{MemberStatus, MoveTarget, RANGES, RingError, RingStatus};
 use std::collections::BTreeSet;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// The time in which some member must begin a removal.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Args)]
 pub struct JoinArgs {
@@ -84,6 +89,8 @@ fn add_node(file: &mut RingFile, zone: Option<u32>) -> Result<NodeId, CliError> 
         initial_virtual_nodes: None,
         has_left: false,
     });
+    let settings = RingSettings::load(&file.dir).map_err(CliError::usage)?;
+    settings.sign_node(file, id).map_err(CliError::failed)?;
     Ok(id)
 }
 
@@ -91,16 +98,65 @@ pub async fn leave(mut ring: LocalRing, id: NodeId) -> CliResult {
     ring.require_member(id)?;
     ring.require_all_up().await?;
     ring.move_to(id, MoveTarget { virtual_nodes: 0, range: None }).await?;
-    ring.edit(|file| {
-        file.nodes.iter_mut().for_each(|node| node.has_left |= node.id == id);
-        Ok(())
-    })?;
+    ring.mark_as_left(&[id])?;
     let has_stopped = ring.signal(id, Signal::TERM).await?;
-    if ring.file.members().any(|node| !hosts::is_local(&node.address)) {
-        note(&format!("`{RING_FILE}` has changed: copy it to the other machines"));
-    }
     let advice = if has_stopped { "" } else { "it still runs, and is safe to switch off\n" };
     print(format!("{id} has left\n{advice}"))
+}
+
+pub async fn remove(mut ring: LocalRing, lost: &[NodeId]) -> CliResult {
+    // An interrupted command may have changed the file already.
+    let mut unknown = lost.iter().filter(|id| ring.file.find(**id).is_none());
+    unknown.try_for_each(|id| ring.require_member(*id))?;
+    let connection = ring.connect(None)?;
+    let statuses = connection.statuses().await;
+    if statuses.is_empty() {
+        return Err(connection.unreachable().into());
+    }
+    let members = BTreeSet::from_iter(statuses.values().flat_map(members_of));
+    for id in &members {
+        let problem = match (lost.contains(id), statuses.contains_key(id)) {
+            (true, true) => {
+                format!("{id} still replies: use `ring leave {id}`, which keeps its writes")
+            }
+            (false, false) => format!("{id} does not reply either: start it, or remove it too"),
+            _ => continue,
+        };
+        return Err(CliError::failed(problem));
+    }
+    let in_ring = Vec::from_iter(lost.iter().copied().filter(|id| members.contains(id)));
+    let deadline = connection.deadline().min(connection.env().now() + REMOVAL_TIMEOUT);
+    if !in_ring.is_empty() {
+        let begun = connection.clerk().start_removal(&in_ring, deadline).await;
+        begun.map_err(|error| describe_removal_error(error, ring.file.n))?;
+    }
+    ring.mark_as_left(lost)?;
+    let names = list(&lost.iter().copied().collect());
+    ring.wait_until(&format!("the keys of {names} are copied"), |statuses| {
+        let has_ended = |status: &RingStatus| {
+            let mut rows = lost.iter().filter_map(|id| status.members.get(id));
+            rows.all(|it| it.row.has_left && it.row.virtual_nodes == 0)
+                && members_of(status).all(|id| statuses.contains_key(&id))
+        };
+        let keys = statuses.values().map(|status| status.hints).sum::<u64>();
+        let is_over = !statuses.is_empty() && statuses.values().all(has_ended);
+        Ok((!is_over).then(|| format!("copies to send: {keys}")))
+    })
+    .await?;
+    if in_ring.len() >= ring.file.w {
+        note(&format!("W is {}, so writes that no other node had are lost", ring.file.w));
+    }
+    print(format!("removed {names}: the keys have {} copies again\n", ring.file.n))
+}
+
+fn describe_removal_error(error: RingError, n: usize) -> CliError {
+    match error {
+        RingError::InvalidMove => CliError::failed(format!(
+            "fewer than N = {n} nodes would remain: use `ring replace` with an empty disk instead"
+        )),
+        RingError::Unknown => CliError::unknown("the removal may have begun: repeat the command"),
+        _ => CliError::failed("no node begins the removal: let all members run this release"),
+    }
 }
 
 pub async fn spread(ring: &LocalRing, args: &SpreadArgs) -> CliResult {
@@ -173,7 +229,19 @@ impl LocalRing {
         flock(&lock, FlockOperation::LockExclusive).map_err(CliError::failed)?;
         self.file = RingFile::load(&self.file.dir).map_err(CliError::usage)?;
         let result = change(&mut self.file)?;
-        save(&self.file).map(|()| result)
+        save(&self.file, &RingSettings::load(&self.file.dir).map_err(CliError::usage)?)
+            .map(|()| result)
+    }
+
+    fn mark_as_left(&mut self, ids: &[NodeId]) -> CliResult {
+        self.edit(|file| {
+            file.nodes.iter_mut().for_each(|node| node.has_left |= ids.contains(&node.id));
+            Ok(())
+        })?;
+        if self.file.members().any(|node| !hosts::is_local(&node.address)) {
+            note(&format!("`{RING_FILE}` has changed: copy it to the other machines"));
+        }
+        Ok(())
     }
 
     /// A move ends only when all members have seen it. Returns the status of one of them.
@@ -187,8 +255,8 @@ impl LocalRing {
                 "{id} is a member, but this `{RING_FILE}` lacks it: copy the current file here"
             ))),
             Some((id, _)) => Err(CliError::failed(format!(
-                "{id} does not reply, but a move needs all members: use `ring start {id}`, or \
-                 `ring replace {id}`"
+                "{id} does not reply, but a move needs all members: use `ring start {id}`, \
+                 `ring replace {id}` or `ring remove {id}`"
             ))),
             None => Ok(status.clone()),
         }

@@ -1,9 +1,11 @@
 //! `shardlab ring`: runs and uses a ring, the store without a leader.
 
+mod contents;
 mod keys;
 mod members;
 mod nodes;
 
+use super::node::{ScrubPace, print_scrub};
 use super::{CliError, CliResult, block_on, positive_duration, print};
 use clap::{Args, Parser, Subcommand};
 use labrpc::NodeId;
@@ -20,7 +22,8 @@ pub struct RingArgs {
     /// Use the ring in this directory.
     #[arg(long, global = true, value_name = "DIR", env = "SHARDLAB_DIR", hide_env_values = true)]
     dir: Option<PathBuf>,
-    /// Limit the time of each step [default: 5s for a key, else 10m]
+    /// Limit the time of each step [default: 5s for a key, 30s for a scan, backup, restore or
+    /// scrub, else 10m]
     #[arg(long, global = true, value_name = "DURATION", value_parser = positive_duration)]
     timeout: Option<Duration>,
 }
@@ -35,6 +38,12 @@ enum RingCommand {
     Put(keys::PutArgs),
     /// Read a key, and remove its values.
     Delete(keys::WriteArgs),
+    /// Print the keys in order, with a line for each of their values.
+    Scan(contents::RingScanArgs),
+    /// Save all keys with their siblings to a file, while the ring serves.
+    Backup(contents::RingBackupArgs),
+    /// Write the keys of a backup to a running ring.
+    Restore(contents::RingRestoreArgs),
     /// Show the nodes with their state and load, and the hot ranges.
     Status {
         /// Show what this node knows [default: the first one that replies]
@@ -50,6 +59,22 @@ enum RingCommand {
     Join(members::JoinArgs),
     /// Wait until a node has handed off its keys. Stop it, if it runs on this machine.
     Leave(OneNode),
+    /// Remove members that are lost for good, and wait until their keys have N copies again.
+    ///
+    /// All other members must be up. Writes that only the removed nodes had are lost, and these
+    /// nodes can never join again. If a node still runs, use `ring leave`.
+    Remove {
+        /// Names of the nodes, such as S2.
+        #[arg(required = true, value_name = "NODE", value_parser = node_id)]
+        nodes: Vec<NodeId>,
+    },
+    /// Let a running node verify all its files, and repair them. Exits with 1 if one is damaged.
+    Scrub {
+        #[command(flatten)]
+        node: OneNode,
+        #[command(flatten)]
+        pace: ScrubPace,
+    },
     /// Restart a node with an empty disk, and wait until it has its keys again.
     ///
     /// Use this after a disk is lost or damaged. The old files stay beside the new ones. The wait
@@ -62,7 +87,14 @@ enum RingCommand {
     /// Kill a node (SIGKILL). It stays a member.
     Kill(OneNode),
     /// Run a node in this process until SIGTERM, SIGINT or SIGHUP.
-    Run(OneNode),
+    Run {
+        #[command(flatten)]
+        node: OneNode,
+        /// Append the node's events and messages to this file, for `shardlab view`. They contain
+        /// no keys or values.
+        #[arg(long, value_name = "FILE")]
+        events: Option<PathBuf>,
+    },
 }
 
 #[derive(Args)]
@@ -130,10 +162,16 @@ impl From<RingError> for CliError {
 
 pub fn ring(RingArgs { command, dir, timeout }: RingArgs) -> CliResult {
     use RingCommand::*;
+    if let Backup(contents::RingBackupArgs { file, verify: true, .. }) = &command {
+        return contents::verify(file);
+    }
     let dir =
         dir.ok_or_else(|| CliError::usage("no ring given: use --dir, or set SHARDLAB_DIR"))?;
-    let is_for_key = matches!(command, Get(_) | Put(_) | Delete(_));
-    let timeout = timeout.unwrap_or(Duration::from_secs(if is_for_key { 5 } else { 600 }));
+    let timeout = timeout.unwrap_or(Duration::from_secs(match command {
+        Get(_) | Put(_) | Delete(_) => 5,
+        Scan(_) | Backup(_) | Restore(_) | Scrub { .. } => 30,
+        _ => 600,
+    }));
     let load = || RingFile::load(&dir).map(|file| LocalRing { file, timeout });
     let ring = load().map_err(CliError::usage);
     match command {
@@ -148,6 +186,14 @@ pub fn ring(RingArgs { command, dir, timeout }: RingArgs) -> CliResult {
         Spread(args) => block_on(members::spread(&ring?, &args)),
         Start(OneNode { node }) => block_on(nodes::start(&ring?, node)),
         Kill(OneNode { node }) => block_on(nodes::kill(&ring?, node)),
-        Run(OneNode { node }) => nodes::run(&ring?, node),
+        Run { node: OneNode { node }, events } => nodes::run(&ring?, node, events.as_deref()),
+        Scan(args) => block_on(contents::scan(ring?, args)),
+        Backup(args) => block_on(contents::save(ring?, args)),
+        Restore(args) => block_on(contents::restore(ring?, args)),
+        Remove { nodes } => block_on(members::remove(ring?, &nodes)),
+        Scrub { node: OneNode { node }, pace } => block_on(async {
+            let report = ring?.connect(Some(node))?.scrub(node, pace.rate).await;
+            print_scrub(&node.to_string(), report)
+        }),
     }
 }

@@ -5,12 +5,13 @@ use crate::commands::local::foreground::{self, LogFormat};
 use crate::commands::local::{
     LocalNode, LocalNodes, LocalPorts, POLL_INTERVAL, describe_stopped, lock_for_up,
 };
+use crate::commands::storage_args::StorageArgs;
 use crate::commands::{CliError, CliResult, print, shutdown_signal};
 use clap::Args;
 use futures::future::{Either, select};
 use labrpc::NodeId;
 use rustix::process::Signal;
-use server::ring::{RING_FILE, RingFile, RingNodeEntry};
+use server::ring::{RING_FILE, RingFile, RingNodeEntry, RingSettings};
 use server::{hosts, processes};
 use std::path::Path;
 use std::pin::pin;
@@ -50,6 +51,11 @@ pub struct RingUpArgs {
     /// PORT, the ports begin at 8001.
     #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "8000")]
     http: Option<u16>,
+    /// Use TLS between nodes, and for native clients. Creates a CA and all certificates in DIR/tls.
+    #[arg(long)]
+    tls: bool,
+    #[command(flatten)]
+    storage: StorageArgs,
 }
 
 impl RingUpArgs {
@@ -110,14 +116,25 @@ impl RingUpArgs {
 pub async fn up(dir: &Path, args: &RingUpArgs, timeout: Duration) -> CliResult {
     let shutdown = shutdown_signal()?;
     let new = (!dir.join(RING_FILE).exists()).then(|| args.new_ring(dir)).transpose()?;
+    let mut settings = RingSettings::load(dir).map_err(CliError::usage)?;
+    let stored = settings.storage;
+    settings.storage = args.storage.apply(stored);
+    settings.check().map_err(CliError::usage)?;
     let _lock = lock_for_up(dir, "ring up")?;
-    new.iter().try_for_each(save)?;
+    if let Some(file) = &new {
+        if args.tls {
+            settings.create_certificates(file).map_err(CliError::failed)?;
+        }
+        save(file, &settings)?;
+    }
     let ring = LocalRing { file: RingFile::load(dir).map_err(CliError::usage)?, timeout };
-    if !args.fits(&ring.file) {
+    if !args.fits(&ring.file) || args.tls && !settings.has_tls() {
         return Err(CliError::usage(format!(
             "the ring in `{}` has other settings: omit the options, or use another --dir",
             dir.display()
         )));
+    } else if settings.storage != stored {
+        save(&ring.file, &settings)?;
     }
     let mut supervisor = ring.supervisor();
     let result = match select(pin!(serve(&ring, &mut supervisor)), pin!(shutdown)).await {
@@ -159,9 +176,10 @@ async fn serve(ring: &LocalRing, supervisor: &mut LocalNodes) -> CliResult {
     }
 }
 
-pub fn save(file: &RingFile) -> CliResult {
+pub fn save(file: &RingFile, settings: &RingSettings) -> CliResult {
     let path = file.dir.join(RING_FILE);
-    file.save().map_err(|why| CliError::failed(format!("cannot write `{}`: {why}", path.display())))
+    file.save_with(settings)
+        .map_err(|why| CliError::failed(format!("cannot write `{}`: {why}", path.display())))
 }
 
 pub async fn start(ring: &LocalRing, id: NodeId) -> CliResult {
@@ -177,12 +195,14 @@ pub async fn kill(ring: &LocalRing, id: NodeId) -> CliResult {
     print(format!("{id} was killed\n"))
 }
 
-pub fn run(ring: &LocalRing, id: NodeId) -> CliResult {
+pub fn run(ring: &LocalRing, id: NodeId, events: Option<&Path>) -> CliResult {
     ring.require_member(id)?;
-    foreground::init_log(LogFormat::Text, Targets::new().with_default(Level::INFO));
+    let storage = RingSettings::load(&ring.file.dir).map_err(CliError::usage)?.storage;
+    foreground::prepare(&storage, LogFormat::Text, Targets::new().with_default(Level::INFO));
     // One task does the work of the node. A second thread would only pass messages to it.
-    let mut runtime = Builder::new_current_thread();
-    foreground::run(&mut runtime, async |stop| server::ring::run(&ring.file, id, stop).await)
+    foreground::run(&mut Builder::new_current_thread(), async |stop| {
+        server::ring::run_with_events(&ring.file, id, events, stop).await
+    })
 }
 
 impl LocalRing {

@@ -46,10 +46,10 @@ fn a_newer_cluster_is_refused() {
 #[test]
 fn a_newer_ring_is_refused() {
     let sandbox = Sandbox::new("newer-ring");
-    for file in ["ring/ring.toml", "ring/S1/format"] {
+    for (file, format) in [("ring/ring.toml", 3), ("ring/S1/format", 4)] {
         Fixture::of(SECOND, "ring").unpack(&sandbox, "ring");
-        make_newer(&sandbox, file, 3);
-        assert_refused(&sandbox, 3, &["ring run S1 --dir ring"]);
+        make_newer(&sandbox, file, format);
+        assert_refused(&sandbox, format, &["ring run S1 --dir ring"]);
     }
 }
 

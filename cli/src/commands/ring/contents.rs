@@ -1,0 +1,144 @@
+//! `ring scan`, `ring backup` and `ring restore`.
+
+use super::LocalRing;
+use crate::commands::key_format::KeyFormat;
+use crate::commands::progress::note;
+use crate::commands::{CliError, CliResult, print};
+use bytes::Bytes;
+use bytesize::ByteSize;
+use clap::Args;
+use serde_json::json;
+use server::backup::ring::{self as backup, RingBackupError, RingSummary};
+use server::inspection::ring::key_to_json;
+use server::key_text::json_line;
+use server::ring::{RING_FILE, RingConnection};
+use shardlab::ring::RingError;
+use std::path::{Path, PathBuf};
+
+#[derive(Args)]
+pub struct RingScanArgs {
+    /// Print only keys with this prefix.
+    #[arg(default_value = "")]
+    prefix: String,
+    /// Print only keys after this one. Pass the last key of a scan to continue it.
+    #[arg(long, value_name = "KEY")]
+    after: Option<String>,
+    /// Print at most this many keys.
+    #[arg(long, value_name = "N", default_value_t = 1_000)]
+    limit: usize,
+    /// Require this many homes of each key [default: the R of the ring]
+    #[arg(long, value_name = "R")]
+    r: Option<usize>,
+    /// Read and print keys as percent-encoded, as in a URL.
+    #[arg(long)]
+    encoded: bool,
+    /// Print a line of JSON for each key.
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Args)]
+pub struct RingBackupArgs {
+    /// Write the backup to this file. It replaces an existing file only when it is finished.
+    pub file: PathBuf,
+    /// Write nothing: verify the checksums of FILE, and say what it contains. Needs no ring.
+    #[arg(long)]
+    pub verify: bool,
+    /// Require this many homes of each key. Fewer can miss writes [default: N - W + 1]
+    #[arg(long, value_name = "R", conflicts_with = "verify")]
+    r: Option<usize>,
+}
+
+#[derive(Args)]
+pub struct RingRestoreArgs {
+    /// A file from `ring backup`.
+    file: PathBuf,
+    /// Accept a ring that has keys. Later writes stay, other values become siblings, and deleted
+    /// keys can return.
+    #[arg(long)]
+    force: bool,
+}
+
+async fn connect(ring: &mut LocalRing, r: Option<usize>) -> Result<RingConnection, CliError> {
+    ring.file.r = r.unwrap_or(ring.file.r);
+    ring.file.check().map_err(CliError::usage)?;
+    Ok(ring.connect(None)?.with_placement().await?)
+}
+
+fn describe_scan_error(error: RingError) -> CliError {
+    match error {
+        RingError::Unavailable => CliError::failed(
+            "some keys have too few homes that reply: start or upgrade the nodes, or lower --r",
+        ),
+        other => other.into(),
+    }
+}
+
+pub async fn scan(mut ring: LocalRing, args: RingScanArgs) -> CliResult {
+    let format = KeyFormat::new(args.json, args.encoded);
+    let prefix = format.parse(&args.prefix)?;
+    let mut next = Some(args.after.map(|key| format.parse(&key)).transpose()?);
+    let connection = connect(&mut ring, args.r).await?;
+    let (mut left, mut more) = (args.limit, false);
+    while !more && let Some(after) = next {
+        let page = connection.scan(prefix.clone(), after).await.map_err(describe_scan_error)?;
+        let lines = page.objects.iter().take(left).map(|(key, object)| match args.json {
+            true => json_line(&key_to_json(key, &object.values())).into(),
+            false => format.lines(key, &object.values()),
+        });
+        print(Vec::from_iter(lines).concat())?;
+        (more, left) = (page.objects.len() > left, left.saturating_sub(page.objects.len()));
+        next = page.next.map(Some);
+    }
+    if more {
+        note("there are more keys: use a higher --limit, or continue with --after KEY");
+    }
+    Ok(())
+}
+
+fn describe(RingSummary { ring, keys, bytes, .. }: &RingSummary) -> String {
+    let noun = if *keys == 1 { "key" } else { "keys" };
+    format!("{keys} {noun} ({}) of ring {ring}", ByteSize(*bytes))
+}
+
+pub fn verify(file: &Path) -> CliResult {
+    print(format!("`{}` is intact: {}\n", file.display(), describe(&backup::verify(file)?)))
+}
+
+pub async fn save(
+    mut ring: LocalRing,
+    RingBackupArgs { file, r, .. }: RingBackupArgs,
+) -> CliResult {
+    let r = r.or(Some(ring.file.n - ring.file.w + 1));
+    let connection = connect(&mut ring, r).await?;
+    match backup::save(&ring.file, &connection, &file).await {
+        Ok(summary) => print(format!("saved {} to `{}`\n", describe(&summary), file.display())),
+        Err(RingBackupError::Ring(error)) => Err(describe_scan_error(error)),
+        Err(error) => Err(CliError::failed(error)),
+    }
+}
+
+pub async fn restore(mut ring: LocalRing, args: RingRestoreArgs) -> CliResult {
+    let (summary, id) = (backup::verify(&args.file)?, ring.file.ring);
+    if summary.lww_prefixes != ring.file.lww_prefixes.iter().cloned().collect() {
+        return Err(CliError::failed(format!(
+            "the backup needs a ring with `lww_prefixes = {}` in its `{RING_FILE}`",
+            json!(summary.lww_prefixes)
+        )));
+    }
+    let connection = connect(&mut ring, None).await?;
+    let first = connection.scan(Bytes::new(), None).await?;
+    if first.objects.len() + first.tombstones > 0 {
+        if !args.force {
+            return Err(CliError::failed(format!(
+                "ring {id} already has keys or tombstones: restore to an empty ring, or merge with \
+                 --force"
+            )));
+        }
+        note("writes after the backup stay, and so do deletes whose tombstones the ring still has");
+    }
+    backup::restore(&connection, &args.file).await.map_err(|error| {
+        CliError::unknown(format!("the restore is unfinished, so repeat it with --force: {error}"))
+    })?;
+    print(format!("restored {} to ring {id}\n", describe(&summary)))
+}
