@@ -11,7 +11,7 @@
 //! | module or type | purpose |
 //! |---|---|
 //! | [`client`] | the client of a cluster |
-//! | [`gateway`] | what a node offers to other programs: HTTP, Redis and memcached |
+//! | [`gateway`] | what a node offers to other programs: HTTP, gRPC, Redis and memcached |
 //! | [`node`] | runs one node in this process |
 //! | [`ring`] | nodes and clients of a ring, the store without a leader |
 //! | [`processes`] | starts, stops and finds node processes on this machine |
@@ -58,6 +58,7 @@ pub use cluster::admin::MembershipChangeReply;
 pub use cluster::certificate_authority::{CertificateAuthority, CertificateError};
 pub use cluster::config::{ClusterConfig, HttpConfig, NodeConfig, NodeRole, RemovedNode};
 pub use cluster::data_dir::{DataDir, NodeIdentity};
+pub use cluster::grpc_config::GrpcConfig;
 pub use cluster::handover::{DrainState, DrainStates};
 pub use cluster::health::GroupHealth;
 pub use cluster::names;

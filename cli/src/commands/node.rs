@@ -8,7 +8,7 @@ use super::tls_args::TlsArgs;
 use super::{CliError, CliResult, block_on, print};
 use bytesize::ByteSize;
 use clap::{Parser, Subcommand};
-use server::{ClusterConfig, ConfigError, NodeConfig, node};
+use server::{ClusterConfig, ConfigError, GrpcConfig, NodeConfig, node};
 use shardlab::rsm::storage::ScrubReport;
 use std::path::PathBuf;
 use tokio::runtime::Builder;
@@ -113,7 +113,7 @@ pub fn node(args: NodeCommandArgs) -> CliResult {
 }
 
 fn run(start: &Start) -> CliResult {
-    let mut config = start.cluster_config().map_err(CliError::usage)?;
+    let (mut config, grpc) = start.cluster_config().map_err(CliError::usage)?;
     config.storage = start.storage.apply(config.storage);
     let mut config = config.validated("the command line").map_err(CliError::usage)?;
     server::names::learn_from(&config);
@@ -132,7 +132,7 @@ fn run(start: &Start) -> CliResult {
     let (bug, events) = (start.planted_bug(), start.events.as_deref());
     foreground::run(
         Builder::new_multi_thread().worker_threads(workers(&config, this_node)),
-        async |stop| node::run(&config, name, bug, events, stop).await,
+        async |stop| node::run_with_grpc(&config, &grpc, name, bug, events, stop).await,
     )
 }
 
@@ -146,9 +146,9 @@ fn workers(config: &ClusterConfig, this_node: &NodeConfig) -> usize {
 }
 
 impl Start {
-    fn cluster_config(&self) -> Result<ClusterConfig, ConfigError> {
+    fn cluster_config(&self) -> Result<(ClusterConfig, GrpcConfig), ConfigError> {
         if let Some(file) = &self.config {
-            return ClusterConfig::load(file);
+            return ClusterConfig::load_with_grpc(file);
         }
         let location = "the command line";
         let invalid = |problem: String| ConfigError { location: location.into(), problem };
@@ -168,7 +168,7 @@ impl Start {
                 config.add_named(name, address, dir.clone(), joins).map_err(invalid)?;
             }
         }
-        config.validated(location)
+        Ok((config.validated(location)?, GrpcConfig::default()))
     }
 
     #[cfg(feature = "zoo")]

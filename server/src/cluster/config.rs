@@ -22,6 +22,9 @@
 //! token_file = "http-token"      # optional: the token for other machines and for the controls
 //! tls = true                     # optional: HTTPS, with the certificates of `[tls]`
 //!
+//! [grpc]                         # optional: gRPC
+//! listen = "127.0.0.1:7201"      # where each node without its own `grpc` listens
+//!
 //! [redis]                        # optional: the Redis protocol
 //! listen = "127.0.0.1:6380"      # where each node without its own `redis` listens
 //!

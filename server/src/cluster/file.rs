@@ -4,6 +4,7 @@
 use super::config::{
     ClusterConfig, DEFAULT_SHARDS, HttpConfig, NodeConfig, NodeRole, RemovedNode, parse_name,
 };
+use super::grpc_config::GrpcConfig;
 use super::protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
 use super::storage_config::StorageConfig;
 use crate::files::format;
@@ -33,6 +34,8 @@ struct TomlConfig {
     tls: Option<TomlTls>,
     #[serde(default, skip_serializing_if = "is_default")]
     http: TomlHttp,
+    #[serde(default, skip_serializing_if = "is_default")]
+    grpc: GrpcConfig,
     #[serde(default, skip_serializing_if = "is_default")]
     redis: RedisConfig,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -82,6 +85,8 @@ struct TomlNode {
     #[serde(skip_serializing_if = "Option::is_none")]
     http: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    grpc: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     redis: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     memcached: Option<String>,
@@ -114,6 +119,11 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 impl ClusterConfig {
     /// Reads a configuration file. Fails if the file is unreadable or the configuration invalid.
     pub fn load(path: &Path) -> Result<ClusterConfig, ConfigError> {
+        Ok(ClusterConfig::load_with_grpc(path)?.0)
+    }
+
+    /// Like [`ClusterConfig::load`], but also returns the settings for gRPC.
+    pub fn load_with_grpc(path: &Path) -> Result<(ClusterConfig, GrpcConfig), ConfigError> {
         let location = path.display().to_string();
         let text = text::read(path, TextLimits::SMALL).map_err(|error| ConfigError {
             location: location.clone(),
@@ -121,10 +131,16 @@ impl ClusterConfig {
         })?;
         // Paths in the file are relative to the file.
         let base = path.parent().map(PathBuf::from).unwrap_or_default();
-        ClusterConfig::parse(&text, &base).map_err(|problem| ConfigError { location, problem })
+        ClusterConfig::parse_with_grpc(&text, &base)
+            .map_err(|problem| ConfigError { location, problem })
     }
 
+    #[cfg(test)]
     pub(crate) fn parse(text: &str, base: &Path) -> Result<ClusterConfig, String> {
+        Ok(ClusterConfig::parse_with_grpc(text, base)?.0)
+    }
+
+    fn parse_with_grpc(text: &str, base: &Path) -> Result<(ClusterConfig, GrpcConfig), String> {
         let file: TomlConfig = parse_toml(text, "docs/reference/cluster.md")?;
         let TomlConfig {
             cluster,
@@ -134,6 +150,7 @@ impl ClusterConfig {
             this_node,
             tls,
             http,
+            mut grpc,
             redis,
             memcached,
             storage,
@@ -159,6 +176,7 @@ impl ClusterConfig {
         for node in node {
             let TomlNode { name, role, id, address, listen, http, dir, joins, replaces, .. } = node;
             let TomlNode { redis, memcached, discovery, .. } = node;
+            grpc.nodes.extend(node.grpc.map(|address| (name.clone(), address)));
             let (role, id) = role_and_id(&name, role, id)?;
             let dir = resolve(base, dir.as_deref().unwrap_or(&name));
             config.add(NodeConfig {
@@ -175,28 +193,37 @@ impl ClusterConfig {
             })?;
         }
         config.check()?;
-        Ok(config)
+        grpc.check(&config)?;
+        Ok((config, grpc))
     }
 
-    /// Writes the file atomically and durably. An existing file keeps its comments.
+    /// Writes the file atomically and durably. An existing file keeps its comments, and its
+    /// settings for gRPC.
     pub fn save(&self, path: &Path) -> std::io::Result<()> {
+        let grpc = ClusterConfig::load_with_grpc(path).map(|(_, grpc)| grpc);
+        self.save_with_grpc(path, &grpc.unwrap_or_default())
+    }
+
+    /// Like [`ClusterConfig::save`], but replaces the settings for gRPC.
+    pub fn save_with_grpc(&self, path: &Path, grpc: &GrpcConfig) -> std::io::Result<()> {
         let base = path.parent().unwrap_or(Path::new(""));
-        let print = |config: &ClusterConfig, format| {
-            let file = TomlConfig { format, ..config.to_toml(base) };
+        let print = |config: &ClusterConfig, grpc: &GrpcConfig, format| {
+            let file = TomlConfig { format, ..config.to_toml(grpc, base) };
             toml::to_string(&file).expect("the configuration is valid TOML")
         };
         let layout = TomlLayout {
             identity: "name",
             aliases: &[("this_node", "me"), ("removed", "gone"), ("role", "part")],
             normalize: &|text| {
-                Some(print(&ClusterConfig::parse(text, base).ok()?, format::format_of(text)))
+                let (config, grpc) = ClusterConfig::parse_with_grpc(text, base).ok()?;
+                Some(print(&config, &grpc, format::format_of(text)))
             },
         };
-        layout.save(path, &print(self, format::to_write(path)))
+        layout.save(path, &print(self, grpc, format::to_write(path)))
     }
 
     /// Omits roles and ids that the names imply. Paths inside `base` become relative to it.
-    fn to_toml(&self, base: &Path) -> TomlConfig {
+    fn to_toml(&self, grpc: &GrpcConfig, base: &Path) -> TomlConfig {
         let relative = |path: &Path| path.strip_prefix(base).unwrap_or(path).display().to_string();
         let explicit = |name: &str, role: NodeRole, id: NodeId| {
             let implied = parse_name(name);
@@ -214,6 +241,7 @@ impl ClusterConfig {
                 address,
                 listen,
                 http,
+                grpc: grpc.nodes.get(&name).cloned(),
                 redis,
                 memcached,
                 discovery,
@@ -245,6 +273,7 @@ impl ClusterConfig {
                 token_file: self.http.token_file.as_deref().map(relative),
                 tls: self.http.tls,
             },
+            grpc: GrpcConfig { nodes: Default::default(), ..grpc.clone() },
             redis: self.redis.clone(),
             memcached: self.memcached.clone(),
             node: self.nodes.values().map(node).collect(),

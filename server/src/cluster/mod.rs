@@ -12,6 +12,7 @@ pub(crate) mod certificate_authority;
 pub(crate) mod config;
 pub(crate) mod data_dir;
 pub(crate) mod file;
+pub(crate) mod grpc_config;
 pub(crate) mod handover;
 pub(crate) mod health;
 pub mod load;

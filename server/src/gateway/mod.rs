@@ -4,6 +4,8 @@
 //! A gateway knows this client and nothing below it.
 
 pub mod dashboard;
+#[cfg(feature = "grpc")]
+pub mod grpc;
 pub mod http;
 mod stream;
 pub(crate) mod tcp;
@@ -14,7 +16,7 @@ use crate::client::Client;
 use crate::cluster::registry::NodeInfo;
 use crate::metrics::Metrics;
 use axum::Router;
-use http::{Access, Listener, WriteTurns};
+use http::{Access, Listener, WatchSeats, WriteTurns};
 use labrpc::Env;
 use load::LoadRecorder;
 use std::sync::Arc;
@@ -46,6 +48,7 @@ pub struct Context {
 /// The bound ports of a node's gateways.
 pub struct Listeners {
     pub(crate) http: Option<Listener>,
+    pub(crate) grpc: Option<(Listener, Access)>,
     pub(crate) tcp: Option<Ports>,
 }
 
@@ -58,15 +61,20 @@ pub struct Gateway {
 
 impl Gateway {
     /// Serves clients on the current tokio runtime.
-    pub fn start(Listeners { http, tcp }: Listeners, context: Context) -> Gateway {
+    pub fn start(listeners: Listeners, context: Context) -> Gateway {
         let (stopping, stopped) = watch::channel(());
         let (context, mut tasks) = (Arc::new(context), JoinSet::new());
-        if let Some(listener) = http {
-            let router = http::router(context.clone(), listener.limits, stopped.clone());
+        let watchers = WatchSeats::default();
+        #[cfg(feature = "grpc")]
+        if let Some(port) = listeners.grpc {
+            tasks.spawn(grpc::serve(port, context.clone(), watchers.clone(), stopped.clone()));
+        }
+        if let Some(listener) = listeners.http {
+            let router = http::router(context.clone(), listener.limits, watchers, stopped.clone());
             let node = (context.own.id, context.client.env());
             tasks.spawn(listener.serve(router, node, stopped.clone()));
         }
-        if let Some(ports) = tcp {
+        if let Some(ports) = listeners.tcp {
             tasks.spawn(ports.serve(context, stopped));
         }
         Gateway { stopping, tasks }

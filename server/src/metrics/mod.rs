@@ -74,8 +74,8 @@ impl Metrics {
         Metrics { certificates: files.map(certificates::read).unwrap_or_default(), ..self }
     }
 
-    /// Counts a request of a client. `interface` is `http`, `redis`, `memcached` or `native`,
-    /// `command` is for example `put`, and `outcome` is one of:
+    /// Counts a request of a client. `interface` is `http`, `grpc`, `redis`, `memcached` or
+    /// `native`, `command` is for example `put`, and `outcome` is one of:
     ///
     /// * `ok`;
     /// * `not_found`: the key does not exist;

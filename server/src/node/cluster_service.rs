@@ -11,6 +11,7 @@ use crate::cluster::admin::{self, AdminReply, AdminRequest};
 use crate::cluster::config::{ClusterConfig, NodeConfig, NodeRole};
 use crate::cluster::data_dir::{DataDir, NodeIdentity};
 use crate::cluster::group_settings;
+use crate::cluster::grpc_config::GrpcConfig;
 use crate::cluster::load::LoadRecorder;
 use crate::cluster::registry::{NodeInfo, Registry};
 use crate::files::{ConfigError, DataDirError};
@@ -55,12 +56,28 @@ pub async fn run(
     events: Option<&Path>,
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
-    with_stop(stop, |stop| run_boxed(cluster, name, bug, events, stop)).await
+    run_with_grpc(cluster, &GrpcConfig::default(), name, bug, events, stop).await
+}
+
+/// Like [`run`], but the node also serves gRPC if `grpc` has an address for it.
+///
+/// # Errors
+/// As for [`run`]. A node with such an address does not start without the feature `grpc`.
+pub async fn run_with_grpc(
+    cluster: &ClusterConfig,
+    grpc: &GrpcConfig,
+    name: &str,
+    bug: Option<PlantedBug>,
+    events: Option<&Path>,
+    stop: impl Future<Output = ()>,
+) -> Result<(), NodeError> {
+    with_stop(stop, |stop| run_boxed(cluster, grpc, name, bug, events, stop)).await
 }
 
 #[inline(never)]
 fn run_boxed<'a>(
     cluster: &'a ClusterConfig,
+    grpc: &'a GrpcConfig,
     name: &'a str,
     bug: Option<PlantedBug>,
     events: Option<&'a Path>,
@@ -83,18 +100,20 @@ fn run_boxed<'a>(
         };
         let config = ShellConfig {
             host,
-            addresses: listeners::plan(cluster, node),
+            addresses: listeners::plan(cluster, grpc, node),
             data_dir: node.dir.clone(),
             location,
             protections: "`secret_file` (--secret-file) or `[tls]`",
         };
-        let service = ClusterService { cluster, node, bug, events, stop_requested: Arc::default() };
+        let service =
+            ClusterService { cluster, grpc, node, bug, events, stop_requested: Arc::default() };
         shell::run(config, service, stop).await
     })
 }
 
 struct ClusterService<'a> {
     cluster: &'a ClusterConfig,
+    grpc: &'a GrpcConfig,
     node: &'a NodeConfig,
     bug: Option<PlantedBug>,
     events: Option<&'a Path>,
@@ -121,7 +140,7 @@ impl NodeService for ClusterService<'_> {
     }
 
     fn prepare(&self, host: &mut HostConfig) -> Result<PreparedNode, NodeError> {
-        let listeners = listeners::bind(self.cluster, self.node, host.tls.as_ref())?;
+        let listeners = listeners::bind(self.cluster, self.grpc, self.node, host.tls.as_ref())?;
         let certificates = self.cluster.tls_files(&self.node.name);
         let metrics = Metrics::new(&own_info(self.cluster, self.node));
         let metrics = Arc::new(metrics.with_certificates(certificates.as_ref()));
@@ -233,7 +252,10 @@ fn start_gateway(
     client.link_to(host);
     let (scans, turns) = (limits.scan_permits(), WriteTurns::new(limits));
     let http = (!own.http.is_empty()).then_some(("HTTP", &own.http));
-    for (protocol, address) in http.into_iter().chain(own.protocols.iter()) {
+    let grpc = listeners.grpc.as_ref().and_then(|(listener, _)| listener.local_addr().ok());
+    let grpc = grpc.map(|address| address.to_string());
+    let grpc = grpc.as_ref().map(|address| ("gRPC", address));
+    for (protocol, address) in http.into_iter().chain(grpc).chain(own.protocols.iter()) {
         let name = &own.name;
         tracing::info!(target: "shardlab::node", node = %own.id, "{name} serves {protocol} at {address}");
     }

@@ -3,6 +3,7 @@
 use super::addresses::{AddressPlan, NodeAddresses};
 use super::shell::{NodeError, resolve};
 use crate::cluster::config::{ClusterConfig, NodeConfig};
+use crate::cluster::grpc_config::GrpcConfig;
 use crate::files::ConfigError;
 use crate::gateway::Listeners;
 use crate::gateway::http::{Access, ClientLimits, Listener};
@@ -10,11 +11,12 @@ use crate::gateway::tcp::{Port, Ports};
 use labrpc::net::Tls;
 use std::net::{Ipv4Addr, SocketAddr};
 
-pub(super) fn plan(cluster: &ClusterConfig, node: &NodeConfig) -> AddressPlan {
+pub(super) fn plan(cluster: &ClusterConfig, grpc: &GrpcConfig, node: &NodeConfig) -> AddressPlan {
     let addresses = |node: &NodeConfig| {
         let listen = node.listen.clone().map(|listen| ("listen", listen));
         let mut listeners = vec![listen.unwrap_or(("address", node.address.clone()))];
         listeners.extend(cluster.http_listen(node).map(|listen| ("http", listen.into())));
+        listeners.extend(grpc.listen_of(node).map(|listen| ("grpc", listen.into())));
         listeners.extend(cluster.protocols_listen(node).iter().map(|(key, it)| (key, it.clone())));
         NodeAddresses { name: node.name.clone(), address: node.address.clone(), listeners }
     };
@@ -30,6 +32,7 @@ pub(super) fn plan(cluster: &ClusterConfig, node: &NodeConfig) -> AddressPlan {
 /// gateway. Fails if other machines could use the node without a token or certificate.
 pub(super) fn bind(
     cluster: &ClusterConfig,
+    grpc: &GrpcConfig,
     node: &NodeConfig,
     tls: Option<&Tls>,
 ) -> Result<Option<(Listeners, Access, ClientLimits)>, NodeError> {
@@ -40,16 +43,19 @@ pub(super) fn bind(
     let memcached = resolved(listen.memcached.as_deref())?;
     let discovery = resolved(listen.discovery.as_deref())?;
     let has_ports = listen.iter().next().is_some();
-    let limits = ClientLimits::for_cluster(cluster.nodes.len());
-    let limits = match (http, has_ports) {
-        (None, false) => return Ok(None),
-        (Some(_), true) => limits.for_one_of_two(),
-        _ => limits,
-    };
+    let grpc_address = resolved(grpc.listen_of(node))?;
+    let limits =
+        match [http.is_some(), grpc_address.is_some(), has_ports].map(u64::from).iter().sum() {
+            0 => return Ok(None),
+            kinds => ClientLimits::for_cluster(cluster.nodes.len()).for_one_of(kinds),
+        };
     let access = Access::new(&cluster.http, http.unwrap_or((Ipv4Addr::LOCALHOST, 0).into()))?;
+    let grpc_access =
+        grpc_address.map(|address| check_grpc(cluster, grpc, address, &access)).transpose()?;
+    let strictest = grpc_access.as_ref().filter(|it| it.demands_token()).unwrap_or(&access);
     let redis_access =
-        redis.map(|address| Access::for_redis(cluster, address, &access)).transpose()?;
-    let demands_token = redis_access.iter().chain([&access]).any(Access::demands_token);
+        redis.map(|address| Access::for_redis(cluster, address, strictest)).transpose()?;
+    let demands_token = redis_access.iter().chain([strictest]).any(Access::demands_token);
     for address in memcached.into_iter().chain(discovery) {
         check_memcached(cluster, address, demands_token)?;
     }
@@ -58,6 +64,8 @@ pub(super) fn bind(
         address.map(|address| Port::bind(address, tls_if(has_tls))).transpose()
     };
     let http = http.map(|address| Listener::bind(address, tls_if(cluster.http.tls), limits));
+    let grpc = grpc_address.map(|address| Listener::bind(address, tls_if(grpc.tls), limits));
+    let grpc = grpc.transpose()?.zip(grpc_access);
     let ports = Ports {
         redis: bind(redis, cluster.redis.tls)?.zip(redis_access),
         memcached: bind(memcached, cluster.memcached.tls)?,
@@ -66,8 +74,21 @@ pub(super) fn bind(
         shards: cluster.shards,
         limits,
     };
-    let listeners = Listeners { http: http.transpose()?, tcp: has_ports.then_some(ports) };
+    let listeners = Listeners { http: http.transpose()?, grpc, tcp: has_ports.then_some(ports) };
     Ok(Some((listeners, access, limits)))
+}
+
+/// Returns who may use gRPC.
+fn check_grpc(
+    cluster: &ClusterConfig,
+    grpc: &GrpcConfig,
+    address: SocketAddr,
+    http: &Access,
+) -> Result<Access, ConfigError> {
+    let invalid = |problem| ConfigError { location: "the cluster configuration".into(), problem };
+    GrpcConfig::check_build().map_err(|advice| invalid(advice.into()))?;
+    grpc.check(cluster).map_err(invalid)?;
+    Access::for_grpc(cluster, grpc.tls, address, http)
 }
 
 /// memcached has no passwords. So a port needs the operator's consent if other machines can reach
@@ -128,7 +149,7 @@ mod tests {
             let node = "[[node]]\nname = \"m1\"\naddress = \"127.0.0.1:1\"";
             let text = format!("cluster = 7\n{}\n{node}", lines.join("\n"));
             let config = ClusterConfig::parse(&text, Path::new("")).unwrap();
-            let bound = bind(&config, config.find("m1").unwrap(), None);
+            let bound = bind(&config, &GrpcConfig::default(), config.find("m1").unwrap(), None);
             let error = bound.err().expect("the node must not listen").to_string();
             assert!(error.contains(expected), "{lines:?}: {error}");
         }

@@ -19,5 +19,5 @@ pub(crate) mod planted_bug;
 mod rollout;
 pub(crate) mod shell;
 
-pub use cluster_service::run;
+pub use cluster_service::{run, run_with_grpc};
 pub use shell::NodeError;

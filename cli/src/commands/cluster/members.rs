@@ -163,13 +163,14 @@ fn create_replacement(
     })?;
     let name = local.config.next_name(old.role);
     let dir = local.file.parent().unwrap_or(Path::new("")).to_path_buf();
-    add_nodes(&mut local.config, &dir, &host, std::slice::from_ref(&name), true)?;
+    let mut grpc = local.grpc()?;
+    add_nodes(&mut local.config, &mut grpc, &dir, &host, std::slice::from_ref(&name), true)?;
     let mut nodes = local.config.nodes.values_mut();
     nodes
         .find(|node| node.name == name)
         .into_iter()
         .for_each(|node| node.replaces = Some(old.name.clone()));
-    local.save()?;
+    local.save_with_grpc(&grpc)?;
     Ok(name)
 }
 

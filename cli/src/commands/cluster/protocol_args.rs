@@ -1,18 +1,24 @@
-//! The options of `cluster up` for Redis and memcached.
+//! The options of `cluster up` for gRPC, Redis and memcached.
 
 use crate::commands::local::{LocalCluster, LocalPorts};
 use crate::commands::{CliError, CliResult};
-use server::ClusterConfig;
+use server::{ClusterConfig, GrpcConfig};
 
 /// The usual ports of Redis and memcached. Nodes use the ports after them, so that they can run
 /// beside these programs.
 const REDIS_PORT: u16 = 6_379;
 const MEMCACHED_PORT: u16 = 11_211;
+/// The first node serves gRPC on the port after this one.
+const GRPC_PORT: u16 = 7_000;
 /// The distance from the memcached port of a node to its discovery port.
 const DISCOVERY_OFFSET: u32 = 1_000;
 
 #[derive(clap::Args)]
 pub struct ProtocolArgs {
+    /// Serve gRPC to programs on this machine: the first node on port PORT+1, the second on PORT+2,
+    /// and so on. Without a PORT, the ports begin at 7001. An existing cluster keeps its ports.
+    #[arg(long, value_name = "PORT", num_args = 0..=1)]
+    grpc: Option<Option<u16>>,
     /// Serve Redis clients on this machine: the first node on port PORT+1, the second on PORT+2,
     /// and so on. A new cluster without a secret or TLS does so by default, from port 6380. An
     /// existing cluster keeps its ports.
@@ -26,20 +32,26 @@ pub struct ProtocolArgs {
     /// commands. The cluster keeps this setting.
     #[arg(long)]
     redis_redirects: bool,
-    /// Use any free ports instead of the default ports for Redis and memcached.
+    /// Use any free ports instead of the default ports for gRPC, Redis and memcached.
     #[arg(long, env = "SHARDLAB_ANY_PORTS", hide_env_values = true)]
     any_ports: bool,
 }
 
 impl ProtocolArgs {
+    /// Fails if this build lacks a requested protocol.
+    pub fn check_build(&self) -> CliResult {
+        self.grpc.map_or(Ok(()), |_| GrpcConfig::check_build().map_err(CliError::usage))
+    }
+
     /// Gives each node the ports that it lacks, and saves the configuration if it has changed.
     pub fn apply(&self, local: &mut LocalCluster, is_new: bool) -> CliResult {
-        let before = local.config.clone();
+        let (before, grpc_before) = (local.config.clone(), local.grpc()?);
+        let mut grpc = grpc_before.clone();
         // These ports are open to all users of the machine, in contrast to such a cluster.
         let is_protected = before.secret_file.is_some() || before.tls.is_some();
         let default = (is_new && !is_protected).then_some(None);
         let (redis, memcached) = (self.redis.or(default), self.memcached.or(default));
-        let mut ports = LocalPorts::of(&before);
+        let mut ports = LocalPorts::of(&before, &grpc);
         let mut choose = |given: Option<u16>, usual: u16, offset: u32| {
             let port = u16::try_from(u32::from(given.unwrap_or(usual)) + offset).map_err(|_| {
                 CliError::usage("there are too few ports after PORT: use a lower number")
@@ -51,6 +63,9 @@ impl ProtocolArgs {
             }
         };
         for (node, nth) in local.config.nodes.values_mut().zip(1..) {
+            if let (Some(given), None) = (self.grpc, grpc.listen_of(node)) {
+                grpc.nodes.insert(node.name.clone(), choose(given, GRPC_PORT, nth)?);
+            }
             let (listen, own) = (before.protocols_listen(node), &mut node.protocols);
             if let (Some(given), None) = (redis, listen.redis) {
                 own.redis = Some(choose(given, REDIS_PORT, nth)?);
@@ -63,15 +78,23 @@ impl ProtocolArgs {
             }
         }
         local.config.redis.redirects |= self.redis_redirects;
-        if local.config == before { Ok(()) } else { local.save() }
+        if local.config == before && grpc == grpc_before {
+            Ok(())
+        } else {
+            local.save_with_grpc(&grpc)
+        }
     }
 }
 
-/// Returns lines that tell the user how the clients of Redis and memcached connect.
-pub fn connection_hints(config: &ClusterConfig) -> String {
+/// Returns lines that tell the user how the clients of gRPC, Redis and memcached connect.
+pub fn connection_hints(config: &ClusterConfig, grpc: &GrpcConfig) -> String {
     let Some(first) = config.nodes.values().next() else { return String::new() };
     let addresses = config.protocols_advertised(first);
     let mut hints = String::new();
+    let endpoints = Vec::from_iter(config.nodes.values().filter_map(|node| grpc.advertised(node)));
+    if !endpoints.is_empty() {
+        hints += &format!("gRPC clients: {}\n", endpoints.join(","));
+    }
     if let Some((host, port)) = addresses.redis.as_ref().and_then(|it| it.rsplit_once(':')) {
         let follow = if config.redis.redirects { " -c" } else { "" };
         hints += &format!("Redis clients: redis-cli{follow} -h {host} -p {port}\n");

@@ -93,8 +93,9 @@ async fn start_group(client: &Client, mut local: LocalCluster, args: &JoinArgs) 
         let dir = local.file.parent().unwrap_or(Path::new("")).to_path_buf();
         let default = local.config.with_role(NodeRole::Controller).count() as u32;
         let names = group_node_names(args.group, args.replicas.unwrap_or(default));
-        add_nodes(&mut local.config, &dir, &host, &names, false)?;
-        local.save()?;
+        let mut grpc = local.grpc()?;
+        add_nodes(&mut local.config, &mut grpc, &dir, &host, &names, false)?;
+        local.save_with_grpc(&grpc)?;
         client.add_to_registry(&local.config);
     }
     let nodes = Vec::from_iter(local.config.with_role(role).filter(|node| !node.is_elsewhere()));

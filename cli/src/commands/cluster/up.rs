@@ -13,8 +13,8 @@ use futures::future::{Either, select};
 use labrpc::NodeId;
 use server::client::Client;
 use server::{
-    CertificateAuthority, ClusterConfig, NodeConfig, NodeInfo, NodeRole, Status, TlsFiles,
-    table_with,
+    CertificateAuthority, ClusterConfig, GrpcConfig, NodeConfig, NodeInfo, NodeRole, Status,
+    TlsFiles, table_with,
 };
 use shardlab::shardmaster::{ConfigNum, GroupId};
 use std::collections::BTreeMap;
@@ -120,6 +120,7 @@ pub async fn restore(
 
 /// Creates or loads the configuration, and applies the options to it.
 fn prepare(args: &UpArgs) -> Result<LocalCluster, CliError> {
+    args.protocols.check_build()?;
     let file = args.dir.join(CONFIG_FILE);
     let is_new = !file.exists();
     let config = if is_new { create_cluster(args, &file)? } else { load_cluster(args, &file)? };
@@ -165,7 +166,14 @@ fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError>
     }
     let mut names: Vec<String> = (1..=replicas).map(|nth| format!("m{nth}")).collect();
     names.extend((1..=groups).flat_map(|group| group_node_names(GroupId(group.into()), replicas)));
-    add_nodes(&mut config, &args.dir, server::hosts::LOOPBACK, &names, false)?;
+    add_nodes(
+        &mut config,
+        &mut GrpcConfig::default(),
+        &args.dir,
+        server::hosts::LOOPBACK,
+        &names,
+        false,
+    )?;
     let config = config.validated("the command line").map_err(CliError::usage)?;
     check_format(&config)?;
     config
@@ -177,8 +185,10 @@ fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError>
 /// Gives each node a port for HTTP, and creates the token that permits the control of nodes.
 fn enable_http(local: &mut LocalCluster, port: u16) -> CliResult {
     // Each node gets its own port, so the common one is free.
-    let mut ports =
-        LocalPorts::of(&ClusterConfig { http: Default::default(), ..local.config.clone() });
+    let mut ports = LocalPorts::of(
+        &ClusterConfig { http: Default::default(), ..local.config.clone() },
+        &local.grpc()?,
+    );
     for (node, port) in local.config.nodes.values_mut().zip(u32::from(port) + 1..) {
         let port = u16::try_from(port).map_err(|_| {
             CliError::usage("there are too few ports after --http: use a lower number")
@@ -364,7 +374,7 @@ async fn show_status(
     failures: &Failures,
     supervisor: &mut LocalNodes,
 ) -> CliResult {
-    let header = connection_options(local) + &connection_hints(&local.config);
+    let header = connection_options(local) + &connection_hints(&local.config, &local.grpc()?);
     let is_terminal = std::io::stdout().is_terminal();
     let mut before: BTreeMap<String, String> = BTreeMap::new();
     loop {

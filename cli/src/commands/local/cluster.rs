@@ -3,7 +3,9 @@
 use super::ports::LocalPorts;
 use crate::commands::{CliError, CliResult};
 use server::client::{Client, ClientOptions};
-use server::{CertificateAuthority, ClusterConfig, DataDir, NodeConfig, hosts, processes};
+use server::{
+    CertificateAuthority, ClusterConfig, DataDir, GrpcConfig, NodeConfig, hosts, processes,
+};
 use shardlab::shardmaster::GroupId;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -36,10 +38,19 @@ impl LocalCluster {
         Ok(file)
     }
 
+    /// Reads the settings for gRPC from the file.
+    pub fn grpc(&self) -> Result<GrpcConfig, CliError> {
+        Ok(ClusterConfig::load_with_grpc(&self.file).map_err(CliError::usage)?.1)
+    }
+
     pub fn save(&self) -> CliResult {
+        self.save_with_grpc(&self.grpc()?)
+    }
+
+    pub fn save_with_grpc(&self, grpc: &GrpcConfig) -> CliResult {
         let failed =
             |error| CliError::failed(format!("cannot write `{}`: {error}", self.file.display()));
-        self.config.save(&self.file).map_err(failed)
+        self.config.save_with_grpc(&self.file, grpc).map_err(failed)
     }
 
     /// The host for new nodes. `None` if the cluster is not on this machine alone: a command cannot
@@ -89,18 +100,19 @@ pub fn group_node_names(group: GroupId, replicas: u32) -> Vec<String> {
 /// the protocols of the other nodes. Set `joins` if the nodes join an existing group.
 pub fn add_nodes(
     config: &mut ClusterConfig,
+    grpc: &mut GrpcConfig,
     dir: &Path,
     host: &str,
     names: &[String],
     joins: bool,
 ) -> CliResult {
     let authority = CertificateAuthority::load(config).map_err(CliError::failed)?;
-    let mut ports = LocalPorts::of(config);
+    let mut ports = LocalPorts::of(config, grpc);
     for name in names {
         config
             .add_named(name, &ports.any_on(host)?, dir.join(name), joins)
             .map_err(CliError::usage)?;
-        ports.serve_like_the_others(config, name)?;
+        ports.serve_like_the_others(config, grpc, name)?;
         if let (Some(authority), Some(node)) = (&authority, config.find(name)) {
             authority.sign_node(config, node).map_err(CliError::failed)?;
         }

@@ -17,5 +17,6 @@ pub fn this_build() -> String {
         (true, false) => "--workspace --features net",
         (false, _) => "-p course",
     };
-    format!("--profile {profile} {packages} --test it")
+    let grpc = if cfg!(feature = "grpc") { " --features grpc" } else { "" };
+    format!("--profile {profile} {packages}{grpc} --test it")
 }

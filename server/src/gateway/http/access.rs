@@ -28,7 +28,14 @@ use userio::text::{self, TextLimits};
 const MIN_TOKEN: usize = 16;
 /// Paths that need no token, because they reveal no data: the page of the dashboard, on which the
 /// user enters the token, and what load balancers and programs read first.
-const OPEN: [&str; 4] = ["/", "/healthz", "/readyz", "/openapi.json"];
+const OPEN: [&str; 6] = [
+    "/",
+    "/healthz",
+    "/readyz",
+    "/openapi.json",
+    "/grpc.health.v1.Health/Check",
+    "/grpc.health.v1.Health/Watch",
+];
 /// The files of the dashboard.
 const OPEN_PREFIX: &str = "/dashboard/";
 
@@ -71,6 +78,20 @@ impl Access {
         let token_file = cluster.http.token_file.as_deref();
         let mut access = Access::for_port(token_file, cluster.redis.tls, listen, "Redis", advice)?;
         access.demands_token |= http.demands_token && !cluster.redis.tls;
+        Ok(access)
+    }
+
+    /// The same rules for gRPC, which must not bypass a token that `http` demands either.
+    pub(crate) fn for_grpc(
+        cluster: &ClusterConfig,
+        has_tls: bool,
+        listen: SocketAddr,
+        http: &Access,
+    ) -> Result<Access, ConfigError> {
+        let advice = "set `token_file` in `[http]` or `tls` in `[grpc]`";
+        let token_file = cluster.http.token_file.as_deref();
+        let mut access = Access::for_port(token_file, has_tls, listen, "gRPC", advice)?;
+        access.demands_token |= http.demands_token && !has_tls;
         Ok(access)
     }
 
@@ -121,7 +142,7 @@ impl Access {
     }
 
     /// Returns why a request is refused, before its body is read.
-    pub(super) fn check(&self, request: &Request) -> Result<(), Problem> {
+    pub(crate) fn check(&self, request: &Request) -> Result<(), Problem> {
         let (headers, path) = (request.headers(), request.uri().path());
         let (host, is_admin) = (host(request)?, self.is_admin(headers));
         let is_open = OPEN.contains(&path) || path.starts_with(OPEN_PREFIX);

@@ -18,7 +18,7 @@ static VERSION: HeaderName = HeaderName::from_static("shardlab-version");
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Validators {
     pub version: u64,
-    tag: u64,
+    pub tag: u64,
 }
 
 impl Validators {
@@ -110,6 +110,11 @@ fn number(tag: &str) -> Option<u64> {
     unquoted.unwrap_or(tag).parse().ok().filter(|number| *number > 0)
 }
 
+/// The condition that a key has this entity tag or version.
+pub fn tag_condition(tag: u64) -> Precondition {
+    tag.checked_sub(FIRST_TAG).map_or(Precondition::Version(tag), Precondition::ValueRevision)
+}
+
 /// Returns the condition of a write. A [`Precondition::ValueRevision`] contains a unique: see
 /// [`Incarnation::resolve_uniques`].
 ///
@@ -121,8 +126,7 @@ pub fn write_condition(headers: &HeaderMap) -> Result<Precondition, Problem> {
         (None, Some("*")) => Ok(Precondition::Absent),
         (Some("*"), None) => Ok(Precondition::Present),
         (Some(tag), None) => match number(tag) {
-            Some(tag @ FIRST_TAG..) => Ok(Precondition::ValueRevision(tag - FIRST_TAG)),
-            Some(version) => Ok(Precondition::Version(version)),
+            Some(tag) => Ok(tag_condition(tag)),
             None => Err(Problem::invalid(format!("`If-Match` is `{tag}`: use `*` or one `ETag`"))),
         },
         _ => Err(Problem::invalid("use either `If-Match` or `If-None-Match: *`")),

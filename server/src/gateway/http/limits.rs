@@ -79,7 +79,12 @@ impl ClientLimits {
     /// The limits of HTTP, and likewise of Redis and memcached together, if a node serves both
     /// kinds. They divide the file descriptors, so that idle Redis clients cannot lock out HTTP.
     pub fn for_one_of_two(self) -> ClientLimits {
-        ClientLimits { connections: connection_limit(2 * SHARE_OF_DESCRIPTORS), ..self }
+        self.for_one_of(2)
+    }
+
+    /// Likewise for any number of kinds. gRPC is the third.
+    pub(crate) fn for_one_of(self, kinds: u64) -> ClientLimits {
+        ClientLimits { connections: connection_limit(kinds * SHARE_OF_DESCRIPTORS), ..self }
     }
 
     /// Creates one permit for each scan that may be in progress.
@@ -91,6 +96,16 @@ impl ClientLimits {
 /// Reads the whole body of a request before the request uses anything else.
 pub async fn read_body(request: Request, time: Duration) -> Result<Request, Problem> {
     let (parts, body) = request.into_parts();
+    let body = read_bytes(body, time).await?;
+    check_digests(&parts.headers, &body)?;
+    let length = body.len();
+    let request = Request::from_parts(parts, Body::from(body));
+    check_content_range(&request, length)?;
+    Ok(request)
+}
+
+/// Reads a body within the limits of size and time.
+pub async fn read_bytes(body: Body, time: Duration) -> Result<Bytes, Problem> {
     let too_large = || {
         let detail = format!("not executed: the body exceeds the limit of {MAX_BODY} bytes");
         Problem::refused(StatusCode::PAYLOAD_TOO_LARGE, detail)
@@ -111,18 +126,13 @@ pub async fn read_body(request: Request, time: Duration) -> Result<Request, Prob
         }
         Ok(bytes.freeze())
     };
-    let body: Bytes = match timeout(time, reading).await {
-        Ok(read) => read?,
+    match timeout(time, reading).await {
+        Ok(read) => read,
         Err(_) => {
             let detail = format!("not executed: the body did not arrive within {time:?}");
-            return Err(Problem::refused(StatusCode::REQUEST_TIMEOUT, detail));
+            Err(Problem::refused(StatusCode::REQUEST_TIMEOUT, detail))
         }
-    };
-    check_digests(&parts.headers, &body)?;
-    let length = body.len();
-    let request = Request::from_parts(parts, Body::from(body));
-    check_content_range(&request, length)?;
-    Ok(request)
+    }
 }
 
 #[cfg(test)]

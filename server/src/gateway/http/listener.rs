@@ -4,7 +4,8 @@
 use super::limits::ClientLimits;
 use crate::gateway::stream::{ByteStream, erased};
 use axum::Router;
-use futures::future::{Either, select};
+use futures::FutureExt;
+use futures::future::{BoxFuture, Either, select};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
@@ -28,6 +29,9 @@ const BUFFER: usize = 64 << 10;
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The first byte of a TLS client: a handshake record.
 const TLS_HANDSHAKE: u8 = 0x16;
+
+/// Serves one connection, after its TLS handshake.
+type Converse = Box<dyn Fn(Box<dyn ByteStream>) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// Listens for HTTP.
 pub struct Listener {
@@ -60,12 +64,24 @@ impl Listener {
     pub(crate) async fn serve(
         self,
         router: Router,
+        node: (NodeId, Env),
+        stopping: watch::Receiver<()>,
+    ) {
+        let (idle, stopped) = (self.limits.idle, stopping.clone());
+        let http1 = move |stream| converse(stream, router.clone(), idle, stopped.clone()).boxed();
+        self.serve_with(Box::new(http1), node, stopping).await;
+    }
+
+    /// Like [`Listener::serve`], for any version of HTTP.
+    pub(crate) async fn serve_with(
+        self,
+        converse: Converse,
         (node, clock): (NodeId, Env),
         mut stopping: watch::Receiver<()>,
     ) {
         let Listener { socket, tls, limits } = self;
         let refusals = RateLimiter::default();
-        let server = Arc::new(HttpServer { node, clock, router, tls, limits, refusals });
+        let server = Arc::new(HttpServer { node, clock, converse, tls, limits, refusals });
         let seats = Arc::new(Semaphore::new(limits.connections));
         let mut connections = JoinSet::new();
         loop {
@@ -89,9 +105,9 @@ impl Listener {
                 turn_away(stream, &reason);
                 continue;
             };
-            let (server, stopping) = (server.clone(), stopping.clone());
+            let server = server.clone();
             connections.spawn(async move {
-                server.welcome(stream, peer, stopping).await;
+                server.welcome(stream, peer).await;
                 drop(seat);
             });
         }
@@ -104,7 +120,7 @@ impl Listener {
 struct HttpServer {
     node: NodeId,
     clock: Env,
-    router: Router,
+    converse: Converse,
     tls: Option<Tls>,
     limits: ClientLimits,
     /// Clients can cause log lines at will.
@@ -119,12 +135,7 @@ impl HttpServer {
     }
 
     /// Serves a connection if the client speaks the expected protocol.
-    async fn welcome(
-        &self,
-        mut stream: TcpStream,
-        peer: SocketAddr,
-        stopping: watch::Receiver<()>,
-    ) {
+    async fn welcome(&self, mut stream: TcpStream, peer: SocketAddr) {
         let mut first = [0];
         let waited = timeout(self.limits.idle, stream.peek(&mut first)).await;
         // Load balancers connect and send nothing.
@@ -134,11 +145,11 @@ impl HttpServer {
         // A method begins with a letter, and empty lines may precede it.
         let is_http = matches!(first[0], b'A'..=b'Z' | b'\r' | b'\n');
         let reason = match (&self.tls, first[0]) {
-            (None, _) if is_http => return self.converse(erased(stream), stopping).await,
+            (None, _) if is_http => return (self.converse)(erased(stream)).await,
             (None, TLS_HANDSHAKE) => "speaks TLS, but this port serves plain HTTP: use http://",
             (Some(tls), TLS_HANDSHAKE) => {
                 match timeout(self.limits.idle, tls.accept(stream)).await {
-                    Ok(Ok(stream)) => self.converse(erased(stream), stopping).await,
+                    Ok(Ok(stream)) => (self.converse)(erased(stream)).await,
                     Ok(Err(error)) => self.log(format_args!("{peer} {error}")),
                     Err(_) => {}
                 }
@@ -155,27 +166,32 @@ impl HttpServer {
             linger(stream).await;
         }
     }
+}
 
-    /// Serves requests until the client leaves or is too slow, or until the node stops.
-    async fn converse(&self, stream: Box<dyn ByteStream>, mut stopping: watch::Receiver<()>) {
-        let mut http = http1::Builder::new();
-        http.timer(TokioTimer::new()).header_read_timeout(self.limits.idle).max_buf_size(BUFFER);
-        let service = TowerToHyperService::new(self.router.clone());
-        let connection = pin!(http.serve_connection(TokioIo::new(stream), service));
-        let result = match select(connection, pin!(stopping.changed())).await {
-            Either::Left((result, _)) => result,
-            Either::Right((_, mut connection)) => {
-                connection.as_mut().graceful_shutdown();
-                connection.await
-            }
-        };
-        if let Err(error) = result {
-            tracing::debug!(target: "shardlab::http", "a connection ended: {error}");
+/// Serves requests until the client leaves or is too slow, or until the node stops.
+async fn converse(
+    stream: Box<dyn ByteStream>,
+    router: Router,
+    idle: Duration,
+    mut stopping: watch::Receiver<()>,
+) {
+    let mut http = http1::Builder::new();
+    http.timer(TokioTimer::new()).header_read_timeout(idle).max_buf_size(BUFFER);
+    let service = TowerToHyperService::new(router);
+    let connection = pin!(http.serve_connection(TokioIo::new(stream), service));
+    let result = match select(connection, pin!(stopping.changed())).await {
+        Either::Left((result, _)) => result,
+        Either::Right((_, mut connection)) => {
+            connection.as_mut().graceful_shutdown();
+            connection.await
         }
+    };
+    if let Err(error) = result {
+        tracing::debug!(target: "shardlab::http", "a connection ended: {error}");
     }
 }
 
-fn short_reply(status: &str, reason: &str) -> String {
+pub fn short_reply(status: &str, reason: &str) -> String {
     format!(
         "HTTP/1.1 {status}\r\ncontent-type: text/plain\r\nconnection: close\r\n\
          content-length: {}\r\n\r\n{reason}\n",

@@ -16,7 +16,7 @@ mod conditions;
 mod limits;
 mod listener;
 mod nodes;
-mod operations;
+pub(super) mod operations;
 pub(crate) mod problem;
 pub(crate) mod request;
 mod rest_kv;
@@ -31,6 +31,12 @@ pub use access::Access;
 pub use limits::ClientLimits;
 pub use listener::Listener;
 pub use turns::WriteTurns;
+pub(super) use watch::WatchSeats;
+#[cfg(feature = "grpc")]
+pub(super) use {
+    conditions::tag_condition, limits::read_bytes, listener::short_reply, nodes::check_ready,
+    rest_kv::read_page, watch::PROGRESS_INTERVAL,
+};
 
 use super::{Context, dashboard};
 use axum::Router;
@@ -71,13 +77,14 @@ fn paths() -> [(&'static str, MethodRouter<Arc<Context>>); 16] {
 pub(super) fn router(
     context: Arc<Context>,
     limits: ClientLimits,
+    watchers: WatchSeats,
     stopping: Receiver<()>,
 ) -> Router {
     let routes = paths()
         .into_iter()
         .fold(Router::new(), |routes, (path, methods)| routes.route(path, methods));
     routes
-        .merge(watch::routes(stopping.clone()))
+        .merge(watch::routes(watchers, stopping.clone()))
         .merge(dashboard::routes(stopping))
         .layer(from_fn_with_state((context.clone(), limits), serve))
         .with_state(context)

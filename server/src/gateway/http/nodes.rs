@@ -63,6 +63,10 @@ pub async fn health() -> &'static str {
 /// `GET /readyz`: this node reaches the leader of its group, which answers a linearizable read.
 /// Other groups do not count: if one group fails, all nodes still serve the keys of the others.
 pub async fn readiness(State(context): State<Arc<Context>>) -> Result<&'static str, Problem> {
+    check_ready(&context).await.map(|()| "ok\n")
+}
+
+pub async fn check_ready(context: &Context) -> Result<(), Problem> {
     let (client, role) = (&context.client, context.own.role);
     let not_ready = |reason| Problem::unavailable(format!("not ready: {reason}"));
     client.check_readable(role, READ_TIMEOUT).await.map_err(not_ready)?;
@@ -70,7 +74,7 @@ pub async fn readiness(State(context): State<Arc<Context>>) -> Result<&'static s
     if role != NodeRole::Controller && !client.knows_owners() {
         client.check_readable(NodeRole::Controller, READ_TIMEOUT).await.map_err(not_ready)?;
     }
-    Ok("ok\n")
+    Ok(())
 }
 
 /// `GET /metrics`

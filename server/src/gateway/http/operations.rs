@@ -1,5 +1,5 @@
-//! Operations on the store, for both key/value interfaces. Each one counts in the metrics and in
-//! the load of its shard.
+//! Operations on the store, for HTTP and gRPC. Each one counts in the metrics and in the
+//! load of its shard.
 
 use super::conditions::Validators;
 use super::problem::Problem;
@@ -7,7 +7,7 @@ use crate::client::{Client, ClientError, Consistency, Incarnation, ReadResult};
 use crate::gateway::Context;
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use bytes::Bytes;
-use kvapi::{KeyInfo, MAX_VALUE, OpKind, OpStatus, Precondition, Txn, TxnOp, TxnReply};
+use kvapi::{KeyInfo, MAX_VALUE, OpKind, OpStatus, Precondition, Ttl, Txn, TxnOp, TxnReply};
 use shardlab::kvraft::{Expect, KvCommand, KvReply, MAX_SCAN_BYTES};
 use shardlab::rsm::TooLarge;
 use std::time::{Duration, Instant};
@@ -18,12 +18,24 @@ static APPLIED_INDEX: HeaderName = HeaderName::from_static("shardlab-applied-ind
 /// How long a scan may wait for other scans.
 const SCAN_WAIT: Duration = Duration::from_secs(10);
 
+/// What differs between the users of these operations.
+#[derive(Clone, Copy)]
+pub struct GatewayInterface {
+    /// The label in the metrics.
+    pub name: &'static str,
+    /// A page ends with the item that reaches this size.
+    pub page_bytes: usize,
+}
+
+pub const HTTP: GatewayInterface = GatewayInterface { name: "http", page_bytes: MAX_SCAN_BYTES };
+
 /// Keys with their values, and whether there are more.
 pub type Page = (Vec<(Bytes, Bytes)>, bool);
 
 /// Reads a key that must exist.
 pub async fn read(
     context: &Context,
+    interface: GatewayInterface,
     key: Bytes,
     consistency: Consistency,
 ) -> Result<(ReadResult, Validators), Problem> {
@@ -36,7 +48,7 @@ pub async fn read(
             None => Err(absent().with_headers(staleness_headers(&found, consistency))),
         }
     };
-    observe(context, "get", Some(&key), reading).await
+    observe(context, interface, "get", Some(&key), reading).await
 }
 
 /// The headers that say how old the result of a stale read can be.
@@ -54,6 +66,7 @@ pub fn staleness_headers(found: &ReadResult, consistency: Consistency) -> Header
 /// Reads the first keys with a prefix, after the key `after`.
 pub async fn scan(
     context: &Context,
+    interface: GatewayInterface,
     prefix: Bytes,
     after: Option<Bytes>,
     limit: u64,
@@ -63,17 +76,17 @@ pub async fn scan(
             let detail = "this node has too many listings in progress; retry later";
             Problem::refused(StatusCode::TOO_MANY_REQUESTS, detail)
         })?;
-        Ok(bounded(context.client.scan_after(prefix, after, limit).await?))
+        Ok(bounded(context.client.scan_after(prefix, after, limit).await?, interface.page_bytes))
     };
-    observe(context, "scan", None, scanning).await
+    observe(context, interface, "scan", None, scanning).await
 }
 
-/// Ends a page at [`MAX_SCAN_BYTES`]. Each shard may return that much, and a slow client keeps the
+/// Ends a page at `bytes`. Each shard may return [`MAX_SCAN_BYTES`], and a slow client keeps the
 /// page in memory.
-fn bounded((mut items, more): Page) -> Page {
+fn bounded((mut items, more): Page, bytes: usize) -> Page {
     let (count, mut size) = (items.len(), 0);
     items.retain(|(key, value)| {
-        let has_room = size < MAX_SCAN_BYTES;
+        let has_room = size < bytes;
         size += key.len() + value.len();
         has_room
     });
@@ -85,6 +98,7 @@ fn bounded((mut items, more): Page) -> Page {
 /// validators of the key after the write.
 pub async fn write(
     context: &Context,
+    interface: GatewayInterface,
     op: TxnOp,
     token: Option<Bytes>,
 ) -> Result<Validators, Problem> {
@@ -100,7 +114,7 @@ pub async fn write(
         let _turn = context.turns.wait(group).await?;
         execute(&context.client, &op, token).await
     };
-    observe(context, name, Some(&op.key), writing).await
+    observe(context, interface, name, Some(&op.key), writing).await
 }
 
 /// Whether the next request of a program may reach a node of release 6f36aba7.
@@ -181,6 +195,7 @@ async fn execute_as_command(
         Precondition::ValueRevision(_) => return Ok(None),
     };
     let command = match (kind, expect) {
+        (OpKind::Set { ttl, .. }, _) if ttl != Ttl::Never => return Ok(None),
         (OpKind::Set { value, .. }, None) => KvCommand::Put { key, value },
         (OpKind::Set { value, .. }, Some(expect)) => KvCommand::Cas { key, expect, value },
         (OpKind::Append(value), None) => KvCommand::Append { key, value },
@@ -208,6 +223,7 @@ fn absent() -> Problem {
 /// Runs an operation, and reports how it ended and how long it took.
 async fn observe<T>(
     context: &Context,
+    interface: GatewayInterface,
     command: &'static str,
     key: Option<&Bytes>,
     operation: impl Future<Output = Result<T, Problem>>,
@@ -216,7 +232,7 @@ async fn observe<T>(
     let result = operation.await;
     let elapsed = start.elapsed();
     let outcome = result.as_ref().map_or_else(|problem| problem.outcome, |_| "ok");
-    context.metrics.record_request("http", command, outcome, elapsed);
+    context.metrics.record_request(interface.name, command, outcome, elapsed);
     if let Some(key) = key
         && let Some((shard, group)) = context.client.locate(key)
     {

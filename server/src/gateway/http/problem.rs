@@ -1,6 +1,6 @@
 //! Errors as problem details (RFC 9457).
 
-use crate::client::ClientError;
+use crate::client::{ClientError, WatchError};
 pub use crate::key_text::json_line;
 use axum::http::header::{ALLOW, CONNECTION, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
@@ -38,6 +38,11 @@ impl Problem {
 
     pub fn with_headers(self, headers: HeaderMap) -> Problem {
         Problem { headers: Box::new(headers), ..self }
+    }
+
+    #[cfg(feature = "grpc")]
+    pub fn into_parts(self) -> (StatusCode, String, HeaderMap) {
+        (self.status, self.detail, *self.headers)
     }
 
     /// The request may have been executed, or may be executed later.
@@ -86,6 +91,16 @@ impl From<ClientError> for Problem {
             _ => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
         };
         Problem::new(status, outcome, error.to_string())
+    }
+}
+
+impl From<WatchError> for Problem {
+    fn from(error: WatchError) -> Problem {
+        match error {
+            WatchError::Compacted { .. } => Problem::refused(StatusCode::GONE, error.to_string()),
+            WatchError::ForeignCursor => Problem::invalid(error.to_string()),
+            WatchError::Client(error) => error.into(),
+        }
     }
 }
 

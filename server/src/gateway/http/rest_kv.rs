@@ -2,7 +2,7 @@
 //! of keys.
 
 use super::conditions::{content_range, write_condition};
-use super::operations::{Page, read, scan, staleness_headers, write};
+use super::operations::{GatewayInterface, HTTP, Page, read, scan, staleness_headers, write};
 use super::problem::{HandlerResult, Problem, json_line};
 use super::request::{Parameters, idempotency_key, key};
 use crate::client::{Consistency, Incarnation};
@@ -35,7 +35,7 @@ pub async fn get(
         Some(b"stale") => Consistency::Stale,
         Some(_) => return Err(Problem::invalid("use `consistency=linearizable` or `stale`")),
     };
-    let (found, validators) = read(&context, key, consistency).await?;
+    let (found, validators) = read(&context, HTTP, key, consistency).await?;
     let mut headers = validators.headers();
     headers.extend(staleness_headers(&found, consistency));
     if validators.is_unmodified(&asked)? {
@@ -70,7 +70,7 @@ pub async fn put(
         None => OpKind::set(value),
     };
     let op = TxnOp::new(key, kind).only_if(write_condition(&headers)?);
-    let written = write(&context, op, idempotency_key(&headers)?).await?;
+    let written = write(&context, HTTP, op, idempotency_key(&headers)?).await?;
     let status = if written.version == 1 { StatusCode::CREATED } else { StatusCode::NO_CONTENT };
     Ok((status, written.headers()).into_response())
 }
@@ -83,7 +83,7 @@ pub async fn delete(
 ) -> HandlerResult {
     let (key, _) = key(&uri, PREFIX, &[])?;
     let op = TxnOp::new(key, OpKind::Delete).only_if(write_condition(&headers)?);
-    write(&context, op, idempotency_key(&headers)?).await?;
+    write(&context, HTTP, op, idempotency_key(&headers)?).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -109,29 +109,11 @@ struct Item {
 /// `GET /v1/kv?prefix=&limit=&cursor=`
 pub async fn list(State(context): State<Arc<Context>>, uri: Uri) -> HandlerResult {
     let parameters = Parameters::of_query(&uri, &["prefix", "limit", "cursor"])?;
-    let limit = match parameters.get("limit") {
-        None => PAGE,
-        Some(limit) => std::str::from_utf8(limit)
-            .ok()
-            .and_then(|limit| limit.parse::<u64>().ok())
-            .filter(|limit| (1..=MAX_SCAN).contains(limit))
-            .ok_or_else(|| Problem::invalid(format!("use a `limit` from 1 to {MAX_SCAN}")))?,
-    };
-    let cursor = parameters.get("cursor").map(|cursor| {
-        parse_cursor(cursor)
-            .ok_or_else(|| Problem::invalid("`cursor` does not come from a listing"))
-    });
-    let (issuer, after) = cursor.transpose()?.unzip();
-    let incarnation = context.client.incarnation().await?;
-    // An empty cursor is the beginning in any cluster.
-    if issuer != Some(incarnation) && after.as_ref().is_some_and(|key| !key.is_empty()) {
-        let detail = "`cursor` does not come from this cluster: start again without a cursor";
-        return Err(Problem::invalid(detail));
-    }
+    let number = |text: &Bytes| str::from_utf8(text).ok()?.parse().ok();
+    let limit = parameters.get("limit").map(|it| number(it).ok_or_else(bad_limit)).transpose()?;
+    let cursor = parameters.get("cursor").map(|cursor| &cursor[..]);
     let prefix = parameters.get("prefix").cloned().unwrap_or_default();
-    let (items, more): Page = scan(&context, prefix, after, limit).await?;
-    let last =
-        items.last().filter(|_| more).map(|(key, _)| incarnation.cursor_prefix() + &to_hex(key));
+    let (items, last) = read_page(&context, HTTP, prefix, cursor, limit).await?;
     let items = items.into_iter().map(|(key, value)| {
         let text = String::from_utf8(value.into());
         let (value, base64) = match text {
@@ -143,6 +125,36 @@ pub async fn list(State(context): State<Arc<Context>>, uri: Uri) -> HandlerResul
     let listing = Listing { items: items.collect(), cursor: last };
     let json = HeaderValue::from_static("application/json");
     Ok(([(header::CONTENT_TYPE, json)], json_line(&listing)).into_response())
+}
+
+/// Reads the page after a cursor. Also returns the cursor for the next page, if there is one.
+pub async fn read_page(
+    context: &Context,
+    interface: GatewayInterface,
+    prefix: Bytes,
+    cursor: Option<&[u8]>,
+    limit: Option<u64>,
+) -> Result<(Vec<(Bytes, Bytes)>, Option<String>), Problem> {
+    let limit @ 1..=MAX_SCAN = limit.unwrap_or(PAGE) else { return Err(bad_limit()) };
+    let cursor = cursor.map(|cursor| {
+        parse_cursor(cursor)
+            .ok_or_else(|| Problem::invalid("`cursor` does not come from a listing"))
+    });
+    let (issuer, after) = cursor.transpose()?.unzip();
+    let incarnation = context.client.incarnation().await?;
+    // An empty cursor is the beginning in any cluster.
+    if issuer != Some(incarnation) && after.as_ref().is_some_and(|key| !key.is_empty()) {
+        let detail = "`cursor` does not come from this cluster: start again without a cursor";
+        return Err(Problem::invalid(detail));
+    }
+    let (items, more): Page = scan(context, interface, prefix, after, limit).await?;
+    let last =
+        items.last().filter(|_| more).map(|(key, _)| incarnation.cursor_prefix() + &to_hex(key));
+    Ok((items, last))
+}
+
+fn bad_limit() -> Problem {
+    Problem::invalid(format!("use a `limit` from 1 to {MAX_SCAN}"))
 }
 
 fn parse_cursor(text: &[u8]) -> Option<(Incarnation, Bytes)> {

@@ -53,7 +53,10 @@ fn serve_with(limits: ClientLimits, access: Access) -> Served {
             turns: WriteTurns::new(limits),
             own,
         };
-        (address, Gateway::start(Listeners { http: Some(listener), tcp: None }, context))
+        (
+            address,
+            Gateway::start(Listeners { http: Some(listener), grpc: None, tcp: None }, context),
+        )
     });
     Served { address, _gateway: gateway, _runtime: runtime }
 }

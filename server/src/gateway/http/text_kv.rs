@@ -2,7 +2,7 @@
 //! as a form. Bytes that are not UTF-8 become U+FFFD: use the conventional interface for binary
 //! data.
 
-use super::operations::{Page, read, scan, write};
+use super::operations::{HTTP, Page, read, scan, write};
 use super::problem::{HandlerResult, Problem, json_line};
 use super::request::{Parameters, idempotency_key, key, refuse_options};
 use crate::client::Consistency;
@@ -66,7 +66,7 @@ fn written(key: &Bytes, version: u64) -> Response {
 /// rest, it breaks off the reply, so that the client notices.
 pub async fn read_all(State(context): State<Arc<Context>>, uri: Uri) -> HandlerResult {
     Parameters::of_query(&uri, &[])?;
-    let first = scan(&context, Bytes::new(), None, MAX_SCAN).await?;
+    let first = scan(&context, HTTP, Bytes::new(), None, MAX_SCAN).await?;
     // The first part of the array begins with `[`, each further pair with a comma.
     let parts = stream::try_unfold((Some(first), "["), move |(page, separator)| {
         let context = context.clone();
@@ -75,7 +75,7 @@ pub async fn read_all(State(context): State<Arc<Context>>, uri: Uri) -> HandlerR
             let (text, separator) = part(&items, separator, more);
             let last = items.into_iter().next_back().map(|(key, _)| key);
             let next: Option<Page> = match more {
-                true => Some(scan(&context, Bytes::new(), last, MAX_SCAN).await?),
+                true => Some(scan(&context, HTTP, Bytes::new(), last, MAX_SCAN).await?),
                 false => None,
             };
             Ok(Some((text, (next, separator))))
@@ -109,7 +109,7 @@ pub async fn read_one(
     headers: HeaderMap,
 ) -> HandlerResult {
     let (key, _) = key(&uri, "/read/", &[])?;
-    let (found, validators) = read(&context, key.clone(), Consistency::Linearizable).await?;
+    let (found, validators) = read(&context, HTTP, key.clone(), Consistency::Linearizable).await?;
     if validators.is_unmodified(&headers)? {
         return Ok((StatusCode::NOT_MODIFIED, validators.headers()).into_response());
     }
@@ -144,7 +144,7 @@ pub async fn set(
 ) -> HandlerResult {
     refuse_options(&uri)?;
     let ((key, value), token) = (pair(&body)?, idempotency_key(&headers)?);
-    let after = write(&context, TxnOp::new(key.clone(), OpKind::set(value)), token).await?;
+    let after = write(&context, HTTP, TxnOp::new(key.clone(), OpKind::set(value)), token).await?;
     Ok(written(&key, after.version))
 }
 
@@ -158,10 +158,11 @@ pub async fn update(
     refuse_options(&uri)?;
     let ((key, value), token) = (pair(&body)?, idempotency_key(&headers)?);
     let op = TxnOp::new(key.clone(), OpKind::set(value)).only_if(Precondition::Present);
-    let after = write(&context, op, token).await.map_err(|problem| match problem.outcome {
-        "condition_failed" => Problem::not_found("not executed: the key does not exist"),
-        _ => problem,
-    })?;
+    let after =
+        write(&context, HTTP, op, token).await.map_err(|problem| match problem.outcome {
+            "condition_failed" => Problem::not_found("not executed: the key does not exist"),
+            _ => problem,
+        })?;
     Ok(written(&key, after.version))
 }
 
@@ -178,7 +179,7 @@ pub async fn delete(
         return Err(Problem::wrong_method("GET", detail));
     }
     let ((key, _), token) = (key(&uri, "/delete/", &[])?, idempotency_key(&headers)?);
-    write(&context, TxnOp::new(key.clone(), OpKind::Delete), token).await?;
+    write(&context, HTTP, TxnOp::new(key.clone(), OpKind::Delete), token).await?;
     Ok(written(&key, 0))
 }
 

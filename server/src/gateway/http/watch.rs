@@ -15,6 +15,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, StatusCode, Uri, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
+use bytes::Bytes;
 use futures::future::ready;
 use futures::stream::{self, StreamExt};
 use serde::Serialize;
@@ -31,11 +32,38 @@ pub const PATHS: [&str; 3] = ["/v1/watch", "/v1/watch/", "/v1/watch/{*prefix}"];
 const MAX_WATCHERS: usize = 32;
 /// Without changes, a watcher gets its cursor this often. An old cursor would soon be compacted,
 /// because other keys change, too.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+pub const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// One permit for each watcher of a node, over HTTP or gRPC.
+#[derive(Clone)]
+pub struct WatchSeats(Arc<Semaphore>);
+
+impl Default for WatchSeats {
+    fn default() -> WatchSeats {
+        WatchSeats(Arc::new(Semaphore::new(MAX_WATCHERS)))
+    }
+}
+
+impl WatchSeats {
+    /// Starts a watch after the cursor `from`. The watcher keeps the permit.
+    pub async fn open(
+        &self,
+        context: &Context,
+        prefix: Bytes,
+        from: Option<&str>,
+    ) -> Result<(Watch, OwnedSemaphorePermit), Problem> {
+        let from = from.map(str::parse).transpose();
+        let from = from.map_err(|error: InvalidCursor| Problem::invalid(error.to_string()))?;
+        let seat = self.0.clone().try_acquire_owned().map_err(|_| {
+            let detail = format!("this node already has {MAX_WATCHERS} watchers; use another node");
+            Problem::refused(StatusCode::TOO_MANY_REQUESTS, detail)
+        })?;
+        Ok((context.client.watch(prefix, from).await?, seat))
+    }
+}
 
 /// The routes for watchers. Their streams end when the sender of `stopping` is dropped.
-pub fn routes(stopping: watch::Receiver<()>) -> Router<Arc<Context>> {
-    let seats = Arc::new(Semaphore::new(MAX_WATCHERS));
+pub fn routes(seats: WatchSeats, stopping: watch::Receiver<()>) -> Router<Arc<Context>> {
     let handler = get(move |State(context): State<Arc<Context>>, uri: Uri, headers: HeaderMap| {
         start(context, uri, headers, seats.clone(), stopping.clone())
     });
@@ -47,27 +75,18 @@ async fn start(
     context: Arc<Context>,
     uri: Uri,
     headers: HeaderMap,
-    seats: Arc<Semaphore>,
+    seats: WatchSeats,
     mut stopping: watch::Receiver<()>,
 ) -> HandlerResult {
     let (prefix, parameters) = optional_key(&uri, "/v1/watch/", &["from", "limit"])?;
     let parameter = |name| parameters.get(name).map(|value| String::from_utf8_lossy(value));
     // A browser that connects again repeats the URL, so the header is newer than `from`.
     let last = single(&headers, HeaderName::from_static("last-event-id"))?.map(Into::into);
-    let from = last.or(parameter("from")).map(|cursor| cursor.parse()).transpose();
-    let from = from.map_err(|error: InvalidCursor| Problem::invalid(error.to_string()))?;
+    let from = last.or(parameter("from"));
     let remaining = parameter("limit").map_or(Ok(u64::MAX), |limit| limit.parse());
     let remaining = remaining.map_err(|_| Problem::invalid("use a number as `limit`"))?;
     let prefix = prefix.unwrap_or_default();
-    let seat = seats.try_acquire_owned().map_err(|_| {
-        let detail = format!("this node already has {MAX_WATCHERS} watchers; use another node");
-        Problem::refused(StatusCode::TOO_MANY_REQUESTS, detail)
-    })?;
-    let watch = context.client.watch(prefix, from).await.map_err(|error| match error {
-        WatchError::Compacted { .. } => Problem::refused(StatusCode::GONE, error.to_string()),
-        WatchError::ForeignCursor => Problem::invalid(error.to_string()),
-        WatchError::Client(error) => error.into(),
-    })?;
+    let (watch, seat) = seats.open(&context, prefix, from.as_deref()).await?;
     let first = progress(watch.cursor());
     let later = stream::unfold(HttpWatcher { watch, remaining, _seat: seat }, HttpWatcher::next);
     let events = stream::once(ready(first)).chain(later).map(Ok::<String, Infallible>);
