@@ -8,6 +8,10 @@ mod cluster;
 mod compat;
 mod config_files;
 mod dashboard;
+#[cfg(feature = "grpc")]
+mod grpc;
+#[cfg(feature = "grpc")]
+mod grpc_client;
 mod handover;
 mod health;
 mod hosts;

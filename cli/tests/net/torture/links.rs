@@ -19,8 +19,8 @@ const NAMES: &str = "/run/netns";
 const UNUSED_CARD: &str = "02:00:00:00:00:01";
 /// The address of the bridge, from which the clients connect.
 const BRIDGE: &str = "10.77.0.254";
-/// The ports of each node: for its peers, HTTP, Redis and memcached.
-const PORTS: [u16; 4] = [7000, 8000, 6379, 11211];
+/// The ports of each node: for its peers, HTTP, Redis, memcached and gRPC.
+const PORTS: [u16; 5] = [7000, 8000, 6379, 11211, 7001];
 
 pub struct Links {
     names: Vec<String>,
@@ -69,8 +69,8 @@ impl Links {
         format!("02:00:00:00:01:{:02x}", self.number(name))
     }
 
-    /// The addresses of a node: for its peers, HTTP, Redis and memcached.
-    pub fn sockets(&self, name: &str) -> [String; 4] {
+    /// The addresses of a node: for its peers, HTTP, Redis, memcached and gRPC.
+    pub fn sockets(&self, name: &str) -> [String; 5] {
         PORTS.map(|port| format!("{}:{port}", self.address(name)))
     }
 

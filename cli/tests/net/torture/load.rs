@@ -3,6 +3,8 @@
 use super::plan::{ROUND, SHARDS};
 use super::shared_keys::{self, ClientInterface};
 use super::text_client::{TextClient, TextProtocol};
+#[cfg(feature = "grpc")]
+use crate::grpc_client::GrpcClient;
 use crate::http_client::HttpClient;
 use crate::recorder::{self, KvBackend, OperationError, Recorder, RecordingClient};
 use bytes::Bytes;
@@ -66,11 +68,13 @@ pub struct Endpoints {
     pub native: Vec<String>,
     /// For HTTP, as `host:port`.
     pub http: Vec<String>,
+    #[cfg(feature = "grpc")]
+    pub grpc: Vec<String>,
     pub redis: Vec<String>,
     pub memcached: Vec<String>,
 }
 
-/// The token for HTTP and Redis.
+/// The token for HTTP, gRPC and Redis.
 pub const TOKEN: &str = "token-of-the-torture-test";
 
 /// The default options of a client, with the shared secret of the nodes. The token is also the
@@ -84,6 +88,8 @@ pub enum ClusterBackend {
     /// Through the public client.
     Native(client::Client),
     Http(HttpClient),
+    #[cfg(feature = "grpc")]
+    Grpc(GrpcClient),
     Text(TextClient),
 }
 
@@ -120,6 +126,11 @@ impl ClusterBackend {
                 let nodes = shuffled(endpoints.http);
                 ClusterBackend::Http(HttpClient::new(nodes, Some(TOKEN), OPERATION_TIMEOUT))
             }
+            #[cfg(feature = "grpc")]
+            ClientInterface::Grpc => {
+                let client = GrpcClient::new(shuffled(endpoints.grpc), OPERATION_TIMEOUT);
+                ClusterBackend::Grpc(client.with("authorization", &format!("Bearer {TOKEN}")))
+            }
             ClientInterface::Redis => {
                 text(TextProtocol::Redis { password: TOKEN }, shuffled(endpoints.redis))
             }
@@ -130,9 +141,8 @@ impl ClusterBackend {
     }
 
     pub async fn close(self) {
-        match self {
-            ClusterBackend::Native(client) => client.close().await,
-            ClusterBackend::Http(_) | ClusterBackend::Text(_) => {}
+        if let ClusterBackend::Native(client) = self {
+            client.close().await;
         }
     }
 }
@@ -179,6 +189,8 @@ impl KvBackend for ClusterBackend {
         let reply = match self {
             ClusterBackend::Native(client) => execute(client, call).await.map_err(classify)?,
             ClusterBackend::Http(client) => client.call(&call).await?,
+            #[cfg(feature = "grpc")]
+            ClusterBackend::Grpc(client) => client.call(&call).await?,
             ClusterBackend::Text(client) => client.call(&call).await?,
         };
         Ok(match reply {
@@ -243,7 +255,8 @@ impl Progress {
     }
 }
 
-/// Runs a client until [`Progress::stop`]. Of the busy clients and readers, every third uses HTTP.
+/// Runs a client until [`Progress::stop`]. Of the busy clients and readers, every third uses HTTP,
+/// and every sixth gRPC.
 pub async fn run_client(
     number: usize,
     seed: u64,
@@ -255,6 +268,8 @@ pub async fn run_client(
     let interface = match progress.kind {
         ClientKind::Sharing(interface) => interface,
         _ if number.is_multiple_of(3) => ClientInterface::Http,
+        #[cfg(feature = "grpc")]
+        _ if number % 6 == 1 => ClientInterface::Grpc,
         _ => ClientInterface::Native,
     };
     let cluster = ClusterBackend::open(interface, endpoints, &mut rng).await;
@@ -283,7 +298,7 @@ pub async fn run_client(
         if counts && result.is_ok() {
             progress.done.fetch_add(1, Relaxed);
         }
-        remember(&mut known, call, result, interface == ClientInterface::Http);
+        remember(&mut known, call, result, interface.is_like_http());
         tokio::time::sleep(pause).await;
     }
     client.into_backend().close().await;

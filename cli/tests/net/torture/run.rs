@@ -14,7 +14,9 @@ use super::{append_check, expiry_check};
 use crate::recorder::{Recorder, RecordingClient, find_violation};
 use crate::sandbox::{Sandbox, TIMEOUT};
 use server::client::{Client, ClientError};
-use server::{ClusterConfig, Engine, NodeRole, ServiceStatus, Status, StorageConfig, processes};
+use server::{
+    ClusterConfig, Engine, GrpcConfig, NodeRole, ServiceStatus, Status, StorageConfig, processes,
+};
 use shardlab::shardmaster::GroupId;
 use sim::history::{Call, History, Outcome};
 use std::fs;
@@ -23,11 +25,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Each of these clients must complete operations before and after the faults.
-const CLIENTS: [(ClientKind, usize); 6] = [
+const CLIENTS: &[(ClientKind, usize)] = &[
     (ClientKind::Busy, 10),
     (ClientKind::Reader, 4),
     (ClientKind::Sharing(ClientInterface::Native), 1),
     (ClientKind::Sharing(ClientInterface::Http), 1),
+    #[cfg(feature = "grpc")]
+    (ClientKind::Sharing(ClientInterface::Grpc), 1),
     (ClientKind::Sharing(ClientInterface::Redis), 3),
     (ClientKind::Sharing(ClientInterface::Memcached), 2),
 ];
@@ -114,11 +118,15 @@ async fn faults_and_load(root: &Path, torture: &Torture, recorder: &Recorder) {
     let links =
         torture.links.then(|| Links::create(&names).expect("the machine supports namespaces"));
     let config = write_config(root, &names, links.as_ref(), torture.on_disk);
+    #[cfg(feature = "grpc")]
+    let (_, grpc) = ClusterConfig::load_with_grpc(&config).unwrap();
     let nodes = Nodes::start(config, torture.bug.clone(), links);
     let all = nodes.config.nodes.values();
     let endpoints = Endpoints {
         native: all.clone().map(|node| node.address.clone()).collect(),
         http: all.clone().flat_map(|node| node.http.clone()).collect(),
+        #[cfg(feature = "grpc")]
+        grpc: grpc.nodes.into_values().collect(),
         redis: all.clone().flat_map(|node| node.protocols.redis.clone()).collect(),
         memcached: all.flat_map(|node| node.protocols.memcached.clone()).collect(),
     };
@@ -199,11 +207,12 @@ fn write_config(root: &Path, names: &[String], links: Option<&Links>, on_disk: b
         let (cache, buffer) = ("32 KiB".parse().ok(), "256 KiB".parse().ok());
         config.storage = StorageConfig { engine: Some(Engine::Disk), memory: None, cache, buffer };
     }
-    let ports = processes::free_ports(4 * names.len()).unwrap();
-    for (nth, (name, ports)) in names.iter().zip(ports.chunks(4)).enumerate() {
-        let [address, http, redis, memcached] = match links {
+    let mut grpc = GrpcConfig::default();
+    let ports = processes::free_ports(5 * names.len()).unwrap();
+    for (nth, (name, ports)) in names.iter().zip(ports.chunks(5)).enumerate() {
+        let [address, http, redis, memcached, grpc_address] = match links {
             Some(links) => links.sockets(name),
-            None => [0, 1, 2, 3].map(|which| format!("127.0.0.1:{}", ports[which])),
+            None => [0, 1, 2, 3, 4].map(|which| format!("127.0.0.1:{}", ports[which])),
         };
         // The spares are the last servers of the controller and of each group.
         let is_spare = nth % (SERVERS + SPARES) >= SERVERS;
@@ -212,9 +221,10 @@ fn write_config(root: &Path, names: &[String], links: Option<&Links>, on_disk: b
         added.http = Some(http);
         added.protocols.redis = Some(redis);
         added.protocols.memcached = Some(memcached);
+        grpc.nodes.extend(cfg!(feature = "grpc").then(|| (name.clone(), grpc_address)));
     }
     let file = dir.join("cluster.toml");
-    config.save(&file).unwrap();
+    config.save_with_grpc(&file, &grpc).unwrap();
     file
 }
 

@@ -20,8 +20,17 @@ pub const LEASE_TTL: Duration = Duration::from_millis(400);
 pub enum ClientInterface {
     Native,
     Http,
+    #[cfg(feature = "grpc")]
+    Grpc,
     Redis,
     Memcached,
+}
+
+impl ClientInterface {
+    /// Whether the interface has only operations on one key, which cannot compare values.
+    pub fn is_like_http(self) -> bool {
+        !matches!(self, Self::Native | Self::Redis | Self::Memcached)
+    }
 }
 
 pub fn is_lease(key: &Bytes) -> bool {
@@ -59,7 +68,7 @@ pub fn draw(rng: &mut Rng, interface: ClientInterface, round: u32, word: Bytes) 
     let incr = |key| TxnOp::new(key, OpKind::Incr(1));
     let with_ttl = set(0, Ttl::Millis(LEASE_TTL.as_millis() as u64));
     let ops = match (interface, chance) {
-        (ClientInterface::Http, _) => {
+        _ if interface.is_like_http() => {
             return match chance {
                 0..50 => Call::Get { key: any },
                 50..65 => Call::Put { key: text, value: word },
