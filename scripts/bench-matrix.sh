@@ -7,16 +7,42 @@
 #
 #   SHARDLAB   the program to measure; by default the script builds it with `--profile dist`
 #   ENGINE     memory or disk (disk)
+#   CLIENTS    shell, python or both ("shell python"); python needs `--features grpc`
+#   PYTHON     a Python that has clients/python; by default the script installs it temporarily
 #   DATA       a directory on the disk to measure (target)
 #
-# Each shard has a group of its own. A worker is a `shardlab kv shell`, and its time includes its
-# start. The figures in parentheses were published for a similar store on a laptop from 2018.
+# Each shard has a group of its own. A worker is a `shardlab kv shell` or a Python process, and its
+# time includes its start. The figures in parentheses were published for a similar
+# store on a laptop from 2018.
 set -euo pipefail
 export LC_ALL=C
 
 [ $# -eq 0 ] || { sed -n '2,/^set /s/^# \?//p' "$0"; exit 2; }
 source "$(dirname "$0")/bench-common.sh"
-: "${ENGINE:=disk}"
+: "${ENGINE:=disk}" "${CLIENTS:=shell python}"
+options=(--engine "$ENGINE")
+for client in $CLIENTS; do
+  case $client in
+    shell) ;;
+    python)
+      options+=(--grpc)
+      if [ -z "${PYTHON:-}" ]; then
+        python3 -m venv "$dir/python"
+        PYTHON=$dir/python/bin/python
+        "$PYTHON" -m pip install --quiet --disable-pip-version-check "$root/clients/python"
+      fi ;;
+    *) fail "CLIENTS has \`$client\`: use shell or python" ;;
+  esac
+done
+
+# Executes the commands on the standard input with $client.
+run_worker() {
+  case $client in
+    shell) "$SHARDLAB" kv shell ;;
+    python)
+      "$PYTHON" "$root/scripts/bench_worker.py" "$(sed -n 's/^gRPC clients: //p' "$dir/up.log")" ;;
+  esac
+}
 
 # Prints the commands of a worker. Workers share 100 keys.
 commands() {
@@ -34,7 +60,7 @@ time_workers() {
   local start=$EPOCHREALTIME workers=()
   for worker in $(seq "$1"); do
     # An absent key is an error of the shell, and the only expected one.
-    commands "$worker" | { "$SHARDLAB" kv shell 2> "$dir/errors-$worker" > /dev/null || true; } &
+    commands "$worker" | { run_worker 2> "$dir/errors-$worker" > /dev/null || true; } &
     workers+=($!)
   done
   wait "${workers[@]}"
@@ -42,16 +68,18 @@ time_workers() {
   ! grep -hv 'is absent' "$dir"/errors-* >&2 || fail "operations have failed"
 }
 
-printf '%-18s %18s %18s %18s\n' "shards x replicas" "1 worker" "3 workers" "5 workers"
+printf '%-18s %-7s %18s %18s %18s\n' "shards x replicas" client "1 worker" "3 workers" "5 workers"
 while read -r shards replicas published; do
-  start_cluster --groups "$shards" --shards "$shards" --replicas "$replicas" --engine "$ENGINE"
+  start_cluster --groups "$shards" --shards "$shards" --replicas "$replicas" "${options[@]}"
   read -ra published <<< "$published"
-  row=()
-  for column in 0 1 2; do
-    seconds=$(time_workers $((2 * column + 1)))
-    row+=("$seconds s (${published[column]} s)")
+  for client in $CLIENTS; do
+    row=()
+    for column in 0 1 2; do
+      seconds=$(time_workers $((2 * column + 1)))
+      row+=("$seconds s (${published[column]} s)")
+    done
+    printf '%-18s %-7s %18s %18s %18s\n' "$shards x $replicas" "$client" "${row[@]}"
   done
-  printf '%-18s %18s %18s %18s\n' "$shards x $replicas" "${row[@]}"
   stop_cluster
 done <<'END'
 5 5 116 269 443
@@ -75,8 +103,12 @@ awk -v expected="$dir/expected" -v absent="$dir/absent" '
       else { print "get", "none" n; print "none" n > absent }
     }
   }' > "$dir/sanity"
-start_cluster --groups 3 --shards 3 --engine "$ENGINE"
-"$SHARDLAB" kv shell < "$dir/sanity" > "$dir/replies" 2> "$dir/errors" || true
-cmp "$dir/expected" "$dir/replies" || fail "replies differ from the map"
-sed 's/.*`\(.*\)` is absent.*/\1/' "$dir/errors" | cmp "$dir/absent" - || fail "other keys are absent"
-echo "sanity run: all $(wc -l < "$dir/sanity") operations agree with the map"
+for client in $CLIENTS; do
+  start_cluster --groups 3 --shards 3 "${options[@]}"
+  run_worker < "$dir/sanity" > "$dir/replies" 2> "$dir/errors" || true
+  cmp "$dir/expected" "$dir/replies" || fail "replies differ from the map"
+  sed 's/.*`\(.*\)` is absent.*/\1/' "$dir/errors" | cmp "$dir/absent" - ||
+    fail "other keys are absent"
+  echo "sanity run, $client: all $(wc -l < "$dir/sanity") operations agree with the map"
+  stop_cluster
+done

@@ -1,5 +1,6 @@
 //! The load: clients in a closed loop, with the same operations for both clusters.
 
+use crate::grpc::GrpcConnection;
 use crate::http::{Api, Connection, Reply};
 use bytes::Bytes;
 use etcd_client::KvClient;
@@ -26,6 +27,8 @@ pub enum Store {
     Etcd(Vec<KvClient>),
     /// shardlab, whose client finds the leader itself.
     Shardlab(Arc<Client>),
+    /// shardlab, with these connections to the leader of its group.
+    Grpc(Vec<GrpcConnection>),
     /// The HTTP server at this address. Each client has its own connection.
     Http(Api, String),
 }
@@ -83,6 +86,7 @@ impl Measurements {
 enum LoadClient {
     Etcd(Box<KvClient>),
     Shardlab(Arc<Client>),
+    Grpc(Box<GrpcConnection>),
     Http(Api, Connection),
 }
 
@@ -100,6 +104,7 @@ impl LoadClient {
         match self {
             LoadClient::Etcd(etcd) => _ = etcd.put(key, value.to_vec(), None).await?,
             LoadClient::Shardlab(ours) => _ = ours.put(key, value.clone()).await?,
+            LoadClient::Grpc(ours) => _ = ours.put(key, value.clone()).await?,
             LoadClient::Http(api, connection) => connection.put(*api, &key, value).await?,
         }
         Ok(())
@@ -112,6 +117,7 @@ impl LoadClient {
                 etcd.get(key, None).await?.kvs().first().map(|pair| pair.value().len())
             }
             LoadClient::Shardlab(ours) => ours.get(key).await?.map(|value| value.len()),
+            LoadClient::Grpc(ours) => ours.get(key).await?.value.map(|value| value.len()),
             LoadClient::Http(api, connection) => Some(connection.get(*api, &key).await?.len()),
         })
     }
@@ -127,6 +133,9 @@ impl Store {
                     LoadClient::Etcd(all[number as usize % all.len()].clone().into())
                 }
                 Store::Shardlab(client) => LoadClient::Shardlab(client.clone()),
+                Store::Grpc(all) => {
+                    LoadClient::Grpc(all[number as usize % all.len()].clone().into())
+                }
                 Store::Http(api, address) => {
                     LoadClient::Http(*api, Connection::open(address).await?)
                 }

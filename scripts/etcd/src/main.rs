@@ -9,6 +9,7 @@
 
 mod disk;
 mod etcd;
+mod grpc;
 mod http;
 mod load;
 mod ours;
@@ -72,6 +73,12 @@ struct Args {
     /// dashboard.
     #[arg(long)]
     http: bool,
+    /// Measure shardlab over gRPC, with the same library and number of connections as etcd.
+    #[arg(long, conflicts_with = "http")]
+    grpc: bool,
+    /// With --grpc, give each put of shardlab a request id. etcd has no such ids.
+    #[arg(long, requires = "grpc")]
+    request_ids: bool,
     /// Run shardlab with the disk engine and this much memory for each server, such as 512MiB.
     #[arg(long, value_name = "SIZE")]
     memory: Option<String>,
@@ -85,6 +92,8 @@ struct Args {
 struct Clusters {
     etcd: Etcd,
     ours: Shardlab,
+    /// The number of connections for gRPC.
+    connections: usize,
 }
 
 /// A cluster, and how the clients use it.
@@ -93,6 +102,7 @@ enum Interface {
     EtcdGrpc,
     EtcdJson,
     Native,
+    Grpc { sends_ids: bool },
     Http,
     HttpWithDashboard,
 }
@@ -104,6 +114,7 @@ impl Interface {
             Interface::EtcdGrpc => "etcd gRPC",
             Interface::EtcdJson => "etcd JSON",
             Interface::Native => "native",
+            Interface::Grpc { .. } => "gRPC",
             Interface::Http => "HTTP",
             Interface::HttpWithDashboard => "dashboard",
         }
@@ -134,6 +145,10 @@ impl Args {
         use Interface::*;
         if self.http {
             &[[EtcdJson, Http], [Native, Http], [Http, HttpWithDashboard]]
+        } else if self.request_ids {
+            &[[EtcdGrpc, Grpc { sends_ids: true }]]
+        } else if self.grpc {
+            &[[EtcdGrpc, Grpc { sends_ids: false }]]
         } else {
             &[[EtcdGrpc, Native]]
         }
@@ -177,8 +192,8 @@ async fn compare(args: &Args) -> Reply<()> {
     let etcd =
         Etcd::start(&args.etcd, &etcd_dir, args.etcd_connections as usize, START_TIMEOUT).await?;
     let (program, clients) = ((&*args.shardlab, args.memory.as_deref()), args.clients as usize);
-    let ours = Shardlab::start(program, &our_dir, clients, START_TIMEOUT).await?;
-    let mut both = Clusters { etcd, ours };
+    let ours = Shardlab::start(program, &our_dir, clients, args.grpc, START_TIMEOUT).await?;
+    let mut both = Clusters { etcd, ours, connections: args.etcd_connections as usize };
     let failed = |cluster: &str, why| format!("cannot write the initial keys to {cluster}: {why}");
     both.etcd.store.fill(load).await.map_err(|why| failed("etcd", why))?;
     both.ours.store.fill(load).await.map_err(|why| failed("shardlab", why))?;
@@ -223,9 +238,14 @@ impl Clusters {
         round: u64,
         side: &mut Side,
     ) -> Reply<()> {
+        let grpc;
         let (store, members) = match interface {
             Interface::EtcdGrpc => (&self.etcd.store, &self.etcd.members),
             Interface::EtcdJson => (&self.etcd.http, &self.etcd.members),
+            Interface::Grpc { sends_ids } => {
+                grpc = self.ours.grpc(self.connections, sends_ids).await?;
+                (&grpc, &self.ours.members)
+            }
             Interface::Native => (&self.ours.store, &self.ours.members),
             Interface::Http | Interface::HttpWithDashboard => (&self.ours.http, &self.ours.members),
         };

@@ -1,12 +1,13 @@
 //! A shardlab cluster: one replica group of three servers and a controller of one server. This is
 //! the smallest cluster with three replicas.
 
-use crate::http::Api;
+use crate::grpc::GrpcConnection;
+use crate::http::{Api, Reply};
 use crate::load::Store;
 use crate::processes::Processes;
 use server::client::{Client, ClientOptions};
 use server::processes::free_ports;
-use server::{ClusterConfig, NodeRole};
+use server::{ClusterConfig, GrpcConfig, NodeRole};
 use shardlab::shardmaster::{ConfigNum, GroupId};
 use std::path::Path;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ pub struct Shardlab {
     pub http: Store,
     /// The address of this interface.
     pub http_address: String,
+    grpc: GrpcConfig,
     client: Arc<Client>,
 }
 
@@ -44,11 +46,12 @@ impl Shardlab {
         (program, memory): (&Path, Option<&str>),
         dir: &Path,
         clients: usize,
+        serves_grpc: bool,
         timeout: Duration,
     ) -> Result<Shardlab, String> {
         let mut config = ClusterConfig::new(1);
         config.storage.memory = memory.map(str::parse).transpose()?;
-        let ports = free_ports(NODES.len() + 1).map_err(|why| why.to_string())?;
+        let ports = free_ports(2 * NODES.len() + 1).map_err(|why| why.to_string())?;
         for (name, port) in NODES.iter().zip(&ports) {
             config.add_named(name, &format!("127.0.0.1:{port}"), dir.join(name), false)?;
         }
@@ -56,7 +59,14 @@ impl Shardlab {
         let gateway = config.nodes.values_mut().find(|node| node.name == NODES[1]);
         gateway.expect("the node was added").http = Some(http_address.clone());
         let file = dir.join("cluster.toml");
-        config.save(&file).map_err(|why| format!("cannot write `{}`: {why}", file.display()))?;
+        let mut grpc = GrpcConfig::default();
+        if serves_grpc {
+            let addresses = ports[NODES.len() + 1..].iter().map(|port| format!("127.0.0.1:{port}"));
+            grpc.nodes.extend(NODES.map(String::from).into_iter().zip(addresses));
+        }
+        config
+            .save_with_grpc(&file, &grpc)
+            .map_err(|why| format!("cannot write `{}`: {why}", file.display()))?;
         let mut members = Processes::new(dir);
         for name in NODES {
             let file = file.display().to_string();
@@ -76,7 +86,28 @@ impl Shardlab {
             }
         };
         let http = Store::Http(Api::Shardlab, http_address.clone());
-        Ok(Shardlab { members, store: Store::Shardlab(client.clone()), http, http_address, client })
+        Ok(Shardlab {
+            members,
+            store: Store::Shardlab(client.clone()),
+            http,
+            http_address,
+            grpc,
+            client,
+        })
+    }
+
+    /// Opens connections for gRPC to the leader of the group, as the clients of etcd do.
+    pub async fn grpc(&self, connections: usize, sends_ids: bool) -> Reply<Store> {
+        let mut nodes = self.client.statuses(STATUS_TIMEOUT).await.into_iter();
+        let leader = nodes.find(|(node, status)| {
+            node.role != NodeRole::Controller && status.as_ref().is_some_and(|it| it.is_leader)
+        });
+        let address = &self.grpc.nodes[&leader.ok_or("the group has no leader")?.0.name];
+        let mut all = Vec::new();
+        for _ in 0..connections {
+            all.push(GrpcConnection::open(address, sends_ids).await?);
+        }
+        Ok(Store::Grpc(all))
     }
 
     /// The disk counters that the servers of the group report.
