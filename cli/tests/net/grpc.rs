@@ -106,10 +106,10 @@ fn grpcurl_finds_and_calls_the_services_of_every_node() {
         |json: &str, method| grpcurl(&sandbox, "m1", &format!("-plaintext -d {json}"), method);
     assert_has(&grpcurl(&sandbox, "g1-1", "-plaintext", "list"), "shardlab.v1.Kv\n");
     let put = call(r#"{"key":"aw==","value":"dg=="}"#, "shardlab.v1.Kv/Put");
-    let tag = put.lines().find(|line| line.contains("tag")).expect(&put);
+    assert_has(&put, r#""version": "1""#);
     assert_eq!(get(port + 12, "/v1/kv/k").unwrap(), "v");
     for (json, method, expected) in [
-        (r#"{"key":"aw=="}"#, GET, tag),
+        (r#"{"key":"aw=="}"#, GET, r#""value": "dg==""#),
         ("{}", "shardlab.v1.Kv/Scan", r#""value": "dg==""#),
         (r#"{"limit":0}"#, "shardlab.v1.Kv/Scan", "use a `limit` from 1 to 1024"),
         (r#"{"ttl_millis":0}"#, "shardlab.v1.Kv/Put", "use a `ttl_millis` from 1"),

@@ -66,6 +66,16 @@ impl Client {
         Ok((ReadResult { value, version, index: position.index, age }, revision))
     }
 
+    /// Reads a key at the leader, which takes the fewest messages. `None` if the key is absent.
+    #[cfg(feature = "grpc")]
+    pub(crate) async fn read_with_info(
+        &self,
+        key: Bytes,
+    ) -> Result<Option<(Bytes, kvapi::KeyInfo)>, ClientError> {
+        let result = self.operate(TxnOp::get(key)).await?;
+        Ok(result.value.zip(result.before))
+    }
+
     /// The next keys of a long scan, and whether there are more. Unlike repeated calls of
     /// [`Client::scan_after`], this fetches each key once. A page is often shorter than `limit`.
     ///

@@ -56,7 +56,7 @@ impl Client {
         Ok(before.map_or(0, |before| before.version) + 1)
     }
 
-    async fn operate(&self, op: TxnOp) -> Result<OpResult, ClientError> {
+    pub(super) async fn operate(&self, op: TxnOp) -> Result<OpResult, ClientError> {
         match self.transact(op.into()).await? {
             TxnReply::Committed(mut results) => results.pop().ok_or(Failure::Unknown.into()),
             TxnReply::Aborted => Err(Failure::Unknown.into()),

@@ -4,6 +4,7 @@
 //! system call. With a task for each call, each reply would wake the connection separately.
 
 use super::GrpcServer;
+use super::cork::CorkedStream;
 use crate::gateway::http::short_reply;
 use crate::gateway::stream::ByteStream;
 use axum::body::Body;
@@ -72,7 +73,7 @@ async fn greet(stream: &mut BufReader<Box<dyn ByteStream>>) -> io::Result<bool> 
 async fn run_calls(
     server: Arc<GrpcServer>,
     stream: BufReader<Box<dyn ByteStream>>,
-) -> hyper::Result<()> {
+) -> io::Result<()> {
     let (limits, mut stopping) = (server.limits, server.stopping.clone());
     let service = service_fn(move |request: Request<Incoming>| {
         let server = server.clone();
@@ -87,12 +88,16 @@ async fn run_calls(
     http.max_concurrent_streams(MAX_STREAMS).max_header_list_size(MAX_METADATA);
     http.timer(TokioTimer::new()).auto_date_header(false);
     http.keep_alive_interval(limits.idle).keep_alive_timeout(limits.unread);
+    let (stream, output) = CorkedStream::pair(stream);
     let mut connection = pin!(http.serve_connection(TokioIo::new(stream), service));
     let (mut stopped, mut idle) = (pin!(stopping.changed()), pin!(sleep(limits.idle)));
     let mut is_closing = false;
     poll_fn(|task| {
-        if let Poll::Ready(result) = connection.poll_unpin(task) {
-            return Poll::Ready(result);
+        let ended = connection.poll_unpin(task).map_err(io::Error::other);
+        // If the socket is full, it wakes this task later.
+        let _ = output.poll_send(task)?;
+        if ended.is_ready() {
+            return ended;
         }
         while let Poll::Ready(Some(call)) = arrivals.poll_next_unpin(task) {
             calls.push(call);

@@ -6,7 +6,7 @@ use super::messages::{
     WriteCondition,
 };
 use super::wire::CallArgument;
-use crate::client::{Consistency, WatchCursor, WatchEvent};
+use crate::client::{WatchCursor, WatchEvent};
 use crate::gateway::Context;
 use crate::gateway::http::operations::{self, GatewayInterface};
 use crate::gateway::http::{PROGRESS_INTERVAL, Problem, WatchSeats, read_page, tag_condition};
@@ -18,7 +18,8 @@ use tokio::time::timeout;
 use tonic::Status;
 
 /// By default, libraries refuse a message of more than 4 MiB.
-const GRPC: GatewayInterface = GatewayInterface { name: "grpc", page_bytes: 2 << 20 };
+const GRPC: GatewayInterface =
+    GatewayInterface { name: "grpc", page_bytes: 2 << 20, tags_writes: false };
 
 impl CallArgument for GetRequest {
     const FIELDS: u32 = 1;
@@ -45,9 +46,9 @@ impl CallArgument for WatchRequest {
 }
 
 pub async fn get(context: &Context, request: GetRequest) -> Result<GetResponse, Problem> {
-    let read = operations::read(context, GRPC, request.key, Consistency::Linearizable).await;
-    Ok(unless_absent(read)?.map_or_else(GetResponse::default, |(found, validators)| GetResponse {
-        value: found.value,
+    let read = operations::read_at_leader(context, GRPC, request.key).await;
+    Ok(unless_absent(read)?.map_or_else(GetResponse::default, |(value, validators)| GetResponse {
+        value: Some(value),
         version: validators.version,
         tag: validators.tag,
     }))
@@ -98,7 +99,7 @@ async fn write(
     let token = (!request_id.is_empty()).then(|| Bytes::from(request_id));
     let op = op.only_if(condition.map_or(Ok(Precondition::Always), precondition)?);
     let written = operations::write(context, GRPC, op, token).await?;
-    Ok(PutResponse { version: written.version, tag: written.tag })
+    Ok(PutResponse { version: written.version })
 }
 
 fn precondition(condition: WriteCondition) -> Result<Precondition, Problem> {

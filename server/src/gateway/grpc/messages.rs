@@ -55,8 +55,6 @@ pub struct PutRequest {
 pub struct PutResponse {
     #[prost(uint64, tag = "1")]
     pub version: u64,
-    #[prost(uint64, tag = "2")]
-    pub tag: u64,
 }
 
 #[derive(Message)]

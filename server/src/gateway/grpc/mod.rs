@@ -1,13 +1,14 @@
 //! gRPC: the service of `proto/shardlab/v1/kv.proto`, and the standard services for health and
 //! reflection. It shares the listener, the access rules, the limits and the operations of HTTP.
 //!
-//! * `connection`: runs the calls of one connection;
+//! * `connection`: runs the calls of one connection; `cork`: combines their replies;
 //! * `wire`: messages, deadlines and status codes in HTTP/2;
 //! * `kv` and `health`: the methods; `messages`: their arguments and results.
 //!
 //! `kv.binpb` is the compiled form of `kv.proto`, for reflection. A test regenerates it.
 
 mod connection;
+mod cork;
 mod health;
 mod kv;
 #[doc(hidden)]
@@ -115,17 +116,20 @@ impl GrpcServer {
             return Ok(response);
         }
         let body = CallBody::read(request, self.limits.body).await?;
+        // The rare methods are boxed, so that their size does not slow down the others.
         Ok(match uri.path() {
             "/shardlab.v1.Kv/Get" => unary(kv::get(context, body.decode()?).await?),
             "/shardlab.v1.Kv/Put" => unary(kv::put(context, body.decode()?).await?),
             "/shardlab.v1.Kv/Append" => unary(kv::append(context, body.decode()?).await?),
             "/shardlab.v1.Kv/Delete" => unary(kv::delete(context, body.decode()?).await?),
-            "/shardlab.v1.Kv/Scan" => unary(kv::scan(context, body.decode()?).await?),
+            "/shardlab.v1.Kv/Scan" => unary(kv::scan(context, body.decode()?).boxed().await?),
             "/shardlab.v1.Kv/Watch" => {
-                let changes = kv::watch(context, &self.watchers, body.decode()?).await?;
+                let changes = kv::watch(context, &self.watchers, body.decode()?).boxed().await?;
                 streaming(changes, deadline, self.stopping.clone())
             }
-            "/grpc.health.v1.Health/Check" => unary(health::check(context, body.decode()?).await?),
+            "/grpc.health.v1.Health/Check" => {
+                unary(health::check(context, body.decode()?).boxed().await?)
+            }
             "/grpc.health.v1.Health/Watch" => {
                 let states = health::watch(context.clone(), body.decode()?);
                 streaming(states, deadline, self.stopping.clone())

@@ -18,7 +18,7 @@ use super::request::has_effect;
 use crate::cluster::config::{ClusterConfig, HttpConfig};
 use crate::files::ConfigError;
 use axum::extract::Request;
-use axum::http::{HeaderMap, StatusCode, Version, header};
+use axum::http::{HeaderMap, HeaderName, StatusCode, Version, header};
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use subtle::ConstantTimeEq;
@@ -212,10 +212,14 @@ fn names_this_machine(host: &str) -> bool {
 /// Returns whether a browser sends the request for a page from another site, or before the user has
 /// decided to send it.
 fn is_foreign(headers: &HeaderMap, host: Option<&str>) -> bool {
-    let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or_default());
-    let is_prefetch = text("sec-purpose").is_some_and(|purpose| purpose.starts_with("prefetch"));
+    // A lookup by text would parse the name for each request.
+    static PURPOSE: HeaderName = HeaderName::from_static("sec-purpose");
+    static SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+    let text =
+        |name: &HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or_default());
+    let is_prefetch = text(&PURPOSE).is_some_and(|purpose| purpose.starts_with("prefetch"));
     is_prefetch
-        || match (text("sec-fetch-site"), text("origin")) {
+        || match (text(&SITE), text(&header::ORIGIN)) {
             (Some(site), _) => !["same-origin", "none"].contains(&site),
             // An older browser. Its `Origin` can also be `null`.
             (None, Some(origin)) => origin.split_once("://").map(|(_, origin)| origin) != host,

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use kvapi::{KeyInfo, MAX_VALUE, OpKind, OpStatus, Precondition, Ttl, Txn, TxnOp, TxnReply};
 use shardlab::kvraft::{Expect, KvCommand, KvReply, MAX_SCAN_BYTES};
 use shardlab::rsm::TooLarge;
+use std::pin::{Pin, pin};
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
@@ -25,9 +26,12 @@ pub struct GatewayInterface {
     pub name: &'static str,
     /// A page ends with the item that reaches this size.
     pub page_bytes: usize,
+    /// Whether the reply to a write has an entity tag. Without one, a cheaper command suffices.
+    pub tags_writes: bool,
 }
 
-pub const HTTP: GatewayInterface = GatewayInterface { name: "http", page_bytes: MAX_SCAN_BYTES };
+pub const HTTP: GatewayInterface =
+    GatewayInterface { name: "http", page_bytes: MAX_SCAN_BYTES, tags_writes: true };
 
 /// Keys with their values, and whether there are more.
 pub type Page = (Vec<(Bytes, Bytes)>, bool);
@@ -48,7 +52,22 @@ pub async fn read(
             None => Err(absent().with_headers(staleness_headers(&found, consistency))),
         }
     };
-    observe(context, interface, "get", Some(&key), reading).await
+    observe(context, interface, "get", Some(&key), pin!(reading)).await
+}
+
+/// Like [`read`], but at the leader of the key's group.
+#[cfg(feature = "grpc")]
+pub async fn read_at_leader(
+    context: &Context,
+    interface: GatewayInterface,
+    key: Bytes,
+) -> Result<(Bytes, Validators), Problem> {
+    let reading = async {
+        let incarnation = context.client.incarnation().await?;
+        let (value, info) = context.client.read_with_info(key.clone()).await?.ok_or_else(absent)?;
+        Ok((value, issue(&context.client, incarnation, info.version, info.value_revision)))
+    };
+    observe(context, interface, "get", Some(&key), pin!(reading)).await
 }
 
 /// The headers that say how old the result of a stale read can be.
@@ -78,7 +97,7 @@ pub async fn scan(
         })?;
         Ok(bounded(context.client.scan_after(prefix, after, limit).await?, interface.page_bytes))
     };
-    observe(context, interface, "scan", None, scanning).await
+    observe(context, interface, "scan", None, pin!(scanning)).await
 }
 
 /// Ends a page at `bytes`. Each shard may return [`MAX_SCAN_BYTES`], and a slow client keeps the
@@ -112,9 +131,9 @@ pub async fn write(
     let group = context.client.locate(&op.key).map(|(_, group)| group);
     let writing = async {
         let _turn = context.turns.wait(group).await?;
-        execute(&context.client, &op, token).await
+        execute(&context.client, interface, &op, token).await
     };
-    observe(context, interface, name, Some(&op.key), writing).await
+    observe(context, interface, name, Some(&op.key), pin!(writing)).await
 }
 
 /// Whether the next request of a program may reach a node of release 6f36aba7.
@@ -132,9 +151,14 @@ fn issue(client: &Client, incarnation: Incarnation, version: u64, revision: u64)
 
 /// A write has two forms, and its token belongs to the one that came first. An old node knows only
 /// the plain command.
-async fn execute(client: &Client, op: &TxnOp, token: Option<Bytes>) -> Result<Validators, Problem> {
+async fn execute(
+    client: &Client,
+    interface: GatewayInterface,
+    op: &TxnOp,
+    token: Option<Bytes>,
+) -> Result<Validators, Problem> {
     let incarnation = client.incarnation().await?;
-    let is_plain_first = may_have_old_nodes(client, incarnation);
+    let is_plain_first = !interface.tags_writes || may_have_old_nodes(client, incarnation);
     for is_plain in [is_plain_first, !is_plain_first] {
         let executed = match is_plain {
             true => execute_as_command(client, op.clone(), token.clone()).await?,
@@ -220,13 +244,14 @@ fn absent() -> Problem {
     Problem::not_found("the key does not exist")
 }
 
-/// Runs an operation, and reports how it ended and how long it took.
+/// Runs an operation, and reports how it ended and how long it took. The caller pins the
+/// operation, because this future would otherwise hold two copies of it.
 async fn observe<T>(
     context: &Context,
     interface: GatewayInterface,
     command: &'static str,
     key: Option<&Bytes>,
-    operation: impl Future<Output = Result<T, Problem>>,
+    operation: Pin<&mut impl Future<Output = Result<T, Problem>>>,
 ) -> Result<T, Problem> {
     let start = Instant::now();
     let result = operation.await;
