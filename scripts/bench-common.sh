@@ -6,7 +6,7 @@ fail() { echo "$(basename "$0" .sh): $*" >&2; exit 1; }
 root=$(dirname "$0")/..
 target=${CARGO_TARGET_DIR:-$root/target}
 if [ -z "${SHARDLAB:-}" ]; then
-  (cd "$root" && cargo build --profile dist --features grpc --package shardlab-cli --bin shardlab)
+  (cd "$root" && cargo build --profile dist --features net --package shardlab-cli --bin shardlab)
   SHARDLAB=$target/dist/shardlab
 fi
 mkdir -p "${DATA:=$target}"

@@ -7,7 +7,7 @@
 #
 #   SHARDLAB   the program to measure; by default the script builds it with `--profile dist`
 #   ENGINE     memory or disk (disk)
-#   CLIENTS    shell, python or both ("shell python"); python needs `--features grpc`
+#   CLIENTS    shell, python or both ("shell python")
 #   PYTHON     a Python that has clients/python; by default the script installs it temporarily
 #   DATA       a directory on the disk to measure (target)
 #

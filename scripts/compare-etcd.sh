@@ -28,7 +28,7 @@ if [ ${#missing[@]} -gt 0 ]; then
 fi
 
 target=${CARGO_TARGET_DIR:-target}
-cargo build --profile dist --features grpc --package shardlab-cli --bin shardlab
+cargo build --profile dist --features net --package shardlab-cli --bin shardlab
 cargo build --release --locked --manifest-path scripts/etcd/Cargo.toml --target-dir "$target/compare"
 mkdir -p "$target/compare-data"
 status=0

@@ -28,7 +28,7 @@ umask 022
 if [ -n "${RUSTFLAGS+set}" ]; then export RUSTFLAGS="$RUSTFLAGS --cfg madsim"; fi
 
 if [ -z "$program" ]; then
-  program=$(cd "$root" && cargo build --release --locked -p shardlab-cli --features net,wasm,grpc \
+  program=$(cd "$root" && cargo build --release --locked -p shardlab-cli --features net,wasm \
     --message-format json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p')
 fi
 if [ ! -f "$program" ] || [ ! -x "$program" ]; then fail "\`$program\` is not a program"; fi
@@ -57,8 +57,7 @@ install -m 644 "$root/deploy/sysusers.conf" "$lib/sysusers.d/shardlab.conf"
 
 # The licences of the dependencies require that their notices accompany the program. Only our own
 # packages have a path in the tree.
-(cd "$root" && cargo tree --locked -p shardlab-cli --features net,wasm,grpc \
-  --edges normal,no-proc-macro \
+(cd "$root" && cargo tree --locked -p shardlab-cli --features net,wasm --edges normal,no-proc-macro \
   --prefix none --no-dedupe --format '{p} {l}') | grep -v ' (/' | LC_ALL=C sort -u > "$stage/tree"
 (cd "$root" && cargo metadata --locked --format-version 1 --features shardlab-cli/net \
   --features shardlab-cli/wasm --filter-platform "${name#"shardlab-$version-"}") |

@@ -9,7 +9,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 export SHARDLAB_SEEDS=${SHARDLAB_SEEDS:-50} SHARDLAB_TORTURE_ROUNDS=${SHARDLAB_TORTURE_ROUNDS:-4}
-cargo test --release --workspace --features net,wasm,grpc "$@"
+cargo test --release --workspace --features net,wasm "$@"
 [ $# -eq 0 ] || exit 0
 
 secret=$(mktemp)

@@ -8,9 +8,7 @@ mod cluster;
 mod compat;
 mod config_files;
 mod dashboard;
-#[cfg(feature = "grpc")]
 mod grpc;
-#[cfg(feature = "grpc")]
 mod grpc_client;
 mod handover;
 mod health;

@@ -1,13 +1,9 @@
 //! A client for shardlab's gRPC, on the tonic that `etcd-client` uses, with its default settings.
 
-#[allow(dead_code, reason = "the load has only puts and gets")]
-#[path = "../../../server/src/gateway/grpc/messages.rs"]
-mod messages;
-
 use crate::http::Reply;
 use bytes::Bytes;
 use hyper::http::uri::PathAndQuery;
-use messages::{GetRequest, GetResponse, Message, PutRequest, PutResponse};
+use server::gateway::grpc::messages::{GetRequest, GetResponse, Message, PutRequest, PutResponse};
 use std::sync::atomic::{AtomicU64, Ordering};
 use tonic::Request;
 use tonic::client::Grpc;

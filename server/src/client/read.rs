@@ -3,7 +3,7 @@
 use super::clerks::Purpose;
 use super::{Client, ClientError};
 use bytes::Bytes;
-use kvapi::{TxnOp, TxnReply};
+use kvapi::{KeyInfo, TxnOp, TxnReply};
 use labrpc::Index;
 use shardlab::kvraft::KvAnswer;
 use shardlab::rsm::Consistency;
@@ -67,11 +67,10 @@ impl Client {
     }
 
     /// Reads a key at the leader, which takes the fewest messages. `None` if the key is absent.
-    #[cfg(feature = "grpc")]
     pub(crate) async fn read_with_info(
         &self,
         key: Bytes,
-    ) -> Result<Option<(Bytes, kvapi::KeyInfo)>, ClientError> {
+    ) -> Result<Option<(Bytes, KeyInfo)>, ClientError> {
         let result = self.operate(TxnOp::get(key)).await?;
         Ok(result.value.zip(result.before))
     }

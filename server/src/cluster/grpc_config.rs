@@ -32,15 +32,6 @@ impl GrpcConfig {
         node.advertised(self.listen_of(node)?)
     }
 
-    /// Checks that this build can serve gRPC.
-    ///
-    /// # Errors
-    /// How to get a build that can.
-    pub fn check_build() -> Result<(), &'static str> {
-        let advice = "this build cannot serve gRPC; build or install it with `--features grpc`";
-        if cfg!(feature = "grpc") { Ok(()) } else { Err(advice) }
-    }
-
     pub(crate) fn check(&self, cluster: &ClusterConfig) -> Result<(), String> {
         let common = self.listen.iter().map(|address| ("`listen` of `[grpc]`".into(), address));
         let own = self.nodes.iter().map(|(name, it)| (format!("node `{name}`: `grpc`"), it));

@@ -4,7 +4,6 @@
 //! A gateway knows this client and nothing below it.
 
 pub mod dashboard;
-#[cfg(feature = "grpc")]
 pub mod grpc;
 pub mod http;
 mod stream;
@@ -65,7 +64,6 @@ impl Gateway {
         let (stopping, stopped) = watch::channel(());
         let (context, mut tasks) = (Arc::new(context), JoinSet::new());
         let watchers = WatchSeats::default();
-        #[cfg(feature = "grpc")]
         if let Some(port) = listeners.grpc {
             tasks.spawn(grpc::serve(port, context.clone(), watchers.clone(), stopped.clone()));
         }

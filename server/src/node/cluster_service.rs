@@ -62,7 +62,7 @@ pub async fn run(
 /// Like [`run`], but the node also serves gRPC if `grpc` has an address for it.
 ///
 /// # Errors
-/// As for [`run`]. A node with such an address does not start without the feature `grpc`.
+/// As for [`run`].
 pub async fn run_with_grpc(
     cluster: &ClusterConfig,
     grpc: &GrpcConfig,

@@ -86,7 +86,6 @@ fn check_grpc(
     http: &Access,
 ) -> Result<Access, ConfigError> {
     let invalid = |problem| ConfigError { location: "the cluster configuration".into(), problem };
-    GrpcConfig::check_build().map_err(|advice| invalid(advice.into()))?;
     grpc.check(cluster).map_err(invalid)?;
     Access::for_grpc(cluster, grpc.tls, address, http)
 }

@@ -38,11 +38,6 @@ pub struct ProtocolArgs {
 }
 
 impl ProtocolArgs {
-    /// Fails if this build lacks a requested protocol.
-    pub fn check_build(&self) -> CliResult {
-        self.grpc.map_or(Ok(()), |_| GrpcConfig::check_build().map_err(CliError::usage))
-    }
-
     /// Gives each node the ports that it lacks, and saves the configuration if it has changed.
     pub fn apply(&self, local: &mut LocalCluster, is_new: bool) -> CliResult {
         let (before, grpc_before) = (local.config.clone(), local.grpc()?);

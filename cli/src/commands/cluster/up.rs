@@ -120,7 +120,6 @@ pub async fn restore(
 
 /// Creates or loads the configuration, and applies the options to it.
 fn prepare(args: &UpArgs) -> Result<LocalCluster, CliError> {
-    args.protocols.check_build()?;
     let file = args.dir.join(CONFIG_FILE);
     let is_new = !file.exists();
     let config = if is_new { create_cluster(args, &file)? } else { load_cluster(args, &file)? };

@@ -3,7 +3,6 @@
 use super::plan::{ROUND, SHARDS};
 use super::shared_keys::{self, ClientInterface};
 use super::text_client::{TextClient, TextProtocol};
-#[cfg(feature = "grpc")]
 use crate::grpc_client::GrpcClient;
 use crate::http_client::HttpClient;
 use crate::recorder::{self, KvBackend, OperationError, Recorder, RecordingClient};
@@ -68,7 +67,6 @@ pub struct Endpoints {
     pub native: Vec<String>,
     /// For HTTP, as `host:port`.
     pub http: Vec<String>,
-    #[cfg(feature = "grpc")]
     pub grpc: Vec<String>,
     pub redis: Vec<String>,
     pub memcached: Vec<String>,
@@ -88,7 +86,6 @@ pub enum ClusterBackend {
     /// Through the public client.
     Native(client::Client),
     Http(HttpClient),
-    #[cfg(feature = "grpc")]
     Grpc(GrpcClient),
     Text(TextClient),
 }
@@ -126,7 +123,6 @@ impl ClusterBackend {
                 let nodes = shuffled(endpoints.http);
                 ClusterBackend::Http(HttpClient::new(nodes, Some(TOKEN), OPERATION_TIMEOUT))
             }
-            #[cfg(feature = "grpc")]
             ClientInterface::Grpc => {
                 let client = GrpcClient::new(shuffled(endpoints.grpc), OPERATION_TIMEOUT);
                 ClusterBackend::Grpc(client.with("authorization", &format!("Bearer {TOKEN}")))
@@ -189,7 +185,6 @@ impl KvBackend for ClusterBackend {
         let reply = match self {
             ClusterBackend::Native(client) => execute(client, call).await.map_err(classify)?,
             ClusterBackend::Http(client) => client.call(&call).await?,
-            #[cfg(feature = "grpc")]
             ClusterBackend::Grpc(client) => client.call(&call).await?,
             ClusterBackend::Text(client) => client.call(&call).await?,
         };
@@ -268,7 +263,6 @@ pub async fn run_client(
     let interface = match progress.kind {
         ClientKind::Sharing(interface) => interface,
         _ if number.is_multiple_of(3) => ClientInterface::Http,
-        #[cfg(feature = "grpc")]
         _ if number % 6 == 1 => ClientInterface::Grpc,
         _ => ClientInterface::Native,
     };

@@ -30,7 +30,6 @@ const CLIENTS: &[(ClientKind, usize)] = &[
     (ClientKind::Reader, 4),
     (ClientKind::Sharing(ClientInterface::Native), 1),
     (ClientKind::Sharing(ClientInterface::Http), 1),
-    #[cfg(feature = "grpc")]
     (ClientKind::Sharing(ClientInterface::Grpc), 1),
     (ClientKind::Sharing(ClientInterface::Redis), 3),
     (ClientKind::Sharing(ClientInterface::Memcached), 2),
@@ -118,14 +117,12 @@ async fn faults_and_load(root: &Path, torture: &Torture, recorder: &Recorder) {
     let links =
         torture.links.then(|| Links::create(&names).expect("the machine supports namespaces"));
     let config = write_config(root, &names, links.as_ref(), torture.on_disk);
-    #[cfg(feature = "grpc")]
     let (_, grpc) = ClusterConfig::load_with_grpc(&config).unwrap();
     let nodes = Nodes::start(config, torture.bug.clone(), links);
     let all = nodes.config.nodes.values();
     let endpoints = Endpoints {
         native: all.clone().map(|node| node.address.clone()).collect(),
         http: all.clone().flat_map(|node| node.http.clone()).collect(),
-        #[cfg(feature = "grpc")]
         grpc: grpc.nodes.into_values().collect(),
         redis: all.clone().flat_map(|node| node.protocols.redis.clone()).collect(),
         memcached: all.flat_map(|node| node.protocols.memcached.clone()).collect(),
@@ -221,7 +218,7 @@ fn write_config(root: &Path, names: &[String], links: Option<&Links>, on_disk: b
         added.http = Some(http);
         added.protocols.redis = Some(redis);
         added.protocols.memcached = Some(memcached);
-        grpc.nodes.extend(cfg!(feature = "grpc").then(|| (name.clone(), grpc_address)));
+        grpc.nodes.insert(name.clone(), grpc_address);
     }
     let file = dir.join("cluster.toml");
     config.save_with_grpc(&file, &grpc).unwrap();

@@ -20,7 +20,6 @@ pub const LEASE_TTL: Duration = Duration::from_millis(400);
 pub enum ClientInterface {
     Native,
     Http,
-    #[cfg(feature = "grpc")]
     Grpc,
     Redis,
     Memcached,
@@ -29,7 +28,7 @@ pub enum ClientInterface {
 impl ClientInterface {
     /// Whether the interface has only operations on one key, which cannot compare values.
     pub fn is_like_http(self) -> bool {
-        !matches!(self, Self::Native | Self::Redis | Self::Memcached)
+        matches!(self, ClientInterface::Http | ClientInterface::Grpc)
     }
 }
 

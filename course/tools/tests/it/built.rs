@@ -17,6 +17,5 @@ pub fn this_build() -> String {
         (true, false) => "--workspace --features net",
         (false, _) => "-p course",
     };
-    let grpc = if cfg!(feature = "grpc") { " --features grpc" } else { "" };
-    format!("--profile {profile} {packages}{grpc} --test it")
+    format!("--profile {profile} {packages} --test it")
 }

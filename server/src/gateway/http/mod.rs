@@ -32,7 +32,6 @@ pub use limits::ClientLimits;
 pub use listener::Listener;
 pub use turns::WriteTurns;
 pub(super) use watch::WatchSeats;
-#[cfg(feature = "grpc")]
 pub(super) use {
     conditions::tag_condition, limits::read_bytes, listener::short_reply, nodes::check_ready,
     rest_kv::read_page, watch::PROGRESS_INTERVAL,

@@ -56,7 +56,6 @@ pub async fn read(
 }
 
 /// Like [`read`], but at the leader of the key's group.
-#[cfg(feature = "grpc")]
 pub async fn read_at_leader(
     context: &Context,
     interface: GatewayInterface,

@@ -40,7 +40,6 @@ impl Problem {
         Problem { headers: Box::new(headers), ..self }
     }
 
-    #[cfg(feature = "grpc")]
     pub fn into_parts(self) -> (StatusCode, String, HeaderMap) {
         (self.status, self.detail, *self.headers)
     }
