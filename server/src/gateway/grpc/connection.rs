@@ -1,7 +1,7 @@
 //! Serves HTTP/2 on one connection.
 //!
-//! All calls of a connection run in its task. So the replies to a batch of log entries leave in one
-//! system call. With a task for each call, each reply would wake the connection separately.
+//! All calls of a connection run in its task. So the replies to a batch of log entries share their
+//! system calls. With a task for each call, each reply would wake the connection separately.
 
 use super::GrpcServer;
 use super::cork::CorkedStream;
@@ -32,6 +32,8 @@ use tonic::Status;
 const PREFACE: &[u8] = b"PRI ";
 /// The most calls in progress on a connection. The client's library holds back further calls.
 const MAX_STREAMS: u32 = 128;
+/// The client works on these replies while the node prepares the next ones.
+const REPLIES_PER_WRITE: usize = 16;
 /// Maximum size of the metadata of a call, in bytes.
 const MAX_METADATA: u32 = 64 << 10;
 
@@ -103,7 +105,10 @@ async fn run_calls(
             calls.push(call);
         }
         if !calls.is_empty() {
-            while calls.poll_next_unpin(task) == Poll::Ready(Some(())) {}
+            if (0..REPLIES_PER_WRITE).all(|_| calls.poll_next_unpin(task) == Poll::Ready(Some(())))
+            {
+                task.waker().wake_by_ref();
+            }
             idle.as_mut().reset(Instant::now() + limits.idle);
         }
         let is_idle = calls.is_empty() && idle.poll_unpin(task).is_ready();
