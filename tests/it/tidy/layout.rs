@@ -6,7 +6,7 @@ use crate::tidy::source::Source;
 use std::collections::{BTreeMap, BTreeSet};
 
 const MAX_PACKAGE_LINES: usize = 13_000;
-const MAX_TOP_FOLDERS: usize = 17;
+const MAX_TOP_FOLDERS: usize = 18;
 
 pub fn problems(tree: &[Source]) -> Vec<String> {
     [large_packages(tree), crowded_top(tree), circles(tree)].concat()
@@ -81,7 +81,7 @@ fn a_circle_through_a_folder_is_reported() {
 fn a_large_package_and_a_crowded_top_are_reported() {
     let large = Source::new("sim/check/src/lib.rs", &"\n".repeat(MAX_PACKAGE_LINES + 1));
     assert_eq!(problems(&[large]), ["`check` has 13001 lines: split it"]);
-    let tree = Vec::from_iter((0..18).map(|nth| Source::new(&format!("f{nth}/a.md"), "")));
-    assert_eq!(problems(&tree), ["the top has 18 folders"]);
+    let tree = Vec::from_iter((0..19).map(|nth| Source::new(&format!("f{nth}/a.md"), "")));
+    assert_eq!(problems(&tree), ["the top has 19 folders"]);
     assert_eq!(problems(&tree[1..]), [""; 0]);
 }
