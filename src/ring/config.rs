@@ -46,7 +46,8 @@ pub struct RingConfig {
     pub round_bytes: u64,
     /// The number of members to which a node sends each report of its load.
     pub load_fanout: usize,
-    /// A checkpoint begins when the log has grown by this many bytes, and by the size of a snapshot.
+    /// A checkpoint begins when the log has grown by this many bytes, and by the size of a
+    /// snapshot.
     pub rewrite_after: u64,
     /// The wall-clock time at which the node's clock shows zero. Only last-writer-wins uses it.
     pub clock_offset: Duration,

@@ -74,7 +74,7 @@ impl HandoffWindow {
         self.search.is_some() && self.confirmed >= self.waiting.len()
     }
 
-    fn is_full(&self) -> bool {
+    pub fn is_full(&self) -> bool {
         self.bytes >= self.limit
     }
 

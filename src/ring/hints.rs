@@ -20,17 +20,22 @@ impl RingNode {
         let confirmed = self.handoffs.waiting.iter().filter(|(_, homes)| homes.is_empty());
         let confirmed = confirmed.map(|(key, _)| key).filter(|key| !self.is_pinned(key));
         Vec::from_iter(confirmed.cloned()).iter().for_each(|key| self.end_handoff(key));
+        let before = self.handoffs.waiting.len();
         self.find_handoffs();
+        let is_repetition = self.handoffs.waiting.len() < 2 * before;
         let keys = self.handoffs.waiting.keys().filter(|key| !self.is_pinned(key));
         let mut keys = Vec::from_iter(keys.cloned());
         // Keys whose homes are silent must not use up the budget of each round.
         self.rng.shuffle(&mut keys);
+        // Most keys of a full window are still in the queue of such a transfer.
+        let busy = self.transfers.keys().copied().filter(|home| self.is_transferring(*home));
+        let busy = Vec::from_iter(busy.filter(|_| self.handoffs.is_full() && is_repetition));
         for key in keys {
             if self.handoffs.sent >= self.config.round_bytes {
                 break;
             }
             for home in self.handoffs.waiting[&key].clone() {
-                if !self.is_dead(home) {
+                if !self.is_dead(home) && !busy.contains(&home) {
                     self.handoffs.sent += self.deliver(home, &key, StoreReason::Handoff);
                 }
             }

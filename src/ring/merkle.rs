@@ -149,7 +149,8 @@ impl RingCells {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ring::{Member, RingConfig};
+    use crate::ring::config::RingConfig;
+    use crate::ring::membership::Member;
     use labrpc::NodeId;
 
     #[test]

@@ -4,8 +4,9 @@
 //! A node counts on its disk how often it has pinned tombstones. That is its *stamp*. The messages
 //! of a collection carry all stamps, so each member has stored them before any member forgets a
 //! tombstone. Each later message tells its receiver the stamp that the sender knows of it. If the
-//! disk of the receiver has a lower one, the receiver stops before it handles the message. It cannot
-//! send an object earlier, because it needs a generation or a request from the peer for that.
+//! disk of the receiver has a lower one, the receiver stops before it handles the message. It
+//! cannot send an object earlier, because it needs a generation or a request from the peer for
+//! that.
 
 use super::bugs::bug;
 use super::core::RingNode;

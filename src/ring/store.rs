@@ -6,9 +6,9 @@ use super::merkle::{ObjectSummary, RingCell, RingCells};
 use super::message::encode;
 use super::placement::position;
 use super::version::Object;
-use crate::engine::{
-    AnyTable, Batch, Checkpoint, EngineError, Label, Malformed, ReadView, RowValue, Table, TableId,
-};
+use crate::engine::table::{AnyTable, RowValue, Table};
+use crate::engine::types::{Batch, Checkpoint, EngineError, Label, Malformed, TableId};
+use crate::engine::view::ReadView;
 use crate::few::inserted;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

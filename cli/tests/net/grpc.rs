@@ -204,6 +204,7 @@ fn grpc_has_the_access_rules_of_http() {
         format!("-cacert data/tls/ca.pem -authority node-1.cluster-{}.shardlab", cluster.cluster);
     let identity = format!("{trust} -cert data/tls/client.pem -key data/tls/client.key");
     assert_has(&grpcurl(&sandbox, "m1", &identity, "list"), "shardlab.v1.Kv");
+    run_python(&sandbox, "test_tls");
     for options in [&trust, "-plaintext"] {
         let options = format!("{options} -connect-timeout 1");
         assert_has(&grpcurl(&sandbox, "m1", &options, "list"), "Failed to dial");

@@ -76,7 +76,7 @@ fn assert_within_memory(sandbox: &Sandbox, step: &str, since: Instant) {
     }
 }
 
-/// `SHARDLAB_RING_KEYS=1000000` gives each node ten times its memory, and `--nocapture` prints the
+/// `SHARDLAB_RING_KEYS=900000` gives each node ten times its memory, and `--nocapture` prints the
 /// figures.
 #[test]
 fn a_ring_keeps_its_keys_and_its_memory_limit_while_zones_come_and_go() {

@@ -36,6 +36,8 @@ const PEERS_DAMAGED: &str = "PEERS.damaged";
 const RESERVED: [&str; 6] = [LOCK, BOOTS, BOOTS_DRAFT, PEERS, PEERS_DRAFT, PEERS_DAMAGED];
 /// A log that has reached this size grows in steps of it, if it is preallocated.
 const PREALLOCATED: u64 = 512 << 10;
+/// Linux caches a larger write in larger units, and each later sync would handle a whole one.
+static ZEROS: [u8; 32 << 10] = [0; _];
 /// Closing a removed file of this size frees its blocks for so long that the log must not wait.
 const SLOW_TO_FREE: u64 = 8 << 20;
 
@@ -109,8 +111,9 @@ impl OpenFile {
     fn preallocate(&mut self, written: usize) -> u64 {
         if self.len > self.allocated.max(PREALLOCATED) && (written as u64) < PREALLOCATED / 8 {
             // On a full disk, the write that needs the room reports the error.
-            _ = self.file.write_all_at(&vec![0; PREALLOCATED as usize], self.len);
             self.allocated = self.len + PREALLOCATED;
+            let mut offsets = (self.len..self.allocated).step_by(ZEROS.len());
+            _ = offsets.try_for_each(|offset| self.file.write_all_at(&ZEROS, offset));
             return PREALLOCATED;
         }
         0

@@ -157,6 +157,14 @@ impl Tls {
         Ok(Tls { acceptor, connector, authority, own, file: files.cert.as_path().into() })
     }
 
+    /// Offers this protocol to the peers that [`Tls::accept`] accepts (ALPN, RFC 7301).
+    #[must_use]
+    pub fn with_application_protocol(self, name: &str) -> Tls {
+        let mut accepting = ServerConfig::clone(self.acceptor.config());
+        accepting.alpn_protocols = vec![name.into()];
+        Tls { acceptor: Arc::new(accepting).into(), ..self }
+    }
+
     /// Checks whether peers will accept the certificate for this node.
     pub(super) fn check(&self, cluster: u64, node: NodeId) -> Result<(), TlsError> {
         let wrong = |what: String| TlsError::new(&self.file, what);

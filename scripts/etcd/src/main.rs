@@ -29,6 +29,10 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 use table::Side;
 
+/// The clients of both systems take their time from the servers, so they should need little.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Maximum time for a cluster to start.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of measured syncs in each round.

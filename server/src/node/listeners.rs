@@ -64,7 +64,8 @@ pub(super) fn bind(
         address.map(|address| Port::bind(address, tls_if(has_tls))).transpose()
     };
     let http = http.map(|address| Listener::bind(address, tls_if(cluster.http.tls), limits));
-    let grpc = grpc_address.map(|address| Listener::bind(address, tls_if(grpc.tls), limits));
+    let grpc_tls = tls_if(grpc.tls).map(|tls| tls.with_application_protocol("h2"));
+    let grpc = grpc_address.map(|address| Listener::bind(address, grpc_tls, limits));
     let grpc = grpc.transpose()?.zip(grpc_access);
     let ports = Ports {
         redis: bind(redis, cluster.redis.tls)?.zip(redis_access),

@@ -87,7 +87,7 @@ fn run_boxed<'a>(
 
 /// Returns the format of a data directory, unless it is that of a newer release.
 pub(crate) fn check_format(dir: &Path) -> Result<Option<u32>, DataDirError> {
-    match text::read(&dir.join(FORMAT_FILE), TextLimits::SMALL).ok().and_then(|it| format_of(&it)) {
+    match text::read(dir.join(FORMAT_FILE), TextLimits::SMALL).ok().and_then(|it| format_of(&it)) {
         Some(found) if found > RING_FORMAT => {
             let difference = describe_newer(found, RING_FORMAT);
             Err(DataDirError::WrongIdentity { path: dir.into(), difference })

@@ -34,7 +34,8 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 impl RingSettings {
-    /// Reads the file in a directory. A ring that a program configures without one has the defaults.
+    /// Reads the file in a directory. A ring that a program configures without one has the
+    /// defaults.
     ///
     /// # Errors
     /// [`ConfigError`] if the file is unreadable or invalid.

@@ -140,7 +140,7 @@ fn snapshot_of(index: Index) -> SnapshotId {
     snapshot_id(EntryId { index, ..EntryId::ZERO })
 }
 
-/// Builds the checkpoint with this number anew. The damaged one stays until the copy is durable.
+/// Builds the checkpoint with this number again. The damaged one stays until the copy is durable.
 fn copy_readable(files: &mut Files, index: Index, view: &RingView) -> Result<Stored, EngineError> {
     let (names, mut damaged) = (files.disk.list()?, Checkpoint::default());
     let snapshot = names.iter().find(|name| SnapshotId::parse(name) == Some(snapshot_of(index)));

@@ -1,8 +1,10 @@
-//! The files of a node: a log, and the checkpoints of a state engine, as in [`crate::rsm::storage`].
+//! The files of a node: a log, and the checkpoints of a state engine, as in
+//! [`crate::rsm::storage`].
 //!
 //! The node takes a batch together with a write to its log, and commits it in the background when
 //! that write is durable. So a checkpoint is never ahead of the log, and replaying the whole log on
-//! it gives the right state. After the commit, a log with only the later records replaces the old one.
+//! it gives the right state. After the commit, a log with only the later records replaces the old
+//! one.
 
 mod boot;
 mod log;

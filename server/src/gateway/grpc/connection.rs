@@ -104,7 +104,8 @@ async fn run_calls(
         while let Poll::Ready(Some(call)) = arrivals.poll_next_unpin(task) {
             calls.push(call);
         }
-        if !calls.is_empty() {
+        // A call ends when its reply is queued, which can be long before a slow link has taken it.
+        if output.take_progress() || !calls.is_empty() {
             if (0..REPLIES_PER_WRITE).all(|_| calls.poll_next_unpin(task) == Poll::Ready(Some(())))
             {
                 task.waker().wake_by_ref();

@@ -4,20 +4,29 @@
 use labrpc::lock;
 use std::io;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, BufWriter, ReadBuf};
 
 /// The most bytes that wait for a write.
 const BUFFER: usize = 32 << 10;
+/// A ping has fewer bytes.
+const LARGE_WRITE: usize = 1 << 10;
 
 /// A stream that ignores flushes. A second handle sends the bytes instead.
-pub struct CorkedStream<S>(Arc<Mutex<BufWriter<S>>>);
+pub struct CorkedStream<S>(Arc<Mutex<BufWriter<S>>>, Arc<AtomicBool>);
 
 impl<S: AsyncWrite + Unpin> CorkedStream<S> {
     pub fn pair(stream: S) -> (CorkedStream<S>, CorkedStream<S>) {
         let shared = Arc::new(Mutex::new(BufWriter::with_capacity(BUFFER, stream)));
-        (CorkedStream(shared.clone()), CorkedStream(shared))
+        let has_sent_data = Arc::<AtomicBool>::default();
+        (CorkedStream(shared.clone(), has_sent_data.clone()), CorkedStream(shared, has_sent_data))
+    }
+
+    /// Whether a part of a large reply has left since the last call.
+    pub fn take_progress(&self) -> bool {
+        self.1.swap(false, Ordering::Relaxed)
     }
 
     /// Sends what the other handle has written.
@@ -42,7 +51,11 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for CorkedStream<S> {
         task: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut *lock(&self.0)).poll_write(task, bytes)
+        let written = Pin::new(&mut *lock(&self.0)).poll_write(task, bytes);
+        if matches!(written, Poll::Ready(Ok(LARGE_WRITE..))) {
+            self.1.store(true, Ordering::Relaxed);
+        }
+        written
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -22,7 +22,7 @@ use axum::extract::Request;
 use axum::response::Response;
 use futures::FutureExt;
 use std::sync::Arc;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 use tonic::codegen::Service;
@@ -31,6 +31,8 @@ use wire::{CallBody, streaming, unary};
 
 /// The most calls in progress in a node: as many as HTTP can have requests.
 const MAX_CALLS: usize = 1_024;
+/// The most of these calls that watch the health. They need no token, and never end.
+const MAX_HEALTH_WATCHES: usize = 128;
 /// Maximum size of a request for reflection, in bytes.
 const MAX_REFLECTION_REQUEST: usize = 64 << 10;
 const REFLECTION: &str = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
@@ -44,6 +46,7 @@ struct GrpcServer {
     limits: ClientLimits,
     /// One permit for each of [`MAX_CALLS`].
     calls: Arc<Semaphore>,
+    health_watches: Arc<Semaphore>,
     watchers: WatchSeats,
     reflection: Router,
     stopping: watch::Receiver<()>,
@@ -62,12 +65,19 @@ pub(super) async fn serve(
         access,
         limits: listener.limits,
         calls: Arc::new(Semaphore::new(MAX_CALLS)),
+        health_watches: Arc::new(Semaphore::new(MAX_HEALTH_WATCHES)),
         watchers,
         reflection: reflection(),
         stopping: stopping.clone(),
     });
     let converse = move |stream| connection::converse(server.clone(), stream).boxed();
     listener.serve_with(Box::new(converse), node, stopping).await;
+}
+
+fn admit(permits: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Status> {
+    permits.clone().try_acquire_owned().map_err(|_| {
+        Status::resource_exhausted("not executed: this node has too many calls; retry later")
+    })
 }
 
 fn reflection() -> Router {
@@ -92,9 +102,7 @@ impl GrpcServer {
         self.access.check(&request)?;
         wire::check_metadata(request.headers())?;
         let deadline = wire::deadline(request.headers())?;
-        let permit = self.calls.clone().try_acquire_owned().map_err(|_| {
-            Status::resource_exhausted("not executed: this node has too many calls; retry later")
-        })?;
+        let permit = admit(&self.calls)?;
         let call = self.dispatch(request, deadline).boxed();
         let response = match deadline {
             Some(deadline) => timeout_at(deadline, call).await.map_err(|_| {
@@ -132,7 +140,8 @@ impl GrpcServer {
             }
             "/grpc.health.v1.Health/Watch" => {
                 let states = health::watch(context.clone(), body.decode()?);
-                streaming(states, deadline, self.stopping.clone())
+                let response = streaming(states, deadline, self.stopping.clone());
+                wire::holding(admit(&self.health_watches)?, response)
             }
             path => return Err(Status::unimplemented(format!("there is no method `{path}`"))),
         })

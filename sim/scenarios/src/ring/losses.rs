@@ -1,5 +1,5 @@
-//! What the swarm draws for a ring with state engines: damaged checkpoints, old copies of files, and
-//! members that are lost for good.
+//! What the swarm draws for a ring with state engines: damaged checkpoints, old copies of files,
+//! and members that are lost for good.
 
 use labrpc::Rng;
 use labrpc::sim::SimDuration;
