@@ -95,6 +95,9 @@ class ClientTest(unittest.TestCase):
         refusing = self.failing_node(grpc.StatusCode.UNAUTHENTICATED)
         with self.assertRaises(OutcomeUnknown) as raised:
             self.connect(lossy, refusing).append("lost", "b")
+        busy = self.connect(self.failing_node(grpc.StatusCode.ABORTED), refusing)
+        with self.assertRaises(OutcomeUnknown):
+            busy.append("lost", "b", request_id=raised.exception.request_id)
         self.kv.append("lost", "b", request_id=raised.exception.request_id)
         self.assertEqual(self.kv.get("lost"), b"ab")
 

@@ -1,12 +1,12 @@
 """The operations on keys."""
 
 import math
-import secrets
+import time
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any, Self
 
-from ._errors import ConditionFailed
+from ._errors import ConditionFailed, NotExecuted
 from ._transport import Tls, Transport
 from ._watch import Watch
 
@@ -112,7 +112,8 @@ class Client:
         make these two calls yourself.
         """
         old, new = None if expected is None else _to_bytes(expected), _to_bytes(value)
-        while True:
+        deadline = time.monotonic() + self._transport.timeout
+        while time.monotonic() < deadline:
             entry = self.read(key)
             if (None if entry is None else entry.value) != old:
                 return False
@@ -122,6 +123,7 @@ class Client:
                 # The other write may have left the same value.
                 continue
             return True
+        raise NotExecuted("other clients kept writing the expected value until the timeout")
 
     def scan(
         self, prefix: str | bytes = b"", *, limit: int | None = None
@@ -173,5 +175,4 @@ def _write(key: str | bytes, request_id: str | None, **tests: int | None) -> dic
         raise ValueError("use only one of `if_exists`, `if_version` and `if_tag`")
     if request_id == "":
         raise ValueError("`request_id` is empty: use a unique text, or None for a random one")
-    request_id = request_id or secrets.token_urlsafe(16)
     return {"key": _to_bytes(key), "condition": condition or None, "request_id": request_id}

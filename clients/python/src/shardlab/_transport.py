@@ -5,6 +5,7 @@ import math
 import os
 import random
 import re
+import secrets
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -90,7 +91,7 @@ class Transport:
             raise ValueError(f"`timeout` is {timeout}: use a positive number of seconds")
         self.metadata = () if token is None else (("authorization", f"Bearer {token.strip()}"),)
         self.is_closed = False
-        self._timeout = timeout
+        self.timeout = timeout
         self._nodes = [Node(endpoint, tls) for endpoint in endpoints]
         self._preferred = 0
 
@@ -100,16 +101,24 @@ class Transport:
             node.channel.close()
 
     def call(self, method: str, **fields: Any) -> Any:
+        may_be_repetition = fields.get("request_id") is not None
+        if "request_id" in fields and not may_be_repetition:
+            fields["request_id"] = secrets.token_urlsafe(16)
         request = message_type(f"{method}Request")(**fields)
 
         def attempt(node: Node, timeout: float) -> Any:
             return node.methods[method](request, timeout=timeout, metadata=self.metadata)
 
-        return self.retry(attempt, fields.get("request_id"))
+        return self.retry(attempt, fields.get("request_id"), may_be_repetition)
 
-    def retry(self, attempt: Callable[[Node, float], T], request_id: str | None = None) -> T:
+    def retry(
+        self,
+        attempt: Callable[[Node, float], T],
+        request_id: str | None = None,
+        may_be_repetition: bool = False,
+    ) -> T:
         """Repeats `attempt` with a node and its seconds. Only a write has a `request_id`."""
-        deadline = time.monotonic() + self._timeout
+        deadline = time.monotonic() + self.timeout
         first, count = self._preferred, len(self._nodes)
         is_undecided, timeouts, reason = False, 0, "the timeout is too short"
         for nth in itertools.count():
@@ -135,7 +144,8 @@ class Transport:
             if code not in _TRANSIENT:
                 break
             self._preferred = (index + 1) % count
-            is_undecided |= code in _UNDECIDED
+            # A busy node says nothing about an earlier call with this id.
+            is_undecided |= code in _UNDECIDED or may_be_repetition
             timeouts += code in (Code.DEADLINE_EXCEEDED, Code.CANCELLED)
             if (nth + 1) % count == 0:
                 time.sleep(max(0, min(random.uniform(0, _MAX_PAUSE), deadline - time.monotonic())))
