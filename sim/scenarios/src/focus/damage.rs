@@ -38,7 +38,10 @@ const COLD_VALUE: usize = 2_200;
 
 fn install(builder: &mut PlanBuilder, plan: &mut Plan, _: SimDuration) {
     if builder.ring.is_some() {
-        return damage_ring(&mut builder.rng, plan);
+        if !super::only_loss::lose_only_one(builder, plan) {
+            damage_ring(&mut builder.rng, plan);
+        }
+        return;
     }
     if builder.abilities.engines {
         return damage_service(builder, plan);

@@ -11,6 +11,7 @@ mod failed_syncs;
 mod lasting_faults;
 mod lost_data;
 mod narrow_links;
+mod only_loss;
 mod pairs;
 mod single_copies;
 mod sizes;

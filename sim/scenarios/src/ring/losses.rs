@@ -7,8 +7,6 @@ use sim_kit::builder::PlanBuilder;
 use sim_kit::faults::in_sequence;
 use sim_kit::small_limits::{size_between, vary_engine};
 use sim_model::plan::{Action, KvOp, Plan, Selector};
-use sim_model::system::MessageClass::{AntiEntropy, Handoff, ReadRepair, Replicate};
-use sim_model::system::ring::RingQuorums;
 
 /// The records of a disk engine begin after its two headers.
 const HEADERS: u64 = 8 << 10;
@@ -44,11 +42,6 @@ pub(super) fn sample_losses(builder: &PlanBuilder, plan: &mut Plan) {
     }
 }
 
-fn use_quorums_with_promises(plan: &mut Plan) {
-    plan.knobs.ring.quorums = RingQuorums { r: 2, w: 2, sloppy: false };
-    plan.sampled.push(format!("instead: {}", plan.knobs.ring.quorums));
-}
-
 /// The server may still run when the others remove it, and it returns in the end.
 fn lose_member(rng: &mut Rng, plan: &mut Plan, server: u32) {
     let (who, at) = (Selector::s(server), rng.in_range(1_000_000..=7_000_000));
@@ -58,15 +51,6 @@ fn lose_member(rng: &mut Rng, plan: &mut Plan, server: u32) {
         false => Action::DisconnectFromServers(who),
     };
     in_sequence(&mut plan.faults)(at, loss);
-    if rng.chance(500_000) {
-        // Of the old homes, only one has the latest writes, and it cannot copy them.
-        use_quorums_with_promises(plan);
-        let lagging = Selector::s(server).not().any(1);
-        plan.lose("lag", Replicate, Selector::All, lagging);
-        for (name, class) in [("copy", Handoff), ("trees", AntiEntropy), ("repair", ReadRepair)] {
-            plan.lose(name, class, Selector::All, Selector::All);
-        }
-    }
     let removal = KvOp::SetVirtualNodes { server, count: 0, range: None };
     plan.set("ring_lost_server", server.into());
     plan.invoke_at(SimDuration::micros(at + size_between(rng, 10_000, 3_000_000)), removal);
@@ -90,7 +74,6 @@ fn damage_checkpoint(rng: &mut Rng, plan: &mut Plan, server: u32) {
 fn restore_late(rng: &mut Rng, plan: &mut Plan, server: u32) {
     let who = Selector::s(server);
     plan.sampled.push(format!("faults: {who} returns late with an old disk"));
-    use_quorums_with_promises(plan);
     let (mut then, at) = (in_sequence(&mut plan.faults), rng.in_range(1_000_000..=7_000_000));
     then(at, Action::TakeImage { who: who.clone(), name: "early".into() });
     then(11_500_000 - at, Action::Crash { who: who.clone(), power: true });

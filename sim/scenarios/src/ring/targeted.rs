@@ -46,7 +46,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         "A server writes a key, loses its disk, and writes the key again; both values stay.",
         |builder| {
             let story = &mut Story::strict(builder);
-            story.put(1, "a").lose(AntiEntropy, ALL).wipe(&[1]).put(1, "b").wait(1).end()
+            // The client must not use what it has learned about the earlier boot.
+            story.put(1, "a").lose(AntiEntropy, ALL).wipe(&[1]).wait(1).put(1, "b").wait(1).end()
         },
     ),
     story(
