@@ -120,10 +120,7 @@ impl NodeService for RingService<'_> {
         create_dir_durably(dir).map_err(failed)?;
         let lock = lock_pid(dir)?;
         if check_format(dir)? != Some(RING_FORMAT) {
-            let text = format!(
-                "format = {RING_FORMAT}
-"
-            );
+            let text = format!("format = {RING_FORMAT}\n");
             write_atomically(&dir.join(FORMAT_FILE), &text).map_err(failed)?;
         }
         Ok(lock)
