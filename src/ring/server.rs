@@ -12,7 +12,6 @@ use futures::FutureExt;
 use futures::channel::{mpsc, oneshot};
 use futures::future::{Either, Shared, select};
 use labrpc::{Env, lock};
-use std::pin::pin;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -143,7 +142,7 @@ impl RingServer {
         let files = lock(&self.files).clone();
         if let Some(OpenFiles { checkpoints, damage, closed }) = files
             && let Either::Left((mut report, _)) =
-                select(pin!(checkpoints.scrub(rate, progress)), closed).await
+                select(Box::pin(checkpoints.scrub(rate, progress)), closed).await
         {
             for problem in &mut report.problems {
                 *problem = problem.replace(REPAIR_ADVICE, SELF_REPAIR);
