@@ -10,7 +10,8 @@ use std::task::Context;
 use std::time::Duration;
 
 /// How long a server waits before it polls its reconciler again after Raft has rejected a command
-/// of the reconciler.
+/// of the reconciler. If the log was only full, the server itself proposes the command again, at
+/// the latest after this time.
 pub const ERROR_BACKOFF: Duration = Duration::from_millis(20);
 
 /// Background work of a service. The driver of each server polls it.

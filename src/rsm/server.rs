@@ -14,9 +14,11 @@
 
 mod checkpoints;
 mod reads;
+mod reconciling;
 
 use self::checkpoints::Checkpoints;
 use self::reads::{IndexedReads, Readers};
+use self::reconciling::{BackgroundCommand, Reconciling};
 use super::bugs::bug;
 use super::config::{Reads, ServiceConfig};
 use super::digest;
@@ -24,7 +26,7 @@ use super::machine::{StateMachine, TooLarge};
 use super::message::{Request, Response};
 use super::observation::{Observation, Observer};
 use super::pending_replies::{OperationKey, PendingReplies};
-use super::reconciler::{ERROR_BACKOFF, Reconciler};
+use super::reconciler::Reconciler;
 use super::replica::{LogCommand, Replica, SESSIONLESS};
 use super::sessions::ApplyOutcome;
 use super::storage::Storage;
@@ -34,7 +36,7 @@ use crate::raft::{
     self, Delivery, Entry, EntryId, Index, Node, Payload, ProposeError, ReplyFuture, Term,
 };
 use bytes::Bytes;
-use labrpc::{Env, NodeId, Sleep};
+use labrpc::{Env, NodeId};
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -102,8 +104,7 @@ impl Server {
             has_caught_up: false,
             leader_term: None,
             reconciler,
-            reconciler_in_log: 0,
-            reconciler_backoff: None,
+            reconciling: Reconciling::default(),
         };
         Box::new(driver).spawn(&env);
         Ok(Server { node, storage })
@@ -128,7 +129,7 @@ enum Waiter<M: StateMachine> {
     /// Queries that run on the state after the entry.
     Readers(Readers<M>),
     /// The reconciler. It gets no reply, because it reads the state.
-    Reconciler,
+    Reconciler(BackgroundCommand),
     /// A [`Request::Barrier`].
     Barrier(labrpc::Request),
 }
@@ -164,10 +165,7 @@ struct Driver<M: StateMachine> {
     /// This server's term if it was the leader when the driver last checked.
     leader_term: Option<Term>,
     reconciler: Option<Box<dyn Reconciler<M>>>,
-    /// The number of the reconciler's commands that are proposed, but not yet applied or lost.
-    reconciler_in_log: usize,
-    /// Set after Raft rejected a command of the reconciler.
-    reconciler_backoff: Option<Sleep>,
+    reconciling: Reconciling,
 }
 
 impl<M: StateMachine> Driver<M> {
@@ -323,6 +321,9 @@ impl<M: StateMachine> Driver<M> {
         {
             progress = true;
             let waiter = self.proposals.pop_front().expect("it is the first proposal").waiter;
+            if let Waiter::Reconciler(_) = waiter {
+                self.reconciling.on_answer(answer.is_ok());
+            }
             match answer {
                 // An entry at this index was already applied. It may be the entry of another
                 // leader.
@@ -337,32 +338,6 @@ impl<M: StateMachine> Driver<M> {
             }
         }
         progress
-    }
-
-    /// Proposes the commands that the reconciler returns.
-    fn poll_reconciler(&mut self, context: &mut Context<'_>) -> bool {
-        let Some(reconciler) = &mut self.reconciler else { return false };
-        if let Some(backoff) = &mut self.reconciler_backoff {
-            if Pin::new(backoff).poll(context).is_pending() {
-                return false;
-            }
-            self.reconciler_backoff = None;
-        }
-        let (machine, in_log) = (self.replica.machine(), self.reconciler_in_log);
-        let commands = reconciler.poll(context, machine, self.leader_term, in_log);
-        if commands.is_empty() {
-            return false;
-        }
-        for command in commands.into_iter().map(LogCommand::Sessionless) {
-            if bug!(self, ReconcilerNotInLog) || bug!(self, LocalClockExpiry) {
-                let command = labgob::encode(&command).expect("it is far below the limit");
-                self.replica.apply(self.replica.applied(), &command);
-                continue;
-            }
-            self.reconciler_in_log += 1;
-            self.propose(command, Waiter::Reconciler);
-        }
-        true
     }
 
     // --- the log
@@ -459,7 +434,7 @@ impl<M: StateMachine> Driver<M> {
                     self.barrier_in_flight = false;
                     self.answer_queries(readers);
                 }
-                Waiter::Reconciler => self.reconciler_in_log -= 1,
+                Waiter::Reconciler(_) => self.reconciling.in_log -= 1,
                 Waiter::Barrier(request) => self.respond(&request, Response::Committed(index)),
             }
         }
@@ -491,7 +466,7 @@ impl<M: StateMachine> Driver<M> {
         let leader = self.leader();
         match waiter {
             Waiter::Client(key) => self.reply(key, &Response::Unknown(leader)),
-            Waiter::Reconciler => self.reconciler_in_log -= 1,
+            Waiter::Reconciler(_) => self.reconciling.in_log -= 1,
             // These have no effect, so the client can safely retry them.
             Waiter::Readers(_) | Waiter::Barrier(_) => {
                 self.reject(waiter, ProposeError::NotLeader(leader));
@@ -504,10 +479,7 @@ impl<M: StateMachine> Driver<M> {
         match waiter {
             Waiter::Client(key) => self.reply(key, &rejection(error)),
             Waiter::Barrier(request) => self.respond(&request, rejection(error)),
-            Waiter::Reconciler => {
-                self.reconciler_in_log -= 1;
-                self.reconciler_backoff = Some(self.env.sleep(ERROR_BACKOFF));
-            }
+            Waiter::Reconciler(command) => self.reject_background(command, error),
             Waiter::Readers(readers) => {
                 if !bug!(self.env.tuning(), work::LOST_BARRIER_BLOCKS_READS) {
                     self.barrier_in_flight = false;

@@ -3,7 +3,7 @@
 use super::sum::{
     FINISHED_SESSION, INTERNAL, LIMIT, REFUSED_SESSION, Sum, SumQuery, SumRequest, SumResponse,
 };
-use super::sum_server::{PEER, SumServer};
+use super::sum_server::{MAX_UNCOMMITTED, PEER, SumServer};
 use super::{ms, simulate};
 use labrpc::{Event, Index};
 use shardlab::rsm::reconciler::ERROR_BACKOFF;
@@ -224,6 +224,36 @@ fn a_command_of_the_reconciler_counts_until_it_is_applied_or_lost() {
         assert_eq!(server.probe().in_log, 2);
         server.depose(None).await;
         assert_eq!(server.probe().in_log, 0);
+    });
+}
+
+/// A leader whose log is full, and whose reconciler has two more commands.
+async fn leader_with_full_log(lab: &labrpc::sim::SimHandle) -> (SumServer, u64) {
+    let server = SumServer::leader(lab, ServiceConfig::default()).await;
+    server.probe().reconciler_commands = vec![0; MAX_UNCOMMITTED];
+    server.add_reconciler_command(5).await;
+    server.add_reconciler_command(6).await;
+    let last = 1 + MAX_UNCOMMITTED as u64;
+    assert_eq!((server.last_index(), server.probe().in_log), (Index(last), MAX_UNCOMMITTED + 2));
+    (server, last)
+}
+
+#[test]
+fn a_command_of_the_reconciler_gets_the_next_free_place_of_a_full_log() {
+    simulate(|lab| async move {
+        let (server, last) = leader_with_full_log(&lab).await;
+        server.acknowledge().await;
+        assert_eq!((server.last_index(), server.probe().in_log), (Index(last + 2), 2));
+    });
+}
+
+#[test]
+fn a_command_of_the_reconciler_stops_waiting_when_its_term_ends() {
+    simulate(|lab| async move {
+        let (server, last) = leader_with_full_log(&lab).await;
+        server.depose(None).await;
+        lab.sleep(ERROR_BACKOFF).await;
+        assert_eq!((server.last_index(), server.probe().in_log), (Index(last), 0));
     });
 }
 

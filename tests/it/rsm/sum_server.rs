@@ -18,6 +18,8 @@ use std::task::{Context, Waker};
 const SERVER: NodeId = NodeId(1);
 pub const PEER: NodeId = NodeId(2);
 
+pub const MAX_UNCOMMITTED: usize = 32;
+
 /// What the test shares with the observer and the reconciler of the server.
 #[derive(Default)]
 pub struct ServerProbe {
@@ -53,7 +55,8 @@ impl<const OWN_SESSIONS: bool> ServerConfig for SumConfig<OWN_SESSIONS> {
     type Machine = Sum<OWN_SESSIONS>;
 
     fn into_parts(self, _: &Env) -> ServerParts<Sum<OWN_SESSIONS>> {
-        let raft = raft::Config::new(SERVER, [SERVER, PEER]);
+        let mut raft = raft::Config::new(SERVER, [SERVER, PEER]);
+        raft.max_uncommitted = MAX_UNCOMMITTED as u64;
         ServerParts {
             raft: raft::Config { pre_vote: false, check_quorum: false, ..raft },
             options: raft::DriverOptions::new("sum"),

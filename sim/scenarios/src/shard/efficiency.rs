@@ -41,7 +41,7 @@ pub const SCENARIOS: &[Scenario] = &[
     ),
     Scenario::efficiency(
         "shard-move-during-a-transfer",
-        "A shard arrives while its new owner refuses commands for a transfer; the same leader must fetch it again.",
+        "A shard arrives while its new owner refuses commands for a transfer; the same leader must install it without a second fetch.",
         during_transfer,
     ),
     Scenario::efficiency(
@@ -164,8 +164,8 @@ fn during_transfer(builder: &mut PlanBuilder) -> Plan {
     lead(&mut plan, 7);
     freeze(&mut plan);
     plan.crash(s(9)).act(Action::Transfer { to: s(9) }).start_count().release("first piece");
-    // The pauses before the attempts are 200 and 400 ms. The deletion may first go to a follower.
-    plan.sleep_millis(700).expect_sent(ServiceRequest, 3..=4);
+    // Only the deletion remains. It may first go to a follower.
+    plan.sleep_millis(400).expect_sent(ServiceRequest, 1..=2);
     plan.invoke(READER, get_in(0)).expect_done(READER, 15);
     plan
 }

@@ -1,0 +1,95 @@
+//! Proposes the commands of the reconciler.
+//!
+//! A command that finds the log full waits here, and gets the next free place. Otherwise clients
+//! would take that place, and the reconciler would repeat its work, such as the fetch of a shard.
+
+use super::{Driver, Waiter, encoded};
+use crate::raft::{Index, ProposeError, Term};
+use crate::rsm::bugs::bug;
+use crate::rsm::machine::StateMachine;
+use crate::rsm::reconciler::ERROR_BACKOFF;
+use crate::rsm::replica::LogCommand;
+use bytes::Bytes;
+use futures::FutureExt;
+use labrpc::Sleep;
+use std::task::Context;
+
+/// An encoded command of the reconciler.
+pub(super) struct BackgroundCommand {
+    bytes: Bytes,
+    /// The command waits only while this server leads this term.
+    leader_term: Option<Term>,
+}
+
+#[derive(Default)]
+pub(super) struct Reconciling {
+    /// The number of commands that are proposed, but not yet applied, lost or rejected.
+    pub in_log: usize,
+    /// How many of them Raft has not answered.
+    unanswered: usize,
+    /// The commands that wait for room in the log, in order.
+    waiting: Vec<BackgroundCommand>,
+    /// The last applied entry at the last proposal. Each later one makes room.
+    applied: Index,
+    /// Set after Raft has rejected a command.
+    backoff: Option<Sleep>,
+}
+
+impl Reconciling {
+    pub fn on_answer(&mut self, is_accepted: bool) {
+        self.unanswered -= 1;
+        if is_accepted {
+            // Commands may be lost, but they must keep their order.
+            self.waiting.clear();
+        }
+    }
+}
+
+impl<M: StateMachine> Driver<M> {
+    pub(super) fn poll_reconciler(&mut self, context: &mut Context<'_>) -> bool {
+        let Some(reconciler) = &mut self.reconciler else { return false };
+        let (it, leader_term) = (&mut self.reconciling, self.leader_term);
+        it.waiting.retain(|command| command.leader_term == leader_term);
+        it.backoff.take_if(|backoff| backoff.poll_unpin(context).is_ready());
+        // A new command must not enter the queue before one that Raft may still reject.
+        let must_pause =
+            if it.waiting.is_empty() { it.backoff.is_some() } else { it.unanswered > 0 };
+        if must_pause {
+            return false;
+        }
+        let open = it.in_log + it.waiting.len();
+        let commands = reconciler.poll(context, self.replica.machine(), leader_term, open);
+        let has_commands = !commands.is_empty();
+        for command in commands {
+            let bytes = encoded(&LogCommand::Sessionless(command));
+            if bug!(self, ReconcilerNotInLog) || bug!(self, LocalClockExpiry) {
+                self.replica.apply(self.replica.applied(), &bytes);
+                continue;
+            }
+            self.reconciling.waiting.push(BackgroundCommand { bytes, leader_term });
+        }
+        self.propose_waiting() || has_commands
+    }
+
+    fn propose_waiting(&mut self) -> bool {
+        let (it, applied) = (&mut self.reconciling, self.replica.applied());
+        if it.waiting.is_empty() || it.backoff.is_some() && it.applied == applied {
+            return false;
+        }
+        (it.applied, it.backoff) = (applied, None);
+        it.in_log += it.waiting.len();
+        it.unanswered += it.waiting.len();
+        for command in std::mem::take(&mut it.waiting) {
+            self.propose_encoded(command.bytes.clone(), Waiter::Reconciler(command));
+        }
+        true
+    }
+
+    pub(super) fn reject_background(&mut self, command: BackgroundCommand, error: ProposeError) {
+        self.reconciling.in_log -= 1;
+        self.reconciling.backoff = Some(self.env.sleep(ERROR_BACKOFF));
+        if error == ProposeError::Busy {
+            self.reconciling.waiting.push(command);
+        }
+    }
+}
