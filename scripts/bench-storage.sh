@@ -127,4 +127,4 @@ kill -CONT "$pid"
 echo "1,000 writes/s during a snapshot:  $(bench "${writes[@]}")"
 wait_until_current $follower
 echo "the follower has received $LARGE MB in $(seconds_since "$start") s"
-echo "its peak memory: $(peak_memory $follower) MiB"
+echo "its peak memory: $(peak_memory $follower) MiB; the leader's: $(peak_memory g1-leader) MiB"

@@ -15,6 +15,7 @@ use labgob::size_of_number;
 use labrpc::Tuning;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// An [`Encoder`] remembers one position for about this many bytes.
@@ -52,6 +53,7 @@ pub fn size(checkpoint: &Checkpoint) -> u64 {
 #[derive(Clone, Debug)]
 pub struct Encoder {
     head: Bytes,
+    head_len: u64,
     /// The rows that begin at some offsets. A read continues from the nearest one.
     marks: BTreeMap<u64, (TableId, Bytes)>,
     mark_distance: u64,
@@ -59,7 +61,14 @@ pub struct Encoder {
 
 impl Encoder {
     pub fn new(head: Bytes) -> Encoder {
-        let mut encoder = Encoder { head, marks: BTreeMap::new(), mark_distance: MARK_DISTANCE };
+        let head_len = head.len() as u64;
+        Encoder { head, ..Encoder::without_head(head_len) }
+    }
+
+    /// An encoder for [`Encoder::read_with_head`].
+    pub(crate) fn without_head(head_len: u64) -> Encoder {
+        let (head, marks) = Default::default();
+        let mut encoder = Encoder { head, head_len, marks, mark_distance: MARK_DISTANCE };
         encoder.marks.insert(encoder.head_size(), Default::default());
         encoder
     }
@@ -71,7 +80,7 @@ impl Encoder {
 
     /// The size of the stream before its first row.
     pub fn head_size(&self) -> u64 {
-        8 + self.head.len() as u64
+        8 + self.head_len
     }
 
     /// Returns at most `length` bytes from `offset`, and whether the stream ends with them. `rows`
@@ -80,7 +89,18 @@ impl Encoder {
     /// The first read at a far offset passes over all rows before that offset.
     pub fn read<I: Iterator<Item = (TableId, Bytes, Bytes)>>(
         &mut self,
+        part: (u64, u64),
+        rows: impl FnOnce(TableId, Bytes) -> I,
+    ) -> (Bytes, bool) {
+        let head = self.head.clone();
+        self.read_with_head(part, |range| head.slice(range), rows)
+    }
+
+    /// Like [`Encoder::read`]. `head` returns a part of the head.
+    pub(crate) fn read_with_head<I: Iterator<Item = (TableId, Bytes, Bytes)>>(
+        &mut self,
         (offset, length): (u64, u64),
+        head: impl FnOnce(Range<usize>) -> Bytes,
         rows: impl FnOnce(TableId, Bytes) -> I,
     ) -> (Bytes, bool) {
         let (end, mut chunk) = (offset.saturating_add(length), Vec::new());
@@ -90,8 +110,11 @@ impl Encoder {
             let within = |position: u64| position.saturating_sub(at).min(bytes.len() as u64);
             chunk.extend_from_slice(&bytes[within(offset) as usize..within(end) as usize]);
         };
-        copy(0, &(self.head.len() as u64).to_le_bytes());
-        copy(8, &self.head);
+        copy(0, &self.head_len.to_le_bytes());
+        let [from, to] = [offset, end].map(|at| at.saturating_sub(8).min(self.head_len));
+        if from < to {
+            copy(8 + from, &head(from as usize..to as usize));
+        }
         if end < self.head_size() {
             return (chunk.into(), false);
         }

@@ -329,3 +329,18 @@ fn no_header_is_written_after_a_failed_sync() {
     pages.write(0, &[1; 8]).unwrap();
     pages.sync_data().unwrap_err();
 }
+
+#[test]
+fn a_view_has_each_part_of_its_head_after_later_commits() {
+    let (engine, _) = small_parts();
+    let head = |from: u32| Bytes::from_iter((from..from + 250).flat_map(u32::to_le_bytes));
+    let commit = |index: u32| {
+        let batch = batch(index.into(), std::iter::empty());
+        engine.commit(&Batch { head: Some(head(37 * index)), ..batch }).unwrap()
+    };
+    let [_, old] = [1, 2].map(commit);
+    (3..100).for_each(|index| drop(commit(index)));
+    for range in [0..1_000, 0..1, 63..65, 64..128, 500..777, 999..1_000] {
+        assert_eq!(old.view.head_part(range.clone()), Some(old.head.slice(range)));
+    }
+}

@@ -3,7 +3,7 @@
 use super::types::{Batch, EngineError, TableId};
 use bytes::Bytes;
 use std::fmt;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 // tidy: allow(imports): `Health` is for the driver, and no state machine reads it.
 use std::sync::{Arc, OnceLock, atomic::AtomicU64, atomic::Ordering::Relaxed};
 
@@ -20,6 +20,11 @@ pub(crate) trait RowSource: Send + Sync {
     /// All rows of a table that no damage hides. Damage is no failure here.
     fn readable(&self, table: TableId) -> Rows<'_> {
         self.range(table, Bound::Unbounded)
+    }
+
+    /// A part of the head that was committed with these rows, if the source has it.
+    fn head_part(&self, _: Range<usize>) -> Option<Bytes> {
+        None
     }
 
     /// The tables, in order. Some may be empty.
@@ -98,6 +103,11 @@ impl ReadView {
             Some(source) => source.range(table, from),
             None => Box::new(std::iter::empty()),
         }
+    }
+
+    /// See [`RowSource::head_part`].
+    pub(crate) fn head_part(&self, range: Range<usize>) -> Option<Bytes> {
+        self.source.as_ref()?.head_part(range)
     }
 
     /// See [`RowSource::readable`].

@@ -6,6 +6,7 @@ use super::index::{Cursor, IndexReader};
 use super::index_writer::{IndexWriter, REMOVED};
 use super::manifest::Manifest;
 use super::node::IndexNode;
+use super::records::size_at;
 use super::space::Appender;
 use super::sweep::Sweep;
 use crate::bugs::bug;
@@ -13,7 +14,7 @@ use crate::engine::view::{RowSource, Rows};
 use crate::engine::{Batch, Checkpoint, EngineError, ReadView, TableId};
 use bytes::Bytes;
 use labrpc::{Tuning, lock};
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::sync::{Arc, Mutex, Weak};
 
 /// A commit syncs after this many bytes. One large sync at its end would occupy the device, and the
@@ -63,6 +64,22 @@ impl RowSource for StoredRows {
         Box::new(std::iter::from_fn(move || {
             self.read(table, |root| cursor.next_readable(&self.index, root))
         }))
+    }
+
+    fn head_part(&self, range: Range<usize>) -> Option<Bytes> {
+        let (manifest, records) = (self.manifest(), &self.index.records);
+        let (mut places, mut skipped, mut at) = (Vec::new(), 0, 0);
+        for piece in &manifest.head {
+            let end = at + size_at(&piece.place);
+            if end <= range.start {
+                skipped = end;
+            } else if at < range.end {
+                places.extend_from_slice(&piece.place);
+            }
+            at = end;
+        }
+        let bytes = records.read(&places).map_err(|error| records.health.fail(error)).ok()?;
+        Some(Bytes::from(bytes).slice(range.start - skipped..range.end - skipped))
     }
 
     fn tables(&self) -> Vec<TableId> {

@@ -78,7 +78,7 @@ impl RingStart {
             Ok(stored)
         };
         Ok(run_job(env, &files, prepare).await.and_then(|stored| {
-            let mut store = ObjectStore::open(&stored.checkpoint, &view, self.has_mirror)?;
+            let mut store = ObjectStore::open(&stored.checkpoint(), &view, self.has_mirror)?;
             changes.into_iter().for_each(|record| store.replay(&view, record));
             // A node that repairs itself starts twice in one boot.
             let rng = env.rng(&format!("ring {}", env.next_id_in_boot()));
@@ -149,7 +149,7 @@ fn copy_readable(files: &mut Files, index: Index, view: &RingView) -> Result<Sto
             Err(EngineError::Damaged { .. }) => files.disk.rename(name, UNREADABLE)?,
             // An old copy of this file alone may have deleted keys, and no stamp would show that.
             Ok(old) if old.last().index < index => files.disk.rename(name, UNREADABLE)?,
-            opened => damaged = opened?.checkpoint,
+            opened => damaged = opened?.checkpoint(),
         }
     } else if let Some(name) = snapshot {
         files.disk.rename(name, UNREADABLE)?;

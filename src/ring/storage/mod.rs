@@ -195,7 +195,7 @@ impl RingStorage {
         let CheckpointPhase::Committing(commit) = &mut self.phase else { return Poll::Pending };
         self.latest = std::task::ready!(commit.poll_unpin(context));
         // This frees the rows of the batch.
-        self.env.run_long(|| labrpc::lock(node).store.attach(&self.latest.checkpoint.view));
+        self.env.run_long(|| labrpc::lock(node).store.attach(&self.latest.view));
         self.checkpoints.release_before(self.latest.last());
         self.phase = CheckpointPhase::Committed;
         Poll::Ready(Ok(()))

@@ -159,12 +159,11 @@ impl<M: StateMachine> Driver<M> {
         let Some(committing) = &mut self.checkpoints.committing else { return false };
         let Poll::Ready(stored) = committing.as_mut().poll(context) else { return false };
         // This frees the rows of the batch.
-        self.env.run_long(|| self.replica.attach(&stored.checkpoint.view));
+        self.env.run_long(|| self.replica.attach(&stored.view));
         // Raft gets the content from the storage.
         self.node.snapshot(stored.last().index, Bytes::new());
-        if stored.file.is_some() {
-            let Checkpoints { storage, latest, .. } = &self.checkpoints;
-            storage.swap_spare_head(latest.checkpoint.head.clone());
+        if let Some(head) = self.checkpoints.latest.release_head(&self.env.tuning()) {
+            self.checkpoints.storage.swap_spare_head(head);
         }
         (self.checkpoints.committing, self.checkpoints.latest) = (None, stored);
         if !self.checkpoints.exports.is_empty() {
@@ -178,7 +177,7 @@ impl<M: StateMachine> Driver<M> {
     pub(super) fn restore(&mut self, last: EntryId) -> Result<(), EngineError> {
         let stored = self.checkpoints.storage.take_delivered();
         let open = |settings| {
-            Replica::open(self.config, settings, &stored.checkpoint)
+            Replica::open(self.config, settings, &stored.checkpoint())
                 .map(|replica| replica.tuned(&self.env.tuning()))
         };
         let settings = self.replica.settings().clone();

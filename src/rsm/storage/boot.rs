@@ -4,8 +4,9 @@
 //! ahead of the start of the log, but never behind it. The server then records that checkpoint
 //! first, and applies only the entries after it.
 
-use super::files::{Files, Stored, engine_file};
+use super::files::{Files, engine_file};
 use super::repair::Repair;
+use super::stored::Stored;
 use crate::engine::{EngineError, Label, MemoryEngine};
 use crate::few::inserted;
 use crate::raft::{self, BootError, EntryId, Incoming, Recovery, SnapshotMeta, storage};
@@ -98,7 +99,7 @@ impl Boot<'_> {
             Err(why) => repair.replace_state(&why, &self.recovery).await?,
         };
         let stored = if bug!(lock(self.files), ReplayTwice) {
-            let mut checkpoint = stored.checkpoint;
+            let mut checkpoint = stored.checkpoint();
             let EntryId { term, index } = self.recovery.saved().base();
             checkpoint.label = Label { index, term, received: None };
             Stored::new(checkpoint, stored.engine, stored.file)

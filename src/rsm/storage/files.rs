@@ -7,6 +7,7 @@
 //! state.incoming           a disk engine that is receiving a snapshot
 //! ```
 
+use super::stored::Stored;
 use crate::compat::redb_engine::RedbEngine;
 use crate::engine::stream::{self, Encoder, Loader};
 use crate::engine::{
@@ -15,15 +16,12 @@ use crate::engine::{
 use crate::raft::{EntryId, Incoming, Index, ReceivedChunk, storage};
 use crate::rsm::bugs::bug;
 use crate::rsm::config::{EngineConfig, EngineKind, ServiceConfig};
-use bytes::Bytes;
 use labrpc::persister::{SnapshotId, Snapshots};
-use labrpc::{BlockingDisk, DiskError, Env, Tuning, lock};
-use std::sync::{Arc, Mutex};
+use labrpc::{BlockingDisk, DiskError, Env, Tuning};
+use std::sync::Arc;
 
 const INCOMING: &str = "state.incoming";
 const DAMAGED: &str = ".damaged";
-/// The log is in memory, so it exceeds the size of a snapshot by at most this many bytes.
-const EXTRA_LOG: u64 = 48 << 20;
 
 fn engine_name(first: Index) -> String {
     format!("state-{:08x}", first.0)
@@ -39,67 +37,6 @@ fn parse_engine_name(name: &str) -> Option<Index> {
 pub fn engine_file(names: &[String], base: Index) -> Option<&String> {
     let engines = names.iter().filter_map(|name| Some((parse_engine_name(name)?, name)));
     engines.filter(|(first, _)| *first <= base).max().map(|(_, name)| name)
-}
-
-/// A durable checkpoint, with its engine. The engine keeps the rows while this value exists.
-pub(crate) struct Stored {
-    pub checkpoint: Checkpoint,
-    pub engine: Arc<dyn Engine>,
-    /// The file of the engine; `None` for the memory engine.
-    pub file: Option<String>,
-    /// The bytes that the next checkpoint encodes even if nothing has changed.
-    fixed_cost: u64,
-    encoder: Mutex<Encoder>,
-}
-
-impl Stored {
-    pub fn new(checkpoint: Checkpoint, engine: Arc<dyn Engine>, file: Option<String>) -> Stored {
-        let fixed_cost =
-            if file.is_some() { checkpoint.head.len() as u64 } else { stream::size(&checkpoint) };
-        let encoder = Mutex::new(Encoder::new(checkpoint.head.clone()));
-        Stored { checkpoint, engine, file, fixed_cost, encoder }
-    }
-
-    /// The latest checkpoint of an engine.
-    pub fn latest(
-        engine: impl Engine + 'static,
-        file: Option<String>,
-    ) -> Result<Self, EngineError> {
-        Ok(Stored::new(engine.checkpoint()?, Arc::new(engine), file))
-    }
-
-    /// The bytes of log that justify the next checkpoint. A whole snapshot of more than a megabyte
-    /// waits for up to four times its size (thesis 5.1.2), as far as [`EXTRA_LOG`] allows.
-    pub fn worthwhile_log(&self) -> u64 {
-        self.fixed_cost + (3 * self.excess_in_memory()).min(EXTRA_LOG)
-    }
-
-    /// The bytes by which a state of the memory engine exceeds a megabyte.
-    pub fn excess_in_memory(&self) -> u64 {
-        if self.file.is_some() { 0 } else { self.fixed_cost.saturating_sub(1 << 20) }
-    }
-
-    /// The last entry that the checkpoint covers.
-    pub fn last(&self) -> EntryId {
-        EntryId::new(self.checkpoint.label.term, self.checkpoint.label.index)
-    }
-
-    /// A part of the stream of the checkpoint, and whether the stream ends with it.
-    pub fn read(
-        &self,
-        offset: u64,
-        length: u64,
-        tuning: &Tuning,
-    ) -> Result<(Bytes, bool), EngineError> {
-        let chunk = self.encode(offset, length, tuning);
-        self.checkpoint.view.check().map(|()| chunk)
-    }
-
-    /// A table seems to end at a damaged page. Only the view knows the difference.
-    pub(super) fn encode(&self, offset: u64, length: u64, tuning: &Tuning) -> (Bytes, bool) {
-        let view = &self.checkpoint.view;
-        lock(&self.encoder).tune(tuning).read((offset, length), |table, key| view.rows(table, key))
-    }
 }
 
 /// A snapshot that is being received.
@@ -182,9 +119,9 @@ impl Files {
     pub fn commit(&self, previous: &Stored, batch: &Batch) -> Result<Stored, EngineError> {
         let Stored { engine, file, .. } = previous;
         if bug!(self, AppliedIndexOutsideBatch) {
-            engine.commit(&Batch { label: previous.checkpoint.label, ..batch.clone() })?;
+            engine.commit(&Batch { label: previous.label, ..batch.clone() })?;
         } else if bug!(self, SessionsOutsideBatch) {
-            let head = Some(previous.checkpoint.head.clone());
+            let head = Some(previous.checkpoint().head);
             engine.commit(&Batch { head, ..batch.clone() })?;
         }
         let stored = Stored::new(engine.commit(batch)?, engine.clone(), file.clone());
@@ -196,8 +133,8 @@ impl Files {
 
     fn write_snapshot(&self, stored: &Stored) -> Result<(), DiskError> {
         let snapshot = (storage::snapshot_id(stored.last()), stored.fixed_cost);
-        let Checkpoint { head, view, .. } = &stored.checkpoint;
-        let mut encoder = Encoder::new(head.clone());
+        let Checkpoint { head, view, .. } = stored.checkpoint();
+        let mut encoder = Encoder::new(head);
         self.snapshots.write_blocking(&self.disk, snapshot, |offset, length| {
             encoder.read((offset, length), |table, key| view.rows(table, key)).0
         })
@@ -213,7 +150,7 @@ impl Files {
         let is_useful = |draft: &Stored| self.is_as_configured(draft) && draft.last().index > base;
         // A crash can leave a file without a commit. Whatever is wrong, the leader can start again.
         let draft = self.open(INCOMING).ok().filter(is_useful);
-        let received = draft.as_ref().and_then(|draft| draft.checkpoint.label.received);
+        let received = draft.as_ref().and_then(|draft| draft.label.received);
         let Some((draft, received)) = draft.zip(received) else {
             return self.remove(|name| name.starts_with(INCOMING)).map(|()| None);
         };

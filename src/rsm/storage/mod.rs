@@ -14,11 +14,13 @@ mod boot;
 mod files;
 mod repair;
 mod scrub;
+mod stored;
 
+pub(crate) use files::Files;
 pub use files::engine_file;
-pub(crate) use files::{Files, Stored};
 pub(crate) use scrub::REPAIR_ADVICE;
 pub use scrub::ScrubReport;
+pub(crate) use stored::Stored;
 
 use super::bugs::bug;
 use super::config::ServiceConfig;

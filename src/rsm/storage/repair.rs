@@ -21,7 +21,8 @@
 //! * **A vote in a later term.** Its candidate lacks the barrier, so the majority that has the
 //!   barrier votes against it. It cannot win, even if this server votes again in that term.
 
-use super::files::{Files, Stored};
+use super::files::Files;
+use super::stored::Stored;
 use crate::engine::MemoryEngine;
 use crate::raft::{
     BootError, DriverOptions, EntryId, Index, ReceivedChunk, Recovery, SnapshotMeta,

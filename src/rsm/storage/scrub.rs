@@ -3,7 +3,8 @@
 //! A server reads its log only when it starts, and some records of its engine never. Damage there
 //! stays unnoticed until it is needed, and by then other copies may be damaged too.
 
-use super::files::{Files, Stored};
+use super::files::Files;
+use super::stored::Stored;
 use super::{Storage, transfer_time};
 use crate::engine::{DiskEngine, DiskOptions, EngineError, ReadOnly, TableId};
 use bytes::Bytes;
@@ -115,7 +116,7 @@ fn read_rows(
     (table, key): RowKey,
     step: u64,
 ) -> Result<(u64, Option<RowKey>), EngineError> {
-    let (view, mut bytes) = (&stored.checkpoint.view, 0);
+    let (view, mut bytes) = (&stored.view, 0);
     let next = view.rows(table, key).find_map(|(table, key, value)| {
         let is_full = bytes >= step;
         bytes += if is_full { 0 } else { (key.len() + value.len()) as u64 };

@@ -1,0 +1,97 @@
+//! A checkpoint that is durable, and its stream.
+
+use crate::engine::stream::{self, Encoder};
+use crate::engine::{Checkpoint, Engine, EngineError, Label, ReadView};
+use crate::raft::EntryId;
+use bytes::Bytes;
+use labrpc::{Tuning, lock};
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
+
+/// The log is in memory, so it exceeds the size of a snapshot by at most this many bytes.
+const EXTRA_LOG: u64 = 48 << 20;
+
+/// A durable checkpoint, with its engine. The engine keeps the rows while this value exists.
+pub(crate) struct Stored {
+    pub label: Label,
+    pub view: ReadView,
+    /// `None` after [`Stored::release_head`].
+    head: Mutex<Option<Bytes>>,
+    head_len: usize,
+    pub engine: Arc<dyn Engine>,
+    /// The file of the engine; `None` for the memory engine.
+    pub file: Option<String>,
+    /// The bytes that the next checkpoint encodes even if nothing has changed.
+    pub(super) fixed_cost: u64,
+    encoder: Mutex<Encoder>,
+}
+
+impl Stored {
+    pub fn new(checkpoint: Checkpoint, engine: Arc<dyn Engine>, file: Option<String>) -> Stored {
+        let fixed_cost =
+            if file.is_some() { checkpoint.head.len() as u64 } else { stream::size(&checkpoint) };
+        let Checkpoint { label, head, view } = checkpoint;
+        let (head_len, head) = (head.len(), Mutex::new(Some(head)));
+        let encoder = Mutex::new(Encoder::without_head(head_len as u64));
+        Stored { label, view, head, head_len, engine, file, fixed_cost, encoder }
+    }
+
+    pub fn checkpoint(&self) -> Checkpoint {
+        let head = self.head_part(0..self.head_len);
+        Checkpoint { label: self.label, head, view: self.view.clone() }
+    }
+
+    /// Hands over the memory of a large head that the file also has. A transfer can keep an old
+    /// checkpoint for hours.
+    pub fn release_head(&self, tuning: &Tuning) -> Option<Bytes> {
+        let is_in_file = self.file.is_some() && !self.engine.has_earlier_format();
+        lock(&self.head).take_if(|head| is_in_file && head.len() > stream::copy_chunk_size(tuning))
+    }
+
+    /// Empty after a failure, which the view reports.
+    fn head_part(&self, range: Range<usize>) -> Bytes {
+        let in_memory = lock(&self.head).as_ref().map(|head| head.slice(range.clone()));
+        in_memory.or_else(|| self.view.head_part(range)).unwrap_or_default()
+    }
+
+    /// The latest checkpoint of an engine.
+    pub fn latest(
+        engine: impl Engine + 'static,
+        file: Option<String>,
+    ) -> Result<Self, EngineError> {
+        Ok(Stored::new(engine.checkpoint()?, Arc::new(engine), file))
+    }
+
+    /// The bytes of log that justify the next checkpoint. A whole snapshot of more than a megabyte
+    /// waits for up to four times its size (thesis 5.1.2), as far as [`EXTRA_LOG`] allows.
+    pub fn worthwhile_log(&self) -> u64 {
+        self.fixed_cost + (3 * self.excess_in_memory()).min(EXTRA_LOG)
+    }
+
+    /// The bytes by which a state of the memory engine exceeds a megabyte.
+    pub fn excess_in_memory(&self) -> u64 {
+        if self.file.is_some() { 0 } else { self.fixed_cost.saturating_sub(1 << 20) }
+    }
+
+    /// The last entry that the checkpoint covers.
+    pub fn last(&self) -> EntryId {
+        EntryId::new(self.label.term, self.label.index)
+    }
+
+    /// A part of the stream of the checkpoint, and whether the stream ends with it.
+    pub fn read(
+        &self,
+        offset: u64,
+        length: u64,
+        tuning: &Tuning,
+    ) -> Result<(Bytes, bool), EngineError> {
+        let chunk = self.encode(offset, length, tuning);
+        self.view.check().map(|()| chunk)
+    }
+
+    /// A table seems to end at a damaged page. Only the view knows the difference.
+    pub(super) fn encode(&self, offset: u64, length: u64, tuning: &Tuning) -> (Bytes, bool) {
+        let (head, rows) = (|range| self.head_part(range), |table, key| self.view.rows(table, key));
+        lock(&self.encoder).tune(tuning).read_with_head((offset, length), head, rows)
+    }
+}
