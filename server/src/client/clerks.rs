@@ -30,9 +30,10 @@ pub(super) struct Clerks {
 }
 
 #[derive(Default)]
+#[expect(clippy::vec_box, reason = "each operation would move a large clerk several times")]
 struct Idle {
-    readers: Vec<Clerk>,
-    writers: Vec<Clerk>,
+    readers: Vec<Box<Clerk>>,
+    writers: Vec<Box<Clerk>>,
     /// The latest configuration that any of the clerks knew when it became idle.
     config: Option<ShardConfig>,
 }
@@ -63,7 +64,7 @@ impl Clerks {
             Purpose::Read => self.lock().readers.pop(),
             Purpose::Write => self.lock().writers.pop(),
         };
-        BusyClerk { clerk: Some(idle.unwrap_or_else(create)), purpose, clerks: self }
+        BusyClerk { clerk: Some(idle.unwrap_or_else(|| Box::new(create()))), purpose, clerks: self }
     }
 
     /// Notes the configuration of a clerk that never becomes idle.
@@ -87,7 +88,7 @@ impl Clerks {
 /// confuse it with the cancelled one.
 pub(super) struct BusyClerk<'a> {
     /// `None` only after the operation.
-    clerk: Option<Clerk>,
+    clerk: Option<Box<Clerk>>,
     purpose: Purpose,
     clerks: &'a Clerks,
 }

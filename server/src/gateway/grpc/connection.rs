@@ -4,49 +4,32 @@
 //! system calls. With a task for each call, each reply would wake the connection separately.
 
 use super::GrpcServer;
+use super::call::body_of;
 use super::cork::CorkedStream;
-use crate::gateway::http::short_reply;
+use crate::gateway::http::{ClientLimits, short_reply};
 use crate::gateway::stream::ByteStream;
-use axum::body::Body;
-use futures::channel::mpsc::{UnboundedSender, unbounded};
-use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use hyper::Request;
-use hyper::body::Incoming;
-use hyper::rt::Executor;
-use hyper::server::conn::http2;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
-use std::convert::Infallible;
+use h2::{Ping, PingPong};
 use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::time::{Instant, sleep, timeout};
-use tonic::Status;
 
 /// The first bytes from a client of HTTP/2 (RFC 9113, §3.4).
 const PREFACE: &[u8] = b"PRI ";
 /// The most calls in progress on a connection. The client's library holds back further calls.
 const MAX_STREAMS: u32 = 128;
 /// The client works on these replies while the node prepares the next ones.
-const REPLIES_PER_WRITE: usize = 16;
+const REPLIES_PER_WRITE: usize = 8;
 /// Maximum size of the metadata of a call, in bytes.
 const MAX_METADATA: u32 = 64 << 10;
-
-/// Hands each new call to the task of its connection.
-#[derive(Clone)]
-struct CallQueue(UnboundedSender<BoxFuture<'static, ()>>);
-
-impl<F: Future<Output = ()> + Send + 'static> Executor<F> for CallQueue {
-    fn execute(&self, call: F) {
-        // The receiver outlives the connection.
-        let _ = self.0.unbounded_send(call.boxed());
-    }
-}
+/// The bytes that a client may send before the node reads them.
+const WINDOW: u32 = 1 << 20;
 
 /// Serves calls until the client leaves or stays idle, or until the node stops.
 pub(super) async fn converse(server: Arc<GrpcServer>, stream: Box<dyn ByteStream>) {
@@ -72,44 +55,56 @@ async fn greet(stream: &mut BufReader<Box<dyn ByteStream>>) -> io::Result<bool> 
     Ok(false)
 }
 
+/// Ends when the client neither answers nor makes calls. Otherwise its watches would never end.
+async fn ping(mut pings: PingPong, limits: ClientLimits, has_called: &AtomicBool) {
+    loop {
+        sleep(limits.idle).await;
+        has_called.store(false, Ordering::Relaxed);
+        let mut pong = pin!(pings.ping(Ping::opaque()));
+        while timeout(limits.unread, &mut pong).await.is_err() {
+            if !has_called.swap(false, Ordering::Relaxed) {
+                return;
+            }
+        }
+    }
+}
+
 async fn run_calls(
     server: Arc<GrpcServer>,
     stream: BufReader<Box<dyn ByteStream>>,
-) -> io::Result<()> {
+) -> Result<(), axum::BoxError> {
     let (limits, mut stopping) = (server.limits, server.stopping.clone());
-    let service = service_fn(move |request: Request<Incoming>| {
-        let server = server.clone();
-        async move {
-            let response = server.answer(request.map(Body::new)).await;
-            Ok::<_, Infallible>(response.unwrap_or_else(Status::into_http))
-        }
-        .boxed()
-    });
-    let ((queue, mut arrivals), mut calls) = (unbounded(), FuturesUnordered::new());
-    let mut http = http2::Builder::new(CallQueue(queue));
+    let mut http = h2::server::Builder::new();
     http.max_concurrent_streams(MAX_STREAMS).max_header_list_size(MAX_METADATA);
-    http.timer(TokioTimer::new()).auto_date_header(false);
-    http.keep_alive_interval(limits.idle).keep_alive_timeout(limits.unread);
+    http.initial_window_size(WINDOW).initial_connection_window_size(WINDOW);
     let (stream, output) = CorkedStream::pair(stream);
-    let mut connection = pin!(http.serve_connection(TokioIo::new(stream), service));
+    let mut connection = timeout(limits.idle, http.handshake(stream)).await??;
+    let pings = connection.ping_pong().expect("this is its first use");
+    let has_called = AtomicBool::new(false);
+    let mut silence = pin!(ping(pings, limits, &has_called));
     let (mut stopped, mut idle) = (pin!(stopping.changed()), pin!(sleep(limits.idle)));
-    let mut is_closing = false;
+    let (mut calls, mut is_closing) = (FuturesUnordered::new(), false);
     poll_fn(|task| {
-        let ended = connection.poll_unpin(task).map_err(io::Error::other);
+        // Replies leave in the turn that completes them, before the other tasks of the node run.
+        let had_calls = !calls.is_empty();
+        let ends = |_| matches!(calls.poll_next_unpin(task), Poll::Ready(Some(_)));
+        let mut has_more = (0..REPLIES_PER_WRITE).all(ends);
+        while let Poll::Ready(arrival) = connection.poll_accept(task)? {
+            let Some((request, responder)) = arrival else { return Poll::Ready(Ok(())) };
+            calls.push(server.start(request.map(body_of), responder));
+            has_called.store(true, Ordering::Relaxed);
+            has_more = true;
+        }
+        if has_more {
+            task.waker().wake_by_ref();
+        }
         // If the socket is full, it wakes this task later.
         let _ = output.poll_send(task)?;
-        if ended.is_ready() {
-            return ended;
-        }
-        while let Poll::Ready(Some(call)) = arrivals.poll_next_unpin(task) {
-            calls.push(call);
+        if silence.poll_unpin(task).is_ready() {
+            return Poll::Ready(Err("the client does not answer pings".into()));
         }
         // A call ends when its reply is queued, which can be long before a slow link has taken it.
-        if output.take_progress() || !calls.is_empty() {
-            if (0..REPLIES_PER_WRITE).all(|_| calls.poll_next_unpin(task) == Poll::Ready(Some(())))
-            {
-                task.waker().wake_by_ref();
-            }
+        if output.take_progress() || had_calls {
             idle.as_mut().reset(Instant::now() + limits.idle);
         }
         let is_idle = calls.is_empty() && idle.poll_unpin(task).is_ready();
@@ -119,7 +114,7 @@ async fn run_calls(
         }
         if !is_closing && (is_idle || stopped.poll_unpin(task).is_ready()) {
             is_closing = true;
-            connection.as_mut().graceful_shutdown();
+            connection.graceful_shutdown();
             idle.as_mut().reset(Instant::now() + limits.unread);
             task.waker().wake_by_ref();
         }

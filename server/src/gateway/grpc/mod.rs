@@ -2,32 +2,37 @@
 //! reflection. It shares the listener, the access rules, the limits and the operations of HTTP.
 //!
 //! * `connection`: runs the calls of one connection; `cork`: combines their replies;
-//! * `wire`: messages, deadlines and status codes in HTTP/2;
+//! * `call`: runs one call; `wire`: its messages, deadline and status code in HTTP/2;
 //! * `kv` and `health`: the methods; `messages`: their arguments and results.
 //!
 //! `kv.binpb` is the compiled form of `kv.proto`, for reflection. A test regenerates it.
 
+mod call;
 mod connection;
 mod cork;
 mod health;
 mod kv;
 #[doc(hidden)]
 pub mod messages;
+#[cfg(test)]
+mod tests;
 mod wire;
 
 use super::Context;
 use super::http::{Access, ClientLimits, Listener, WatchSeats};
 use axum::Router;
 use axum::extract::Request;
-use axum::response::Response;
+use bytes::Bytes;
+use call::{AdmittedCall, RunningCall, send};
 use futures::FutureExt;
+use h2::server::SendResponse;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use tonic::Status;
 use tonic::codegen::Service;
 use tonic_reflection::server::Builder;
-use wire::{CallBody, streaming, unary};
+use wire::{holding, streaming};
 
 /// The most calls in progress in a node: as many as HTTP can have requests.
 const MAX_CALLS: usize = 1_024;
@@ -94,56 +99,53 @@ fn reflection() -> Router {
 }
 
 impl GrpcServer {
-    /// Admits a call, and executes it until its deadline.
-    async fn answer(&self, request: Request) -> Result<Response, Status> {
-        if let Some(refusal) = wire::refuse_other_content(&request) {
-            return Ok(refusal);
-        }
-        self.access.check(&request)?;
+    /// Returns the permit and the deadline of a call that may run.
+    fn check(&self, request: &Request) -> Result<(OwnedSemaphorePermit, Option<Instant>), Status> {
+        self.access.check(request)?;
         wire::check_metadata(request.headers())?;
         let deadline = wire::deadline(request.headers())?;
-        let permit = admit(&self.calls)?;
-        let call = self.dispatch(request, deadline).boxed();
-        let response = match deadline {
-            Some(deadline) => timeout_at(deadline, call).await.map_err(|_| {
-                Status::deadline_exceeded("outcome unknown: the deadline has passed")
-            })?,
-            None => call.await,
-        };
-        Ok(wire::holding(permit, response?))
+        Ok((admit(&self.calls)?, deadline))
     }
 
-    async fn dispatch(
-        &self,
-        request: Request,
-        deadline: Option<Instant>,
-    ) -> Result<Response, Status> {
-        let (context, uri) = (&self.context, request.uri().clone());
-        if [REFLECTION, OLD_REFLECTION].contains(&uri.path()) {
-            let Ok(response) = self.reflection.clone().call(request).await;
-            return Ok(response);
+    fn start(&self, mut request: Request, responder: SendResponse<Bytes>) -> RunningCall<'_> {
+        if let Some(refusal) = wire::refuse_other_content(&request) {
+            return send(responder, refusal);
         }
-        let body = CallBody::read(request, self.limits.body).await?;
-        // The rare methods are boxed, so that their size does not slow down the others.
-        Ok(match uri.path() {
-            "/shardlab.v1.Kv/Get" => unary(kv::get(context, body.decode()?).await?),
-            "/shardlab.v1.Kv/Put" => unary(kv::put(context, body.decode()?).await?),
-            "/shardlab.v1.Kv/Append" => unary(kv::append(context, body.decode()?).await?),
-            "/shardlab.v1.Kv/Delete" => unary(kv::delete(context, body.decode()?).await?),
-            "/shardlab.v1.Kv/Scan" => unary(kv::scan(context, body.decode()?).boxed().await?),
-            "/shardlab.v1.Kv/Watch" => {
-                let changes = kv::watch(context, &self.watchers, body.decode()?).boxed().await?;
-                streaming(changes, deadline, self.stopping.clone())
-            }
-            "/grpc.health.v1.Health/Check" => {
-                unary(health::check(context, body.decode()?).boxed().await?)
-            }
-            "/grpc.health.v1.Health/Watch" => {
-                let states = health::watch(context.clone(), body.decode()?);
+        let (permit, deadline) = match self.check(&request) {
+            Ok(admission) => admission,
+            Err(status) => return send(responder, status.into_http()),
+        };
+        if [REFLECTION, OLD_REFLECTION].contains(&request.uri().path()) {
+            let response = self.reflection.clone().call(request);
+            return response.then(|Ok(it)| send(responder, holding(permit, it))).boxed();
+        }
+        let (body, body_time) = (std::mem::take(request.body_mut()), self.limits.body);
+        let call = AdmittedCall { body, body_time, deadline, permit, responder };
+        self.dispatch(request.uri().path(), call)
+    }
+
+    fn dispatch(&self, path: &str, call: AdmittedCall) -> RunningCall<'_> {
+        let (context, deadline) = (&self.context, call.deadline);
+        match path {
+            "/shardlab.v1.Kv/Get" => call.unary(|it| kv::get(context, it)),
+            "/shardlab.v1.Kv/Put" => call.unary(|it| kv::put(context, it)),
+            "/shardlab.v1.Kv/Append" => call.unary(|it| kv::append(context, it)),
+            "/shardlab.v1.Kv/Delete" => call.unary(|it| kv::delete(context, it)),
+            "/shardlab.v1.Kv/Scan" => call.unary(|it| kv::scan(context, it)),
+            "/shardlab.v1.Kv/Watch" => call.streaming(move |it| async move {
+                let changes = kv::watch(context, &self.watchers, it).await?;
+                Ok(streaming(changes, deadline, self.stopping.clone()))
+            }),
+            "/grpc.health.v1.Health/Check" => call.unary(|it| health::check(context, it)),
+            "/grpc.health.v1.Health/Watch" => call.streaming(move |it| async move {
+                let states = health::watch(context.clone(), it);
                 let response = streaming(states, deadline, self.stopping.clone());
-                wire::holding(admit(&self.health_watches)?, response)
+                Ok(holding(admit(&self.health_watches)?, response))
+            }),
+            _ => {
+                let status = Status::unimplemented(format!("there is no method `{path}`"));
+                send(call.responder, status.into_http())
             }
-            path => return Err(Status::unimplemented(format!("there is no method `{path}`"))),
-        })
+        }
     }
 }

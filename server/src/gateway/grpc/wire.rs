@@ -7,7 +7,7 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use futures::stream::{self, BoxStream, Stream, StreamExt};
+use futures::stream::{self, BoxStream, StreamExt};
 use http_body_util::BodyExt;
 use prost::Message;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
@@ -105,8 +105,8 @@ pub trait CallArgument: Message + Default {
 pub struct CallBody(Bytes);
 
 impl CallBody {
-    pub async fn read(request: Request, time: Duration) -> Result<CallBody, Status> {
-        let body = read_bytes(request.into_body(), time).await?;
+    pub async fn read(body: Body, time: Duration) -> Result<CallBody, Status> {
+        let body = read_bytes(body, time).await?;
         match body.split_first_chunk::<PREFIX>() {
             Some(([0, size @ ..], rest)) if u32::from_be_bytes(*size) as usize == rest.len() => {
                 Ok(CallBody(body.slice(PREFIX..)))
@@ -132,8 +132,25 @@ impl CallBody {
     }
 }
 
-pub fn unary(message: impl Message + 'static) -> Response {
-    encode(PREFIX + message.encoded_len(), stream::iter([Ok(message)]))
+/// A message with its prefix.
+pub fn framed(message: &impl Message) -> Vec<u8> {
+    let size = message.encoded_len();
+    let mut bytes = Vec::with_capacity(PREFIX + size);
+    bytes.push(0);
+    bytes.extend((size as u32).to_be_bytes());
+    message.encode(&mut bytes).expect("a vector grows");
+    bytes
+}
+
+pub fn response<B>(body: B) -> Response<B> {
+    let mut response = Response::new(body);
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(CONTENT_TYPE));
+    response
+}
+
+/// The trailers of a call that has succeeded.
+pub fn success() -> HeaderMap {
+    HeaderMap::from_iter([(Status::GRPC_STATUS, HeaderValue::from_static("0"))])
 }
 
 /// Sends the messages of an endless stream until its first error, until the deadline, or until the
@@ -155,35 +172,31 @@ pub fn streaming<M: Message + 'static>(
             false => Status::unavailable("the node is stopping: continue at another node"),
         })
     };
-    encode(CHUNK, messages.take_until(end).chain(stream::once(reason)))
-}
-
-fn encode<M: Message + 'static>(
-    capacity: usize,
-    messages: impl Stream<Item = Result<M, Status>> + Send + 'static,
-) -> Response {
-    let encoder = ProstEncoder::new(BufferSettings::new(capacity, CHUNK));
-    let body = EncodeBody::new_server(encoder, messages, None, Default::default(), None);
-    let mut response = Response::new(Body::new(body));
-    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(CONTENT_TYPE));
-    response
+    let messages = messages.take_until(end).chain(stream::once(reason));
+    let encoder = ProstEncoder::new(BufferSettings::new(CHUNK, CHUNK));
+    response(Body::new(EncodeBody::new_server(encoder, messages, None, Default::default(), None)))
 }
 
 /// Keeps a permit until the last byte of the response is sent. HTTP/2 queues the bytes that a
 /// client is not ready for, even after the end of the call.
 pub fn holding(permit: OwnedSemaphorePermit, response: Response) -> Response {
     let permit = Arc::new(permit);
-    let hold = move |bytes| Bytes::from_owner(UnsentBytes { bytes, _permit: permit.clone() });
+    let hold = move |bytes: Bytes| held(permit.clone(), bytes);
     response.map(|body| Body::new(body.map_frame(move |frame| frame.map_data(&hold))))
 }
 
-struct UnsentBytes {
-    bytes: Bytes,
-    _permit: Arc<OwnedSemaphorePermit>,
+/// Keeps a permit until these bytes are sent.
+pub fn held(permit: impl Send + 'static, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
+    Bytes::from_owner(UnsentBytes { bytes, _permit: permit })
 }
 
-impl AsRef<[u8]> for UnsentBytes {
+struct UnsentBytes<B, P> {
+    bytes: B,
+    _permit: P,
+}
+
+impl<B: AsRef<[u8]>, P> AsRef<[u8]> for UnsentBytes<B, P> {
     fn as_ref(&self) -> &[u8] {
-        &self.bytes
+        self.bytes.as_ref()
     }
 }

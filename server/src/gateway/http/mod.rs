@@ -22,7 +22,7 @@ pub(crate) mod request;
 mod rest_kv;
 mod screening;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 mod text_kv;
 mod turns;
 mod watch;

@@ -22,8 +22,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const LAST: &str = "GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
 
 /// A listener on a free port.
-struct Served {
-    address: SocketAddr,
+pub struct Served {
+    pub address: SocketAddr,
     _gateway: Gateway,
     _runtime: Runtime,
 }
@@ -33,6 +33,14 @@ fn serve(limits: ClientLimits) -> Served {
 }
 
 fn serve_with(limits: ClientLimits, access: Access) -> Served {
+    serve_on(limits, access, |it| Listeners { http: Some(it), grpc: None, tcp: None })
+}
+
+pub fn serve_on(
+    limits: ClientLimits,
+    access: Access,
+    listeners: impl FnOnce(Listener) -> Listeners,
+) -> Served {
     let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     let mut config = ClusterConfig::new(7);
     // Port 1 is closed on this machine.
@@ -53,10 +61,7 @@ fn serve_with(limits: ClientLimits, access: Access) -> Served {
             turns: WriteTurns::new(limits),
             own,
         };
-        (
-            address,
-            Gateway::start(Listeners { http: Some(listener), grpc: None, tcp: None }, context),
-        )
+        (address, Gateway::start(listeners(listener), context))
     });
     Served { address, _gateway: gateway, _runtime: runtime }
 }
