@@ -135,6 +135,27 @@ class ClientTest(unittest.TestCase):
         watch.close()
         self.assertEqual(list(watch), [])
 
+    def test_a_watch_ends_if_it_is_closed_while_it_reconnects(self):
+        streams = []
+
+        def serve(_request, context):
+            streams.append(context)
+            if len(streams) == 1:
+                yield b""
+            context.abort(grpc.StatusCode.UNAVAILABLE, "down")
+
+        pool = self.enterContext(ThreadPoolExecutor())
+        methods = {"Watch": grpc.unary_stream_rpc_method_handler(serve)}
+        node = grpc.server(pool, [grpc.method_handlers_generic_handler("shardlab.v1.Kv", methods)])
+        port = node.add_insecure_port("127.0.0.1:0")
+        node.start()
+        self.addCleanup(node.stop, None)
+        watch = self.connect(f"127.0.0.1:{port}").watch()
+        changes = pool.submit(list, watch)
+        wait_until(lambda: len(streams) > 2)
+        watch.close()
+        self.assertEqual(changes.result(TIMEOUT / 2), [])
+
     def test_a_node_limits_its_watchers_until_one_leaves(self):
         watches = [self.kv.watch("none") for _ in range(32)]
         channel = self.enterContext(grpc.insecure_channel(ENDPOINTS[0]))

@@ -108,8 +108,8 @@ class Client:
     ) -> bool:
         """Sets a value if the key has the expected one (`None`: is absent). Returns whether it did.
 
-        This is `read`, and then `put` with `if_tag`. To repeat the write after `OutcomeUnknown`,
-        make these two calls yourself.
+        This is `read`, and then `put` with `if_tag`, each with its own `timeout`. To repeat the
+        write after `OutcomeUnknown`, make these two calls yourself.
         """
         old, new = None if expected is None else _to_bytes(expected), _to_bytes(value)
         deadline = time.monotonic() + self._transport.timeout

@@ -6,7 +6,7 @@ from typing import Any, Literal, Self
 
 import grpc
 
-from ._errors import Error
+from ._errors import Error, NotExecuted
 from ._transport import Node, Transport, message_type
 
 Kind = Literal["put", "append", "prepend", "touch", "delete", "expire"]
@@ -42,6 +42,8 @@ class Watch:
         self._stream = transport.retry(self._open)
 
     def _open(self, node: Node, timeout: float) -> Any:
+        if self._is_closed:
+            raise NotExecuted("the watch is closed")
         request = message_type("WatchRequest")(prefix=self._prefix, cursor=self.cursor)
         stream = node.methods["Watch"](request, metadata=self._transport.metadata)
         # A deadline would limit the whole stream, not only its first response.
@@ -52,6 +54,13 @@ class Watch:
         finally:
             timer.cancel()
         return stream
+
+    def _reopen(self) -> None:
+        try:
+            self._stream = self._transport.retry(self._open)
+        except NotExecuted:
+            if not self._has_ended():
+                raise
 
     def _has_ended(self) -> bool:
         return self._is_closed or self._transport.is_closed
@@ -64,8 +73,7 @@ class Watch:
                 # A lasting error occurs again when the stream opens.
                 event = None
             if event is None:
-                if not self._has_ended():
-                    self._stream = self._transport.retry(self._open)
+                self._reopen()
                 continue
             self.cursor = event.cursor
             if event.kind in _KINDS:
