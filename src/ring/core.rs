@@ -462,7 +462,7 @@ impl RingNode {
         records.push(StoreRecord::Members(self.view.table().clone()));
     }
 
-    /// Discards all that other nodes have confirmed in another view.
+    /// Discards what other nodes have confirmed in another view. Handoffs go on if no key moves.
     pub(super) fn set_members(&mut self, table: MemberTable) {
         let old = std::mem::replace(&mut self.view, RingView::new(&self.config, table));
         self.record_members();
@@ -476,8 +476,10 @@ impl RingNode {
         }
         self.store.adapt_to(&self.view);
         (self.drained, self.collection) = Default::default();
-        self.handoffs = HandoffWindow::new(&self.tuning);
-        self.find_handoffs();
+        if !self.view.only_adds_departures_to(&old) {
+            self.handoffs = HandoffWindow::new(&self.tuning);
+            self.find_handoffs();
+        }
         self.restart_calls();
     }
 

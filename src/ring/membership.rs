@@ -191,6 +191,19 @@ impl RingView {
         movers(&self.table).next()
     }
 
+    /// Whether the only news is that nodes without keys have left. No home can have changed
+    /// meanwhile, because no version of a row is skipped.
+    pub(super) fn only_adds_departures_to(&self, old: &RingView) -> bool {
+        let departed = |row: &Member| {
+            let version = row.version.saturating_add(1);
+            let has_no_keys = row.virtual_nodes == 0 && row.target == 0 && !row.has_left;
+            has_no_keys.then(|| Member { version, has_left: true, ..row.clone() })
+        };
+        self.table.iter().all(|(node, new)| {
+            old.table.get(node).is_some_and(|row| row == new || departed(row).as_ref() == Some(new))
+        })
+    }
+
     /// The table with the later rows of both. `None` if `other` has nothing new.
     pub(super) fn merged(&self, other: &MemberTable) -> Option<MemberTable> {
         let mut table = self.table.clone();

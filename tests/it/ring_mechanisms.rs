@@ -6,6 +6,7 @@ use sim::plan::MessageClass::{AntiEntropy, ReadRepair, Replicate};
 use sim::plan::{Action, KvOp, MessageClass, Plan, Selector, Step};
 use sim::runner::{Record, run_plan};
 use sim::scenario::dsl::{idle_client, s};
+use sim_kit::bounds::BoundSteps;
 use std::ops::RangeInclusive;
 
 /// Three servers that know each other, so each is a home of each key. The client contacts S1.
@@ -61,5 +62,21 @@ fn a_node_compares_its_keys_only_with_members_that_seem_alive() {
     let mut plan = ring();
     expect(plan.invoke(1, put()), AntiEntropy, 10..=100);
     expect(plan.crash(s(1).not()).sleep(SimDuration::secs(6)), AntiEntropy, 0..=0);
+    passes(&plan);
+}
+
+/// S1 hands off its last key while the others copy theirs for the move of S2.
+#[test]
+fn a_move_copies_nothing_again_when_an_earlier_mover_has_left() {
+    let mut plan = Plan { servers: 5, ..ring() };
+    plan.knobs.ring.round_bytes = 200;
+    for nth in 0..30 {
+        plan.invoke(1, KvOp::Put { key: format!("k{nth}"), value: "v".into() });
+    }
+    plan.sleep(SimDuration::secs(2)).start_count();
+    for server in [1, 2] {
+        plan.invoke(1, KvOp::SetVirtualNodes { server, count: 0, range: None });
+    }
+    plan.sleep(SimDuration::secs(30)).expect_sent(MessageClass::Handoff, 120..=145);
     passes(&plan);
 }
