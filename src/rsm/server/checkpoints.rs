@@ -137,7 +137,9 @@ impl<M: StateMachine> Driver<M> {
         let Poll::Ready(had_work) = upkeep.as_mut().poll(context) else { return false };
         let pause = if had_work { RECLAIM_PAUSE } else { UPKEEP_PAUSE };
         it.upkeep = it.storage.reclaim_space(&it.latest, pause);
-        it.upkeeps += u32::from(!had_work);
+        // A snapshot will replace the file, and its head takes the memory of a checkpoint's.
+        it.upkeeps =
+            if it.storage.take_has_received() { 0 } else { it.upkeeps + u32::from(!had_work) };
         if it.upkeeps > 1 {
             it.storage.swap_spare_head(Bytes::new());
         }

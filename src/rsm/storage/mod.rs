@@ -67,6 +67,8 @@ struct KeptCheckpoints {
     delivered: VecDeque<Arc<Stored>>,
     /// The head before the latest one. A busy disk engine reuses its memory, to avoid page faults.
     spare_head: Bytes,
+    /// See [`Storage::take_has_received`].
+    has_received: bool,
     /// The rate limit allows the next chunk at this time.
     next_chunk_at: Time,
     /// The chunk after the one that was sent last.
@@ -167,6 +169,11 @@ impl Storage {
 
     pub(super) fn swap_spare_head(&self, head: Bytes) -> Bytes {
         std::mem::replace(&mut lock(&self.shared).spare_head, head)
+    }
+
+    /// Whether a chunk of a snapshot has arrived since the last call.
+    pub(super) fn take_has_received(&self) -> bool {
+        std::mem::take(&mut lock(&self.shared).has_received)
     }
 
     fn newest(&self) -> Arc<Stored> {
@@ -317,6 +324,7 @@ impl SnapshotStore for Storage {
     fn receive(&mut self, chunk: ReceivedChunk) -> Option<BoxFuture<'static, ()>> {
         // The snapshot brings another head.
         self.swap_spare_head(Bytes::new());
+        lock(&self.shared).has_received = true;
         let (shared, bytes) = (self.shared.clone(), chunk.data.len() as u64);
         let job = self.run(move |files| {
             let complete = files.receive(&chunk).inspect_err(|error| files.make_room(error))?;
