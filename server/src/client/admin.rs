@@ -181,13 +181,20 @@ impl Client {
         let (mut last, mut leader) = (String::from("there is no leader"), None);
         let mut settled = None;
         loop {
+            // A learner has no vote, so it can catch up during the wait below.
+            let mut adds_learner = false;
             if leader.is_none() {
-                (leader, settled) = (self.leader_status(role).await.map(|status| status.id), None);
+                let status = self.leader_status(role).await;
+                adds_learner = status.as_ref().is_some_and(|Status { members, .. }| {
+                    members.learners.is_empty()
+                        && voters.iter().any(|voter| !members.voters.contains(voter))
+                });
+                (leader, settled) = (status.map(|status| status.id), None);
             }
             if let Some(current) = leader {
                 // A leader counts a server as reachable for an election timeout after its last
                 // reply, and after the election. Before that, it could accept dead voters.
-                if settled.replace(current) != Some(current) {
+                if !adds_learner && settled.replace(current) != Some(current) {
                     env.sleep(shardlab::raft::Config::new(current, []).election_timeout.0).await;
                 }
                 match admin::call(&env, current, &request, env.now() + ADMIN_TIMEOUT).await {
