@@ -3,7 +3,8 @@
 #
 #   scripts/compare-etcd.sh [options]
 #
-# scripts/etcd/README.md describes the method, and --help lists the options.
+# scripts/etcd/README.md describes the method, and --help lists the options. SHARDLAB names the
+# program to measure; by default the script builds it with `--profile dist`.
 #
 # The script needs etcd, and the protocol buffer compiler for etcd's client. If one is missing, the
 # script installs Debian's package (etcd-server, protobuf-compiler) without starting the etcd
@@ -28,10 +29,10 @@ if [ ${#missing[@]} -gt 0 ]; then
 fi
 
 target=${CARGO_TARGET_DIR:-target}
-cargo build --profile dist --features net --package shardlab-cli --bin shardlab
+[ -n "${SHARDLAB:-}" ] || cargo build --profile dist --features net --package shardlab-cli --bin shardlab
 cargo build --release --locked --manifest-path scripts/etcd/Cargo.toml --target-dir "$target/compare"
 mkdir -p "$target/compare-data"
 status=0
-"$target/compare/release/shardlab-compare" --shardlab "$target/dist/shardlab" --dir "$target/compare-data" "$@" || status=$?
+"$target/compare/release/shardlab-compare" --shardlab "${SHARDLAB:-$target/dist/shardlab}" --dir "$target/compare-data" "$@" || status=$?
 rm -rf "$target/compare-data"
 exit $status
