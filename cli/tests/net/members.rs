@@ -1,6 +1,6 @@
 //! Membership changes: replacing servers, invalid requests, and stopping nodes over the network.
 
-use crate::sandbox::{Sandbox, text, wait_until};
+use crate::sandbox::{Sandbox, args, free_port, text, wait_until};
 use server::client::{Client, ClientOptions};
 use server::{ClusterConfig, NodeRole, processes};
 use shardlab::shardmaster::GroupId;
@@ -111,6 +111,25 @@ fn a_change_without_a_reachable_majority_is_not_started() {
     assert_eq!(sandbox.run_ok(&in_dir(&["cluster", "members", "1"])), "group 1: g1-1 g1-2 g1-3\n");
     sandbox.run_ok(&in_dir(&["cluster", "replace", "g1-3"]));
     assert_eq!(sandbox.run_ok(&in_dir(&["cluster", "members", "1"])), "group 1: g1-1 g1-2 g1-4\n");
+}
+
+/// A server that has just started may not have reached the leader yet.
+#[test]
+fn a_change_waits_for_a_server_that_only_the_command_knows() {
+    let mut sandbox = Sandbox::new("members-late");
+    sandbox.start_cluster(&args("cluster up --groups 1 --replicas 1 --dir data"), "up");
+    let file = sandbox.root.join("data/cluster.toml");
+    let address = format!("127.0.0.1:{}", free_port());
+    let node = format!("\n[[node]]\nname = 'g1-2'\naddress = '{address}'\njoins = true\n");
+    fs::write(file, sandbox.read("data/cluster.toml") + &node).unwrap();
+    let change = sandbox.spawn(&in_dir(&args("cluster members 1 --set g1-1,g1-2")), "change");
+    wait_until("the command waits", || {
+        assert!(!sandbox.has_exited(change), "{}", sandbox.read("change"));
+        sandbox.read("change").contains("waiting: ").then_some(())
+    });
+    sandbox.spawn(&args("node start --config data/cluster.toml --name g1-2"), "g1-2");
+    assert!(sandbox.wait(change).success(), "{}", sandbox.read("change"));
+    assert!(sandbox.read("change").ends_with("group 1: g1-1 g1-2\n"));
 }
 
 /// The command line checks the voters, but other clients might not. So the node checks them too.

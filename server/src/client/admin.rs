@@ -179,7 +179,7 @@ impl Client {
         let deadline = env.now() + self.retry_policy.deadline;
         let request = AdminRequest::ReconcileMembership(voters.to_vec());
         let (mut last, mut leader) = (String::from("there is no leader"), None);
-        let mut settled = None;
+        let (mut informed, mut settled) = (None, None);
         loop {
             // A learner has no vote, so it can catch up during the wait below.
             let mut adds_learner = false;
@@ -190,6 +190,14 @@ impl Client {
                         && voters.iter().any(|voter| !members.voters.contains(voter))
                 });
                 (leader, settled) = (status.map(|status| status.id), None);
+            }
+            // A server that has just started may not have reached the leader yet.
+            if let Some(current) = leader.filter(|_| leader != informed) {
+                let mut entries = self.nodes();
+                entries.retain(|node| voters.contains(&node.id));
+                let has_replied = self.registry.exchange(&self.host, current, entries).await;
+                informed = has_replied.then_some(current);
+                leader = informed;
             }
             if let Some(current) = leader {
                 // A leader counts a server as reachable for an election timeout after its last
