@@ -123,11 +123,9 @@ struct NetFile {
 /// file system has no direct I/O.
 #[cfg(target_os = "linux")]
 fn read_direct(path: &Path, offset: u64, len: usize) -> Option<Vec<u8>> {
-    use rustix::fs::{Mode, OFlags};
-    /// The offset, the length and the address of a direct read are multiples of the block size.
-    const BLOCK: usize = 4 << 10;
-    let flags = OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC;
-    let file = File::from(rustix::fs::open(path, flags, Mode::empty()).ok()?);
+    use super::log_appender::{BLOCK, open_direct};
+
+    let file = open_direct(path, OpenOptions::new().read(true))?;
     let skipped = (offset % BLOCK as u64) as usize;
     let size = (skipped + len).next_multiple_of(BLOCK);
     let mut buffer = vec![0_u8; size + BLOCK];

@@ -6,6 +6,7 @@
 
 use super::disk::{Counts, is_log};
 use super::latest_boots::LatestBoots;
+use super::log_appender::{LogAppender, PREALLOCATED};
 use crate::boots::{BootHistory, PeerBoots};
 use crate::disk_op::{DiskError, DiskOp};
 use labgob::frame;
@@ -18,7 +19,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Locked by the process that uses the directory.
 const LOCK: &str = "LOCK";
@@ -34,10 +35,6 @@ const PEERS_DRAFT: &str = "PEERS.draft";
 const PEERS_DAMAGED: &str = "PEERS.damaged";
 /// Names that a node must not use.
 const RESERVED: [&str; 6] = [LOCK, BOOTS, BOOTS_DRAFT, PEERS, PEERS_DRAFT, PEERS_DAMAGED];
-/// A log that has reached this size grows in steps of it, if it is preallocated.
-const PREALLOCATED: u64 = 512 << 10;
-/// Linux caches a larger write in larger units, and each later sync would handle a whole one.
-static ZEROS: [u8; 32 << 10] = [0; _];
 /// Closing a removed file of this size frees its blocks for so long that the log must not wait.
 const SLOW_TO_FREE: u64 = 8 << 20;
 
@@ -101,23 +98,11 @@ impl Drop for Directory {
 struct OpenFile {
     file: File,
     len: u64,
-    /// The file may have zeros from `len` up to here.
-    allocated: u64,
-}
-
-impl OpenFile {
-    /// Call this after a write of this size. For a large one, the zeros cost more than they save.
-    /// Returns the number of new zeros.
-    fn preallocate(&mut self, written: usize) -> u64 {
-        if self.len > self.allocated.max(PREALLOCATED) && (written as u64) < PREALLOCATED / 8 {
-            // On a full disk, the write that needs the room reports the error.
-            self.allocated = self.len + PREALLOCATED;
-            let mut offsets = (self.len..self.allocated).step_by(ZEROS.len());
-            _ = offsets.try_for_each(|offset| self.file.write_all_at(&ZEROS, offset));
-            return PREALLOCATED;
-        }
-        0
-    }
+    /// With an appender, the file may have zeros after `len`.
+    appender: Option<LogAppender>,
+    /// The time of the appender's writes since the last sync. They wait for the device in its
+    /// place, so the alert for slow syncs must see them.
+    appending: Duration,
 }
 
 impl Directory {
@@ -283,7 +268,7 @@ impl Directory {
             DiskOp::Truncate { file, len } => {
                 let open = self.file(file, false)?;
                 open.file.set_len(*len)?;
-                (open.len, open.allocated) = (*len, 0);
+                (open.len, open.appender) = (*len, None);
                 Ok(())
             }
             DiskOp::Rename { from, to } => {
@@ -306,7 +291,8 @@ impl Directory {
                 let open = self.file(file, false)?;
                 let start = Instant::now();
                 open.file.sync_data()?;
-                self.counts.record_sync(file, start.elapsed());
+                let elapsed = start.elapsed() + std::mem::take(&mut open.appending);
+                self.counts.record_sync(file, elapsed);
                 Ok(())
             }
             DiskOp::SyncDir => {
@@ -320,15 +306,21 @@ impl Directory {
     /// Writes at an offset, or at the end of the file.
     fn write(&mut self, file: &str, offset: Option<u64>, bytes: &[u8]) -> io::Result<()> {
         let preallocates = is_log(file) && self.preallocates_log.load(Ordering::Relaxed);
-        let open = self.file(file, true)?;
+        self.file(file, true)?;
+        let open = self.open.get_mut(file).expect("the file was opened above");
         let offset = offset.unwrap_or(open.len);
         let start = Instant::now();
-        open.file.write_all_at(bytes, offset)?;
-        open.len = open.len.max(offset + bytes.len() as u64);
-        if preallocates {
-            let zeros = open.preallocate(bytes.len());
+        if preallocates && offset == open.len && offset >= PREALLOCATED as u64 {
+            let create = || LogAppender::open(&self.path.join(file));
+            let zeros =
+                open.appender.get_or_insert_with(create).append(&open.file, offset, bytes)?;
             self.counts.bytes.fetch_add(zeros, Ordering::Relaxed);
+            open.appending += start.elapsed();
+        } else {
+            open.appender = None;
+            open.file.write_all_at(bytes, offset)?;
         }
+        open.len = open.len.max(offset + bytes.len() as u64);
         self.counts.record_write(file, bytes.len(), start.elapsed());
         Ok(())
     }
@@ -345,7 +337,8 @@ impl Directory {
                 .truncate(false)
                 .open(path)?;
             let len = file.metadata()?.len();
-            self.open.insert(name.into(), OpenFile { file, len, allocated: 0 });
+            let open = OpenFile { file, len, appender: None, appending: Duration::ZERO };
+            self.open.insert(name.into(), open);
         }
         Ok(self.open.get_mut(name).expect("the file was opened above"))
     }

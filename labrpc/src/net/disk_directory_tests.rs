@@ -246,9 +246,35 @@ fn a_preallocated_log_rarely_changes_its_length_and_recovers_all_records() {
         tail.write_next(&mut frame, &[7; 10_000]);
         tail.synced();
         directory.execute(DiskOp::Append { file: "log-1".into(), bytes: frame.into() }).unwrap();
-        lengths.extend(directory.len("log-1").ok().filter(|len| *len > PREALLOCATED));
+        lengths.extend(directory.len("log-1").ok().filter(|len| *len > 600_000));
     }
     lengths.dedup();
     let scan = crate::wal::scan(&directory.read("log-1").unwrap(), 1).unwrap();
     assert_eq!((lengths.len(), scan.records.len(), scan.tail.end), (3, 200, tail.end));
+}
+
+#[test]
+fn a_preallocated_log_has_the_bytes_of_a_plain_file_and_then_only_zeros() {
+    let home = tempfile::tempdir().unwrap();
+    let mut directory = Directory::open(home.path()).unwrap();
+    directory.preallocates_log.store(true, Ordering::Relaxed);
+    let (mut rng, mut len) = (crate::Rng::new(0, "log"), 0);
+    for step in 1..=u8::MAX {
+        let gap = 4_096 - len as usize % 4_096;
+        let size = *rng.pick(&[0, 1, 300, 300, 4_096, 9_000, gap, 70_000]);
+        let size = if step % 100 == 1 { PREALLOCATED + 1 } else { size };
+        for name in ["log-1", "plain"] {
+            let (file, bytes) = (name.into(), vec![step; size].into());
+            let op = match step % 10 {
+                4 => DiskOp::WriteAt { file, offset: len - 1, bytes },
+                8 => DiskOp::Truncate { file, len: len - 10 },
+                _ => DiskOp::Append { file, bytes },
+            };
+            directory.execute(op).unwrap();
+        }
+        let [log, mut plain] = ["log-1", "plain"].map(|name| directory.read(name).unwrap());
+        len = plain.len() as u64;
+        plain.extend_from_slice(&vec![0; log.len() - plain.len()]);
+        assert!(log == plain, "step {step}");
+    }
 }

@@ -73,6 +73,7 @@ mod histogram;
 mod latest_boots;
 mod listener;
 mod local_link;
+mod log_appender;
 mod message_counts;
 mod partial_messages;
 mod peer;
