@@ -25,7 +25,7 @@ const PREFACE: &[u8] = b"PRI ";
 /// The most calls in progress on a connection. The client's library holds back further calls.
 const MAX_STREAMS: u32 = 128;
 /// The client works on these replies while the node prepares the next ones.
-const REPLIES_PER_WRITE: usize = 8;
+const REPLIES_PER_WRITE: usize = 24;
 /// Maximum size of the metadata of a call, in bytes.
 const MAX_METADATA: u32 = 64 << 10;
 /// The bytes that a client may send before the node reads them.
