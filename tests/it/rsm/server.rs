@@ -252,6 +252,7 @@ fn a_command_of_the_reconciler_stops_waiting_when_its_term_ends() {
     simulate(|lab| async move {
         let (server, last) = leader_with_full_log(&lab).await;
         server.depose(None).await;
+        assert_ne!(server.probe().in_log, 2, "the commands still wait");
         lab.sleep(ERROR_BACKOFF).await;
         assert_eq!((server.last_index(), server.probe().in_log), (Index(last), 0));
     });
