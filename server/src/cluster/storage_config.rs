@@ -52,16 +52,22 @@ pub struct StorageConfig {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub engine: Option<Engine>,
     /// The memory of a node with [`Engine::Disk`]. The default is 512 MiB.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "read_size")]
     pub memory: Option<ByteSize>,
     /// The part of that memory for the cache of the index. The default is a sixteenth of the
     /// memory.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "read_size")]
     pub cache: Option<ByteSize>,
     /// The size of a write buffer. Twice as much of the log stays for slow followers. The default
     /// is a 32nd of the memory.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "read_size")]
     pub buffer: Option<ByteSize>,
+}
+
+/// The library's own error does not say what a size looks like.
+fn read_size<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Option<ByteSize>, D::Error> {
+    let invalid = |_| serde::de::Error::custom("expected a size, such as \"512MiB\"");
+    Option::deserialize(input).map_err(invalid)
 }
 
 impl StorageConfig {
@@ -144,6 +150,14 @@ mod tests {
 
     fn parse(text: &str) -> StorageConfig {
         toml::from_str(text).unwrap()
+    }
+
+    #[test]
+    fn the_error_for_an_invalid_size_has_an_example() {
+        for key in ["memory", "cache", "buffer"] {
+            let error = toml::from_str::<StorageConfig>(&format!("{key} = 'much'")).unwrap_err();
+            assert!(error.message().contains("512MiB") && error.span().is_some(), "{error}");
+        }
     }
 
     #[test]
