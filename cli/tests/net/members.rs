@@ -121,12 +121,18 @@ fn a_change_waits_for_a_server_that_only_the_command_knows() {
     let file = sandbox.root.join("data/cluster.toml");
     let address = format!("127.0.0.1:{}", free_port());
     let node = format!("\n[[node]]\nname = 'g1-2'\naddress = '{address}'\njoins = true\n");
-    fs::write(file, sandbox.read("data/cluster.toml") + &node).unwrap();
+    let config = sandbox.read("data/cluster.toml");
+    fs::write(&file, config.clone() + &node).unwrap();
     let change = sandbox.spawn(&in_dir(&args("cluster members 1 --set g1-1,g1-2")), "change");
     wait_until("the command waits", || {
         assert!(!sandbox.has_exited(change), "{}", sandbox.read("change"));
         sandbox.read("change").contains("waiting: ").then_some(())
     });
+    fs::write(&file, &config).unwrap();
+    let leader = ClusterConfig::load(&file).unwrap().find("g1-1").unwrap().address.clone();
+    let status = sandbox.run_ok(&["cluster", "status", "--endpoint", &leader]);
+    assert!(!status.contains("g1-2"), "a server that never ran is registered: {status}");
+    fs::write(&file, config + &node).unwrap();
     sandbox.spawn(&args("node start --config data/cluster.toml --name g1-2"), "g1-2");
     assert!(sandbox.wait(change).success(), "{}", sandbox.read("change"));
     assert!(sandbox.read("change").ends_with("group 1: g1-1 g1-2\n"));

@@ -181,6 +181,12 @@ impl Client {
         let (mut last, mut leader) = (String::from("there is no leader"), None);
         let (mut informed, mut settled) = (None, None);
         loop {
+            let mut wait_for = |reason: String| {
+                if reason != last {
+                    on_wait(&reason);
+                    last = reason;
+                }
+            };
             // A learner has no vote, so it can catch up during the wait below.
             let mut adds_learner = false;
             if leader.is_none() {
@@ -191,12 +197,9 @@ impl Client {
                 });
                 (leader, settled) = (status.map(|status| status.id), None);
             }
-            // A server that has just started may not have reached the leader yet.
             if let Some(current) = leader.filter(|_| leader != informed) {
-                let mut entries = self.nodes();
-                entries.retain(|node| voters.contains(&node.id));
-                let has_replied = self.registry.exchange(&self.host, current, entries).await;
-                informed = has_replied.then_some(current);
+                let introduction = self.introduce(voters, current).await;
+                informed = introduction.map(|()| current).map_err(&mut wait_for).ok();
                 leader = informed;
             }
             if let Some(current) = leader {
@@ -209,10 +212,7 @@ impl Client {
                     Some(AdminReply::Step(MembershipChangeReply::Done)) => return Ok(()),
                     Some(AdminReply::Step(MembershipChangeReply::Started)) => {}
                     Some(AdminReply::Step(MembershipChangeReply::Blocked(reason))) => {
-                        if reason != last {
-                            on_wait(&reason);
-                            last = reason;
-                        }
+                        wait_for(reason);
                     }
                     Some(AdminReply::Step(MembershipChangeReply::Invalid(reason))) => {
                         return Err(ClientError::Membership(reason));
@@ -230,6 +230,26 @@ impl Client {
             }
             env.sleep(STEP_INTERVAL).await;
         }
+    }
+
+    /// Tells the leader about voters that have just started, and have not reached it yet. An entry
+    /// stays in all registries for good, so the voter must reply first.
+    async fn introduce(&self, voters: &[NodeId], leader: NodeId) -> Result<(), String> {
+        const SILENT_LEADER: &str = "the leader does not reply";
+        let (env, request) = (self.host.env(), AdminRequest::Registry(Vec::new()));
+        let reply = admin::call(&env, leader, &request, env.now() + ADMIN_TIMEOUT).await;
+        let Some(AdminReply::Registry(known)) = reply else { return Err(SILENT_LEADER.into()) };
+        let mut new = self.nodes();
+        new.retain(|node| voters.contains(&node.id) && known.iter().all(|it| it.id != node.id));
+        for node in new {
+            if !self.registry.exchange(&self.host, node.id, Vec::new()).await {
+                return Err(format!("{} does not reply", node.name));
+            }
+            if !self.registry.exchange(&self.host, leader, vec![node]).await {
+                return Err(SILENT_LEADER.into());
+            }
+        }
+        Ok(())
     }
 
     /// Asks a node to stop gracefully. Returns whether the node accepted within `timeout`.
