@@ -309,8 +309,9 @@ impl Directory {
         self.file(file, true)?;
         let open = self.open.get_mut(file).expect("the file was opened above");
         let offset = offset.unwrap_or(open.len);
+        let end = offset + bytes.len() as u64;
         let start = Instant::now();
-        if preallocates && offset == open.len && offset >= PREALLOCATED as u64 {
+        if preallocates && offset == open.len && end > PREALLOCATED as u64 {
             let create = || LogAppender::open(&self.path.join(file));
             let zeros =
                 open.appender.get_or_insert_with(create).append(&open.file, offset, bytes)?;
@@ -320,7 +321,7 @@ impl Directory {
             open.appender = None;
             open.file.write_all_at(bytes, offset)?;
         }
-        open.len = open.len.max(offset + bytes.len() as u64);
+        open.len = open.len.max(end);
         self.counts.record_write(file, bytes.len(), start.elapsed());
         Ok(())
     }

@@ -246,7 +246,7 @@ fn a_preallocated_log_rarely_changes_its_length_and_recovers_all_records() {
         tail.write_next(&mut frame, &[7; 10_000]);
         tail.synced();
         directory.execute(DiskOp::Append { file: "log-1".into(), bytes: frame.into() }).unwrap();
-        lengths.extend(directory.len("log-1").ok().filter(|len| *len > 600_000));
+        lengths.extend(directory.len("log-1").ok().filter(|len| *len > PREALLOCATED as u64));
     }
     lengths.dedup();
     let scan = crate::wal::scan(&directory.read("log-1").unwrap(), 1).unwrap();
