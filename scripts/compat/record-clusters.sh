@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
-# Lets a release write small clusters, a backup and a ring, and saves them with their content as
+# Lets a release write small clusters, backups and rings, and saves them with their content as
 # this release reports it. tests/compat/README.md describes the result.
 #
 # Usage: scripts/compat/record-clusters.sh PROGRAM OUT_DIR
+#
+# Needs redis-cli.
 set -euo pipefail
 # shellcheck source=scripts/compat/cluster-common.sh
 . "$(dirname "$0")/cluster-common.sh"
@@ -43,6 +45,24 @@ fill() {
   done | on kv shell > /dev/null
 }
 
+# Since the release that serves gRPC, further commands of Redis are entries of the log.
+has_further_commands() { has --grpc cluster up; }
+redis() {
+  local port
+  port=$(sed -n 's/^redis = ".*:\([0-9]*\)"/\1/p' "$dir/cluster.toml" | head -n 1)
+  redis-cli -e -p "$port" "$@" > /dev/null
+}
+write_further() {
+  until_ok redis setrange further/range 0 abcdef
+  redis setrange further/range 2 XY
+  redis incrbyfloat further/float 1.5
+  redis msetnx '{further}.from' moved '{further}.equal' old
+  redis rename '{further}.from' '{further}.to'
+  redis set '{further}.equal' new ifeq old
+  redis set '{further}.equal' refused ifeq old
+  redis expire further/range 1 xx
+}
+
 # Saves key, version and value of each key. A refused `cas` names the version.
 expect() {
   local key value version
@@ -77,7 +97,9 @@ record_secured() {
   expect
 }
 
-record_secured memory
+grpc=()
+! has --grpc cluster up || grpc=(--grpc)
+record_secured memory "${grpc[@]}"
 if has backup cluster; then
   on cluster backup "$out/memory.backup" > /dev/null
 fi
@@ -105,8 +127,12 @@ for shard in 0 1 2 3 4 5; do
   on cluster move "$shard" $((shard % 3 + 1)) > /dev/null
 done
 write fourth
+! has_further_commands || write_further
 expect
 on cluster kill g3-1 > /dev/null
+if has --partial cluster backup; then
+  on cluster backup "$out/moving.partial" --partial --timeout 4s > /dev/null
+fi
 no_wait=()
 ! has --no-wait cluster move || no_wait=(--no-wait)
 on cluster move 0 3 "${no_wait[@]}" > /dev/null
@@ -119,6 +145,10 @@ save
 # All groups have left, so each shard is frozen at its last owner.
 dir=$work/no-groups
 start cluster up --groups 1 --replicas 1 --shards 3
+if has_further_commands; then
+  write flushed
+  until_ok redis flushall
+fi
 write first
 expect
 force=()
@@ -127,17 +157,36 @@ on cluster leave 1 "${force[@]}" > /dev/null
 until_ok owns g1-1 '3 (to be fetched|outgoing)'
 save
 
-if has 'store without a leader' ring; then
-  dir=$work/ring
-  start ring up --nodes 3 --n 3 --r 2 --w 3
+# Siblings and a deleted key. With the disk engine, some of them are in a checkpoint.
+record_ring() {
+  local nth large
+  dir=$work/$1
+  start ring up --nodes 3 --n 3 --r 2 --w 3 "${@:2}"
   for nth in $(seq 10); do
     on ring put "key/$nth" "value $nth" > /dev/null
   done
   on ring put key/1 sibling --blind > /dev/null
+  if [[ $* == *--memory* ]]; then
+    large=$(printf '%0100000d' 0)
+    for nth in $(seq 200); do
+      on ring put filler "$large" > /dev/null
+    done
+    on ring delete filler > /dev/null
+    has_file '*/disk/state*' || fail "$1 has no checkpoint"
+  fi
   on ring put key/2 replaced > /dev/null
   on ring delete key/3 > /dev/null
   for nth in $(seq 10); do
     printf 'key/%s\t%s\n' "$nth" "$(on ring get "key/$nth" 2> /dev/null | sort | paste -s)"
-  done > "$out/ring.tsv"
+  done > "$out/$1.tsv"
+}
+
+if has 'store without a leader' ring; then
+  record_ring ring
+  ! has '^  backup ' ring || on ring backup "$out/ring.ring-backup" > /dev/null
   save
+  if has --engine ring up; then
+    record_ring disk-ring --memory 64MiB --tls
+    save
+  fi
 fi

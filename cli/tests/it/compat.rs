@@ -15,7 +15,7 @@ use std::process::Command;
 pub fn releases() -> Vec<PathBuf> {
     let mut releases = entries(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/compat"));
     releases.retain(|path| path.is_dir());
-    assert!(releases.len() >= 2, "releases are missing: {releases:?}");
+    assert!(releases.len() >= 3, "releases are missing: {releases:?}");
     releases
 }
 

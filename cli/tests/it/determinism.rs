@@ -133,6 +133,26 @@ fn regression_plans_pass_and_still_cover_their_situations() {
     }
 }
 
+/// A change of the simulator, or of a collection, must not change a run by accident.
+#[test]
+fn each_regression_plan_keeps_its_digest() {
+    let (suites, names) =
+        (shardlab::suites::all(), BTreeSet::from_iter(KEPT.iter().map(|it| it.0)));
+    let line = |name: &str| {
+        let plan = load_plan(name);
+        let suite = suites.iter().find(|suite| suite.name == plan.suite).expect("the suite exists");
+        format!("{:016x} {name}\n", run_plan(&suite.system, &plan, Record::Nothing).digest)
+    };
+    let (file, digests) =
+        ("../tests/plan-digests.txt", String::from_iter(names.into_iter().map(line)));
+    if std::env::var_os("UPDATE_PAGES").is_some() {
+        std::fs::write(file, &digests).unwrap();
+    }
+    let kept = std::fs::read_to_string(file).unwrap();
+    let changed = Vec::from_iter(digests.lines().filter(|line| !kept.contains(line)));
+    assert!(digests == kept, "if these runs must change, set UPDATE_PAGES=1: {changed:#?}");
+}
+
 #[test]
 fn every_regression_plan_has_a_proof() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/plans");

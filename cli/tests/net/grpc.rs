@@ -1,11 +1,13 @@
 //! gRPC on real clusters: with grpcurl, with the package for Python, and with malformed calls.
 
+use crate::compat::fixture::of_releases;
 use crate::grpc_client::{
     ABORTED, DEADLINE_EXCEEDED, GrpcClient, INVALID_ARGUMENT, OK, UNIMPLEMENTED, UNKNOWN, framed,
 };
 use crate::http_client::get;
 use crate::sandbox::{Sandbox, TIMEOUT, args, free_http_ports, has_tool, text, wait_until};
 use server::{ClusterConfig, GrpcConfig};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -44,15 +46,22 @@ fn assert_has(output: &str, expected: &str) {
 }
 
 fn run_python(sandbox: &Sandbox, module: &str) {
+    run_python_in(sandbox, &in_checkout("clients/python/tests"), module, None);
+}
+
+/// `client` is the source of a package that takes the place of the installed one.
+fn run_python_in(sandbox: &Sandbox, dir: &Path, module: &str, client: Option<PathBuf>) {
     let Some(python) = std::env::var_os("SHARDLAB_PYTHON") else {
         return testkit::tool::skip("set SHARDLAB_PYTHON to a Python that has clients/python");
     };
     let mut command = Command::new(python);
-    command.args(["-B", "-m", "unittest", module]).current_dir(in_checkout("clients/python/tests"));
+    command.args(["-B", "-m", "unittest", module]).current_dir(dir);
+    command.envs(client.map(|source| ("PYTHONPATH", source)));
     command.env("SHARDLAB", env!("CARGO_BIN_EXE_shardlab")).env_remove("SHARDLAB_ENDPOINT");
     let output = command.env("SHARDLAB_DIR", sandbox.root.join("data")).output().unwrap();
     println!("{}{}", text(&output.stdout), text(&output.stderr));
-    assert!(output.status.success(), "{module} has failed");
+    assert!(output.status.success(), "{module} in {} has failed", dir.display());
+    assert!(!text(&output.stderr).contains("Ran 0 tests"), "{module} has no test");
 }
 
 fn client(sandbox: &Sandbox, node: &str) -> GrpcClient {
@@ -86,6 +95,41 @@ fn the_descriptors_are_compiled_from_the_proto_file() {
 #[test]
 fn the_python_client_passes_its_tests() {
     run_python(&start("grpc-python", "--replicas 1 --grpc"), "test_client");
+}
+
+#[test]
+fn the_python_program_of_each_release_works_with_its_own_client_and_with_todays() {
+    for python in of_releases("python") {
+        for client in [Some(python.join("src")), None] {
+            let sandbox = start("grpc-released", "--replicas 1 --grpc");
+            run_python_in(&sandbox, &python.join("tests"), "test_client", client);
+        }
+    }
+}
+
+/// Each declaration of a `.proto` file, after those that contain it.
+fn declarations(proto: &str) -> BTreeSet<String> {
+    let (mut outer, mut found) = (Vec::new(), BTreeSet::new());
+    for line in proto.lines().filter_map(|line| line.split("//").next()).map(str::trim) {
+        if line.ends_with('{') {
+            outer.push(line);
+        } else if line == "}" {
+            outer.pop();
+        } else if !line.is_empty() {
+            found.insert(format!("{} {line}", outer.join(" ")));
+        }
+    }
+    found
+}
+
+#[test]
+fn the_proto_file_keeps_each_declaration_of_each_release() {
+    let read = |file: PathBuf| declarations(&fs::read_to_string(file).unwrap());
+    let today = read(in_checkout("proto/shardlab/v1/kv.proto"));
+    assert!(today.contains("message Condition { oneof test { uint64 tag = 3;"));
+    for released in of_releases("kv.proto").into_iter().map(read) {
+        assert_eq!(&released - &today, BTreeSet::new());
+    }
 }
 
 #[test]

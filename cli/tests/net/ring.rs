@@ -162,12 +162,29 @@ fn the_ring_of_each_release_serves_its_values_and_siblings() {
         let mut sandbox = Sandbox::for_ring("compat-ring");
         fixture.unpack(&sandbox, "ring");
         sandbox.start_cluster(&args(&format!("ring up --dir ring --engine {engine}")), "up");
-        for (key, values) in fixture.expected().lines().map(|it| it.split_once('\t').unwrap()) {
-            let output = sandbox.run(&["ring", "get", key, "--dir", "ring"]);
-            assert_eq!(output.status.code(), Some(values.is_empty().into()), "{output:?}");
-            let mut found: Vec<String> = text(&output.stdout).lines().map(String::from).collect();
-            found.sort();
-            assert_eq!(found.join("\t"), values, "{key} in {fixture:?}");
-        }
+        assert_serves(&sandbox, fixture);
+    }
+}
+
+#[test]
+fn each_backup_of_a_ring_restores_its_values_and_siblings() {
+    let backups = Fixture::all(".ring-backup");
+    assert!(!backups.is_empty());
+    for fixture in backups {
+        let mut sandbox = Sandbox::for_ring("compat-ring-backup");
+        sandbox.start_cluster(&args("ring up --nodes 3 --dir ring"), "up");
+        let file = fixture.file("ring-backup");
+        sandbox.run_ok(&["ring", "restore", file.to_str().unwrap(), "--dir", "ring"]);
+        assert_serves(&sandbox, &fixture);
+    }
+}
+
+fn assert_serves(sandbox: &Sandbox, fixture: &Fixture) {
+    for (key, values) in fixture.expected().lines().map(|it| it.split_once('\t').unwrap()) {
+        let output = sandbox.run(&["ring", "get", key, "--dir", "ring"]);
+        assert_eq!(output.status.code(), Some(values.is_empty().into()), "{output:?}");
+        let mut found: Vec<String> = text(&output.stdout).lines().map(String::from).collect();
+        found.sort();
+        assert_eq!(found.join("\t"), values, "{key} in {fixture:?}");
     }
 }

@@ -17,6 +17,14 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/compat")
 }
 
+/// The file or directory with this name, of each release that has one.
+pub fn of_releases(name: &str) -> Vec<PathBuf> {
+    let paths = fs::read_dir(root()).unwrap().map(|release| release.unwrap().path().join(name));
+    let found = Vec::from_iter(paths.filter(|path| path.exists()));
+    assert!(!found.is_empty(), "no release has `{name}`");
+    found
+}
+
 /// A file of a release, without its extension.
 #[derive(Debug)]
 pub struct Fixture(PathBuf);
@@ -38,7 +46,7 @@ impl Fixture {
     }
 
     pub fn is_ring(&self) -> bool {
-        self.0.ends_with("ring")
+        self.0.to_string_lossy().ends_with("ring")
     }
 
     pub fn file(&self, extension: &str) -> PathBuf {

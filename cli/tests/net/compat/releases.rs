@@ -3,11 +3,12 @@
 
 use super::fixture::{Fixture, SECOND, served, wait_until_settled};
 use crate::sandbox::{Sandbox, args, wait_until};
+use shardlab::shardmaster::shard_of;
 
 #[test]
 fn each_cluster_serves_its_keys_and_versions_and_continues() {
     let clusters: Vec<_> = Fixture::all(".tar.gz").into_iter().filter(|it| !it.is_ring()).collect();
-    assert!(clusters.len() >= 7, "{clusters:?}");
+    assert!(clusters.len() >= 11, "{clusters:?}");
     for fixture in clusters {
         let mut sandbox = Sandbox::new("compat-cluster");
         fixture.unpack(&sandbox, "data");
@@ -43,11 +44,34 @@ fn each_backup_restores_its_keys() {
         let options = args("--replicas 1 --dir data");
         sandbox.run_ok(&[&["cluster", "restore", file.to_str().unwrap()], &options[..]].concat());
         sandbox.start_cluster(&args("cluster up --dir data"), "up");
-        // A backup has no versions.
-        let expected = fixture.expected();
-        let columns = expected.lines().map(|line| line.splitn(3, '\t').collect::<Vec<_>>());
-        let expected: String = columns.map(|it| format!("{}\t{}\n", it[0], it[2])).collect();
-        assert_eq!(sandbox.run_ok(&args("kv scan --dir data")), expected, "{fixture:?}");
+        let scanned = sandbox.run_ok(&args("kv scan --dir data"));
+        assert_eq!(scanned, without_versions(&fixture), "{fixture:?}");
+    }
+}
+
+/// A backup has no versions.
+fn without_versions(fixture: &Fixture) -> String {
+    let expected = fixture.expected();
+    let columns = expected.lines().map(|line| line.splitn(3, '\t').collect::<Vec<_>>());
+    columns.map(|it| format!("{}\t{}\n", it[0], it[2])).collect()
+}
+
+#[test]
+fn each_partial_backup_restores_the_keys_of_its_shards() {
+    let backups = Fixture::all(".partial");
+    assert!(!backups.is_empty());
+    for fixture in backups {
+        let (mut sandbox, file) = (Sandbox::new("compat-partial"), fixture.file("partial"));
+        let restore = format!("cluster restore {} --replicas 1 --dir data", file.display());
+        assert!(sandbox.run_err(&args(&restore)).1.contains("it lacks 2 of 6 shards"));
+        sandbox.run_ok(&args(&format!("{restore} --partial")));
+        sandbox.start_cluster(&args("cluster up --dir data"), "up");
+        // The third of three groups was down.
+        let is_saved =
+            |line: &&str| shard_of(line.split('\t').next().unwrap().as_bytes(), 6).0 % 3 != 2;
+        let (all, scanned) =
+            (without_versions(&fixture), sandbox.run_ok(&args("kv scan --dir data")));
+        assert_eq!(Vec::from_iter(scanned.lines()), Vec::from_iter(all.lines().filter(is_saved)));
     }
 }
 
