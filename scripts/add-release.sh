@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds a commit, and lets it write its directory in tests/compat. From then on, the tests require
-# that its files open, that its commands are accepted, and that its Rust names exist.
+# that its files open, that its commands are accepted, and that its programs and its Rust API work.
 #
 # Usage: scripts/add-release.sh COMMIT
 set -euo pipefail
@@ -24,11 +24,12 @@ trap 'rm -rf "$work"' EXIT
 draft=$work/${commit:0:8}
 mkdir "$work/source" "$draft"
 git archive "$commit" | tar -x -C "$work/source"
-(cd "$work/source" && cargo build --locked --release --features net --target-dir "$work/target")
+(cd "$work/source" && cargo build --locked --release --features net,wasm --target-dir "$work/target")
 program=$work/target/release/shardlab
 
 scripts/compat/record-clusters.sh "$program" "$draft/clusters"
 scripts/compat/record-laboratory.sh "$program" "$work/source" "$draft"
-CARGO_TARGET_DIR=$work/target scripts/compat/record-program.sh "$work/source" "$draft/program"
+scripts/compat/record-programs.sh "$work/source" "$draft"
+CARGO_TARGET_DIR=$work/target cargo api record "$work/source" "$draft/api.txt"
 mv "$draft" "$out"
-echo "wrote $out; add the release to docs/how-to/upgrade.md, and commit Cargo.lock after a build"
+echo "wrote $out; continue with docs/internals/releasing.md"

@@ -45,7 +45,15 @@ pub use compat::api::items::root::*;
 
 /// A linearizability checker: see [`sim_check::lin`].
 pub mod lin {
-    pub use sim_check::lin::*;
+    #[doc(hidden)]
+    pub use sim_check::lin::{
+        ContentInterner, KeyAccess, KvModel, KvOp, Partition, PartitionOp, Partitions,
+        RegisterModel, RegisterOp, WrittenValue,
+    };
+    pub use sim_check::lin::{
+        Counterexample, Decision, Execution, Kv, Limits, Model, NEVER, Register, Search,
+        SearchResult, Spec, Timed, Verdict, check, check_as, check_watched, check_with_hints, sort,
+    };
 
     #[doc(hidden)]
     pub use crate::compat::api::items::lin::*;
@@ -53,7 +61,18 @@ pub mod lin {
 
 /// The checks that are made at every event of a run: see [`sim_oracle`].
 pub mod oracle {
-    pub use sim_oracle::*;
+    pub use sim_oracle::{
+        ALWAYS_ENABLED, CheckInfo, CheckResult, Committed, Configuration, Durable, EntryDigest,
+        Fact, FactKind, GhostServer, GhostState, GroupLoad, Invariant, LogView, MARKS, Mark,
+        Memory, Needs, Quorums, RUNNER_CHECKS, ServiceSnapshot, Violation, When, all_checks, pairs,
+        ring, runner_check, shard,
+    };
+    #[doc(hidden)]
+    pub use sim_oracle::{
+        ExpiringKey, GroupIndex, INITIAL_STATE_DIGEST, MarkCounts, MarkSet, Oracle, Oracles,
+        ServiceMarks, check_members_in_use, describe_stalemate, event_at, extend_state_digest,
+        hash_of_command, hash_of_payload, recovery_violation, runner_violation,
+    };
 
     #[doc(hidden)]
     pub use crate::compat::api::items::oracle::*;
@@ -61,7 +80,16 @@ pub mod oracle {
 
 /// A run as data, which can be printed, saved, edited and replayed.
 pub mod plan {
-    pub use sim_model::plan::*;
+    pub use sim_model::plan::{
+        Action, Client, ClientProtocol, Condition, DelayedAction, Engines, FORMAT,
+        FORMAT_WITH_SETTINGS, Fault, FinalPhase, Knobs, KvOp, MessageClass, OnTimeout, Op,
+        OwnSetting, Plan, PlanError, PlannedCondition, PlannedOp, PlannedTtl, PlannedTxn, ReadMode,
+        RuleAction, SETTINGS, Selector, SettingInfo, Step, Trigger, TriggerEvent, Verb,
+    };
+    #[doc(hidden)]
+    pub use sim_model::plan::{
+        ExpireOption, ExtendedCall, PlannedCommand, SETTLE, check_printable,
+    };
 
     #[doc(hidden)]
     pub use crate::compat::api::items::plan::*;
@@ -69,13 +97,20 @@ pub mod plan {
 
 /// Runs one plan: see [`sim_runner`].
 pub mod runner {
-    pub use sim_runner::*;
+    pub use sim_runner::{
+        Record, Recording, RunFork, RunOutcome, RunReport, RunSummary, StateSample, commit_unit,
+        missing_history, replicated_log, run_fork_here, run_here, run_plan,
+    };
+    #[doc(hidden)]
+    pub use sim_runner::{events_of_stopped_run, record_here_until, run_chosen_fork_here};
 }
 
 /// The interface of a shard controller, and the checks of configurations and shards.
 pub mod shard {
-    pub use sim_model::system::controller::*;
-    pub use sim_oracle::shard::*;
+    pub use sim_model::system::controller::{
+        Controller, ControllerReply, ControllerRequest, ControllerSystem, ObservedConfig,
+    };
+    pub use sim_oracle::shard::{ConfigHistory, Ownership};
 
     #[doc(hidden)]
     pub use crate::compat::api::items::shard::*;

@@ -18,19 +18,22 @@ pub mod raft {
 
 /// Scenarios for key/value services.
 pub mod kv {
-    pub use sim_scenarios::kv::*;
+    pub use sim_scenarios::kv::read_throughput;
     pub use sim_scenarios::suites::kv as suite;
 }
 
 /// Scenarios for a shard controller and a sharded store.
 pub mod shard {
-    pub use sim_scenarios::shard::*;
+    pub use sim_scenarios::shard::{MOVES_AT, one_move, throughput};
     pub use sim_scenarios::suites::{master, shards as kv};
 }
 
 /// Scenarios that also draw from the seed which faults occur at all: see [`sim_scenarios::swarm`].
 pub mod swarm {
-    pub use sim_scenarios::swarm::*;
+    pub use sim_scenarios::swarm::{
+        KV_SWARMS, MASTER_SWARMS, RAFT_SWARMS, SHARD_SWARMS, TRANSITION_SWARMS,
+        nemesis_descriptions, single_nemesis,
+    };
 
     #[doc(hidden)]
     pub use crate::compat::api::items::scenario_swarm::*;

@@ -3,5 +3,12 @@
 //! The types are in the package `history`, because clients of real clusters use them without the
 //! simulator.
 
-pub use history::*;
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use history::Vocabulary;
+pub use history::{
+    Annotation, At, Call, Expect, History, Key, ObjectModel, OpId, Operation, OperationError,
+    Outcome, ParseError, ProcessId, Recorder, Reply, ReportedKey, Value, describe, file, json_text,
+    quoted, request_and_reply, txn_reply_text, txn_text,
+};
 pub use sim_histories::to_timeline;

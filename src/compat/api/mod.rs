@@ -9,3 +9,9 @@
 pub mod items;
 mod raft_members;
 mod services_members;
+
+// In release 0.1.1, the compiler implements these traits by itself. A node reads its engine only
+// through views that never change, and a table pins no value.
+impl std::panic::UnwindSafe for crate::ring::RingNode {}
+impl std::panic::RefUnwindSafe for crate::ring::RingNode {}
+impl<V> Unpin for crate::engine::Table<V> {}

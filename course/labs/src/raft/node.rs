@@ -34,8 +34,11 @@ pub struct Io {
     now: Time,
     changes: ChangeTracker,
     effects: Vec<RaftEffect>,
-    deferred: Vec<(StepPhase, Box<dyn FnOnce() + Send>)>,
+    deferred: Vec<(StepPhase, DeferredReport)>,
 }
+
+/// The lock keeps [`Io`] `Sync`, as it is in release 0.1.1.
+type DeferredReport = Mutex<Box<dyn FnOnce() + Send>>;
 
 /// A moment after a method of the server has returned. Events show its new state, and then its
 /// effects happen.
@@ -114,11 +117,13 @@ impl Io {
     /// For the tester: reports on this step once the trace shows it.
     #[doc(hidden)]
     pub fn defer(&mut self, until: StepPhase, report: impl FnOnce() + Send + 'static) {
-        self.deferred.push((until, Box::new(report)));
+        self.deferred.push((until, DeferredReport::new(Box::new(report))));
     }
 
     fn reach(&mut self, phase: StepPhase) {
-        self.deferred.extract_if(.., |(until, _)| *until == phase).for_each(|(_, report)| report());
+        for (_, report) in self.deferred.extract_if(.., |(until, _)| *until == phase) {
+            report.into_inner().expect("nothing takes this lock")();
+        }
     }
 }
 
