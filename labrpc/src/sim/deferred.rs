@@ -36,9 +36,6 @@ pub(crate) async fn pump(shared: Arc<SharedWorld>, handle: Handle) {
 /// Executes deferred work. This can run the nodes' code, so the caller must not hold the world's
 /// lock.
 fn execute(what: Deferred, shared: &Arc<SharedWorld>, handle: &Handle) {
-    if let Deferred::Kill(machine) | Deferred::Pause(machine) | Deferred::Resume(machine) = &what {
-        shared.ready.machine_changed(machine.id(), matches!(what, Deferred::Pause(_)));
-    }
     match what {
         Deferred::Kill(machine) => handle.kill(machine.id()),
         Deferred::Pause(machine) => handle.pause(machine.id()),

@@ -225,7 +225,7 @@ impl SimEnv {
 impl World {
     #[cold]
     fn report_idle(&mut self, node: NodeId) {
-        self.update_time();
+        self.now = self.timer.now();
         self.record(&Observed::NodeIdle { node });
         self.run_commands();
     }

@@ -71,11 +71,6 @@ impl World {
         }
     }
 
-    /// Whether the events of the next instant may reach the fork.
-    pub fn is_fork_near(&self) -> bool {
-        self.fork.fork.after.wrapping_sub(self.counters.events + 1) < 200
-    }
-
     /// Whether the fork reverses the event that is about to happen. True at most once.
     pub fn take_reversal(&mut self) -> bool {
         let fork = &mut self.fork.fork;

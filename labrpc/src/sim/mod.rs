@@ -192,8 +192,7 @@ async fn run_world(setup: Setup, main: Main<'_>, probe: Arc<RunProbe>) -> Finish
     };
     let outcome = {
         let mut main = main(sim);
-        let task =
-            tasks::CountedTask::new(shared.clone(), None, Some(Activity::task(NodeId(0), None)));
+        let activity = Some(Activity::task(NodeId(0), None));
         let mut poll = |context: &mut Context<'_>| {
             {
                 let mut world = shared.lock();
@@ -204,7 +203,7 @@ async fn run_world(setup: Setup, main: Main<'_>, probe: Arc<RunProbe>) -> Finish
             }
             main.as_mut().poll(context).map(Ok)
         };
-        poll_fn(|context| task.poll(context, &mut poll)).await
+        poll_fn(|context| tasks::probed(&shared, activity, || poll(context))).await
     };
     finish(&shared, &handle, &machine, outcome).await
 }

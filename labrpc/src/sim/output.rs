@@ -35,6 +35,8 @@ pub fn print(text: fmt::Arguments<'_>) -> bool {
             if formatted.write_fmt(text).is_err() || formatted.is_cut {
                 formatted.text.push_str("...\n");
             }
+            // A task of madsim's own `spawn` may not have updated the time of the world yet.
+            drop(shared.lock());
             probe.output.add(&shared, &formatted.text, (probe.node(), source));
         }
     });

@@ -19,62 +19,43 @@ pub(crate) struct EventQueue<T> {
     later: BinaryHeap<Reverse<(u64, u64, u32)>>,
     slots: Vec<QueueEntry<T>>,
     free: Vec<u32>,
-    /// Includes the slots of all events without a timer.
-    recent: Vec<u32>,
     queued: u64,
 }
 
 struct QueueEntry<T> {
     item: Option<T>,
-    timing: Timing,
-    /// Whether the slot is in `EventQueue::recent`.
-    is_recent: bool,
-    at: u64,
+    has_timer: bool,
     number: u64,
-}
-
-/// What makes an event run: see [`super::madsim_timer`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Timing {
-    /// The pump, if the event is due when the pump runs.
-    Pump,
-    /// The clock. The event has no timer yet.
-    Clock,
-    /// A timer of madsim.
-    Timer,
 }
 
 /// Identifies a queued event.
 #[derive(Clone, Copy)]
 pub(crate) struct Ticket {
+    pub at: u64,
     number: u64,
     slot: u32,
 }
 
 impl<T> EventQueue<T> {
     pub fn new() -> EventQueue<T> {
-        let (soon, later, slots, free, recent) = Default::default();
-        EventQueue { soon, later, slots, free, recent, queued: 0 }
+        let (soon, later, slots, free) = Default::default();
+        EventQueue { soon, later, slots, free, queued: 0 }
     }
 
     #[inline(always)]
-    pub fn push(&mut self, at: u64, item: T, timing: Timing) -> Ticket {
-        let slot = self.reserve(at, timing);
+    pub fn push(&mut self, at: u64, item: T, has_timer: bool) -> Ticket {
+        let slot = self.reserve(at);
+        let entry = &mut self.slots[slot as usize];
+        (entry.has_timer, entry.number) = (has_timer, self.queued);
         // The old value is `None`, which an assignment would test.
-        std::mem::forget(self.slots[slot as usize].item.replace(item));
-        Ticket { number: self.queued, slot }
+        std::mem::forget(entry.item.replace(item));
+        Ticket { at, number: self.queued, slot }
     }
 
     /// Gives a free slot its place in the order.
-    fn reserve(&mut self, at: u64, timing: Timing) -> u32 {
+    fn reserve(&mut self, at: u64) -> u32 {
         let slot = self.free.pop().unwrap_or_else(|| self.add_slot());
         self.queued += 1;
-        let entry = &mut self.slots[slot as usize];
-        (entry.at, entry.timing, entry.number) = (at, timing, self.queued);
-        if !entry.is_recent {
-            entry.is_recent = true;
-            self.recent.push(slot);
-        }
         if self.later.peek().is_some_and(|Reverse((first, ..))| *first <= at) {
             self.push_later(at, self.queued, slot);
             return slot;
@@ -88,6 +69,7 @@ impl<T> EventQueue<T> {
         }
         soon[place] = (at, slot);
         if soon.len() > SOON {
+            self.slots[slot as usize].number = self.queued;
             let (at, last) = self.soon.remove(0);
             self.push_later(at, self.slots[last as usize].number, last);
         }
@@ -96,13 +78,7 @@ impl<T> EventQueue<T> {
 
     #[cold]
     fn add_slot(&mut self) -> u32 {
-        self.slots.push(QueueEntry {
-            item: None,
-            timing: Timing::Pump,
-            is_recent: false,
-            at: 0,
-            number: 0,
-        });
+        self.slots.push(QueueEntry { item: None, has_timer: false, number: 0 });
         u32::try_from(self.slots.len() - 1).expect("the event limit is far below 2^32")
     }
 
@@ -116,38 +92,16 @@ impl<T> EventQueue<T> {
         self.later.pop().map(|Reverse((.., slot))| slot)
     }
 
-    /// The pump has seen an event.
-    pub fn leave_to_clock(&mut self, ticket: Ticket) {
+    /// Records that a timer is set for an event.
+    pub fn mark_has_timer(&mut self, ticket: Ticket) {
         let entry = &mut self.slots[ticket.slot as usize];
-        if entry.number == ticket.number {
-            entry.timing = Timing::Clock;
-        }
+        entry.has_timer |= entry.number == ticket.number;
     }
 
-    /// Calls `set` with the time of each event that needs a timer, at least up to `until`. `set`
-    /// returns whether it has set one.
-    pub fn set_timers(&mut self, until: u64, mut set: impl FnMut(u64) -> bool) {
-        let mut visit = |entry: &mut QueueEntry<T>| {
-            if entry.timing == Timing::Clock && entry.item.is_some() && set(entry.at) {
-                entry.timing = Timing::Timer;
-            }
-        };
-        if self.soon.first().is_some_and(|(last, _)| *last > until) {
-            let near = self.soon.iter().rev().take_while(|(at, _)| *at <= until);
-            return near.for_each(|(_, slot)| visit(&mut self.slots[*slot as usize]));
-        }
-        self.recent.retain(|slot| {
-            let entry = &mut self.slots[*slot as usize];
-            visit(entry);
-            entry.is_recent = entry.item.is_some() && entry.timing != Timing::Timer;
-            entry.is_recent
-        });
-    }
-
-    /// The timing of the next event.
-    pub fn next_timing(&self) -> Option<Timing> {
-        let slot = self.soon.last().map(|(_, slot)| *slot).or_else(|| Some(self.later.peek()?.0.2));
-        slot.map(|slot| self.timing(slot))
+    /// Whether the event is still queued.
+    pub fn is_queued(&self, ticket: Ticket) -> bool {
+        let entry = &self.slots[ticket.slot as usize];
+        entry.number == ticket.number && entry.item.is_some()
     }
 
     /// The time of the next event.
@@ -164,8 +118,8 @@ impl<T> EventQueue<T> {
         self.soon.pop().map(|(_, slot)| slot).or_else(|| self.pop_later())
     }
 
-    pub fn timing(&self, slot: u32) -> Timing {
-        self.slots[slot as usize].timing
+    pub fn has_timer(&self, slot: u32) -> bool {
+        self.slots[slot as usize].has_timer
     }
 
     /// Frees the slot of a due event.
@@ -183,10 +137,10 @@ impl<T> EventQueue<T> {
 mod tests {
     use super::*;
 
-    fn pop<T>(queue: &mut EventQueue<T>, now: u64) -> Option<(T, Timing)> {
+    fn pop<T>(queue: &mut EventQueue<T>, now: u64) -> Option<(T, bool)> {
         let slot = queue.pop_due(now)?;
-        let timing = queue.timing(slot);
-        Some((queue.take(slot), timing))
+        let has_timer = queue.has_timer(slot);
+        Some((queue.take(slot), has_timer))
     }
 
     #[test]
@@ -196,7 +150,7 @@ mod tests {
         for number in 0..20_000 {
             if rng.chance(if number / 1_000 % 2 == 0 { 700_000 } else { 300_000 }) {
                 let at = rng.below(20);
-                queue.push(at, (at, number), Timing::Pump);
+                queue.push(at, (at, number), false);
                 sorted.insert((at, number));
             } else {
                 assert_eq!(pop(&mut queue, 20).map(|(event, _)| event), sorted.pop_first());
@@ -208,7 +162,7 @@ mod tests {
     fn events_are_ordered_by_time_and_then_by_insertion() {
         let mut queue = EventQueue::new();
         for (at, name) in [(5, "c"), (1, "a"), (5, "d"), (3, "b")] {
-            queue.push(at, name, Timing::Pump);
+            queue.push(at, name, false);
         }
         assert!(pop(&mut queue, 0).is_none());
         let drained: Vec<_> =
@@ -220,11 +174,12 @@ mod tests {
     #[test]
     fn a_ticket_does_not_refer_to_a_later_event_in_the_same_slot() {
         let mut queue = EventQueue::new();
-        let first = queue.push(1, "a", Timing::Pump);
-        queue.leave_to_clock(first);
-        assert_eq!(pop(&mut queue, 1), Some(("a", Timing::Clock)));
-        queue.push(2, "b", Timing::Pump);
-        queue.leave_to_clock(first);
-        assert_eq!(pop(&mut queue, 2), Some(("b", Timing::Pump)));
+        let first = queue.push(1, "a", false);
+        queue.mark_has_timer(first);
+        assert_eq!(pop(&mut queue, 1), Some(("a", true)));
+        queue.push(2, "b", false);
+        queue.mark_has_timer(first);
+        assert!(!queue.is_queued(first));
+        assert_eq!(pop(&mut queue, 2), Some(("b", false)));
     }
 }

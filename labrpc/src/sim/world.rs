@@ -18,15 +18,13 @@ use super::observe::{
     CrashPoint, CrashTiming, Effect, EventTime, Observed, Observer, Packet, SimCommand,
 };
 use super::probe::RunProbe;
-use super::queue::{EventQueue, Ticket, Timing};
-use super::tasks::ReadyTasks;
+use super::queue::{EventQueue, Ticket};
 use super::view::View;
 use crate::event::SourceLine;
 use crate::id::NodeId;
 use crate::time::Time;
 use crate::tuning::Tuning;
 use madsim::runtime::NodeHandle;
-use madsim::time::TimeHandle;
 use spin::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
@@ -36,19 +34,12 @@ use std::task::{Wake, Waker};
 /// the cheapest.
 pub(crate) struct SharedWorld {
     world: Mutex<World>,
-    pub ready: Arc<ReadyTasks>,
-    pub clock: TimeHandle,
     pub probe: Arc<RunProbe>,
 }
 
 impl SharedWorld {
     pub fn new(world: World, probe: Arc<RunProbe>) -> Arc<SharedWorld> {
-        let shared = Arc::new(SharedWorld {
-            world: Mutex::new(world),
-            ready: Arc::default(),
-            clock: TimeHandle::current(),
-            probe,
-        });
+        let shared = Arc::new(SharedWorld { world: Mutex::new(world), probe });
         _ = shared.probe.world.set(Arc::downgrade(&shared));
         let timer_waker = Waker::from(Arc::new(TimerWaker(Arc::downgrade(&shared))));
         shared.lock().timer.set_timer_waker(timer_waker);
@@ -63,7 +54,7 @@ impl SharedWorld {
     #[inline(always)]
     pub fn lock(&self) -> MutexGuard<'_, World> {
         let mut world = self.lock_without_time();
-        world.update_time();
+        world.now = world.timer.now();
         world
     }
 
@@ -71,6 +62,18 @@ impl SharedWorld {
     #[inline(always)]
     pub fn lock_without_time(&self) -> MutexGuard<'_, World> {
         self.world.try_lock().expect("an observer or a view must not call the simulation")
+    }
+
+    /// A timer has fired. Runs the events up to that of the timer, unless that event has run
+    /// already. See [`super::madsim_timer`] for the restrictions on this callback.
+    fn on_timer(&self) {
+        let mut world = self.lock();
+        while world.stale_timers == 0 {
+            let Some(due) = world.queue.next_at() else { return };
+            world.now = world.now.max(due);
+            world.run_due();
+        }
+        world.stale_timers -= 1;
     }
 }
 
@@ -141,12 +144,12 @@ pub(crate) struct World {
     pub second_process: Option<SecondProcess>,
     /// Whether a second process has ever started.
     pub has_shared_ids: bool,
-    pub queue: EventQueue<Scheduled>,
-    /// An event that another event schedules waits in `for_pump`, as does one that is due at once.
+    queue: EventQueue<Scheduled>,
+    /// No timers can be set while due events run. The events in `without_timer` still need a timer.
     is_running_due: bool,
-    for_pump: Vec<Ticket>,
+    without_timer: Vec<Ticket>,
     /// The number of pending timers whose events have already run.
-    pub stale_timers: u64,
+    stale_timers: u64,
     digest: Digest,
     hook: Option<Box<dyn Observer>>,
     commands: VecDeque<SimCommand>,
@@ -186,7 +189,7 @@ impl World {
             has_shared_ids: false,
             queue: EventQueue::new(),
             is_running_due: false,
-            for_pump: Vec::new(),
+            without_timer: Vec::new(),
             stale_timers: 0,
             digest: Digest::new(),
             hook: Some(hook),
@@ -371,11 +374,10 @@ impl World {
     /// Schedules an event for the virtual time `at`.
     #[inline(always)]
     pub fn schedule(&mut self, at: u64, event: Scheduled) {
-        let needs_pump = self.is_running_due || at <= self.now;
-        let ticket =
-            self.queue.push(at, event, if needs_pump { Timing::Pump } else { Timing::Clock });
-        if needs_pump {
-            self.for_pump.push(ticket);
+        let has_timer = !self.is_running_due && self.timer.set(at);
+        let ticket = self.queue.push(at, event, has_timer);
+        if !has_timer {
+            self.without_timer.push(ticket);
             self.timer.wake_pump();
         }
     }
@@ -392,24 +394,15 @@ impl World {
     }
 
     /// Runs all due events.
-    #[inline(always)]
-    pub fn run_due(&mut self) {
+    fn run_due(&mut self) {
         while let Some(slot) = self.queue.pop_due(self.now) {
-            self.run(slot);
-        }
-    }
-
-    /// Runs the next event, which must be due.
-    #[inline(always)]
-    pub fn run_next(&mut self) {
-        if let Some(slot) = self.queue.pop_due(u64::MAX) {
             self.run(slot);
         }
     }
 
     fn run(&mut self, slot: u32) {
         self.is_running_due = true;
-        self.stale_timers += u64::from(self.queue.timing(slot) == Timing::Timer);
+        self.stale_timers += u64::from(self.queue.has_timer(slot));
         let event = self.queue.take(slot);
         if self.ended.is_none() {
             self.handle(event);
@@ -418,11 +411,14 @@ impl World {
         self.is_running_due = false;
     }
 
-    /// Runs all due events, and leaves the others to the clock.
+    /// Runs all due events, and sets the missing timers of the others.
     pub fn pump(&mut self) {
         self.run_due();
-        while let Some(ticket) = self.for_pump.pop() {
-            self.queue.leave_to_clock(ticket);
+        while let Some(ticket) = self.without_timer.pop() {
+            // An event that is still queued is in the future, so its timer can be set.
+            if self.queue.is_queued(ticket) && self.timer.set(ticket.at) {
+                self.queue.mark_has_timer(ticket);
+            }
         }
     }
 
@@ -534,7 +530,7 @@ impl World {
     pub fn shut_down(&mut self) -> (Vec<NodeHandle>, Vec<Node>) {
         self.end(Ending::Observer);
         self.queue.clear();
-        self.for_pump.clear();
+        self.without_timer.clear();
         self.commands.clear();
         self.deferred.clear();
         let machines = self.machines.iter_mut().filter_map(Option::take).collect();

@@ -14,6 +14,8 @@ mod hostile;
 mod logs;
 #[cfg(feature = "net")]
 mod machine;
+#[cfg(feature = "sim")]
+mod madsim_calls;
 #[cfg(feature = "net")]
 mod net_host;
 #[cfg(feature = "sim")]

@@ -258,9 +258,8 @@ fn all_tasks_are_dropped_at_the_end_of_a_run() {
     assert_eq!(Arc::strong_count(&alive), 1, "some tasks were not dropped");
 }
 
-/// Shortly before a fork, events get timers of madsim. Otherwise the world advances the time.
 #[test]
-fn a_run_is_the_same_with_and_without_timers() {
+fn a_fork_that_changes_nothing_gives_the_same_run() {
     let run = |fork| {
         world(7, rough(), move |sim: SimHandle| async move {
             sim.fork(fork);
@@ -278,7 +277,7 @@ fn a_run_is_the_same_with_and_without_timers() {
     };
     let (_, events, digest) = run(Fork::default());
     for after in (100..events.len() as u64).step_by(100) {
-        assert_eq!(run(Fork { after, ..Fork::default() }).2, digest, "timers up to e{after}");
+        assert_eq!(run(Fork { after, ..Fork::default() }).2, digest, "a fork after e{after}");
     }
 }
 
