@@ -37,7 +37,6 @@ mod bug_macros;
 mod bugs;
 mod compat;
 pub mod engine;
-mod few;
 #[cfg(feature = "sim")]
 mod handlers;
 pub mod kvraft;

@@ -9,7 +9,6 @@
 
 use super::table::{Changes, RowValue};
 use super::types::{Batch, Checkpoint, Label, Malformed, TableId};
-use crate::few::inserted;
 use bytes::{Bytes, BytesMut};
 use labgob::size_of_number;
 use labrpc::Tuning;
@@ -287,7 +286,7 @@ impl Loader {
         let tables = std::mem::take(&mut self.rows).into_iter();
         let rows = tables
             .map(|(table, rows)| (table, Arc::new(BTreeMap::from_iter(rows)) as Arc<dyn Changes>));
-        Batch { label, head: self.head.take(), dropped: Vec::new(), rows: inserted(rows) }
+        Batch { label, head: self.head.take(), dropped: Vec::new(), rows: rows.collect() }
     }
 
     /// # Errors

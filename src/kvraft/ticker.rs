@@ -13,11 +13,11 @@
 
 use super::machine::{ClockStatus, Kv};
 use super::operation::KvCommand;
-use crate::few::map::QueueMap;
 use crate::rsm::bugs::bug;
 use crate::rsm::{Reconciler, ServiceConfig};
 use kvapi::{ClockTick, MAX_TICK, MIN_TICK, TICK_INTERVAL};
 use labrpc::{Env, Sleep, Term, Time};
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::task::Context;
@@ -64,7 +64,7 @@ struct Stopwatches<S> {
     /// This server's term if it is the leader.
     term: Option<Term>,
     /// The stores in which some key has a time to live.
-    running: QueueMap<S, Stopwatch>,
+    running: BTreeMap<S, Stopwatch>,
 }
 
 /// Measures the time that a store's clock does not show yet.
@@ -78,7 +78,7 @@ struct Stopwatch {
 
 impl<S: Ord + Copy> Stopwatches<S> {
     fn new(config: ServiceConfig) -> Stopwatches<S> {
-        Stopwatches { config, term: None, running: QueueMap::new() }
+        Stopwatches { config, term: None, running: BTreeMap::new() }
     }
 
     /// Starts and stops the stopwatches as the state requires. Returns when the next tick is due.
@@ -108,7 +108,7 @@ impl<S: Ord + Copy> Stopwatches<S> {
         let now = now();
         let due = stores.iter().map(|&(store, ClockStatus { clock, due })| {
             let started = Stopwatch { clock, since: now };
-            let stopwatch = self.running.get_or_insert_with(store, || started);
+            let stopwatch = self.running.entry(store).or_insert(started);
             // The proposed tick was lost, or a tick of an earlier leader came first.
             if stopwatch.clock != clock {
                 *stopwatch = started;

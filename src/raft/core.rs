@@ -23,10 +23,9 @@ use super::types::{
     Entry, EntryId, HardState, Index, Membership, Payload, Role, Saved, SnapshotMeta, Term,
 };
 use super::writes::Writes;
-use crate::few::map::QueueMap;
 use bytes::Bytes;
 use labrpc::{EntryPayload, Event, NodeId, Rng, Time, Tuning};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// Something that happened to a server.
 #[derive(Clone, Debug)]
@@ -136,7 +135,7 @@ pub struct Raft {
     pub(super) volatile: VolatileState,
     pub(super) candidate: CandidateState,
     pub(super) leader: LeaderState,
-    pub(super) links: QueueMap<NodeId, Link>,
+    pub(super) links: BTreeMap<NodeId, Link>,
     pub(super) archive: VecDeque<Segment>,
 
     // The work for the driver.
@@ -170,7 +169,7 @@ impl Raft {
             rng,
             candidate: CandidateState::new(),
             leader: LeaderState::new(),
-            links: QueueMap::new(),
+            links: BTreeMap::new(),
             archive: VecDeque::new(),
             errands: Vec::new(),
             has_errand_runner: false,

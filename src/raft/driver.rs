@@ -17,7 +17,6 @@ use super::ready::{Apply, Outgoing, ProposeError, Ready, Write};
 use super::snapshot_store::{PersistSteps, SnapshotStore};
 use super::storage;
 use super::types::{EntryId, Index, Role};
-use crate::few::map::QueueMap;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::channel::oneshot;
@@ -25,6 +24,7 @@ use futures::future::BoxFuture;
 use labrpc::persister::Persister;
 use labrpc::wal::Records;
 use labrpc::{DiskError, Env, NodeId, Sleep, Time};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -41,8 +41,8 @@ const REWRITE_ABOVE: u64 = 8 << 10;
 #[derive(Default)]
 struct PendingCalls {
     last_id: u64,
-    proposals: QueueMap<u64, oneshot::Sender<Result<EntryId, ProposeError>>>,
-    reads: QueueMap<u64, oneshot::Sender<Result<Index, ProposeError>>>,
+    proposals: BTreeMap<u64, oneshot::Sender<Result<EntryId, ProposeError>>>,
+    reads: BTreeMap<u64, oneshot::Sender<Result<Index, ProposeError>>>,
 }
 
 /// What a write returns: the persister, for the next write, and the result.
@@ -67,7 +67,7 @@ pub(super) struct Driver {
     /// Whether the store still has snapshots before the latest one.
     has_old_snapshots: bool,
     /// For each follower, the chunk that the store is reading, with its request.
-    reading: QueueMap<NodeId, (InstallSnapshot, BoxFuture<'static, (Bytes, bool)>)>,
+    reading: BTreeMap<NodeId, (InstallSnapshot, BoxFuture<'static, (Bytes, bool)>)>,
     /// Completes when the store has room for another chunk from the leader.
     receiving: Option<BoxFuture<'static, ()>>,
     /// The latest chunk that has arrived while the store had no room.
@@ -113,7 +113,7 @@ impl Driver {
             disk: DiskState::Idle(Box::new(persister)),
             snapshots,
             has_old_snapshots: false,
-            reading: QueueMap::new(),
+            reading: BTreeMap::new(),
             receiving: None,
             waiting_chunk: None,
             errands: ErrandRunner::default(),

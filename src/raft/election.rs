@@ -6,7 +6,6 @@ use super::message::{Message, RequestVote, RequestVoteReply};
 use super::progress::Progress;
 use super::ready::Promise;
 use super::types::{Entry, EntryId, HardState, Payload, Role};
-use crate::few::inserted;
 use labrpc::{Event, NodeId, Time, VoteRefusal};
 use std::time::Duration;
 
@@ -194,7 +193,7 @@ impl Raft {
     fn reset_progress(&mut self) {
         let next_index = self.last_log().index.next();
         let start = |peer| (peer, Progress::new(next_index, self.now));
-        let progress = inserted(self.peers().into_iter().map(start));
+        let progress = self.peers().into_iter().map(start).collect();
         if bug!(self, LeaderStateNotReset) {
             let old = std::mem::replace(&mut self.leader.progress, progress);
             old.iter().for_each(|(&peer, old)| self.on_accepted(peer, old.match_index));

@@ -6,11 +6,11 @@
 use super::errand::{Cargo, Errand, FileJob};
 use super::node::{Call, Shared};
 use super::types::{Entry, EntryId};
-use crate::few::map::QueueMap;
 use crate::pacing::TransferLog;
 use futures::StreamExt;
 use futures::channel::mpsc;
 use labrpc::{BlockingDisk, DiskError, Env, NodeId};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -18,7 +18,7 @@ use std::sync::atomic::Ordering;
 pub(super) struct ErrandRunner {
     /// The queue of the task that runs the jobs in order. The first job starts that task.
     jobs: Option<mpsc::UnboundedSender<FileJob>>,
-    transfers: QueueMap<NodeId, TransferLog<Cargo>>,
+    transfers: BTreeMap<NodeId, TransferLog<Cargo>>,
 }
 
 impl ErrandRunner {
@@ -43,7 +43,7 @@ impl ErrandRunner {
                 if transfers.get(&to).is_some_and(|log| log.subject != cargo) {
                     transfers.remove(&to).into_iter().for_each(|log| log.abandon(env));
                 }
-                let log = transfers.get_or_insert_with(to, || TransferLog::start(env, cargo));
+                let log = transfers.entry(to).or_insert_with(|| TransferLog::start(env, cargo));
                 log.advance(env, bytes);
             }
             Errand::Finished(to) => transfers.remove(&to).into_iter().for_each(|it| it.finish(env)),

@@ -84,7 +84,7 @@ impl Link {
 
 impl Raft {
     pub(super) fn link(&mut self, peer: NodeId) -> &mut Link {
-        self.links.get_or_insert_with(peer, Link::default)
+        self.links.entry(peer).or_default()
     }
 
     /// The most bytes of commands in the next AppendEntries. Heartbeats wait behind them.

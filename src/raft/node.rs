@@ -16,12 +16,12 @@ use super::snapshot::Incoming;
 use super::snapshot_store::{SnapshotStore, WholeSnapshots};
 use super::storage;
 use super::types::{Entry, EntryId, Index, Membership, Role, SnapshotMeta, Term};
-use crate::few::map::QueueMap;
 use bytes::Bytes;
 use futures::channel::oneshot;
 use labrpc::persister::RecoveryError;
 use labrpc::{Env, NodeId};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -142,7 +142,7 @@ impl Node {
     /// [`BootError`], if the disk fails, or if the server must not use the files on it.
     pub async fn boot(env: Env, config: Config, options: DriverOptions) -> Result<Node, BootError> {
         let recovery = Recovery::read(&env, config, options).await?;
-        let (files, mut contents) = (recovery.snapshots(), QueueMap::new());
+        let (files, mut contents) = (recovery.snapshots(), BTreeMap::new());
         let last = recovery.saved.snapshot.as_ref().map(|meta| meta.last);
         if let Some(last) = last {
             contents.insert(last, Bytes::from(files.read(storage::snapshot_id(last)).await?));

@@ -8,11 +8,11 @@ use super::config::Config;
 use super::ready::{ReceivedChunk, SnapshotSource, SnapshotWrite};
 use super::storage;
 use super::types::{EntryId, Index};
-use crate::few::map::QueueMap;
 use bytes::Bytes;
 use futures::future::{self, BoxFuture};
 use labrpc::DiskError;
 use labrpc::persister::Snapshots;
+use std::collections::BTreeMap;
 
 /// Keeps the content of a server's snapshots, each under the id of its last entry. No method may
 /// block.
@@ -58,18 +58,18 @@ pub(super) struct WholeSnapshots {
     config: Config,
     files: Snapshots,
     /// All snapshots that the core may still need.
-    contents: QueueMap<EntryId, Bytes>,
+    contents: BTreeMap<EntryId, Bytes>,
     /// Snapshots of the service that are not written yet.
-    offered: QueueMap<Index, Bytes>,
+    offered: BTreeMap<Index, Bytes>,
     /// The chunks of the snapshot that is being received.
     staged: Vec<u8>,
     /// Snapshots that are received completely, but not written yet.
-    received: QueueMap<EntryId, Bytes>,
+    received: BTreeMap<EntryId, Bytes>,
 }
 
 impl WholeSnapshots {
     /// `contents` has the snapshot on the disk, if there is one.
-    pub fn new(config: Config, files: Snapshots, contents: QueueMap<EntryId, Bytes>) -> Self {
+    pub fn new(config: Config, files: Snapshots, contents: BTreeMap<EntryId, Bytes>) -> Self {
         let (offered, staged, received) = Default::default();
         WholeSnapshots { config, files, contents, offered, staged, received }
     }

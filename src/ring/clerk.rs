@@ -10,13 +10,11 @@ use super::message::{RingError, RingReply, RingRequest, Versions, WriteRequest, 
 use super::packet::{self, ClerkAnswer, ClerkRequest, FIRST_MARKED_ID};
 use super::status::RingStatus;
 use super::version::Object;
-use crate::few::map::QueueMap;
-use crate::few::sort_few;
 use crate::pacing::{LARGE_MESSAGE, LONGEST_DELAY, await_reply, longest_crossing};
 use bytes::Bytes;
 use futures::future::{Either, select};
 use labrpc::{Env, NodeId, PendingCall, Rng, Time, lock};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -64,7 +62,7 @@ pub struct RingClerk {
     env: Env,
     nodes: Vec<NodeId>,
     view: Option<Arc<RingView>>,
-    contacts: Arc<Mutex<QueueMap<NodeId, NodeContact>>>,
+    contacts: Arc<Mutex<BTreeMap<NodeId, NodeContact>>>,
     rng: Arc<Mutex<Rng>>,
     /// How long after its deadline an operation may wait for a busy link.
     overtime: Duration,
@@ -201,17 +199,17 @@ impl RingClerk {
         let (now, homes) = (self.env.now(), self.view.as_ref().map(|view| view.homes(key)));
         let mut contacts = lock(&self.contacts);
         let mut ranked = Vec::from_iter(self.nodes.iter().map(|&node| {
-            let contact = contacts.get_or_insert_with(node, NodeContact::default);
+            let contact = contacts.entry(node).or_default();
             let is_proxy = homes.as_ref().is_some_and(|homes| !homes.contains(node));
             ((now < contact.avoided_until, is_proxy, writes && !contact.has_ticket(now)), node)
         }));
-        sort_few(&mut ranked, |(rank, _)| *rank);
+        ranked.sort_by_key(|(rank, _)| *rank);
         (0..ranked.len()).cycle().map(move |nth| ranked[nth].1)
     }
 
     fn contact<T>(&self, node: NodeId, visit: impl FnOnce(&mut NodeContact, Time) -> T) -> T {
         let now = self.env.now();
-        visit(lock(&self.contacts).get_or_insert_with(node, NodeContact::default), now)
+        visit(lock(&self.contacts).entry(node).or_default(), now)
     }
 
     async fn ticket(&self, node: NodeId, deadline: Time) -> Option<u64> {

@@ -12,7 +12,6 @@ use super::membership::Homes;
 use super::message::{RingError, RingMessage, RingReply, StoreReason, Versions, WriteRequest};
 use super::proxy::Requester;
 use super::version::{Actor, Object, Versioning};
-use crate::few::{inserted, sort_few};
 use crate::pacing::limits::{LARGE_MESSAGE, LONGEST_DELAY};
 use bytes::Bytes;
 use labrpc::{NodeId, Time};
@@ -151,10 +150,10 @@ impl RingNode {
             self.new_id()
         };
         (call.homes, call.widened_at) = (self.view.homes(&call.key), self.now);
-        (call.asked, call.answered) = (inserted(call.homes.all().iter().copied()), BTreeSet::new());
+        (call.asked, call.answered) = (call.homes.all().iter().copied().collect(), BTreeSet::new());
         if let Some(read) = &mut call.read {
             let known = call.asked.iter().filter_map(|home| self.generations.get_key_value(home));
-            let generations = inserted(known.map(|(home, generation)| (*home, *generation)));
+            let generations = known.map(|(home, generation)| (*home, *generation)).collect();
             *read = ReadReplies { generations, ..ReadReplies::default() };
         }
         let dead = call.asked.iter().filter(|home| self.is_dead(**home)).count();
@@ -183,7 +182,7 @@ impl RingNode {
         if count > 0 && self.is_sloppy(call) {
             let mut fallbacks = self.view.preference_list(&call.key);
             fallbacks.retain(|node| !call.asked.contains(node));
-            sort_few(&mut fallbacks, |node| self.is_dead(*node));
+            fallbacks.sort_by_key(|node| self.is_dead(*node));
             if !fallbacks.is_empty() {
                 call.widened_at = self.now;
             }

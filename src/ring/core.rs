@@ -21,8 +21,6 @@ use super::store::{ObjectStore, StoreRecord};
 use super::tombstones::{Collection, TombstonePin};
 use super::transfer::{ExpectedKeys, ObjectTransfer};
 use super::version::{Dot, Object, Versioning};
-use crate::few::inserted;
-use crate::few::map::QueueMap;
 use crate::pacing::limits::LONGEST_DELAY;
 use bytes::Bytes;
 use labrpc::{NodeId, Rng, Time, Tuning};
@@ -82,10 +80,10 @@ pub struct RingNode {
     pub(super) repair_budget: RepairBudget,
     pub(super) loads: LoadTable,
 
-    pub(super) calls: QueueMap<u64, Box<QuorumCall>>,
-    pub(super) forwarded: QueueMap<u64, ForwardedWrite>,
+    pub(super) calls: BTreeMap<u64, Box<QuorumCall>>,
+    pub(super) forwarded: BTreeMap<u64, ForwardedWrite>,
     /// The unused tickets, and when they expire.
-    pub(super) tickets: QueueMap<u64, Time>,
+    pub(super) tickets: BTreeMap<u64, Time>,
     /// The latest physical time in a timestamp, in nanoseconds.
     pub(super) clock: u64,
     /// See [`RingNode::set_wall_clock`]. In nanoseconds.
@@ -104,13 +102,13 @@ pub struct RingNode {
     /// The latest past generations, each with the position of the key whose removal ended it.
     pub(super) past_generations: VecDeque<(u64, u64)>,
 
-    pub(super) links: QueueMap<NodeId, PeerLink>,
+    pub(super) links: BTreeMap<NodeId, PeerLink>,
     /// See [`RingNode::set_receiving_from`].
     pub(super) receiving_from: Vec<NodeId>,
     /// When that list was last empty.
     pub(super) quiet_at: Time,
-    pub(super) transfers: QueueMap<NodeId, ObjectTransfer>,
-    pub(super) expected: QueueMap<NodeId, ExpectedKeys>,
+    pub(super) transfers: BTreeMap<NodeId, ObjectTransfer>,
+    pub(super) expected: BTreeMap<NodeId, ExpectedKeys>,
     /// The size of the objects that handoff and repairs have sent without an offer in this round.
     pub(super) unoffered_bytes: u64,
 }
@@ -149,23 +147,23 @@ impl RingNode {
             detector: FailureDetector::new(config.clone()),
             stamps: StampKeeper::new(config.me, stamps.unwrap_or_default(), store.is_empty()),
             repair_budget: RepairBudget::new(config.round_bytes),
-            calls: QueueMap::new(),
-            forwarded: QueueMap::new(),
-            tickets: QueueMap::new(),
+            calls: BTreeMap::new(),
+            forwarded: BTreeMap::new(),
+            tickets: BTreeMap::new(),
             clock: 0,
             wall_clock: None,
             handoffs: HandoffWindow::new(&tuning),
             drained: BTreeSet::new(),
-            generations: inserted([(config.me, first_id)]),
+            generations: BTreeMap::from([(config.me, first_id)]),
             pins: BTreeMap::new(),
             collection: None,
             collection_halvings: 0,
             past_generations: VecDeque::new(),
-            links: QueueMap::new(),
+            links: BTreeMap::new(),
             receiving_from: Vec::new(),
             quiet_at: now,
-            transfers: QueueMap::new(),
-            expected: QueueMap::new(),
+            transfers: BTreeMap::new(),
+            expected: BTreeMap::new(),
             unoffered_bytes: 0,
             loads: LoadTable::new(now),
             store,

@@ -8,11 +8,11 @@ use super::packet::{self, ClerkAnswer, ClerkRequest, RingPacket};
 use super::server::{RingObserver, RingServer};
 use super::storage::RingStorage;
 use crate::engine::EngineError;
-use crate::few::map::QueueMap;
 use crate::pacing::TransferLog;
 use futures::channel::mpsc::UnboundedReceiver;
 use futures::{FutureExt, StreamExt};
 use labrpc::{Env, NodeId, Request, Sleep, Time, lock};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::task::{Context, Poll};
 
@@ -42,9 +42,9 @@ pub(super) struct RingDriver {
     batch: usize,
     has_room: bool,
     /// The requests that wait for their replies, by number, and whether each wants a ticket.
-    requests: QueueMap<u64, (Request, bool)>,
+    requests: BTreeMap<u64, (Request, bool)>,
     answers: Vec<(Request, ClerkAnswer)>,
-    transfer_logs: QueueMap<NodeId, TransferLog<String>>,
+    transfer_logs: BTreeMap<NodeId, TransferLog<String>>,
 }
 
 impl RingDriver {
@@ -62,9 +62,9 @@ impl RingDriver {
             damage,
             batch: env.tuning().limit("ring_inputs", BATCH),
             has_room: true,
-            requests: QueueMap::new(),
+            requests: BTreeMap::new(),
             answers: Vec::new(),
-            transfer_logs: QueueMap::new(),
+            transfer_logs: BTreeMap::new(),
         }
     }
 
@@ -224,10 +224,10 @@ fn depends_on_links(input: &DriverInput) -> bool {
     }
 }
 
-fn log_transfers(env: &Env, node: &RingNode, logs: &mut QueueMap<NodeId, TransferLog<String>>) {
+fn log_transfers(env: &Env, node: &RingNode, logs: &mut BTreeMap<NodeId, TransferLog<String>>) {
     for (peer, transfer) in node.transfers.iter().filter(|(_, transfer)| transfer.has_sent()) {
         let start = || TransferLog::start(env, format!("sending missing keys to {peer}"));
-        logs.get_or_insert_with(*peer, start).advance(env, transfer.bytes);
+        logs.entry(*peer).or_insert_with(start).advance(env, transfer.bytes);
     }
     let has_ended = |peer: &NodeId| !node.transfers.get(peer).is_some_and(|it| it.has_sent());
     for peer in Vec::from_iter(logs.keys().copied().filter(has_ended)) {

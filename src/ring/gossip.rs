@@ -9,7 +9,6 @@
 
 use super::bugs::bug;
 use super::config::RingConfig;
-use crate::few::map::QueueMap;
 use labrpc::{NodeId, Rng};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -50,7 +49,7 @@ pub struct FailureDetector {
     /// A member without a rumor is alive.
     rumors: BTreeMap<NodeId, Rumor>,
     /// The rounds since each suspicion began.
-    suspicions: QueueMap<NodeId, u32>,
+    suspicions: BTreeMap<NodeId, u32>,
     /// The members that are still to be pinged in this cycle. So each has its turn in bounded time.
     cycle: Vec<NodeId>,
     /// The member that has not answered yet, and whether helpers were asked.

@@ -9,7 +9,6 @@ use super::{
     CausalContext, Member, MemberStatus, MoveTarget, Quorums, RingClerk, RingConfig, RingError,
     RingEvent, RingNode, RingServer, RingView, WriteRequest,
 };
-use crate::few::inserted;
 use crate::handlers::handler;
 use crate::rsm::{EngineConfig, EngineKind};
 use bytes::Bytes;
@@ -43,7 +42,7 @@ fn config(me: NodeId, knobs: &RingKnobs, servers: u32) -> RingConfig {
         // No check looks at the load, and runs are faster with fewer messages.
         load_fanout: 1,
         rewrite_after: knobs.rewrite_bytes.into(),
-        ..RingConfig::new(me, inserted((1..=servers - knobs.spares).map(NodeId).map(seed)))
+        ..RingConfig::new(me, (1..=servers - knobs.spares).map(NodeId).map(seed).collect())
     }
 }
 
@@ -202,7 +201,7 @@ fn state(node: &RingNode) -> RingState {
         let homes = node.view().homes(key).all().into();
         (key.clone(), KeyState { values: object.values(), digest: object.digest(key), homes })
     });
-    RingState { members: inserted(members), keys: inserted(keys) }
+    RingState { members: members.collect(), keys: keys.collect() }
 }
 
 struct ClerkWithContexts {

@@ -79,7 +79,7 @@ impl RingNode {
 
     pub(super) fn track(&mut self, to: NodeId, cargo: Cargo, grace: Duration) {
         let (now, id) = (self.now, self.new_id());
-        let link = self.links.get_or_insert_with(to, || {
+        let link = self.links.entry(to).or_insert_with(|| {
             let (in_flight, passed) = Default::default();
             PeerLink { in_flight, passed, progress_at: now, next_probe: now }
         });

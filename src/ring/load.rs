@@ -3,7 +3,6 @@
 
 use super::merkle::RingCells;
 use super::placement::{RANGES, range_at, range_of};
-use crate::few::inserted;
 use labrpc::{NodeId, Rng, Time, Tuning};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -92,7 +91,7 @@ impl LoadTable {
             let load = &mut loads[range_at(cell.first) as usize];
             (load.keys, load.bytes) = (load.keys + cell.digest.keys, load.bytes + cell.bytes);
         }
-        inserted((0..).zip(loads).filter(|(_, load)| *load != RangeLoad::default()))
+        (0..).zip(loads).filter(|(_, load)| *load != RangeLoad::default()).collect()
     }
 
     /// The report of this node, and those of some others.

@@ -12,7 +12,6 @@ use super::links::Cargo;
 use super::merkle::{KeyRange, ObjectSummary, RangeDigest, RingCell};
 use super::message::{RingMessage, StoreReason};
 use super::version::CausalContext;
-use crate::few::inserted;
 use crate::pacing::limits::LARGE_MESSAGE;
 use bytes::Bytes;
 use labrpc::NodeId;
@@ -67,7 +66,7 @@ impl RingNode {
         // A peer that has more than this node starts the exchange itself.
         let is_ready = |peer: &NodeId| !self.is_dead(*peer) && !self.is_repairing(*peer);
         let own = self.store.cells.iter().filter(|cell| cell.homes.contains(self.config.me));
-        let mut peers: BTreeSet<NodeId> = inserted(own.flat_map(|it| it.homes.all()).copied());
+        let mut peers: BTreeSet<NodeId> = own.flat_map(|it| it.homes.all()).copied().collect();
         peers.remove(&self.config.me);
         let peers = Vec::from_iter(peers.into_iter().filter(is_ready));
         if !peers.is_empty() {
@@ -141,7 +140,7 @@ impl RingNode {
     }
 
     pub(super) fn on_keys(&mut self, peer: NodeId, range: KeyRange, theirs: Vec<(Bytes, u64)>) {
-        let mut own: BTreeMap<_, _> = inserted(self.shared_keys(peer, range));
+        let mut own: BTreeMap<_, _> = self.shared_keys(peer, range).into_iter().collect();
         let mut wanted = Vec::new();
         for (key, digest) in theirs {
             if own.remove(&key) != Some(digest) {

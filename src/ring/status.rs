@@ -6,7 +6,6 @@ use super::membership::{Member, MemberTable};
 use super::merkle::KeyRange;
 use super::message::RingMessage;
 use super::placement::RANGES;
-use crate::few::{inserted, sort_few};
 use labrpc::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -55,7 +54,7 @@ impl MemberStatus {
 impl RingStatus {
     /// The rows of all members.
     pub fn table(&self) -> MemberTable {
-        inserted(self.members.iter().map(|(node, member)| (*node, member.row.clone())))
+        self.members.iter().map(|(node, member)| (*node, member.row.clone())).collect()
     }
 
     /// The load of each range, summed over the reachable members. So each key counts N times.
@@ -73,7 +72,7 @@ impl RingStatus {
         // A single request in an idle ring makes no range hot.
         let is_hot = |load: &RangeLoad| load.requests > (2 * mean).max(10);
         let mut hot = Vec::from_iter((0..).zip(ranges).filter(|(_, load)| is_hot(load)));
-        sort_few(&mut hot, |(_, load)| std::cmp::Reverse(load.requests));
+        hot.sort_by_key(|(_, load)| std::cmp::Reverse(load.requests));
         hot
     }
 }
@@ -87,7 +86,7 @@ impl RingNode {
             (node, MemberStatus { row, is_dead: self.is_dead(node), load, merkle_root })
         });
         let hints = self.handoff_count();
-        RingStatus { node: self.config.me, members: inserted(members), hints }
+        RingStatus { node: self.config.me, members: members.collect(), hints }
     }
 
     /// Measures the load of this node, and passes it to some of the other members.

@@ -9,7 +9,6 @@ use super::version::Object;
 use crate::engine::table::{AnyTable, RowValue, Table};
 use crate::engine::types::{Batch, Checkpoint, EngineError, Label, Malformed, TableId};
 use crate::engine::view::ReadView;
-use crate::few::inserted;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -119,7 +118,7 @@ impl ObjectStore {
     }
 
     pub fn open(from: &Checkpoint, view: &RingView, has_mirror: bool) -> Result<Self, Malformed> {
-        let mirror = has_mirror.then(|| inserted(readable_objects(&from.view)));
+        let mirror = has_mirror.then(|| readable_objects(&from.view).collect());
         let mut store = ObjectStore { mirror, ..ObjectStore::new(false) };
         store.attach(&from.view);
         store.set_cells(cells_of(&from.head)?, view);

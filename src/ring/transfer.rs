@@ -87,7 +87,7 @@ impl RingNode {
             return self.send_object(to, key, reason);
         }
         let share = QUEUED_BYTES / self.transfers.len().max(1);
-        let transfer = self.transfers.get_or_insert_with(to, ObjectTransfer::default);
+        let transfer = self.transfers.entry(to).or_default();
         if transfer.queued_bytes < share {
             transfer.enqueue(key, reason);
         }
@@ -97,7 +97,7 @@ impl RingNode {
 
     /// Offers all shared keys from one position to another.
     pub(super) fn offer_range(&mut self, to: NodeId, (first, last): (u64, u64)) {
-        let transfer = self.transfers.get_or_insert_with(to, ObjectTransfer::default);
+        let transfer = self.transfers.entry(to).or_default();
         if transfer.ranges.range(..=last).next_back().is_none_or(|(_, end)| *end < first) {
             transfer.ranges.insert(first, last);
         }
@@ -269,7 +269,7 @@ impl RingNode {
                 present.push((key, digest));
             } else if !waits && self.expected_from(&key).is_none_or(|sender| sender == peer) {
                 let new = || ExpectedKeys { fetched_at: BTreeMap::new(), progress_at: now };
-                let expected = self.expected.get_or_insert_with(peer, new);
+                let expected = self.expected.entry(peer).or_insert_with(new);
                 if expected.fetched_at.is_empty() {
                     expected.progress_at = now;
                 }

@@ -6,7 +6,6 @@
 
 use super::bugs::bug;
 use super::config::RingConfig;
-use crate::few::sort_few;
 use bytes::Bytes;
 use labrpc::NodeId;
 use serde::{Deserialize, Serialize};
@@ -194,7 +193,7 @@ impl Versioning<'_> {
             let last = object.siblings.drain(..).max_by_key(|write| (write.timestamp, write.dot));
             object.siblings.extend(last);
         } else if !bug!(self, SiblingsUnordered) {
-            sort_few(&mut object.siblings, |sibling| sibling.dot);
+            object.siblings.sort_by_key(|sibling| sibling.dot);
         }
     }
 }

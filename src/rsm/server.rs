@@ -31,13 +31,12 @@ use super::replica::{LogCommand, Replica, SESSIONLESS};
 use super::sessions::ApplyOutcome;
 use super::storage::Storage;
 use crate::engine::EngineError;
-use crate::few::map::QueueMap;
 use crate::raft::{
     self, Delivery, Entry, EntryId, Index, Node, Payload, ProposeError, ReplyFuture, Term,
 };
 use bytes::Bytes;
 use labrpc::{Env, NodeId};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -95,7 +94,7 @@ impl Server {
             checkpoints: Checkpoints::new(storage.clone(), &initial, knows_members, chunk),
             pending_replies: PendingReplies::new(&env.tuning()),
             proposals: VecDeque::new(),
-            waiters: QueueMap::new(),
+            waiters: BTreeMap::new(),
             reads: IndexedReads::new(),
             follower_reads: IndexedReads::new(),
             queued_barrier_reads: Vec::new(),
@@ -150,7 +149,7 @@ struct Driver<M: StateMachine> {
     pending_replies: PendingReplies<labrpc::Request>,
     /// The proposals without an answer. Raft answers them in this order.
     proposals: VecDeque<Proposal<M>>,
-    waiters: QueueMap<(Index, Term), Waiter<M>>,
+    waiters: BTreeMap<(Index, Term), Waiter<M>>,
     /// Queries that only a leader answers.
     reads: IndexedReads<M>,
     /// Queries that this server also answers as a follower.
@@ -423,7 +422,8 @@ impl<M: StateMachine> Driver<M> {
         has_term: impl Fn(Term) -> bool,
         outcome: &ApplyOutcome<M::Reply>,
     ) {
-        while let Some(((at, term), waiter)) = self.waiters.pop_first_if(|key| key.0 <= index) {
+        while let Some(first) = self.waiters.first_entry().filter(|it| it.key().0 <= index) {
+            let ((at, term), waiter) = first.remove_entry();
             if at < index || !(has_term(term) || bug!(self, ReplyByIndexOnly)) {
                 self.abandon(waiter);
                 continue;
@@ -450,7 +450,7 @@ impl<M: StateMachine> Driver<M> {
         {
             return;
         }
-        let (kept, lost): (QueueMap<_, _>, QueueMap<_, _>) = std::mem::take(&mut self.waiters)
+        let (kept, lost): (BTreeMap<_, _>, BTreeMap<_, _>) = std::mem::take(&mut self.waiters)
             .into_iter()
             .partition(|((_, term), _)| Some(*term) == leader_term);
         self.waiters = kept;

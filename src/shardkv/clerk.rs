@@ -11,7 +11,6 @@ use super::machine::ShardKv;
 use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply, GroupStatus};
 use super::server_config::KINDS;
 use super::shard::Executed;
-use crate::few::map::QueueMap;
 use crate::kvraft;
 use crate::rsm::clerk::MAX_BACKOFF_FACTOR;
 use crate::rsm::{
@@ -22,6 +21,7 @@ use crate::shardmaster::{self, ConfigNum, GroupId, ShardConfig, ShardId, ShardMa
 use bytes::Bytes;
 use kvapi::{ChangePage, Txn, TxnReply};
 use labrpc::{Env, Event, Index, NodeId, Time};
+use std::collections::BTreeMap;
 
 /// An entry of a group's log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -65,7 +65,7 @@ pub struct Clerk {
     /// that no longer serves the shard, so the next one first reads the configuration.
     config_is_doubtful: bool,
     /// A clerk for each contacted group, with the servers that it was created for.
-    groups: QueueMap<GroupId, (Vec<NodeId>, rsm::ServiceClerk<ShardKv>)>,
+    groups: BTreeMap<GroupId, (Vec<NodeId>, rsm::ServiceClerk<ShardKv>)>,
     /// See [`Clerk::avoid`].
     silent: Vec<NodeId>,
     session: Option<SessionId>,
@@ -95,7 +95,7 @@ impl Clerk {
             config: None,
             older: None,
             config_is_doubtful: false,
-            groups: QueueMap::new(),
+            groups: BTreeMap::new(),
             silent: Vec::new(),
             session: None,
             seq: 0,
@@ -482,7 +482,7 @@ impl Clerk {
         let servers = config.groups.get(&group)?;
         let clerk =
             || rsm::ServiceClerk::new(self.env.clone(), servers.clone(), KINDS, self.retry_policy);
-        let known = self.groups.get_or_insert_with(group, || (servers.clone(), clerk()));
+        let known = self.groups.entry(group).or_insert_with(|| (servers.clone(), clerk()));
         if known.0 != *servers {
             *known = (servers.clone(), clerk());
         }

@@ -33,7 +33,6 @@ use super::receipts::MAX_TOKEN;
 use super::settings::GroupSettings;
 use super::shard::{Shard, ShardSource};
 use crate::engine::table::AnyTable;
-use crate::few::map::QueueMap;
 use crate::kvraft::machine::{ClockStatus, Kv};
 use crate::kvraft::operation as kv;
 use crate::rsm::digest;
@@ -64,7 +63,7 @@ pub struct ShardKv {
     /// configuration in which the source lost the shard.
     awaiting_delete: DigestTable<(ShardId, ConfigNum), ShardSource>,
     /// The owned shards in which some key has a time to live. Derived from `owned`.
-    expiring: QueueMap<ShardId, ClockStatus>,
+    expiring: BTreeMap<ShardId, ClockStatus>,
     /// Events for observers; not replicated state.
     events: Vec<Event>,
 }
@@ -365,7 +364,7 @@ impl StateMachine for ShardKv {
             frozen: DigestTable::new(),
             unassigned: DigestTable::new(),
             awaiting_delete: DigestTable::new(),
-            expiring: QueueMap::new(),
+            expiring: BTreeMap::new(),
             events: Vec::new(),
         }
     }

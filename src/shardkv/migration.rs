@@ -17,8 +17,6 @@ use super::operation::GroupCommand;
 use super::server_config::MIGRATION_KINDS;
 use super::settings::{GroupSettings, MAX_PIECE};
 use super::shard::ShardSource;
-use crate::few::map::QueueMap;
-use crate::few::sort_few;
 use crate::pacing::{Pace, SMALLEST_PIECE, TransferLog, longest_crossing};
 use crate::rsm::servers::SharedServers;
 use crate::rsm::{Kinds, Reconciler, RetryPolicy, ServiceClerk, StateMachine};
@@ -27,7 +25,7 @@ use futures::StreamExt;
 use futures::future::{AbortHandle, Abortable, BoxFuture};
 use futures::stream::FuturesUnordered;
 use labrpc::{Env, Event, NodeId, Term};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -104,18 +102,18 @@ enum Stage {
 /// Limits the number of tasks per source group.
 struct GroupLimit {
     limit: usize,
-    counts: QueueMap<GroupId, usize>,
+    counts: BTreeMap<GroupId, usize>,
 }
 
 impl GroupLimit {
     fn new(limit: usize) -> GroupLimit {
-        GroupLimit { limit, counts: QueueMap::new() }
+        GroupLimit { limit, counts: BTreeMap::new() }
     }
 
     /// Counts one more task for the source's group. Returns false if the group then exceeds the
     /// limit.
     fn admits(&mut self, source: &ShardSource) -> bool {
-        let count = self.counts.get_or_insert_with(source.group, || 0);
+        let count = self.counts.entry(source.group).or_default();
         *count += 1;
         *count <= self.limit
     }
@@ -164,20 +162,20 @@ pub(super) struct Migration {
     /// This server's term if it is the leader.
     term: Option<Term>,
     running: FuturesUnordered<Abortable<BoxFuture<'static, Completed>>>,
-    stages: QueueMap<Task, Stage>,
+    stages: BTreeMap<Task, Stage>,
     /// [`ShardKv::work_fingerprint`] when `stages` was last compared with the state.
     aligned: Option<[u64; 3]>,
     /// The sizes of the encoded shards, known after the first piece.
-    totals: QueueMap<(ShardId, ConfigNum), u64>,
+    totals: BTreeMap<(ShardId, ConfigNum), u64>,
     /// The last known leader of each group and of the shard controller (`None`). Kept across terms.
-    leaders: QueueMap<Option<GroupId>, NodeId>,
+    leaders: BTreeMap<Option<GroupId>, NodeId>,
     /// How many times this leader fetched a whole shard without success, most likely because the
     /// shard could not be decoded. Such shards are fetched last, and with increasing back-off: a
     /// frozen shard never changes.
-    failed_fetches: QueueMap<(ShardId, ConfigNum), u32>,
+    failed_fetches: BTreeMap<(ShardId, ConfigNum), u32>,
     /// The round trips of large pieces from each group.
-    paces: QueueMap<GroupId, Pace>,
-    logs: QueueMap<ShardId, TransferLog<ShardFetch>>,
+    paces: BTreeMap<GroupId, Pace>,
+    logs: BTreeMap<ShardId, TransferLog<ShardFetch>>,
 }
 
 impl Migration {
@@ -195,13 +193,13 @@ impl Migration {
             masters,
             term: None,
             running: FuturesUnordered::new(),
-            stages: QueueMap::new(),
+            stages: BTreeMap::new(),
             aligned: None,
-            totals: QueueMap::new(),
-            leaders: QueueMap::new(),
-            failed_fetches: QueueMap::new(),
-            paces: QueueMap::new(),
-            logs: QueueMap::new(),
+            totals: BTreeMap::new(),
+            leaders: BTreeMap::new(),
+            failed_fetches: BTreeMap::new(),
+            paces: BTreeMap::new(),
+            logs: BTreeMap::new(),
         }
     }
 
@@ -223,7 +221,7 @@ impl Migration {
         let buffered = self.buffered_shards();
         let priority =
             |shard: &ShardId| (self.failed_fetches.get(&(*shard, num)), !buffered.contains(shard));
-        sort_few(&mut incoming, |(shard, ..)| priority(shard));
+        incoming.sort_by_key(|(shard, ..)| priority(shard));
         self.add_fetches(&mut tasks, num, &incoming);
         if machine.incoming().next().is_none() {
             tasks.insert(Task::NextConfig(num));
@@ -314,7 +312,7 @@ impl Migration {
                 _ => false,
             };
             if self.stages.iter().any(is_last_piece) {
-                *self.failed_fetches.get_or_insert_with((shard, num), || 0) += 1;
+                *self.failed_fetches.entry((shard, num)).or_default() += 1;
             }
         }
         self.stages.retain(|_, stage| !matches!(stage, Stage::InLog));
@@ -353,7 +351,7 @@ impl Migration {
             if !self.stages.contains_key(&task) {
                 if let Task::FetchPiece(shard, .., source) = &task {
                     let start = || TransferLog::start(&self.env, ShardFetch(*shard, source.group));
-                    self.logs.get_or_insert_with(*shard, start);
+                    self.logs.entry(*shard).or_insert_with(start);
                 }
                 let (handle, registration) = AbortHandle::new_pair();
                 let running = self.start(task.clone(), machine.current().shards.len());
@@ -511,7 +509,7 @@ impl Reconciler<ShardKv> for Migration {
                 if let Some((group, elapsed)) = group.zip(round_trip)
                     && piece.len() as u64 >= SMALLEST_PIECE
                 {
-                    let pace = self.paces.get_or_insert_with(group, Pace::default);
+                    let pace = self.paces.entry(group).or_default();
                     pace.measure(piece.len() as u64, elapsed, self.timing.poll_interval);
                 }
                 self.totals.insert((*shard, *config), *total);

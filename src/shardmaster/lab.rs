@@ -6,7 +6,6 @@ use super::operation::{MasterCommand, MasterReply};
 use super::server_config::{KINDS, MasterConfig, digest_of_snapshot};
 use super::settings::MasterSettings;
 use super::types::{ConfigNum, GroupId, ShardConfig, ShardId};
-use crate::few::inserted;
 use crate::raft::{BootError, Node};
 use crate::rsm::lab::{self as adapter, LabService};
 use crate::rsm::{Failure, Malformed, Observer, RetryPolicy};
@@ -102,7 +101,7 @@ impl ControllerClerk {
                     .collect(),
             },
             ControllerRequest::Leave(groups) => {
-                MasterCommand::Leave { groups: inserted(groups.iter().map(group)) }
+                MasterCommand::Leave { groups: groups.iter().map(group).collect() }
             }
             ControllerRequest::Move(shard, to) => {
                 MasterCommand::Move { shard: ShardId(*shard), to: group(to) }
@@ -145,6 +144,6 @@ fn to_sim_config(config: ShardConfig) -> sim_model::system::controller::Observed
     sim_model::system::controller::ObservedConfig {
         num: config.num.0,
         shards: config.shards.iter().map(|owner| owner.map(number)).collect(),
-        groups: inserted(config.groups.keys().copied().map(number)),
+        groups: config.groups.keys().copied().map(number).collect(),
     }
 }

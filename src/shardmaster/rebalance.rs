@@ -22,7 +22,6 @@
 //! with free capacity.
 
 use super::types::GroupId;
-use crate::few::{inserted, sort_few};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,7 +33,7 @@ pub fn rebalance(
     shards: &[Option<GroupId>],
     groups: impl IntoIterator<Item = GroupId>,
 ) -> Vec<Option<GroupId>> {
-    assign(shards, inserted::<_, BTreeSet<_>>(groups).into_iter().collect())
+    assign(shards, BTreeSet::from_iter(groups).into_iter().collect())
 }
 
 /// [`rebalance`] for distinct groups. Of groups with equally many shards, the first in `groups` is
@@ -43,17 +42,17 @@ pub(super) fn assign(shards: &[Option<GroupId>], mut groups: Vec<GroupId>) -> Ve
     if groups.is_empty() {
         return vec![None; shards.len()];
     }
-    let mut owned: BTreeMap<GroupId, usize> = inserted(groups.iter().map(|group| (*group, 0)));
+    let mut owned: BTreeMap<GroupId, usize> = groups.iter().map(|group| (*group, 0)).collect();
     for owner in shards.iter().flatten() {
         if let Some(count) = owned.get_mut(owner) {
             *count += 1;
         }
     }
-    sort_few(&mut groups, |group| Reverse(owned[group]));
+    groups.sort_by_key(|group| Reverse(owned[group]));
     let (share, larger_shares) = (shards.len() / groups.len(), shards.len() % groups.len());
     let ranked = groups.iter().enumerate();
     let mut capacity: BTreeMap<_, _> =
-        inserted(ranked.map(|(rank, group)| (*group, share + usize::from(rank < larger_shares))));
+        ranked.map(|(rank, group)| (*group, share + usize::from(rank < larger_shares))).collect();
     let mut keeps = |group: &GroupId| match capacity.get_mut(group) {
         Some(capacity) if *capacity > 0 => {
             *capacity -= 1;

@@ -12,7 +12,6 @@ use crate::engine::view::{Health, RowSource, Rows};
 use crate::engine::{
     Batch, CacheStats, Checkpoint, DiskOptions, Engine, EngineError, Label, ReadView, TableId,
 };
-use crate::few::map::QueueMap;
 use bytes::Bytes;
 use labrpc::{BlockingFile, lock};
 use pages::Pages;
@@ -20,6 +19,7 @@ use redb::{
     ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition, TableHandle,
     WriteTransaction,
 };
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::{Arc, Mutex};
 
@@ -186,10 +186,10 @@ fn read_head(txn: &ReadTransaction) -> Result<Bytes, redb::Error> {
     Ok(head.into())
 }
 
-type OpenTables = QueueMap<TableId, ReadOnlyTable<&'static [u8], &'static [u8]>>;
+type OpenTables = BTreeMap<TableId, ReadOnlyTable<&'static [u8], &'static [u8]>>;
 
 fn open_tables(txn: &ReadTransaction) -> Result<OpenTables, redb::Error> {
-    let mut tables = QueueMap::new();
+    let mut tables = BTreeMap::new();
     for table in txn.list_tables()? {
         if let Some(id) = parse_table_name(table.name()) {
             tables.insert(id, txn.open_table(Definition::new(table.name()))?);

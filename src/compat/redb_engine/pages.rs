@@ -17,7 +17,6 @@
 use crate::engine::EngineError;
 use crate::engine::disk::header;
 use crate::engine::view::Health;
-use crate::few::inserted;
 use labrpc::{BlockingFile, DiskError, lock};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -193,7 +192,7 @@ impl Pages {
         // Before the file is read: a checksum that is not new now is already in the file.
         let pages = first..first + content.len() as u64 / BLOCK;
         let new: BTreeMap<u64, Checksum> =
-            inserted(lock(&self.0.new_checksums).range(pages).map(|(page, sum)| (*page, *sum)));
+            lock(&self.0.new_checksums).range(pages).map(|(page, sum)| (*page, *sum)).collect();
         let mut checksums = vec![0; content.len() / GROUP as usize];
         for (offset, buffer) in [(checksums_at, &mut checksums[..]), (content_at, &mut *content)] {
             let problem = match file.read_at(offset, buffer) {

@@ -2,7 +2,6 @@
 //! its next objects, and merges those of equal keys.
 
 use super::{REPLY_TIMEOUT, RingClerk};
-use crate::few::inserted;
 use crate::ring::packet::{ClerkAnswer, ClerkRequest, LocalPage};
 use crate::ring::version::Versioning;
 use crate::ring::{Object, RingConfig, RingError, RingView};
@@ -73,7 +72,7 @@ fn merge(config: &Arc<RingConfig>, mut pages: Vec<(NodeId, LocalPage)>) -> Optio
         tables.max_by_key(|table| table.values().map(|row| u128::from(row.version)).sum::<u128>());
     let view = RingView::new(config, latest?.clone());
     pages.retain(|(_, page)| page.members == *view.table());
-    if !view.has_quorum_everywhere(&inserted(pages.iter().map(|it| it.0)), config.quorums.r) {
+    if !view.has_quorum_everywhere(&pages.iter().map(|it| it.0).collect(), config.quorums.r) {
         return None;
     }
     let unfinished = pages.iter().filter(|(_, page)| page.has_more);

@@ -5,7 +5,6 @@
 
 use super::Driver;
 use crate::engine::EngineError;
-use crate::few::map::QueueMap;
 use crate::raft::{EntryId, Index, Payload, SnapshotMeta};
 use crate::rsm::bugs::bug;
 use crate::rsm::config::EngineKind;
@@ -17,6 +16,7 @@ use crate::rsm::storage::{Storage, Stored};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use labrpc::{Env, Time};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -57,7 +57,7 @@ pub(super) struct Checkpoints {
     /// An export or a follower waits for the next checkpoint.
     is_requested: bool,
     /// The checkpoints that are being exported, with the time of the last request.
-    exports: QueueMap<Index, (SnapshotMeta, Arc<Stored>, Time)>,
+    exports: BTreeMap<Index, (SnapshotMeta, Arc<Stored>, Time)>,
     /// The size of an exported chunk, in bytes.
     chunk: u64,
 }
@@ -75,7 +75,7 @@ impl Checkpoints {
             buffered_bytes: 0,
             knows_members,
             is_requested: false,
-            exports: QueueMap::new(),
+            exports: BTreeMap::new(),
             chunk: chunk.min(MAX_EXPORT_CHUNK),
         }
     }

@@ -8,7 +8,6 @@ use super::files::{Files, engine_file};
 use super::repair::Repair;
 use super::stored::Stored;
 use crate::engine::{EngineError, Label, MemoryEngine};
-use crate::few::inserted;
 use crate::raft::{self, BootError, EntryId, Incoming, Recovery, SnapshotMeta, storage};
 use crate::rsm::bugs::bug;
 use labrpc::persister::{MissingPart, RecoveryError};
@@ -65,7 +64,7 @@ pub(super) async fn boot(
     files: &Arc<Mutex<Files>>,
     (config, options): (raft::Config, raft::DriverOptions),
 ) -> Result<Booted, BootError> {
-    let peers = inserted(config.membership.members().chain(options.peers.iter().copied()));
+    let peers = config.membership.members().chain(options.peers.iter().copied()).collect();
     let repair = Repair { env, files, peers };
     let attempt = |has_new_log| {
         let (read, repair) = (Recovery::read(env, config.clone(), options.clone()), &repair);

@@ -25,8 +25,6 @@ pub(crate) use stored::Stored;
 use super::bugs::bug;
 use super::config::ServiceConfig;
 use crate::engine::{Batch, CacheStats, EngineError};
-use crate::few::inserted;
-use crate::few::map::QueueMap;
 use crate::raft::{
     self, BootError, EntryId, Index, Node, PersistSteps, ReceivedChunk, SnapshotMeta,
     SnapshotSource, SnapshotStore, SnapshotWrite,
@@ -37,7 +35,7 @@ use futures::channel::{mpsc, oneshot};
 use futures::future::{self, BoxFuture};
 use futures::{FutureExt, StreamExt};
 use labrpc::{Env, Time, lock};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -60,7 +58,7 @@ pub struct Storage {
 #[derive(Default)]
 struct KeptCheckpoints {
     /// The checkpoints that Raft needs, and newer ones.
-    stored: QueueMap<EntryId, Arc<Stored>>,
+    stored: BTreeMap<EntryId, Arc<Stored>>,
     /// The checkpoint at which the durable log begins.
     recorded: Option<(SnapshotMeta, Arc<Stored>)>,
     /// The checkpoints that Raft has delivered, until the service restores them.
@@ -113,7 +111,7 @@ impl Storage {
             boot::boot(env, &files, (raft, options)).await?;
         let stored = Arc::new(stored);
         let shared = KeptCheckpoints {
-            stored: inserted([(stored.last(), stored.clone())]),
+            stored: BTreeMap::from([(stored.last(), stored.clone())]),
             recorded: recovery.saved().snapshot.clone().map(|meta| (meta, stored.clone())),
             ..KeptCheckpoints::default()
         };
@@ -131,7 +129,7 @@ impl Storage {
         files: Arc<Mutex<Files>>,
         stored: &Arc<Stored>,
     ) -> (Storage, BoxFuture<'static, EngineError>) {
-        let stored = inserted([(stored.last(), stored.clone())]);
+        let stored = BTreeMap::from([(stored.last(), stored.clone())]);
         let shared = Mutex::new(KeptCheckpoints { stored, ..KeptCheckpoints::default() }).into();
         let ((jobs, queue), config) = (mpsc::unbounded(), lock(&files).config);
         let storage = Storage { env: env.clone(), config, jobs, shared };
@@ -356,9 +354,12 @@ impl SnapshotStore for Storage {
     }
 
     fn release_before(&mut self, last: EntryId) {
-        let take = || lock(&self.shared).stored.pop_first_if(|other| other.index < last.index);
+        let take = || {
+            let stored = &mut lock(&self.shared).stored;
+            stored.first_entry().filter(|it| it.key().index < last.index).map(|it| it.remove())
+        };
         // Raft must not wait while many rows are freed.
-        for (_, stored) in std::iter::from_fn(take).filter(|(_, it)| it.excess_in_memory() > 0) {
+        for stored in std::iter::from_fn(take).filter(|it| it.excess_in_memory() > 0) {
             self.spawn(move |_| {
                 drop(stored);
                 Ok(())

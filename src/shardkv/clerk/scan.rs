@@ -75,7 +75,7 @@ impl ScanCursor {
             self.after = Some(last.clone());
         }
         let positions = self.pages.iter().zip(0..).map(|(page, nth)| (ShardId(nth), page.position));
-        Scanned { items, more, positions: crate::few::inserted(positions) }
+        Scanned { items, more, positions: positions.collect() }
     }
 }
 

@@ -27,8 +27,8 @@ use std::process::Command;
 use walkdir::WalkDir;
 
 /// The labs, and the modules that they share, each a directory of `src`.
-const LABS: [&str; 9] =
-    ["few", "pacing", "raft", "engine", "rsm", "kvraft", "shardmaster", "shardkv", "ring"];
+const LABS: [&str; 8] =
+    ["pacing", "raft", "engine", "rsm", "kvraft", "shardmaster", "shardkv", "ring"];
 
 /// Writes the source of all labs without their planted bugs to `out/src`, formatted.
 pub fn labs(root: &Path, out: &Path) -> Result<()> {
