@@ -54,6 +54,12 @@ pub mod processes;
 pub mod ring;
 mod stop;
 
+/// What only the packages of this workspace share. It can change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::client::report::ClusterReport;
+}
+
 pub use cluster::admin::MembershipChangeReply;
 pub use cluster::certificate_authority::{CertificateAuthority, CertificateError};
 pub use cluster::config::{ClusterConfig, HttpConfig, NodeConfig, NodeRole, RemovedNode};

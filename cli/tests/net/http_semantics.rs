@@ -4,23 +4,22 @@
 use crate::browser::Browser;
 use crate::http::{HttpCluster, has_curl};
 use crate::sandbox::{Sandbox, args, free_http_ports, has_tool, text, wait_until};
+use kvapi::{OpKind, Precondition, TxnOp};
 use serde_json::Value;
 use server::ClusterConfig;
-use server::client::{Client, ClientOptions};
-use shardlab::kvraft::KvCommand;
+use server::client::{CasResult, Client, ClientOptions};
+use shardlab::kvraft::{Expect, KvCommand};
 use std::process::Command;
 use tokio::runtime::Runtime;
 
 const KEY: &str = "/v1/kv/k";
 /// No write honours these headers. Each comes with the status of its refusal.
-const REFUSED: [(&str, u16); 13] = [
+const REFUSED: [(&str, u16); 11] = [
     ("Content-Range: bytes 0-4/5", 400),
     ("Content-Range: bytes 6-6/10", 400),
     ("Range: bytes=6-", 400),
-    ("Content-Encoding: gzip", 415),
     ("Transfer-Encoding: gzip, chunked", 400),
     ("If-Unmodified-Since: Sat, 01 Jan 2000 00:00:00 GMT", 400),
-    ("If-Modified-Since: Sat, 01 Jan 2000 00:00:00 GMT", 400),
     ("If-Range: \"9\"", 400),
     ("If: ([\"9\"])", 400),
     ("Expect: 202-accepted", 417),
@@ -28,6 +27,7 @@ const REFUSED: [(&str, u16); 13] = [
     ("Content-MD5: AAAA", 400),
     ("Content-Digest: sha-256=:AAAA:", 400),
 ];
+const ENCODED: &str = "Content-Encoding: gzip";
 
 fn with_client(cluster: &HttpCluster, work: impl AsyncFnOnce(Client)) {
     let config = ClusterConfig::load(&cluster.sandbox.root.join("data/cluster.toml")).unwrap();
@@ -94,6 +94,9 @@ fn a_header_or_parameter_is_honoured_or_changes_nothing() {
             cluster.check(1, path, &[&write[..], &["-H", header]].concat(), status, "{");
         }
         cluster.check(1, &format!("{path}?ttl=5"), &write, 400, "{");
+        if ["PUT", "POST"].contains(&method) {
+            cluster.check(1, path, &[&write[..], &["-H", ENCODED]].concat(), 415, "{");
+        }
     }
     cluster.check(1, KEY, &["-d", "x"], 405, "{");
     cluster.check(1, "/v1/kv", &["-H", "If-Match: 1"], 400, "{");
@@ -106,15 +109,64 @@ fn a_header_or_parameter_is_honoured_or_changes_nothing() {
     cluster.check(1, &format!("{KEY}{}", "k".repeat(2_000)), &[], 404, "{");
     let output = cluster.sandbox.run(&args("kv get k --raw --json --dir data"));
     assert!(output.stdout.starts_with(b"{") && text(&output.stderr).contains("--raw"));
-    let tag = cluster.header(KEY, &[], "etag");
-    let cas = format!("kv cas k x --version {} --dir data", tag.trim_matches('"'));
-    assert!(cluster.sandbox.run_err(&args(&cas)).1.contains("Shardlab-Version"));
     for path in ["/write?_=1", "/update?_=1"] {
         cluster.check(1, path, &["-d", "key=k&value=x"], 200, "{");
     }
     for header in ["Content-Encoding: UTF-8", "Content-Range: bytes 0-2/3"] {
         cluster.check(1, KEY, &["-X", "PUT", "-d", "abc", "-H", header], 204, "");
     }
+}
+
+#[test]
+fn an_entity_tag_works_wherever_a_version_is_expected() {
+    if !has_curl() {
+        return;
+    }
+    let cluster = HttpCluster::small("http-tag-as-version", 1);
+    let tag = |options: &[&str]| -> u64 {
+        cluster.header(KEY, options, "etag").trim_matches('"').parse().unwrap()
+    };
+    let cas = |tag: u64| format!("kv cas k two --version {tag} --dir data");
+    let first = tag(&["-X", "PUT", "-d", "one"]);
+    assert_eq!(cluster.sandbox.run_ok(&args(&cas(first))), "version 2\n");
+    let (code, error) = cluster.sandbox.run_err(&args(&cas(first)));
+    assert!(code == 1 && error.contains("has the value `two` and version 2"), "{error}");
+
+    cluster.check(1, KEY, &["-X", "DELETE"], 204, "");
+    assert!(cluster.sandbox.run_err(&args(&cas(first))).1.contains("is absent"));
+    let successor = tag(&["-X", "PUT", "-d", "one"]);
+    with_client(&cluster, async |client| {
+        let mismatch = CasResult::Mismatch { value: Some("one".into()), version: 1 };
+        assert_eq!(client.cas("k", Expect::Version(first), "x").await.unwrap(), mismatch);
+        for tag in [first, successor, successor] {
+            let append = TxnOp::new("k", OpKind::Append("+".into()));
+            client.transact(append.only_if(Precondition::Version(tag)).into()).await.unwrap();
+        }
+    });
+    assert_eq!(cluster.curl(1, KEY, &[]), (200, "one+".into()));
+}
+
+/// Release 0.1.1 answers each of these requests correctly.
+#[test]
+fn a_header_or_parameter_that_cannot_change_the_result_is_accepted() {
+    if !has_curl() {
+        return;
+    }
+    let cluster = HttpCluster::small("http-harmless", 1);
+    let date = "Sat, 01 Jan 2000 00:00:00 GMT";
+    for header in [
+        &*format!("If-Modified-Since: {date}"),
+        "Content-Encoding: binary",
+        "Content-Digest: crc32c=:Nks/tw==:",
+        "Digest: SHA=qZk+NkcGgWq6PiVxeFDCbJzQ2J0=",
+        "Content-MD5: 900150983CD24FB0D6963F7D28E17F72",
+    ] {
+        cluster.check(1, KEY, &["-X", "PUT", "-d", "abc", "-H", header], 201, "");
+        cluster.check(1, KEY, &["-H", &format!("If-Unmodified-Since: {date}")], 200, "abc");
+        cluster.check(1, KEY, &["-X", "DELETE", "-H", ENCODED], 204, "");
+    }
+    cluster.check(1, "/write?consistency=linearizable", &["-d", "key=k&value=x"], 200, "{");
+    cluster.check(1, "/delete/k", &["-H", ENCODED], 200, "{");
 }
 
 /// What a command prints on a terminal.
@@ -218,7 +270,7 @@ fn a_ring_ignores_no_condition_and_an_old_context_replaces_nothing() {
     let (mut ring, path) = (HttpCluster { sandbox, port }, "/v1/ring/k");
     ring.check(1, path, &["-X", "PUT", "-d", "old"], 204, "");
     let of_clusters = ["If-Match: 1", "If-None-Match: *", "Idempotency-Key: a"].map(|it| (it, 400));
-    for (header, status) in REFUSED.into_iter().chain(of_clusters) {
+    for (header, status) in REFUSED.into_iter().chain(of_clusters).chain([(ENCODED, 415)]) {
         ring.check_condition(1, path, header, status);
     }
     ring.check(1, path, &[], 200, "{\"values\":[\"old\"]}");

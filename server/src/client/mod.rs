@@ -21,15 +21,19 @@
 //! ```
 
 mod admin;
+mod cas;
 mod clerks;
 mod gateway;
 mod handover;
 mod health;
 mod incarnation;
 mod read;
+pub(crate) mod report;
 mod transact;
 mod watch;
 
+pub use cas::CasResult;
+pub(crate) use cas::ENTITY_TAGS;
 pub use handover::{HandoverGoal, PendingHandover};
 pub(crate) use incarnation::Incarnation;
 pub use read::ReadResult;
@@ -46,7 +50,7 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use labrpc::net::{FIRST_CLIENT, Host, HostConfig, Secret, StartError, Tls, TlsFiles, probe};
 use labrpc::{Env, NodeId};
-use shardlab::kvraft::{self, Expect};
+use shardlab::kvraft;
 use shardlab::rsm::{Failure, RetryPolicy, SharedServers, TooLarge};
 use shardlab::shardmaster::{self, ConfigNum, GroupId, Refusal, ShardConfig, ShardId};
 use std::collections::BTreeMap;
@@ -156,16 +160,6 @@ impl ClientError {
             | ClientError::Refused(_) => false,
         }
     }
-}
-
-/// The result of a compare-and-set.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum CasResult {
-    /// The key met the condition, and now has the new value.
-    Written { version: u64 },
-    /// The key did not meet the condition. It keeps this value and version. An absent key has
-    /// version 0.
-    Mismatch { value: Option<Bytes>, version: u64 },
 }
 
 /// A client of a cluster. It supports concurrent operations.
@@ -425,44 +419,6 @@ impl Client {
         match self.write(kvraft::KvCommand::Delete { key: key.into() }).await? {
             kvraft::KvReply::Deleted { existed } => Ok(existed),
             _ => Err(Failure::Unknown.into()),
-        }
-    }
-
-    /// Sets the value of a key if the key meets the condition (compare-and-set).
-    ///
-    /// # Errors
-    /// [`ClientError::Write`], [`ClientError::NoOwner`] or [`ClientError::TooLarge`].
-    pub async fn cas(
-        &self,
-        key: impl Into<Bytes>,
-        expect: Expect,
-        value: impl Into<Bytes>,
-    ) -> Result<CasResult, ClientError> {
-        match self
-            .write(kvraft::KvCommand::Cas { key: key.into(), expect, value: value.into() })
-            .await?
-        {
-            kvraft::KvReply::Written { version } => Ok(CasResult::Written { version }),
-            kvraft::KvReply::CasFailed { value, version } => {
-                Ok(CasResult::Mismatch { value, version })
-            }
-            _ => Err(Failure::Unknown.into()),
-        }
-    }
-
-    /// Sets the value of a key if the key exists. Returns the new version, or `None` if the key is
-    /// absent.
-    ///
-    /// # Errors
-    /// [`ClientError::Write`], [`ClientError::NoOwner`] or [`ClientError::TooLarge`].
-    pub async fn update(
-        &self,
-        key: impl Into<Bytes>,
-        value: impl Into<Bytes>,
-    ) -> Result<Option<u64>, ClientError> {
-        match self.cas(key, Expect::Present, value).await? {
-            CasResult::Written { version } => Ok(Some(version)),
-            CasResult::Mismatch { .. } => Ok(None),
         }
     }
 

@@ -15,12 +15,14 @@ const RECOUNT_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Client {
     /// Executes operations on the keys of one shard at one instant. Keys with the same hash tag,
-    /// such as `{user}.name` and `{user}.mail`, are in the same shard.
+    /// such as `{user}.name` and `{user}.mail`, are in the same shard. As in [`Client::cas`], an
+    /// entity tag may stand for a version.
     ///
     /// # Errors
     /// [`ClientError::Write`], [`ClientError::NoOwner`] or [`ClientError::TooLarge`].
     /// [`ClientError::ReadTimeout`] if the transaction is read-only.
-    pub async fn transact(&self, txn: Txn) -> Result<TxnReply, ClientError> {
+    pub async fn transact(&self, mut txn: Txn) -> Result<TxnReply, ClientError> {
+        self.resolve_entity_tags(&mut txn).await?;
         let purpose = if txn.is_read_only() { Purpose::Read } else { Purpose::Write };
         let (_, mut replies) = self.transact_with(&mut self.take_clerk(purpose), vec![txn]).await?;
         replies.pop().ok_or(Failure::Unknown.into())

@@ -40,6 +40,8 @@ pub(crate) enum AdminRequest {
     SilentPeers,
     /// Tells the node that this stage has begun.
     Rollout(RolloutStage),
+    /// Requests the version of the program.
+    Version,
 }
 
 /// The reply to a request to change the voters of a group. The group changes one server at a time,
@@ -73,6 +75,7 @@ pub(crate) enum AdminReply {
     SilentPeers(Vec<NodeId>),
     /// The stage that the node has recorded, and its registry.
     Rollout(RolloutStage, Vec<NodeInfo>),
+    Version(String),
 }
 
 /// Sends a request to a node. Returns `None` if no valid reply arrives before the deadline.

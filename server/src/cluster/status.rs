@@ -262,15 +262,26 @@ pub fn table(nodes: &[(NodeInfo, Option<Status>)]) -> String {
 
 /// Like [`table`], and says whether the nodes of groups that have left are still needed.
 pub fn table_with(nodes: &[(NodeInfo, Option<Status>)], states: &DrainStates) -> String {
+    table_with_versions(nodes, states, None)
+}
+
+/// The versions stand before the shards, so that scripts find all other columns in their places.
+pub(crate) fn table_with_versions(
+    nodes: &[(NodeInfo, Option<Status>)],
+    states: &DrainStates,
+    versions: Option<&BTreeMap<NodeId, String>>,
+) -> String {
     let has_http = nodes.iter().any(|(node, _)| !node.http.is_empty());
-    let row = |node: [String; 3], http: &str, columns: [String; 6]| {
+    let row = |node: [String; 3], http: &str, columns: [String; 6], version: &str| {
         let http = has_http.then(|| String::from(if http.is_empty() { "-" } else { http }));
-        node.into_iter().chain(http).chain(columns)
+        let ([raft @ .., shards], version) = (columns, versions.map(|_| version.to_owned()));
+        node.into_iter().chain(http).chain(raft).chain(version).chain([shards])
     };
     let mut table = Table::new();
     table.load_style(NOTHING);
+    let names = ["NODE", "GROUP", "ADDRESS"].map(String::from);
     let columns = ["STATE", "TERM", "LOG", "COMMIT", "APPLIED", "SHARDS"].map(String::from);
-    table.set_header(row(["NODE", "GROUP", "ADDRESS"].map(String::from), "HTTP", columns));
+    table.set_header(row(names, "HTTP", columns, "VERSION"));
     for (node, status) in nodes {
         let service = status.as_ref().and_then(|status| status.service.clone());
         let shards = shards_cell(service, states.get(&node.role));
@@ -286,7 +297,8 @@ pub fn table_with(nodes: &[(NodeInfo, Option<Status>)], states: &DrainStates) ->
             ],
         };
         let names = [node.name.clone(), node.role.to_string(), node.address.clone()];
-        table.add_row(row(names, &node.http, columns));
+        let version = versions.and_then(|all| all.get(&node.id)).map_or("-", String::as_str);
+        table.add_row(row(names, &node.http, columns, version));
     }
     table.column_iter_mut().for_each(|column| _ = column.set_padding((0, 2)));
     table.trim_fmt() + "\n"

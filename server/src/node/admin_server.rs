@@ -75,6 +75,7 @@ impl Admin {
                     });
                 }
                 Ok(AdminRequest::Ping) => reply(&env, &request, &AdminReply::Pong),
+                Ok(AdminRequest::Version) => reply(&env, &request, &own_version()),
                 Ok(AdminRequest::SilentPeers) => {
                     reply(&env, &request, &AdminReply::SilentPeers(silent.list(&host, &registry)));
                 }
@@ -131,6 +132,10 @@ async fn reconcile_membership(
         }
         Err(other) => MembershipChangeReply::Blocked(other.to_string()),
     }
+}
+
+fn own_version() -> AdminReply {
+    AdminReply::Version(env!("CARGO_PKG_VERSION").into())
 }
 
 fn reply(env: &Env, request: &labrpc::Request, reply: &AdminReply) {

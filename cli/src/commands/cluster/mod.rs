@@ -18,9 +18,8 @@ use clap::{Parser, Subcommand};
 use members::{MembersArgs, ReplaceArgs, members, replace};
 use requests::{STATUS_TIMEOUT, stop_by_request};
 use rustix::process::Signal;
-use server::{
-    DataDir, NodeConfig, format_details, names, processes, status_to_json_with, table_with,
-};
+use server::internal::ClusterReport;
+use server::{DataDir, NodeConfig, format_details, names, processes};
 use shards::{JoinArgs, LeaveArgs, MoveArgs, join, leave, move_shard};
 use std::time::{Duration, Instant};
 use upgrade::{UpgradeArgs, upgrade};
@@ -152,16 +151,16 @@ async fn status(StatusArgs { node, json, cluster }: &StatusArgs) -> CliResult {
     if let Some(local) = &local {
         client.add_to_registry(&local.config);
     }
-    let mut nodes = client.statuses(STATUS_TIMEOUT.min(cluster.timeout)).await;
-    let states = client.drain_states(&nodes).await;
+    let mut report = ClusterReport::ask(&client, STATUS_TIMEOUT.min(cluster.timeout)).await;
     if let Some(node) = node {
         let chosen = find_node(&client, node, cluster.timeout).await?;
-        nodes.retain(|(info, _)| info.id == chosen.id);
+        report.nodes.retain(|(info, _)| info.id == chosen.id);
     }
+    let nodes = &report.nodes;
     if *json {
-        print(format!("{}\n", status_to_json_with(client.cluster_id(), &nodes, &states)))?;
+        print(format!("{}\n", report.to_json()))?;
     } else {
-        print(table_with(&nodes, &states))?;
+        print(report.table())?;
         if node.is_some() {
             for details in nodes.iter().flat_map(|(_, status)| status).map(format_details) {
                 // The first line shows the id itself.
@@ -175,7 +174,7 @@ async fn status(StatusArgs { node, json, cluster }: &StatusArgs) -> CliResult {
         }
     }
     if node.is_none() && !json {
-        health::warn_about_all(&nodes, &states);
+        health::warn_about_all(nodes, &report.states);
     }
     match nodes.iter().any(|(_, status)| status.is_some()) {
         true => Ok(()),

@@ -105,24 +105,15 @@ struct Condition {
     /// Require that the key is absent.
     #[arg(long)]
     absent: bool,
-    /// Require that the key has this version.
+    /// Require that the key has this version, or this ETag of HTTP.
     #[arg(long)]
     version: Option<u64>,
 }
 
-/// Numbers from this one on are entity tags of HTTP. No version gets so large.
-const FIRST_TAG: u64 = 1 << 51;
-
 impl Condition {
-    fn to_expect(&self, expected: Option<Bytes>) -> Result<Expect, CliError> {
-        match self.version {
-            Some(tag @ FIRST_TAG..) => Err(CliError::usage(format!(
-                "{tag} is an ETag: --version takes the number in the header `Shardlab-Version`"
-            ))),
-            Some(version) => Ok(Expect::Version(version)),
-            // With `--absent` there is no expected value.
-            None => Ok(Expect::Value(expected)),
-        }
+    fn to_expect(&self, expected: Option<Bytes>) -> Expect {
+        // With `--absent` there is no expected value.
+        self.version.map_or(Expect::Value(expected), Expect::Version)
     }
 }
 
@@ -207,7 +198,7 @@ pub async fn execute(
             }
         }
         KvOperation::Cas(CasArgs { condition, .. }) => {
-            match client.cas(key.clone(), condition.to_expect(expected)?, value).await? {
+            match client.cas(key.clone(), condition.to_expect(expected), value).await? {
                 CasResult::Written { version } => written(version)?,
                 CasResult::Mismatch { value: None, .. } => return Err(absent(&key)),
                 CasResult::Mismatch { value: Some(value), version } => {

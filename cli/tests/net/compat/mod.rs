@@ -6,3 +6,4 @@ mod newer;
 mod releases;
 mod rollout;
 mod upgrade;
+mod versions;

@@ -5,13 +5,12 @@
 
 use super::problem::Problem;
 use super::request::single;
-use crate::client::Incarnation;
+use crate::client::{ENTITY_TAGS, Incarnation};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use kvapi::Precondition;
 use std::ops::Range;
 
-/// Numbers from this one on are entity tags. No version gets so large.
-const FIRST_TAG: u64 = Incarnation::LIMIT;
+const FIRST_TAG: u64 = ENTITY_TAGS.start;
 static VERSION: HeaderName = HeaderName::from_static("shardlab-version");
 
 /// What a condition can say about a key. The default stands for an absent key.

@@ -2,8 +2,8 @@
 //! serves.
 
 use super::problem::{HandlerResult, Problem, json_line};
+use crate::client::report::ClusterReport;
 use crate::cluster::config::NodeRole;
-use crate::cluster::status::status_to_json_with;
 use crate::gateway::Context;
 use crate::metrics::Metrics;
 use axum::extract::State;
@@ -25,9 +25,7 @@ fn json(value: &impl Serialize) -> Response {
 
 /// `GET /v1/cluster`: the same as `cluster status --json`.
 pub async fn cluster(State(context): State<Arc<Context>>) -> Response {
-    let nodes = context.client.statuses(STATUS_TIMEOUT).await;
-    let states = context.client.drain_states(&nodes).await;
-    json(&status_to_json_with(context.client.cluster_id(), &nodes, &states))
+    json(&ClusterReport::ask(&context.client, STATUS_TIMEOUT).await.to_json())
 }
 
 #[derive(Serialize)]

@@ -98,7 +98,7 @@ impl Parameters {
 }
 
 /// The first words of the names of parameters with which a client asks for another kind of write.
-const WRITE_OPTIONS: &str = "absent append cas consistency create delete dry dryrun etag ex expect \
+const WRITE_OPTIONS: &str = "absent append cas create delete dry dryrun etag ex expect \
     expire expires expiry exptime flags idempotency if key lease nx offset prev prevexist \
     previndex prevvalue px range revision ttl value version xx";
 

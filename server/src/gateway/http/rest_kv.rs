@@ -163,7 +163,7 @@ fn parse_cursor(text: &[u8]) -> Option<(Incarnation, Bytes)> {
 }
 
 /// A cursor has the last key in hexadecimal, which no client has to encode.
-fn to_hex(bytes: &[u8]) -> String {
+pub(super) fn to_hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 

@@ -3,9 +3,9 @@
 
 use super::problem::Problem;
 use super::request::{has_effect, refuse_options};
-use super::rest_kv::to_base64;
+use super::rest_kv::{to_base64, to_hex};
 use axum::extract::Request;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use sha2::{Digest, Sha256, Sha512};
 
 /// The elements of a header that is a list.
@@ -39,6 +39,7 @@ fn objection(request: &Request, name: &HeaderName) -> Option<&'static str> {
     let (headers, path, name) = (request.headers(), request.uri().path(), name.as_str());
     let is_only = |value| elements(headers, name).all(|it| it.eq_ignore_ascii_case(value));
     let (writes, is_ring) = (has_effect(request), path.starts_with("/v1/ring/"));
+    let has_value = [Method::PUT, Method::POST].contains(request.method());
     let has_tags = path.starts_with("/v1/kv/") || path.starts_with("/read/");
     let no_tags = match is_ring {
         true => "a ring has no conditions; `Ring-Context` says which values a write replaces",
@@ -48,14 +49,14 @@ fn objection(request: &Request, name: &HeaderName) -> Option<&'static str> {
     Some(match name {
         "if-match" if !has_tags && (writes || !is_only("*")) => no_tags,
         "if-none-match" if !has_tags && (writes || is_only("*")) => no_tags,
-        // A tag takes precedence over a date (RFC 9110, §13.2.2).
-        "if-unmodified-since" if !headers.contains_key(header::IF_MATCH) => no_dates,
-        "if-modified-since" if writes && !headers.contains_key(header::IF_NONE_MATCH) => no_dates,
+        // A tag takes precedence over a date (RFC 9110, §13.2.2). Without dates, a server ignores
+        // this header (§13.1.4), but a write would then replace what its client wants to keep.
+        "if-unmodified-since" if writes && !headers.contains_key(header::IF_MATCH) => no_dates,
         "if" => "the conditions of WebDAV are not supported",
         "range" | "if-range" | "x-update-range" if writes => {
             "a write cannot change a part of a value; send the whole value"
         }
-        "content-encoding" if writes && !elements(headers, name).all(is_identity) => {
+        "content-encoding" if has_value && !elements(headers, name).all(is_identity) => {
             "the store would forget the encoding; omit the header to store the bytes as they are"
         }
         "transfer-encoding" if !is_only("chunked") => "only `chunked` is supported",
@@ -73,11 +74,13 @@ fn objection(request: &Request, name: &HeaderName) -> Option<&'static str> {
     })
 }
 
-/// Whether a content coding leaves the bytes as they are. Some clients name a charset instead.
+/// Whether a content coding leaves the bytes as they are. Some clients name a charset instead, or
+/// a transfer encoding of mail.
 fn is_identity(coding: &str) -> bool {
     let coding = coding.to_ascii_lowercase().replace(['-', '_'], "");
     let families = ["utf", "iso8859", "latin", "windows125", "cp125", "koi8", "euc", "gb"];
-    matches!(&*coding, "identity" | "ascii" | "usascii" | "shiftjis" | "big5")
+    matches!(&*coding, "identity" | "none" | "binary" | "7bit" | "8bit")
+        || matches!(&*coding, "ascii" | "usascii" | "shiftjis" | "big5")
         || families.into_iter().any(|family| coding.starts_with(family))
 }
 
@@ -92,30 +95,28 @@ pub fn check_content_range(request: &Request, length: usize) -> Result<(), Probl
     Err(Problem::invalid("not executed: cannot honour `content-range`: send the whole value"))
 }
 
-/// Verifies the checksums that a client has sent for a body (RFC 9530, 3230 and 1864).
+/// Verifies the checksums that a client has sent for a body (RFC 9530, 3230 and 1864). These allow
+/// a server to ignore an algorithm that it does not know.
 pub fn check_digests(headers: &HeaderMap, body: &[u8]) -> Result<(), Problem> {
     for name in ["content-digest", "repr-digest", "digest", "content-md5"] {
-        if !headers.contains_key(name) {
-            continue;
-        }
         // Only the first known algorithm counts, so a long header costs no further passes.
         let is_intact = elements(headers, name).find_map(|element| {
             let (algorithm, expected) =
                 if name == "content-md5" { ("md5", element) } else { element.split_once('=')? };
             let found = match &*algorithm.to_ascii_lowercase() {
-                "sha-256" => to_base64(&Sha256::digest(body)),
-                "sha-512" => to_base64(&Sha512::digest(body)),
-                "md5" => to_base64(&md5::compute(body).0),
+                "sha-256" => Sha256::digest(body).to_vec(),
+                "sha-512" => Sha512::digest(body).to_vec(),
+                "md5" => md5::compute(body).to_vec(),
                 _ => return None,
             };
-            Some(found == expected.trim_matches(':'))
+            // Some clients send what `md5sum` prints.
+            let expected = expected.trim_matches(':');
+            Some(to_base64(&found) == expected || to_hex(&found).eq_ignore_ascii_case(expected))
         });
-        let problem = match is_intact {
-            Some(true) => continue,
-            Some(false) => "does not match the body",
-            None => "has no supported algorithm: use `sha-256`, `sha-512` or `md5`",
-        };
-        return Err(Problem::invalid(format!("not executed: `{name}` {problem}")));
+        if is_intact == Some(false) {
+            let detail = format!("not executed: `{name}` does not match the body");
+            return Err(Problem::invalid(detail));
+        }
     }
     Ok(())
 }
