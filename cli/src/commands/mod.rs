@@ -226,12 +226,13 @@ fn shutdown_signal() -> Result<impl Future<Output = ()>, CliError> {
     })
 }
 
-/// Returns whether this process ignores SIGHUP, as commands under `nohup` do. Only Linux reports
-/// this.
+/// Returns whether this process ignores SIGHUP, as commands under `nohup` do.
+#[expect(unsafe_code, reason = "no safe function reads the action of a signal")]
 fn ignores_hangup() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let ignored = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    // The lowest bit stands for signal 1, which is SIGHUP.
-    ignored.is_some_and(|mask| mask & 1 == 1)
+    // SAFETY: zeros are a valid action, and without a new action the call only writes the old one.
+    unsafe {
+        let mut action: libc::sigaction = std::mem::zeroed();
+        libc::sigaction(libc::SIGHUP, std::ptr::null(), &raw mut action) == 0
+            && action.sa_sigaction == libc::SIG_IGN
+    }
 }

@@ -227,3 +227,28 @@ fn idle_connections_leave_file_descriptors_for_the_disk() {
     assert!(lines(&log, "shardlab::net").len() < 100, "{log}");
     assert!(sandbox.stop(node, "-TERM").success(), "{log}");
 }
+
+#[test]
+fn a_node_raises_its_soft_limit_on_file_descriptors() {
+    let (mut sandbox, _) = cluster("descriptors", "1");
+    stop_node(&sandbox);
+    sandbox.spawn_with_limits("ulimit -n 512; ulimit -S -n 64", &start_args(), "raised.log");
+    wait_until("the node is the leader", || sandbox.read("raised.log").find("LEADER"));
+    let pid = sandbox.read("data/g1-1/pid");
+    let limits = fs::read_to_string(format!("/proc/{}/limits", pid.trim())).unwrap();
+    let line = limits.lines().find_map(|line| line.strip_prefix("Max open files")).unwrap();
+    assert_eq!(Vec::from_iter(line.split_whitespace()), ["512", "512", "files"]);
+}
+
+#[test]
+fn a_node_under_nohup_keeps_ignoring_the_hangup() {
+    let (mut sandbox, _) = cluster("nohup", "1");
+    stop_node(&sandbox);
+    sandbox.spawn_with_limits("trap '' HUP", &start_args(), "nohup.log");
+    wait_until("the node is the leader", || sandbox.read("nohup.log").find("LEADER"));
+    let pid = sandbox.read("data/g1-1/pid");
+    let status = fs::read_to_string(format!("/proc/{}/status", pid.trim())).unwrap();
+    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap();
+    // The lowest bit stands for signal 1, which is SIGHUP.
+    assert_eq!(u64::from_str_radix(ignored.trim(), 16).unwrap() & 1, 1);
+}

@@ -3,6 +3,7 @@
 use crate::commands::{CliError, CliResult, runtime_error, shutdown_signal};
 use clap::ValueEnum;
 use futures::future::LocalBoxFuture;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::Value;
 use server::names;
 use server::node::NodeError;
@@ -45,8 +46,24 @@ impl Write for NamedLog {
     }
 }
 
-/// Sets up the allocator and the log of a node. This may replace the process, so call it early.
+/// The limits on connections are shares of the soft limit on descriptors, which is only 256 in a
+/// shell of macOS. That system can refuse the first value, but not the second.
+fn raise_descriptor_limit() {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    for wanted in [65_536, 10_240] {
+        let wanted = maximum.map_or(wanted, |maximum| maximum.min(wanted));
+        if current.is_none_or(|current| current >= wanted)
+            || setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum }).is_ok()
+        {
+            return;
+        }
+    }
+}
+
+/// Sets up the limits, the allocator and the log of a node. This may replace the process, so call
+/// it early.
 pub fn prepare(storage: &server::StorageConfig, format: LogFormat, filter: Targets) {
+    raise_descriptor_limit();
     let allocator = storage.budget().map_or(Ok(()), |_| shardlab_allocator::make_compact());
     shardlab_allocator::keep_freed_memory();
     init_log(format, filter);

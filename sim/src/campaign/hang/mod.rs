@@ -1,6 +1,8 @@
 //! Executes a run in this process, and stops it if it hangs or crashes. The events up to that
 //! moment come from the recording of the stopped thread.
 
+#[cfg(target_os = "macos")]
+mod macos;
 mod stoppable;
 mod stuck_run;
 mod watch;

@@ -93,6 +93,13 @@ impl StoppableThread {
     }
 
     /// The time that the thread has spent on a core, if the system tells.
+    #[cfg(target_os = "macos")]
+    pub fn cpu_time(&self) -> Option<Duration> {
+        super::macos::cpu_time(&self.handle)
+    }
+
+    /// The time that the thread has spent on a core, if the system tells.
+    #[cfg(not(target_os = "macos"))]
     pub fn cpu_time(&self) -> Option<Duration> {
         #[cfg(target_os = "linux")]
         // SAFETY: the thread has not been joined, and both pointers are valid for the writes.
@@ -109,6 +116,10 @@ impl StoppableThread {
 
     /// Whether the thread is known to wait for a core, the disk, or the reader of its output.
     pub fn waits_for_machine(&self) -> bool {
+        #[cfg(target_os = "macos")]
+        if super::macos::is_asleep(&self.handle) {
+            return false;
+        }
         let id = self.state.id.load(SeqCst);
         let read = |file| {
             std::fs::read_to_string(format!("/proc/self/task/{id}/{file}")).unwrap_or_default()

@@ -3,6 +3,8 @@
 //! Time counts while the thread of the run computes or waits for a lock, but not while it waits for
 //! a core. A *step* is one poll of a task. If a system promises short steps, they have limits too.
 
+#[cfg(target_os = "macos")]
+use super::macos::resident_bytes;
 use super::stoppable::{StoppableThread, wait_until};
 use crate::runner::RunReport;
 use labrpc::sim::RunProbe;
@@ -163,6 +165,7 @@ impl RunSample {
     }
 }
 
+#[cfg(not(target_os = "macos"))]
 fn resident_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let kib = status.split_once("VmRSS:")?.1.split_whitespace().next()?;
