@@ -7,6 +7,7 @@ use crate::torture::links::Links;
 use crate::torture::tests::{IN_OWN_NETWORK, run_in_own_network_beside};
 use std::fs;
 use std::process::Command;
+use testkit::tool::skip;
 
 const HOSTS: [&str; 3] = ["h1", "h2", "h3"];
 const KEYS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
@@ -24,7 +25,7 @@ impl Machines {
         if std::env::var_os(IN_OWN_NETWORK).is_none() {
             let company = if file == "ring.toml" { Company::Rings } else { Company::Clusters };
             if let Err(reason) = run_in_own_network_beside(company, &format!("hosts::{test}")) {
-                println!("SKIPPED: this machine does not support network namespaces: {reason}");
+                skip(&format!("this machine does not support network namespaces: {reason}"));
             }
             return None;
         }

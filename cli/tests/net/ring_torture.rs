@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use testkit::tool::skip;
 use tokio::runtime::Runtime;
 
 /// The last node joins during the test.
@@ -280,7 +281,7 @@ fn a_ring_keeps_its_promises_under_process_and_network_faults() {
     const NAME: &str = "ring_torture::a_ring_keeps_its_promises_under_process_and_network_faults";
     if std::env::var_os(IN_OWN_NETWORK).is_none() {
         let Err(reason) = run_in_own_network(NAME) else { return };
-        println!("SKIPPED: cuts need network namespaces, so nodes are suspended instead: {reason}");
+        skip(&format!("cuts need network namespaces, so nodes are suspended instead: {reason}"));
     }
     let seed = read_variable("SHARDLAB_TORTURE_SEED").unwrap_or_else(random_seed);
     let bug = read_variable::<String>("SHARDLAB_TORTURE_BUG");

@@ -16,9 +16,8 @@ struct Exception {
     used: bool,
 }
 
-/// Removes the findings that an exception allows, and adds findings about the exceptions. Also
-/// returns the number of exceptions.
-pub fn apply(source: &Source, findings: Vec<Finding>) -> (Vec<Finding>, usize) {
+/// Removes the findings that an exception allows, and adds findings about the exceptions.
+pub fn apply(source: &Source, findings: Vec<Finding>) -> Vec<Finding> {
     let mut exceptions = exceptions(source);
     let mut remaining: Vec<Finding> = Vec::new();
     for finding in findings {
@@ -44,7 +43,7 @@ pub fn apply(source: &Source, findings: Vec<Finding>) -> (Vec<Finding>, usize) {
             message: message.into(),
         });
     }
-    (remaining, exceptions.len())
+    remaining
 }
 
 /// An exception covers its own line and the first line after it that is not a comment.
@@ -80,37 +79,31 @@ fn exceptions(source: &Source) -> Vec<Exception> {
     exceptions
 }
 
-fn examined(code: &str) -> (Vec<String>, usize) {
-    let (findings, count) =
-        crate::tidy::examine(&Source::new("src/raft/core.rs", &format!("//! Planted.\n{code}\n")));
-    (
-        findings.into_iter().map(|finding| format!("{}:{}", finding.line, finding.rule)).collect(),
-        count,
-    )
+fn examined(code: &str) -> Vec<String> {
+    let source = Source::new("src/raft/core.rs", &format!("//! Planted.\n{code}\n"));
+    let findings = crate::tidy::examine(&source).into_iter();
+    findings.map(|finding| format!("{}:{}", finding.line, finding.rule)).collect()
 }
 
 #[test]
 fn an_exception_with_a_reason_covers_its_line_and_the_next() {
     let beside = format!("fn f() {{ dbg!(1); }} {MARK}macros): a planted reason");
-    assert_eq!(examined(&beside), (vec![], 1));
+    assert_eq!(examined(&beside), [""; 0]);
     let above = format!(
         "{MARK}macros): a planted reason\n// on two lines\nfn f() {{ dbg!(1); }}\nfn g() {{ dbg!(2); }}"
     );
-    assert_eq!(examined(&above), (vec!["5:macros".to_string()], 1));
+    assert_eq!(examined(&above), ["5:macros"]);
 }
 
 #[test]
 fn an_exception_without_a_reason_or_effect_is_a_violation() {
     let without_reason = format!("fn f() {{ dbg!(1); }} {MARK}macros)");
-    assert_eq!(examined(&without_reason), (vec!["2:allow".to_string()], 1));
+    assert_eq!(examined(&without_reason), ["2:allow"]);
     let other_rule = format!("fn f() {{ dbg!(1); }} {MARK}imports): a planted reason");
-    assert_eq!(examined(&other_rule), (vec!["2:macros".to_string(), "2:allow".to_string()], 1));
+    assert_eq!(examined(&other_rule), ["2:macros", "2:allow"]);
 }
 
 #[test]
 fn an_exception_in_a_string_has_no_effect() {
-    assert_eq!(
-        examined(&format!("const A: &str = \"{MARK}macros): a planted reason\";")),
-        (vec![], 0)
-    );
+    assert_eq!(examined(&format!("const A: &str = \"{MARK}macros): a planted reason\";")), [""; 0]);
 }

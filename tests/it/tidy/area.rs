@@ -109,9 +109,9 @@ const AREAS: &[Area] = &[
     Area { places: &["labrpc/src/message.rs"], may_name: &["labrpc", "labrpc::net"], ..INSIDE },
     Area { places: &["labrpc/src/rng.rs"], may_name: &["labrpc", "rand", "rand_chacha"], ..INSIDE },
     Area { places: &["labrpc/src/"], may_name: &["labgob", "labrpc", "futures"], ..INSIDE },
-    // The benchmark compares our network with madsim's own.
+    // The benchmark compares our network with madsim's own, and users' nodes may call madsim.
     Area {
-        places: &["labrpc/benches/"],
+        places: &["labrpc/benches/", "labrpc/tests/it/madsim_calls.rs"],
         may_name: &["labgob", "labrpc", "labrpc::sim", "madsim", "futures"],
         prints: true,
         ..AROUND
@@ -322,7 +322,7 @@ const AREAS: &[Area] = &[
         ..INSIDE
     },
     // Development tasks work on the text of the source.
-    Area { places: &["scripts/xtask/"], may_name: &[], prints: true, ..AROUND },
+    Area { places: &["scripts/api/", "scripts/xtask/"], may_name: &[], prints: true, ..AROUND },
     // A second Raft, as a reader would write it. It does not know the first.
     Area {
         places: &["tests/foreign/src/main.rs"],

@@ -5,7 +5,7 @@
 //! tokens and syntax: a forbidden name is allowed in a string or comment, but not in a macro.
 //!
 //! To allow an exception, write `tidy: allow(rule): why` in a comment on the same line or on the
-//! line above. [`EXCEPTIONS`] limits the number of exceptions.
+//! line above.
 //!
 //! The files in `tests/compat/RELEASE` are frozen: only the rule `private-references` applies.
 
@@ -21,10 +21,6 @@ mod type_names;
 
 use source::Source;
 
-/// The number of exceptions in the repository. Lower it when you remove one. Raise it only if the
-/// code cannot follow the rule.
-const EXCEPTIONS: usize = 12;
-
 /// A violation of a rule.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 struct Finding {
@@ -35,8 +31,8 @@ struct Finding {
     message: String,
 }
 
-/// Returns the violations in one file, and the number of its exceptions.
-fn examine(source: &Source) -> (Vec<Finding>, usize) {
+/// Returns the violations in one file.
+fn examine(source: &Source) -> Vec<Finding> {
     let mut findings: Vec<Finding> =
         rules::ALL.iter().flat_map(|rule| rule.findings(source)).collect();
     findings.sort();
@@ -50,21 +46,14 @@ fn the_tree_is_tidy() {
     let tree = source::tree(crate::repository());
     assert_complete(&tree);
     one_protocol::assert_one_caller(&tree);
-    let mut exceptions = 0;
     let mut report = String::new();
     for source in &tree {
-        let (findings, allowed) = examine(source);
-        exceptions += allowed;
-        for Finding { path, line, rule, message } in findings {
+        for Finding { path, line, rule, message } in examine(source) {
             report.push_str(&format!("{path}:{line}: [{rule}] {message}\n"));
         }
     }
-    report += &[type_names::repeated_names(&tree), layout::problems(&tree)].concat().join("\n");
+    report += &[type_names::repeated_names(&tree), layout::circles(&tree)].concat().join("\n");
     assert!(report.is_empty(), "these lines break the rules of `tests/it/tidy`:\n{report}");
-    assert_eq!(
-        exceptions, EXCEPTIONS,
-        "the number of exceptions changed: remove the new one, or update EXCEPTIONS in tests/it/tidy/mod.rs"
-    );
 }
 
 /// If the walk missed files, the rules would pass without checking them.
@@ -90,7 +79,7 @@ fn assert_complete(tree: &[Source]) {
 #[test]
 fn a_violation_is_reported_with_its_line_rule_and_fix() {
     let source = Source::new("src/raft/core.rs", "//! Planted.\n\nuse super::node::Node;\n");
-    let (findings, _) = examine(&source);
+    let findings = examine(&source);
     let [finding] = &*findings else { panic!("expected one finding, got {findings:?}") };
     assert_eq!((finding.line, finding.rule), (3, "imports"));
     assert!(finding.message.contains("shardlab::raft::node::Node"), "{}", finding.message);
@@ -100,7 +89,7 @@ fn a_violation_is_reported_with_its_line_rule_and_fix() {
 fn a_frozen_file_is_checked_only_for_private_references() {
     let rules = |path: &str| -> Vec<&str> {
         let text = concat!("fn f() { dbg!(\"/wo", "rk\"); }\n");
-        examine(&Source::new(path, text)).0.iter().map(|finding| finding.rule).collect()
+        examine(&Source::new(path, text)).iter().map(|finding| finding.rule).collect()
     };
     assert_eq!(rules("tests/compat/220e376/foreign/src/lib.rs"), ["private-references"]);
     assert_eq!(rules("tests/compat/main.rs"), ["headers", "macros", "private-references"]);

@@ -12,7 +12,10 @@ use super::run::{Torture, run};
 use super::small_disk::SmallDisk;
 use crate::machine::{Company, lock_machine};
 use crate::sandbox::Sandbox;
+use std::io::Write;
+use std::process::Stdio;
 use std::time::{Duration, SystemTime};
+use testkit::tool::skip;
 
 pub fn read_variable<T: std::str::FromStr>(name: &str) -> Option<T> {
     let value = std::env::var(name).ok()?;
@@ -30,9 +33,7 @@ pub fn random_seed() -> u64 {
 fn run_from_environment(links: bool, on_disk: bool) {
     let sandbox = Sandbox::exclusive("torture");
     let small_disk = on_disk.then(|| SmallDisk::mount(&sandbox.root)).and_then(|mounted| {
-        let skip =
-            |reason: &String| println!("SKIPPED: the full disk needs a loop mount: {reason}");
-        mounted.inspect_err(skip).ok()
+        mounted.inspect_err(|why| skip(&format!("the full disk needs a loop mount: {why}"))).ok()
     });
     let torture = Torture {
         seed: read_variable("SHARDLAB_TORTURE_SEED").unwrap_or_else(random_seed),
@@ -63,7 +64,7 @@ fn a_cluster_is_linearizable_under_network_faults() {
         return run_from_environment(true, false);
     }
     if let Err(reason) = run_in_own_network(WITH_LINKS) {
-        println!("SKIPPED: this machine does not support network namespaces: {reason}");
+        skip(&format!("this machine does not support network namespaces: {reason}"));
     }
 }
 
@@ -77,8 +78,13 @@ pub fn run_in_own_network_beside(company: Company, test: &str) -> Result<(), Str
     let _lock = lock_machine(company);
     check_support()?;
     let mut inside = in_new_network(&std::env::current_exe().unwrap());
-    let status = inside.args(["--exact", test, "--nocapture"]).env(IN_OWN_NETWORK, "1").status();
-    assert!(status.unwrap().success(), "the test failed in its own network (see its output above)");
+    inside.args(["--exact", test, "--nocapture"]).env(IN_OWN_NETWORK, "1");
+    let output = inside.stderr(Stdio::inherit()).output().unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    // Not `print!`, so that the seed and the faults of each run are in the log.
+    std::io::stdout().write_all(&output.stdout).unwrap();
+    assert!(output.status.success(), "the test failed in its own network (see its output above)");
+    assert!(printed.contains(" 1 passed;"), "no test has the name `{test}`");
     Ok(())
 }
 

@@ -264,7 +264,7 @@ fn random_scripts_get_the_same_replies_as_from_redis() {
 #[test]
 fn comparisons_of_values_get_the_same_replies_as_from_redis_8() {
     let Ok(program) = std::env::var("SHARDLAB_REDIS_8") else {
-        return println!("SKIPPED: set SHARDLAB_REDIS_8 to a redis-server of version 8.8");
+        return testkit::tool::skip("set SHARDLAB_REDIS_8 to a redis-server of version 8.8");
     };
     let (backend, real) = (MemoryBackend::new(1), RealRedis::of_version(&program, "8", ""));
     let ours = |script: &RedisScript| run_in_process(&backend, script);
