@@ -22,11 +22,9 @@ fn advice() -> String {
         )
     // Cargo marks its own copy of a Git repository with this file.
     } else if Path::new("../.cargo-ok").exists() {
-        let url = env::var("CARGO_PKG_REPOSITORY").unwrap_or_default();
-        format!(
-            "install with: RUSTFLAGS=\"--cfg madsim\" cargo install --locked --git {url} \
-             shardlab-cli --features net"
-        )
+        "install with the flag: RUSTFLAGS=\"--cfg madsim\" cargo install --locked --git URL \
+         shardlab-cli --features net"
+            .into()
     } else {
         format!(
             "`.cargo/config.toml` sets the flag, but Cargo ignores this file in other directories \

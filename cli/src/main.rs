@@ -21,6 +21,7 @@ fn command() -> Command {
     let program = commands::add_commands(program);
     program
         .version(env!("CARGO_PKG_VERSION"))
+        .long_version(concat!(env!("CARGO_PKG_VERSION"), " (", env!("SHARDLAB_BUILD"), ")"))
         .subcommand_required(true)
         .arg_required_else_help(true)
 }

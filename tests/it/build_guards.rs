@@ -29,8 +29,7 @@ fn workspace_with_guard(name: &str) -> PathBuf {
     let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join("guards").join(name);
     let _ = std::fs::remove_dir_all(&root);
     let package = |name: &str| format!("[package]\nname = \"{name}\"\nedition = \"2024\"\n");
-    let labrpc =
-        "repository = \"https://example.org/r\"\n[features]\ndefault = [\"sim\"]\nsim = []";
+    let labrpc = "[features]\ndefault = [\"sim\"]\nsim = []";
     let user = "[workspace]\n[dependencies]\nlabrpc.path = \"../shardlab/labrpc\"";
     for (name, text) in [
         ("shardlab/Cargo.toml", "[workspace]\nmembers = [\"labrpc\"]\nresolver = \"3\""),
@@ -75,12 +74,12 @@ fn a_checkout_without_the_madsim_setting_is_told_to_extend_rustflags() {
 }
 
 #[test]
-fn an_installation_without_the_madsim_setting_gets_the_command_of_the_readme() {
+fn an_installation_without_the_madsim_setting_gets_the_command_of_the_guide() {
     let dir = workspace_with_guard("installation").join("shardlab");
     std::fs::write(dir.join(".cargo-ok"), "").unwrap();
-    let mut readme = include_str!("../../README.md").lines();
-    let command = readme.find(|line| line.contains("cargo install")).expect("it has a command");
-    assert_one_error(&dir, &command.replace(env!("CARGO_PKG_REPOSITORY"), "https://example.org/r"));
+    let mut guide = include_str!("../../docs/how-to/install.md").lines();
+    let command = guide.find(|line| line.contains("cargo install --locked --git"));
+    assert_one_error(&dir, command.expect("the guide has the command"));
 }
 
 #[test]
@@ -109,7 +108,7 @@ fn builds(dependency: &str, package: &str, features: &str, flags: &str) -> bool 
     let output = Command::new(cargo)
         .current_dir(crate::repository())
         .env("RUSTFLAGS", flags)
-        .args(["tree", "-e", "normal,build", "--locked", "--offline", "--prefix", "none"])
+        .args(["tree", "-e", "normal,build", "--locked", "--prefix", "none"])
         .args(["-p", package, "--no-default-features", "--features", features])
         .output()
         .expect("cargo runs");
@@ -154,8 +153,24 @@ fn a_manifest_finds_a_moved_package_at_its_released_path() {
     );
     std::fs::write(dir.join("Cargo.toml"), manifest).unwrap();
     std::fs::copy(crate::repository().join("Cargo.lock"), dir.join("Cargo.lock")).unwrap();
-    let tree =
-        Command::new(env!("CARGO")).args(["tree", "--offline"]).current_dir(dir).output().unwrap();
+    let tree = Command::new(env!("CARGO")).args(["tree"]).current_dir(dir).output().unwrap();
     assert!(tree.status.success(), "{}", String::from_utf8_lossy(&tree.stderr));
     assert!(released.join("examples/echo.py").is_file());
+}
+
+/// The settings of single packages in a profile of the workspace.
+fn exceptions(profile: &str) -> Vec<(&'static str, &'static str)> {
+    let header = format!("[profile.{profile}.package]");
+    let lines = include_str!("../../Cargo.toml").lines().skip_while(|line| *line != header).skip(1);
+    let table = lines.take_while(|line| !line.starts_with('['));
+    table.filter_map(|line| line.split_once(".opt-level = ")).collect()
+}
+
+#[test]
+fn the_profile_of_archives_optimizes_each_package() {
+    let (release, dist) = (exceptions("release"), exceptions("dist"));
+    assert!(!release.is_empty());
+    for (package, level) in release {
+        assert!(level == "3" || dist.contains(&(package, "3")), "`dist` inherits `{package}`");
+    }
 }

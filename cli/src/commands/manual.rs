@@ -56,7 +56,9 @@ fn closing_sections(program: &Command) -> String {
     ] {
         roff.control("TP", []).text([bold(name)]).text([roman(effect)]);
     }
-    roff.control("SH", ["SEE ALSO"]).text([roman(env!("CARGO_PKG_REPOSITORY"))]);
+    let manual = "The manual is the directory docs of the sources. An archive has it in \
+                  share/doc/shardlab.";
+    roff.control("SH", ["SEE ALSO"]).text([roman(manual)]);
     text + &roff.to_roff()
 }
 

@@ -12,8 +12,26 @@ fn output_of(argument: &str) -> String {
 }
 
 #[test]
-fn the_version_names_shardlab() {
-    assert_eq!(output_of("--version"), format!("shardlab {}\n", env!("CARGO_PKG_VERSION")));
+fn the_version_names_the_release_the_commit_and_the_features() {
+    let short = format!("shardlab {}", env!("CARGO_PKG_VERSION"));
+    assert_eq!(output_of("-V"), format!("{short}\n"));
+    let long = output_of("--version");
+    let (start, features) = long.strip_suffix(")\n").unwrap().split_once("features: ").unwrap();
+    for (name, is_built) in [
+        ("net", cfg!(feature = "net")),
+        ("sim", cfg!(feature = "sim")),
+        ("wasm", cfg!(feature = "wasm")),
+        ("zoo", cfg!(feature = "zoo")),
+    ] {
+        assert_eq!(features.split(' ').any(|it| it == name), is_built, "{long}");
+    }
+    let commit = start.strip_prefix(&format!("{short} (")).unwrap();
+    // Sources without a repository may not know their commit, and a newcomer needs no Git.
+    let mut git = Command::new("git");
+    let head = git.args(["--git-dir", "../.git", "rev-parse", "HEAD"]).output();
+    if let Some(head) = head.ok().filter(|it| it.status.success()) {
+        assert_eq!(commit, format!("commit {}, ", String::from_utf8_lossy(&head.stdout[..8])));
+    }
 }
 
 #[cfg(feature = "net")]

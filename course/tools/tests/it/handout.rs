@@ -56,7 +56,8 @@ pub fn assert_has_no_solution(dir: &Path) {
             let lines = Vec::from_iter(text.lines().map(str::trim).filter(|it| it.len() >= 30));
             let copy = lines.windows(3).find(|lines| lines.iter().all(|it| secret.contains(*it)));
             assert_eq!(copy, None, "{name:?}");
-            assert!(!text.contains(env!("CARGO_PKG_REPOSITORY")), "{name:?}");
+            let repository = env!("CARGO_PKG_REPOSITORY");
+            assert!(repository.is_empty() || !text.contains(repository), "{name:?}");
         }
     }
 }
