@@ -3,9 +3,10 @@
 set -euo pipefail
 
 usage="usage: scripts/check-install.sh [--quick] PROGRAM | ARCHIVE.tar.gz | --from-git
-  --from-git  Install the last commit with the README's command, build its archive, delete their
-              sources, and check both programs
-  --quick     Compile without optimization"
+  --from-git  Install the last commit from a Git URL, delete its sources, and check the program
+  --quick     Let the grader compile without optimization
+An archive is also checked without Rust, with a solution of the Go labs, and for the C library of
+Ubuntu 22.04."
 fail() { echo "error: $*" >&2; exit 1; }
 step() { echo "--- $* ($SECONDS s)"; }
 
@@ -34,12 +35,13 @@ delete_copies() { rm -rf "$cargo_git"/{db,checkouts}/"$name"-*; }
 trap 'stop_cluster; delete_copies; rm -rf "$work"' EXIT
 unset SHARDLAB_KIT CARGO
 
+wrapper=${RUSTC_WRAPPER:-}
 if [ -n "$quick" ]; then
   # The grader always asks for a release build, and the last option counts.
+  wrapper=$work/rustc
   printf '#!/usr/bin/env bash\nexec "$@" -C opt-level=0 -C debug-assertions=off -C debuginfo=0\n' \
-    > "$work/rustc"
-  chmod +x "$work/rustc"
-  export RUSTC_WRAPPER=$work/rustc
+    > "$wrapper"
+  chmod +x "$wrapper"
 fi
 
 # Runs a command, and requires its exit code and a line of its output.
@@ -55,10 +57,13 @@ expect() {
 
 check_course() {
   local shardlab=$1 grade=(--part 3A --secret secret --seeds 2 --hang-after 60)
+  local -x RUSTC_WRAPPER=$wrapper
   step "create a course"
   # A course that begins at 3B has 3A solved.
   expect 0 'solution of 3A' "$shardlab" course new class/solved --labs 3B
   expect 0 'TODO\(3B\)' cat class/solved/solution/src/raft.rs
+  # The sandbox of the grader needs Linux.
+  [ "$(uname)" = Linux ] || return 0
   step "grade part 3A, solved and unsolved"
   echo "a secret for this check only" > secret
   # The grader takes a missing file from the skeleton.
@@ -85,53 +90,91 @@ check_cluster() {
   stop_cluster
 }
 
-check_program() {
+check_laboratory() {
   local shardlab=$1
   cd "$(mktemp -d "$work/empty.XXXXXX")"
   # Each program starts with an empty cache.
   export XDG_CACHE_HOME=$PWD/cache
   step "run Raft with $shardlab"
-  expect 0 '^shardlab [0-9]+\.[0-9]+\.[0-9]+$' "$shardlab" --version
+  expect 0 '^shardlab [0-9]+\.[0-9]+\.[0-9]+ \(.*features: net ' "$shardlab" --version
   expect 0 '^0 of [1-9][0-9]* runs failed' "$shardlab" run raft --seeds 1 --hang-after 900
   step "catch a planted bug, and write its page"
   expect 1 'VIOLATED +committed-immutable' "$shardlab" run backup --bug commit-unclamped --seeds 1
   expect 0 '</html>' cat failures/backup-0-committed-immutable/run.html
-  check_course "$shardlab"
+}
+
+check_program() {
+  check_laboratory "$1"
+  check_cluster "$1"
+  check_course "$1"
+}
+
+# A directory with each program of the path, except those of Rust.
+path_without_rust() {
+  local dir
+  mkdir "$work/path"
+  while IFS= read -r dir; do
+    # `ln` replaces no link, so the first directory with a name counts.
+    [ ! -d "$dir" ] || ln -s "$dir"/* "$work/path" 2> /dev/null || true
+  done <<< "${PATH//:/$'\n'}"
+  rm -f "$work/path"/{cargo*,rust*,clippy*}
+  echo "$work/path"
+}
+
+check_without_rust() {
+  local shardlab=$1 path
+  path=$(path_without_rust)
+  local -x PATH=$path
+  check_laboratory "$shardlab"
+  step "run part 3A of the Go labs"
+  cp -R "$root/adapters/go-labs/go" solution
+  expect 0 '^0 of [1-9][0-9]* runs failed' "$shardlab" run 3A --go solution --hang-after 900
   check_cluster "$shardlab"
 }
 
+# The program needs the newest version of glibc that one of its symbols has.
+check_c_library() {
+  local newest ubuntu=2.35
+  newest=$(objdump -T "$1" | grep -o 'GLIBC_[0-9.]*' | cut -d _ -f 2 | sort -V | tail -n 1)
+  step "the program needs glibc $newest"
+  printf '%s\n' "$newest" "$ubuntu" | sort -VC ||
+    fail "Ubuntu 22.04 has only glibc $ubuntu: build the archive on an older system"
+}
+
 check_archive() {
-  local prefix=$work/prefix file
+  local prefix=$work/prefix file sum
   mkdir "$prefix"
+  step "verify the checksum"
+  if command -v sha256sum > /dev/null; then sum=(sha256sum); else sum=(shasum -a 256); fi
+  (cd "$(dirname "$1")" && "${sum[@]}" -c "$(basename "$1").sha256")
   tar -xzf "$1" --strip-components 1 -C "$prefix"
   for file in man/man1/shardlab.1 bash-completion/completions/shardlab \
     zsh/site-functions/_shardlab fish/vendor_completions.d/shardlab.fish \
-    doc/shardlab/LICENSE{-APACHE,-MIT,S-OF-DEPENDENCIES}; do
+    doc/shardlab/docs/README.md doc/shardlab/LICENSE{-APACHE,-MIT,S-OF-DEPENDENCIES}; do
     [ -s "$prefix/share/$file" ] || fail "the archive lacks \`share/$file\`"
   done
   for file in systemd/system/shardlab{,-ring}@.service sysusers.d/shardlab.conf; do
     [ -s "$prefix/lib/$file" ] || fail "the archive lacks \`lib/$file\`"
   done
-  check_program "$prefix/bin/shardlab"
+  check_without_rust "$prefix/bin/shardlab"
+  check_course "$prefix/bin/shardlab"
+  [ "$(uname)" != Linux ] || check_c_library "$prefix/bin/shardlab"
 }
 
 check_from_git() {
-  local clone=$work/$name command archive
+  local clone=$work/$name command
   git clone --quiet "$root" "$clone"
-  command=$(grep -m 1 'cargo install .*--git ' "$clone/README.md")
-  command=$(sed -E "s|--git [^ ]+|--git 'file://$clone'|" <<< "$command")
+  command=$(grep -m 1 'cargo install .*--git URL ' "$clone/docs/how-to/install.md")
+  command=${command/--git URL/--git \'file://$clone\'}
   cd "$work"
   step "$command"
-  # Both builds use one directory, so that the second reuses the dependencies.
   CARGO_INSTALL_ROOT=$work/installed CARGO_TARGET_DIR=$work/target bash -c "$command"
-  step "build the archive"
-  archive=$(CARGO_TARGET_DIR=$work/target "$clone/scripts/package.sh" --out "$work/dist")
+  expect 0 "commit $(git -C "$clone" rev-parse HEAD | cut -c 1-8)" installed/bin/shardlab --version
   step "delete the clone, the build, and Cargo's copies of the clone"
   rm -rf "$clone" "$work/target"
   compgen -G "$cargo_git/checkouts/$name-*" > /dev/null || fail "Cargo has its copy elsewhere"
   delete_copies
   check_program "$work/installed/bin/shardlab"
-  check_archive "$archive"
 }
 
 if [ "$subject" = --from-git ]; then

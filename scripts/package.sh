@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Builds an archive with the program, its man page, completions, systemd units and licences, and
-# prints its path.
+# Builds an archive with the program, its manual, completions, systemd units and licences, and
+# prints its path. The archive needs a C library as new as that of this machine, at most.
 set -euo pipefail
 
 usage="usage: scripts/package.sh [--program FILE] [--out DIR]
-  --program FILE  Pack this build of the checkout, with the feature net [default: build one]
+  --program FILE  Pack this build of the checkout, with the feature net [default: build one with
+                  the profile dist]
   --out DIR       Write the archive and its checksum here [default: target/dist]"
 fail() { echo "error: $*" >&2; exit 2; }
 
@@ -28,12 +29,14 @@ umask 022
 if [ -n "${RUSTFLAGS+set}" ]; then export RUSTFLAGS="$RUSTFLAGS --cfg madsim"; fi
 
 if [ -z "$program" ]; then
-  program=$(cd "$root" && cargo build --release --locked -p shardlab-cli --features net,wasm \
+  # The archive has no debug information.
+  program=$(cd "$root" && CARGO_PROFILE_DIST_DEBUG=false cargo build --profile dist --locked \
+    -p shardlab-cli --features net,wasm \
     --message-format json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p')
 fi
 if [ ! -f "$program" ] || [ ! -x "$program" ]; then fail "\`$program\` is not a program"; fi
 [[ $program == */* ]] || program=./$program
-read -r name version <<< "$("$program" --version 2> /dev/null)"
+read -r name version _ <<< "$("$program" --version 2> /dev/null)"
 [ "$name" = shardlab ] || fail "\`$program\` is not a current build of shardlab"
 "$program" man > /dev/null 2>&1 || fail "\`$program\` has no man page (build with --features net)"
 
@@ -49,7 +52,8 @@ strip -S "$stage/$name/bin/shardlab"
 "$program" completions bash > "$share/bash-completion/completions/shardlab"
 "$program" completions zsh > "$share/zsh/site-functions/_shardlab"
 "$program" completions fish > "$share/fish/vendor_completions.d/shardlab.fish"
-install -m 644 "$root"/{README.md,CHANGELOG.md,LICENSE-APACHE,LICENSE-MIT} "$doc"
+install -m 644 "$root"/{README.md,CHANGELOG.md,SECURITY.md,LICENSE-APACHE,LICENSE-MIT} "$doc"
+cp -R "$root/docs" "$doc"
 lib=$stage/$name/lib
 mkdir -p "$lib"/{systemd/system,sysusers.d}
 install -m 644 "$root"/deploy/*.service "$lib/systemd/system"
@@ -73,8 +77,11 @@ done < "$stage/tree" > "$doc/LICENSES-OF-DEPENDENCIES"
 
 mkdir -p "$out"
 # Without entries for directories, unpacking does not change the permissions of existing ones.
+owner=(--owner 0 --group 0)
+# The tar of macOS has other options, and would add a file for each extended attribute.
+[[ $(tar --version) != bsdtar* ]] || owner=(--uid 0 --gid 0 --no-xattrs)
 (cd "$stage" && find "$name" -type f | LC_ALL=C sort |
-  tar -czf "$name.tar.gz" --owner 0 --group 0 -T -)
+  COPYFILE_DISABLE=1 tar -czf "$name.tar.gz" "${owner[@]}" -T -)
 if command -v sha256sum > /dev/null; then sum=(sha256sum); else sum=(shasum -a 256); fi
 (cd "$stage" && "${sum[@]}" "$name.tar.gz" > "$name.tar.gz.sha256")
 mv "$stage/$name.tar.gz" "$stage/$name.tar.gz.sha256" "$out"

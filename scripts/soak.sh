@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the long form of the tests: more seeds of each scenario, more rounds of faults on real nodes,
-# and a grading with a kit that builds its own libraries.
+# and a grading with a kit that builds its own libraries. An arithmetic overflow is a panic.
 #
 #   scripts/soak.sh [arguments of `cargo test`]
 #
@@ -9,6 +9,9 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 export SHARDLAB_SEEDS=${SHARDLAB_SEEDS:-50} SHARDLAB_TORTURE_ROUNDS=${SHARDLAB_TORTURE_ROUNDS:-4}
+# The tests of the grader call Cargo too, so an option would not suffice. This build has a directory
+# of its own, because it would replace the ordinary one.
+export CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS=true CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}/soak
 cargo test --release --workspace --features net,wasm "$@"
 [ $# -eq 0 ] || exit 0
 

@@ -5,7 +5,8 @@
 # Usage: scripts/compat/rolling-upgrade.sh OLD_PROGRAM NEW_PROGRAM [OPTIONS OF `cluster up`]
 #
 # Both programs need the feature `net`. The old one must have the protocol of the new one: see the
-# table of formats in docs/how-to/upgrade.md.
+# table of formats in docs/how-to/upgrade.md. If OLD_VERSION is set, `cluster status` must show it
+# for each node before its upgrade.
 set -euo pipefail
 # shellcheck source=scripts/compat/cluster-common.sh
 . "$(dirname "$0")/cluster-common.sh"
@@ -36,11 +37,17 @@ commits() {
 has_passed() { [ "$(commits)" -gt "$1" ]; }
 wait_for_writes() { until_ok has_passed $(($(commits) + 300)); }
 
+has_version() {
+  "$new" cluster status "$1" --json --dir "$dir" | jq -e --arg is "$2" '.nodes[0].version == $is'
+}
+
 groups=$(on cluster status --json | jq '[.nodes[].role] | unique | length - 1')
 wait_for_writes
 step=0
 for node in $(on cluster status --json | jq -r '.nodes[].name'); do
+  [ -z "${OLD_VERSION:-}" ] || until_ok has_version "$node" "$OLD_VERSION"
   "$new" cluster restart "$node" --dir "$dir"
+  until_ok has_version "$node" "$("$new" --version | cut -d ' ' -f 2)"
   [ "$(readlink "/proc/$(cat "$dir/$node/pid")/exe")" = "$new" ] || fail "$node has the old program"
   # Shards move between groups that run different releases.
   step=$((step + 1))

@@ -1,0 +1,102 @@
+# shellcheck shell=bash
+# What `.ci/run` and `.ci/nightly` share. Each defines a function `step_NAME` for each of its steps.
+
+# With this variable, a test fails if it would be skipped.
+export CI=true
+# Debug information takes a tenth of the build time. The backtraces of failed tests do not need it.
+export CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0
+# With huge pages for its allocator, the compiler is faster, above all in a virtual machine.
+export MALLOC_CONF=thp:always,metadata_thp:always
+# Tests of real nodes spend most of their time waiting, so more tests run at once than there are
+# cores.
+export RUST_TEST_THREADS=$(($(nproc) * 2))
+tools=$PWD/target/tools
+
+fail() { echo "error: $*" >&2; exit 1; }
+elapsed() { echo "$((SECONDS / 60)) min $((SECONDS % 60)) s"; }
+heading() { echo; echo "=== $* ($(date +%T), $(elapsed))"; }
+run() { echo "\$ $*"; "$@"; }
+
+# Runs a command that calls `cargo test`. Cargo itself succeeds if a filter matches no test.
+tests() {
+  local log
+  log=$(mktemp)
+  run "$@" | tee "$log"
+  grep -q '^test result: ok\. [1-9]' "$log" || fail "\`$*\` has run no test"
+  rm "$log"
+}
+
+# Refuses a name that is no step, before anything runs.
+require_steps() {
+  local name known
+  known=$(compgen -A function step_ | sed 's/^step_//' | xargs)
+  for name in "$@"; do
+    [[ " $known " == *" $name "* ]] || fail "there is no step \`$name\`; use: $known"
+  done
+}
+
+steps() {
+  local name
+  for name in "$@"; do
+    heading "$name"
+    "step_$name"
+  done
+}
+
+from_debian() { apt-get update && apt-get install -y --no-install-recommends "$@"; }
+
+# Installs packages in `target/tools/NAME`, unless they are there.
+from_conda() {
+  local name=$1
+  shift
+  command -v micromamba > /dev/null || fail "install micromamba, which provides $*"
+  [ "$(cat "$tools/$name/packages" 2> /dev/null)" != "$*" ] || return 0
+  rm -rf "${tools:?}/$name"
+  run micromamba create -y -q -p "$tools/$name" -c conda-forge "$@"
+  echo "$*" > "$tools/$name/packages"
+}
+
+# Installs what the tests need, on Debian 12 as root. Debian lacks some of it, or has old versions.
+install_tools() {
+  local tool command packages
+  heading tools
+  # The allocator is written in C. Tests use the other tools.
+  for tool in "cc gcc libc6-dev" "curl curl" "git git" "jq jq" "promtool prometheus" \
+    "chromedriver chromium-driver" "redis-server redis-server" "memcached memcached" \
+    "memccapable libmemcached-tools" "strace strace" "shellcheck shellcheck" \
+    "systemd-analyze systemd" "ip iproute2" "python3 python3"; do
+    read -r command packages <<< "$tool"
+    # shellcheck disable=SC2086
+    command -v "$command" > /dev/null || from_debian $packages
+  done
+  if ! command -v cargo > /dev/null; then
+    curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal
+    # shellcheck disable=SC1091
+    . "$HOME/.cargo/env"
+  fi
+  cargo clippy --version > /dev/null 2>&1 || run rustup component add clippy rustfmt
+  run cargo --version
+  /usr/bin/python3 -c 'import pymemcache, redis' 2> /dev/null || from_debian python3-{pymemcache,redis}
+  [ -d /usr/share/gocode/src/github.com/hashicorp/raft ] ||
+    from_debian golang-github-hashicorp-raft-dev
+
+  # The kept plans of Go programs are for this version of Go.
+  from_conda go go-nocgo=1.26.3
+  PATH=$tools/go/bin:$PATH
+  # All builds and lints share one compiled standard library for each platform.
+  export GOFLAGS=-trimpath CGO_ENABLED=0
+  # Debian's Redis has neither `SET ... IFEQ` nor `DELEX`.
+  from_conda redis redis-server=8.8
+  export SHARDLAB_REDIS_8=$tools/redis/bin/redis-server
+  from_conda others grpcurl=1.9.3 actionlint cargo-deny lychee mdbook
+  PATH=$PATH:$tools/others/bin
+
+  if [ ! -x "$tools/python/bin/mypy" ]; then
+    python3 -c 'import ensurepip' 2> /dev/null || from_debian python3-venv
+    run python3 -m venv "$tools/python"
+    run "$tools/python/bin/pip" install --quiet ruff mypy
+  fi
+  # The tests use the client for Python as pip installs it.
+  run "$tools/python/bin/pip" install --quiet ./clients/python types-grpcio types-protobuf
+  export SHARDLAB_PYTHON=$tools/python/bin/python
+}

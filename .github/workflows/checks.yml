@@ -1,0 +1,45 @@
+name: Checks
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+concurrency:
+  group: checks-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+permissions:
+  contents: read
+
+env:
+  # scripts/api reads the JSON of this compiler's rustdoc.
+  RUSTUP_TOOLCHAIN: 1.95.0
+
+jobs:
+  step:
+    name: ${{ matrix.step }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    # The tests need the packages of Debian 12, network namespaces and loop devices.
+    container:
+      image: rust:1.95.0-bookworm
+      options: --privileged --init --shm-size 2g
+    strategy:
+      fail-fast: false
+      matrix:
+        step: [files, labs, workspace, lints, api, adapters]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The scripts read the commits of earlier releases.
+          fetch-depth: 0
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: .ci/run ${{ matrix.step }}
+        env:
+          # The checkout belongs to another user than the one in the container.
+          GIT_CONFIG_COUNT: 1
+          GIT_CONFIG_KEY_0: safe.directory
+          GIT_CONFIG_VALUE_0: "*"
