@@ -5,9 +5,11 @@ use crate::cluster::admin::{self, AdminReply, AdminRequest};
 use crate::cluster::handover::DrainStates;
 use crate::cluster::registry::NodeInfo;
 use crate::cluster::status::{Status, status_to_json_with, table_with_versions};
-use futures::future::{join, join_all, select_all};
+use futures::FutureExt;
+use futures::future::{join, join_all, maybe_done, select_all};
 use labrpc::{Env, NodeId};
 use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::time::Duration;
 
 /// The statuses and the versions of the nodes.
@@ -54,7 +56,14 @@ async fn version(env: &Env, node: NodeId, timeout: Duration) -> Option<String> {
     let requests = [AdminRequest::Version, AdminRequest::Ping, AdminRequest::Status];
     let deadline = env.now() + timeout;
     let calls = requests.iter().map(|request| admin::call(env, node, request, deadline));
-    match select_all(calls).await.0? {
+    let mut calls = Vec::from_iter(calls.map(maybe_done));
+    select_all(&mut calls).await;
+    // On another thread, the reply to an earlier request may have arrived since its last poll.
+    let reply = calls.iter_mut().find_map(|call| {
+        (&mut *call).now_or_never()?;
+        Pin::new(call).take_output()?
+    });
+    match reply? {
         AdminReply::Version(version) => Some(version),
         AdminReply::Pong => Some("0.1.2".into()),
         _ => Some("0.1.1".into()),
