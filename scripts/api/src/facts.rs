@@ -24,6 +24,9 @@ pub(crate) type Facts = BTreeSet<String>;
 
 /// A stable program cannot rely on an implementation of these traits.
 const UNUSABLE: [&str; 4] = ["Drop", "Freeze", "StructuralPartialEq", "UnsafeUnpin"];
+/// The private modules of std change with the compiler. These names need at least the first module.
+const REPEATED_IN_STD: [&str; 7] =
+    ["Error", "IntoIter", "Iter", "Ordering", "Receiver", "Result", "Write"];
 const AUTO_TRAITS: [&str; 5] = ["RefUnwindSafe", "Send", "Sync", "Unpin", "UnwindSafe"];
 
 #[derive(Default)]
@@ -89,18 +92,19 @@ impl<'a> Names<'a> {
         ends.find_map(|end| Some((*self.by_path.get(&path[..end]).filter(is_named)?, &path[end..])))
     }
 
-    /// Also drops the modules of other items, because these modules are often private.
+    /// An item without a name keeps its modules only if it is from another project.
     fn apply(&self, line: &str) -> String {
-        let rename = |found: &Captures<'_>| match self.split(&found[0]) {
-            Some((item, rest)) => format!("{}{rest}", self.of_items[&item]),
-            None => {
-                let owner = found[0].split("::").next().unwrap_or_default();
-                let name = found[0].rsplit("::").next().unwrap_or_default();
-                if self.crates.contains(owner) || ["core", "alloc", "std"].contains(&owner) {
-                    name.into()
-                } else {
-                    format!("{owner}::{name}")
+        let rename = |found: &Captures<'_>| {
+            let segments = Vec::from_iter(found[0].split("::"));
+            let (owner, name) = (segments[0], segments[segments.len() - 1]);
+            let is_std = ["core", "alloc", "std"].contains(&owner);
+            match self.split(&found[0]) {
+                Some((item, rest)) => format!("{}{rest}", self.of_items[&item]),
+                None if is_std && REPEATED_IN_STD.contains(&name) => {
+                    format!("{}::{name}", segments[1])
                 }
+                None if is_std || self.crates.contains(owner) => name.into(),
+                None => found[0].into(),
             }
         };
         self.path.replace_all(line, rename).into_owned()

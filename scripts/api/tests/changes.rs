@@ -19,6 +19,7 @@ impl Run { pub fn of<T: Into<Plan>>(_: T, _: u32) -> Run { Run { _events: 0 } } 
 impl From<Run> for Plan { fn from(_: Run) -> Plan { loop {} } }
 pub enum Fault { Crash { power: bool }, Cut }
 pub trait System { fn boot(&self) -> Plan; fn stop(&self) {} }
+pub fn open() -> Option<std::io::Error> { None }
 #[doc(hidden)] pub fn shared() {}
 ";
 const FACADE: &str = "pub mod plan { pub use base::{Fault, Plan}; } pub struct Own(u8);";
@@ -71,6 +72,7 @@ fn each_change_that_breaks_a_program_or_a_rule_is_refused() {
     for (old, new, expected) in [
         ("_: u32", "_: u64", "`pub fn base::Run::of<T: Into<base::Plan>>(T, u32) -> base::Run`"),
         ("T: Into<Plan>", "T: Into<Plan> + Send", "base::Run::of"),
+        ("io::Error", "fmt::Error", "`pub fn base::open() -> Option<io::Error>`"),
         ("seed: u64", "seed: u32", "`pub base::Plan::seed: u64`"),
         ("#[derive(Clone)]", "", "`impl Clone for base::Plan`"),
         (
