@@ -65,6 +65,10 @@ pub fn documented_words() -> BTreeMap<String, String> {
     words
 }
 
+fn duration(value: &Value) -> Option<labrpc::sim::SimDuration> {
+    serde_json::from_value(value.clone()).ok().filter(|_| value.is_string())
+}
+
 /// Asserts that `new` has everything that `old` has, under the same or the documented words.
 pub fn assert_contains(new: &Value, old: &Value, words: &BTreeMap<String, String>, place: &str) {
     match (old, new) {
@@ -82,6 +86,8 @@ pub fn assert_contains(new: &Value, old: &Value, words: &BTreeMap<String, String
             }
         }
         (Value::String(old), Value::String(new)) if words.get(old) == Some(new) => {}
+        // A plan that someone has edited may have `0ms` for `0s`.
+        _ if duration(old).is_some_and(|old| duration(new) == Some(old)) => {}
         _ => assert_eq!(old, new, "{place}"),
     }
 }
