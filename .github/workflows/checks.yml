@@ -37,9 +37,6 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      # The checkout belongs to another user than the one in the container.
+      - run: git config --global --add safe.directory "*"
       - run: .ci/run ${{ matrix.step }}
-        env:
-          # The checkout belongs to another user than the one in the container.
-          GIT_CONFIG_COUNT: 1
-          GIT_CONFIG_KEY_0: safe.directory
-          GIT_CONFIG_VALUE_0: "*"
