@@ -54,7 +54,7 @@ impl Listing {
 }
 
 /// The one name of each item.
-struct Names<'a> {
+struct ItemNames<'a> {
     of_items: BTreeMap<Definition<'a>, &'a str>,
     shown: BTreeSet<Definition<'a>>,
     by_path: BTreeMap<&'a str, Definition<'a>>,
@@ -62,8 +62,8 @@ struct Names<'a> {
     path: Regex,
 }
 
-impl<'a> Names<'a> {
-    fn new(paths: &'a Paths<'a>, release: &Facts) -> Names<'a> {
+impl<'a> ItemNames<'a> {
+    fn new(paths: &'a Paths<'a>, release: &Facts) -> ItemNames<'a> {
         let named = paths.all.iter().filter_map(|path| Some((path, path.definition?)));
         let mut named = Vec::from_iter(named);
         named.sort_by_cached_key(|(ItemPath { text, is_hidden, .. }, (owner, _))| {
@@ -76,7 +76,7 @@ impl<'a> Names<'a> {
             .iter()
             .filter(|it| !matches!(it.1, ItemKind::Module | ItemKind::Variant));
         let places = places.map(|(path, _, item)| (&**path, *item));
-        Names {
+        ItemNames {
             of_items: named.iter().map(|(path, item)| (*item, &*path.text)).collect(),
             shown: named.iter().filter(|(path, _)| !path.is_hidden).map(|it| it.1).collect(),
             by_path: places.chain(named.iter().map(|(path, item)| (&*path.text, *item))).collect(),
@@ -118,7 +118,7 @@ impl<'a> Names<'a> {
 
 /// The facts of a workspace, with the names that its items have in `release`.
 pub(crate) fn list(workspace: &Workspace, paths: &Paths<'_>, release: &Facts) -> Listing {
-    let (names, mut listing) = (Names::new(paths, release), Listing::default());
+    let (names, mut listing) = (ItemNames::new(paths, release), Listing::default());
     for ItemPath { text, definition, is_hidden } in &paths.all {
         let name = definition.map(|item| names.of_items[&item]).filter(|name| name != text);
         let name = name.map(|name| format!(" = {name}")).unwrap_or_default();
@@ -142,7 +142,7 @@ pub(crate) fn list(workspace: &Workspace, paths: &Paths<'_>, release: &Facts) ->
     listing
 }
 
-fn add_signatures(name: &str, library: &Library, names: &Names<'_>, listing: &mut Listing) {
+fn add_signatures(name: &str, library: &Library, names: &ItemNames<'_>, listing: &mut Listing) {
     let [private_fields, lifetime, representation] = [r"\((_, )*_\)$", r"'\w+", r"^#\[repr.*?\] "]
         .map(|pattern| Regex::new(pattern).expect("the pattern is valid"));
     // Whether each item is hidden. A parent comes before its members, and an ignored one is absent.

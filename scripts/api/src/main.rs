@@ -41,7 +41,7 @@ fn main() -> ExitCode {
         Ok(problems) => (u8::from(!problems.is_empty()), problems),
         Err(error) => (2, vec![error.to_string()]),
     };
-    problems.iter().for_each(|problem| eprintln!("error: {problem}"));
+    problems.iter().for_each(|problem| userio::errln!("error: {problem}"));
     ExitCode::from(code)
 }
 
@@ -60,7 +60,7 @@ fn check(updates: bool) -> Result<Vec<String>> {
         let broken = facts::broken(recorded, &current);
         let unknown = recorded.iter().filter(|fact| current.cannot_check(fact)).count();
         let (all, lost) = (recorded.len(), broken.len());
-        println!(
+        userio::outln!(
             "{release}: {all} facts, {lost} broken, {unknown} not checked (auto traits of hidden types)"
         );
         problems.extend(broken.iter().map(|it| format!("programs of {release} break: {it}")));

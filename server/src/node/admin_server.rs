@@ -79,9 +79,7 @@ impl Admin {
                 Ok(AdminRequest::SilentPeers) => {
                     reply(&env, &request, &AdminReply::SilentPeers(silent.list(&host, &registry)));
                 }
-                Ok(AdminRequest::Load) => {
-                    reply(&env, &request, &AdminReply::Load(load.report()));
-                }
+                Ok(AdminRequest::Load) => reply(&env, &request, &AdminReply::Load(load.report())),
                 Ok(AdminRequest::Scrub { id, rate }) => {
                     let storage = server.storage().clone();
                     let scrub = |report| async move { storage.scrub(rate, report).await }.boxed();
