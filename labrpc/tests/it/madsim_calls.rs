@@ -62,7 +62,8 @@ fn an_interval_of_madsim_keeps_its_period() {
             }
         })
     });
-    assert_eq!(took, Some(30));
+    // The first tick takes a millisecond, as any sleep of madsim does at least.
+    assert_eq!(took, Some(31));
 }
 
 #[test]
