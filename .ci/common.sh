@@ -52,7 +52,8 @@ from_conda() {
   command -v micromamba > /dev/null || fail "install micromamba, which provides $*"
   [ "$(cat "$tools/$name/packages" 2> /dev/null)" != "$*" ] || return 0
   rm -rf "${tools:?}/$name"
-  run micromamba create -y -q -p "$tools/$name" -c conda-forge "$@"
+  run micromamba create -y -q -p "$tools/$name" -c conda-forge "$@" ||
+    fail "micromamba cannot install $*; repeat the command without \`-q\` for the reason"
   echo "$*" > "$tools/$name/packages"
 }
 
