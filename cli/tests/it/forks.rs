@@ -1,7 +1,7 @@
 //! Forks of a run, and the explanations that they give.
 
 use labrpc::sim::Fork;
-use sim::explain::{ExplainOptions, MIN_FORKS, explain, run_with_shared_prefix};
+use sim::explain::{ExplainOptions, MIN_FORKS, explain};
 use sim::plan::Plan;
 use sim::runner::{Record, RunFork, RunReport, run_fork_here, run_plan};
 use sim::scenario::{Origin, Suite};
@@ -55,7 +55,13 @@ fn a_fork_that_shares_its_past_ends_as_one_that_repeats_it() {
             RunFork { fork, redraws_plan }
         });
         let repeated = forks.map(|it| Some(judge(&forked(&suite, &plan, it.fork, redraws_plan))));
-        let shared = run_with_shared_prefix(suite.system, Arc::new(plan), &forks, options, judge);
+        let shared = sim::explain::run_with_shared_prefix(
+            suite.system,
+            Arc::new(plan),
+            &forks,
+            options,
+            judge,
+        );
         assert_eq!(shared, repeated);
     }
 }
