@@ -237,7 +237,7 @@ impl ScriptWriter {
         self.script.commands.push(words.clone());
         // Row "`DBSIZE`": Redis removes a key that is set with a past time when it is next used.
         if template.starts_with("set K V O") {
-            self.script.push(&[b"EXISTS", &words[1][..]]);
+            self.script.push(&[b"EXISTS".as_slice(), &words[1]]);
         }
     }
 
