@@ -9,7 +9,6 @@ use std::{env, fs, io};
 
 /// This package, and all of ours that it depends on.
 const PACKAGES: [&str; 20] = [
-    "cli/userio",
     "course/labs",
     "course/solution",
     "course/std",
@@ -29,6 +28,7 @@ const PACKAGES: [&str; 20] = [
     "sim/runner",
     "sim/scenarios",
     "timeline",
+    "userio",
 ];
 
 /// The answers of the book are not among these.

@@ -1,9 +1,3 @@
-//! What every command needs at its edge: [`text`] files as editors save them, a [`path`] as people
-//! type it, and [`output`] whose reader may leave. This package knows no format and no command.
+//! The package `userio`, at its place in release 0.1.2.
 
-#![warn(missing_docs)]
-
-pub mod output;
-pub mod path;
-pub mod secret;
-pub mod text;
+pub use current::*;

@@ -1,0 +1,9 @@
+//! What every command needs at its edge: [`text`] files as editors save them, a [`path`] as people
+//! type it, and [`output`] whose reader may leave. This package knows no format and no command.
+
+#![warn(missing_docs)]
+
+pub mod output;
+pub mod path;
+pub mod secret;
+pub mod text;
