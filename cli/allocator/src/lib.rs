@@ -7,12 +7,10 @@
 
 #![allow(unsafe_code, reason = "a global allocator cannot be written without it")]
 
-use libmimalloc_sys::{mi_free, mi_malloc, mi_realloc, mi_zalloc};
 use mimalloc::MiMalloc;
 use std::alloc::{GlobalAlloc, Layout, System};
-use std::ffi::{CStr, c_char, c_int, c_long, c_void};
+use std::ffi::{CStr, c_char, c_int, c_long};
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// With the value `system`, this variable chooses the system's allocator.
 const CHOICE: &CStr = c"SHARDLAB_ALLOCATOR";
@@ -21,40 +19,8 @@ unsafe extern "C" {
     /// Unlike the functions of `std::env`, this one does not allocate.
     fn getenv(name: *const c_char) -> *const c_char;
 
-    /// A faster `mi_malloc`, for at most [`SMALL`] bytes.
-    fn mi_malloc_small(size: usize) -> *mut c_void;
-
     /// The environment overrides this value.
     fn mi_option_set_default(option: c_int, value: c_long);
-}
-
-/// `MI_SMALL_SIZE_MAX`, in bytes.
-const SMALL: usize = 128 * size_of::<usize>();
-
-#[inline(always)]
-fn allocate(size: usize) -> *mut u8 {
-    // SAFETY: each function gets a size that it accepts.
-    unsafe { if size <= SMALL { mi_malloc_small(size) } else { mi_malloc(size) }.cast() }
-}
-
-/// Moves a small block without asking mimalloc for its size.
-///
-/// # Safety
-/// `block` is a block of mimalloc with at least `old` bytes.
-#[inline(always)]
-unsafe fn resize(block: *mut u8, old: usize, new: usize) -> *mut u8 {
-    // SAFETY: the blocks are distinct, and both contain the copied bytes.
-    unsafe {
-        if new > SMALL {
-            return mi_realloc(block.cast(), new).cast();
-        }
-        let moved = allocate(new);
-        if !moved.is_null() {
-            moved.copy_from_nonoverlapping(block, old.min(new));
-            mi_free(block.cast());
-        }
-        moved
-    }
 }
 
 /// Passes all calls to the allocator that the environment chooses at the first one.
@@ -63,58 +29,39 @@ struct ChosenAllocator;
 #[global_allocator]
 static ALLOCATOR: ChosenAllocator = ChosenAllocator;
 
-/// mimalloc aligns every block to this many bytes, so its faster functions suffice.
-const NATURAL_ALIGNMENT: usize = size_of::<usize>();
-
-/// The largest alignment that takes the short way to mimalloc: 0 until mimalloc is chosen.
-static SHORT_WAY: AtomicUsize = AtomicUsize::new(0);
-
+#[inline]
 fn uses_system() -> bool {
     static USES_SYSTEM: OnceLock<bool> = OnceLock::new();
     *USES_SYSTEM.get_or_init(|| {
         // SAFETY: `getenv` returns null or a C string, and this program never changes its
         // environment.
-        let uses_system = unsafe {
+        unsafe {
             let value = getenv(CHOICE.as_ptr());
             !value.is_null() && CStr::from_ptr(value) == c"system"
-        };
-        SHORT_WAY.store(if uses_system { 0 } else { NATURAL_ALIGNMENT }, Ordering::Relaxed);
-        uses_system
+        }
     })
 }
 
-/// Defines a method of the allocator. The long way is a function of its own, so that the short way
-/// is one comparison and a jump.
 macro_rules! delegate {
-    ($method:ident($($name:ident: $type:ty),+) -> $result:ty, $layout:ident, $short_way:expr) => {
+    ($method:ident($($name:ident: $type:ty),+) -> $result:ty) => {
         #[inline]
         unsafe fn $method(&self, $($name: $type),+) -> $result {
-            #[inline(never)]
-            unsafe fn long_way($($name: $type),+) -> $result {
-                // SAFETY: the choice never changes, so each block returns to its allocator.
-                unsafe {
-                    match uses_system() {
-                        true => System.$method($($name),+),
-                        false => MiMalloc.$method($($name),+),
-                    }
+            // SAFETY: the choice never changes, so each block returns to its allocator.
+            unsafe {
+                match uses_system() {
+                    true => System.$method($($name),+),
+                    false => MiMalloc.$method($($name),+),
                 }
             }
-            let is_short = $layout.align() <= SHORT_WAY.load(Ordering::Relaxed);
-            // SAFETY: all functions of mimalloc accept each other's blocks.
-            unsafe { if is_short { $short_way } else { long_way($($name),+) } }
         }
     };
 }
 
 unsafe impl GlobalAlloc for ChosenAllocator {
-    delegate!(alloc(layout: Layout) -> *mut u8, layout, allocate(layout.size()));
-    delegate!(alloc_zeroed(layout: Layout) -> *mut u8, layout, mi_zalloc(layout.size()).cast());
-    delegate!(dealloc(block: *mut u8, layout: Layout) -> (), layout, mi_free(block.cast()));
-    delegate!(
-        realloc(block: *mut u8, layout: Layout, size: usize) -> *mut u8,
-        layout,
-        resize(block, layout.size(), size)
-    );
+    delegate!(alloc(layout: Layout) -> *mut u8);
+    delegate!(alloc_zeroed(layout: Layout) -> *mut u8);
+    delegate!(dealloc(block: *mut u8, layout: Layout) -> ());
+    delegate!(realloc(block: *mut u8, layout: Layout, size: usize) -> *mut u8);
 }
 
 /// Lets mimalloc keep freed memory for 30 s. A node frees its log at each snapshot, and would pay
