@@ -20,7 +20,6 @@
 mod compat;
 mod describe;
 mod edn;
-mod extended;
 pub mod file;
 mod parse;
 mod recorder;

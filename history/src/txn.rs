@@ -1,7 +1,8 @@
 //! Transactions in histories: results that reveal only a part of a key, and one line of text.
 
 use super::quoted;
-use kvapi::{KeyInfo, OpKind, OpResult, OpStatus, Precondition, Ttl, Txn, TxnOp, TxnReply};
+use kvapi::internal::Action;
+use kvapi::{KeyInfo, OpResult, OpStatus, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply};
 use std::fmt::Write;
 
 /// What a result says about the key before the operation.
@@ -75,31 +76,34 @@ pub fn txn_text(txn: &Txn) -> String {
 
 fn op_text(op: &TxnOp) -> String {
     let key = quoted(&op.key);
-    if let Some(extended) = op.extended() {
-        return super::extended::describe(&extended, &key);
-    }
-    let ttl_text = |ttl: &Ttl| match ttl {
+    let ttl_text = |ttl: Ttl| match ttl {
         Ttl::Keep => "keeping its ttl".into(),
         Ttl::Never => "without ttl".into(),
         Ttl::Millis(millis) => format!("with ttl {millis} ms"),
     };
-    let mut text = match &op.kind {
-        OpKind::Read => format!("{} {key}", if op.returns_value { "get" } else { "inspect" }),
-        OpKind::Set { value, flags, ttl } => {
-            let flags = if *flags == 0 { String::new() } else { format!(" flags {flags}") };
-            let ttl =
-                if *ttl == Ttl::Never { String::new() } else { format!(" {}", ttl_text(ttl)) };
+    let mut text = match op.action() {
+        Action::Read => format!("{} {key}", if op.returns_value { "get" } else { "inspect" }),
+        Action::Set { value, flags, ttl } => {
+            let flags = if flags == 0 { String::new() } else { format!(" flags {flags}") };
+            let ttl = if ttl == Ttl::Never { String::new() } else { format!(" {}", ttl_text(ttl)) };
             format!("set {key} {}{flags}{ttl}", quoted(value))
         }
-        OpKind::Append(value) => format!("append {key} {}", quoted(value)),
-        OpKind::Prepend(value) => format!("prepend {key} {}", quoted(value)),
-        OpKind::Delete => format!("delete {key}"),
-        OpKind::Touch(ttl) => format!("touch {key} {}", ttl_text(ttl)),
-        OpKind::Incr(by) => format!("incr {key} by {by}"),
-        OpKind::IncrUnsigned(by) => format!("incr unsigned {key} by {by}"),
-        OpKind::DecrUnsigned(by) => format!("decr unsigned {key} by {by}"),
+        Action::Append(value) => format!("append {key} {}", quoted(value)),
+        Action::Prepend(value) => format!("prepend {key} {}", quoted(value)),
+        Action::Delete => format!("delete {key}"),
+        Action::Touch(ttl) => format!("touch {key} {}", ttl_text(ttl)),
+        Action::Incr(by) => format!("incr {key} by {by}"),
+        Action::IncrUnsigned(by) => format!("incr unsigned {key} by {by}"),
+        Action::DecrUnsigned(by) => format!("decr unsigned {key} by {by}"),
+        Action::Require { test, next } => format!("skip {next} unless {key} {}", test_text(&test)),
+        Action::SetRange { offset, bytes } => {
+            format!("set {key} from byte {offset} to {}", quoted(bytes))
+        }
+        Action::AddDecimal(amount) => format!("add {} to {key}", quoted(amount)),
+        Action::CopyPrevious => format!("copy that key to {key}"),
+        Action::Clear { .. } => format!("clear the store of {key}"),
     };
-    let _ = match op.condition {
+    let _ = match op.precondition() {
         Precondition::Always => Ok(()),
         Precondition::Absent => write!(text, " if absent"),
         Precondition::Present => write!(text, " if present"),
@@ -107,6 +111,19 @@ fn op_text(op: &TxnOp) -> String {
         Precondition::ValueRevision(revision) => write!(text, " if value revision {revision}"),
     };
     text
+}
+
+fn test_text(test: &Requirement) -> String {
+    match test {
+        Requirement::Absent => "is absent".into(),
+        Requirement::Present => "is present".into(),
+        Requirement::Equal(value) => format!("is {}", quoted(value)),
+        Requirement::Unequal(value) => format!("is not {}", quoted(value)),
+        Requirement::TtlBelow(u64::MAX) => "has a ttl".into(),
+        Requirement::TtlAbove(u64::MAX) => "has no ttl".into(),
+        Requirement::TtlBelow(millis) => format!("lives less than {millis} ms"),
+        Requirement::TtlAbove(millis) => format!("lives more than {millis} ms"),
+    }
 }
 
 /// The reply to a transaction in one line: `count 2 (was version 1, revision 3, len 1); ok`.
@@ -154,6 +171,7 @@ fn result_text(result: &OpResult) -> String {
 mod tests {
     use super::*;
     use kvapi::KeyGuard;
+    use kvapi::OpKind;
 
     const INFO: KeyInfo =
         KeyInfo { len: 1, flags: 7, version: 2, revision: 4, value_revision: 3, ttl_millis: None };

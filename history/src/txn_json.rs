@@ -3,11 +3,13 @@
 
 use super::parse::{bytes, nullable, string};
 use super::write::text;
-use super::{ReportedKey, extended};
+use super::{ReportedKey, Value};
+use kvapi::internal::Action;
 use kvapi::{
-    KeyGuard, KeyInfo, OpKind, OpResult, OpStatus, Precondition, Ttl, Txn, TxnOp, TxnReply,
+    KeyGuard, KeyInfo, OpResult, OpStatus, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply,
 };
 use serde_json::{Map, Value as Json, json};
+use std::num::NonZeroU32;
 
 pub(super) type Fields = Map<String, Json>;
 
@@ -32,7 +34,14 @@ pub(super) fn write_guards(txn: &Txn) -> Json {
 }
 
 fn write_op(op: &TxnOp) -> Json {
-    let mut json = op.extended().map_or_else(|| write_kind(op), |op| extended::write(&op));
+    let mut json = write_action(op.action());
+    match op.precondition() {
+        Precondition::Always => {}
+        Precondition::Absent => json["if"] = json!("absent"),
+        Precondition::Present => json["if"] = json!("present"),
+        Precondition::Version(version) => json["if"] = json!({ "version": version }),
+        Precondition::ValueRevision(at) => json["if"] = json!({ "value_revision": at }),
+    }
     json["key"] = text(&op.key);
     if op.returns_value {
         json["get"] = json!(true);
@@ -40,34 +49,44 @@ fn write_op(op: &TxnOp) -> Json {
     json
 }
 
-/// The kind and the condition of an operation that is not extended.
-fn write_kind(op: &TxnOp) -> Json {
-    let write_ttl = |ttl: &Ttl| match ttl {
+fn write_action(action: Action<'_>) -> Json {
+    let write_ttl = |ttl: Ttl| match ttl {
         Ttl::Keep => json!("keep"),
         Ttl::Never => Json::Null,
         Ttl::Millis(millis) => json!(millis),
     };
-    let mut json = match &op.kind {
-        OpKind::Read => json!({"f": "read"}),
-        OpKind::Set { value, flags, ttl } => {
+    match action {
+        Action::Read => json!({"f": "read"}),
+        Action::Set { value, flags, ttl } => {
             json!({"f": "set", "value": text(value), "flags": flags, "ttl": write_ttl(ttl)})
         }
-        OpKind::Append(value) => json!({"f": "append", "value": text(value)}),
-        OpKind::Prepend(value) => json!({"f": "prepend", "value": text(value)}),
-        OpKind::Delete => json!({"f": "delete"}),
-        OpKind::Touch(ttl) => json!({"f": "touch", "ttl": write_ttl(ttl)}),
-        OpKind::Incr(by) => json!({"f": "incr", "value": by}),
-        OpKind::IncrUnsigned(by) => json!({"f": "incr-unsigned", "value": by}),
-        OpKind::DecrUnsigned(by) => json!({"f": "decr-unsigned", "value": by}),
-    };
-    match op.condition {
-        Precondition::Always => {}
-        Precondition::Absent => json["if"] = json!("absent"),
-        Precondition::Present => json["if"] = json!("present"),
-        Precondition::Version(version) => json["if"] = json!({ "version": version }),
-        Precondition::ValueRevision(at) => json["if"] = json!({ "value_revision": at }),
+        Action::Append(value) => json!({"f": "append", "value": text(value)}),
+        Action::Prepend(value) => json!({"f": "prepend", "value": text(value)}),
+        Action::Delete => json!({"f": "delete"}),
+        Action::Touch(ttl) => json!({"f": "touch", "ttl": write_ttl(ttl)}),
+        Action::Incr(by) => json!({"f": "incr", "value": by}),
+        Action::IncrUnsigned(by) => json!({"f": "incr-unsigned", "value": by}),
+        Action::DecrUnsigned(by) => json!({"f": "decr-unsigned", "value": by}),
+        Action::Require { test, next } => {
+            let (test, value) = match test {
+                Requirement::Absent => ("absent", Json::Null),
+                Requirement::Present => ("present", Json::Null),
+                Requirement::Equal(value) => ("equal", text(&value)),
+                Requirement::Unequal(value) => ("unequal", text(&value)),
+                Requirement::TtlBelow(millis) => ("ttl-below", json!(millis)),
+                Requirement::TtlAbove(millis) => ("ttl-above", json!(millis)),
+            };
+            json!({"f": "require", "test": test, "value": value, "next": next})
+        }
+        Action::SetRange { offset, bytes } => {
+            json!({"f": "set-range", "offset": offset, "value": text(bytes)})
+        }
+        Action::AddDecimal(amount) => json!({"f": "add-decimal", "value": text(amount)}),
+        Action::CopyPrevious => json!({"f": "copy-previous"}),
+        Action::Clear { shards, listed } => {
+            json!({"f": "clear", "shards": shards, "listed": listed})
+        }
     }
-    json
 }
 
 /// The `value` of a completion.
@@ -135,36 +154,59 @@ fn read_each<T>(
 }
 
 fn read_op(op: &Fields) -> Result<TxnOp, String> {
-    let key = op.get("key").and_then(nullable).ok_or("`key` is missing");
-    let read = match extended::read(op)? {
-        Some(extended) => extended.on(key?),
-        None => {
-            let (kind, condition) = read_kind(op)?;
-            TxnOp::new(key?, kind).only_if(condition)
-        }
-    };
+    let value = op.get("value").and_then(nullable);
+    let action = read_action(op, value.as_ref())?;
+    let is_extended = action.is_extended();
+    if is_extended && op.get("if").is_some_and(|condition| !condition.is_null()) {
+        return Err(format!("`{}` takes no `if`; put a `require` before it", string(op, "f")?));
+    }
+    let condition = read_condition(op)?;
+    let read = action.on(op.get("key").and_then(nullable).ok_or("`key` is missing")?);
+    let read = if is_extended { read } else { read.only_if(condition).literal() };
     let returns_value = op.get("get").map_or(Some(false), Json::as_bool);
     Ok(TxnOp { returns_value: returns_value.ok_or("`get` must be true or false")?, ..read })
 }
 
-fn read_kind(op: &Fields) -> Result<(OpKind, Precondition), String> {
-    let value = || op.get("value").and_then(nullable).ok_or("`value` is missing");
+fn read_action<'a>(op: &Fields, value: Option<&'a Value>) -> Result<Action<'a>, String> {
+    let value = || value.ok_or("`value` is missing");
     let ttl = || match op.get("ttl").and_then(Json::as_str) {
         Some("keep") => Ok(Ttl::Keep),
         _ => integer(op, "ttl").map(|millis| millis.map_or(Ttl::Never, Ttl::Millis)),
     };
-    let kind = match string(op, "f")? {
-        "read" => OpKind::Read,
+    Ok(match string(op, "f")? {
+        "read" => Action::Read,
         "set" => {
-            OpKind::Set { value: value()?, flags: integer(op, "flags")?.unwrap_or(0), ttl: ttl()? }
+            Action::Set { value: value()?, flags: integer(op, "flags")?.unwrap_or(0), ttl: ttl()? }
         }
-        "append" => OpKind::Append(value()?),
-        "prepend" => OpKind::Prepend(value()?),
-        "delete" => OpKind::Delete,
-        "touch" => OpKind::Touch(ttl()?),
-        "incr" => OpKind::Incr(required(op, "value")?),
-        "incr-unsigned" => OpKind::IncrUnsigned(required(op, "value")?),
-        "decr-unsigned" => OpKind::DecrUnsigned(required(op, "value")?),
+        "append" => Action::Append(value()?),
+        "prepend" => Action::Prepend(value()?),
+        "delete" => Action::Delete,
+        "touch" => Action::Touch(ttl()?),
+        "incr" => Action::Incr(required(op, "value")?),
+        "incr-unsigned" => Action::IncrUnsigned(required(op, "value")?),
+        "decr-unsigned" => Action::DecrUnsigned(required(op, "value")?),
+        "require" => {
+            let test = match string(op, "test")? {
+                "absent" => Requirement::Absent,
+                "present" => Requirement::Present,
+                "equal" => Requirement::Equal(value()?.clone()),
+                "unequal" => Requirement::Unequal(value()?.clone()),
+                "ttl-below" => Requirement::TtlBelow(required(op, "value")?),
+                "ttl-above" => Requirement::TtlAbove(required(op, "value")?),
+                _ => {
+                    let tests = "absent, present, equal, unequal, ttl-below or ttl-above";
+                    return Err(format!("`test` must be {tests}"));
+                }
+            };
+            Action::Require { test, next: required(op, "next")? }
+        }
+        "set-range" => Action::SetRange { offset: required(op, "offset")?, bytes: value()? },
+        "add-decimal" => Action::AddDecimal(value()?),
+        "copy-previous" => Action::CopyPrevious,
+        "clear" => {
+            let shards = required::<NonZeroU32>(op, "shards")?.get();
+            Action::Clear { shards, listed: required(op, "listed")? }
+        }
         other => {
             return Err(format!(
                 "`f` is `{other}`; it must be read, set, append, prepend, delete, touch, incr, \
@@ -172,8 +214,11 @@ fn read_kind(op: &Fields) -> Result<(OpKind, Precondition), String> {
                  clear"
             ));
         }
-    };
-    let condition = match op.get("if").unwrap_or(&Json::Null) {
+    })
+}
+
+fn read_condition(op: &Fields) -> Result<Precondition, String> {
+    Ok(match op.get("if").unwrap_or(&Json::Null) {
         Json::Null => Precondition::Always,
         name if name == "absent" => Precondition::Absent,
         name if name == "present" => Precondition::Present,
@@ -182,8 +227,7 @@ fn read_kind(op: &Fields) -> Result<(OpKind, Precondition), String> {
         }
         Json::Object(test) => Precondition::ValueRevision(required(test, "value_revision")?),
         _ => return Err("`if` must be absent, present, a version or a value revision".into()),
-    };
-    Ok((kind, condition))
+    })
 }
 
 /// Reads the `value` of a completion.
@@ -246,7 +290,19 @@ pub(super) fn required<T: std::str::FromStr>(fields: &Fields, name: &str) -> Res
 mod tests {
     use super::*;
     use crate::{At, Call, History, ObjectModel, Outcome, Reply};
-    use kvapi::{ExtendedOp, Requirement};
+    use kvapi::OpKind;
+
+    #[test]
+    fn a_prepend_stays_a_prepend_whatever_version_it_expects() {
+        for tag in 0..16 {
+            let version = 0xff6f_7000_0000_0001_u64 + (tag << 32);
+            let op = json!({"f": "prepend", "key": "k", "value": "12345678",
+                "if": {"version": version}});
+            let read = read_op(op.as_object().unwrap()).unwrap();
+            assert_eq!(read.action(), Action::Prepend(&"12345678".into()));
+            assert!(matches!(read.precondition(), Precondition::Version(it) if it >= version));
+        }
+    }
 
     #[test]
     fn transactions_survive_writing_and_parsing() {
@@ -268,10 +324,10 @@ mod tests {
             Requirement::Unequal("".into()).of("b", 1),
             Requirement::EXPIRES.of("b", 1),
             Requirement::TtlAbove(5).of("b", 1),
-            ExtendedOp::SetRange { offset: 2, bytes: "x".into() }.on("b"),
-            ExtendedOp::AddDecimal("1.50".into()).on("b").returning_value(),
-            ExtendedOp::CopyPrevious.on("a"),
-            ExtendedOp::Clear { shards: 2, listed: 3 }.on("a"),
+            Action::SetRange { offset: 2, bytes: &"x".into() }.on("b"),
+            Action::AddDecimal(&"1.50".into()).on("b").returning_value(),
+            Action::CopyPrevious.on("a"),
+            Action::Clear { shards: 2, listed: 3 }.on("a"),
         ];
         let ttl_millis = Some(6);
         let info =

@@ -9,19 +9,28 @@
 //! * its *revision* increases by 1 with every change of a key ([`KeyChange`]);
 //! * its *clock* advances only with a [`ClockTick`] in the log.
 
+mod action;
 mod changes;
+mod compat;
 mod decimal;
 mod expiry;
-mod extended;
 mod slots;
 mod txn;
 
+/// For the packages of shardlab. These items may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::action::Action;
+}
+
+#[doc(hidden)]
+pub use action::{Requirement, StoreClear};
 pub use changes::{ChangeKind, ChangePage, KeyChange};
+#[doc(hidden)]
+pub use compat::extended::ExtendedOp;
 #[doc(hidden)]
 pub use decimal::decimal_sum;
 pub use expiry::{ClockTick, MAX_TICK, MAX_TTL_MILLIS, MIN_TICK, TICK_INTERVAL, Ttl};
-#[doc(hidden)]
-pub use extended::{ExtendedOp, Requirement, StoreClear};
 pub use slots::{SLOTS, hash_tag, shard_of_slot, slot_of, slots_of_shard};
 pub use txn::{
     KeyGuard, KeyInfo, MAX_BATCH_BYTES, MAX_BATCH_OPS, OpKind, OpResult, OpStatus, Precondition,

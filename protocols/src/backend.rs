@@ -21,7 +21,7 @@ pub trait Backend: Sync {
     /// different shards may take effect in any order.
     fn submit(&self, txn: Txn) -> TxnFuture;
 
-    /// Checks that transactions may contain a [`kvapi::ExtendedOp`]. After it has succeeded once,
+    /// Checks that transactions may contain extended operations. After it has succeeded once,
     /// it always does.
     ///
     /// # Errors

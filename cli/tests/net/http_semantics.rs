@@ -142,6 +142,10 @@ fn an_entity_tag_works_wherever_a_version_is_expected() {
             let append = TxnOp::new("k", OpKind::Append("+".into()));
             client.transact(append.only_if(Precondition::Version(tag)).into()).await.unwrap();
         }
+        // Logs contain `SETRANGE` in this form, but for a client it is a version like any other.
+        let prepend = TxnOp::new("k", OpKind::Prepend("-".into()));
+        let unreached = Precondition::Version(0xff6f_7006_0000_0000);
+        client.transact(prepend.only_if(unreached).into()).await.unwrap();
     });
     assert_eq!(cluster.curl(1, KEY, &[]), (200, "one+".into()));
 }

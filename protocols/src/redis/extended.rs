@@ -1,5 +1,5 @@
-//! The commands that need an [`ExtendedOp`]. A store may lack these operations, for example while
-//! its cluster is upgraded.
+//! The commands that need an extended [`Action`]. A store may lack these operations, for example
+//! while its cluster is upgraded.
 
 use super::multi::check_limits;
 use super::reply::ErrorLine;
@@ -9,9 +9,9 @@ use super::strings::{ReplyForm, Translated, Translation, one, op, set_op};
 use super::table::{CommandHandler, CommandSpec};
 use crate::Backend;
 use bytes::Bytes;
+use kvapi::internal::Action;
 use kvapi::{
-    ExtendedOp, MAX_VALUE, OpKind, Requirement, Ttl, Txn, TxnOp, shard_of_slot, slot_of,
-    slots_of_shard,
+    MAX_VALUE, OpKind, Requirement, Ttl, Txn, TxnOp, shard_of_slot, slot_of, slots_of_shard,
 };
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ pub fn check_support(
     }
     let Ok(Translation { ops, .. }) = translate(words, backend) else { return Ok(()) };
     let txn = Txn { guards: Vec::new(), ops };
-    if let Some(ExtendedOp::SetRange { offset, bytes }) = txn.ops[0].extended()
+    if let Action::SetRange { offset, bytes } = txn.ops[0].action()
         && offset as usize + bytes.len() > MAX_VALUE
     {
         return Err(ErrorLine::too_large("value", MAX_VALUE, "bytes"));
@@ -114,14 +114,14 @@ pub fn setrange(words: &[&[u8]], _: &dyn Backend) -> Translated {
     } else if end > MAX_REDIS_VALUE {
         Err("ERR string exceeds maximum allowed size (proto-max-bulk-len)".into())
     } else {
-        let write = ExtendedOp::SetRange { offset: offset as u32, bytes };
+        let write = Action::SetRange { offset: offset as u32, bytes: &bytes };
         one(write.on(words[1].to_vec()), ReplyForm::LengthAtLeast(end))
     }
 }
 
 pub fn incrbyfloat(words: &[&[u8]], _: &dyn Backend) -> Translated {
     let amount = Bytes::copy_from_slice(words[2]);
-    let add = ExtendedOp::AddDecimal(amount.clone()).on(words[1].to_vec());
+    let add = Action::AddDecimal(&amount).on(words[1].to_vec());
     one(add.returning_value(), ReplyForm::Sum(amount))
 }
 
@@ -135,7 +135,7 @@ pub fn msetnx(words: &[&[u8]], _: &dyn Backend) -> Translated {
 
 /// These operations change nothing if `from` is absent.
 fn move_key(from: &[u8], to: &[u8]) -> [TxnOp; 3] {
-    [op(from, OpKind::Read), ExtendedOp::CopyPrevious.on(to.to_vec()), op(from, OpKind::Delete)]
+    [op(from, OpKind::Read), Action::CopyPrevious.on(to.to_vec()), op(from, OpKind::Delete)]
 }
 
 pub fn rename(words: &[&[u8]], _: &dyn Backend) -> Translated {
@@ -167,7 +167,7 @@ pub fn flush(words: &[&[u8]], call: &LocalCall<'_, '_>) -> Result<Vec<TxnOp>, Er
     if call.node.options.redirects {
         keys.retain(|shard, _| call.backend.redirection(*shard).is_none());
     }
-    let clear = |key| ExtendedOp::Clear { shards, listed: LISTED_DELETIONS }.on(key);
+    let clear = |key| Action::Clear { shards, listed: LISTED_DELETIONS }.on(key);
     Ok(keys.into_values().map(clear).collect())
 }
 

@@ -23,6 +23,7 @@ impl Client {
     /// [`ClientError::ReadTimeout`] if the transaction is read-only.
     pub async fn transact(&self, mut txn: Txn) -> Result<TxnReply, ClientError> {
         self.resolve_entity_tags(&mut txn).await?;
+        txn.ops = txn.ops.into_iter().map(TxnOp::literal).collect();
         let purpose = if txn.is_read_only() { Purpose::Read } else { Purpose::Write };
         let (_, mut replies) = self.transact_with(&mut self.take_clerk(purpose), vec![txn]).await?;
         replies.pop().ok_or(Failure::Unknown.into())

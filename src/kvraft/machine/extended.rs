@@ -1,4 +1,4 @@
-//! How the store executes the operations that [`ExtendedOp`] specifies.
+//! How the store executes the extended operations of [`kvapi::internal::Action`].
 
 use super::expiry::Deadlines;
 use super::{Kv, Totals};
@@ -6,36 +6,19 @@ use crate::engine::table::{AnyTable, Table};
 use crate::kvraft::change_log::KindRef;
 use crate::rsm::bugs::bug;
 use bytes::Bytes;
-use kvapi::{ExtendedOp, MAX_VALUE, OpStatus, Requirement, Ttl, Txn, decimal_sum};
+use kvapi::{MAX_VALUE, OpStatus, Requirement, Ttl, decimal_sum};
 use std::ops::Bound;
 
 impl Kv {
-    /// Executes `op`, which is the `nth` operation of its transaction.
-    pub(super) fn execute_extended(
-        &mut self,
-        op: &ExtendedOp,
-        txn: &Txn,
-        nth: usize,
-    ) -> Result<(), OpStatus> {
-        let key = &txn.ops[nth].key;
-        let executed = match op {
-            ExtendedOp::SetRange { offset, bytes } => {
-                return self.rewrite(key, |old| overwritten(old, *offset as usize, bytes));
-            }
-            ExtendedOp::AddDecimal(amount) => {
-                let sum = |old: Option<&[u8]>| decimal_sum(old.unwrap_or(b"0"), amount);
-                return self.rewrite(key, |old| sum(old).map(Bytes::from));
-            }
-            ExtendedOp::Require { test, .. } => self.meets(key, test).then_some(()),
-            ExtendedOp::CopyPrevious => {
-                txn.ops[..nth].last().and_then(|previous| self.copy(&previous.key, key))
-            }
-            ExtendedOp::Clear { .. } => txn.as_clear().map(|clear| self.clear(clear.listed)),
-        };
-        executed.ok_or(OpStatus::ConditionFailed)
+    pub(super) fn set_range(&mut self, key: &Bytes, offset: u32, bytes: &[u8]) -> OpStatus {
+        self.rewrite(key, |old| overwritten(old, offset as usize, bytes))
     }
 
-    fn meets(&self, key: &Bytes, test: &Requirement) -> bool {
+    pub(super) fn add_decimal(&mut self, key: &Bytes, amount: &[u8]) -> OpStatus {
+        self.rewrite(key, |old| decimal_sum(old.unwrap_or(b"0"), amount).map(Bytes::from))
+    }
+
+    pub(super) fn meets(&self, key: &Bytes, test: &Requirement) -> bool {
         let Some(slot) = self.slot(key) else {
             return matches!(test, Requirement::Absent | Requirement::Unequal(_));
         };
@@ -55,15 +38,18 @@ impl Kv {
         &mut self,
         key: &Bytes,
         new: impl FnOnce(Option<&[u8]>) -> Result<Bytes, OpStatus>,
-    ) -> Result<(), OpStatus> {
+    ) -> OpStatus {
         let slot = self.slot(key);
-        let value = new(slot.as_ref().map(|slot| slot.value()))?;
+        let value = match new(slot.as_ref().map(|slot| slot.value())) {
+            Ok(value) => value,
+            Err(status) => return status,
+        };
         let flags = slot.map_or(0, |slot| slot.flags);
         self.set(key, &value, flags, Ttl::Keep);
-        Ok(())
+        OpStatus::Done
     }
 
-    fn copy(&mut self, from: &Bytes, to: &Bytes) -> Option<()> {
+    pub(super) fn copy(&mut self, from: &Bytes, to: &Bytes) -> Option<()> {
         let source = self.slot(from)?;
         let (value, flags) = (Bytes::copy_from_slice(source.value()), source.flags);
         let deadline = if bug!(self.tuning, commands::RENAME_KEEPS_TARGET_TTL) {
@@ -78,7 +64,7 @@ impl Kv {
         Some(())
     }
 
-    fn clear(&mut self, listed: u64) {
+    pub(super) fn clear(&mut self, listed: u64) {
         if self.totals.keys <= listed {
             let keys: Vec<Bytes> = self.map.range(Bound::Unbounded).map(|(key, _)| key).collect();
             return keys.iter().for_each(|key| _ = self.remove(key, KindRef::Delete));

@@ -7,9 +7,10 @@ use crate::kvraft::change_log::KindRef;
 use crate::kvraft::operation::check_batch;
 use crate::rsm::bugs::bug;
 use bytes::Bytes;
+use kvapi::internal::Action;
 use kvapi::{
-    ExtendedOp, KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpKind, OpResult, OpStatus, Precondition, Ttl,
-    Txn, TxnOp, TxnReply,
+    KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpKind, OpResult, OpStatus, Precondition, Ttl, Txn, TxnOp,
+    TxnReply,
 };
 
 impl Kv {
@@ -23,7 +24,7 @@ impl Kv {
         run_batch(batch, |txn| {
             if !self.guards_hold(txn) {
                 if bug!(self, ExecHalfApplied) {
-                    _ = txn.ops.first().map(|op| self.execute(op));
+                    _ = txn.ops.first().map(|op| self.execute(op, &[], txn));
                 }
                 return TxnReply::Aborted;
             }
@@ -33,14 +34,13 @@ impl Kv {
                 let mut result = self.examine(op);
                 if nth < resume {
                     result.status = OpStatus::ConditionFailed;
-                } else if let Some(extended) = op.extended() {
-                    let failure = self.execute_extended(&extended, txn, nth).err();
-                    result.status = failure.unwrap_or(OpStatus::Done);
-                    if let (Some(_), ExtendedOp::Require { next, .. }) = (failure, extended) {
+                } else if result.status == OpStatus::Done {
+                    result.status = self.execute(op, &txn.ops[..nth], txn);
+                    if let Action::Require { next, .. } = op.action()
+                        && result.status != OpStatus::Done
+                    {
                         resume = (nth + 1).saturating_add(next as usize);
                     }
-                } else if result.status == OpStatus::Done {
-                    result.status = self.execute(op);
                 }
                 result
             })
@@ -71,7 +71,7 @@ impl Kv {
     fn examine(&self, op: &TxnOp) -> OpResult {
         let slot = self.slot(&op.key);
         let slot = slot.as_deref();
-        let holds = match op.condition {
+        let holds = match op.precondition() {
             Precondition::Always => true,
             Precondition::Absent => slot.is_none(),
             Precondition::Present => slot.is_some(),
@@ -94,32 +94,42 @@ impl Kv {
         }
     }
 
-    /// Executes an operation whose condition holds.
-    fn execute(&mut self, TxnOp { key, kind, .. }: &TxnOp) -> OpStatus {
-        match kind {
-            OpKind::Read => {}
-            OpKind::Delete
-            | OpKind::Set { ttl: Ttl::Millis(0), .. }
-            | OpKind::Touch(Ttl::Millis(0)) => _ = self.remove(key, KindRef::Delete),
-            OpKind::Set { value, flags, ttl } => _ = self.set(key, value, *flags, *ttl),
-            OpKind::Append(more) | OpKind::Prepend(more)
+    /// Executes an operation whose condition holds. It follows the `earlier` operations of `txn`.
+    fn execute(&mut self, op: &TxnOp, earlier: &[TxnOp], txn: &Txn) -> OpStatus {
+        let key = &op.key;
+        let done_if = |holds| if holds { OpStatus::Done } else { OpStatus::ConditionFailed };
+        match op.action() {
+            Action::Read => {}
+            Action::Delete
+            | Action::Set { ttl: Ttl::Millis(0), .. }
+            | Action::Touch(Ttl::Millis(0)) => _ = self.remove(key, KindRef::Delete),
+            Action::Set { value, flags, ttl } => _ = self.set(key, value, flags, ttl),
+            Action::Append(more) | Action::Prepend(more)
                 if self.size_after_adding(key, more) > MAX_VALUE =>
             {
                 return OpStatus::ValueTooLarge;
             }
-            OpKind::Append(more) => _ = self.append(key, more),
-            OpKind::Prepend(more) => self.prepend(key, more),
-            OpKind::Touch(ttl) => self.touch(key, *ttl),
-            OpKind::Incr(by) => {
-                let add = |number: i64| number.checked_add(*by).map(i128::from);
+            Action::Append(more) => _ = self.append(key, more),
+            Action::Prepend(more) => self.prepend(key, more),
+            Action::Touch(ttl) => self.touch(key, ttl),
+            Action::Incr(by) => {
+                let add = |number: i64| number.checked_add(by).map(i128::from);
                 return self.count(key, parse_signed, add);
             }
-            OpKind::IncrUnsigned(by) => {
-                return self.count(key, parse_unsigned, |n| Some(n.wrapping_add(*by).into()));
+            Action::IncrUnsigned(by) => {
+                return self.count(key, parse_unsigned, |n| Some(n.wrapping_add(by).into()));
             }
-            OpKind::DecrUnsigned(by) => {
-                return self.count(key, parse_unsigned, |n| Some(n.saturating_sub(*by).into()));
+            Action::DecrUnsigned(by) => {
+                return self.count(key, parse_unsigned, |n| Some(n.saturating_sub(by).into()));
             }
+            Action::Require { test, .. } => return done_if(self.meets(key, &test)),
+            Action::SetRange { offset, bytes } => return self.set_range(key, offset, bytes),
+            Action::AddDecimal(amount) => return self.add_decimal(key, amount),
+            Action::CopyPrevious => {
+                return done_if(earlier.last().and_then(|it| self.copy(&it.key, key)).is_some());
+            }
+            Action::Clear { listed, .. } if txn.as_clear().is_some() => self.clear(listed),
+            Action::Clear { .. } => return OpStatus::ConditionFailed,
         }
         OpStatus::Done
     }

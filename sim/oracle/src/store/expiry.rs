@@ -12,7 +12,8 @@ use super::reference_map::{StorePoint, TimeToLive};
 use super::reference_store::{Store, StoreId};
 use crate::ghost::CheckResult;
 use history::{Call, Key, quoted};
-use kvapi::{MAX_TICK, OpKind, Ttl, TxnOp};
+use kvapi::internal::Action;
+use kvapi::{MAX_TICK, Ttl, TxnOp};
 use labrpc::Time;
 use labrpc::sim::TRUE_RATE;
 use sim_model::checks::{CheckInfo, Needs, When};
@@ -111,8 +112,8 @@ impl ExpiryBounds {
     pub fn invoked(&mut self, now: Time, client: u32, call: &Call) {
         let sets_ttl = |op: &TxnOp| {
             matches!(
-                op.kind,
-                OpKind::Set { ttl: Ttl::Millis(_), .. } | OpKind::Touch(Ttl::Millis(_))
+                op.action(),
+                Action::Set { ttl: Ttl::Millis(_), .. } | Action::Touch(Ttl::Millis(_))
             )
         };
         if matches!(call, Call::Txn(txn) if txn.ops.iter().any(sets_ttl)) {
@@ -202,7 +203,7 @@ mod tests {
 
     /// At 500 ms, a client gives a key a second to live. The key expires at `millis`.
     fn expire_at(millis: u64, faults: impl Fn(&mut ExpiryBounds)) -> CheckResult {
-        let set = OpKind::Set { value: "v".into(), flags: 0, ttl: Ttl::Millis(1_000) };
+        let set = kvapi::OpKind::Set { value: "v".into(), flags: 0, ttl: Ttl::Millis(1_000) };
         let (call, at) = (Call::Txn(TxnOp::new("k", set).into()), StorePoint::default());
         let (mut bounds, mut reference) = (ExpiryBounds::default(), ReferenceMap::default());
         bounds.invoked(ms(500), 1, &call);

@@ -11,9 +11,10 @@ use super::reference_changes::ReferenceChanges;
 use super::reference_operations::{KeyEffect, OpContext, evaluate};
 use bytes::Bytes;
 use history::{Call, Expect, Key, Reply, Value};
+use kvapi::internal::Action;
 use kvapi::{
-    ChangeKind, ClockTick, ExtendedOp, KeyChange, KeyInfo, MAX_TTL_MILLIS, MAX_VALUE, OpStatus,
-    Ttl, Txn, TxnReply,
+    ChangeKind, ClockTick, KeyChange, KeyInfo, MAX_TTL_MILLIS, MAX_VALUE, OpStatus, Ttl, Txn,
+    TxnReply,
 };
 use labrpc::Index;
 use std::collections::BTreeMap;
@@ -147,8 +148,8 @@ impl ReferenceMap {
             let (result, effect) = evaluate(op, self.describe(&op.key, at), context);
             context.returned += result.value.as_ref().map_or(0, Bytes::len);
             context.previous = Some(&op.key);
-            skipped = match (skipped, result.status, op.extended()) {
-                (0, OpStatus::ConditionFailed, Some(ExtendedOp::Require { next, .. })) => next,
+            skipped = match (skipped, result.status, op.action()) {
+                (0, OpStatus::ConditionFailed, Action::Require { next, .. }) => next,
                 _ => u32::saturating_sub(skipped, 1),
             };
             if let Some(effect) = effect {

@@ -4,9 +4,10 @@
 //! shows against the other.
 
 use bytes::Bytes;
+use kvapi::internal::Action;
 use kvapi::{
-    ExtendedOp, KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpKind, OpResult, OpStatus, Precondition,
-    Requirement, Ttl, TxnOp, decimal_sum,
+    KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpResult, OpStatus, Precondition, Requirement, Ttl, TxnOp,
+    decimal_sum,
 };
 
 /// A change of one key.
@@ -52,14 +53,10 @@ pub fn evaluate(
     if value.is_some() && context.returned >= MAX_BATCH_BYTES {
         return (OpResult { status: OpStatus::ReplyTooLarge, before, value: None }, None);
     }
-    let (status, effect) = match op.extended() {
-        _ if context.is_skipped => (OpStatus::ConditionFailed, None),
-        Some(extended) => match perform_extended(extended, found, context) {
-            Ok(effect) => (OpStatus::Done, effect),
-            Err(status) => (status, None),
-        },
-        None if holds(op.condition, before) => perform(&op.kind, found),
-        None => (OpStatus::ConditionFailed, None),
+    let (status, effect) = if context.is_skipped || !holds(op.precondition(), before) {
+        (OpStatus::ConditionFailed, None)
+    } else {
+        perform(op.action(), found, context).unwrap_or_else(|failure| (failure, None))
     };
     (OpResult { status, before, value: value.map(Bytes::copy_from_slice) }, effect)
 }
@@ -76,79 +73,76 @@ fn holds(condition: Precondition, key: Option<KeyInfo>) -> bool {
     }
 }
 
-fn perform(kind: &OpKind, found: Option<(KeyInfo, &[u8])>) -> (OpStatus, Option<KeyEffect>) {
-    let old = found.map(|(_, value)| value);
-    let has_ttl = found.is_some_and(|(info, _)| info.ttl_millis.is_some());
-    let effect = match kind {
-        OpKind::Read | OpKind::Touch(Ttl::Keep) => None,
-        OpKind::Delete
-        | OpKind::Set { ttl: Ttl::Millis(0), .. }
-        | OpKind::Touch(Ttl::Millis(0)) => found.map(|_| KeyEffect::Delete),
-        OpKind::Touch(Ttl::Never) if !has_ttl => None,
-        OpKind::Touch(ttl) => found.map(|_| KeyEffect::Touch(*ttl)),
-        OpKind::Set { value, flags, ttl } => {
-            Some(KeyEffect::Put { value: value.clone(), flags: Some(*flags), ttl: *ttl })
-        }
-        OpKind::Append(more) | OpKind::Prepend(more)
-            if old.map_or(0, <[u8]>::len) + more.len() > MAX_VALUE =>
-        {
-            return (OpStatus::ValueTooLarge, None);
-        }
-        OpKind::Append(more) => Some(KeyEffect::Append(more.clone())),
-        OpKind::Prepend(more) => Some(KeyEffect::Prepend(more.clone())),
-        OpKind::Incr(by) => {
-            let sum = |old: i64| old.checked_add(*by).ok_or(OpStatus::Overflow);
-            return count(signed(old).and_then(sum));
-        }
-        OpKind::IncrUnsigned(by) => return count(unsigned(old).map(|old| old.wrapping_add(*by))),
-        OpKind::DecrUnsigned(by) => return count(unsigned(old).map(|old| old.saturating_sub(*by))),
-    };
-    (OpStatus::Done, effect)
-}
+/// The status of an operation that has succeeded and its effect, or the status of a failure.
+type Performed = Result<(OpStatus, Option<KeyEffect>), OpStatus>;
 
-fn perform_extended(
-    op: ExtendedOp,
+fn perform(
+    action: Action<'_>,
     found: Option<(KeyInfo, &[u8])>,
     context: OpContext<'_>,
-) -> Result<Option<KeyEffect>, OpStatus> {
-    let (ttl, old) = found.map(|(info, value)| (info.ttl_millis, value)).unzip();
-    let put = |value| Ok(Some(KeyEffect::Put { value, flags: None, ttl: Ttl::Keep }));
+) -> Performed {
+    let old = found.map(|(_, value)| value);
+    let has_ttl = found.is_some_and(|(info, _)| info.ttl_millis.is_some());
     let demand = |holds: bool| holds.then_some(None).ok_or(OpStatus::ConditionFailed);
-    match op {
-        ExtendedOp::Require { test, .. } => demand(match test {
-            Requirement::Absent => old.is_none(),
-            Requirement::Present => old.is_some(),
-            Requirement::Equal(value) => old == Some(&value[..]),
-            Requirement::Unequal(value) => old != Some(&value[..]),
-            Requirement::TtlBelow(millis) => matches!(ttl, Some(Some(left)) if left < millis),
-            Requirement::TtlAbove(millis) => ttl == Some(None) || ttl > Some(Some(millis)),
-        }),
-        ExtendedOp::SetRange { offset, bytes } if offset as usize + bytes.len() > MAX_VALUE => {
-            Err(OpStatus::ValueTooLarge)
+    let effect = match action {
+        Action::Read | Action::Touch(Ttl::Keep) => None,
+        Action::Delete
+        | Action::Set { ttl: Ttl::Millis(0), .. }
+        | Action::Touch(Ttl::Millis(0)) => found.map(|_| KeyEffect::Delete),
+        Action::Touch(Ttl::Never) if !has_ttl => None,
+        Action::Touch(ttl) => found.map(|_| KeyEffect::Touch(ttl)),
+        Action::Set { value, flags, ttl } => {
+            Some(KeyEffect::Put { value: value.clone(), flags: Some(flags), ttl })
         }
-        ExtendedOp::SetRange { offset, bytes } => {
+        Action::Append(more) | Action::Prepend(more)
+            if old.map_or(0, <[u8]>::len) + more.len() > MAX_VALUE =>
+        {
+            return Err(OpStatus::ValueTooLarge);
+        }
+        Action::Append(more) => Some(KeyEffect::Append(more.clone())),
+        Action::Prepend(more) => Some(KeyEffect::Prepend(more.clone())),
+        Action::Incr(by) => return count(signed(old)?.checked_add(by).ok_or(OpStatus::Overflow)?),
+        Action::IncrUnsigned(by) => return count(unsigned(old)?.wrapping_add(by)),
+        Action::DecrUnsigned(by) => return count(unsigned(old)?.saturating_sub(by)),
+        Action::Require { test, .. } => demand(meets(&test, found))?,
+        Action::SetRange { offset, bytes } if offset as usize + bytes.len() > MAX_VALUE => {
+            return Err(OpStatus::ValueTooLarge);
+        }
+        Action::SetRange { offset, bytes } => {
             let old = old.unwrap_or_default().iter().copied();
             let start = old.clone().chain(std::iter::repeat(0)).take(offset as usize);
             let end = old.skip(offset as usize + bytes.len());
-            put(start.chain(bytes).chain(end).collect())
+            rewrite(start.chain(bytes.iter().copied()).chain(end).collect())
         }
-        ExtendedOp::AddDecimal(amount) => put(decimal_sum(old.unwrap_or(b"0"), &amount)?.into()),
-        ExtendedOp::CopyPrevious => {
-            let source = context.previous.ok_or(OpStatus::ConditionFailed)?;
-            Ok(Some(KeyEffect::Copy(source.clone())))
+        Action::AddDecimal(amount) => rewrite(decimal_sum(old.unwrap_or(b"0"), amount)?.into()),
+        Action::CopyPrevious => {
+            Some(KeyEffect::Copy(context.previous.ok_or(OpStatus::ConditionFailed)?.clone()))
         }
-        ExtendedOp::Clear { .. } => demand(context.clears),
+        Action::Clear { .. } => demand(context.clears)?,
+    };
+    Ok((OpStatus::Done, effect))
+}
+
+fn meets(test: &Requirement, found: Option<(KeyInfo, &[u8])>) -> bool {
+    let (ttl, old) = found.map(|(info, value)| (info.ttl_millis, value)).unzip();
+    match test {
+        Requirement::Absent => old.is_none(),
+        Requirement::Present => old.is_some(),
+        Requirement::Equal(value) => old == Some(&value[..]),
+        Requirement::Unequal(value) => old != Some(&value[..]),
+        Requirement::TtlBelow(millis) => matches!(ttl, Some(Some(left)) if left < *millis),
+        Requirement::TtlAbove(millis) => ttl == Some(None) || ttl > Some(Some(*millis)),
     }
 }
 
-fn count(new: Result<impl Into<i128>, OpStatus>) -> (OpStatus, Option<KeyEffect>) {
-    match new.map(Into::into) {
-        Ok(new) => {
-            let value = new.to_string().into();
-            (OpStatus::Counted(new), Some(KeyEffect::Put { value, flags: None, ttl: Ttl::Keep }))
-        }
-        Err(status) => (status, None),
-    }
+/// Replaces only the value of the key.
+fn rewrite(value: Bytes) -> Option<KeyEffect> {
+    Some(KeyEffect::Put { value, flags: None, ttl: Ttl::Keep })
+}
+
+fn count(new: impl Into<i128>) -> Performed {
+    let new = new.into();
+    Ok((OpStatus::Counted(new), rewrite(new.to_string().into())))
 }
 
 fn signed(value: Option<&[u8]>) -> Result<i64, OpStatus> {
@@ -166,6 +160,7 @@ fn unsigned(value: Option<&[u8]>) -> Result<u64, OpStatus> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use kvapi::OpKind;
 
     const INFO: KeyInfo =
         KeyInfo { len: 0, flags: 0, version: 2, revision: 7, value_revision: 5, ttl_millis: None };

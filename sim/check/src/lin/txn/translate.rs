@@ -5,9 +5,9 @@ use super::values::{ValueId, ValueTable};
 use crate::lin::{KeyAccess, PartitionOp, Timed};
 use bytes::Bytes;
 use history::{Call, Expect, Reply, ReportedKey, Value};
+use kvapi::internal::Action;
 use kvapi::{
-    ExtendedOp, KeyGuard, OpKind, OpResult, OpStatus, Precondition, Requirement, StoreClear, Ttl,
-    Txn, TxnOp, TxnReply,
+    KeyGuard, OpResult, OpStatus, Precondition, Requirement, StoreClear, Ttl, Txn, TxnOp, TxnReply,
 };
 use std::collections::BTreeSet;
 
@@ -24,11 +24,10 @@ pub fn translate(
             matches!(op.access, KeyAccess::Call(Call::Txn(txn), _) if txn.ops.iter().any(is_wanted))
         })
     };
-    let has_prepends = has(|op| matches!(op.kind, OpKind::Prepend(_)) && op.extended().is_none());
+    let has_prepends = has(|op| matches!(op.action(), Action::Prepend(_)));
     let mut translator = Translator { keys, values: ValueTable::new(observed, has_prepends) };
-    translator.values.has_rewrites = has(|op| {
-        matches!(op.extended(), Some(ExtendedOp::SetRange { .. } | ExtendedOp::AddDecimal(_)))
-    });
+    translator.values.has_rewrites =
+        has(|op| matches!(op.action(), Action::SetRange { .. } | Action::AddDecimal(_)));
     let mut counts_versions = vec![false; keys.len()];
     let mut ops = Vec::new();
     for (key, PartitionOp { access, invoked, returned, .. }) in accesses {
@@ -49,7 +48,7 @@ fn collect_observed(access: KeyAccess<'_>, observed: &mut BTreeSet<Bytes>) {
     }
     if let KeyAccess::Call(Call::Txn(txn), _) = access {
         for op in &txn.ops {
-            if let Some(ExtendedOp::Require { test, .. }) = op.extended()
+            if let Action::Require { test, .. } = op.action()
                 && let Requirement::Equal(value) | Requirement::Unequal(value) = test
             {
                 observed.insert(value);
@@ -116,11 +115,13 @@ impl Translator<'_> {
             ) => Sighting { version: version.checked_sub(1), ..Sighting::default() },
             _ => return None,
         };
-        let kind = match call {
-            Call::Put { value, .. } | Call::Cas { value, .. } => OpKind::set(value.clone()),
-            Call::Append { value, .. } => OpKind::Append(value.clone()),
-            Call::Delete { .. } => OpKind::Delete,
-            Call::Get { .. } | Call::Scan { .. } | Call::Txn(_) => OpKind::Read,
+        let action = match call {
+            Call::Put { value, .. } | Call::Cas { value, .. } => {
+                Action::Set { value, flags: 0, ttl: Ttl::Never }
+            }
+            Call::Append { value, .. } => Action::Append(value),
+            Call::Delete { .. } => Action::Delete,
+            Call::Get { .. } | Call::Scan { .. } | Call::Txn(_) => Action::Read,
         };
         let test = match call {
             Call::Cas { expect, .. } => match expect {
@@ -131,7 +132,7 @@ impl Translator<'_> {
             },
             _ => KeyTest::Always,
         };
-        let effect = self.effect(&kind, reply.is_some());
+        let effect = self.effect(action, None, reply.is_some());
         Some(KeyStep { test, effect, status: reply.map(|_| status), ..read(key, seen) })
     }
 
@@ -159,10 +160,7 @@ impl Translator<'_> {
         let mut steps: Vec<_> = txn.guards.iter().map(|guard| self.passed_guard(guard)).collect();
         for (nth, op) in txn.ops.iter().enumerate() {
             let result = results.map(|results| &results[nth]);
-            steps.push(match op.extended() {
-                Some(extended) => self.extended(extended, op, txn.ops[..nth].last(), result)?,
-                None => self.op(op, result)?,
-            });
+            steps.push(self.op(op, txn.ops[..nth].last(), result)?);
         }
         let mut named = BTreeSet::new();
         steps.iter_mut().for_each(|step| step.is_first = named.insert(step.key));
@@ -186,41 +184,6 @@ impl Translator<'_> {
         Some(TxnSteps::All(steps.collect()))
     }
 
-    fn extended(
-        &mut self,
-        extended: ExtendedOp,
-        op: &TxnOp,
-        previous: Option<&TxnOp>,
-        result: Option<&OpResult>,
-    ) -> Option<KeyStep> {
-        let plain = TxnOp { kind: OpKind::Read, condition: Precondition::Always, ..op.clone() };
-        let mut step = self.op(&plain, result)?;
-        match (extended, previous) {
-            (ExtendedOp::Require { test, next }, _) => {
-                step.dependents = next;
-                step.test = match test {
-                    Requirement::Absent => KeyTest::Version(0),
-                    Requirement::Present => KeyTest::Present,
-                    Requirement::Equal(value) => KeyTest::Value(self.values.exact(value)),
-                    Requirement::Unequal(value) => KeyTest::OtherValue(self.values.exact(value)),
-                    Requirement::TtlBelow(millis) => KeyTest::TtlBelow(millis),
-                    Requirement::TtlAbove(millis) => KeyTest::TtlAbove(millis),
-                };
-            }
-            (ExtendedOp::SetRange { offset, bytes }, _) => {
-                step.effect = StepEffect::SetRange(offset as usize, self.values.exact(bytes));
-            }
-            (ExtendedOp::AddDecimal(amount), _) => {
-                step.effect = StepEffect::AddDecimal(self.values.exact(amount));
-            }
-            (ExtendedOp::CopyPrevious, Some(previous)) => {
-                step.effect = StepEffect::Copy(self.position(&previous.key));
-            }
-            (ExtendedOp::CopyPrevious | ExtendedOp::Clear { .. }, _) => step.test = KeyTest::Never,
-        }
-        Some(step)
-    }
-
     fn passed_guard(&self, guard: &KeyGuard) -> KeyStep {
         let unchanged = Sighting { revision: Some(guard.revision), ..present() };
         read(self.position(&guard.key), if guard.revision == 0 { ABSENT } else { unchanged })
@@ -235,8 +198,13 @@ impl Translator<'_> {
         KeyStep { test, status: Some(OpStatus::ConditionFailed), ..step }
     }
 
-    fn op(&mut self, op: &TxnOp, result: Option<&OpResult>) -> Option<KeyStep> {
-        let test = match op.condition {
+    fn op(
+        &mut self,
+        op: &TxnOp,
+        previous: Option<&TxnOp>,
+        result: Option<&OpResult>,
+    ) -> Option<KeyStep> {
+        let test = match op.precondition() {
             Precondition::Always => KeyTest::Always,
             Precondition::Absent => KeyTest::Version(0),
             Precondition::Present => KeyTest::Present,
@@ -250,13 +218,30 @@ impl Translator<'_> {
         {
             seen.version = seen.version.or(Some(version));
         }
+        let (test, dependents) = match (op.action(), previous) {
+            (Action::Require { test, next }, _) => (self.requirement(test), next),
+            (Action::CopyPrevious, None) | (Action::Clear { .. }, _) => (KeyTest::Never, 0),
+            _ => (test, 0),
+        };
         Some(KeyStep {
             test,
-            effect: self.effect(&op.kind, result.is_some()),
+            dependents,
+            effect: self.effect(op.action(), previous, result.is_some()),
             returns_value: op.returns_value,
             status: result.map(|result| result.status),
             ..read(self.position(&op.key), seen)
         })
+    }
+
+    fn requirement(&mut self, test: Requirement) -> KeyTest {
+        match test {
+            Requirement::Absent => KeyTest::Version(0),
+            Requirement::Present => KeyTest::Present,
+            Requirement::Equal(value) => KeyTest::Value(self.values.exact(value)),
+            Requirement::Unequal(value) => KeyTest::OtherValue(self.values.exact(value)),
+            Requirement::TtlBelow(millis) => KeyTest::TtlBelow(millis),
+            Requirement::TtlAbove(millis) => KeyTest::TtlAbove(millis),
+        }
     }
 
     fn seen(&mut self, op: &TxnOp, result: &OpResult) -> Option<Sighting> {
@@ -286,28 +271,39 @@ impl Translator<'_> {
         }
     }
 
-    fn effect(&mut self, kind: &OpKind, has_returned: bool) -> StepEffect {
+    fn effect(
+        &mut self,
+        action: Action<'_>,
+        previous: Option<&TxnOp>,
+        has_returned: bool,
+    ) -> StepEffect {
         // To hide a part is slow, and pays off only if it makes optional operations equal.
         let mut part = |bytes: &Bytes| -> ValueId {
             let id = if has_returned { ValueTable::exact } else { ValueTable::part };
             id(&mut self.values, bytes.clone())
         };
-        match kind {
-            OpKind::Read => StepEffect::Read,
-            OpKind::Append(bytes) => StepEffect::Append(part(bytes)),
-            OpKind::Prepend(bytes) => StepEffect::Prepend(part(bytes)),
-            OpKind::Delete | OpKind::Set { ttl: Ttl::Millis(0), .. } => {
+        match action {
+            // `Translator::clear` takes a `Clear` that is all of its transaction.
+            Action::Read | Action::Require { .. } | Action::Clear { .. } => StepEffect::Read,
+            Action::Append(bytes) => StepEffect::Append(part(bytes)),
+            Action::Prepend(bytes) => StepEffect::Prepend(part(bytes)),
+            Action::Delete | Action::Set { ttl: Ttl::Millis(0), .. } => {
                 StepEffect::Touch(Ttl::Millis(0))
             }
-            OpKind::Set { value, flags, ttl } => StepEffect::Set {
-                value: self.values.whole(value.clone()),
-                flags: *flags,
-                ttl: *ttl,
-            },
-            OpKind::Touch(ttl) => StepEffect::Touch(*ttl),
-            OpKind::Incr(by) => StepEffect::Incr(*by),
-            OpKind::IncrUnsigned(by) => StepEffect::IncrUnsigned(i128::from(*by)),
-            OpKind::DecrUnsigned(by) => StepEffect::IncrUnsigned(-i128::from(*by)),
+            Action::Set { value, flags, ttl } => {
+                StepEffect::Set { value: self.values.whole(value.clone()), flags, ttl }
+            }
+            Action::Touch(ttl) => StepEffect::Touch(ttl),
+            Action::Incr(by) => StepEffect::Incr(by),
+            Action::IncrUnsigned(by) => StepEffect::IncrUnsigned(i128::from(by)),
+            Action::DecrUnsigned(by) => StepEffect::IncrUnsigned(-i128::from(by)),
+            Action::SetRange { offset, bytes } => {
+                StepEffect::SetRange(offset as usize, self.values.exact(bytes.clone()))
+            }
+            Action::AddDecimal(amount) => StepEffect::AddDecimal(self.values.exact(amount.clone())),
+            Action::CopyPrevious => {
+                previous.map_or(StepEffect::Read, |it| StepEffect::Copy(self.position(&it.key)))
+            }
         }
     }
 

@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 use history::{Call, Expect, Key, Reply};
+use kvapi::internal::Action;
 use kvapi::{
-    ExtendedOp, KeyInfo, OpKind, OpResult, OpStatus, Precondition, Requirement, Ttl, Txn, TxnOp,
-    TxnReply, decimal_sum,
+    KeyInfo, OpKind, OpResult, OpStatus, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply,
+    decimal_sum,
 };
 use std::collections::BTreeMap;
 
@@ -68,14 +69,14 @@ impl PlainStore {
         let (mut results, mut skipped) = (Vec::new(), 0..0);
         for (nth, op) in txn.ops.iter().enumerate() {
             let mut result = self.run(&TxnOp { kind: OpKind::Read, ..op.clone() });
-            result.status = match op.extended() {
+            result.status = match op.action() {
                 _ if skipped.contains(&nth) => OpStatus::ConditionFailed,
-                Some(ExtendedOp::Require { test, next }) if !self.meets(&op.key, &test) => {
+                Action::Require { test, next } if !self.meets(&op.key, &test) => {
                     skipped = nth..nth + 1 + next as usize;
                     OpStatus::ConditionFailed
                 }
-                Some(extended) => self.extend(extended, &op.key, &txn.ops[..nth]),
-                None => self.run(op).status,
+                action if action.is_extended() => self.extend(action, &op.key, &txn.ops[..nth]),
+                _ => self.run(op).status,
             };
             results.push(result);
         }
@@ -95,27 +96,27 @@ impl PlainStore {
         }
     }
 
-    fn extend(&mut self, op: ExtendedOp, key: &Key, earlier: &[TxnOp]) -> OpStatus {
+    fn extend(&mut self, op: Action<'_>, key: &Key, earlier: &[TxnOp]) -> OpStatus {
         let old = self.keys.get(key).map(|(value, _)| value.to_vec());
         match op {
-            ExtendedOp::Require { .. } => {}
-            ExtendedOp::SetRange { offset, bytes } => {
+            Action::SetRange { offset, bytes } => {
                 let mut start = old.unwrap_or_default();
                 let end = start.split_off(start.len().min(offset as usize + bytes.len()));
                 start.resize(offset as usize, 0);
-                self.write(key, [start, bytes.into(), end].concat().into());
+                self.write(key, [start, bytes.to_vec(), end].concat().into());
             }
-            ExtendedOp::AddDecimal(by) => match decimal_sum(old.as_deref().unwrap_or(b"0"), &by) {
+            Action::AddDecimal(by) => match decimal_sum(old.as_deref().unwrap_or(b"0"), by) {
                 Ok(sum) => _ = self.write(key, sum.into()),
                 Err(status) => return status,
             },
-            ExtendedOp::CopyPrevious => {
+            Action::CopyPrevious => {
                 let source = earlier.last().and_then(|op| self.keys.get(&op.key));
                 let Some((value, from)) = source.cloned() else { return OpStatus::ConditionFailed };
                 let to = self.write(key, value);
                 (to.flags, to.ttl_millis) = (from.flags, from.ttl_millis);
             }
-            ExtendedOp::Clear { .. } => self.keys.clear(),
+            Action::Clear { .. } => self.keys.clear(),
+            _ => {}
         }
         OpStatus::Done
     }

@@ -5,7 +5,8 @@ use super::commands::{array, bulk, line, redis_request, start_of_reply};
 use super::{LastSeen, Route, Worker, bytes, is_known};
 use bytes::Bytes;
 use history::Call;
-use kvapi::{ExtendedOp, OpKind, OpResult, OpStatus, Requirement, Ttl, Txn, TxnOp, decimal_sum};
+use kvapi::internal::Action;
+use kvapi::{OpKind, OpResult, OpStatus, Requirement, Ttl, Txn, TxnOp, decimal_sum};
 use sim_model::plan::{ClientProtocol, ExpireOption, ExtendedCall, PlannedCommand};
 
 impl Worker {
@@ -14,8 +15,7 @@ impl Worker {
         let commands = match call {
             ExtendedCall::Redis(commands) => commands,
             ExtendedCall::Clear { store_of, listed } => {
-                let clear =
-                    ExtendedOp::Clear { shards: self.shards(), listed }.on(bytes(&store_of));
+                let clear = Action::Clear { shards: self.shards(), listed }.on(bytes(&store_of));
                 return is_known(&self.call(Call::Txn(clear.into()), Route::Leader).await);
             }
         };
@@ -78,12 +78,12 @@ fn resolve(command: &PlannedCommand, seen: &LastSeen) -> (Vec<u8>, Vec<TxnOp>) {
             (request(&["GETRANGE", key, &start.to_string(), &end.to_string()]), ops)
         }
         PlannedCommand::SetRange { key, offset, value } => {
-            let write = ExtendedOp::SetRange { offset: (*offset).into(), bytes: bytes(value) };
+            let write = Action::SetRange { offset: (*offset).into(), bytes: &bytes(value) };
             let op = if value.is_empty() { op(key, OpKind::Read) } else { write.on(bytes(key)) };
             (request(&["SETRANGE", key, &offset.to_string(), value]), vec![op])
         }
         PlannedCommand::IncrByFloat { key, hundredths } => {
-            let add = ExtendedOp::AddDecimal(amount(*hundredths).into()).on(bytes(key));
+            let add = Action::AddDecimal(&amount(*hundredths).into()).on(bytes(key));
             (request(&["INCRBYFLOAT", key, &amount(*hundredths)]), vec![add.returning_value()])
         }
         PlannedCommand::MsetNx { keys: [one, other], value } => {
@@ -114,7 +114,7 @@ fn rename(from: Bytes, to: Bytes, nx: bool) -> Vec<TxnOp> {
         return vec![read];
     }
     let is_free = nx.then(|| Requirement::Absent.of(to.clone(), 3));
-    let moves = [read, ExtendedOp::CopyPrevious.on(to), TxnOp::new(from, OpKind::Delete)];
+    let moves = [read, Action::CopyPrevious.on(to), TxnOp::new(from, OpKind::Delete)];
     is_free.into_iter().chain(moves).collect()
 }
 

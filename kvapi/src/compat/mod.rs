@@ -1,0 +1,4 @@
+//! Forms and names that the releases have fixed.
+
+mod encoding;
+pub(crate) mod extended;
