@@ -4,10 +4,11 @@
 //! directories to [`cache`].
 
 use crate::cache;
-use crate::handout::CARGO_CONFIG;
 use crate::output::FileTree;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
+
+pub const CARGO_CONFIG: &str = include_str!("handout/template/config.txt");
 
 /// The name of each file in a checkout, and its content.
 static FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/carried.rs"));

@@ -1,10 +1,13 @@
 //! Pairs the invocations of a file with their completions, and counts the memory that they take.
 
+use super::contents::{HistoryError, HistoryFile};
 use super::doubts::FileTraits;
 use super::entries::{self, EntryStream, FilePlace};
+use super::initial;
+use super::micro::MicroTxns;
+use super::options::{EventOrder, HistoryOptions};
 use super::order::{self, TimedEntry};
 use super::shape::{FileShape, pair};
-use super::{EventOrder, HistoryError, HistoryFile, HistoryOptions, MicroTxns, initial};
 use crate::parse::{self, nanos, process_id, string};
 use crate::txn_json::Fields;
 use crate::{At, Call, OpId, Operation, Outcome, ProcessId, Reply, compat, version};

@@ -1,53 +1,16 @@
 //! What a file leaves open, and the options of `check-history` that settle it.
 
+use super::contents::{Doubt, DoubtTopic, HistoryFile};
 use super::entries::FilePlace;
+use super::options::{EventOrder, HistoryOptions};
 use super::order::TimeContradiction;
 use super::shape::FileShape;
-use super::{EventOrder, HistoryFile, HistoryOptions};
 use crate::txn_json::Fields;
 use crate::{Call, Expect, ObjectModel, Operation, Outcome, Reply};
 
 /// Fields in which other recorders name the object of an operation.
 const KEY_FIELDS: [&str; 9] =
     ["k", "Key", "register", "reg", "account", "object", "item", "path", "var"];
-
-/// What is unclear. The answer to one topic can raise doubts only about later ones.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[non_exhaustive]
-pub enum DoubtTopic {
-    /// Whether the lines or the times order the events.
-    Order,
-    /// The order of events with the same time.
-    Ties,
-    /// Whether pairs are tuples `[key value]`.
-    Tuples,
-    /// Whether another field has the key.
-    KeyField,
-    /// What the field `version` counts.
-    Versions,
-    /// Whether a value stands for an absent key.
-    Absent,
-    /// Whether the operations belong to a model that no checker has.
-    Model,
-    /// Whether the keys had values before the history.
-    Initial,
-    /// An unlikely meaning, which deserves a note and leaves the verdict as it is.
-    Unlikely,
-}
-
-/// Another meaning that a file may have.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Doubt {
-    /// What is unclear.
-    pub topic: DoubtTopic,
-    /// What raises the doubt, for the user.
-    pub reason: String,
-    /// How a user chooses the meaning that was read, and the other one.
-    pub choices: Option<[String; 2]>,
-    /// Reads the other meaning. `None` if no checker can decide that one.
-    pub other: Option<HistoryOptions>,
-}
 
 impl Doubt {
     pub(super) fn between(

@@ -1,7 +1,7 @@
 //! Splits a stream of JSON or EDN into the entries of a history, one at a time. Line ends have no
 //! meaning: an entry may take several lines, and an array of all entries may be on one.
 
-use super::HistoryError;
+use super::contents::HistoryError;
 use crate::{ParseError, edn};
 use serde_json::Value as Json;
 use std::fmt;

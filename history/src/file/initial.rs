@@ -1,7 +1,8 @@
 //! Gives the keys the values that they had before the history.
 
-use super::{HistoryError, HistoryFile, HistoryOptions, MicroOp, MicroTxns};
-use super::{TxnWorkload, ValueLabels};
+use super::contents::{HistoryError, HistoryFile};
+use super::micro::{MicroOp, MicroTxns, TxnWorkload, ValueLabels};
+use super::options::HistoryOptions;
 use crate::{At, Call, Operation, Outcome, ParseError, ProcessId, Reply};
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! Orders events by their times, and notices if the times contradict the order of the lines.
 
-use super::EventOrder;
 use super::entries::FilePlace;
+use super::options::EventOrder;
 use crate::ProcessId;
 use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet};

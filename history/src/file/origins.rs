@@ -1,9 +1,12 @@
 //! Looks for innocent origins of values that no client wrote: a stand-in for an absent key, an
 //! initial value, or an object that is no register.
 
-use super::{Doubt, DoubtTopic, HistoryFile, HistoryOptions, MicroOp, TxnWorkload, ValueLabels};
+use super::contents::{Doubt, DoubtTopic, HistoryFile};
+use super::micro::{MicroOp, TxnWorkload, ValueLabels};
+use super::options::HistoryOptions;
 use crate::{Call, Expect, Key, Operation, Outcome, Reply, Value, quoted};
-use kvapi::{OpKind, TxnReply};
+use kvapi::TxnReply;
+use kvapi::internal::Action;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Programs begin with these values so often that a write of one is no evidence against that.
@@ -142,12 +145,10 @@ fn uses(operation: &Operation, visit: &mut dyn FnMut(&Key, ValueUse)) {
                 {
                     visit(&op.key, ValueUse::Saw(Some(value)));
                 }
-                match (&op.kind, op.extended()) {
-                    (OpKind::Read, None) => {}
-                    (OpKind::Delete, None) => visit(&op.key, ValueUse::Deleted),
-                    (OpKind::Set { value, .. }, None) => {
-                        visit(&op.key, ValueUse::Wrote(value.clone()));
-                    }
+                match op.action() {
+                    Action::Read => {}
+                    Action::Delete => visit(&op.key, ValueUse::Deleted),
+                    Action::Set { value, .. } => visit(&op.key, ValueUse::Wrote(value.clone())),
                     _ => visit(&op.key, ValueUse::Changed),
                 }
             }

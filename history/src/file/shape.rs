@@ -1,7 +1,9 @@
 //! Looks ahead in a file until the form of its values is known.
 
 use super::entries::EntryStream;
-use super::{HistoryOptions, TxnWorkload, micro};
+use super::micro;
+use super::micro::TxnWorkload;
+use super::options::HistoryOptions;
 use crate::parse::canonical;
 use crate::{compat, version};
 use serde_json::Value as Json;

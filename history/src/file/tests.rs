@@ -1,6 +1,7 @@
 //! Files as Clojure and other programs write them, in pieces of any size.
 
 use super::*;
+use crate::{History, ObjectModel};
 use std::io::{BufReader, Read};
 
 fn read(text: &str) -> Result<History, String> {

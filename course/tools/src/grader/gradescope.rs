@@ -1,6 +1,6 @@
 //! Builds the autograder for Gradescope: two scripts, the secret, and the sources of the kit.
 
-use super::GradingRules;
+use super::rules::GradingRules;
 use crate::cache;
 use crate::kit::{KIT_VARIABLE, output_of};
 use crate::output::FileTree;

@@ -19,12 +19,14 @@ mod part;
 mod process;
 mod progress;
 mod results;
+mod rules;
 mod scoring;
 mod secret;
 mod sheet;
 
 pub use format::{ClassroomIdentity, GradeFormat};
 pub use grade::{Grade, POINTS_PER_TEST, TestGrade};
+pub use rules::GradingRules;
 pub(crate) use scoring::earns_half;
 pub use secret::GradingSecret;
 
@@ -34,33 +36,12 @@ use crate::skeleton::{self, SolutionFiles};
 use budget::{GradingBudget, take_turns};
 use part::PartUnderGrading;
 use rustix::process::{Resource, getrlimit};
-use shardlab_labs::Submission;
 use sheet::GradeSheet;
 use sim::scenario::Suite;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-use tester::CoursePart;
 
 /// A student sees at most this many errors of the compiler.
 const MAX_COMPILER_LINES: usize = 20;
-
-/// What decides a grade, besides the submission and the kit.
-pub struct GradingRules {
-    /// The graded parts.
-    pub parts: Vec<CoursePart>,
-    /// The source of the seeds.
-    pub secret: GradingSecret,
-    /// The number of runs of each test.
-    pub seeds: u32,
-    /// A run counts as hung when it has computed or waited for this long.
-    pub hang_after: Duration,
-}
-
-impl GradingRules {
-    fn suites(&self) -> Vec<Suite> {
-        self.parts.iter().map(|part| part.suite(Submission::EMPTY)).collect()
-    }
-}
 
 /// Grades any number of submissions by the same rules.
 pub struct Grader<'a> {

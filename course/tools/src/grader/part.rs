@@ -3,10 +3,10 @@
 //! The runs of a part happen one after another, so no early stop depends on the number of cores.
 //! The next turn repeats the run that was interrupted.
 
-use super::GradingRules;
 use super::feedback;
 use super::grade::TestGrade;
 use super::process::WorkerLoss;
+use super::rules::GradingRules;
 use super::scoring::{FailedPlan, RunSeries, TestUnderGrading};
 use super::sheet::GradeSheet;
 use crate::limits::ChildLimits;

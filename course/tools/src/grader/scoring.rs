@@ -3,9 +3,9 @@
 //! A secret run contributes only the name of its violated check, and the grader looks that name up
 //! in its own list. No text from such a run reaches a student: it could carry the seed.
 
-use super::GradingRules;
 use super::grade::{POINTS_PER_TEST, TestGrade, UNFINISHED};
 use super::process::{SandboxedWorker, WorkerLoss};
+use super::rules::GradingRules;
 use crate::limits::ChildLimits;
 use rustix::process::{Resource, getrlimit};
 use sim::oracle::CheckInfo;

@@ -6,6 +6,7 @@
 mod vendor;
 
 use crate::book;
+use crate::carried::CARGO_CONFIG;
 use crate::kit::{Kit, prune_lock_file};
 use crate::output::{FileTree, require_empty, wrap, write_tree};
 use crate::planted::reference_suite;
@@ -18,8 +19,6 @@ use std::path::{Path, PathBuf};
 const BUILDS_ON: [(&str, &[&str]); 2] = [("4", &["3"]), ("5", &["2", "3", "4"])];
 
 /// The settings of a workspace that builds the simulator.
-pub const CARGO_CONFIG: &str = include_str!("template/config.txt");
-
 /// The templates have another extension, so that no tool takes them for a part of this package.
 const FIXED_FILES: [(&str, &str); 4] = [
     (".gitignore", "/target\n/failures\n/book/html\n/*.html\n/*.min.json\n"),
