@@ -37,6 +37,11 @@ mod bug_macros;
 mod bugs;
 mod compat;
 pub mod engine;
+/// For the packages of shardlab. These items may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::bugs::{BugId, NamedBug};
+}
 #[cfg(feature = "sim")]
 mod handlers;
 pub mod kvraft;

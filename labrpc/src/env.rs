@@ -122,13 +122,14 @@ impl Env {
         }
     }
 
-    /// The limits that a simulation has lowered. A real node has none.
+    /// The limits that a simulation has lowered, and the planted bug. A real node has no such
+    /// limits.
     pub fn tuning(&self) -> Tuning {
         match &self.backend {
             #[cfg(feature = "sim")]
             Backend::Sim(env) => env.shared.lock().tuning.clone(),
             #[cfg(feature = "net")]
-            Backend::Net(_) => Tuning::default(),
+            Backend::Net(env) => env.tuning.clone(),
         }
     }
 
@@ -235,7 +236,7 @@ impl Env {
     }
 
     /// Polls for the next one-way message, for callers that wait for several events.
-    #[inline(always)]
+    #[inline]
     pub fn poll_recv(&self, context: &mut Context<'_>) -> Poll<OneWayMessage> {
         match &self.backend {
             #[cfg(feature = "sim")]
@@ -304,7 +305,7 @@ impl Env {
     }
 
     /// Polls for the next request, for callers that wait for several events.
-    #[inline(always)]
+    #[inline]
     pub fn poll_accept(&self, context: &mut Context<'_>) -> Poll<Request> {
         match &self.backend {
             #[cfg(feature = "sim")]

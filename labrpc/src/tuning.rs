@@ -1,12 +1,12 @@
 //! Settings by name, with which a simulation changes what is constant on real nodes.
 //!
 //! A limit of a megabyte is never reached in a run of twenty seconds. So code asks for each such
-//! limit by name, and a run may lower it. This module knows none of the names.
+//! limit by name, and a run may lower it. The module `settings` has the names.
 
 use std::sync::Arc;
 
 /// The settings and the planted bug of a run. They are equal on all nodes and in all boots. The
-/// default has none of them, and is what real nodes get.
+/// default has none of them.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Tuning(Option<Arc<Tuned>>);
 

@@ -88,7 +88,7 @@ impl Tail {
         self.try_read_next(bytes).ok()
     }
 
-    #[inline(always)]
+    #[inline]
     fn try_read_next<'a>(&mut self, bytes: &'a [u8]) -> Result<&'a [u8], InvalidFrame> {
         let rest = bytes.get(self.end as usize..).unwrap_or_default();
         let frame = frame::parse(rest, MAX_RECORD + HEAD).map_err(InvalidFrame::Frame)?;

@@ -1,11 +1,15 @@
-//! Planted bugs that a run selects by name, through [`labrpc::Tuning`].
+//! The table of all planted bugs, and the bugs that code selects by name, through
+//! [`labrpc::Tuning`].
 //!
-//! Programs match on the enums `Bug` of the labs, so those cannot gain a variant. The rules of
-//! [`crate::bug_macros`] hold here too. Each file has the bugs that need one kind of situation.
-//! They have no targeted scenario: they measure whether the swarms reach that situation.
+//! Programs match on the enums `Bug` of the labs, so those cannot gain a variant. A new bug is a
+//! row in a file of this folder. The rules of [`crate::bug_macros`] hold here too. Each file has
+//! the bugs that need one kind of situation. They have no targeted scenario: they measure whether
+//! the swarms reach that situation.
 
-/// Declares a constant with the name of each bug, and the function `cards`. `suite` is the suite
-/// whose swarm finds the bug.
+use crate::{raft, ring, rsm, shardkv, shardmaster};
+
+/// Declares a constant with the name of each bug, and the list `ROWS`. `suite` is the suite whose
+/// swarm finds the bug.
 macro_rules! named_bugs {
     ($($(#[doc = $doc:expr])+ $name:ident = $label:literal {
         suite: $suite:literal,
@@ -15,18 +19,79 @@ macro_rules! named_bugs {
     })*) => {
         $($(#[doc = $doc])+ pub(crate) const $name: &str = $label;)*
 
-        #[cfg(feature = "sim")]
-        pub(super) fn cards() -> Vec<(&'static str, sim_model::system::BugInfo)> {
-            vec![$(($suite, sim_model::system::BugInfo {
-                name: $name,
-                about: concat!($($doc),+).trim(),
-                directed: None,
-                classification: Some(
-                    $crate::bug_macros::classification!($layer, $difficulty, $rule)
-                ),
-            })),*]
-        }
+        pub(super) const ROWS: &[super::NamedBug] = &[$(super::NamedBug {
+            name: $name,
+            suite: $suite,
+            #[cfg(feature = "sim")]
+            about: concat!($($doc),+),
+            #[cfg(feature = "sim")]
+            classification: $crate::bug_macros::classification!($layer, $difficulty, $rule),
+        }),*];
     };
+}
+
+/// A row of [`named_bugs`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct NamedBug {
+    name: &'static str,
+    suite: &'static str,
+    #[cfg(feature = "sim")]
+    about: &'static str,
+    #[cfg(feature = "sim")]
+    classification: sim_model::system::BugClassification,
+}
+
+/// Any planted bug. Each node gets its name in its [`labrpc::Tuning`]. A bug of an enum must also
+/// be in the configuration of its lab.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum BugId {
+    Raft(raft::Bug),
+    Service(rsm::Bug),
+    Controller(shardmaster::Bug),
+    Group(shardkv::Bug),
+    Ring(ring::Bug),
+    Named(&'static NamedBug),
+}
+
+impl BugId {
+    /// The table. Without the feature `zoo`, it is empty.
+    pub fn all() -> impl Iterator<Item = BugId> {
+        let named = [
+            limits::ROWS,
+            damage::ROWS,
+            stale::ROWS,
+            pairs::ROWS,
+            work::ROWS,
+            syncs::ROWS,
+            links::ROWS,
+            commands::ROWS,
+            space::ROWS,
+        ];
+        (raft::Bug::all().map(BugId::Raft))
+            .chain(rsm::Bug::OF_REQUESTS.iter().copied().map(BugId::Service))
+            .chain(shardmaster::Bug::ALL.iter().copied().map(BugId::Controller))
+            .chain(shardkv::Bug::ALL.iter().copied().map(BugId::Group))
+            .chain(ring::Bug::ALL.iter().copied().map(BugId::Ring))
+            .chain(named.into_iter().flatten().map(BugId::Named))
+            .filter(|_| cfg!(feature = "zoo"))
+    }
+
+    /// The name on the command line and in plans.
+    pub const fn name(self) -> &'static str {
+        match self {
+            BugId::Raft(bug) => bug.name(),
+            BugId::Service(bug) => bug.name(),
+            BugId::Controller(bug) => bug.name(),
+            BugId::Group(bug) => bug.name(),
+            BugId::Ring(bug) => bug.name(),
+            BugId::Named(row) => row.name,
+        }
+    }
+
+    /// Whether the bug is one of the ring, and not of Raft or a service on it.
+    pub fn is_of_ring(self) -> bool {
+        matches!(self, BugId::Ring(_) | BugId::Named(NamedBug { suite: "ring", .. }))
+    }
 }
 
 pub(crate) mod commands;
@@ -48,20 +113,18 @@ macro_rules! bug {
 }
 pub(crate) use bug;
 
-/// The bugs of a suite, as the laboratory lists them. Without the feature `zoo`, there are none.
+/// The named bugs of a suite, as the laboratory lists them. Without the feature `zoo`, there are
+/// none.
 #[cfg(feature = "sim")]
 pub(crate) fn cards(suite: &str) -> Vec<sim_model::system::BugInfo> {
-    let kinds = [
-        limits::cards,
-        damage::cards,
-        stale::cards,
-        pairs::cards,
-        work::cards,
-        syncs::cards,
-        links::cards,
-        commands::cards,
-        space::cards,
-    ];
-    let all = kinds.into_iter().flat_map(|cards| cards());
-    all.filter(|(of, _)| cfg!(feature = "zoo") && *of == suite).map(|(_, card)| card).collect()
+    let card = |bug| match bug {
+        BugId::Named(row) if row.suite == suite => Some(sim_model::system::BugInfo {
+            name: row.name,
+            about: row.about.trim(),
+            directed: None,
+            classification: Some(row.classification),
+        }),
+        _ => None,
+    };
+    BugId::all().filter_map(card).collect()
 }

@@ -3,4 +3,6 @@
 
 #[doc(hidden)]
 pub mod api;
+pub(crate) mod incarnation;
 pub(crate) mod redb_engine;
+pub(crate) mod ring_ids;

@@ -26,6 +26,7 @@ use crate::compat::redb_engine::{self, RedbEngine};
 use cache::NodeCache;
 use commits::Committer;
 use index::IndexReader;
+use labrpc::settings;
 use labrpc::{BlockingFile, DiskError, Tuning, lock};
 use manifest::{FORMAT, Manifest};
 use records::{RecordFile, SEGMENT};
@@ -65,7 +66,8 @@ impl DiskEngine {
         options: DiskOptions<'_>,
         tuning: &Tuning,
     ) -> Result<DiskEngine, EngineError> {
-        let segment_bytes = tuning.limit("engine_segment_bytes", SEGMENT).next_power_of_two();
+        let segment_bytes =
+            settings::ENGINE_SEGMENT_BYTES.limit(tuning, SEGMENT).next_power_of_two();
         DiskEngine::on(file, options, tuning, |_| Ok(Manifest::new(options.owner, segment_bytes)))
     }
 

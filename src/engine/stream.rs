@@ -12,6 +12,7 @@ use super::types::{Batch, Checkpoint, Label, Malformed, TableId};
 use bytes::{Bytes, BytesMut};
 use labgob::size_of_number;
 use labrpc::Tuning;
+use labrpc::settings;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -22,7 +23,7 @@ const MARK_DISTANCE: u64 = 1 << 20;
 
 /// The size of the chunks in which a server copies a stream of its own into an engine.
 pub(crate) fn copy_chunk_size(tuning: &Tuning) -> usize {
-    tuning.limit("copy_chunk_bytes", 1 << 20)
+    settings::COPY_CHUNK_BYTES.limit(tuning, 1 << 20)
 }
 
 /// Serializes a byte string as a whole. For a slice, serde gives the same result more slowly, byte
@@ -73,7 +74,7 @@ impl Encoder {
     }
 
     pub(crate) fn tune(&mut self, tuning: &Tuning) -> &mut Encoder {
-        self.mark_distance = tuning.limit("stream_mark_bytes", MARK_DISTANCE);
+        self.mark_distance = settings::STREAM_MARK_BYTES.limit(tuning, MARK_DISTANCE);
         self
     }
 

@@ -7,6 +7,7 @@ use crate::rsm::machine::TooLarge;
 use bytes::Bytes;
 use kvapi::{ChangePage, ClockTick, MAX_BATCH_BYTES, MAX_BATCH_OPS, Txn, TxnReply};
 use labrpc::Tuning;
+use labrpc::settings;
 use serde::{Deserialize, Serialize};
 
 pub use kvapi::{MAX_KEY, MAX_VALUE};
@@ -18,7 +19,10 @@ pub const MAX_SCAN_BYTES: usize = 4 << 20;
 
 /// A page of keys or of changes ends at this many items, or at this many bytes.
 pub(crate) fn page_limits(tuning: &Tuning) -> (u64, usize) {
-    (tuning.limit("page_items", MAX_SCAN), tuning.limit("page_bytes", MAX_SCAN_BYTES))
+    (
+        settings::PAGE_ITEMS.limit(tuning, MAX_SCAN),
+        settings::PAGE_BYTES.limit(tuning, MAX_SCAN_BYTES),
+    )
 }
 
 /// A write.

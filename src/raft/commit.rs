@@ -63,7 +63,7 @@ impl Raft {
     ///
     /// The service receives the entries in order, and only when they are durable on this server
     /// too. At most `max_unapplied` entries wait for the service.
-    #[inline(always)]
+    #[inline]
     pub(super) fn deliver_committed(&mut self) {
         let VolatileState { commit_index, last_delivered, last_applied, pending_restore, .. } =
             &mut self.volatile;

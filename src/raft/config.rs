@@ -3,6 +3,7 @@
 use super::bugs::Bug;
 use super::snapshot::MAX_UNANSWERED;
 use super::types::Membership;
+use labrpc::settings;
 use labrpc::{NodeId, Tuning};
 use std::time::Duration;
 
@@ -126,9 +127,9 @@ impl Config {
     /// Lowers the limits that a simulation has set.
     pub(super) fn tuned(self, tuning: &Tuning) -> Config {
         Config {
-            max_bytes: tuning.limit("append_bytes", self.max_bytes),
-            max_backlog_bytes: tuning.limit("backlog_bytes", self.max_backlog_bytes),
-            snapshot_patience: tuning.limit("snapshot_patience", self.snapshot_patience),
+            max_bytes: settings::APPEND_BYTES.limit(tuning, self.max_bytes),
+            max_backlog_bytes: settings::BACKLOG_BYTES.limit(tuning, self.max_backlog_bytes),
+            snapshot_patience: settings::SNAPSHOT_PATIENCE.limit(tuning, self.snapshot_patience),
             ..self
         }
     }

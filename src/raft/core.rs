@@ -202,7 +202,7 @@ impl Raft {
     /// # Panics
     /// If a message shows that a safety property of Raft is violated, for example by a second
     /// leader in the same term.
-    #[inline(always)]
+    #[inline]
     pub fn step(&mut self, now: Time, input: Input) {
         self.now = self.now.max(now);
         match input {
@@ -221,7 +221,7 @@ impl Raft {
     }
 
     /// Returns the work for the driver. Each piece of work is returned once.
-    #[inline(always)]
+    #[inline]
     pub fn ready(&mut self) -> Box<Ready> {
         self.release_messages();
         self.replicate();
@@ -234,7 +234,7 @@ impl Raft {
     }
 
     /// Takes back a [`Ready`] whose work is done, to reuse its memory.
-    #[inline(always)]
+    #[inline]
     pub fn recycle(&mut self, mut done: Box<Ready>) {
         done.clear();
         self.spare = Some(done);

@@ -22,6 +22,7 @@ use futures::FutureExt;
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
 use labrpc::persister::Persister;
+use labrpc::settings;
 use labrpc::wal::Records;
 use labrpc::{DiskError, Env, NodeId, Sleep, Time};
 use std::collections::BTreeMap;
@@ -151,7 +152,7 @@ impl Driver {
     }
 
     /// Updates the state that the service sees, and wakes the service if leadership has changed.
-    #[inline(always)]
+    #[inline]
     fn publish_view(&mut self) {
         let mut published = lock(&self.shared.view);
         let view = self.raft.view();
@@ -175,7 +176,7 @@ impl Driver {
 
     /// Steps the core with the available inputs, up to the limit. Completes after at least one
     /// input, or when the disk has failed.
-    #[inline(always)]
+    #[inline]
     fn poll_inputs(&mut self, context: &mut Context<'_>) -> Poll<Result<(), DiskError>> {
         // Right after a batch of inputs, the reading of the clock for that batch is still good
         // enough.
@@ -216,7 +217,7 @@ impl Driver {
     }
 
     /// Continues a batch of `count` inputs. The sources take turns, so that none starves.
-    #[inline(always)]
+    #[inline]
     fn poll_sources(
         &mut self,
         context: &mut Context<'_>,
@@ -246,7 +247,7 @@ impl Driver {
         Poll::Ready(Ok(()))
     }
 
-    #[inline(always)]
+    #[inline]
     fn step(&mut self, input: Input) {
         if needs_clock(&self.config, &input) {
             self.now = self.env.now();
@@ -255,7 +256,7 @@ impl Driver {
     }
 
     /// Like the other sources, steps the core with one input, and returns whether there was one.
-    #[inline(always)]
+    #[inline]
     fn poll_disk(&mut self, context: &mut Context<'_>) -> Result<bool, DiskError> {
         let DiskState::Busy(seq, write) = &mut self.disk else { return Ok(false) };
         let seq = *seq;
@@ -271,12 +272,12 @@ impl Driver {
 
     /// If the deadline has moved later, the timer keeps its old, earlier deadline: each heartbeat
     /// moves the deadline, and an extra wake-up costs less than a reset each time.
-    #[inline(always)]
+    #[inline]
     fn is_timer_set(&self) -> bool {
         self.timer_deadline.is_some_and(|at| self.now < at && at <= self.raft.deadline())
     }
 
-    #[inline(always)]
+    #[inline]
     fn poll_timer(&mut self, context: &mut Context<'_>) -> bool {
         if self.is_timer_set() {
             return false;
@@ -294,7 +295,7 @@ impl Driver {
         true
     }
 
-    #[inline(always)]
+    #[inline]
     fn poll_message(&mut self, context: &mut Context<'_>) -> bool {
         let Poll::Ready(incoming) = &self.env.poll_recv(context) else { return false };
         self.receive(incoming.from, &incoming.body);
@@ -382,7 +383,7 @@ impl Driver {
 
     // --- work
 
-    #[inline(always)]
+    #[inline]
     fn carry_out(&mut self, mut ready: Box<Ready>) {
         if !ready.events.is_empty() {
             self.env.emit_with_sources(&ready.events, &ready.sources);
@@ -424,7 +425,7 @@ impl Driver {
         }
     }
 
-    #[inline(always)]
+    #[inline]
     fn send(&mut self, outgoing: &Outgoing) {
         match *outgoing {
             Outgoing::Message { to, ref message } => self.send_message(to, message),
@@ -456,7 +457,7 @@ impl Driver {
         self.env.send(to, message.kind(), Bytes::copy_from_slice(&self.scratch));
     }
 
-    #[inline(always)]
+    #[inline]
     fn deliver(&mut self, apply: &mut Vec<Apply>) {
         if apply.is_empty() {
             return;
@@ -511,7 +512,7 @@ impl Driver {
 
     /// The records of the whole persistent state, if they should replace a log file of this size.
     fn shorter_log(&self, log_size: u64) -> Option<Records> {
-        let least = self.raft.tuning.limit("log_rewrite_bytes", REWRITE_ABOVE);
+        let least = settings::LOG_REWRITE_BYTES.limit(&self.raft.tuning, REWRITE_ABOVE);
         let is_worthwhile = |size: usize| log_size > least.max(REWRITE_FACTOR * size as u64);
         let state = self.raft.persistent_state();
         // The commands alone often decide it. That saves a copy of them, which can be large.

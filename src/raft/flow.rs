@@ -9,7 +9,7 @@ use labrpc::NodeId;
 
 impl AppendEntries {
     /// Whether a large entry follows. With `match_index` 0, `match_term` has no other use.
-    #[inline(always)]
+    #[inline]
     pub(super) fn is_announcement(&self) -> bool {
         self.match_index == Index(0)
             && (self.prev_log, self.match_term) == (EntryId::ZERO, self.term)
@@ -21,7 +21,7 @@ impl Raft {
     /// Sends each follower the entries that it lacks, or a snapshot if these entries are compacted.
     /// `max_inflight` limits the unacknowledged messages. If reads wait for a round of heartbeats,
     /// starts that round first.
-    #[inline(always)]
+    #[inline]
     pub(super) fn replicate(&mut self) {
         if self.volatile.role != Role::Leader {
             return;
@@ -50,7 +50,7 @@ impl Raft {
     }
 
     /// Whether the entry at `next_index` is neither in the log nor in a loaded segment.
-    #[inline(always)]
+    #[inline]
     fn is_out_of_reach(&self, peer: NodeId, next_index: Index) -> bool {
         self.needs_snapshot(next_index) && self.loaded_segment(peer, next_index).is_none()
     }
@@ -94,7 +94,7 @@ impl Raft {
     }
 
     /// An entry that no piece can hold begins its message. See [`super::keepalive`].
-    #[inline(always)]
+    #[inline]
     pub(super) fn announce_if_large(&mut self, peer: NodeId, first: &Entry) {
         let size = first.payload.size() as u64;
         if size > 2 * SMALLEST_PIECE

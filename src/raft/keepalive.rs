@@ -21,7 +21,7 @@ pub(super) struct Keepalive {
 }
 
 impl Keepalive {
-    #[inline(always)]
+    #[inline]
     pub fn observe(
         slot: &mut Option<Keepalive>,
         (from, message): (NodeId, &Message),

@@ -88,14 +88,14 @@ impl Raft {
     }
 
     /// The most bytes of commands in the next AppendEntries. Heartbeats wait behind them.
-    #[inline(always)]
+    #[inline]
     pub(super) fn append_bytes(&self, peer: NodeId) -> usize {
         let piece = self.links.get(&peer).map_or(SMALLEST_PIECE, |link| link.pace.piece());
         self.config.max_bytes.min(piece as usize)
     }
 
     /// The leader has sent this many bytes of entries, up to `last`.
-    #[inline(always)]
+    #[inline]
     pub(super) fn time_entries(&mut self, peer: NodeId, last: Index, bytes: u64) {
         let (now, is_large) = (self.now, bytes >= SMALLEST_PIECE / 2);
         if is_large || self.links.contains_key(&peer) {

@@ -238,7 +238,7 @@ impl Node {
     }
 
     /// The current term, and whether this server believes that it leads.
-    #[inline(always)]
+    #[inline]
     pub fn state(&self) -> (Term, bool) {
         let view = self.view();
         (view.term, view.role == Role::Leader)

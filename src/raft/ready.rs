@@ -109,14 +109,14 @@ impl Ready {
     /// Adds an event. Helpers with `#[track_caller]` attribute their events to the rule that calls
     /// them.
     #[track_caller]
-    #[inline(always)]
+    #[inline]
     pub(super) fn emit(&mut self, event: Event) {
         self.events.push(event);
         self.sources.push(std::panic::Location::caller());
     }
 
     /// Empties all lists and keeps their memory for the next use.
-    #[inline(always)]
+    #[inline]
     pub(super) fn clear(&mut self) {
         let Ready { events, sources, write, send, apply, reads, proposals, chunks } = self;
         if write.is_some() {
@@ -133,7 +133,7 @@ impl Ready {
 }
 
 /// Most lists are empty, and then cost one comparison.
-#[inline(always)]
+#[inline]
 fn clear<T>(list: &mut Vec<T>) {
     if !list.is_empty() {
         list.clear();
@@ -296,7 +296,7 @@ impl Outbox {
 
     /// Sends a message at once. Only for messages that promise nothing: the compiler does not check
     /// that, but the laboratory does (`persist-before-send`).
-    #[inline(always)]
+    #[inline]
     pub fn send_now(&mut self, to: NodeId, message: Message) {
         self.released.push(Outgoing::Message { to, message });
     }
@@ -350,7 +350,7 @@ impl Outbox {
     }
 
     /// Whether [`Outbox::release`] would release a message.
-    #[inline(always)]
+    #[inline]
     pub fn can_release(&self, log: Index) -> bool {
         self.waiting.iter().any(|(promise, ..)| promise.is_durable(self.durable, log))
     }

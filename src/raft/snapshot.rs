@@ -12,6 +12,7 @@ use super::progress::{Mode, Progress};
 use super::ready::{Outgoing, Promise, ReceivedChunk, SnapshotSource, SnapshotWrite};
 use super::types::{EntryId, Index, Role, SnapshotMeta};
 use crate::pacing::pace::SMALLEST_PIECE;
+use labrpc::settings;
 use labrpc::{Event, NodeId};
 
 /// The number of heartbeats for which a leader waits for a follower that needs a snapshot. If the
@@ -107,7 +108,7 @@ impl Raft {
     // --- the leader
 
     pub(super) fn max_unanswered(&self) -> u32 {
-        self.tuning.limit("snapshot_patience", MAX_UNANSWERED)
+        settings::SNAPSHOT_PATIENCE.limit(&self.tuning, MAX_UNANSWERED)
     }
 
     /// Whether the entry at `next_index` is compacted, so that a follower needs a snapshot instead.
@@ -253,7 +254,8 @@ impl Raft {
         let latest = self.persistent.durable_snapshot.last.index;
         match std::mem::replace(&mut self.link(peer).freshness, Freshness::Decided) {
             Freshness::Undecided if self.can_archive() => {
-                let stale = self.tuning.limit("stale_snapshot_bytes", STALE_SNAPSHOT_BYTES);
+                let stale =
+                    settings::STALE_SNAPSHOT_BYTES.limit(&self.tuning, STALE_SNAPSHOT_BYTES);
                 let lag = self.lag_bytes(sent);
                 if lag <= stale || !is_worthwhile(lag) {
                     return false;

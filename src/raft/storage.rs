@@ -113,7 +113,7 @@ pub fn records_of(saved: &Saved) -> Records {
 ///
 /// # Errors
 /// [`Unreadable::UnknownFormat`], if the bytes are not a record of this version.
-#[inline(always)]
+#[inline]
 pub fn decode(bytes: &[u8]) -> Result<Record, Unreadable> {
     labgob::decode(bytes).map_err(|_| Unreadable::UnknownFormat)
 }
@@ -129,7 +129,7 @@ impl Saved {
         self.snapshot.as_ref().map_or(EntryId::ZERO, |meta| meta.last)
     }
 
-    #[inline(always)]
+    #[inline]
     fn truncate(&mut self, after: Index) {
         let kept = after.0.saturating_sub(self.base().index.0) as usize;
         if kept < self.entries.len() {
@@ -141,7 +141,7 @@ impl Saved {
     ///
     /// # Errors
     /// [`LogGap`], if the record is an entry and the one before it is missing.
-    #[inline(always)]
+    #[inline]
     pub fn replay(&mut self, record: Record) -> Result<(), LogGap> {
         match record {
             Record::HardState(hard_state) => self.hard_state = hard_state,

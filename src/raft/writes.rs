@@ -35,7 +35,7 @@ impl Writes {
 
 impl Raft {
     /// The next write, unless one is still in progress or nothing has changed.
-    #[inline(always)]
+    #[inline]
     pub(super) fn take_write(&mut self) -> Option<Write> {
         let PersistentState { hard_state, log, .. } = &mut self.persistent;
         let writes = &mut self.writes;
@@ -88,7 +88,7 @@ impl Raft {
     }
 
     /// Sends the messages whose promises are durable by now.
-    #[inline(always)]
+    #[inline]
     pub(super) fn release_messages(&mut self) {
         if self.outbox.can_release(self.persistent.log.durable()) {
             self.release_durable();

@@ -7,9 +7,10 @@ pub use scan::RingPage;
 use super::config::Quorums;
 use super::membership::{MoveTarget, RingView};
 use super::message::{RingError, RingReply, RingRequest, Versions, WriteRequest, encode, kind};
-use super::packet::{self, ClerkAnswer, ClerkRequest, FIRST_MARKED_ID};
+use super::packet::{self, ClerkAnswer, ClerkRequest};
 use super::status::RingStatus;
 use super::version::Object;
+use crate::compat::ring_ids::understands_packets;
 use crate::pacing::{LARGE_MESSAGE, LONGEST_DELAY, await_reply, longest_crossing};
 use bytes::Bytes;
 use futures::future::{Either, select};
@@ -141,7 +142,7 @@ impl RingClerk {
     pub async fn write(&mut self, write: WriteRequest, deadline: Time) -> Result<(), RingError> {
         let nodes = self.nodes_in_turn(&write.key, true);
         let request = |ticket| {
-            Some(and_ticket(RingRequest::Write(ticket, write.clone()), ticket >= FIRST_MARKED_ID))
+            Some(and_ticket(RingRequest::Write(ticket, write.clone()), understands_packets(ticket)))
         };
         self.call_once(nodes, request, deadline).await
     }
@@ -159,7 +160,7 @@ impl RingClerk {
         let nodes = self.nodes_in_turn(&key, true);
         let request = |ticket| {
             let restore = || ClerkRequest::Restore(ticket, key.clone(), object.clone());
-            (ticket >= FIRST_MARKED_ID).then(restore)
+            understands_packets(ticket).then(restore)
         };
         self.call_once(nodes, request, deadline).await
     }
@@ -175,7 +176,7 @@ impl RingClerk {
         let mut nodes = self.nodes.clone();
         nodes.retain(|node| !lost.contains(node));
         let request =
-            |ticket| (ticket >= FIRST_MARKED_ID).then(|| ClerkRequest::Remove(ticket, lost.into()));
+            |ticket| understands_packets(ticket).then(|| ClerkRequest::Remove(ticket, lost.into()));
         self.call_once(nodes.into_iter().cycle(), request, deadline).await
     }
 
@@ -220,7 +221,7 @@ impl RingClerk {
         let request = ClerkRequest::Plain(RingRequest::Ticket);
         let reply = self.call(node, &request, TICKET_TIMEOUT, deadline).await?;
         let RingReply::Ticket(ticket) = reply else { return None };
-        self.contact(node, |it, _| it.is_marked = ticket >= FIRST_MARKED_ID);
+        self.contact(node, |it, _| it.is_marked = understands_packets(ticket));
         Some(ticket)
     }
 

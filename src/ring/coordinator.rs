@@ -14,6 +14,7 @@ use super::proxy::Requester;
 use super::version::{Actor, Object, Versioning};
 use crate::pacing::limits::{LARGE_MESSAGE, LONGEST_DELAY};
 use bytes::Bytes;
+use labrpc::settings;
 use labrpc::{NodeId, Time};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,7 +61,7 @@ impl QuorumCall {
 
 impl RingNode {
     pub(super) fn max_object(&self) -> u64 {
-        self.tuning.limit("ring_object_bytes", MAX_OBJECT)
+        settings::RING_OBJECT_BYTES.limit(&self.tuning, MAX_OBJECT)
     }
 
     pub(super) fn coordinate_read(&mut self, requester: Requester, key: Bytes, quorums: Quorums) {

@@ -13,7 +13,6 @@ use super::membership::{MemberTable, RingView};
 use super::merkle::KeyRange;
 use super::message::{Envelope, RingMessage, RingRequest, StoreReason};
 use super::outbox::{Output, RingOutbox, RingReady};
-use super::packet::FIRST_MARKED_ID;
 use super::proxy::ForwardedWrite;
 use super::repair::RepairBudget;
 use super::stamps::{StampKeeper, StampTable};
@@ -21,6 +20,7 @@ use super::store::{ObjectStore, StoreRecord};
 use super::tombstones::{Collection, TombstonePin};
 use super::transfer::{ExpectedKeys, ObjectTransfer};
 use super::version::{Dot, Object, Versioning};
+use crate::compat::ring_ids;
 use crate::pacing::limits::LONGEST_DELAY;
 use bytes::Bytes;
 use labrpc::{NodeId, Rng, Time, Tuning};
@@ -134,7 +134,7 @@ impl RingNode {
         now: Time,
         mut rng: Rng,
     ) -> RingNode {
-        let first_id = rng.below(1 << 62) + if stamps.is_some() { FIRST_MARKED_ID } else { 0 };
+        let first_id = ring_ids::first_id(rng.below(1 << 62), stamps.is_some());
         let mut node = RingNode {
             now,
             outbox: RingOutbox::default(),

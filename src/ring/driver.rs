@@ -11,6 +11,7 @@ use crate::engine::EngineError;
 use crate::pacing::TransferLog;
 use futures::channel::mpsc::UnboundedReceiver;
 use futures::{FutureExt, StreamExt};
+use labrpc::settings;
 use labrpc::{Env, NodeId, Request, Sleep, Time, lock};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -60,7 +61,7 @@ impl RingDriver {
             server,
             storage,
             damage,
-            batch: env.tuning().limit("ring_inputs", BATCH),
+            batch: settings::RING_INPUTS.limit(&env.tuning(), BATCH),
             has_room: true,
             requests: BTreeMap::new(),
             answers: Vec::new(),

@@ -7,6 +7,7 @@ use super::bugs::bug;
 use super::core::RingNode;
 use super::membership::Homes;
 use bytes::Bytes;
+use labrpc::settings;
 use labrpc::{NodeId, Tuning};
 use std::collections::BTreeMap;
 
@@ -44,7 +45,7 @@ struct HandoffSearch {
 
 impl HandoffWindow {
     pub fn new(tuning: &Tuning) -> HandoffWindow {
-        let limit = tuning.limit("ring_handoff_bytes", WINDOW_BYTES);
+        let limit = settings::RING_HANDOFF_BYTES.limit(tuning, WINDOW_BYTES);
         let (waiting, sent, confirmed, bytes, search, dead) = Default::default();
         HandoffWindow {
             waiting,

@@ -14,6 +14,7 @@ use crate::rsm::{EngineConfig, EngineKind};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use labrpc::persister::{Persister, read_records};
+use labrpc::settings;
 use labrpc::{Direction, Env, Kind, NodeId, Time};
 use sim_model::system::ring::{
     KeyState, LWW_PREFIX, MemberState, RingClient, RingKnobs, RingProbe, RingQuorums, RingSetup,
@@ -48,13 +49,13 @@ fn config(me: NodeId, knobs: &RingKnobs, servers: u32) -> RingConfig {
 
 fn engine(env: &Env) -> EngineConfig {
     let tuning = env.tuning();
-    let is_on_disk = match tuning.get("ring_engines") {
+    let is_on_disk = match settings::RING_ENGINES.get(&tuning) {
         Some(1) => true,
         Some(2) => (env.id().0 + env.boot().0).is_multiple_of(2),
         _ => false,
     };
     let kind = if is_on_disk { EngineKind::Disk } else { EngineKind::Memory };
-    let buffer_bytes = tuning.limit("ring_buffer_bytes", 1 << 20);
+    let buffer_bytes = settings::RING_BUFFER_BYTES.limit(&tuning, 1 << 20);
     EngineConfig { kind, cache_bytes: 4 << 10, buffer_bytes, transfer_rate: None }
 }
 
@@ -163,6 +164,10 @@ impl RingSystem for ShardlabRing {
             MessageClass::Collection => &[kind::COLLECT],
             _ => &[],
         }
+    }
+
+    fn survives_fork(&self) -> bool {
+        true
     }
 
     fn supported_settings(&self) -> Vec<&'static str> {

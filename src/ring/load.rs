@@ -3,6 +3,7 @@
 
 use super::merkle::RingCells;
 use super::placement::{RANGES, range_at, range_of};
+use labrpc::settings;
 use labrpc::{NodeId, Rng, Time, Tuning};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -98,7 +99,7 @@ impl LoadTable {
     pub fn sample(&self, me: NodeId, rng: &mut Rng, tuning: &Tuning) -> Vec<(NodeId, NodeLoad)> {
         let mut nodes = Vec::from_iter(self.reports.keys().copied().filter(|node| *node != me));
         rng.shuffle(&mut nodes);
-        let others = tuning.limit("ring_load_reports", OTHERS_PER_MESSAGE);
+        let others = settings::RING_LOAD_REPORTS.limit(tuning, OTHERS_PER_MESSAGE);
         let nodes = nodes.into_iter().take(others).chain([me]);
         nodes.filter_map(|node| Some((node, self.reports.get(&node)?.clone()))).collect()
     }

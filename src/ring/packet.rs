@@ -1,14 +1,15 @@
 //! What travels only between programs after the second release: packets of several messages, and
 //! further requests of clients.
 //!
-//! Such a body begins with [`MARK`], so an earlier release drops it. A node that understands it has
-//! ids from [`FIRST_MARKED_ID`] on. Its peers see that in its generation, and clients in a ticket.
+//! Such a body begins with [`MARK`], so an earlier release drops it. The [ids](crate::compat::ring_ids)
+//! of a node show whether it understands such a body.
 
 use super::core::RingNode;
 use super::membership::MemberTable;
 use super::message::{Envelope, RingMessage, RingReply, RingRequest};
 use super::stamps::{DiskStamp, StampTable};
 use super::version::Object;
+use crate::compat::ring_ids::understands_packets;
 use crate::pacing::limits::LARGE_MESSAGE;
 use bytes::Bytes;
 use labrpc::{Kind, NodeId};
@@ -17,7 +18,6 @@ use serde::{Deserialize, Serialize};
 
 /// No encoded number begins with this byte.
 const MARK: u8 = 0xff;
-pub const FIRST_MARKED_ID: u64 = 1 << 63;
 /// About the size of a message without its key and its object, in bytes.
 const MESSAGE_OVERHEAD: u64 = 32;
 
@@ -146,7 +146,7 @@ fn shared_size(message: &RingMessage) -> Option<u64> {
 impl RingNode {
     pub(super) fn uses_packets(&self, node: NodeId) -> bool {
         match self.generations.get(&node) {
-            Some(generation) => *generation >= FIRST_MARKED_ID,
+            Some(generation) => understands_packets(*generation),
             None => self.stamps.table.contains_key(&node),
         }
     }

@@ -18,6 +18,7 @@ use super::packet::LocalPage;
 use super::version::{CausalContext, Object};
 use crate::pacing::limits::LONGEST_DELAY;
 use bytes::Bytes;
+use labrpc::settings;
 use labrpc::{NodeId, Time};
 use std::ops::Bound;
 use std::time::Duration;
@@ -125,7 +126,7 @@ impl RingNode {
         let from = after.map_or(Bound::Included(prefix.clone()), Bound::Excluded);
         let mut all = self.store.objects(from).take_while(|(key, _)| key.starts_with(prefix));
         let (mut objects, mut bytes) = (Vec::new(), 0);
-        while objects.len() < self.tuning.limit("page_items", PAGE_KEYS)
+        while objects.len() < settings::PAGE_ITEMS.limit(&self.tuning, PAGE_KEYS)
             && bytes < PAGE_BYTES
             && let Some((key, object)) = all.next()
         {

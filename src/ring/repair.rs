@@ -15,6 +15,7 @@ use super::version::CausalContext;
 use crate::pacing::limits::LARGE_MESSAGE;
 use bytes::Bytes;
 use labrpc::NodeId;
+use labrpc::settings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -105,8 +106,8 @@ impl RingNode {
     }
 
     pub(super) fn on_compare(&mut self, peer: NodeId, ranges: Vec<(KeyRange, RangeDigest)>) {
-        let few_keys = self.tuning.limit("ring_listed_keys", FEW_KEYS);
-        let many_keys = self.tuning.limit("ring_offered_keys", MANY_KEYS);
+        let few_keys = settings::RING_LISTED_KEYS.limit(&self.tuning, FEW_KEYS);
+        let many_keys = settings::RING_OFFERED_KEYS.limit(&self.tuning, MANY_KEYS);
         for (range, theirs) in ranges {
             let own = self.range_digest(peer, range);
             self.repair_budget.count_reads(range, own);

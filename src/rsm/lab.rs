@@ -19,6 +19,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::pending;
 use labrpc::persister::Directory;
+use labrpc::settings;
 use labrpc::{Direction, Env, Index, Kind, Members, NodeId, Term, Time};
 use sim_model::plan::{Engines, Knobs, ReadMode};
 use sim_model::system::ServiceSnapshot;
@@ -157,6 +158,10 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
         self.0.as_controller()
     }
 
+    fn survives_fork(&self) -> bool {
+        true
+    }
+
     fn supported_settings(&self) -> Vec<&'static str> {
         ShardlabRaft.supported_settings()
     }
@@ -220,7 +225,8 @@ pub(crate) async fn boot(
     observer: Observer,
 ) -> Result<Node, BootError> {
     let server = Server::boot(env.clone(), config, Some(observer)).await?;
-    if let Some(pause) = env.tuning().get("scrub_pause_millis").map(Duration::from_millis) {
+    if let Some(pause) = settings::SCRUB_PAUSE_MILLIS.get(&env.tuning()).map(Duration::from_millis)
+    {
         env.spawn(scrub_intact_files(env.clone(), server.clone(), pause));
     }
     Ok(server.node().clone())

@@ -5,6 +5,7 @@
 //! a slow cluster would become slower with every client that retries, and would not recover.
 
 use super::sessions::SessionId;
+use labrpc::settings;
 use labrpc::{NodeId, Tuning};
 use std::collections::BTreeMap;
 
@@ -33,7 +34,7 @@ pub struct PendingReplies<T> {
 
 impl<T> PendingReplies<T> {
     pub fn new(tuning: &Tuning) -> PendingReplies<T> {
-        let max_requests = tuning.limit("waiting_retries", MAX_REQUESTS);
+        let max_requests = settings::WAITING_RETRIES.limit(tuning, MAX_REQUESTS);
         PendingReplies { waiting: BTreeMap::new(), max_requests }
     }
 

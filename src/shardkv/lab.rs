@@ -18,6 +18,7 @@ use crate::shardmaster::{self, GroupId, ShardId, shard_of};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use kvapi::ClockTick;
+use labrpc::settings;
 use labrpc::{Env, Kind, NodeId, Time};
 use sim_model::history::{Call, Reply};
 use sim_model::plan::Knobs;
@@ -48,7 +49,7 @@ fn config(env: &Env, setup: &PeerSetup) -> GroupConfig {
     let masters = setup.groups[MASTER as usize - 1].clone();
     let retry_policy =
         RetryPolicy { deadline: Duration::from_secs(1), ..adapter::retry_policy(&setup.knobs) };
-    let window = env.tuning().limit("shard_window", Timing::default().window);
+    let window = settings::SHARD_WINDOW.limit(&env.tuning(), Timing::default().window);
     let timing = Timing { retry_policy, window, ..Timing::default() };
     let mut config =
         GroupConfig { raft, options, service, settings, masters: masters.into(), timing };

@@ -24,6 +24,7 @@ use crate::shardmaster::{self, ConfigNum, GroupId, ShardConfig, ShardId, ShardMa
 use futures::StreamExt;
 use futures::future::{AbortHandle, Abortable, BoxFuture};
 use futures::stream::FuturesUnordered;
+use labrpc::settings;
 use labrpc::{Env, Event, NodeId, Term};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -208,7 +209,7 @@ impl Migration {
         let num = machine.current().num;
         let mut tasks = BTreeSet::new();
         let mut deletions =
-            GroupLimit::new(self.env.tuning().limit("shard_deletions", MAX_DELETIONS));
+            GroupLimit::new(settings::SHARD_DELETIONS.limit(&self.env.tuning(), MAX_DELETIONS));
         for (shard, source) in
             machine.awaiting_delete().filter(|(_, source)| deletions.admits(source))
         {

@@ -14,6 +14,7 @@ use crate::rsm::machine::Malformed;
 use crate::rsm::snapshot_codec as codec;
 use crate::shardmaster::types::{ConfigNum, GroupId, ShardId};
 use labrpc::Tuning;
+use labrpc::settings;
 // tidy: allow(imports): a cache of positions. A piece is the same with it and without it.
 use std::cell::RefCell;
 use xxhash_rust::xxh3::xxh3_64;
@@ -43,7 +44,7 @@ impl Frozen {
         let mut encoder = self.encoder.borrow_mut();
         let encoder = encoder.get_or_insert_with(|| self.content.encoder()).tune(tuning);
         let known = encoder.known_before(offset);
-        let reach = known.saturating_add(tuning.limit("shard_search_bytes", MAX_SEARCH));
+        let reach = known.saturating_add(settings::SHARD_SEARCH_BYTES.limit(tuning, MAX_SEARCH));
         // A row that is larger than the limit must not stop the search forever.
         if reach < offset
             && reach < self.content.read(encoder, reach, 0).1

@@ -15,6 +15,7 @@ use crate::rsm::machine::Malformed;
 use crate::rsm::snapshot_codec as codec;
 use bytes::Bytes;
 use kvapi::TxnReply;
+use labrpc::settings;
 use labrpc::{Index, Tuning};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -87,7 +88,7 @@ impl Receipts {
         let (nth, command_digest) = (self.next(), digest::of(command));
         let receipt = Receipt { nth, command: command_digest, index, executed };
         self.insert(id(token, command), receipt);
-        while self.order.len() > self.tuning.limit("receipts", MAX_RECEIPTS)
+        while self.order.len() > settings::RECEIPTS.limit(&self.tuning, MAX_RECEIPTS)
             && let Some(oldest) = self.order.pop_front()
             && let Some(receipt) = self.table.remove(&oldest)
         {

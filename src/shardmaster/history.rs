@@ -15,6 +15,7 @@ use super::types::{ConfigNum, GroupId, ShardConfig, ShardId};
 use crate::rsm::digest;
 use crate::rsm::machine::Malformed;
 use crate::rsm::snapshot_codec as codec;
+use labrpc::settings;
 use labrpc::{NodeId, Tuning};
 use serde::{Deserialize, Serialize};
 
@@ -107,7 +108,7 @@ impl History {
 
     /// Computes the checkpoints again, if a simulation has set another interval.
     pub fn tune(&mut self, tuning: &Tuning) {
-        let interval = tuning.limit("config_interval", CHECKPOINT_INTERVAL);
+        let interval = settings::CONFIG_INTERVAL.limit(tuning, CHECKPOINT_INTERVAL);
         if interval != self.interval {
             let empty = History { interval, proposed: self.proposed, ..History::new(self.config) };
             for delta in std::mem::replace(self, empty).deltas {

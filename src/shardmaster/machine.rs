@@ -5,11 +5,11 @@
 
 use super::bugs::bug;
 use super::history::History;
-use super::incarnation;
 use super::operation::{MAX_GROUPS, MasterCommand, MasterQuery, MasterReply, Refusal};
 use super::rebalance::{assign, rebalance};
 use super::settings::MasterSettings;
 use super::types::{GroupId, ShardConfig, ShardId};
+use crate::compat::incarnation;
 use crate::rsm::machine::{Malformed, StateMachine, TooLarge};
 use labrpc::{Index, NodeId, Tuning};
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,7 +85,7 @@ impl ShardMaster {
             config.shards.fill(None);
         }
         config.shards = if bug!(self, RebalanceNondeterministic) {
-            // tidy: allow(hashing): the planted bug depends on the order of a hash table.
+            #[expect(clippy::disallowed_types, reason = "the planted bug needs a hash table")]
             let groups: std::collections::HashSet<_> = config.groups.keys().copied().collect();
             assign(&config.shards, groups.into_iter().collect())
         } else {

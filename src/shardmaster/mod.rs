@@ -9,14 +9,12 @@
 //! * `operation`: commands, queries and their results;
 //! * [`rebalance()`] in `rebalance`: the assignment, with a proof that it needs the fewest moves;
 //! * `history`: the storage of all configurations;
-//! * `incarnation`: the number that tells a cluster from its predecessors;
 //! * [`ShardMaster`] in `machine`: the state machine;
 //! * `server_config`: the configuration of a server; `clerk`: the client. Both use [`crate::rsm`].
 
 pub(crate) mod bugs;
 mod clerk;
 mod history;
-mod incarnation;
 #[cfg(feature = "sim")]
 pub mod lab;
 mod machine;

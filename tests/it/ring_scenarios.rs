@@ -16,9 +16,10 @@ fn all_scenarios_pass() {
 #[test]
 fn the_named_check_detects_each_bug_in_its_targeted_scenario() {
     let suite = ring();
-    assert!(suite.system.bugs().len() >= 24);
-    // The bugs after those of the enum measure the swarm.
-    for bug in &suite.system.bugs()[..shardlab::ring::Bug::ALL.len()] {
+    let bugs = suite.system.bugs();
+    assert!(bugs.len() >= 24);
+    for bug in shardlab::ring::Bug::ALL {
+        let bug = bugs.iter().find(|it| it.name == bug.name()).expect("the suite lists it");
         let (scenario, check) = bug.directed.expect("each bug has a targeted scenario");
         sim::testing::detects(&suite, bug.name, scenario, check, crate::common::targeted_seeds());
     }

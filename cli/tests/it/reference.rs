@@ -120,7 +120,10 @@ fn the_page_of_swarms_is_current() {
     let mut text = String::from(
         "# Nemeses and settings\n\n\
          A [swarm](../explanation/runs.md#swarm) draws both from the seed.\n\n\
-         ## Nemeses and focuses\n\n| name | what happens |\n|---|---|\n",
+         ## Nemeses\n\n\
+         A nemesis is a pattern of faults that targets one kind of mistake. A report calls it a *focus* if\n\
+         it runs without the other faults of its swarm.\n\n\
+         | name | what happens |\n|---|---|\n",
     );
     for (name, about) in sim::scenario::swarm::nemesis_descriptions() {
         let _ = writeln!(text, "| `{name}` | {about} |");

@@ -3,3 +3,6 @@
 
 #[doc(hidden)]
 pub mod api;
+mod joint_voters;
+#[cfg(feature = "net")]
+pub(crate) mod release_mark;

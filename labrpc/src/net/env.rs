@@ -41,6 +41,7 @@ pub(crate) struct NetEnv {
     pub id: NodeId,
     pub boot: Boot,
     pub limits: Limits,
+    pub tuning: crate::Tuning,
     pub identity: Identity,
     /// The certificates, if connections use TLS.
     pub tls: Option<Tls>,

@@ -103,6 +103,7 @@ pub use rate_limiter::{RateLimiter, Suppressed};
 pub(crate) use router::ReplyPath;
 pub use tls::{Tls, TlsError, TlsFiles, certificate_name};
 
+use crate::Tuning;
 use crate::env::Env;
 use crate::id::{Boot, NodeId};
 use crate::locks::{lock, read};
@@ -188,6 +189,12 @@ impl Host {
     /// # Errors
     /// [`StartError`].
     pub fn start(config: HostConfig) -> Result<Host, StartError> {
+        Host::start_tuned(config, Tuning::default())
+    }
+
+    /// Like [`Host::start`], for a node with a planted bug.
+    #[doc(hidden)]
+    pub fn start_tuned(config: HostConfig, tuning: Tuning) -> Result<Host, StartError> {
         let HostConfig { id, cluster, listen, peers, dir, secret, tls, mut limits, .. } = config;
         let runtime = Handle::try_current().map_err(|_| StartError::NoRuntime)?;
         limits.frame = limits.frame.min(labgob::LIMIT as usize);
@@ -217,6 +224,7 @@ impl Host {
             tls,
             router: Router::new(&limits),
             limits,
+            tuning,
             runtime,
             clock: clock::Clock::start(),
             disk,

@@ -1,13 +1,13 @@
 //! Keeps the nodes of release 6f36aba7 out of a cluster whose logs they would misread.
 //!
-//! They speak the same protocol, and its hello has no spare field. So a later node marks its nonce,
-//! as TLS 1.3 does (RFC 8446, 4.1.3). The mark also says whether the node's fence is closed. Its
-//! peers then close theirs, before they can receive anything and pass it on. Clients always pass.
+//! The hello of a later node says whether its fence is closed. Its peers then close theirs, before
+//! they can receive anything and pass it on. Clients always pass.
 
 use super::entropy::entropy;
 use super::frame::WireError;
 use super::handshake::HandshakeError;
 use super::tls::is_node;
+use crate::compat::release_mark;
 use crate::id::NodeId;
 use futures::future::select;
 use std::collections::BTreeSet;
@@ -15,8 +15,6 @@ use std::io;
 use std::pin::pin;
 use tokio::sync::watch;
 
-/// A byte follows, which is 1 if the fence is closed. The other 23 bytes stay random.
-const MARK: [u8; 8] = *b"release3";
 /// Without a shared secret or TLS, anyone can connect under any id.
 const MAX_EARLIER: usize = 1 << 12;
 
@@ -44,19 +42,16 @@ impl ReleaseFence {
 
     /// The nonce for a hello of this node.
     pub fn nonce(&self) -> [u8; 32] {
-        let mut nonce: [u8; 32] = entropy();
-        nonce[..MARK.len()].copy_from_slice(&MARK);
-        nonce[MARK.len()] = self.0.borrow().is_closed.into();
-        nonce
+        release_mark::marked(entropy(), self.0.borrow().is_closed)
     }
 
     /// Checks the nonce of an authenticated peer.
     pub fn admit(&self, own: NodeId, peer: NodeId, nonce: &[u8]) -> Result<(), HandshakeError> {
         let mut admitted = Ok(());
         if is_node(own) && is_node(peer) {
-            self.0.send_modify(|state| match nonce.strip_prefix(&MARK) {
-                Some(rest) => {
-                    state.is_closed |= rest.starts_with(&[1]);
+            self.0.send_modify(|state| match release_mark::is_fence_closed(nonce) {
+                Some(is_closed) => {
+                    state.is_closed |= is_closed;
                     state.earlier.remove(&peer);
                 }
                 None if state.is_closed || state.earlier.len() >= MAX_EARLIER => {

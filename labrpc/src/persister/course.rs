@@ -8,6 +8,7 @@ use super::{
 };
 use crate::disk::Disk;
 use crate::disk_op::DiskError;
+use crate::settings;
 use serde::{Deserialize, Serialize};
 
 /// The log is rewritten when it exceeds both this size in bytes and [`REWRITE_FACTOR`] times the
@@ -103,7 +104,8 @@ impl Saver {
         let record = labgob::encode(&save)
             .map_err(|_| DiskError::Full("a state above labgob's limit".into()))?;
         let records = std::iter::once(&record[..]);
-        let least = self.persister.disk.env.tuning().limit("log_rewrite_bytes", REWRITE_ABOVE);
+        let least =
+            settings::LOG_REWRITE_BYTES.limit(&self.persister.disk.env.tuning(), REWRITE_ABOVE);
         let large = least.max(REWRITE_FACTOR * record.len() as u64);
         if self.persister.log_size() > large {
             self.persister.rewrite(records).await?;

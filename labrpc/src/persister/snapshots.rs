@@ -5,6 +5,7 @@ use super::{RecoveryError, Seal, read_snapshot, seal};
 use crate::blocking::BlockingDisk;
 use crate::disk::Disk;
 use crate::disk_op::DiskError;
+use crate::settings;
 use crate::wal::{self, Tail};
 use std::collections::BTreeMap;
 
@@ -51,7 +52,7 @@ impl Snapshots {
     }
 
     fn chunk_size(&self) -> usize {
-        self.disk.env.tuning().limit("snapshot_frame_bytes", CHUNK)
+        settings::SNAPSHOT_FRAME_BYTES.limit(&self.disk.env.tuning(), CHUNK)
     }
 
     /// Durably writes a snapshot. Call this before appending the record that refers to the

@@ -6,6 +6,7 @@ use super::node::{Node, store_waker};
 use super::observe::{DiskAct, Effect, Observed};
 use super::world::{BootId, Scheduled, World};
 use crate::disk_op::{DiskError, DiskOp};
+use crate::settings;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -205,7 +206,7 @@ impl World {
             DiskOp::Remove { file } => disk.remove(file).map(|()| (DiskAct::Remove, 0)),
             DiskOp::Sync { file } => {
                 let success = !rng.chance(conditions.sync_error);
-                if !success && self.tuning.get("failed_sync_keeps_cache") == Some(1) {
+                if !success && settings::FAILED_SYNC_KEEPS_CACHE.get(&self.tuning) == Some(1) {
                     point.into_iter().for_each(|point| disk.fail_sync_in_cache(point));
                 } else {
                     point.into_iter().for_each(|point| disk.sync(point, success));

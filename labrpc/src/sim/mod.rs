@@ -75,6 +75,7 @@ pub use view::View;
 use crate::env::Env;
 use crate::id::NodeId;
 use crate::rng::Reseed;
+use crate::settings;
 use crate::time::Time;
 use crate::tuning::Tuning;
 use futures::future::LocalBoxFuture;
@@ -260,7 +261,7 @@ impl SimHandle {
     /// Gives settings to the world and to all nodes. Call this before the first node starts.
     pub fn tune(&self, tuning: Tuning) {
         let mut world = self.env.shared.lock();
-        world.net.queue_bytes = tuning.get("link_queue_bytes");
+        world.net.queue_bytes = settings::LINK_QUEUE_BYTES.get(&tuning);
         world.tuning = tuning;
     }
 

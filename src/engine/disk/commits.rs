@@ -13,6 +13,7 @@ use crate::bugs::bug;
 use crate::engine::view::{RowSource, Rows};
 use crate::engine::{Batch, Checkpoint, EngineError, ReadView, TableId};
 use bytes::Bytes;
+use labrpc::settings;
 use labrpc::{Tuning, lock};
 use std::ops::{Bound, Range};
 use std::sync::{Arc, Mutex, Weak};
@@ -138,7 +139,7 @@ impl Committer {
         let mut writer = self.begin(&index, &manifest);
         write_rows(&mut writer, &mut manifest, batch)?;
         if let Some(new) = &batch.head {
-            let size = self.tuning.limit("head_piece_bytes", HEAD_PIECE);
+            let size = settings::HEAD_PIECE_BYTES.limit(&self.tuning, HEAD_PIECE);
             let pieces = head::write(&mut writer.out, (&self.head, &manifest.head), new, size)?;
             manifest.head = if bug!(self.tuning, limits::OLD_HEAD_PIECES_STAY)
                 && new.len() + size < self.head.len()
@@ -208,7 +209,7 @@ impl Committer {
 
     fn begin<'a>(&self, index: &'a IndexReader, manifest: &Manifest) -> IndexWriter<'a> {
         let space = (manifest.usage.clone(), manifest.tail);
-        let sync_after = self.tuning.limit("engine_sync_bytes", SYNC_AFTER);
+        let sync_after = settings::ENGINE_SYNC_BYTES.limit(&self.tuning, SYNC_AFTER);
         let out = Appender::new(&*index.records.file, space, self.taken(), sync_after);
         IndexWriter::new(index, out, self.tuning.clone())
     }

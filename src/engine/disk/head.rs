@@ -36,13 +36,13 @@ impl RollingSum {
         RollingSum(bytes as u32, prefixes as u32)
     }
 
-    #[inline(always)]
+    #[inline]
     fn roll(self, leaving: u8, entering: u8, size: usize) -> RollingSum {
         let bytes = self.0 + u32::from(entering) - u32::from(leaving);
         RollingSum(bytes, self.1.wrapping_add(bytes.wrapping_sub(size as u32 * u32::from(leaving))))
     }
 
-    #[inline(always)]
+    #[inline]
     fn value(self) -> u32 {
         self.1 ^ self.0 << 20
     }

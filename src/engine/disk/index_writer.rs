@@ -5,6 +5,7 @@ use super::node::{IndexNode, KeyTarget};
 use super::space::Appender;
 use crate::bugs::bug;
 use crate::engine::EngineError;
+use labrpc::settings;
 use labrpc::{Tuning, lock};
 use std::ops::Range;
 use std::sync::Arc;
@@ -29,7 +30,7 @@ pub struct IndexWriter<'a> {
 
 impl<'a> IndexWriter<'a> {
     pub fn new(reader: &'a IndexReader, out: Appender<'a>, tuning: Tuning) -> IndexWriter<'a> {
-        let node_bytes = tuning.limit("engine_node_bytes", NODE_BYTES);
+        let node_bytes = settings::ENGINE_NODE_BYTES.limit(&tuning, NODE_BYTES);
         IndexWriter { reader, out, replaced: Vec::new(), node_bytes, tuning }
     }
 

@@ -126,7 +126,7 @@ impl IndexNode {
     }
 }
 
-#[inline(always)]
+#[inline]
 fn take_entry<'a>(bytes: &mut &'a [u8]) -> Option<(&'a [u8], KeyTarget<'a>)> {
     let (key, target) = (take_number(bytes)?, take_number(bytes)?);
     let (key, content) = (bytes.split_off(..key)?, bytes.split_off(..target / 2)?);
@@ -136,7 +136,7 @@ fn take_entry<'a>(bytes: &mut &'a [u8]) -> Option<(&'a [u8], KeyTarget<'a>)> {
     ))
 }
 
-#[inline(always)]
+#[inline]
 fn take_number(bytes: &mut &[u8]) -> Option<usize> {
     let (mut number, mut shift) = (0, 0);
     loop {

@@ -292,7 +292,7 @@ struct Frame<'f> {
 
 impl<'f> Frame<'f> {
     /// The frame at this offset; `None` if it is damaged or belongs to another offset.
-    #[inline(always)]
+    #[inline]
     fn at(file: &'f [u8], offset: usize) -> Option<Frame<'f>> {
         let head = file.get(offset..offset + HEAD)?;
         let length = number(&head[8..12]) as usize;

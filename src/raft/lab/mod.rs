@@ -20,6 +20,7 @@ use disk_decoder::DecodedDisk;
 use futures::Stream;
 use futures::future::BoxFuture;
 use labrpc::persister::{self, Directory};
+use labrpc::settings;
 use labrpc::sim::DiskView;
 use labrpc::{Direction, EntryPayload, Env, Kind, Members, NodeId};
 use serde::Deserialize;
@@ -92,7 +93,7 @@ impl SystemUnderTest for ShardlabRaft {
         Box::pin(async move {
             let mut config = config(&setup);
             config.retained_bytes =
-                env.tuning().get("raft_retained_bytes").unwrap_or(config.retained_bytes);
+                settings::RAFT_RETAINED_BYTES.get(&env.tuning()).unwrap_or(config.retained_bytes);
             let node = Node::boot(env, config, options(&setup))
                 .await
                 .map_err(|error| error.to_string())?;
@@ -166,6 +167,10 @@ impl SystemUnderTest for ShardlabRaft {
             engines: false,
             efficient: true,
         }
+    }
+
+    fn survives_fork(&self) -> bool {
+        true
     }
 
     fn supported_settings(&self) -> Vec<&'static str> {

@@ -15,6 +15,7 @@ use crate::rsm::replica::Replica;
 use crate::rsm::storage::{Storage, Stored};
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use labrpc::settings;
 use labrpc::{Env, Time};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -92,7 +93,7 @@ impl Checkpoints {
     }
 
     fn expire_exports(&mut self, env: &Env) {
-        let lease = env.tuning().limit("export_lease_millis", EXPORT_LEASE_MILLIS);
+        let lease = settings::EXPORT_LEASE_MILLIS.limit(&env.tuning(), EXPORT_LEASE_MILLIS);
         let (now, lease) = (env.now(), Duration::from_millis(lease));
         self.exports.retain(|_, (_, _, used)| now.since(*used) < lease);
     }
@@ -219,7 +220,8 @@ impl<M: StateMachine> Driver<M> {
                 return self.respond(&request, Response::Busy);
             };
             chosen = meta.last.index;
-            if checkpoints.exports.len() < self.env.tuning().limit("exports", MAX_EXPORTS) {
+            if checkpoints.exports.len() < settings::EXPORTS.limit(&self.env.tuning(), MAX_EXPORTS)
+            {
                 checkpoints.exports.insert(chosen, (meta, stored, now));
             }
         }

@@ -54,7 +54,7 @@ impl<M: StateMachine> IndexedReads<M> {
     }
 
     /// Adds the queries whose index Raft has determined, or failed to determine, to `answered`.
-    #[inline(always)]
+    #[inline]
     fn poll(
         &mut self,
         context: &mut Context<'_>,

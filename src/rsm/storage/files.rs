@@ -17,6 +17,7 @@ use crate::raft::{EntryId, Incoming, Index, ReceivedChunk, storage};
 use crate::rsm::bugs::bug;
 use crate::rsm::config::{EngineConfig, EngineKind, ServiceConfig};
 use labrpc::persister::{SnapshotId, Snapshots};
+use labrpc::settings;
 use labrpc::{BlockingDisk, DiskError, Env, Tuning};
 use std::sync::Arc;
 
@@ -68,7 +69,7 @@ impl Files {
             owner: owner.into(),
             config,
             tuning: env.tuning(),
-            wants_earlier_format: env.tuning().get("earlier_engine_boots")
+            wants_earlier_format: settings::EARLIER_ENGINE_BOOTS.get(&env.tuning())
                 >= Some(env.boot().0.into()),
             receiving: None,
         }

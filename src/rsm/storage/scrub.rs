@@ -9,6 +9,7 @@ use super::{Storage, transfer_time};
 use crate::engine::{DiskEngine, DiskOptions, EngineError, ReadOnly, TableId};
 use bytes::Bytes;
 use labrpc::persister;
+use labrpc::settings;
 use labrpc::{BlockingDisk, DiskError};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -79,7 +80,7 @@ impl Storage {
         report: &mut ScrubReport,
         progress: &mut impl FnMut(&ScrubReport),
     ) -> Result<(), EngineError> {
-        let step = self.env.tuning().limit("scrub_step_bytes", STEP);
+        let step = settings::SCRUB_STEP_BYTES.limit(&self.env.tuning(), STEP);
         let mut next = Some(RowKey::default());
         while next.is_some() {
             let (pinned, since) = (self.newest(), self.env.now());

@@ -34,9 +34,10 @@ const LABS: [&str; 8] =
 pub fn labs(root: &Path, out: &Path) -> Result<()> {
     let mut library = "//! The labs without their planted bugs.\n\n".to_string();
     library.extend(LABS.map(|lab| format!("pub mod {lab};\n")));
-    // The names of earlier releases are left out, but their files must open.
-    library += "mod compat { pub mod redb_engine; }\n";
-    for lab in LABS.into_iter().chain(["compat/redb_engine"]) {
+    // The names of earlier releases are left out, but their formats stay.
+    library += "mod compat { pub mod incarnation; pub mod redb_engine; pub mod ring_ids; }\n";
+    let formats = ["compat/incarnation.rs", "compat/redb_engine", "compat/ring_ids.rs"];
+    for lab in LABS.into_iter().chain(formats) {
         for file in WalkDir::new(root.join("src").join(lab)) {
             let file = file.map_err(|why| format!("cannot read the source of {lab}: {why}"))?;
             let path = file.path().strip_prefix(root).expect("the file is in the workspace");

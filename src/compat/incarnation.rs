@@ -7,8 +7,7 @@
 //! The types of commands and answers are released, and cannot grow. So the number travels as the
 //! servers of group 0, which cannot join. This file is the only one that knows that form.
 
-use super::operation::{MasterCommand, MasterQuery};
-use super::types::{ConfigNum, GroupId, ShardConfig};
+use crate::shardmaster::{ConfigNum, GroupId, MasterCommand, MasterQuery, ShardConfig};
 use labrpc::NodeId;
 
 const CARRIER: GroupId = GroupId(0);
@@ -16,7 +15,7 @@ const CARRIER: GroupId = GroupId(0);
 const MARK: NodeId = NodeId(u32::from_be_bytes(*b"life"));
 
 /// Reads the latest configuration with the incarnation. No configuration reaches this number.
-pub(super) const QUERY: MasterQuery = MasterQuery(Some(ConfigNum(u64::MAX - MARK.0 as u64)));
+pub(crate) const QUERY: MasterQuery = MasterQuery(Some(ConfigNum(u64::MAX - MARK.0 as u64)));
 
 fn encode(incarnation: u64) -> Vec<NodeId> {
     vec![MARK, NodeId((incarnation >> 32) as u32), NodeId(incarnation as u32)]
@@ -28,22 +27,23 @@ fn decode(servers: &[NodeId]) -> Option<u64> {
 }
 
 /// The command creates no configuration, so its reply is always a refusal.
-pub(super) fn to_command(incarnation: u64) -> MasterCommand {
+pub(crate) fn to_command(incarnation: u64) -> MasterCommand {
     MasterCommand::SetServers { group: CARRIER, servers: encode(incarnation) }
 }
 
-pub(super) fn to_answer(incarnation: u64, mut latest: ShardConfig) -> ShardConfig {
+pub(crate) fn to_answer(incarnation: u64, mut latest: ShardConfig) -> ShardConfig {
     latest.groups.insert(CARRIER, encode(incarnation));
     latest
 }
 
 /// The incarnation is `None` if the server runs a release without incarnations.
-pub(super) fn of_answer(mut answer: ShardConfig) -> (Option<u64>, ShardConfig) {
+pub(crate) fn of_answer(mut answer: ShardConfig) -> (Option<u64>, ShardConfig) {
     (answer.groups.remove(&CARRIER).and_then(|servers| decode(&servers)), answer)
 }
 
 impl MasterCommand {
-    /// The number, if this is the command of [`super::MasterClerk::propose_incarnation`].
+    /// The number, if this is the command of
+    /// [`crate::shardmaster::MasterClerk::propose_incarnation`].
     pub fn incarnation(&self) -> Option<u64> {
         let MasterCommand::SetServers { group: CARRIER, servers } = self else { return None };
         decode(servers)
@@ -54,8 +54,7 @@ impl MasterCommand {
 mod tests {
     use super::*;
     use crate::rsm::machine::StateMachine;
-    use crate::shardmaster::machine::ShardMaster;
-    use crate::shardmaster::settings::MasterSettings;
+    use crate::shardmaster::{MasterSettings, ShardMaster};
     use labrpc::Index;
 
     #[test]

@@ -1,0 +1,131 @@
+//! The settings that a plan can change: limits of the labs, and properties of the simulated world.
+//!
+//! The code that obeys a setting reads it through its constant, so a misspelt name does not
+//! compile.
+
+use crate::Tuning;
+use std::ops::RangeInclusive;
+
+/// A number that a plan can set by name.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Setting {
+    /// The key in the `settings` of a plan.
+    pub name: &'static str,
+    /// The values that a plan may set.
+    pub range: RangeInclusive<u64>,
+    /// What the value means.
+    pub about: &'static str,
+}
+
+impl Setting {
+    /// The value, if the run has set it.
+    #[doc(hidden)]
+    #[inline]
+    pub fn get(&self, tuning: &Tuning) -> Option<u64> {
+        tuning.get(self.name)
+    }
+
+    /// The limit `usual`, unless the run has set a lower one.
+    #[doc(hidden)]
+    #[inline]
+    pub fn limit<T: TryFrom<u64> + Ord + Copy>(&self, tuning: &Tuning, usual: T) -> T {
+        tuning.limit(self.name, usual)
+    }
+}
+
+/// Declares a constant for each row, and the list of all.
+macro_rules! settings {
+    ($($constant:ident = $name:literal, $range:expr, $about:literal;)+) => {
+        $(
+            #[doc = $about]
+            pub const $constant: Setting = Setting { name: $name, range: $range, about: $about };
+        )+
+
+        /// All settings.
+        pub const SETTINGS: &[Setting] = &[$($constant),+];
+    };
+}
+
+settings! {
+    RAFT_RETAINED_BYTES = "raft_retained_bytes", 0..=1 << 30,
+        "the knob `retained_log_bytes` for a Raft without a service";
+    TRIGGERS_FROM_MILLIS = "triggers_from_millis", 0..=86_400_000,
+        "triggers ignore events before this time";
+    APPEND_BYTES = "append_bytes", 1..=1 << 20,
+        "bytes of commands in one AppendEntries";
+    BACKLOG_BYTES = "backlog_bytes", 1..=1 << 30,
+        "bytes of entries that may wait for the service";
+    SNAPSHOT_PATIENCE = "snapshot_patience", 2..=20,
+        "heartbeats for which a leader waits for the reply to a chunk";
+    STALE_SNAPSHOT_BYTES = "stale_snapshot_bytes", 0..=256 << 10,
+        "bytes of entries after a snapshot above which a follower gets a newer one";
+    LOG_REWRITE_BYTES = "log_rewrite_bytes", 0..=16 << 10,
+        "size above which Raft may rewrite its log file";
+    SNAPSHOT_FRAME_BYTES = "snapshot_frame_bytes", 16..=1 << 20,
+        "bytes in one frame of a snapshot file";
+    HEAD_PIECE_BYTES = "head_piece_bytes", 16..=64 << 10,
+        "bytes in one piece of the disk engine's metadata";
+    ENGINE_SYNC_BYTES = "engine_sync_bytes", 1..=512 << 10,
+        "bytes that a commit writes between two syncs";
+    ENGINE_SEGMENT_BYTES = "engine_segment_bytes", 256..=256 << 10,
+        "bytes in one segment of the disk engine, rounded up to a power of two";
+    ENGINE_NODE_BYTES = "engine_node_bytes", 32..=1 << 10,
+        "bytes in one node of the disk engine's index";
+    EARLIER_ENGINE_BOOTS = "earlier_engine_boots", 0..=100,
+        "the first boots of each server, in which its disk engine has the earlier format";
+    STREAM_MARK_BYTES = "stream_mark_bytes", 1..=1 << 20,
+        "distance between the known offsets of a stream";
+    COPY_CHUNK_BYTES = "copy_chunk_bytes", 1..=1 << 20,
+        "bytes of its own snapshot that a server loads at once";
+    SCRUB_STEP_BYTES = "scrub_step_bytes", 1..=1 << 20,
+        "bytes of rows that a scrub verifies at once";
+    SCRUB_PAUSE_MILLIS = "scrub_pause_millis", 100..=60_000,
+        "servers scrub with this pause, and panic at any problem; not for plans with disk faults";
+    EXPORTS = "exports", 1..=4,
+        "checkpoints that a server exports at the same time";
+    EXPORT_LEASE_MILLIS = "export_lease_millis", 100..=30_000,
+        "time for which an unused export stays";
+    WAITING_RETRIES = "waiting_retries", 1..=4,
+        "requests for one operation that wait for its reply";
+    PAGE_ITEMS = "page_items", 1..=1 << 10,
+        "keys or changes in one page of a scan or a watch";
+    PAGE_BYTES = "page_bytes", 1..=4 << 20,
+        "bytes at which a page of a scan or a watch ends";
+    CONFIG_INTERVAL = "config_interval", 1..=64,
+        "the controller keeps one of this many configurations in full";
+    RECEIPTS = "receipts", 1..=1 << 13,
+        "receipts that a shard keeps; a later repetition executes again";
+    SHARD_WINDOW = "shard_window", 1..=8,
+        "pieces of shards in flight from one group";
+    SHARD_DELETIONS = "shard_deletions", 1..=4,
+        "deletions of frozen shards in flight to one group";
+    SHARD_SEARCH_BYTES = "shard_search_bytes", 1..=4 << 20,
+        "bytes that a request for a piece may pass over";
+    RING_INPUTS = "ring_inputs", 1..=64,
+        "messages, and requests, that a node of a ring takes at once";
+    RING_LISTED_KEYS = "ring_listed_keys", 0..=16,
+        "keys of a range up to which anti-entropy lists them";
+    RING_COLLECTION_BYTES = "ring_collection_bytes", 1..=256 << 10,
+        "bytes of tombstones in one collection";
+    RING_LOAD_REPORTS = "ring_load_reports", 0..=8,
+        "reports on the load of other nodes in one message";
+    RING_OBJECT_BYTES = "ring_object_bytes", 200..=1 << 20,
+        "bytes of a key and its object after a write";
+    RING_HANDOFF_BYTES = "ring_handoff_bytes", 1..=1 << 20,
+        "memory for the keys that a node hands off at once";
+    RING_OFFERED_KEYS = "ring_offered_keys", 1..=128,
+        "missing keys from which anti-entropy offers a range";
+    RING_ENGINES = "ring_engines", 0..=2,
+        "0: in memory; 1: on disk; 2: the other one in each boot";
+    RING_BUFFER_BYTES = "ring_buffer_bytes", 1..=1 << 20,
+        "size of the write buffer of a ring on disk";
+    RING_LOST_SERVER = "ring_lost_server", 1..=64,
+        "the others remove this server when it is told to leave";
+    RING_OLD_COPIES = "ring_old_copies", 0..=1,
+        "1: no deleted value may return from one restored disk";
+    LINK_QUEUE_BYTES = "link_queue_bytes", 1..=1 << 30,
+        "a link with a `bandwidth` drops new messages while this many bytes wait";
+    FAILED_SYNC_KEEPS_CACHE = "failed_sync_keeps_cache", 0..=1,
+        "1: after a failed sync, reads still return the data that the disk has lost, as on Linux";
+}
