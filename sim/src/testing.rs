@@ -3,11 +3,14 @@
 //!
 //! `SHARDLAB_SEEDS=1000` selects the seeds 0 to 999, and `SHARDLAB_SEEDS=17..18` only seed 17.
 
-use crate::campaign::{Finding, Job, RunCommands, Seeds, cargo_run, failure_report, run_or_stop};
+use crate::campaign::{
+    Finding, Job, RunCommands, Seeds, cargo_run, failure_report, run_spec_or_stop,
+};
 use crate::plan::Plan;
 use crate::runner::{Record, RunReport};
 use crate::scenario::Suite;
 use crate::system::SystemUnderTest;
+use sim_model::internal::RunSpec;
 use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +22,7 @@ pub use crate::compat::api::items::testing::*;
 const SEEDS: u64 = 50;
 /// Targeted scenarios whose crash point is reached only with the planted bug.
 const ONLY_WITH_THE_BUG: [&str; 1] = ["crash-while-the-log-is-rewritten"];
-/// The limit of a run: see [`run_or_stop`].
+/// The limit of a run: see [`run_or_stop`](crate::campaign::run_or_stop).
 const HANG_AFTER: Duration = Duration::from_secs(60);
 
 /// The seeds that `SHARDLAB_SEEDS` selects, or else 0 to 49.
@@ -44,11 +47,16 @@ pub fn seeds_or(default: u64) -> std::ops::Range<u64> {
 /// Executes a run.
 ///
 /// # Panics
-/// With the last events, if the run hangs or crashes: see [`run_or_stop`]. If other tests cannot go
-/// on after that, for example after endless allocation, the report ends the process.
+/// With the last events, if the run hangs: see [`run_or_stop`](crate::campaign::run_or_stop). If
+/// other tests cannot go on after that, for example after endless allocation, the report ends the
+/// process. So does a stack overflow; `replay` then shows the last events of its seed.
 pub fn execute_plan(system: &Arc<dyn SystemUnderTest>, plan: &Plan, record: Record) -> RunReport {
-    run_or_stop(system, &Arc::new(plan.clone()), record, HANG_AFTER).unwrap_or_else(|stuck| {
-        let commands = RunCommands::of_job(&program(), &Job::of(plan));
+    execute(system, &plan.into(), record)
+}
+
+fn execute(system: &Arc<dyn SystemUnderTest>, spec: &RunSpec, record: Record) -> RunReport {
+    run_spec_or_stop(system, spec, record, HANG_AFTER).unwrap_or_else(|stuck| {
+        let commands = RunCommands::of_job(&program(), &Job::of(&spec.plan));
         let report = stuck.report(&commands, Some(timeline::text::Screen::PLAIN));
         if stuck.has_spoiled_process() {
             // The harness would keep the message of a panic until all tests have ended.
@@ -78,8 +86,7 @@ pub fn passes_for(suite: &Suite, scenario: &str, seeds: std::ops::Range<u64>) {
         .scenario(scenario)
         .unwrap_or_else(|| panic!("{} has no scenario `{scenario}`", suite.name));
     for seed in seeds {
-        let report =
-            execute_plan(&suite.system, &suite.plan(scenario, seed, None), Record::Nothing);
+        let report = execute(&suite.system, &suite.spec(scenario, seed, None), Record::Nothing);
         if report.violation().is_some() {
             panic!("{}", failure_text(suite, seed, scenario.name, None));
         }
@@ -97,7 +104,7 @@ pub fn detects(suite: &Suite, bug: &str, scenario: &str, check: &str, seeds: std
         .unwrap_or_else(|| panic!("{} has no scenario `{scenario}`", suite.name));
     let name = scenario.name;
     for seed in seeds {
-        let clean = execute_plan(&suite.system, &suite.plan(scenario, seed, None), Record::Nothing);
+        let clean = execute(&suite.system, &suite.spec(scenario, seed, None), Record::Nothing);
         if clean.violation().is_some() {
             panic!("without the bug: {}", failure_text(suite, seed, name, None));
         }
@@ -110,8 +117,7 @@ pub fn detects(suite: &Suite, bug: &str, scenario: &str, check: &str, seeds: std
             "{name}, seed {seed}: without the bug: {}",
             clean.unreached.join("; ")
         );
-        let buggy =
-            execute_plan(&suite.system, &suite.plan(scenario, seed, Some(bug)), Record::Nothing);
+        let buggy = execute(&suite.system, &suite.spec(scenario, seed, Some(bug)), Record::Nothing);
         match buggy.violation() {
             None => panic!("{name}, seed {seed} does not detect {bug}"),
             Some(violation) if violation.check != check => {
@@ -135,8 +141,7 @@ fn failure_text(suite: &Suite, seed: u64, scenario: &str, bug: Option<&str>) -> 
         bug: bug.map(String::from),
         disabled_checks: Vec::new(),
     };
-    let report =
-        execute_plan(&suite.system, &job.plan(std::slice::from_ref(suite)), Record::Everything);
+    let report = execute(&suite.system, &job.spec(std::slice::from_ref(suite)), Record::Everything);
     match report.violation() {
         Some(violation) => {
             let found = Finding::Violation(Box::new(violation.clone()));

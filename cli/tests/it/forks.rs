@@ -45,28 +45,6 @@ fn a_fork_with_the_same_draws_or_at_the_end_has_the_digest_of_the_run() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
-fn a_fork_that_shares_its_past_ends_as_one_that_repeats_it() {
-    let options = ExplainOptions { forks: MIN_FORKS, jobs: 2, hang_after: Duration::from_secs(60) };
-    let judge = |report: &RunReport| (report.digest % 50) as u8;
-    for ((suite, plan), redraws_plan) in swarms().zip([true, false]) {
-        let forks = [(0, true), (1, false), (2, false), (3, false)].map(|(nth, reverses_next)| {
-            let fork = Fork { after: 3_000, draws: nth.into(), schedule: nth, reverses_next };
-            RunFork { fork, redraws_plan }
-        });
-        let repeated = forks.map(|it| Some(judge(&forked(&suite, &plan, it.fork, redraws_plan))));
-        let shared = sim::explain::run_with_shared_prefix(
-            suite.system,
-            Arc::new(plan),
-            &forks,
-            options,
-            judge,
-        );
-        assert_eq!(shared, repeated);
-    }
-}
-
-#[test]
 fn a_fork_has_the_same_past_and_a_future_of_its_own() {
     for (suite, plan) in swarms() {
         let run = run_plan(&suite.system, &plan, Record::Everything);

@@ -9,7 +9,8 @@ pub use crate::sandbox::MEMORY_LIMIT;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use shardlab_labs::Submission;
-use sim::campaign::{Finding, Job, RunCommands, failure_report, run_or_stop};
+use sim::campaign::{Finding, Job, RunCommands, failure_report};
+use sim::internal::record_last_run;
 use sim::plan::Plan;
 use sim::runner::{Record, RunOutcome, run_plan};
 use sim::scenario::Suite;
@@ -106,8 +107,8 @@ fn serve(submission: Submission) -> Option<()> {
         let line = line.ok()?;
         let Ok(request) = serde_json::from_str(&line) else {
             let request: WatchRequest = serde_json::from_str(&line).ok()?;
-            send(&watch(suite_of(&request.watch)?, request)?)?;
-            continue;
+            // The run may have crashed, so it is the last one of this process.
+            return send(&watch(suite_of(&request.watch)?, request)?);
         };
         send(&match request {
             GraderRequest::Run(plan) => WorkerReply::Verdict(verdict(suite_of(&plan)?, &plan)),
@@ -154,8 +155,8 @@ fn explain(suite: &Suite, mut plan: Plan, budget: u64) -> Option<ShownFailure> {
 }
 
 fn watch(suite: &Suite, request: WatchRequest) -> Option<WorkerReply> {
-    let plan = std::sync::Arc::new(request.watch);
-    let stuck = match run_or_stop(&suite.system, &plan, Record::Everything, request.limit) {
+    let plan = request.watch;
+    let stuck = match record_last_run(&suite.system, &(&plan).into(), request.limit) {
         Ok(run) => return Some(WorkerReply::Verdict(run.violation().map(|it| it.check.clone()))),
         // Where a slow run stops depends on the machine.
         Err(stuck) if stuck.was_advancing() => return Some(WorkerReply::Explained(None)),

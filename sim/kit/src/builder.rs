@@ -3,6 +3,7 @@
 use crate::Requirement;
 use labrpc::Rng;
 use labrpc::sim::{DurationRange, NetConditions, SimDuration};
+use sim_model::internal::RunSpec;
 use sim_model::plan::{Client, Knobs, MessageClass, Op, Plan, Selector};
 use sim_model::system::front_end::front_end;
 use sim_model::system::ring::{RingCapabilities, RingSystem};
@@ -48,6 +49,9 @@ pub struct PlanBuilder {
     /// A focus has completed the plan, so the plan gets no other faults.
     #[doc(hidden)]
     pub is_focused: bool,
+    /// What the run has besides the plan that the scenario returns.
+    #[doc(hidden)]
+    pub spec: RunSpec,
 }
 
 /// How a swarm chooses its focus.
@@ -81,6 +85,7 @@ impl PlanBuilder {
             is_store: system.as_kv().is_some(),
             focus: FocusChoice::BySeed,
             is_focused: false,
+            spec: RunSpec { module: system.module().map(String::from), ..RunSpec::default() },
         }
     }
 

@@ -13,6 +13,7 @@ pub mod waivers;
 
 use builder::PlanBuilder;
 use sim_model::checks::CheckInfo;
+use sim_model::internal::RunSpec;
 use sim_model::plan::Plan;
 use sim_model::system::front_end::front_end;
 use sim_model::system::{Difference, MessageClass, SystemUnderTest};
@@ -272,16 +273,20 @@ impl Suite {
     /// # Panics
     /// If the scenario uses a setting with a dot that the system does not have.
     pub fn plan(&self, scenario: &Scenario, seed: u64, bug: Option<&str>) -> Plan {
-        self.plan_by(PlanBuilder::new(scenario.name, seed, &*self.system), scenario, bug)
+        self.spec(scenario, seed, bug).into()
     }
 
     #[doc(hidden)]
-    pub fn plan_by(
-        &self,
-        mut builder: PlanBuilder,
-        scenario: &Scenario,
-        bug: Option<&str>,
-    ) -> Plan {
+    pub fn spec(&self, scenario: &Scenario, seed: u64, bug: Option<&str>) -> RunSpec {
+        self.spec_by(PlanBuilder::new(scenario.name, seed, &*self.system), scenario, bug)
+    }
+
+    #[doc(hidden)]
+    pub fn plan_by(&self, builder: PlanBuilder, scenario: &Scenario, bug: Option<&str>) -> Plan {
+        self.spec_by(builder, scenario, bug).into()
+    }
+
+    fn spec_by(&self, mut builder: PlanBuilder, scenario: &Scenario, bug: Option<&str>) -> RunSpec {
         let mut plan = (scenario.build)(&mut builder);
         if scenario.origin == Origin::Swarm && !builder.is_focused {
             faults::lose_disk(&builder, &mut plan);
@@ -299,15 +304,15 @@ impl Suite {
                 plan.set(setting.name, value);
             }
         }
-        if let Err(why) = plan.check_own_settings(self.system.own_settings()) {
-            panic!("the scenario `{}` is invalid: {why}", scenario.name);
-        }
         plan.suite = self.name.into();
         plan.bug = bug.map(String::from);
         self.system.adapt_plan(&mut plan);
-        plan.set_module(self.system.module());
         waivers::waive(&mut plan);
-        plan
+        let spec = builder.spec.with_plan(plan);
+        if let Err(why) = spec.check_own_settings(self.system.own_settings()) {
+            panic!("the scenario `{}` is invalid: {why}", scenario.name);
+        }
+        spec
     }
 
     /// Checks whether the system has the services and the groups that a plan needs.

@@ -3,6 +3,7 @@
 
 use crate::builder::{FocusChoice, PlanBuilder};
 use labrpc::Rng;
+use labrpc::settings;
 use labrpc::sim::SimDuration;
 use sim_model::plan::{Engines, Plan};
 
@@ -10,33 +11,38 @@ use sim_model::plan::{Engines, Plan};
 type LimitRanges = &'static [(&'static str, u64, u64)];
 
 const OF_RAFT: LimitRanges = &[
-    ("append_bytes", 16, 1_000),
-    ("backlog_bytes", 500, 4_000),
-    ("snapshot_patience", 3, 10),
-    ("log_rewrite_bytes", 64, 2_000),
+    (settings::APPEND_BYTES.name, 16, 1_000),
+    (settings::BACKLOG_BYTES.name, 500, 4_000),
+    (settings::SNAPSHOT_PATIENCE.name, 3, 10),
+    (settings::LOG_REWRITE_BYTES.name, 64, 2_000),
 ];
 /// Each of these multiplies the syncs of a checkpoint. A slow disk would not keep the log short.
-const OF_FAST_DISKS: LimitRanges =
-    &[("snapshot_frame_bytes", 100, 2_000), ("engine_sync_bytes", 4_000, 40_000)];
-const OF_SERVICES: LimitRanges = &[
-    ("head_piece_bytes", 16, 256),
-    ("stream_mark_bytes", 16, 1_000),
-    ("copy_chunk_bytes", 4, 500),
-    ("waiting_retries", 1, 2),
-    ("page_items", 1, 8),
-    ("page_bytes", 8, 400),
-    ("config_interval", 1, 8),
+const OF_FAST_DISKS: LimitRanges = &[
+    (settings::SNAPSHOT_FRAME_BYTES.name, 100, 2_000),
+    (settings::ENGINE_SYNC_BYTES.name, 4_000, 40_000),
 ];
-const OF_SHARDS: LimitRanges =
-    &[("shard_window", 1, 3), ("shard_deletions", 1, 2), ("shard_search_bytes", 64, 1_000)];
+const OF_SERVICES: LimitRanges = &[
+    (settings::HEAD_PIECE_BYTES.name, 16, 256),
+    (settings::STREAM_MARK_BYTES.name, 16, 1_000),
+    (settings::COPY_CHUNK_BYTES.name, 4, 500),
+    (settings::WAITING_RETRIES.name, 1, 2),
+    (settings::PAGE_ITEMS.name, 1, 8),
+    (settings::PAGE_BYTES.name, 8, 400),
+    (settings::CONFIG_INTERVAL.name, 1, 8),
+];
+const OF_SHARDS: LimitRanges = &[
+    (settings::SHARD_WINDOW.name, 1, 3),
+    (settings::SHARD_DELETIONS.name, 1, 2),
+    (settings::SHARD_SEARCH_BYTES.name, 64, 1_000),
+];
 const OF_RINGS: LimitRanges = &[
-    ("ring_inputs", 1, 3),
-    ("ring_listed_keys", 1, 4),
-    ("ring_collection_bytes", 30, 300),
-    ("ring_load_reports", 1, 2),
-    ("ring_object_bytes", 200, 600),
-    ("ring_handoff_bytes", 160, 1_000),
-    ("ring_offered_keys", 1, 4),
+    (settings::RING_INPUTS.name, 1, 3),
+    (settings::RING_LISTED_KEYS.name, 1, 4),
+    (settings::RING_COLLECTION_BYTES.name, 30, 300),
+    (settings::RING_LOAD_REPORTS.name, 1, 2),
+    (settings::RING_OBJECT_BYTES.name, 200, 600),
+    (settings::RING_HANDOFF_BYTES.name, 160, 1_000),
+    (settings::RING_OFFERED_KEYS.name, 1, 4),
 ];
 
 /// The seeds before this one keep the limits of real nodes.
@@ -65,15 +71,20 @@ pub fn lower(builder: &PlanBuilder, plan: &mut Plan) {
             plan.set(name, size_between(&mut rng, least, most));
         }
     }
-    if builder.abilities.engines && builder.supports("exports") && rng.chance(500_000) {
+    if builder.abilities.engines && builder.supports(settings::EXPORTS.name) && rng.chance(500_000)
+    {
         // A repair waits until the export for an earlier one has expired.
-        plan.set("exports", 1).set("export_lease_millis", rng.in_range(1_500..=4_000));
+        plan.set(settings::EXPORTS.name, 1)
+            .set(settings::EXPORT_LEASE_MILLIS.name, rng.in_range(1_500..=4_000));
     }
-    if builder.ring.is_none() && builder.supports("append_bytes") && rng.chance(400_000) {
+    if builder.ring.is_none()
+        && builder.supports(settings::APPEND_BYTES.name)
+        && rng.chance(400_000)
+    {
         plan.knobs.max_pending = Some(size_between(&mut rng, 1, 16) as u32);
     }
-    if builder.abilities.engines && builder.supports("stale_snapshot_bytes") {
-        plan.set("stale_snapshot_bytes", size_between(&mut rng, 64, 4_000));
+    if builder.abilities.engines && builder.supports(settings::STALE_SNAPSHOT_BYTES.name) {
+        plan.set(settings::STALE_SNAPSHOT_BYTES.name, size_between(&mut rng, 64, 4_000));
     }
 }
 
@@ -81,9 +92,9 @@ pub fn lower(builder: &PlanBuilder, plan: &mut Plan) {
 pub fn vary_engine(builder: &PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("layout of the engine");
     for (name, least, most, chance) in [
-        ("engine_segment_bytes", 256, 4_000, 850_000),
-        ("engine_node_bytes", 32, 400, 850_000),
-        ("earlier_engine_boots", 1, 3, 120_000),
+        (settings::ENGINE_SEGMENT_BYTES.name, 256, 4_000, 850_000),
+        (settings::ENGINE_NODE_BYTES.name, 32, 400, 850_000),
+        (settings::EARLIER_ENGINE_BOOTS.name, 1, 3, 120_000),
     ] {
         let is_of_ring = builder.ring.is_some() && name.starts_with("engine_");
         let applies = plan.knobs.engines != Engines::Memory || is_of_ring;
@@ -102,9 +113,9 @@ pub fn add_to_some(builder: &PlanBuilder, plan: &mut Plan) {
     if rng.chance(500_000) {
         lower(builder, plan);
     }
-    if rng.chance(250_000) && builder.supports("link_queue_bytes") {
+    if rng.chance(250_000) && builder.supports(settings::LINK_QUEUE_BYTES.name) {
         let rate = *plan.net.bandwidth.get_or_insert(size_between(&mut rng, 250_000, 2_500_000));
-        plan.set("link_queue_bytes", size_between(&mut rng, 200, 16_000));
+        plan.set(settings::LINK_QUEUE_BYTES.name, size_between(&mut rng, 200, 16_000));
         plan.sampled.push(format!("links of {rate} bytes/s with short queues"));
     }
 }

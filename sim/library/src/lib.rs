@@ -11,6 +11,7 @@ mod on_node;
 mod select;
 mod service;
 mod store;
+mod system;
 
 pub use membership::{MemberChange, next_change};
 pub use on_node::booted;
@@ -20,6 +21,7 @@ pub use service::{CLIENT, KvClerks, KvService, describe_client_message};
 pub use store::{
     LogId, LogImage, LogRecord, LogStore, StoreTracker, StoredEntry, StoredSnapshot, recover,
 };
+pub use system::{RaftLibrary, suites};
 
 use bytes::Bytes;
 use sim_model::system::SystemUnderTest;

@@ -30,7 +30,8 @@ pub fn next_change(
     if let Some(new) = members.voter_sets().nth(1) {
         return Some(MemberChange::LeaveJoint(set(new)));
     }
-    let (voters, learners, wanted) = (set(&members.voters), set(&members.learners), set(wanted));
+    let voters = NodeSet::from_iter(members.voter_sets().flatten().copied());
+    let (learners, wanted) = (set(&members.learners), set(wanted));
     let (joining, leaving) = (wanted.minus(voters), voters.minus(wanted));
     if let Some(node) = joining.minus(learners).iter().next() {
         return Some(MemberChange::AddLearner(node));

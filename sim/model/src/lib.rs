@@ -14,3 +14,9 @@ mod plan_file;
 pub mod system;
 
 pub use history;
+
+/// For the packages of shardlab. These items may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::plan::spec::RunSpec;
+}

@@ -4,6 +4,7 @@ use crate::compat::plan_words::Reworded;
 use crate::compat::{check_name, plan_meaning};
 use crate::field_path::field_at;
 use crate::plan::check::check_format;
+use crate::plan::spec::RunSpec;
 use crate::plan::{FORMAT, Plan, PlanError};
 use serde::Deserialize;
 use serde_json::Deserializer;
@@ -28,9 +29,9 @@ impl Plan {
     /// # Errors
     /// As for [`from_json`](Self::from_json).
     pub fn from_json_with(text: &str, own_checks: &[&str]) -> Result<Plan, PlanError> {
-        let plan = plan(text)?;
-        plan.check_with(own_checks)?;
-        Ok(plan)
+        let spec = RunSpec::parse(text)?;
+        spec.check(own_checks)?;
+        Ok(spec.into())
     }
 
     /// Like [`from_json`](Self::from_json), for a plan that is known to be possible.
@@ -39,15 +40,24 @@ impl Plan {
     /// If the text is not a plan.
     #[doc(hidden)]
     pub fn from_json_unchecked(text: &str) -> Result<Plan, PlanError> {
-        plan(text)
+        RunSpec::parse(text).map(Plan::from)
     }
 }
 
-/// The plan in today's format. It may still be impossible to run.
-fn plan(text: &str) -> Result<Plan, PlanError> {
+impl RunSpec {
+    /// Parses a file of this or an earlier release. It may still be impossible to run.
+    ///
+    /// # Errors
+    /// [`PlanError`] names the line and the field.
+    pub fn parse(text: &str) -> Result<RunSpec, PlanError> {
+        parse(text)
+    }
+}
+
+fn parse(text: &str) -> Result<RunSpec, PlanError> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    if let Some(plan) = in_current_words(text) {
-        return Ok(plan);
+    if let Some(spec) = in_current_words(text) {
+        return Ok(spec);
     }
     // If the version is unreadable, the whole plan is too, with a better message.
     let version = PlanVersion::deserialize(&mut Deserializer::from_str(text));
@@ -59,7 +69,7 @@ fn plan(text: &str) -> Result<Plan, PlanError> {
     };
     let text = reworded.text();
     let mut json = Deserializer::from_str(&text);
-    let mut plan = Plan::deserialize(&mut json).map_err(|error| {
+    let mut spec = RunSpec::deserialize(&mut json).map_err(|error| {
         let field = field_at(&text, error.line(), error.column());
         let (line, column) = place(&error);
         let at = |column| format!(" at line {line} column {column}");
@@ -70,20 +80,19 @@ fn plan(text: &str) -> Result<Plan, PlanError> {
         let (line, column) = place(&error);
         PlanError::Trailing { line, column }
     })?;
-    plan.format = FORMAT;
+    spec.plan_mut().format = FORMAT;
     if reworded.is_old() {
-        plan_meaning::preserve(&mut plan);
+        plan_meaning::preserve(spec.plan_mut());
     }
-    Ok(plan)
+    Ok(spec)
 }
 
 /// Reads a plan in one pass, unless it has an error or an earlier word. No earlier key is known to
 /// today's types.
-fn in_current_words(text: &str) -> Option<Plan> {
+fn in_current_words(text: &str) -> Option<RunSpec> {
     let mut json = Deserializer::from_str(text);
-    let plan = Plan::deserialize(&mut json).ok()?;
+    let mut spec = RunSpec::deserialize(&mut json).ok()?;
     json.end().ok()?;
-    check_format(plan.format.into()).ok()?;
-    let is_current = plan.disabled_checks.iter().all(|check| check_name(check) == check);
-    is_current.then_some(Plan { format: FORMAT, ..plan })
+    check_format(std::mem::replace(&mut spec.plan_mut().format, FORMAT).into()).ok()?;
+    spec.plan.disabled_checks.iter().all(|check| check_name(check) == check).then_some(spec)
 }

@@ -24,23 +24,26 @@ mod recording;
 pub mod replicated_log;
 mod report;
 mod reports;
+mod run;
+
+/// For the packages of shardlab. These items may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::run::{record_here_until, run_chosen_fork_here, run_spec, run_spec_here};
+}
 
 pub use recording::{Record, Recording, StateSample};
 pub use report::{RunOutcome, RunReport, RunSummary};
 
+#[doc(hidden)]
+pub use run::events_of_stopped_run;
+
 use self::protocols::protocol_of;
-use execution::{Notes, PlanRunner, Shared};
 use history::History;
-use labrpc::Time;
-use labrpc::sim::{Ending, EventTime, Finished, Fork, ForkChoice, Observer, RunProbe, Setup, run};
-use monitor::{Monitor, RunLedger};
+use labrpc::sim::Fork;
 use sim_model::plan::Plan;
 use sim_model::system::SystemUnderTest;
-use sim_oracle::{Violation, runner_violation};
 use std::sync::Arc;
-
-/// A panic whose message begins with this text marks code that a student has not written yet.
-const NOT_WRITTEN: &str = "not written yet: ";
 
 /// How a run leaves the run of its plan. The default changes nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -58,7 +61,7 @@ pub struct RunFork {
 /// # Panics
 /// If the task that executes the script panics.
 pub fn run_here(system: &Arc<dyn SystemUnderTest>, plan: &Plan, record: Record) -> RunReport {
-    run_fork_here(system, Arc::new(plan.clone()), record, None)
+    run::run_spec_here(system, &plan.into(), record, None)
 }
 
 /// Like [`run_here`], for a fork of the plan's run.
@@ -68,70 +71,7 @@ pub fn run_fork_here(
     record: Record,
     fork: Option<RunFork>,
 ) -> RunReport {
-    run_and_report(system, plan, record, fork.map(|fork| (fork, None)))
-}
-
-/// Like [`run_fork_here`]. `choice` decides on the future when the fork's event is reached.
-#[doc(hidden)]
-pub fn run_chosen_fork_here(
-    system: &Arc<dyn SystemUnderTest>,
-    plan: Arc<Plan>,
-    fork: RunFork,
-    choice: ForkChoice,
-) -> RunReport {
-    run_and_report(system, plan, Record::Nothing, Some((fork, Some(choice))))
-}
-
-fn run_and_report(
-    system: &Arc<dyn SystemUnderTest>,
-    plan: Arc<Plan>,
-    record: Record,
-    fork: Option<(RunFork, Option<ForkChoice>)>,
-) -> RunReport {
-    let mut omitted = system.inapplicable_checks();
-    omitted.retain(|check| !plan.disables(check));
-    let mut restricted = plan.clone();
-    let renamed = system.wording().into_iter().flat_map(|it| it.renamed_checks());
-    let disabled = renamed.filter(|(_, shown)| plan.disables(shown.id)).map(|(name, _)| name);
-    for check in omitted.iter().chain(disabled) {
-        Arc::make_mut(&mut restricted).disabled_checks.push(check.to_string());
-    }
-    let report = report(&plan, omitted, simulate(system.clone(), restricted, record, fork));
-    match system.wording() {
-        Some(wording) => report.reworded(wording),
-        None => report,
-    }
-}
-
-fn simulate(
-    system: Arc<dyn SystemUnderTest>,
-    plan: Arc<Plan>,
-    record: Record,
-    fork: Option<(RunFork, Option<ForkChoice>)>,
-) -> Finished<Notes> {
-    let monitor = {
-        let protocol = protocol_of(&*system);
-        protocol.monitor(RunLedger::new(system.clone(), plan.clone(), record, protocol.narrator()))
-    };
-    let setup = Setup {
-        seed: plan.seed,
-        schedule: plan.schedule,
-        net: plan.net.clone(),
-        limits: plan.limits,
-        observer: Box::new(Monitor(monitor)),
-    };
-    run(setup, move |lab| async move {
-        lab.tune(plan.tuning_with(system.own_settings()));
-        if record != Record::Nothing {
-            lab.trace_activity();
-        }
-        let redraw = fork.and_then(|(it, choice)| {
-            Some(lab.fork_by(it.fork, choice)).filter(|_| it.redraws_plan)
-        });
-        let shared = Arc::new(Shared::new(system, plan, redraw));
-        let protocol = protocol_of(&*shared.system).begin(lab.clone(), shared.clone());
-        PlanRunner::new(lab, shared, protocol).run().await
-    })
+    run::run_spec_here(system, &Arc::unwrap_or_clone(plan).into(), record, fork)
 }
 
 /// Runs a plan on a new thread.
@@ -140,37 +80,7 @@ fn simulate(
 /// If the task that executes the script panics, or if no thread can be started. A panic of the
 /// system under test is a violation.
 pub fn run_plan(system: &Arc<dyn SystemUnderTest>, plan: &Plan, record: Record) -> RunReport {
-    // tidy: allow(pure): the thread surrounds the simulation and is not part of it.
-    std::thread::scope(|scope| {
-        // tidy: allow(pure): the same.
-        let run = std::thread::Builder::new()
-            .name(format!("{} {}", plan.scenario, plan.seed))
-            .spawn_scoped(scope, || run_here(system, plan, record))
-            .expect("a thread can be started");
-        run.join().unwrap_or_else(|payload| std::panic::resume_unwind(payload))
-    })
-}
-
-/// The events of a recorded run whose thread has stopped for good, and its virtual time. `None` if
-/// the thread has stopped inside the simulator or a check.
-#[doc(hidden)]
-pub fn events_of_stopped_run(probe: &RunProbe) -> Option<(timeline::Timeline, Time)> {
-    let (observer, now) = probe.take_observer()?;
-    // The thread may hold a lock that a destructor needs.
-    let observer: &mut dyn std::any::Any = Box::<dyn Observer>::leak(observer);
-    let Monitor(monitor) = observer.downcast_mut()?;
-    Some((monitor.ledger().recording.as_ref()?.to_timeline(), now))
-}
-
-/// Like [`run_here`], but ends the run at this event, and records it.
-#[doc(hidden)]
-pub fn record_here_until(
-    system: &Arc<dyn SystemUnderTest>,
-    plan: Arc<Plan>,
-    event: u64,
-) -> RunReport {
-    let fork = RunFork { fork: Fork { after: event, ..Fork::default() }, redraws_plan: false };
-    run_and_report(system, plan, Record::Everything, Some((fork, Some(Box::new(|| None)))))
+    run::run_spec(system, &plan.into(), record)
 }
 
 /// What [`RunReport::commits`] counts for this system, as text. `None`: it counts nothing.
@@ -182,71 +92,4 @@ pub fn commit_unit(system: &dyn SystemUnderTest) -> Option<&'static str> {
 /// Why a run of this system has no history that a checker could read. `None`: it has one.
 pub fn missing_history(system: &dyn SystemUnderTest, history: &History) -> Option<&'static str> {
     protocol_of(system).narrator().missing_history(history)
-}
-
-/// `omitted` are the checks that do not apply to the system.
-fn report(plan: &Plan, omitted: Vec<&'static str>, finished: Finished<Notes>) -> RunReport {
-    let Finished { outcome, observer: hook, digest, counters, elapsed } = finished;
-    let hook: Box<dyn std::any::Any> = hook;
-    let Monitor(mut monitor) =
-        *hook.downcast().expect("the run returns the observer that it was given");
-    let nanos = u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX);
-    let stamp = EventTime { at: Time::from_nanos(nanos), nth: counters.events };
-    let found = monitor.ledger().violation.take();
-    let is_complete = outcome.is_ok() && found.is_none();
-    let (violation, notes) = match outcome {
-        Ok(notes) => {
-            let found = found.or_else(|| monitor.at_end(stamp, counters.messages_sent));
-            let own = || monitor.ledger().ask_checkers(stamp, &|it, failures| it.at_end(failures));
-            (found.or_else(own), notes)
-        }
-        Err(ending) => (violation_of_ending(ending, stamp).or(found), Notes::default()),
-    };
-    let (summary, ledger) = (monitor.summary(), monitor.ledger());
-    RunReport {
-        suite: plan.suite.clone(),
-        scenario: plan.scenario.clone(),
-        seed: plan.seed,
-        schedule: plan.schedule,
-        bug: plan.bug.clone(),
-        sampled: plan.choices(),
-        outcome: violation
-            .map_or(RunOutcome::Ok, |violation| RunOutcome::Violated(Box::new(violation))),
-        is_complete,
-        skipped: notes.skipped,
-        unreached: notes.unreached,
-        digest,
-        events: counters.events,
-        messages: counters.messages_delivered,
-        bytes: counters.bytes_sent,
-        virtual_nanos: stamp.at.nanos(),
-        commits: summary.commits,
-        marks: ledger.coverage.add_to(summary.marks, is_complete),
-        waived: [plan.waivers(), summary.waived].concat(),
-        disabled_checks: plan.disabled_checks.clone(),
-        not_checked: [summary.not_checked, ledger.not_checked(), omitted].concat(),
-        servers: plan.server_count(),
-        shards: summary.shards,
-        recording: ledger.recording.take(),
-        history: ledger.take_history(),
-        linearizability: ledger.linearizability.take(),
-    }
-}
-
-/// Why a run ended early. `None`: the monitor ended it, and knows why.
-fn violation_of_ending(ending: Ending, stamp: EventTime) -> Option<Violation> {
-    let (check, detail) = match ending {
-        Ending::Observer => return None,
-        Ending::Panic { message, .. } if message.starts_with(NOT_WRITTEN) => {
-            ("not-written", message)
-        }
-        Ending::Panic { node, message } => {
-            let node = if node.0 == 0 { "the runner".into() } else { node.to_string() };
-            ("panic", format!("{node} panicked: {message}"))
-        }
-        Ending::Budget(budget) => {
-            ("budget-exceeded", format!("the run exceeded a limit: {budget}"))
-        }
-    };
-    Some(runner_violation(check, detail, stamp))
 }

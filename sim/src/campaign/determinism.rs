@@ -87,6 +87,7 @@ fn check_batch(batch: &[Pending], timeout: Duration, most: usize) -> Findings {
     let task = |Pending { nth, job, .. }: &Pending| Task {
         id: *nth,
         job: job.clone(),
+        spec: None,
         trace_file: None,
         watch: None,
     };
@@ -166,7 +167,13 @@ fn record(
     for nth in 0..times {
         let path =
             std::env::temp_dir().join(format!("shardlab-{}-{nth}.trace", std::process::id()));
-        tasks.push(Task { id: 0, job: job.clone(), trace_file: Some(path), watch: None });
+        tasks.push(Task {
+            id: 0,
+            job: job.clone(),
+            spec: None,
+            trace_file: Some(path),
+            watch: None,
+        });
     }
     digests_from_fresh_process(&tasks, timeout)?;
     let mut traces = Vec::new();
@@ -195,6 +202,7 @@ mod tests {
                 bug: None,
                 disabled_checks: Vec::new(),
             },
+            spec: None,
             trace_file: None,
             watch: None,
         };

@@ -11,8 +11,9 @@ mod diagnosis;
 mod failure_report;
 mod finding;
 mod guest;
-mod hang;
+pub(crate) mod hang;
 mod interrupt;
+mod isolated;
 mod known;
 mod merge;
 mod parallel;
@@ -50,14 +51,16 @@ pub use {
 pub(crate) use crate::signature::{ANY_CHECK, Signature};
 pub(crate) use commands::{cargo_run, program_command};
 pub(crate) use failure_report::{divergence_report, finding_text, stuck_report};
-pub(crate) use hang::{HangLimits, watch, with_timeout};
+pub(crate) use hang::{HangLimits, record_last_run, run_spec_or_stop, run_watched};
 pub(crate) use interrupt::is_interrupted;
+pub(crate) use isolated::IsolatedRuns;
 pub(crate) use known::{KnownRuns, conclusion_with_known};
 pub(crate) use pool::{HangPolicy, RunPlace, describe_crash, run_in};
 pub(crate) use statistics::failure_bound;
 
 use crate::scenario::{Scenario, Suite};
 use serde::{Deserialize, Serialize};
+use sim_model::internal::RunSpec;
 
 #[doc(hidden)]
 pub use crate::compat::api::items::campaign::*;
@@ -102,9 +105,13 @@ impl Job {
     /// # Panics
     /// If the suites have no such scenario.
     pub fn plan(&self, suites: &[Suite]) -> crate::plan::Plan {
+        self.spec(suites).into()
+    }
+
+    pub(crate) fn spec(&self, suites: &[Suite]) -> RunSpec {
         let (suite, scenario) = self.find(suites).expect("the suites have the scenario of the job");
-        let mut plan = suite.plan(scenario, self.seed, self.bug.as_deref());
-        plan.disabled_checks = self.disabled_checks.clone();
-        plan
+        let mut spec = suite.spec(scenario, self.seed, self.bug.as_deref());
+        spec.plan_mut().disabled_checks = self.disabled_checks.clone();
+        spec
     }
 }

@@ -154,7 +154,7 @@ pub fn describe_crash(job: &Job, limit: Duration, screen: Screen) -> Option<Stri
     let (sender, messages) = channel();
     let mut process = Process::start(move |message| sender.send(message).is_ok()).ok()?;
     let watch = Some(TaskWatch { limit, width: screen.width, expects_crash: true });
-    process.send(&Task { id: 0, job: job.clone(), trace_file: None, watch }).ok()?;
+    process.send(&Task { id: 0, job: job.clone(), spec: None, trace_file: None, watch }).ok()?;
     process.close();
     loop {
         if let WorkerMessage::Stuck { text, .. } = messages.recv_timeout(MIN_SILENCE).ok()?? {
@@ -245,7 +245,8 @@ impl Pool<'_> {
         {
             let Some(job) = self.jobs.next() else { return };
             self.next_id += 1;
-            let task = Task { id: self.next_id, job, trace_file: None, watch: self.watch() };
+            let task =
+                Task { id: self.next_id, job, spec: None, trace_file: None, watch: self.watch() };
             let worker = &mut self.workers[slot];
             if worker.tasks.is_empty() {
                 worker.since = Instant::now();
@@ -425,7 +426,7 @@ impl Pool<'_> {
         let watch = self.watch();
         let worker = &mut self.workers[slot];
         for (id, job) in left {
-            let task = Task { id, job, trace_file: None, watch };
+            let task = Task { id, job, spec: None, trace_file: None, watch };
             let _ = worker.process.send(&task); // If the worker died, its reader will report that.
             worker.runs += 1;
             worker.tasks.push_back((id, task.job));

@@ -7,11 +7,12 @@ use super::diagnosis::ComparedTrace;
 use super::hang::{HangCause, HangLimits, WatchedRun};
 use super::interrupt::handle_interrupts;
 use super::{Job, StuckRun};
-use crate::runner::{Record, run_plan};
+use crate::runner::Record;
 use crate::scenario::Suite;
 use serde::{Deserialize, Serialize};
+use sim_model::internal::RunSpec;
+use sim_runner::internal::run_spec;
 use std::io::{BufRead, Write};
-use std::sync::Arc;
 use std::time::Duration;
 use timeline::text::Screen;
 
@@ -29,6 +30,9 @@ pub(super) struct Task {
     /// Identifies the task in messages.
     pub id: u64,
     pub job: Job,
+    /// The run, unless it is that of the seed. If it hangs, the worker ends without a report.
+    #[serde(default)]
+    pub spec: Option<RunSpec>,
     /// Write the trace to this file.
     #[serde(default)]
     pub trace_file: Option<std::path::PathBuf>,
@@ -43,7 +47,7 @@ pub(super) struct TaskWatch {
     pub limit: Duration,
     /// Of the report, in characters.
     pub width: usize,
-    /// Whether to describe a crash, instead of dying. A crash can leave the heap of its thread
+    /// Whether to describe a crash before the end. A crash can leave the heap of its thread
     /// locked, and only a fresh process has nothing else there.
     pub expects_crash: bool,
 }
@@ -79,18 +83,20 @@ pub fn run_worker(suites: &[Suite]) -> bool {
         if announce(&prefix, task.id).is_err() {
             return false;
         }
-        let plan = Arc::new(task.job.plan(suites));
-        let system = &task.job.find(suites).expect("the parent knows the same suites").0.system;
+        let spec = task.spec.clone().unwrap_or_else(|| task.job.spec(suites));
+        let suite = suites.iter().find(|suite| suite.name == task.job.suite);
+        let system = &suite.expect("the parent knows the same suites").system;
         let records = task.trace_file.is_some() || task.watch.is_some_and(|it| it.expects_crash);
         let record = if records { Record::Everything } else { Record::Nothing };
         let report = match task.watch {
-            None => run_plan(system, &plan, record),
+            None => run_spec(system, &spec, record),
             Some(TaskWatch { limit, width, expects_crash }) => {
                 let limits = HangLimits::of(limit, system.has_short_steps());
-                let limits = HangLimits { survives_crash: expects_crash, ..limits };
-                let run = WatchedRun { system, plan: &plan, limits };
+                let limits = HangLimits { reports_crash: expects_crash, ..limits };
+                let run = WatchedRun { system, spec: &spec, limits };
                 match run.execute(record) {
                     Ok(report) => report,
+                    Err(_) if task.spec.is_some() => return false,
                     Err(stopped) => {
                         // The repetition writes the same to standard error again.
                         _ = announce(&prefix, task.id);

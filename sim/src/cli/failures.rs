@@ -2,14 +2,13 @@
 
 use super::{program, show};
 use crate::campaign::{
-    Finding, Job, RunCommands, Signature, failure_report, format_count, is_interrupted,
-    run_with_timeout,
+    Finding, Job, RunCommands, Signature, failure_report, format_count, is_interrupted, run_watched,
 };
 use crate::oracle::Violation;
-use crate::plan::Plan;
 use crate::runner::{Record, RunReport};
 use crate::scenario::Suite;
 use crate::shrink::{self, Runner};
+use sim_model::internal::RunSpec;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
@@ -104,8 +103,8 @@ impl FailureStore<'_> {
 
     fn save(&self, root: &Path, suites: &[Suite], job: &Job) -> io::Result<PathBuf> {
         let (suite, _) = job.find(suites).expect("the campaign ran this job");
-        let plan = job.plan(suites);
-        let report = run_with_timeout(&suite.system, &plan, Record::Everything, self.timeout);
+        let spec = job.spec(suites);
+        let report = run_watched(&suite.system, &spec, Record::Everything, None, self.timeout);
         let Some((report, violation)) = report.as_ref().and_then(|it| Some((it, it.violation()?)))
         else {
             return Err(io::Error::other("the failure does not repeat; try --check-determinism"));
@@ -120,9 +119,7 @@ impl FailureStore<'_> {
                 userio::text::read(directory.join(file), super::source::PLAN_LIMITS)
                     .unwrap_or_default()
             };
-            let checks = Vec::from_iter(plan.disabled_checks.iter().map(String::as_str));
-            let has_plan =
-                Plan::from_json_with(&read(PLAN_FILE), &checks).is_ok_and(|saved| saved == plan);
+            let has_plan = RunSpec::parse(&read(PLAN_FILE)).is_ok_and(|saved| saved == spec);
             if has_plan && read(STORY_FILE).ends_with(&digest_line(report)) {
                 return Ok(directory);
             }
@@ -130,7 +127,7 @@ impl FailureStore<'_> {
             match (!is_full).then(|| fs::create_dir(&directory)) {
                 Some(Ok(())) => {
                     return self
-                        .fill(&directory, suite, &plan, report, violation)
+                        .fill(&directory, suite, &spec, report, violation)
                         .map(|()| directory);
                 }
                 Some(Err(error)) if error.kind() != io::ErrorKind::AlreadyExists => {
@@ -146,16 +143,16 @@ impl FailureStore<'_> {
         &self,
         directory: &Path,
         suite: &Suite,
-        plan: &Plan,
+        spec: &RunSpec,
         report: &RunReport,
         violation: &Violation,
     ) -> io::Result<()> {
         let write = |file, text: String| fs::write(directory.join(file), text);
         let commands = RunCommands::new(&program(), &directory.display().to_string());
         let timeline = report.timeline();
-        write(PLAN_FILE, plan.to_json())?;
+        write(PLAN_FILE, spec.to_json())?;
         // The page can travel without its directory, so its commands name the seed.
-        let by_seed = RunCommands::of_job(&program(), &Job::of(plan)).for_page(&timeline);
+        let by_seed = RunCommands::of_job(&program(), &Job::of(&spec.plan)).for_page(&timeline);
         write("run.html", RunPage { commands: by_seed, ..RunPage::of(&timeline) }.to_html())?;
         if crate::runner::missing_history(&*suite.system, &report.history).is_none() {
             write("history.jsonl", report.history.to_lines())?;
@@ -167,11 +164,12 @@ impl FailureStore<'_> {
             hang_after: self.timeout,
             quiet: true,
         };
-        if let Ok(mut runner) = Runner::new(&suite.system, plan, options) {
-            write(SHRUNK_FILE, shrink::shrink(plan, &mut runner).to_json())?;
+        if let Ok(mut runner) = Runner::of_command(&suite.system, spec, options) {
+            write(SHRUNK_FILE, shrink::shrink_spec(spec, &mut runner).to_json())?;
         }
         let found = Finding::Violation(Box::new(violation.clone()));
-        let story = failure_report(&commands, &Job::of(plan), &found, Some(report), Screen::PLAIN);
+        let story =
+            failure_report(&commands, &Job::of(&spec.plan), &found, Some(report), Screen::PLAIN);
         write(STORY_FILE, super::printable(&story) + &digest_line(report))
     }
 }

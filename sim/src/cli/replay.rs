@@ -173,7 +173,8 @@ fn selection(timeline: &Timeline, args: &ReplayArgs) -> Result<Vec<usize>, Usage
 /// The summary of a run, and the report of its violation with the last events of `events`.
 fn verdict(run: &ChosenRun<'_>, report: &RunReport, events: Option<&RunReport>) -> String {
     let failure = report.violation().map(|violation| {
-        let (job, found) = (Job::of(&run.plan), Finding::Violation(Box::new(violation.clone())));
+        let (job, found) =
+            (Job::of(&run.spec.plan), Finding::Violation(Box::new(violation.clone())));
         format!("\n{}\n", failure_report(&run.commands, &job, &found, events, plain_screen()))
     });
     summary(run.suite, report) + &failure.or_else(|| output_text(run, events?)).unwrap_or_default()

@@ -8,7 +8,7 @@ use super::unrepeatable::{RunArchive, UnrepeatableSuite, tell};
 use super::{INCONCLUSIVE, INTERRUPTED, OK, Usage, VIOLATION, program, show, suggest};
 use crate::campaign::{
     self, CampaignSummary, CutShort, Finding, HangPolicy, Job, Options, Partition, RunCommands,
-    RunPlace, Seeds, failure_report, format_count, heading, run_with_timeout, stuck_report,
+    RunPlace, Seeds, failure_report, format_count, heading, run_watched, stuck_report,
 };
 use crate::runner::{Record, RunReport};
 use crate::scenario::{Origin, Scenario, Suite, older_parts};
@@ -324,7 +324,7 @@ pub(super) fn exit_code(results: &CampaignSummary) -> u8 {
 fn recorded(suites: &[Suite], job: &Job, found: &Finding, timeout: Duration) -> Option<RunReport> {
     let Finding::Violation(_) = found else { return None };
     let (suite, _) = job.find(suites)?;
-    run_with_timeout(&suite.system, &job.plan(suites), Record::Everything, timeout)
+    run_watched(&suite.system, &job.spec(suites), Record::Everything, None, timeout)
 }
 
 /// The scenarios that the targets name, or all scenarios if there are no targets.

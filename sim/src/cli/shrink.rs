@@ -4,14 +4,15 @@ use super::source::{ChosenRun, SourceArgs, plan_file};
 use super::terminal::plain_screen;
 use super::{INCONCLUSIVE, OK, Usage, VIOLATION, program, show};
 use crate::campaign::{
-    Finding, Job, RunCommands, failure_report, format_count, run_or_stop, run_with_timeout,
+    Finding, Job, RunCommands, failure_report, format_count, record_last_run, run_watched,
 };
 use crate::oracle::Violation;
 use crate::plan::Plan;
 use crate::runner::Record;
 use crate::scenario::Suite;
-use crate::shrink::{Options, Runner, ShrinkError, Size, shrink as shrink_plan};
+use crate::shrink::{Options, Runner, ShrinkError, Size, shrink_spec};
 use labrpc::sim::SimDuration;
+use sim_model::internal::RunSpec;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -51,9 +52,10 @@ fn time(text: &str) -> Result<Duration, String> {
 }
 
 pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
-    let ChosenRun { suite, plan, timeout, commands } = args.source.choose(suites, &args.what)?;
-    let mut plan = std::sync::Arc::unwrap_or_clone(plan);
-    plan.schedule = args.schedule_seed.unwrap_or(plan.schedule);
+    let ChosenRun { suite, mut spec, timeout, commands } =
+        args.source.choose(suites, &args.what)?;
+    spec.plan_mut().schedule = args.schedule_seed.unwrap_or(spec.plan.schedule);
+    let plan = spec.plan.clone();
     let out = args.out.clone().unwrap_or_else(|| default_output(args, &plan));
     if out.exists() {
         return Err(Usage(format!(
@@ -68,25 +70,24 @@ pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
         )));
     }
     let options = options(args, timeout)?;
-    if let Err(stuck) =
-        run_or_stop(&suite.system, &plan.clone().into(), Record::Everything, timeout)
-    {
+    if let Err(stuck) = record_last_run(&suite.system, &spec, timeout) {
         show(stuck.report(&commands, Some(plain_screen())));
         show("\nOnly a run that violates a check can be shrunk.\n");
         return Ok(INCONCLUSIVE);
     }
     let started = Instant::now();
-    let mut runner = Runner::new(&suite.system, &plan, options).map_err(|error| match error {
-        ShrinkError::Passes => {
-            Usage(format!("`{}` passes, so there is nothing to shrink", plan_name(args, &plan)))
-        }
-        ShrinkError::Hung => {
-            let name = plan_name(args, &plan);
-            Usage(format!("cannot shrink `{name}`: the run did not end within {timeout:?}"))
-        }
-    })?;
+    let mut runner =
+        Runner::of_command(&suite.system, &spec, options).map_err(|error| match error {
+            ShrinkError::Passes => {
+                Usage(format!("`{}` passes, so there is nothing to shrink", plan_name(args, &plan)))
+            }
+            ShrinkError::Hung => {
+                let name = plan_name(args, &plan);
+                Usage(format!("cannot shrink `{name}`: the run did not end within {timeout:?}"))
+            }
+        })?;
     let violation = runner.violation().clone();
-    let least = shrink_plan(&plan, &mut runner);
+    let least = shrink_spec(&spec, &mut runner);
     runner.finish_progress();
     write_new(&out, &least.to_json())?;
     let seconds = started.elapsed().as_secs_f64();
@@ -150,9 +151,9 @@ fn confirm(suite: &Suite, checks: &[&str], written: &ShrunkFile<'_>) -> Result<u
     let name = written.out.display();
     let text = userio::text::read(written.out, super::source::PLAN_LIMITS)
         .map_err(|error| Usage(format!("cannot read `{name}`: {error}")))?;
-    let plan =
-        Plan::from_json_with(&text, checks).map_err(|error| Usage(format!("`{name}`: {error}")))?;
-    let run = |record| run_with_timeout(&suite.system, &plan, record, written.timeout);
+    let spec = RunSpec::parse(&text).and_then(|spec| spec.check(checks).map(|()| spec));
+    let spec = spec.map_err(|error| Usage(format!("`{name}`: {error}")))?;
+    let run = |record| run_watched(&suite.system, &spec, record, None, written.timeout);
     let (Some(first), Some(second)) = (run(Record::Nothing), run(Record::Everything)) else {
         show(format_args!(
             "HUNG  a run of the plan in {name} did not end within {:?}\n",
@@ -172,9 +173,9 @@ fn confirm(suite: &Suite, checks: &[&str], written: &ShrunkFile<'_>) -> Result<u
         ));
         return Ok(VIOLATION);
     };
-    let (before, after) = (Size::of(written.before), Size::of(&plan));
+    let (before, after) = (Size::of(written.before), Size::of(&spec.plan));
     show(format_args!("from  {before}\nto    {after}\nin    {}, to {name}\n\n", written.taken));
-    let (job, again) = (Job::of(&plan), RunCommands::new(&program(), &name.to_string()));
+    let (job, again) = (Job::of(&spec.plan), RunCommands::new(&program(), &name.to_string()));
     show(format_args!(
         "{}\n",
         failure_report(

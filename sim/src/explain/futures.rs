@@ -1,11 +1,11 @@
 //! Runs forks of one plan on several threads, and counts how they end.
 
 use super::{ExplainError, ExplainOptions, shared_prefix};
-use crate::campaign::{parallel_map, run_with_timeout, with_timeout};
-use crate::plan::Plan;
-use crate::runner::{Record, RunFork, RunReport, run_fork_here};
+use crate::campaign::{parallel_map, run_watched};
+use crate::runner::{Record, RunFork, RunReport};
 use crate::system::SystemUnderTest;
 use labrpc::sim::SimDuration;
+use sim_model::internal::RunSpec;
 use std::sync::Arc;
 use std::time::Duration;
 use timeline::CurvePoint;
@@ -29,7 +29,7 @@ const REPEATS: u8 = 3;
 pub struct Futures<'a> {
     system: &'a Arc<dyn SystemUnderTest>,
     /// Its time limit is the horizon.
-    plan: Arc<Plan>,
+    spec: RunSpec,
     check: &'a str,
     /// The digest of the original run.
     digest: u64,
@@ -43,23 +43,22 @@ impl<'a> Futures<'a> {
     /// Repeats the run of the plan, which must violate `check`.
     pub fn new(
         system: &'a Arc<dyn SystemUnderTest>,
-        plan: &Plan,
+        spec: &RunSpec,
         check: &'a str,
         options: ExplainOptions,
     ) -> Result<Futures<'a>, ExplainError> {
-        let run = run_with_timeout(system, plan, Record::Nothing, options.hang_after)
+        let run = run_watched(system, spec, Record::Nothing, None, options.hang_after)
             .ok_or(ExplainError::Hung)?;
         if run.violation().is_none_or(|violation| violation.check != check) {
             return Err(ExplainError::Nondeterministic);
         }
-        let mut plan = plan.clone();
+        let mut spec = spec.clone();
         // Some checks, such as that of linearizability, only judge a run that reaches its end.
         if check != OUT_OF_TIME && !run.is_complete {
             let horizon = SimDuration(Duration::from_nanos(run.virtual_nanos) * 5 / 4 + SLACK);
-            plan.limits.time = plan.limits.time.min(horizon);
+            spec.plan_mut().limits.time = spec.plan.limits.time.min(horizon);
         }
-        let (plan, digest) = (Arc::new(plan), run.digest);
-        Ok(Futures { system, plan, check, digest, options, count: 0, repeated: false })
+        Ok(Futures { system, spec, check, digest: run.digest, options, count: 0, repeated: false })
     }
 
     /// Whether a fork since the last call was the original run again.
@@ -68,7 +67,7 @@ impl<'a> Futures<'a> {
     }
 
     pub fn horizon(&self) -> u64 {
-        self.plan.limits.time.nanos()
+        self.spec.plan.limits.time.nanos()
     }
 
     /// The number of forks that the budget still allows.
@@ -92,13 +91,7 @@ impl<'a> Futures<'a> {
     }
 
     fn share_past(&self, forks: &[RunFork]) -> Vec<Option<u8>> {
-        shared_prefix::run(
-            self.system.clone(),
-            self.plan.clone(),
-            forks,
-            self.options,
-            self.judge(),
-        )
+        shared_prefix::run(self.system, &self.spec, forks, self.options, self.judge())
     }
 
     /// How each fork ends. One whose end is not `known` runs from the start.
@@ -106,12 +99,10 @@ impl<'a> Futures<'a> {
         known.resize(forks.len(), None);
         let forks = Vec::from_iter(forks.iter().copied().zip(known));
         let end = |&(fork, known): &(RunFork, Option<u8>)| {
-            let (system, plan) = (self.system.clone(), self.plan.clone());
-            let run = move || run_fork_here(&system, plan, Record::Nothing, Some(fork));
             let from_start = || {
-                with_timeout(&**self.system, self.options.hang_after, run)
-                    .as_ref()
-                    .map(self.judge())
+                let limit = self.options.hang_after;
+                let run = run_watched(self.system, &self.spec, Record::Nothing, Some(fork), limit);
+                run.as_ref().map(self.judge())
             };
             known.or_else(from_start).ok_or(ExplainError::Hung)
         };

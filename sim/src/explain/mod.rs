@@ -9,18 +9,17 @@ mod counterfactuals;
 mod curve;
 mod futures;
 mod report;
-mod shared_prefix;
+pub(crate) mod shared_prefix;
 
 #[doc(hidden)]
 pub use report::explanation_text;
-#[doc(hidden)]
-pub use shared_prefix::run as run_with_shared_prefix;
 
 use self::futures::Futures;
 use crate::plan::Plan;
 use crate::runner::RunFork;
 use crate::system::SystemUnderTest;
 use labrpc::sim::Fork;
+use sim_model::internal::RunSpec;
 use std::sync::Arc;
 use std::time::Duration;
 use timeline::{Explanation, Timeline};
@@ -63,8 +62,17 @@ pub fn explain(
     timeline: &Timeline,
     options: ExplainOptions,
 ) -> Result<Explanation, ExplainError> {
+    explain_spec(system, &plan.into(), timeline, options)
+}
+
+pub(crate) fn explain_spec(
+    system: &Arc<dyn SystemUnderTest>,
+    spec: &RunSpec,
+    timeline: &Timeline,
+    options: ExplainOptions,
+) -> Result<Explanation, ExplainError> {
     let violation = timeline.violation.as_ref().ok_or(ExplainError::Passes)?;
-    let mut futures = Futures::new(system, plan, &violation.check, options)?;
+    let mut futures = Futures::new(system, spec, &violation.check, options)?;
     let event = timeline.number(violation.event);
     let mut curve = |name, redraws_plan| {
         let mut sample = |after, numbers: std::ops::Range<usize>| {

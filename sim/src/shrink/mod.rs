@@ -24,6 +24,7 @@ mod times;
 
 pub use fairness::FairnessGuard;
 pub use runner::{Options, Runner, ShrinkError};
+pub(crate) use search::shrink_spec;
 pub use search::{Tester, shrink};
 
 use crate::plan::{Plan, Step};

@@ -1,14 +1,15 @@
 //! Resets knobs and the conditions of networks and disks to their defaults, and disables the final
 //! phase.
 
-use super::search::Edit;
+use super::search::{Edit, SpecEdit};
 use crate::plan::{Knobs, SETTINGS};
 use labrpc::sim::{DiskConditions, NetConditions};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use sim_model::internal::RunSpec;
 
-/// Edits that reset all knobs, then individual ones, and likewise the settings.
+/// Edits that reset all knobs, then individual ones.
 pub(super) fn knobs() -> Vec<Edit> {
     let mut edits: Vec<Edit> = vec![Box::new(|plan| plan.knobs = Knobs::default())];
     let names = fields(&Knobs::default());
@@ -17,15 +18,15 @@ pub(super) fn knobs() -> Vec<Edit> {
             .into_iter()
             .map(|name| -> Edit { Box::new(move |plan| reset_field(&mut plan.knobs, &name)) }),
     );
-    edits.push(Box::new(|plan| plan.waived = plan.waivers()));
-    edits.extend(SETTINGS.iter().map(|it| -> Edit { Box::new(|plan| plan.unset(it.name)) }));
     edits
 }
 
-/// Edits that reset each setting that belongs to the system.
-pub(super) fn own_settings(plan: &crate::plan::Plan) -> Vec<Edit> {
-    let names = plan.settings().into_keys().filter(|name| name.contains('.')).map(String::from);
-    names.map(|name| -> Edit { Box::new(move |plan| plan.unset(&name)) }).collect()
+/// Edits that reset all settings, then each of the laboratory, then each of the system.
+pub(super) fn settings(spec: &RunSpec) -> Vec<SpecEdit> {
+    let own = spec.settings.keys().filter(|name| name.contains('.')).cloned();
+    let names = SETTINGS.iter().map(|it| it.name.to_string()).chain(own);
+    let each = names.map(|name| -> SpecEdit { Box::new(move |it| _ = it.settings.remove(&name)) });
+    [Box::new(|it: &mut RunSpec| it.settings.clear()) as SpecEdit].into_iter().chain(each).collect()
 }
 
 /// Edits that reset the network and disk conditions as a whole, then individual ones. Latency tails

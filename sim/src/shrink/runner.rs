@@ -5,14 +5,16 @@
 //! towards the budget only if the search uses them later.
 
 use super::progress::ShrinkProgress;
+use super::search::SpecTester;
 use super::{FairnessGuard, Size, Tester};
-use crate::campaign::{parallel_map, run_with_timeout};
+use crate::campaign::{IsolatedRuns, Signature, parallel_map, run_watched};
 use crate::oracle::Violation;
 use crate::plan::Plan;
-use crate::runner::{Record, RunReport};
+use crate::runner::{Record, RunReport, RunSummary};
 use crate::system::SystemUnderTest;
 use crate::system::front_end::front_end;
 use labrpc::sim::SimDuration;
+use sim_model::internal::RunSpec;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -57,23 +59,41 @@ struct Failed {
 }
 
 impl Failed {
-    fn of(report: &RunReport) -> Failed {
-        let seen = report.violation().map_or(0, |violation| violation.at);
+    fn of(report: &RunSummary) -> Failed {
+        let seen = report.violation.as_ref().map_or(0, |violation| violation.at);
         let [ended, seen] =
             [report.virtual_nanos, seen].map(|nanos| SimDuration(Duration::from_nanos(nanos)));
         Failed { ended, seen: if seen == SimDuration::ZERO { ended } else { seen.min(ended) } }
     }
 }
 
-/// Each hung run takes seconds and keeps its memory, so the search stops after this many.
+/// A hung run takes seconds, so the search stops after this many runs that hang or crash.
 const MOST_HUNG: usize = 4;
 /// A run may take a quarter longer than the failed run of the smallest plan so far, plus this time.
 /// A run that passes would take much longer, and need not be completed.
 const SLACK: SimDuration = SimDuration::millis(1_500);
 
+/// Executes the runs of a search.
+struct Executor {
+    system: Arc<dyn SystemUnderTest>,
+    /// `None`: runs execute on threads of this process, which a crash ends.
+    workers: Option<IsolatedRuns>,
+    hang_after: Duration,
+}
+
+impl Executor {
+    fn run(&self, spec: &RunSpec) -> Option<RunSummary> {
+        match &self.workers {
+            Some(workers) => workers.run(spec, self.hang_after),
+            None => run_watched(&self.system, spec, Record::Nothing, None, self.hang_after)
+                .map(|report| report.summary()),
+        }
+    }
+}
+
 /// Answers the search by running plans.
 pub struct Runner {
-    system: Arc<dyn SystemUnderTest>,
+    executor: Executor,
     options: Options,
     /// The violation of the original plan.
     violation: Violation,
@@ -104,15 +124,30 @@ impl Runner {
         plan: &Plan,
         options: Options,
     ) -> Result<Runner, ShrinkError> {
-        let report = run_with_timeout(system, plan, Record::Nothing, options.hang_after)
-            .ok_or(ShrinkError::Hung)?;
-        let violation = report.violation().ok_or(ShrinkError::Passes)?.clone();
-        let without_bug =
-            || run_with_timeout(system, &without_bug(plan), Record::Nothing, options.hang_after);
-        let is_fair =
-            plan.bug.is_some() && without_bug().is_some_and(|report| report.violation().is_none());
+        let (system, hang_after) = (system.clone(), options.hang_after);
+        Runner::with(Executor { system, workers: None, hang_after }, &plan.into(), options)
+    }
+
+    /// Like [`Runner::new`], for a command. If this program can be a worker, the runs execute in
+    /// workers, so that a smaller plan that crashes counts as one that passes.
+    pub(crate) fn of_command(
+        system: &Arc<dyn SystemUnderTest>,
+        spec: &RunSpec,
+        options: Options,
+    ) -> Result<Runner, ShrinkError> {
+        let hang_after = options.hang_after;
+        let executor = |workers| Executor { system: system.clone(), workers, hang_after };
+        Runner::with(executor(Some(IsolatedRuns::default())), spec, options.clone())
+            .or_else(|_| Runner::with(executor(None), spec, options))
+    }
+
+    fn with(executor: Executor, spec: &RunSpec, options: Options) -> Result<Runner, ShrinkError> {
+        let (plan, report) = (&spec.plan, executor.run(spec).ok_or(ShrinkError::Hung)?);
+        let violation = *report.violation.clone().ok_or(ShrinkError::Passes)?;
+        let is_fair = plan.bug.is_some()
+            && executor.run(&without_bug(spec)).is_some_and(|report| report.violation.is_none());
         Ok(Runner {
-            system: system.clone(),
+            executor,
             guard: FairnessGuard::of(plan, &violation.check, is_fair),
             violation,
             failed: Failed::of(&report),
@@ -144,9 +179,11 @@ impl Runner {
 
     /// Whether a run violates the same check as the original plan, for the same cause.
     pub fn violates_same_check(&self, report: &RunReport) -> bool {
-        report
-            .violation()
-            .is_some_and(|it| crate::campaign::Signature::has_same_cause(&self.violation, it))
+        self.has_same_cause(report.violation())
+    }
+
+    fn has_same_cause(&self, violation: Option<&Violation>) -> bool {
+        violation.is_some_and(|it| Signature::has_same_cause(&self.violation, it))
     }
 
     fn is_late(&self) -> bool {
@@ -155,41 +192,42 @@ impl Runner {
     }
 
     /// Runs a plan. Returns how it failed, and the cost in runs.
-    fn judge(&self, plan: &Plan) -> (Verdict, u64) {
-        if front_end(&*self.system).check_plan(plan).is_err() {
+    fn judge(&self, spec: &RunSpec) -> (Verdict, u64) {
+        if front_end(&*self.executor.system).check_plan(&spec.to_plan()).is_err() {
             return (None, 1);
         }
-        let run = |plan: &Plan| {
-            let report =
-                run_with_timeout(&self.system, plan, Record::Nothing, self.options.hang_after);
+        let run = |spec: &RunSpec| {
+            let report = self.executor.run(spec);
             if report.is_none() {
                 self.hung.fetch_add(1, Ordering::Relaxed);
             }
             report
         };
-        let Some(report) = run(plan).filter(|report| self.violates_same_check(report)) else {
+        let Some(report) = run(spec).filter(|it| self.has_same_cause(it.violation.as_deref()))
+        else {
             return (None, 1);
         };
         let failed = Failed::of(&report);
         if self.guard != FairnessGuard::ControlRun {
             return (Some(failed), 1);
         }
-        let is_fair = run(&without_bug(plan)).is_some_and(|report| report.violation().is_none());
+        let is_fair = run(&without_bug(spec)).is_some_and(|report| report.violation.is_none());
         (is_fair.then_some(failed), 2)
     }
 
     /// The runs to make: each candidate with several schedules, starting with its own. Omits runs
     /// that the budget already counts, and runs beyond the budget.
-    fn attempts(&self, candidates: &[Plan], tries: u32) -> Vec<Attempt> {
+    fn attempts(&self, candidates: &[RunSpec], tries: u32) -> Vec<Attempt> {
         let mut attempts = Vec::new();
-        for (nth, plan) in candidates.iter().enumerate() {
+        for (nth, spec) in candidates.iter().enumerate() {
+            let plan = &spec.plan;
             let others = (0..u64::from(tries)).filter(|schedule| *schedule != plan.schedule);
             for schedule in std::iter::once(plan.schedule).chain(others).take(tries as usize) {
-                let mut plan = plan.clone();
-                plan.schedule = schedule;
-                let key = xxh3_128(format!("{:?} {}", self.longest(), plan.to_json()).as_bytes());
+                let mut spec = spec.clone();
+                spec.plan_mut().schedule = schedule;
+                let key = xxh3_128(format!("{:?} {}", self.longest(), spec.to_json()).as_bytes());
                 if !self.paid.contains(&key) {
-                    attempts.push(Attempt { nth, plan, key });
+                    attempts.push(Attempt { nth, spec, key });
                 }
             }
         }
@@ -214,9 +252,9 @@ impl Runner {
     fn make(&self, attempts: &[Attempt]) -> Vec<Option<(Verdict, u64)>> {
         let make = |attempt: &Attempt| {
             self.known.get(&attempt.key).copied().unwrap_or_else(|| {
-                let mut plan = attempt.plan.clone();
-                plan.limits.time = plan.limits.time.min(self.longest());
-                self.judge(&plan)
+                let mut spec = attempt.spec.clone();
+                spec.plan_mut().limits.time = spec.plan.limits.time.min(self.longest());
+                self.judge(&spec)
             })
         };
         let in_time = |attempt: &Attempt| (!self.is_late()).then(|| make(attempt));
@@ -230,20 +268,27 @@ impl Runner {
 struct Attempt {
     /// The index of the candidate.
     nth: usize,
-    plan: Plan,
+    spec: RunSpec,
     key: u128,
 }
 
 /// The plan without its planted bug, and with at least the default time limit.
-fn without_bug(plan: &Plan) -> Plan {
-    let limits = labrpc::sim::RunLimits::default();
-    let time = plan.limits.time.max(limits.time);
-    Plan { bug: None, limits: labrpc::sim::RunLimits { time, ..plan.limits }, ..plan.clone() }
+fn without_bug(spec: &RunSpec) -> RunSpec {
+    let mut spec = spec.clone();
+    let plan = spec.plan_mut();
+    plan.bug = None;
+    plan.limits.time = plan.limits.time.max(labrpc::sim::RunLimits::default().time);
+    spec
 }
 
-impl Tester for Runner {
-    fn first(&mut self, what: &str, candidates: &[Plan], tries: u32) -> Option<(usize, Plan)> {
-        let attempts = self.attempts(candidates, tries);
+impl SpecTester for Runner {
+    fn first_spec(
+        &mut self,
+        what: &str,
+        specs: &[RunSpec],
+        tries: u32,
+    ) -> Option<(usize, RunSpec)> {
+        let attempts = self.attempts(specs, tries);
         let made = self.make(&attempts);
         for (attempt, made) in attempts.iter().zip(&made) {
             if let Some(made) = made {
@@ -260,14 +305,26 @@ impl Tester for Runner {
             self.paid.insert(attempt.key);
             if let Some(failed) = verdict {
                 self.failed = failed;
-                self.guard = self.guard.of_smaller(&attempt.plan, &self.violation.check);
-                self.progress.tick(self.runs, self.options.budget, &Size::of(&attempt.plan), what);
-                return Some((attempt.nth, attempt.plan));
+                self.guard = self.guard.of_smaller(&attempt.spec.plan, &self.violation.check);
+                let size = Size::of(&attempt.spec.plan);
+                self.progress.tick(self.runs, self.options.budget, &size, what);
+                return Some((attempt.nth, attempt.spec));
             }
         }
-        let size = candidates.first().map(Size::of).unwrap_or_default();
+        let size = specs.first().map(|it| Size::of(&it.plan)).unwrap_or_default();
         self.progress.tick(self.runs, self.options.budget, &size, what);
         None
+    }
+
+    fn tester(&self) -> &dyn Tester {
+        self
+    }
+}
+
+impl Tester for Runner {
+    fn first(&mut self, what: &str, candidates: &[Plan], tries: u32) -> Option<(usize, Plan)> {
+        let specs = Vec::from_iter(candidates.iter().map(RunSpec::from));
+        self.first_spec(what, &specs, tries).map(|(nth, spec)| (nth, spec.into()))
     }
 
     fn violation_time(&self) -> SimDuration {

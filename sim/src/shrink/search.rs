@@ -7,6 +7,8 @@ use super::repair::repaired;
 use super::{groups, reset, times};
 use crate::plan::Plan;
 use labrpc::sim::SimDuration;
+use sim_model::internal::RunSpec;
+use std::sync::Arc;
 
 /// Decides which plans fail.
 pub trait Tester {
@@ -26,8 +28,37 @@ pub trait Tester {
     fn is_spent(&self) -> bool;
 }
 
+/// [`Tester::first`] for whole descriptions of runs, which is what the search asks.
+pub(crate) trait SpecTester {
+    fn first_spec(&mut self, what: &str, specs: &[RunSpec], tries: u32)
+    -> Option<(usize, RunSpec)>;
+
+    fn tester(&self) -> &dyn Tester;
+}
+
+/// A tester that knows only plans.
+struct OfPlans<'a>(&'a mut dyn Tester);
+
+impl SpecTester for OfPlans<'_> {
+    fn first_spec(
+        &mut self,
+        what: &str,
+        specs: &[RunSpec],
+        tries: u32,
+    ) -> Option<(usize, RunSpec)> {
+        let plans = Vec::from_iter(specs.iter().cloned().map(Plan::from));
+        self.0.first(what, &plans, tries).map(|(nth, plan)| (nth, plan.into()))
+    }
+
+    fn tester(&self) -> &dyn Tester {
+        self.0
+    }
+}
+
 /// A change that makes a plan simpler or leaves it unchanged.
 pub(super) type Edit = Box<dyn Fn(&mut Plan)>;
+/// Like an [`Edit`], for what a run has besides its plan.
+pub(super) type SpecEdit = Box<dyn Fn(&mut RunSpec)>;
 
 /// How many schedules each of the two passes tries for a plan. The first pass removes most parts,
 /// so a few schedules are enough for it.
@@ -37,21 +68,23 @@ const BATCH: usize = 16;
 
 /// Reduces a plan that fails. If the budget runs out, returns the smallest plan so far.
 pub fn shrink(plan: &Plan, tester: &mut dyn Tester) -> Plan {
-    let mut search = Search { plan: plan.clone(), tester, tries: 0 };
+    shrink_spec(&plan.into(), &mut OfPlans(tester)).into()
+}
+
+pub(crate) fn shrink_spec(spec: &RunSpec, tester: &mut dyn SpecTester) -> RunSpec {
+    let mut search = Search { spec: spec.clone(), judge: tester, tries: 0 };
     for tries in TRIES {
         search.tries = tries;
-        while search.round() && !search.tester.is_spent() {}
+        while search.round() && !search.judge.tester().is_spent() {}
     }
-    let mut smallest = search.plan;
     // This summary describes the original plan.
-    smallest.sampled.clear();
-    smallest.set_module(plan.module());
-    smallest
+    search.spec.plan_mut().sampled.clear();
+    search.spec
 }
 
 struct Search<'a> {
-    plan: Plan,
-    tester: &'a mut dyn Tester,
+    spec: RunSpec,
+    judge: &'a mut dyn SpecTester,
     tries: u32,
 }
 
@@ -59,16 +92,16 @@ impl Search<'_> {
     /// Tries once to reduce each part that the guard does not protect. Returns whether the plan
     /// became smaller.
     fn round(&mut self) -> bool {
-        let before = self.plan.clone();
-        let guard = self.tester.guard();
-        let is_free = guard.allows_script_edits(&self.plan);
+        let before = self.spec.clone();
+        let guard = self.judge.tester().guard();
+        let is_free = guard.allows_script_edits(&self.spec.plan);
         // Events after the violation did not cause it.
         if is_free {
-            self.edits("time", times::end_early(self.tester.violation_time(), guard));
-            let sleep = times::sleep_for_late_faults(self.tester.violation_time(), guard);
+            self.edits("time", times::end_early(self.judge.tester().violation_time(), guard));
+            let sleep = times::sleep_for_late_faults(self.judge.tester().violation_time(), guard);
             self.edits("time", vec![sleep]);
         }
-        if guard.allows_fault_removal(&self.plan) {
+        if guard.allows_fault_removal(&self.spec.plan) {
             self.list(List::Faults);
             self.list(List::Reactions);
         }
@@ -78,29 +111,25 @@ impl Search<'_> {
         self.script(is_free);
         self.edits("final phase", reset::final_phase());
         self.edits("conditions", reset::conditions());
-        self.edits("pauses", times::without_pauses(&self.plan));
+        self.edits("pauses", times::without_pauses(&self.spec.plan));
         if is_free {
-            self.edits("servers", groups::fewer_nodes(&self.plan));
+            self.edits("servers", groups::fewer_nodes(&self.spec.plan));
             self.edits("knobs", reset::knobs());
-            self.edits("settings", reset::own_settings(&self.plan));
-            self.edits("triggers", times::triggers(&self.plan));
-            self.edits("times", times::shorten_waits(&self.plan));
+            self.spec_edits("settings", reset::settings(&self.spec));
+            self.edits("triggers", times::triggers(&self.spec.plan));
+            self.edits("times", times::shorten_waits(&self.spec.plan));
         }
-        !is_same(&before, &self.plan)
+        !is_same(&before, &self.spec)
     }
 
     fn script(&mut self, is_free: bool) {
         if is_free {
             self.list(List::Steps);
-            self.edits("counts", times::counts(&self.plan));
+            self.edits("counts", times::counts(&self.spec.plan));
             return;
         }
-        while !self.plan.script.is_empty() {
-            let last = |plan: &Plan, _| {
-                let mut less = plan.clone();
-                less.script.pop();
-                less
-            };
+        while !self.spec.plan.script.is_empty() {
+            let last = |spec: &mut RunSpec, _| _ = spec.plan_mut().script.pop();
             if self.first(List::Steps.name(), 1, last).is_none() {
                 return;
             }
@@ -109,24 +138,24 @@ impl Search<'_> {
 
     /// Removes elements of a list.
     fn list(&mut self, list: List) {
-        let (len, guard) = (list.len(&self.plan), self.tester.guard());
+        let (len, guard) = (list.len(&self.spec.plan), self.judge.tester().guard());
         remove_chunks(len, |parts| {
-            let nth = self.first(list.name(), parts.len(), |plan, nth| {
-                list.without(plan, &parts[nth], guard)
+            let nth = self.first(list.name(), parts.len(), |spec, nth| {
+                spec.plan = list.without(&spec.plan, &parts[nth], guard).into();
             })?;
-            Some((nth, list.len(&self.plan)))
+            Some((nth, list.len(&self.spec.plan)))
         });
     }
 
     /// Applies each edit after which the plan still fails.
     fn edits(&mut self, what: &str, edits: Vec<Edit>) {
+        let of_plan = |edit: Edit| -> SpecEdit { Box::new(move |spec| edit(spec.plan_mut())) };
+        self.spec_edits(what, edits.into_iter().map(of_plan).collect());
+    }
+
+    fn spec_edits(&mut self, what: &str, edits: Vec<SpecEdit>) {
         let mut edits = edits.as_slice();
-        let edited = |plan: &Plan, edit: &Edit| {
-            let mut edited = plan.clone();
-            edit(&mut edited);
-            edited
-        };
-        while let Some(nth) = self.first(what, edits.len(), |plan, nth| edited(plan, &edits[nth])) {
+        while let Some(nth) = self.first(what, edits.len(), |spec, nth| edits[nth](spec)) {
             edits = &edits[nth + 1..];
         }
     }
@@ -136,26 +165,29 @@ impl Search<'_> {
         &mut self,
         what: &str,
         count: usize,
-        make: impl Fn(&Plan, usize) -> Plan,
+        edit: impl Fn(&mut RunSpec, usize),
     ) -> Option<usize> {
         for from in (0..count).step_by(BATCH) {
-            if self.tester.is_spent() {
+            if self.judge.tester().is_spent() {
                 return None;
             }
             let mut numbers = Vec::new();
             let mut candidates = Vec::new();
             for nth in from..count.min(from + BATCH) {
-                let Some(plan) = repaired(make(&self.plan, nth)) else { continue };
-                if !is_same(&plan, &self.plan) {
+                let mut spec = self.spec.clone();
+                edit(&mut spec, nth);
+                let Some(plan) = repaired(Arc::unwrap_or_clone(spec.plan)) else { continue };
+                spec.plan = plan.into();
+                if !is_same(&spec, &self.spec) {
                     numbers.push(nth);
-                    candidates.push(plan);
+                    candidates.push(spec);
                 }
             }
             if candidates.is_empty() {
                 continue;
             }
-            if let Some((nth, plan)) = self.tester.first(what, &candidates, self.tries) {
-                self.plan = plan;
+            if let Some((nth, spec)) = self.judge.first_spec(what, &candidates, self.tries) {
+                self.spec = spec;
                 return Some(numbers[nth]);
             }
         }
@@ -164,8 +196,10 @@ impl Search<'_> {
 }
 
 /// Whether two plans differ at most in their schedule.
-fn is_same(one: &Plan, other: &Plan) -> bool {
-    Plan { schedule: one.schedule, ..other.clone() } == *one
+fn is_same(one: &RunSpec, other: &RunSpec) -> bool {
+    let mut other = other.clone();
+    other.plan_mut().schedule = one.plan.schedule;
+    other == *one
 }
 
 #[cfg(test)]

@@ -3,6 +3,9 @@
 //!
 //! This program is both the campaign and its workers, so it has its own `main`.
 
+mod crashes;
+#[cfg(target_os = "linux")]
+mod forks;
 mod known;
 mod leaks;
 
@@ -26,11 +29,12 @@ struct Misbehaving;
 
 struct Silent;
 
-const BUGS: [&str; 17] = [
+const BUGS: [&str; 18] = [
     "does-nothing",
     "prints",
     "panics",
     "dies",
+    "dies-when-shrunk",
     "never-waits",
     "goes-round",
     "looks-at-addresses",
@@ -56,7 +60,12 @@ impl SystemUnderTest for Misbehaving {
 
     fn boot(&self, env: Env, setup: PeerSetup) -> BoxFuture<'static, Result<Booted, String>> {
         Box::pin(async move {
-            env.spawn(misbehave(env.clone(), setup.bug.unwrap_or_default()));
+            let bug = match setup.bug.as_deref().unwrap_or_default() {
+                "dies-when-shrunk" if setup.servers.len() < 3 => "dies",
+                "dies-when-shrunk" => "panics",
+                bug => bug,
+            };
+            env.spawn(misbehave(env.clone(), bug.into()));
             Ok(Booted { peer: Arc::new(Silent), applies: Box::pin(stream::pending()) })
         })
     }
@@ -396,6 +405,7 @@ fn main() -> ExitCode {
         Some(WORKER | "run" | "hunt" | "report" | "replay" | "view" | "explain" | "shrink") => {
             return sim::cli::main(&suites);
         }
+        Some(crashes::TESTS_A_RECURSION) => crashes::test_a_recursion(&suites[0]),
         Some(LOSES_ITS_FILE) => {
             let file = std::env::current_exe().expect("this program has a file");
             std::fs::remove_file(file).expect("it can be removed");
@@ -404,6 +414,8 @@ fn main() -> ExitCode {
         }
         _ => {}
     }
+    #[cfg(target_os = "linux")]
+    forks::a_fork_that_shares_its_past_ends_as_one_that_repeats_it();
     known::known_failures_neither_fail_nor_pass();
     known::only_known_failures_before_the_last_finding_count();
     known::a_bad_signature_gets_one_line();
@@ -436,6 +448,8 @@ fn main() -> ExitCode {
     );
     hung_and_died_runs_are_inconclusive();
     each_command_names_the_task_that_did_not_return_and_shows_the_last_events();
+    crashes::a_crash_in_a_test_ends_its_process_and_names_the_seed();
+    crashes::shrinking_continues_after_a_smaller_plan_has_crashed();
     a_long_step_and_a_suspended_worker_are_no_hangs();
     no_more_failures_are_reported_than_asked_for();
     an_interrupted_campaign_reports_its_results();

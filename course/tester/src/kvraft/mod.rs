@@ -47,6 +47,10 @@ impl BlackBox for ReplicatedLab {
         self.0.part
     }
 
+    fn survives_fork(&self) -> bool {
+        true
+    }
+
     fn has_short_steps(&self) -> bool {
         true
     }

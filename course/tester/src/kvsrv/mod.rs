@@ -79,6 +79,10 @@ impl BlackBox for SingleKvLab {
         self.0.part
     }
 
+    fn survives_fork(&self) -> bool {
+        true
+    }
+
     fn has_short_steps(&self) -> bool {
         true
     }

@@ -41,6 +41,10 @@ impl SystemUnderTest for SubmittedRaft {
         self.0.part
     }
 
+    fn survives_fork(&self) -> bool {
+        true
+    }
+
     fn has_short_steps(&self) -> bool {
         true
     }

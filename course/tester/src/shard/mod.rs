@@ -50,6 +50,10 @@ impl BlackBox for SubmittedShards {
         self.0.part
     }
 
+    fn survives_fork(&self) -> bool {
+        true
+    }
+
     fn has_short_steps(&self) -> bool {
         true
     }

@@ -65,6 +65,10 @@ impl BlackBox for SubmittedStores {
         self.0.part
     }
 
+    fn survives_fork(&self) -> bool {
+        true
+    }
+
     fn has_short_steps(&self) -> bool {
         true
     }

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::channel::{mpsc, oneshot};
 use labrpc::persister::Persister;
+use labrpc::settings;
 use labrpc::{DiskError, Env, Event, NodeId, lock};
 use std::ops::Deref;
 use std::sync::{Arc, Mutex};
@@ -57,7 +58,7 @@ impl LogStore {
         env.emit(&Event::Recovered { term, vote, snapshot, last });
 
         let (image, (jobs, queue)) = (Arc::new(Mutex::new(image)), mpsc::unbounded());
-        let slack = env.tuning().limit("log_rewrite_bytes", REWRITE_BYTES);
+        let slack = settings::LOG_REWRITE_BYTES.limit(&env.tuning(), REWRITE_BYTES);
         let (node, writing) = (env.clone(), write_all(file, image.clone(), queue, slack));
         env.spawn(async move {
             if let Err(error) = writing.await {

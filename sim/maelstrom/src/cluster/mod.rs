@@ -72,6 +72,10 @@ impl BlackBox for ProgramUnderTest {
         *plan = scenario.expect("the suite has it").plan(self.workload, &self.shape, plan.seed);
     }
 
+    fn survives_fork(&self) -> bool {
+        self.host.module().is_some()
+    }
+
     fn module(&self) -> Option<&str> {
         self.host.module()
     }

@@ -192,3 +192,19 @@ fn an_edited_plan_gets_no_false_verdict() {
         trial.shell(&format!("shardlab replay edited.json {node}")).expect(code, text);
     }
 }
+
+/// wasmtime learns of this trap from `SIGSEGV`, so no other handler may take that signal.
+#[test]
+fn each_command_reports_a_read_outside_the_memory_as_the_campaign_does() {
+    // One page of memory. `_start` loads a word from the highest address.
+    let module = b"\0asm\x01\0\0\0\x01\x04\x01\x60\0\0\x03\x02\x01\0\x05\x03\x01\0\x01\x07\x13\x02\x06_start\
+                   \0\0\x06memory\x02\0\x0a\x0a\x01\x08\0\x41\x7c\x28\x02\0\x1a\x0b";
+    let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("outside.wasm");
+    std::fs::write(&file, module).unwrap();
+    let mut trial = NodeTrial::run(file.to_str(), "-w echo --jobs 1 --no-save");
+    trial.expect(VIOLATION, "out of bounds");
+    for (command, code) in [("replay", VIOLATION), ("shrink", OK), ("explain --forks 500", OK)] {
+        let line = format!("shardlab {command} no-faults -w echo --bin '{}'", file.display());
+        trial.shell(&line).expect(code, "out of bounds");
+    }
+}

@@ -1,4 +1,4 @@
-//! The operations of clients that need [`kvapi::ExtendedOp`], as data. Programs match on [`KvOp`],
+//! The operations of clients that need extended operations, as data. Programs match on [`KvOp`],
 //! so a plan keeps them in [`KvOp::Custom`].
 
 use super::KvOp;
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub enum ExtendedCall {
     /// One command of Redis, or several between `MULTI` and `EXEC`.
     Redis(Vec<PlannedCommand>),
-    /// Deletes all keys in the store of a key: see [`kvapi::ExtendedOp::Clear`].
+    /// Deletes all keys in the store of a key: see [`kvapi::internal::Action::Clear`].
     Clear { store_of: String, listed: u64 },
 }
 

@@ -1,5 +1,6 @@
 //! The keys of a plan in JSON: its fields, and its settings.
 
+use super::spec::RunSpec;
 use super::{
     Client, FORMAT, FORMAT_WITH_SETTINGS, Fault, FinalPhase, Knobs, Plan, SETTINGS, Step, Trigger,
 };
@@ -8,6 +9,7 @@ use labrpc::sim::{DiskConditions, NetConditions, RunLimits};
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "Plan", expecting = "struct Plan", deny_unknown_fields)]
@@ -105,23 +107,22 @@ impl<'de> Visitor<'de> for UniqueSettings {
 /// Converts in both directions. The arguments are the fields that stay as they are.
 macro_rules! conversions {
     ($($field:ident)+) => {
-        impl From<Plan> for PlanKeys {
-            fn from(plan: Plan) -> PlanKeys {
-                let mut settings = BTreeMap::new();
-                settings.extend(plan.settings().into_iter().map(|(name, it)| (name.into(), it)));
+        impl From<RunSpec> for PlanKeys {
+            fn from(RunSpec { plan, settings, module }: RunSpec) -> PlanKeys {
+                let mut plan = Arc::unwrap_or_clone(plan);
+                // Files have no key for the module.
+                plan.set_module(module.as_deref());
                 let format = if settings.is_empty() { plan.format } else { FORMAT_WITH_SETTINGS };
-                PlanKeys { format, settings, waived: plan.waivers(), $($field: plan.$field),+ }
+                PlanKeys { format, settings, $($field: plan.$field),+ }
             }
         }
 
-        impl From<PlanKeys> for Plan {
-            fn from(keys: PlanKeys) -> Plan {
+        impl From<PlanKeys> for RunSpec {
+            fn from(keys: PlanKeys) -> RunSpec {
                 let format = if keys.format == FORMAT_WITH_SETTINGS { FORMAT } else { keys.format };
-                let mut plan = Plan { format, waived: keys.waived, $($field: keys.$field),+ };
-                for (name, value) in keys.settings {
-                    plan.set(&name, value);
-                }
-                plan
+                let mut spec = RunSpec::from(Plan { format, $($field: keys.$field),+ });
+                spec.settings.extend(keys.settings);
+                spec
             }
         }
     };
@@ -129,5 +130,5 @@ macro_rules! conversions {
 
 conversions! {
     suite scenario seed schedule bug sampled disabled_checks servers groups voters knobs net
-    disk clocks faults triggers clients script final_phase limits
+    disk clocks faults triggers clients script final_phase limits waived
 }

@@ -11,10 +11,10 @@ mod keys;
 mod knobs;
 mod kv;
 mod message_class;
+mod own_setting;
 pub(crate) mod ring;
 mod selector;
-mod setting_table;
-mod settings;
+pub(crate) mod spec;
 mod step;
 pub(crate) mod trigger;
 mod txn;
@@ -28,9 +28,11 @@ pub use dsl::SETTLE;
 pub use extended::{ExpireOption, ExtendedCall, PlannedCommand};
 pub use knobs::{Engines, Knobs, ReadMode};
 pub use kv::KvOp;
+#[doc(inline)]
+pub use labrpc::settings::{SETTINGS, Setting as SettingInfo};
 pub use message_class::MessageClass;
+pub use own_setting::OwnSetting;
 pub use selector::Selector;
-pub use setting_table::{OwnSetting, SETTINGS, SettingInfo};
 pub use step::{Action, Condition, OnTimeout, RuleAction, Step};
 pub use trigger::{DelayedAction, Trigger, TriggerEvent};
 pub use txn::{ClientProtocol, PlannedCondition, PlannedOp, PlannedTtl, PlannedTxn, Verb};
@@ -44,11 +46,9 @@ pub const FORMAT: u32 = 2;
 /// The version in the JSON of a plan that has [settings](Plan::settings). Nothing else differs.
 pub const FORMAT_WITH_SETTINGS: u32 = 3;
 
-const MODULE: &str = "module: ";
-
 /// A run as data.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(from = "keys::PlanKeys", into = "keys::PlanKeys")]
+#[serde(from = "spec::RunSpec", into = "spec::RunSpec")]
 pub struct Plan {
     /// At most [`FORMAT`].
     pub format: u32,
@@ -303,18 +303,6 @@ impl Plan {
         }));
         self.script.iter().for_each(|step| asked(step, &mut ops));
         ops
-    }
-
-    /// The hash of the [module](crate::system::SystemUnderTest::module) for which the plan was
-    /// drawn. It is a line of [`Plan::sampled`].
-    pub fn module(&self) -> Option<&str> {
-        self.sampled.iter().find_map(|line| line.strip_prefix(MODULE))
-    }
-
-    /// Replaces the hash of the module.
-    pub fn set_module(&mut self, hash: Option<&str>) {
-        self.sampled.retain(|line| !line.starts_with(MODULE));
-        self.sampled.extend(hash.map(|hash| [MODULE, hash].concat()));
     }
 
     /// The plan as JSON, ending with a newline.

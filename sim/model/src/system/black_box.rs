@@ -78,6 +78,11 @@ pub trait BlackBox: Send + Sync + 'static {
         false
     }
 
+    /// See [`SystemUnderTest::survives_fork`].
+    fn survives_fork(&self) -> bool {
+        false
+    }
+
     /// See [`SystemUnderTest::wording`].
     fn wording(&self) -> Option<&dyn Wording> {
         None
@@ -214,6 +219,10 @@ impl<B: BlackBox> SystemUnderTest for BlackBoxUnderTest<B> {
 
     fn module(&self) -> Option<&str> {
         self.0.module()
+    }
+
+    fn survives_fork(&self) -> bool {
+        self.0.survives_fork()
     }
 
     fn as_black_box(&self) -> Option<&dyn BlackBox> {

@@ -57,7 +57,7 @@ pub trait KvSystem: Send + Sync {
         None
     }
 
-    /// Whether transactions may contain a [`kvapi::ExtendedOp`].
+    /// Whether transactions may contain extended operations, such as that of `SETRANGE`.
     #[doc(hidden)]
     fn has_extended_ops(&self) -> bool {
         false

@@ -185,9 +185,10 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     }
 
     /// Whether a run continues unchanged in a copy of its process, which makes `explain` faster.
-    /// False if the system uses `rand::thread_rng`, which takes a new seed after `fork(2)`.
+    /// That is not so if the system uses `rand::thread_rng`, which takes a new seed after
+    /// `fork(2)`.
     fn survives_fork(&self) -> bool {
-        true
+        false
     }
 
     /// Other words than the laboratory's for the reports, traces and pages of this system.

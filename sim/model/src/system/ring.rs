@@ -53,6 +53,11 @@ pub trait RingSystem: Send + Sync + 'static {
     /// The kinds of messages in a class.
     fn kinds(&self, class: MessageClass) -> &'static [Kind];
 
+    /// See [`SystemUnderTest::survives_fork`].
+    fn survives_fork(&self) -> bool {
+        false
+    }
+
     /// See [`SystemUnderTest::supported_settings`].
     fn supported_settings(&self) -> Vec<&'static str> {
         Vec::new()
@@ -250,6 +255,10 @@ impl SystemUnderTest for RingUnderTest {
 
     fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
         self.0.checkers(plan)
+    }
+
+    fn survives_fork(&self) -> bool {
+        self.0.survives_fork()
     }
 
     fn as_ring(&self) -> Option<Arc<dyn RingSystem>> {

@@ -21,6 +21,7 @@ use labrpc::sim::{EventTime, NodeSet, Packet, View};
 use labrpc::{Index, NodeId, ShardChange, Time};
 use sim_check::lin::Execution;
 use sim_model::checks::{CheckInfo, Needs, Violation};
+use sim_model::internal::RunSpec;
 use sim_model::plan::{Client, KvOp, Plan};
 use sim_model::system::SystemUnderTest;
 use sim_model::system::kv::{ClerkReply, LogPosition, LoggedOperation, ReplicaReply};
@@ -99,6 +100,12 @@ pub struct Oracles {
 impl Oracles {
     /// Creates the oracles for one run of `system`.
     pub fn new(plan: &Plan, system: &Arc<dyn SystemUnderTest>) -> Oracles {
+        Oracles::of(&plan.into(), system)
+    }
+
+    #[doc(hidden)]
+    pub fn of(spec: &RunSpec, system: &Arc<dyn SystemUnderTest>) -> Oracles {
+        let plan = &*spec.plan;
         let exposes_log = system.as_kv().is_some_and(|kv| kv.exposes_log());
         let has_clients = system.as_kv().is_some() && plan.clients.iter().any(Client::is_kv);
         let service = system.clone();
@@ -116,7 +123,7 @@ impl Oracles {
             stale_reads: StaleReads::default(),
             expiry: ExpiryBounds::default(),
             watchers: Watchers::default(),
-            tuning: plan.tuning(),
+            tuning: spec.tuning(&[]),
             undecoded: if has_clients && !exposes_log {
                 checks_of_decoded_logs(plan)
             } else {

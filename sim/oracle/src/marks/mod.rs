@@ -409,10 +409,10 @@ impl MarkCounts {
         if members.voter_sets().flatten().any(|voter| !before.voters.contains(*voter)) {
             self.hit(Mark::LearnerPromoted);
         }
-        if before.voters.contains(node) && !members.voters.contains(&node) {
+        if before.voters.contains(node) && !members.has_voter(node) {
             self.hit(Mark::LeaderRemovedItself);
         }
-        let is_down = |voter: NodeId| !members.voters.contains(&voter) && !known.server(voter).up;
+        let is_down = |voter: NodeId| !members.has_voter(voter) && !known.server(voter).up;
         if before.voters.iter().any(is_down) {
             self.hit(Mark::RemovedWhileDown);
         }

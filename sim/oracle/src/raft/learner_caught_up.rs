@@ -68,7 +68,7 @@ impl Invariant for LearnerCaughtUp {
         let before = known.configuration_of(*node);
         let learners = before.members.minus(before.voters);
         let is_promoted = |voter: &NodeId| learners.contains(*voter);
-        for voter in members.voters.iter().copied().filter(is_promoted) {
+        for voter in members.voter_sets().flatten().copied().filter(is_promoted) {
             let server = known.server(voter);
             let missing = server.durable.log.last().next();
             let Some(entry) = known.committed(missing).filter(|_| !server.lost_data) else {

@@ -47,7 +47,7 @@ impl Invariant for MembershipChange {
         let Some(memory) = known.memory(*node).filter(|memory| memory.role == Role::Leader) else {
             return Ok(());
         };
-        if let Some(both) = members.learners.iter().find(|it| members.voters.contains(it)) {
+        if let Some(both) = members.learners.iter().find(|it| members.has_voter(**it)) {
             return Err(format!("{node} makes {both} both a voter and a learner at {index}"));
         }
         let when_applied = known.dialect.has(Difference::MembersWhenApplied);

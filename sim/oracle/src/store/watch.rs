@@ -10,6 +10,7 @@ use crate::ghost::CheckResult;
 use crate::marks::{Mark, ServiceMarks};
 use history::Key;
 use kvapi::{ChangePage, MAX_BATCH_BYTES};
+use labrpc::settings;
 use labrpc::{Term, Tuning};
 use sim_model::checks::{CheckInfo, Needs, When};
 use sim_model::system::kv::ChangesRequest;
@@ -53,8 +54,8 @@ pub fn check_page(
         return Err(format!("the store is at revision {revision}, but reports {latest}"));
     }
     let is_full = || {
-        until - after >= tuning.limit("page_items", FULL_PAGE)
-            || reference.cost(after, until) >= tuning.limit("page_bytes", FULL_PAGE_BYTES)
+        until - after >= settings::PAGE_ITEMS.limit(tuning, FULL_PAGE)
+            || reference.cost(after, until) >= settings::PAGE_BYTES.limit(tuning, FULL_PAGE_BYTES)
     };
     if !(after..=latest).contains(&until) || until < latest && !is_full() {
         return Err(format!("the store is at revision {latest}, but the page ends at {until}"));

@@ -6,6 +6,7 @@ use super::servers::Started;
 use crate::monitor::Monitored;
 use labrpc::sim::{DurationRange, NodeSet, SimCommand, SimHandle};
 use labrpc::{NodeId, Reseed, Rng, Term, Time, lock};
+use sim_model::internal::RunSpec;
 use sim_model::plan::{KvOp, Plan};
 use sim_model::system::SystemUnderTest;
 use std::cmp::Reverse;
@@ -30,6 +31,8 @@ struct Requests {
 
 /// The state of a run that its tasks share.
 pub struct Shared {
+    pub spec: RunSpec,
+    /// That of `spec`.
     pub plan: Arc<Plan>,
     pub system: Arc<dyn SystemUnderTest>,
     /// The servers that plans can select as leaders.
@@ -57,12 +60,10 @@ pub struct Shared {
 }
 
 impl Shared {
-    pub fn new(
-        system: Arc<dyn SystemUnderTest>,
-        plan: Arc<Plan>,
-        redraw: Option<Reseed>,
-    ) -> Shared {
+    pub fn new(system: Arc<dyn SystemUnderTest>, spec: RunSpec, redraw: Option<Reseed>) -> Shared {
+        let plan = spec.plan.clone();
         Shared {
+            spec,
             redraw,
             system,
             roles: Started::new(plan.server_count()),

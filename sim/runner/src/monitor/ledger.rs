@@ -13,6 +13,7 @@ use history::History;
 use labrpc::sim::{Digest, EventTime, Observed, Packet, SendOutcome, SimCommand, View};
 use labrpc::{NodeId, Time};
 use sim_check::lin;
+use sim_model::internal::RunSpec;
 use sim_model::plan::Plan;
 use sim_model::system::{CheckFailures, MessageSummary, RunChecker, SystemUnderTest};
 use sim_oracle::{Violation, runner_violation};
@@ -23,6 +24,8 @@ const RECENT: usize = 256;
 /// The state of a monitor that does not depend on the protocol.
 pub struct RunLedger {
     pub system: Arc<dyn SystemUnderTest>,
+    pub spec: RunSpec,
+    /// That of `spec`.
     pub plan: Arc<Plan>,
     /// The time of the latest event that was checked.
     pub stamp: EventTime,
@@ -53,10 +56,11 @@ pub struct RunLedger {
 impl RunLedger {
     pub fn new(
         system: Arc<dyn SystemUnderTest>,
-        plan: Arc<Plan>,
+        spec: RunSpec,
         record: Record,
         narrator: &'static dyn Narrator,
     ) -> RunLedger {
+        let plan = spec.plan.clone();
         RunLedger {
             stamp: EventTime { at: Time::ZERO, nth: 0 },
             violation: None,
@@ -65,16 +69,17 @@ impl RunLedger {
             coverage: RunCoverage::new(&plan, &*system),
             disk_faults: DiskFaults::default(),
             waiters: Waiters::default(),
-            triggers: Triggers::new(&plan, &*system),
+            triggers: Triggers::new(&spec, &*system),
             recording: (record != Record::Nothing)
                 .then(|| Recording::new(system.clone(), plan.clone(), narrator)),
             sample_one_in: if let Record::WithSamples(n) = record { Some(n) } else { None },
             decodes_messages: system.decodes_messages(),
-            checkers: system.checkers(&plan),
+            checkers: system.checkers(&spec.to_plan()),
             recently_sent: [(0, None); RECENT],
             second_process: plan.spare_node(),
             traffic: None,
             system,
+            spec,
             plan,
         }
     }

@@ -1,9 +1,11 @@
 //! Recognizes the events of triggers. The runner executes the responses.
 
 use crate::reports::ClientReport;
+use labrpc::settings;
 use labrpc::sim::{EventTime, NodeSet, Observed, Packet};
 use labrpc::{EntryPayload, Event, Kind, NodeId, Reseed, Rng, Role, ShardChange};
-use sim_model::plan::{Plan, TriggerEvent};
+use sim_model::internal::RunSpec;
+use sim_model::plan::TriggerEvent;
 use sim_model::system::{MessageClass, SystemUnderTest};
 use std::collections::VecDeque;
 use std::task::Waker;
@@ -57,8 +59,9 @@ pub struct Triggers {
 }
 
 impl Triggers {
-    pub fn new(plan: &Plan, system: &dyn SystemUnderTest) -> Triggers {
-        let from_millis = plan.tuning().get("triggers_from_millis").unwrap_or(0);
+    pub fn new(spec: &RunSpec, system: &dyn SystemUnderTest) -> Triggers {
+        let plan = &spec.plan;
+        let from_millis = settings::TRIGGERS_FROM_MILLIS.get(&spec.tuning(&[])).unwrap_or(0);
         let armed = plan.triggers.iter().zip(0u32..).map(|(trigger, number)| Armed {
             event: trigger.on,
             kinds: match trigger.on {

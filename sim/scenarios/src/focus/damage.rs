@@ -10,6 +10,7 @@ use super::Focus;
 use super::lost_data::{ahead, behind, divide_group, victim};
 use crate::nemesis::{NemesisSteps, crash, frequent_snapshots, it};
 use labrpc::Rng;
+use labrpc::settings;
 use labrpc::sim::{DurationRange, SimDuration};
 use sim_kit::bounds::BoundSteps;
 use sim_kit::builder::PlanBuilder;
@@ -19,7 +20,7 @@ use sim_model::plan::{Action, Engines, KvOp, Plan, Selector, Step, TriggerEvent}
 pub(super) const FOCUS: Focus = Focus {
     name: "damage",
     about: "files of any server are damaged, also during transfers and repairs, while peers lag",
-    weight: |it| match it.supports("failed_sync_keeps_cache")
+    weight: |it| match it.supports(settings::FAILED_SYNC_KEEPS_CACHE.name)
         && (it.abilities.log_repair || it.ring.is_some())
     {
         // A store has the most kinds of files.

@@ -5,6 +5,7 @@
 
 use super::Focus;
 use crate::nemesis::{NemesisSteps, crash, frequent_snapshots, it};
+use labrpc::settings;
 use labrpc::sim::{DiskConditions, DurationRange, SimDuration};
 use sim_kit::builder::PlanBuilder;
 use sim_kit::faults;
@@ -14,12 +15,12 @@ pub(super) const FOCUS: Focus = Focus {
     name: "failed-syncs",
     about: "syncs fail but their data stays readable; servers restart, and later lose power",
     // A system that does not expect its disk to lose data may rely on a sync at its start.
-    weight: |it| 2 * u64::from(it.supports("failed_sync_keeps_cache")),
+    weight: |it| 2 * u64::from(it.supports(settings::FAILED_SYNC_KEEPS_CACHE.name)),
     install,
 };
 
 fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
-    plan.set("failed_sync_keeps_cache", 1);
+    plan.set(settings::FAILED_SYNC_KEEPS_CACHE.name, 1);
     plan.disk = faults::disk(builder);
     if builder.abilities.engines && builder.rng.chance(900_000) {
         plan.knobs.engines =

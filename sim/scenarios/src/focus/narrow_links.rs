@@ -6,6 +6,7 @@
 use super::Focus;
 use super::bulk::{add_client, make_data_travel, put};
 use labrpc::Rng;
+use labrpc::settings;
 use labrpc::sim::SimDuration;
 use sim_kit::builder::PlanBuilder;
 use sim_kit::small_limits::size_between;
@@ -17,8 +18,9 @@ pub(super) const FOCUS: Focus = Focus {
     weight: |builder| {
         // A controller has no large values, and a simple Raft need not limit its messages.
         let has_values = builder.is_store || !builder.abilities.own_state;
-        let fits = builder.ring.is_some() || builder.supports("append_bytes") && has_values;
-        2 * u64::from(fits && builder.supports("link_queue_bytes"))
+        let fits =
+            builder.ring.is_some() || builder.supports(settings::APPEND_BYTES.name) && has_values;
+        2 * u64::from(fits && builder.supports(settings::LINK_QUEUE_BYTES.name))
     },
     install,
 };
@@ -31,7 +33,7 @@ fn install(builder: &mut PlanBuilder, plan: &mut Plan, duration: SimDuration) {
     // A value, a chunk or a piece occupies a link for about 25 ms.
     let size = rate / 40;
     plan.net.bandwidth = Some(rate);
-    plan.set("link_queue_bytes", size_between(&mut builder.rng, 2 * size, 16 * size));
+    plan.set(settings::LINK_QUEUE_BYTES.name, size_between(&mut builder.rng, 2 * size, 16 * size));
     plan.sampled.push(format!("links of {rate} bytes/s, values of about {size} bytes"));
     let (mut calm, mut end) = (SimDuration::secs(1), duration);
     if builder.ring.is_some() {
@@ -55,8 +57,8 @@ fn choose_knobs(builder: &mut PlanBuilder, plan: &mut Plan, size: u64) {
     let rng = &mut builder.rng;
     // The cost of a run grows with the copies of the data.
     plan.servers = if plan.groups == 1 { 3 } else { plan.servers };
-    plan.set("append_bytes", size).set("page_bytes", size);
-    plan.set("snapshot_patience", rng.in_range(5..=7));
+    plan.set(settings::APPEND_BYTES.name, size).set(settings::PAGE_BYTES.name, size);
+    plan.set(settings::SNAPSHOT_PATIENCE.name, rng.in_range(5..=7));
     let (knobs, usual, size) = (&mut plan.knobs, Knobs::default(), size as u32);
     (knobs.election, knobs.heartbeat) = (usual.election, usual.heartbeat);
     (knobs.attempt_timeout, knobs.max_sessions) = (usual.attempt_timeout, usual.max_sessions);
@@ -72,7 +74,7 @@ fn choose_knobs(builder: &mut PlanBuilder, plan: &mut Plan, size: u64) {
         knobs.snapshot_every = rng.chance(900_000).then_some(15);
         knobs.snapshot_ballast = size * rng.in_range(30..=40) as u32;
         // Otherwise a follower that lacks one entry may need the next snapshot too.
-        plan.set("raft_retained_bytes", (12 * size).into());
+        plan.set(settings::RAFT_RETAINED_BYTES.name, (12 * size).into());
     }
 }
 

@@ -1,5 +1,6 @@
 //! A part of the focus on damage: a ring loses a member for good, or one returns on an old copy.
 
+use labrpc::settings;
 use sim_kit::bounds::BoundSteps;
 use sim_kit::builder::PlanBuilder;
 use sim_kit::dsl::idle_client;
@@ -12,8 +13,8 @@ use sim_model::system::ring::{RingKnobs, RingQuorums};
 pub(super) fn lose_only_one(builder: &PlanBuilder, plan: &mut Plan) -> bool {
     let mut rng = builder.separate_rng("the only loss");
     let is_removal = match rng.below(3) {
-        0 if builder.supports("ring_lost_server") => true,
-        1 if builder.supports("ring_old_copies") => false,
+        0 if builder.supports(settings::RING_LOST_SERVER.name) => true,
+        1 if builder.supports(settings::RING_OLD_COPIES.name) => false,
         _ => return false,
     };
     let (who, quorums) = (Selector::s(1), RingQuorums { r: 2, w: 2, sloppy: false });
@@ -36,7 +37,7 @@ pub(super) fn lose_only_one(builder: &PlanBuilder, plan: &mut Plan) -> bool {
             plan.lose(name, class, Selector::All, Selector::All);
         }
         on_all_keys(plan, put);
-        plan.set("ring_lost_server", 1).power_off(who);
+        plan.set(settings::RING_LOST_SERVER.name, 1).power_off(who);
         plan.invoke(client, KvOp::SetVirtualNodes { server: 1, count: 0, range: None });
         (0..3).for_each(|_| on_all_keys(plan, get));
     } else {

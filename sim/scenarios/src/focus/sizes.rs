@@ -8,6 +8,7 @@ use super::bulk::{add_steady_client, make_data_travel, put};
 use crate::nemesis::frequent_snapshots;
 use kvapi::{MAX_BATCH_BYTES, MAX_KEY, MAX_VALUE};
 use labrpc::Rng;
+use labrpc::settings;
 use labrpc::sim::SimDuration;
 use sim_kit::builder::PlanBuilder;
 use sim_kit::small_limits::{self, size_between};
@@ -71,8 +72,8 @@ fn choose_engines(rng: &mut Rng, plan: &mut Plan) {
     knobs.buffer_bytes = size_between(rng, 3_000, 20_000) as u32;
     knobs.chunk = size_between(rng, 128, 4_000) as u32;
     if rng.chance(500_000) {
-        plan.set("scrub_pause_millis", rng.in_range(500..=3_000));
-        plan.set("scrub_step_bytes", size_between(rng, 100, 2_000));
+        plan.set(settings::SCRUB_PAUSE_MILLIS.name, rng.in_range(500..=3_000));
+        plan.set(settings::SCRUB_STEP_BYTES.name, size_between(rng, 100, 2_000));
     }
 }
 
@@ -107,7 +108,7 @@ fn limit_receipts(rng: &mut Rng, plan: &mut Plan) {
     if plan.groups == 1 {
         return;
     }
-    plan.set("receipts", rng.in_range(1..=3));
+    plan.set(settings::RECEIPTS.name, rng.in_range(1..=3));
     for (nth, client) in plan.clients.iter_mut().enumerate() {
         for op in &mut client.ops {
             if let Op::Kv { op, .. } = op
@@ -133,7 +134,7 @@ fn cross_fixed_limits(plan: &mut Plan, duration: SimDuration) {
         (put(key.clone(), 0, MAX_VALUE as u64 - 2), KvOp::Delete { key: key.clone() });
     let ops = vec![write, append("1"), append("2"), read, delete];
     add_steady_client(plan, SimDuration(duration.0 / 2), ops);
-    plan.unset("scrub_pause_millis");
+    plan.unset(settings::SCRUB_PAUSE_MILLIS.name);
     let knobs = &mut plan.knobs;
     (knobs.chunk, knobs.shard_chunk, knobs.transfer_rate) = (300_000, 300_000, None);
     (knobs.snapshot_bytes, knobs.buffer_bytes) = (Some(20_000), 1 << 20);

@@ -4,6 +4,7 @@
 use super::load::{Load, Mix};
 use super::targeted::cluster;
 use super::{get, put};
+use labrpc::settings;
 use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
 use sim_kit::bounds::BoundSteps;
 use sim_kit::builder::PlanBuilder;
@@ -161,8 +162,9 @@ fn power_failures(builder: &mut PlanBuilder) -> Plan {
 fn interrupted_conversion(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster_with_elections(builder);
     plan.disk = DiskConditions { keep: 400_000, tear: 400_000, ..plan.disk };
-    if builder.supports("earlier_engine_boots") {
-        plan.set("earlier_engine_boots", 1).set("copy_chunk_bytes", 3_000);
+    if builder.supports(settings::EARLIER_ENGINE_BOOTS.name) {
+        plan.set(settings::EARLIER_ENGINE_BOOTS.name, 1)
+            .set(settings::COPY_CHUNK_BYTES.name, 3_000);
     }
     fill(&mut plan, VALUE);
     for server in 1..=3 {
@@ -236,7 +238,7 @@ fn replaced_transfer(builder: &mut PlanBuilder) -> Plan {
 fn resumed_transfer(builder: &mut PlanBuilder) -> Plan {
     let mut plan = cluster_on_disk(builder);
     // A conversion discards a partly received snapshot.
-    plan.unset("earlier_engine_boots");
+    plan.unset(settings::EARLIER_ENGINE_BOOTS.name);
     start_transfer(&mut plan, 4_000);
     // The transfer takes more than two seconds. To start it again would take as long.
     plan.sleep_millis(1_900).power_off(s(3)).boot(s(3));

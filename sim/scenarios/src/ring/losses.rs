@@ -2,6 +2,7 @@
 //! and members that are lost for good.
 
 use labrpc::Rng;
+use labrpc::settings;
 use labrpc::sim::SimDuration;
 use sim_kit::builder::PlanBuilder;
 use sim_kit::faults::in_sequence;
@@ -13,13 +14,13 @@ const HEADERS: u64 = 8 << 10;
 
 pub(super) fn sample_storage(builder: &PlanBuilder, plan: &mut Plan) {
     let mut rng = builder.separate_rng("engines of the ring");
-    if builder.supports("ring_engines") && rng.chance(500_000) {
-        plan.set("ring_engines", *rng.pick(&[1, 1, 2]));
-        plan.set("ring_buffer_bytes", size_between(&mut rng, 2_000, 32_000));
+    if builder.supports(settings::RING_ENGINES.name) && rng.chance(500_000) {
+        plan.set(settings::RING_ENGINES.name, *rng.pick(&[1, 1, 2]));
+        plan.set(settings::RING_BUFFER_BYTES.name, size_between(&mut rng, 2_000, 32_000));
         vary_engine(builder, plan);
     }
-    if builder.supports("ring_old_copies") {
-        plan.set("ring_old_copies", 1);
+    if builder.supports(settings::RING_OLD_COPIES.name) {
+        plan.set(settings::RING_OLD_COPIES.name, 1);
     }
 }
 
@@ -33,11 +34,15 @@ pub(super) fn sample_losses(builder: &PlanBuilder, plan: &mut Plan) {
     });
     let can_spare_one = members > ring.n + leaves.count() as u32;
     match rng.below(10) {
-        0..=2 if builder.supports("ring_lost_server") && can_spare_one => {
+        0..=2 if builder.supports(settings::RING_LOST_SERVER.name) && can_spare_one => {
             lose_member(&mut rng, plan, server);
         }
-        3..=4 if builder.supports("ring_engines") => damage_checkpoint(&mut rng, plan, server),
-        5 if builder.supports("ring_old_copies") => restore_late(&mut rng, plan, server),
+        3..=4 if builder.supports(settings::RING_ENGINES.name) => {
+            damage_checkpoint(&mut rng, plan, server)
+        }
+        5 if builder.supports(settings::RING_OLD_COPIES.name) => {
+            restore_late(&mut rng, plan, server)
+        }
         _ => {}
     }
 }
@@ -52,14 +57,14 @@ fn lose_member(rng: &mut Rng, plan: &mut Plan, server: u32) {
     };
     in_sequence(&mut plan.faults)(at, loss);
     let removal = KvOp::SetVirtualNodes { server, count: 0, range: None };
-    plan.set("ring_lost_server", server.into());
+    plan.set(settings::RING_LOST_SERVER.name, server.into());
     plan.invoke_at(SimDuration::micros(at + size_between(rng, 10_000, 3_000_000)), removal);
 }
 
 fn damage_checkpoint(rng: &mut Rng, plan: &mut Plan, server: u32) {
     let who = Selector::s(server);
     plan.sampled.push(format!("faults: the checkpoint of {who} is damaged"));
-    let (file, offset) = match plan.settings().get("ring_engines") {
+    let (file, offset) = match plan.settings().get(settings::RING_ENGINES.name) {
         Some(_) => ("state-", HEADERS + size_between(rng, 64, 4_000)),
         None => ("snap-", rng.below(200)),
     };

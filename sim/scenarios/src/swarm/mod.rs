@@ -17,6 +17,7 @@ use crate::kv::load::{Load, Mix};
 use crate::kv::transaction_load::{add_long_clock_jumps, add_transactions};
 use crate::nemesis::{self, AppliesTo, Nemesis};
 use crate::raft::membership;
+use labrpc::settings;
 use labrpc::sim::{DiskConditions, DurationRange, NetConditions, SimDuration};
 use sim_kit::Requirement;
 use sim_kit::builder::{FocusChoice, PlanBuilder};
@@ -345,7 +346,7 @@ fn add_faults(builder: &mut PlanBuilder, mut plan: Plan, systems: &[AppliesTo]) 
 /// enough to open sessions and to assign shards.
 fn start_calmly(plan: &mut Plan, first_fault: usize) {
     let millis = if plan.groups > 1 { 3_000 } else { 2_000 };
-    plan.set("triggers_from_millis", millis);
+    plan.set(settings::TRIGGERS_FROM_MILLIS.name, millis);
     for fault in &mut plan.faults[first_fault..] {
         fault.at.0 += Duration::from_millis(millis);
     }
@@ -427,10 +428,10 @@ fn slow_services(builder: &mut PlanBuilder, plan: &mut Plan) {
 /// Disks fail or fill up from time to time. A server stops at the first error, and restarts when
 /// its disk works again.
 fn failing_disks(builder: &mut PlanBuilder, plan: &mut Plan) {
-    if builder.supports("failed_sync_keeps_cache")
+    if builder.supports(settings::FAILED_SYNC_KEEPS_CACHE.name)
         && builder.separate_rng("failed syncs").chance(500_000)
     {
-        plan.set("failed_sync_keeps_cache", 1);
+        plan.set(settings::FAILED_SYNC_KEEPS_CACHE.name, 1);
     }
     let mut at = builder.rng.in_range(500_000..=4_000_000);
     while at < FAULT_DURATION.0.as_micros() as u64 {

@@ -1,5 +1,5 @@
-//! Executes a run in this process, and stops it if it hangs or crashes. The events up to that
-//! moment come from the recording of the stopped thread.
+//! Executes a run in this process, and stops it if it hangs. The events up to that moment come from
+//! the recording of the stopped thread. A crash ends the process.
 
 #[cfg(target_os = "macos")]
 mod macos;
@@ -9,14 +9,16 @@ mod watch;
 
 pub use stuck_run::StuckRun;
 pub(super) use watch::HangCause;
-pub(crate) use watch::{HangLimits, watch};
+pub(crate) use watch::HangLimits;
 
 use crate::plan::Plan;
-use crate::runner::{Record, RunReport, events_of_stopped_run, record_here_until, run_fork_here};
+use crate::runner::{Record, RunFork, RunReport, events_of_stopped_run};
 use crate::system::SystemUnderTest;
+use sim_model::internal::RunSpec;
+use sim_runner::internal::{record_here_until, run_spec_here};
 use std::sync::Arc;
 use std::time::Duration;
-use watch::StoppedThread;
+use watch::{StoppedThread, watch};
 
 /// Executes a run. Returns `None` if it hangs: see [`run_or_stop`].
 ///
@@ -28,28 +30,37 @@ pub fn run_with_timeout(
     record: Record,
     timeout: Duration,
 ) -> Option<RunReport> {
-    let (own, plan) = (system.clone(), Arc::new(plan.clone()));
-    with_timeout(&**system, timeout, move || run_fork_here(&own, plan, record, None))
+    run_watched(system, &plan.into(), record, None, timeout)
 }
 
-/// Like [`run_with_timeout`], for any function that executes a run. It gets a new thread.
-pub fn with_timeout(
-    system: &dyn SystemUnderTest,
+/// Like [`run_with_timeout`], also for a fork of the run.
+pub(crate) fn run_watched(
+    system: &Arc<dyn SystemUnderTest>,
+    spec: &RunSpec,
+    record: Record,
+    fork: Option<RunFork>,
     timeout: Duration,
-    run: impl FnOnce() -> RunReport + Send + 'static,
 ) -> Option<RunReport> {
-    watch(HangLimits::of(timeout, system.has_short_steps()), false, run).ok()
+    let limits = HangLimits::of(timeout, system.has_short_steps());
+    let (name, system, spec) = (thread_name(spec), system.clone(), spec.clone());
+    watch(name, limits, false, move || run_spec_here(&system, &spec, record, fork)).ok()
+}
+
+/// Rust prints this name if the run overflows its stack.
+fn thread_name(spec: &RunSpec) -> String {
+    let Plan { suite, scenario, seed, .. } = &*spec.plan;
+    format!("{suite} {scenario}, seed {seed}").replace('\0', " ")
 }
 
 /// Executes a run that may compute or be blocked for `timeout`. If the system
 /// [has short steps](SystemUnderTest::has_short_steps), one poll of a task may take a twentieth of
 /// that, but at least 3 s.
 ///
-/// The first call installs handlers for `SIGSEGV`, `SIGBUS` and `SIGABRT`. They pass on the crashes
-/// of other threads. A hang replaces the handler of `SIGURG`.
+/// A hang replaces the handler of `SIGURG`. A crash, such as a stack overflow, ends the process as
+/// in any other thread. The thread has the name of the scenario and the seed.
 ///
 /// # Errors
-/// If the run takes longer, or its thread crashes. The thread then stops, and keeps its memory.
+/// If the run takes longer. Its thread then stops, and keeps its memory.
 ///
 /// # Panics
 /// If the runner panics: see [`run_plan`](crate::runner::run_plan).
@@ -59,22 +70,47 @@ pub fn run_or_stop(
     record: Record,
     timeout: Duration,
 ) -> Result<RunReport, Box<StuckRun>> {
+    run_spec_or_stop(system, &RunSpec::from(&**plan), record, timeout)
+}
+
+pub(crate) fn run_spec_or_stop(
+    system: &Arc<dyn SystemUnderTest>,
+    spec: &RunSpec,
+    record: Record,
+    timeout: Duration,
+) -> Result<RunReport, Box<StuckRun>> {
     let run =
-        WatchedRun { system, plan, limits: HangLimits::of(timeout, system.has_short_steps()) };
+        WatchedRun { system, spec, limits: HangLimits::of(timeout, system.has_short_steps()) };
     run.execute(record).map_err(|stopped| run.examine(stopped, record))
+}
+
+/// Like [`run_or_stop`], but also describes a run that aborts or overflows its stack. This installs
+/// a handler of `SIGABRT`, so it is only for a program of ours.
+///
+/// # Errors
+/// If the run hangs or crashes. The caller must report that, and then end the process.
+pub fn record_last_run(
+    system: &Arc<dyn SystemUnderTest>,
+    spec: &RunSpec,
+    timeout: Duration,
+) -> Result<RunReport, Box<StuckRun>> {
+    let limits = HangLimits::of(timeout, system.has_short_steps());
+    let run = WatchedRun { system, spec, limits: HangLimits { reports_crash: true, ..limits } };
+    run.execute(Record::Everything).map_err(|stopped| run.examine(stopped, Record::Everything))
 }
 
 pub(super) struct WatchedRun<'a> {
     pub system: &'a Arc<dyn SystemUnderTest>,
-    pub plan: &'a Arc<Plan>,
+    pub spec: &'a RunSpec,
     pub limits: HangLimits,
 }
 
 impl WatchedRun<'_> {
     pub fn execute(&self, record: Record) -> Result<RunReport, StoppedThread> {
-        let (system, plan) = (self.system.clone(), self.plan.clone());
+        let (system, spec) = (self.system.clone(), self.spec.clone());
         let is_recorded = record != Record::Nothing;
-        watch(self.limits, is_recorded, move || run_fork_here(&system, plan, record, None))
+        let run = move || run_spec_here(&system, &spec, record, None);
+        watch(thread_name(self.spec), self.limits, is_recorded, run)
     }
 
     /// Finds out what the run did last. Repeats it, if it was not recorded.
@@ -92,8 +128,9 @@ impl WatchedRun<'_> {
         let events = probe.as_ref().and_then(|probe| {
             events_of_stopped_run(probe).or_else(|| {
                 // That recording may be half written. Another one ends before the last step.
-                let (system, plan, last) = (self.system.clone(), self.plan.clone(), probe.events());
-                match watch(limits, true, move || record_here_until(&system, plan, last)) {
+                let (system, spec, last) = (self.system.clone(), self.spec.clone(), probe.events());
+                let run = move || record_here_until(&system, &spec, last);
+                match watch(thread_name(self.spec), limits, true, run) {
                     Ok(report) => Some((report.timeline(), labrpc::Time::from_nanos(0))),
                     Err(stopped) => events_of_stopped_run(&*probe_of(stopped)?),
                 }
@@ -103,7 +140,7 @@ impl WatchedRun<'_> {
             HangCause::BusyTasks => probe.latest_activity(),
             _ => probe.activity(),
         });
-        let stuck = StuckRun::new(self.plan, cause, self.limits, activity, events);
+        let stuck = StuckRun::new(&self.spec.plan, cause, self.limits, activity, events);
         Box::new(StuckRun { is_clean, ..stuck })
     }
 }

@@ -1,8 +1,12 @@
-//! A thread that another thread can stop for good, and whose crash need not end the process.
+//! A thread that another thread can stop for good.
 //!
-//! Both work through a signal whose handler does not return. Nothing is unwound or freed, so the
-//! thread keeps its locks. A stop is therefore undone and repeated until the thread holds none
-//! that the rest of the process needs.
+//! It stops in a signal handler that does not return. Nothing is unwound or freed, so the thread
+//! keeps its locks. A stop is therefore undone and repeated until the thread holds none that the
+//! rest of the process needs.
+//!
+//! On request, a thread that aborts stops too, so that the process can report the crash before it
+//! ends. `SIGSEGV` and `SIGBUS` stay with their handlers: that of wasmtime turns them into traps,
+//! and that of Rust turns a stack overflow into an abort.
 
 #![allow(unsafe_code, reason = "no safe function stops a thread")]
 
@@ -18,8 +22,8 @@ use std::time::{Duration, Instant};
 
 /// Other threads and debuggers ignore this signal.
 const STOP: c_int = libc::SIGURG;
-/// A stack overflow raises one of the first two.
-const FATAL: [c_int; 3] = [libc::SIGSEGV, libc::SIGBUS, libc::SIGABRT];
+/// The stack that Rust gives to the handlers of a thread has no room for a second signal.
+const HANDLER_STACK_BYTES: usize = 256 << 10;
 /// For how long a stop is repeated.
 const ATTEMPTS_FOR: Duration = Duration::from_secs(2);
 /// How long a thread may wait for a core.
@@ -33,15 +37,20 @@ const PAUSED: u8 = 2;
 const RESUMING: u8 = 3;
 const STOPPED: u8 = 4;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Crash {
+    Abort = 1,
+    StackOverflow,
+}
+
 #[derive(Default)]
 struct ThreadState {
     phase: AtomicU8,
-    fatal_signal: AtomicI32,
+    /// A [`Crash`], or 0.
+    crash: AtomicU8,
     /// The kernel's id of the thread, on Linux.
     id: AtomicI32,
-    /// A copy of the process has no thread that watches this one.
-    process: u32,
-    survives_crash: bool,
+    reports_crash: bool,
     /// From the heap of the thread. To grow it takes the lock of that heap.
     block: Mutex<Vec<u8>>,
 }
@@ -50,7 +59,7 @@ thread_local! {
     static STATE: Cell<*const ThreadState> = const { Cell::new(std::ptr::null()) };
 }
 
-static EARLIER_HANDLERS: OnceLock<[libc::sigaction; FATAL.len()]> = OnceLock::new();
+static EARLIER_ABORT_HANDLER: OnceLock<libc::sigaction> = OnceLock::new();
 
 /// Keeps the target of [`STATE`] alive.
 struct StateInUse(Arc<ThreadState>);
@@ -67,16 +76,19 @@ pub struct StoppableThread {
 }
 
 impl StoppableThread {
-    pub fn spawn(survives_crash: bool, work: impl FnOnce() + Send + 'static) -> StoppableThread {
-        EARLIER_HANDLERS.get_or_init(|| FATAL.map(install));
-        let state = Arc::new(ThreadState {
-            process: std::process::id(),
-            survives_crash,
-            ..Default::default()
-        });
+    pub fn spawn(
+        name: String,
+        reports_crash: bool,
+        work: impl FnOnce() + Send + 'static,
+    ) -> StoppableThread {
+        let state = Arc::new(ThreadState { reports_crash, ..Default::default() });
         let own = state.clone();
-        let handle = thread::spawn(move || {
+        let handle = thread::Builder::new().name(name).spawn(move || {
             let own = StateInUse(own);
+            if reports_crash {
+                enlarge_handler_stack();
+                EARLIER_ABORT_HANDLER.get_or_init(|| install(libc::SIGABRT, 0));
+            }
             lock(&own.0.block).reserve_exact(BLOCK_BYTES);
             #[cfg(target_os = "linux")]
             // SAFETY: the call has no preconditions.
@@ -84,12 +96,12 @@ impl StoppableThread {
             STATE.set(Arc::as_ptr(&own.0));
             work();
         });
-        StoppableThread { handle, state }
+        StoppableThread { handle: handle.expect("a thread can be started"), state }
     }
 
-    /// The signal with which the thread has crashed.
-    pub fn fatal_signal(&self) -> Option<c_int> {
-        Some(self.state.fatal_signal.load(SeqCst)).filter(|signal| *signal != 0)
+    pub fn crash(&self) -> Option<Crash> {
+        let crash = self.state.crash.load(SeqCst);
+        [Crash::Abort, Crash::StackOverflow].into_iter().find(|it| *it as u8 == crash)
     }
 
     /// The time that the thread has spent on a core, if the system tells.
@@ -133,10 +145,10 @@ impl StoppableThread {
     /// of the process, or `None` if it has not stopped.
     pub fn stop(&self, is_good: impl Fn() -> bool) -> Option<bool> {
         // A program whose runs all end keeps its own handler.
-        install(STOP);
+        install(STOP, libc::SA_ONSTACK);
         let since = Instant::now();
         loop {
-            let is_late = || self.fatal_signal().is_some() || since.elapsed() > ATTEMPTS_FOR;
+            let is_late = || self.crash().is_some() || since.elapsed() > ATTEMPTS_FOR;
             let check = LockCheck::prepare(self.state.clone());
             self.pause()?;
             while !is_good() && !is_late() {
@@ -145,7 +157,7 @@ impl StoppableThread {
             }
             let is_clean =
                 check.passes_within(since.elapsed().clamp(ATTEMPTS_FOR / 40, ATTEMPTS_FOR));
-            let is_last = self.fatal_signal().is_some() || since.elapsed() > 5 * ATTEMPTS_FOR;
+            let is_last = self.crash().is_some() || since.elapsed() > 5 * ATTEMPTS_FOR;
             if is_clean || is_last {
                 self.state.phase.store(STOPPED, SeqCst);
                 return Some(is_clean || check.passes_within(ATTEMPTS_FOR));
@@ -155,7 +167,7 @@ impl StoppableThread {
     }
 
     fn pause(&self) -> Option<()> {
-        let is_paused = || self.fatal_signal().is_some() || self.state.phase.load(SeqCst) == PAUSED;
+        let is_paused = || self.crash().is_some() || self.state.phase.load(SeqCst) == PAUSED;
         if !is_paused() {
             self.state.phase.store(ASKED_TO_PAUSE, SeqCst);
             // SAFETY: the thread has not been joined.
@@ -220,13 +232,12 @@ pub fn wait_until(limit: Duration, is_done: impl Fn() -> bool) -> bool {
 }
 
 /// Returns the earlier handler.
-fn install(signal: c_int) -> libc::sigaction {
+fn install(signal: c_int, flags: c_int) -> libc::sigaction {
     // SAFETY: zero is valid for all fields, and the handler calls only signal-safe functions.
     unsafe {
         let [mut action, mut earlier]: [libc::sigaction; 2] = std::mem::zeroed();
         action.sa_sigaction = on_signal as extern "C" fn(c_int) as usize;
-        // std gives each thread a second stack, which has room for one signal.
-        action.sa_flags = libc::SA_ONSTACK | libc::SA_RESTART;
+        action.sa_flags = flags | libc::SA_RESTART;
         libc::sigfillset(&raw mut action.sa_mask);
         libc::sigaction(signal, &raw const action, &raw mut earlier);
         earlier
@@ -235,7 +246,7 @@ fn install(signal: c_int) -> libc::sigaction {
 
 extern "C" fn on_signal(signal: c_int) {
     // SAFETY: the pointer is null unless a `StateInUse` of this thread exists.
-    let state = unsafe { STATE.get().as_ref() }.filter(|it| it.process == std::process::id());
+    let state = unsafe { STATE.get().as_ref() };
     let Some(state) = state else { return pass_on(signal) };
     // SAFETY: the list of files is empty.
     let sleep = |millis| unsafe { libc::poll(std::ptr::null_mut(), 0, millis) };
@@ -248,8 +259,10 @@ extern "C" fn on_signal(signal: c_int) {
             _ = state.phase.compare_exchange(RESUMING, RUNNING, SeqCst, SeqCst);
             return;
         }
-    } else if state.survives_crash {
-        state.fatal_signal.store(signal, SeqCst);
+    } else if state.reports_crash {
+        // This handler asks for no stack of its own. So it is on one only inside that of Rust.
+        let crash = if is_on_handler_stack() { Crash::StackOverflow } else { Crash::Abort };
+        state.crash.store(crash as u8, SeqCst);
     } else {
         return pass_on(signal);
     }
@@ -261,16 +274,32 @@ extern "C" fn on_signal(signal: c_int) {
     }
 }
 
-/// Leaves a crash to the earlier handler.
+/// Leaves the abort of another thread to the earlier handler.
 fn pass_on(signal: c_int) {
-    let position = FATAL.iter().position(|fatal| *fatal == signal);
-    let Some((earlier, at)) = EARLIER_HANDLERS.get().zip(position) else { return };
+    let Some(earlier) = EARLIER_ABORT_HANDLER.get().filter(|_| signal == libc::SIGABRT) else {
+        return;
+    };
     // SAFETY: the system has returned this action.
     unsafe {
-        libc::sigaction(signal, &raw const earlier[at], std::ptr::null_mut());
-        // The other signals repeat with their instruction.
-        if signal == libc::SIGABRT {
-            libc::raise(signal);
-        }
+        libc::sigaction(signal, earlier, std::ptr::null_mut());
+        libc::raise(signal);
+    }
+}
+
+/// The memory is never freed. A process that reports a crash executes only a few runs.
+fn enlarge_handler_stack() {
+    let memory = vec![0_u8; HANDLER_STACK_BYTES].leak();
+    let stack =
+        libc::stack_t { ss_sp: memory.as_mut_ptr().cast(), ss_flags: 0, ss_size: memory.len() };
+    // SAFETY: the memory lives forever, and nothing else uses it.
+    unsafe { libc::sigaltstack(&raw const stack, std::ptr::null_mut()) };
+}
+
+fn is_on_handler_stack() -> bool {
+    // SAFETY: zero is valid for all fields, and `stack` is valid for the write.
+    unsafe {
+        let mut stack: libc::stack_t = std::mem::zeroed();
+        libc::sigaltstack(std::ptr::null(), &raw mut stack);
+        stack.ss_flags & libc::SS_ONSTACK != 0
     }
 }

@@ -48,7 +48,11 @@ impl StuckRun {
             _ => format!("did not return from {code}"),
         };
         let who = if lane == 0 { "the run" } else { &timeline.lanes[lane].name };
-        let check = if matches!(cause, HangCause::Signal(_)) { "died" } else { "hung" };
+        let check = if matches!(cause, HangCause::Abort | HangCause::StackOverflow) {
+            "died"
+        } else {
+            "hung"
+        };
         let (why, mut lesson) = explanation(cause, limit);
         if matches!(cause, HangCause::Loop | HangCause::LongRun | HangCause::Allocation) {
             let seconds = limits.raised(cause).as_secs();
@@ -150,13 +154,13 @@ fn explanation(cause: HangCause, limit: Duration) -> (String, String) {
             format!("it was still advancing after {limit:?}"),
             "No code was stuck. Look for work that grows with each event, or for a flood of messages.",
         ),
-        HangCause::Signal(libc::SIGABRT) => (
+        HangCause::Abort => (
             "it aborted".into(),
             "Look for an allocation that is too large, a loop that allocates, or a destructor that \
              panics during a panic.",
         ),
-        HangCause::Signal(_) => (
-            "it overflowed its stack, or used an invalid address".into(),
+        HangCause::StackOverflow => (
+            "it overflowed its stack".into(),
             "Look for functions that call each other without an end.",
         ),
     };

@@ -5,7 +5,7 @@
 
 #[cfg(target_os = "macos")]
 use super::macos::resident_bytes;
-use super::stoppable::{StoppableThread, wait_until};
+use super::stoppable::{Crash, StoppableThread, wait_until};
 use crate::runner::RunReport;
 use labrpc::sim::RunProbe;
 use serde::{Deserialize, Serialize};
@@ -41,8 +41,10 @@ pub enum HangCause {
     BusyTasks,
     /// The run advances, and has used up its time.
     LongRun,
-    /// The thread has crashed with this signal.
-    Signal(i32),
+    /// The thread has overflowed its stack.
+    StackOverflow,
+    /// The thread has aborted the process.
+    Abort,
 }
 
 #[derive(Clone, Copy)]
@@ -51,13 +53,13 @@ pub struct HangLimits {
     pub has_short_steps: bool,
     /// The step at which an earlier run of the same plan was stopped.
     pub known_step: Option<u64>,
-    /// Whether a crash only stops the thread. Otherwise it ends the process.
-    pub survives_crash: bool,
+    /// Whether the process may report a crash before it ends.
+    pub reports_crash: bool,
 }
 
 impl HangLimits {
     pub fn of(run: Duration, has_short_steps: bool) -> HangLimits {
-        HangLimits { run, has_short_steps, known_step: None, survives_crash: true }
+        HangLimits { run, has_short_steps, known_step: None, reports_crash: false }
     }
 
     pub fn step(self) -> Duration {
@@ -86,13 +88,14 @@ pub struct StoppedThread {
 
 /// Executes a run on a new thread, and stops that thread if the run hangs.
 pub fn watch(
+    name: String,
     limits: HangLimits,
     is_recorded: bool,
     run: impl FnOnce() -> RunReport + Send + 'static,
 ) -> Result<RunReport, StoppedThread> {
     let ((sender, report), probe) = (channel(), Arc::new(RunProbe::default()));
     let own = probe.clone();
-    let thread = StoppableThread::spawn(limits.survives_crash, move || {
+    let thread = StoppableThread::spawn(name, limits.reports_crash, move || {
         own.attach();
         _ = sender.send(run());
     });
@@ -109,8 +112,8 @@ pub fn watch(
                 std::panic::resume_unwind(thread.handle.join().expect_err("it sent nothing"))
             }
         }
-        if let Some(signal) = thread.fatal_signal() {
-            break HangCause::Signal(signal);
+        if let Some(crash) = thread.crash() {
+            break if crash == Crash::Abort { HangCause::Abort } else { HangCause::StackOverflow };
         }
         if let Some(cause) = watch.tick(RunSample::of(&thread, &probe, &watch.last), limits) {
             break cause;

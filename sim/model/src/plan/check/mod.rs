@@ -7,6 +7,7 @@ mod selector_size;
 #[cfg(test)]
 mod tests;
 
+use super::spec::RunSpec;
 use super::{FORMAT_WITH_SETTINGS as NEWEST, Plan};
 use crate::checks::{ALWAYS_ENABLED, CHECK_NAMES};
 use labrpc::sim::NodeSet;
@@ -95,6 +96,11 @@ impl Plan {
     /// # Errors
     /// As for [`check`](Self::check).
     pub fn check_with(&self, own_checks: &[&str]) -> Result<(), PlanError> {
+        all(&self.into(), own_checks)
+    }
+
+    /// The numbers of servers, the knobs that they need, and the disabled checks.
+    fn check_outline(&self, own_checks: &[&str]) -> Result<(), PlanError> {
         check_format(self.format.into())?;
         if self.servers == 0 || self.servers > MAX_SERVERS {
             return reject(
@@ -154,8 +160,16 @@ impl Plan {
                 );
             }
         }
-        self.check_settings().or_else(|why| reject("settings", why))?;
-        Names::new(self).all()?;
-        bounds::all(self)
+        Ok(())
     }
+}
+
+pub(super) fn all(spec: &RunSpec, own_checks: &[&str]) -> Result<(), PlanError> {
+    spec.plan.check_outline(own_checks)?;
+    spec.check_settings().or_else(|why| reject("settings", why))?;
+    let printable = |place, text| check_printable(text).or_else(|why| reject(place, why));
+    spec.module.iter().try_for_each(|hash| printable("sampled", hash))?;
+    spec.settings.keys().try_for_each(|name| printable("settings", name))?;
+    Names::new(&spec.plan).all()?;
+    bounds::all(&spec.plan)
 }

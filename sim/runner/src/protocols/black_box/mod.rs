@@ -31,7 +31,7 @@ impl Protocol for BlackBoxProtocol<'_> {
 
     fn begin(&self, lab: SimHandle, shared: Arc<Shared>) -> Arc<dyn ProtocolRun> {
         let referee = RunReferee { lab: lab.clone(), shared: Arc::downgrade(&shared) };
-        let system = self.0.begin(shared.plan.clone(), Arc::new(referee));
+        let system = self.0.begin(shared.spec.to_plan(), Arc::new(referee));
         Arc::new(HostedRun { system, lab, shared, open: Mutex::default() })
     }
 }

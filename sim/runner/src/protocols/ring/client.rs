@@ -4,6 +4,7 @@ use super::RingRun;
 use super::monitor::RingMonitor;
 use crate::execution::{ClientNode, ClientWorker, bytes};
 use crate::monitor::Monitored;
+use labrpc::settings;
 use labrpc::{NodeId, Time};
 use sim_model::plan::KvOp;
 use sim_model::system::ring::{RingClient, RingQuorums, WriteOutcome};
@@ -90,7 +91,8 @@ impl RingWorker {
     }
 
     fn is_lost(&self, server: u32) -> bool {
-        self.client.shared.plan.settings().get("ring_lost_server") == Some(&server.into())
+        self.client.shared.spec.settings.get(settings::RING_LOST_SERVER.name)
+            == Some(&server.into())
     }
 
     fn tell_oracle(&self, call: impl FnOnce(&mut RingOracle)) {

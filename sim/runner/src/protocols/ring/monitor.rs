@@ -4,6 +4,7 @@ use crate::monitor::{ProtocolMonitor, ProtocolSummary, RunLedger};
 use crate::recording::{Insight, StateSample};
 use history::{Call, Reply};
 use labrpc::NodeId;
+use labrpc::settings;
 use labrpc::sim::{EventTime, Observed, SimCommand, View};
 use sim_model::system::kv::{CallError, ClerkReply};
 use sim_model::system::ring::{RingProbe, WriteOutcome};
@@ -90,7 +91,7 @@ impl ProtocolMonitor for RingMonitor {
 impl RingMonitor {
     pub fn new(ledger: RunLedger) -> RingMonitor {
         let mut oracle = RingOracle::new(ledger.plan.knobs.ring.n);
-        if ledger.plan.settings().get("ring_old_copies") == Some(&1) {
+        if ledger.spec.settings.get(settings::RING_OLD_COPIES.name) == Some(&1) {
             oracle.expect_detection_of_old_copies();
         }
         RingMonitor { ledger, oracle, probes: BTreeMap::new() }

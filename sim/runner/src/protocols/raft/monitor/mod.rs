@@ -49,7 +49,7 @@ impl RaftMonitor {
         let RunLedger { system, plan, .. } = &ledger;
         let servers = plan.server_count();
         RaftMonitor {
-            oracles: Oracles::new(plan, system),
+            oracles: Oracles::of(&ledger.spec, system),
             early_failure: None,
             disks: Disks::new(system.clone(), servers),
             applied: AppliedEntries::new(servers, plan.groups),
@@ -151,7 +151,7 @@ impl RaftMonitor {
         let known = self.oracles.ghost_state_of_server(node);
         let leads = known.memory(node).is_some_and(|memory| memory.role == Role::Leader);
         let damaged = known.configuration_of(node).voters.and(self.ledger.disk_faults.corrupted());
-        if leads && damaged.iter().any(|voter| !members.voters.contains(&voter)) {
+        if leads && damaged.iter().any(|voter| !members.has_voter(voter)) {
             self.marks.damaged_voter_removed();
         }
     }

@@ -1,0 +1,190 @@
+//! Sets up the simulated world for a run, executes the run, and writes its report.
+
+use crate::execution::{Notes, PlanRunner, Shared};
+use crate::monitor::{Monitor, RunLedger};
+use crate::protocols::protocol_of;
+use crate::{Record, RunFork, RunOutcome, RunReport};
+use labrpc::Time;
+use labrpc::sim::{Ending, EventTime, Finished, Fork, ForkChoice, Observer, RunProbe, Setup, run};
+use sim_model::internal::RunSpec;
+use sim_model::system::SystemUnderTest;
+use sim_oracle::{Violation, runner_violation};
+use std::sync::Arc;
+
+/// A panic whose message begins with this text marks code that a student has not written yet.
+const NOT_WRITTEN: &str = "not written yet: ";
+
+/// Runs on a new thread: see [`crate::run_plan`].
+pub fn run_spec(system: &Arc<dyn SystemUnderTest>, spec: &RunSpec, record: Record) -> RunReport {
+    // tidy: allow(pure): the thread surrounds the simulation and is not part of it.
+    std::thread::scope(|scope| {
+        // tidy: allow(pure): the same.
+        let run = std::thread::Builder::new()
+            .name(format!("{} {}", spec.plan.scenario, spec.plan.seed))
+            .spawn_scoped(scope, || run_spec_here(system, spec, record, None))
+            .expect("a thread can be started");
+        run.join().unwrap_or_else(|payload| std::panic::resume_unwind(payload))
+    })
+}
+
+/// Runs on this thread, which must not have run anything else.
+pub fn run_spec_here(
+    system: &Arc<dyn SystemUnderTest>,
+    spec: &RunSpec,
+    record: Record,
+    fork: Option<RunFork>,
+) -> RunReport {
+    run_and_report(system, spec, record, fork.map(|fork| (fork, None)))
+}
+
+/// Like [`run_spec_here`]. `choice` decides on the future when the fork's event is reached.
+pub fn run_chosen_fork_here(
+    system: &Arc<dyn SystemUnderTest>,
+    spec: &RunSpec,
+    fork: RunFork,
+    choice: ForkChoice,
+) -> RunReport {
+    run_and_report(system, spec, Record::Nothing, Some((fork, Some(choice))))
+}
+
+fn run_and_report(
+    system: &Arc<dyn SystemUnderTest>,
+    spec: &RunSpec,
+    record: Record,
+    fork: Option<(RunFork, Option<ForkChoice>)>,
+) -> RunReport {
+    let plan = &spec.plan;
+    let mut omitted = system.inapplicable_checks();
+    omitted.retain(|check| !plan.disables(check));
+    let mut restricted = spec.clone();
+    let renamed = system.wording().into_iter().flat_map(|it| it.renamed_checks());
+    let disabled = renamed.filter(|(_, shown)| plan.disables(shown.id)).map(|(name, _)| name);
+    for check in omitted.iter().chain(disabled) {
+        restricted.plan_mut().disabled_checks.push(check.to_string());
+    }
+    let report = report(spec, omitted, simulate(system.clone(), restricted, record, fork));
+    match system.wording() {
+        Some(wording) => report.reworded(wording),
+        None => report,
+    }
+}
+
+fn simulate(
+    system: Arc<dyn SystemUnderTest>,
+    spec: RunSpec,
+    record: Record,
+    fork: Option<(RunFork, Option<ForkChoice>)>,
+) -> Finished<Notes> {
+    let monitor = {
+        let protocol = protocol_of(&*system);
+        protocol.monitor(RunLedger::new(system.clone(), spec.clone(), record, protocol.narrator()))
+    };
+    let plan = &spec.plan;
+    let setup = Setup {
+        seed: plan.seed,
+        schedule: plan.schedule,
+        net: plan.net.clone(),
+        limits: plan.limits,
+        observer: Box::new(Monitor(monitor)),
+    };
+    run(setup, move |lab| async move {
+        lab.tune(spec.tuning(system.own_settings()));
+        if record != Record::Nothing {
+            lab.trace_activity();
+        }
+        let redraw = fork.and_then(|(it, choice)| {
+            Some(lab.fork_by(it.fork, choice)).filter(|_| it.redraws_plan)
+        });
+        let shared = Arc::new(Shared::new(system, spec, redraw));
+        let protocol = protocol_of(&*shared.system).begin(lab.clone(), shared.clone());
+        PlanRunner::new(lab, shared, protocol).run().await
+    })
+}
+
+/// The events of a recorded run whose thread has stopped for good, and its virtual time. `None` if
+/// the thread has stopped inside the simulator or a check.
+pub fn events_of_stopped_run(probe: &RunProbe) -> Option<(timeline::Timeline, Time)> {
+    let (observer, now) = probe.take_observer()?;
+    // The thread may hold a lock that a destructor needs.
+    let observer: &mut dyn std::any::Any = Box::<dyn Observer>::leak(observer);
+    let Monitor(monitor) = observer.downcast_mut()?;
+    Some((monitor.ledger().recording.as_ref()?.to_timeline(), now))
+}
+
+/// Like [`run_spec_here`], but ends the run at this event, and records it.
+pub fn record_here_until(
+    system: &Arc<dyn SystemUnderTest>,
+    spec: &RunSpec,
+    event: u64,
+) -> RunReport {
+    let fork = RunFork { fork: Fork { after: event, ..Fork::default() }, redraws_plan: false };
+    run_and_report(system, spec, Record::Everything, Some((fork, Some(Box::new(|| None)))))
+}
+
+/// `omitted` are the checks that do not apply to the system.
+fn report(spec: &RunSpec, omitted: Vec<&'static str>, finished: Finished<Notes>) -> RunReport {
+    let plan = &spec.plan;
+    let Finished { outcome, observer: hook, digest, counters, elapsed } = finished;
+    let hook: Box<dyn std::any::Any> = hook;
+    let Monitor(mut monitor) =
+        *hook.downcast().expect("the run returns the observer that it was given");
+    let nanos = u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX);
+    let stamp = EventTime { at: Time::from_nanos(nanos), nth: counters.events };
+    let found = monitor.ledger().violation.take();
+    let is_complete = outcome.is_ok() && found.is_none();
+    let (violation, notes) = match outcome {
+        Ok(notes) => {
+            let found = found.or_else(|| monitor.at_end(stamp, counters.messages_sent));
+            let own = || monitor.ledger().ask_checkers(stamp, &|it, failures| it.at_end(failures));
+            (found.or_else(own), notes)
+        }
+        Err(ending) => (violation_of_ending(ending, stamp).or(found), Notes::default()),
+    };
+    let (summary, ledger) = (monitor.summary(), monitor.ledger());
+    RunReport {
+        suite: plan.suite.clone(),
+        scenario: plan.scenario.clone(),
+        seed: plan.seed,
+        schedule: plan.schedule,
+        bug: plan.bug.clone(),
+        sampled: spec.choices(),
+        outcome: violation
+            .map_or(RunOutcome::Ok, |violation| RunOutcome::Violated(Box::new(violation))),
+        is_complete,
+        skipped: notes.skipped,
+        unreached: notes.unreached,
+        digest,
+        events: counters.events,
+        messages: counters.messages_delivered,
+        bytes: counters.bytes_sent,
+        virtual_nanos: stamp.at.nanos(),
+        commits: summary.commits,
+        marks: ledger.coverage.add_to(summary.marks, is_complete),
+        waived: [plan.waived.clone(), summary.waived].concat(),
+        disabled_checks: plan.disabled_checks.clone(),
+        not_checked: [summary.not_checked, ledger.not_checked(), omitted].concat(),
+        servers: plan.server_count(),
+        shards: summary.shards,
+        recording: ledger.recording.take(),
+        history: ledger.take_history(),
+        linearizability: ledger.linearizability.take(),
+    }
+}
+
+/// Why a run ended early. `None`: the monitor ended it, and knows why.
+fn violation_of_ending(ending: Ending, stamp: EventTime) -> Option<Violation> {
+    let (check, detail) = match ending {
+        Ending::Observer => return None,
+        Ending::Panic { message, .. } if message.starts_with(NOT_WRITTEN) => {
+            ("not-written", message)
+        }
+        Ending::Panic { node, message } => {
+            let node = if node.0 == 0 { "the runner".into() } else { node.to_string() };
+            ("panic", format!("{node} panicked: {message}"))
+        }
+        Ending::Budget(budget) => {
+            ("budget-exceeded", format!("the run exceeded a limit: {budget}"))
+        }
+    };
+    Some(runner_violation(check, detail, stamp))
+}
