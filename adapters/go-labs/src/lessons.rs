@@ -2,7 +2,7 @@
 //!
 //! These checks see a mistake only by its effect, so each lesson lists the usual causes.
 
-use crate::system::GoRaft;
+use crate::program::GoRaft;
 use sim::oracle::Violation;
 use sim::prelude::*;
 use sim::system::Wording;

@@ -12,6 +12,7 @@ mod gob;
 mod lessons;
 mod persister;
 mod plans;
+mod program;
 mod server;
 mod system;
 

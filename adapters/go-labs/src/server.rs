@@ -1,7 +1,7 @@
 //! One boot of a server: translates between the frames of `go/shardlab/server` and the laboratory.
 
 use crate::lessons::{DEADLOCK, LAB_INTERFACE};
-use crate::system::GoRaft;
+use crate::program::GoRaft;
 use crate::{calls, persister};
 use bytes::{Buf, Bytes};
 use futures::channel::{mpsc, oneshot};

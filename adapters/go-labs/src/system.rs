@@ -2,15 +2,13 @@
 //! applies, what `GetState` returns, and how much it sends and saves.
 
 use crate::checkout::GoCheckout;
+use crate::program::{GoRaft, split_request};
 use crate::{gob, lessons, plans, server};
 use futures::future::BoxFuture;
 use sim::prelude::*;
 use sim::system::Wording;
 use sim_wasm::{GUEST_CHECKS, GuestModule};
 use std::sync::Arc;
-
-/// The kind of a call whose handler the source does not show.
-const OTHER: Kind = Kind::new("call");
 
 pub fn suites(checkout: GoCheckout, module: &GuestModule) -> Vec<Suite> {
     // Kinds and bugs need static names.
@@ -28,29 +26,6 @@ pub fn suites(checkout: GoCheckout, module: &GuestModule) -> Vec<Suite> {
         Suite::of(Arc::new(system), plans::scenarios(part))
     };
     ["3A", "3B", "3C", "3D"].map(suite).into()
-}
-
-#[derive(Clone)]
-pub struct GoRaft {
-    pub part: &'static str,
-    pub checkout: &'static GoCheckout,
-    pub module: GuestModule,
-    /// The calls for votes, for snapshots and for entries. A wrong guess only misdirects a fault.
-    kinds: [&'static [Kind]; 3],
-}
-
-impl GoRaft {
-    pub fn kind_of(&self, request: &[u8]) -> Kind {
-        let method = split_request(request).0.rsplit(|byte| *byte == b'.').next();
-        let mut all = self.kinds.into_iter().flatten();
-        *all.find(|kind| Some(kind.name().as_bytes()) == method).unwrap_or(&OTHER)
-    }
-}
-
-/// A request is a line with its method, and its arguments.
-fn split_request(request: &[u8]) -> (&[u8], &[u8]) {
-    let mut parts = request.splitn(2, |byte| *byte == b'\n');
-    (parts.next().unwrap_or_default(), parts.next().unwrap_or_default())
 }
 
 impl SystemUnderTest for GoRaft {
@@ -98,6 +73,10 @@ impl SystemUnderTest for GoRaft {
 
     fn adapt_plan(&self, plan: &mut Plan) {
         plans::adapt(plan);
+    }
+
+    fn survives_fork(&self) -> bool {
+        true
     }
 
     fn module(&self) -> Option<&str> {

@@ -1,7 +1,7 @@
 //! Handles each frame while the guest writes it, so that events keep the order of the library.
 
 use crate::frames::{self, *};
-use crate::server::{GoServer, GoServerNotes};
+use crate::state::{GoServer, GoServerNotes};
 use bytes::Bytes;
 use labrpc::{EntryPayload, Event, Index, NodeId, Role, Term, lock};
 use sim_library::{LogId, LogRecord, StoredEntry};

@@ -6,6 +6,7 @@ mod frames;
 mod network;
 mod server;
 mod settings;
+mod state;
 mod storage;
 mod system;
 mod wire;
@@ -62,8 +63,7 @@ fn suites(matches: &ArgMatches) -> Result<Vec<Suite>, String> {
     } else {
         return Ok(Vec::new());
     };
-    let suite = |has_clerks| sim_library::suite(Hashicorp { module: module.clone(), has_clerks });
-    Ok(vec![suite(false), suite(true)])
+    Ok(sim_library::suites(Hashicorp { module }).into())
 }
 
 fn build(version: &str) -> Result<Vec<u8>, String> {

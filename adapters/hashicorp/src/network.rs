@@ -1,8 +1,8 @@
 //! Carries the guest's calls over the simulated network.
 
 use crate::frames::{self, ANSWER, REQUEST};
-use crate::server::GoServer;
 use crate::settings::TIMEOUT;
+use crate::state::GoServer;
 use crate::wire::{METHODS, SNAPSHOT, TIMEOUT_NOW};
 use bytes::Bytes;
 use labrpc::{Event, Index, NodeId, Term, lock};

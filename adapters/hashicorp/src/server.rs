@@ -4,50 +4,16 @@ use crate::frames::{
     ADD_LEARNER, ADD_VOTER, CHANGE, PROPOSE, READ, REMOVE_SERVER, START, TRANSFER,
 };
 use crate::settings;
+use crate::state::{GoServer, GoServerNotes};
 use crate::storage::IDS;
 use bytes::Bytes;
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
-use labrpc::{Request, Role, lock};
+use labrpc::{Role, lock};
 use sim::prelude::{Booted, Env, Index, NodeId, NodeSet, PeerSetup, RaftPeer, Term};
-use sim_library::{KvService, LogId, LogRecord, LogStore, MemberChange, next_change};
-use sim_wasm::{GuestChannel, GuestInput, GuestModule, GuestSetup};
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
-
-pub struct GoServer {
-    pub env: Env,
-    pub setup: PeerSetup,
-    pub store: LogStore,
-    pub service: Arc<KvService>,
-    pub input: GuestInput,
-    pub notes: Mutex<GoServerNotes>,
-}
-
-#[derive(Default)]
-pub struct GoServerNotes {
-    pub role: Option<(Role, Term)>,
-    /// The term of the last applied entry.
-    pub applied_term: Term,
-    /// The match indexes that the library has for its voters.
-    pub matched: BTreeMap<NodeId, Index>,
-    /// What the replies of each server have acknowledged, also those of a learner.
-    pub acked: BTreeMap<NodeId, (Term, Index)>,
-    /// The records of the guest's current write.
-    pub batch: Vec<LogRecord>,
-    /// Requests of other servers that the guest has not answered.
-    pub requests: BTreeMap<u64, Request>,
-    /// Open calls of the guest. A call with a command ends when the log has that command.
-    pub calls: BTreeMap<u64, (Bytes, oneshot::Sender<Option<LogId>>)>,
-}
-
-impl GoServerNotes {
-    pub fn finish(&mut self, id: u64, result: Option<LogId>) {
-        if let Some((_, caller)) = self.calls.remove(&id) {
-            _ = caller.send(result);
-        }
-    }
-}
+use sim_library::{KvService, LogId, LogStore, MemberChange, next_change};
+use sim_wasm::{GuestChannel, GuestModule, GuestSetup};
+use std::sync::Arc;
 
 pub async fn boot(module: GuestModule, env: Env, setup: PeerSetup) -> Result<Booted, String> {
     if u64::from(env.id().0) >= IDS {
@@ -123,7 +89,7 @@ impl RaftPeer for GoServer {
         Box::pin(async move {
             let (since, members) =
                 self.stored_members().filter(|it| it.0 <= self.service.applied())?;
-            let voters = NodeSet::from_iter(members.voters.iter().copied());
+            let voters = NodeSet::from_iter(members.voter_sets().flatten().copied());
             let (kind, node) = match next_change(&members, &wanted, self.current_servers()?, false)?
             {
                 MemberChange::Done => return Some(true),

@@ -1,7 +1,7 @@
 //! Turns the guest's writes into records and events, and gives it the records back at a boot.
 
 use crate::frames::{self, ANSWER, ENTRY, SNAPSHOT, VOTE};
-use crate::server::{GoServer, GoServerNotes};
+use crate::state::{GoServer, GoServerNotes};
 use bytes::Bytes;
 use labrpc::{EntryPayload, Event, Index, Members, NodeId, Term};
 use sim_library::{LogRecord, StoredEntry, StoredSnapshot};

@@ -3,21 +3,16 @@
 use crate::{server, settings, wire};
 use futures::future::BoxFuture;
 use sim::prelude::*;
-use sim::system::{Dialect, Difference, DiskTracker, OwnSetting};
-use sim_library::{CLIENT, KvClerks, StoreTracker};
+use sim::system::{Dialect, Difference, OwnSetting};
+use sim_library::RaftLibrary;
 use sim_wasm::{GUEST_CHECKS, GuestModule};
-use std::sync::Arc;
 
 pub struct Hashicorp {
     pub module: GuestModule,
-    /// Whether clerks use the service. Otherwise the runner proposes and reads at the servers.
-    pub has_clerks: bool,
 }
 
-impl SystemUnderTest for Hashicorp {
-    fn name(&self) -> &'static str {
-        if self.has_clerks { "hashicorp-kv" } else { "hashicorp" }
-    }
+impl RaftLibrary for Hashicorp {
+    const SUITES: [&'static str; 2] = ["hashicorp", "hashicorp-kv"];
 
     fn boot(&self, env: Env, setup: PeerSetup) -> BoxFuture<'static, Result<Booted, String>> {
         Box::pin(server::boot(self.module.clone(), env, setup))
@@ -72,36 +67,16 @@ impl SystemUnderTest for Hashicorp {
         settings::ALL
     }
 
-    fn supported_settings(&self) -> Vec<&'static str> {
-        vec!["log_rewrite_bytes"]
-    }
-
-    fn as_kv(&self) -> Option<&dyn KvSystem> {
-        self.has_clerks.then_some(&KvClerks)
-    }
-
-    fn recover(&self, node: NodeId, disk: &dyn Directory) -> Result<Recovered, String> {
-        sim_library::recover(node, disk)
-    }
-
-    fn follow(self: Arc<Self>, node: NodeId) -> Box<dyn DiskTracker> {
-        Box::new(StoreTracker::new(node))
+    fn survives_fork(&self) -> bool {
+        true
     }
 
     fn kinds(&self, class: MessageClass) -> &'static [Kind] {
         wire::kinds(class)
     }
 
-    fn decodes_messages(&self) -> bool {
-        true
-    }
-
     fn decode(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
         wire::summary(kind, direction, body)
-    }
-
-    fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
-        (kind == CLIENT).then(|| sim_library::describe_client_message(direction, body))?
     }
 }
 

@@ -6,7 +6,6 @@
 
 use bytes::Bytes;
 use sim::prelude::{Direction, Index, Kind, MessageClass, MessageSummary, Term};
-use sim_library::CLIENT;
 use sim_wasm::GuestFrame;
 
 const VOTE: Kind = Kind::new("vote");
@@ -21,13 +20,12 @@ pub fn kinds(class: MessageClass) -> &'static [Kind] {
         MessageClass::VoteRequest | MessageClass::VoteReply => &[VOTE],
         MessageClass::Append | MessageClass::AppendReply => &[APPEND, HEARTBEAT],
         MessageClass::Install | MessageClass::InstallReply => &[SNAPSHOT],
-        MessageClass::ClientRequest | MessageClass::ClientReply => &[CLIENT],
         _ => &[],
     }
 }
 
 pub fn summary(kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
-    let frame = (kind != CLIENT).then(|| GuestFrame::decode(Bytes::copy_from_slice(body)))??;
+    let frame = GuestFrame::decode(Bytes::copy_from_slice(body))?;
     match direction {
         Direction::Request => request(kind, frame.numbers.get(3..)?),
         _ => reply(kind, frame.numbers.get(1..)?),

@@ -12,26 +12,20 @@ mod wire;
 
 use futures::future::BoxFuture;
 use sim::prelude::*;
-use sim::system::{Dialect, Difference, DiskTracker, OwnSetting};
-use sim_library::{CLIENT, KvClerks, StoreTracker};
-use std::sync::Arc;
+use sim::system::{Dialect, Difference, OwnSetting};
+use sim_library::RaftLibrary;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> std::process::ExitCode {
-    sim::cli::main(&[false, true].map(|has_clerks| sim_library::suite(Openraft { has_clerks })))
+    sim::cli::main(&sim_library::suites(Openraft))
 }
 
-struct Openraft {
-    /// Whether clerks use the service. Otherwise the runner proposes and reads at the servers.
-    has_clerks: bool,
-}
+struct Openraft;
 
-impl SystemUnderTest for Openraft {
-    fn name(&self) -> &'static str {
-        if self.has_clerks { "openraft-kv" } else { "openraft" }
-    }
+impl RaftLibrary for Openraft {
+    const SUITES: [&'static str; 2] = ["openraft", "openraft-kv"];
 
     fn boot(&self, env: Env, setup: PeerSetup) -> BoxFuture<'static, Result<Booted, String>> {
         Box::pin(server::boot(env, setup))
@@ -71,41 +65,19 @@ impl SystemUnderTest for Openraft {
         settings::ALL
     }
 
-    fn supported_settings(&self) -> Vec<&'static str> {
-        vec!["log_rewrite_bytes"]
-    }
-
-    fn as_kv(&self) -> Option<&dyn KvSystem> {
-        self.has_clerks.then_some(&KvClerks)
-    }
-
-    fn recover(&self, node: NodeId, disk: &dyn Directory) -> Result<Recovered, String> {
-        sim_library::recover(node, disk)
-    }
-
-    fn follow(self: Arc<Self>, node: NodeId) -> Box<dyn DiskTracker> {
-        Box::new(StoreTracker::new(node))
+    fn survives_fork(&self) -> bool {
+        true
     }
 
     fn kinds(&self, class: MessageClass) -> &'static [Kind] {
-        match class {
-            MessageClass::ClientRequest | MessageClass::ClientReply => &[CLIENT],
-            _ => wire::kinds(class),
-        }
-    }
-
-    fn decodes_messages(&self) -> bool {
-        true
+        wire::kinds(class)
     }
 
     fn decode(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
         wire::summary(kind, direction, body)
     }
 
-    fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
-        if kind == CLIENT {
-            return sim_library::describe_client_message(direction, body);
-        }
+    fn describe(&self, _: Kind, _: Direction, body: &[u8]) -> Option<String> {
         wire::describe_chunk_reply(body)
     }
 }

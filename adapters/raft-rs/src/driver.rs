@@ -1,12 +1,12 @@
 //! The loop around `RawNode`: ticks, messages, and the `Ready` protocol with asynchronous writes.
 
 use crate::events::Reported;
-use crate::server::DriverHandle;
 use crate::storage::{DiskStorage, last_of, stored_snapshot};
 use crate::wire::{self, node};
 use crate::{changes, settings};
 use bytes::Bytes;
 use futures::channel::{mpsc, oneshot};
+use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use labrpc::{Env, Event, Index, NodeId, Rng, Term, Time};
 use protobuf::Message as _;
@@ -15,11 +15,31 @@ use raft::{INVALID_ID, StateRole};
 use sim::prelude::PeerSetup;
 use sim_library::{KvService, LogId, LogRecord, LogStore, MemberChange, next_change};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 
 pub type DriverCall = Box<dyn FnOnce(&mut RawDriver) + Send>;
+
+pub struct DriverHandle {
+    pub calls: mpsc::UnboundedSender<DriverCall>,
+    pub state: Mutex<(Term, bool)>,
+}
+
+impl DriverHandle {
+    pub fn tell(&self, call: impl FnOnce(&mut RawDriver) + Send + 'static) {
+        _ = self.calls.unbounded_send(Box::new(call));
+    }
+
+    pub fn ask<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut RawDriver) -> Option<T> + Send + 'static,
+    ) -> BoxFuture<'_, Option<T>> {
+        let (sender, answer) = oneshot::channel();
+        self.tell(|driver| _ = sender.send(call(driver)));
+        Box::pin(answer.map(Result::unwrap_or_default))
+    }
+}
 
 pub struct RawDriver {
     env: Env,

@@ -10,26 +10,20 @@ mod wire;
 
 use futures::future::BoxFuture;
 use sim::prelude::*;
-use sim::system::{Dialect, Difference, DiskTracker, OwnSetting};
-use sim_library::{CLIENT, KvClerks, StoreTracker};
-use std::sync::Arc;
+use sim::system::{Dialect, Difference, OwnSetting};
+use sim_library::RaftLibrary;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> std::process::ExitCode {
-    sim::cli::main(&[false, true].map(|has_clerks| sim_library::suite(RaftRs { has_clerks })))
+    sim::cli::main(&sim_library::suites(RaftRs))
 }
 
-struct RaftRs {
-    /// Whether clerks use the service. Otherwise the runner proposes and reads at the servers.
-    has_clerks: bool,
-}
+struct RaftRs;
 
-impl SystemUnderTest for RaftRs {
-    fn name(&self) -> &'static str {
-        if self.has_clerks { "raft-rs-kv" } else { "raft-rs" }
-    }
+impl RaftLibrary for RaftRs {
+    const SUITES: [&'static str; 2] = ["raft-rs", "raft-rs-kv"];
 
     fn boot(&self, env: Env, setup: PeerSetup) -> BoxFuture<'static, Result<Booted, String>> {
         Box::pin(server::boot(env, setup))
@@ -62,46 +56,15 @@ impl SystemUnderTest for RaftRs {
             .with(Difference::PreVoteIgnoresLeader, "`in_lease` in `Raft::step`")
     }
 
-    fn survives_fork(&self) -> bool {
-        false
-    }
-
     fn own_settings(&self) -> &'static [OwnSetting] {
         settings::ALL
     }
 
-    fn supported_settings(&self) -> Vec<&'static str> {
-        vec!["log_rewrite_bytes"]
-    }
-
-    fn as_kv(&self) -> Option<&dyn KvSystem> {
-        self.has_clerks.then_some(&KvClerks)
-    }
-
-    fn recover(&self, node: NodeId, disk: &dyn Directory) -> Result<Recovered, String> {
-        sim_library::recover(node, disk)
-    }
-
-    fn follow(self: Arc<Self>, node: NodeId) -> Box<dyn DiskTracker> {
-        Box::new(StoreTracker::new(node))
-    }
-
     fn kinds(&self, class: MessageClass) -> &'static [Kind] {
-        match class {
-            MessageClass::ClientRequest | MessageClass::ClientReply => &[CLIENT],
-            _ => wire::kinds(class),
-        }
+        wire::kinds(class)
     }
 
-    fn decodes_messages(&self) -> bool {
-        true
-    }
-
-    fn decode(&self, kind: Kind, _: Direction, body: &[u8]) -> Option<MessageSummary> {
-        (kind != CLIENT).then(|| wire::summary(body))?
-    }
-
-    fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
-        (kind == CLIENT).then(|| sim_library::describe_client_message(direction, body))?
+    fn decode(&self, _: Kind, _: Direction, body: &[u8]) -> Option<MessageSummary> {
+        wire::summary(body)
     }
 }

@@ -1,9 +1,8 @@
 //! Starts a server, and passes the calls of its service to its driver.
 
-use crate::driver::{DriverCall, RawDriver};
+use crate::driver::{DriverHandle, RawDriver};
 use bytes::Bytes;
-use futures::FutureExt;
-use futures::channel::{mpsc, oneshot};
+use futures::channel::mpsc;
 use futures::future::BoxFuture;
 use sim::prelude::{Booted, Env, Index, NodeId, PeerSetup, RaftPeer, Term};
 use sim_library::{KvService, LogStore};
@@ -22,26 +21,6 @@ pub async fn boot(env: Env, setup: PeerSetup) -> Result<Booted, String> {
         }
     });
     Ok(sim_library::booted(env, handle))
-}
-
-pub struct DriverHandle {
-    calls: mpsc::UnboundedSender<DriverCall>,
-    pub state: Mutex<(Term, bool)>,
-}
-
-impl DriverHandle {
-    pub fn tell(&self, call: impl FnOnce(&mut RawDriver) + Send + 'static) {
-        _ = self.calls.unbounded_send(Box::new(call));
-    }
-
-    fn ask<T: Send + 'static>(
-        &self,
-        call: impl FnOnce(&mut RawDriver) -> Option<T> + Send + 'static,
-    ) -> BoxFuture<'_, Option<T>> {
-        let (sender, answer) = oneshot::channel();
-        self.tell(|driver| _ = sender.send(call(driver)));
-        Box::pin(answer.map(Result::unwrap_or_default))
-    }
 }
 
 impl RaftPeer for DriverHandle {
