@@ -98,6 +98,11 @@ fn the_python_client_passes_its_tests() {
 }
 
 #[test]
+fn the_library_of_python_can_use_gzip_and_the_whole_of_the_standard_services() {
+    run_python(&start("grpc-standard", "--replicas 1 --grpc"), "test_standard");
+}
+
+#[test]
 fn the_python_program_of_each_release_works_with_its_own_client_and_with_todays() {
     for python in of_releases("python") {
         for client in [Some(python.join("src")), None] {
@@ -192,9 +197,12 @@ fn the_code_of_a_failed_write_tells_whether_it_may_have_been_executed() {
         (node(), "Put", Vec::new(), INVALID_ARGUMENT),
         (node(), "Put", framed(KEY).repeat(2), INVALID_ARGUMENT),
         (node(), "Put", framed(&KEY[..2]), INVALID_ARGUMENT),
-        // Field 6, and a compressed message.
+        // Field 6, and compressed messages.
         (node(), "Put", framed(b"\x30\x01"), INVALID_ARGUMENT),
-        (node(), "Put", vec![1, 0, 0, 0, 0], UNIMPLEMENTED),
+        (node(), "Put", vec![1, 0, 0, 0, 0], INVALID_ARGUMENT),
+        (node().with("grpc-encoding", "gzip"), "Put", vec![1, 0, 0, 0, 1, 7], INVALID_ARGUMENT),
+        (node().with("grpc-encoding", "zstd"), "Put", vec![1, 0, 0, 0, 0], UNIMPLEMENTED),
+        (node().with("grpc-encoding", "zstd"), "Put", framed(KEY), OK),
         (node(), "Increment", framed(KEY), UNIMPLEMENTED),
         (node().with("grpc-timeout", "soon"), "Put", framed(KEY), INVALID_ARGUMENT),
         (node().with("idempotency-key", "1"), "Put", framed(KEY), INVALID_ARGUMENT),

@@ -1,6 +1,6 @@
 //! One call as a stream of HTTP/2: executes its method, and sends its replies.
 
-use super::wire::{self, CallArgument, CallBody};
+use super::wire::{self, CallArgument, CallBody, CallEncoding};
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
@@ -27,6 +27,7 @@ pub struct AdmittedCall {
     /// How long the body may take to arrive.
     pub body_time: Duration,
     pub deadline: Option<Instant>,
+    pub encoding: CallEncoding,
     pub permit: OwnedSemaphorePermit,
     pub responder: SendResponse<Bytes>,
 }
@@ -42,10 +43,11 @@ impl AdmittedCall {
     {
         Box::pin(async move {
             let message = match self.execute(method).await {
-                Ok(reply) => wire::held(self.permit, wire::framed(&reply)),
+                Ok(reply) => wire::held(self.permit, wire::framed(&reply, self.encoding)),
                 Err(status) => return send(self.responder, status.into_http()).await,
             };
-            let mut stream = self.responder.send_response(wire::response(()), false)?;
+            let head = wire::response((), self.encoding);
+            let mut stream = self.responder.send_response(head, false)?;
             stream.send_data(message, false)?;
             stream.send_trailers(wire::success())
         })
@@ -71,8 +73,9 @@ impl AdmittedCall {
         method: impl FnOnce(M) -> F,
     ) -> Result<R, Status> {
         let (body, time) = (std::mem::take(&mut self.body), self.body_time);
+        let encoding = self.encoding;
         let mut work = pin!(async move {
-            let argument = CallBody::read(body, time).await?.decode()?;
+            let argument = CallBody::read(body, time, encoding).await?.decode()?;
             method(argument).await.map_err(Into::into)
         });
         let mut timer = pin!(self.deadline.map(sleep_until));

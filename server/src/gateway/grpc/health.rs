@@ -4,6 +4,7 @@ use super::wire::CallArgument;
 use crate::gateway::Context;
 use crate::gateway::http::check_ready;
 use futures::stream::{self, BoxStream, StreamExt};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -17,6 +18,20 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 impl CallArgument for HealthCheckRequest {
     const FIELDS: u32 = 1;
+}
+
+/// tonic-health lacks the messages of `List`.
+#[derive(prost::Message)]
+pub struct HealthListRequest {}
+
+#[derive(prost::Message)]
+pub struct HealthListResponse {
+    #[prost(btree_map = "string, message", tag = "1")]
+    statuses: BTreeMap<String, HealthCheckResponse>,
+}
+
+impl CallArgument for HealthListRequest {
+    const FIELDS: u32 = 0;
 }
 
 async fn status_of(context: &Context, service: &str) -> ServingStatus {
@@ -37,6 +52,11 @@ pub async fn check(
         }
         status => Ok(HealthCheckResponse { status: status.into() }),
     }
+}
+
+pub async fn list(context: &Context, _: HealthListRequest) -> Result<HealthListResponse, Status> {
+    let response = HealthCheckResponse { status: status_of(context, SERVICE).await.into() };
+    Ok(HealthListResponse { statuses: ["", SERVICE].map(|name| (name.into(), response)).into() })
 }
 
 /// The current status, and then each change.

@@ -1,11 +1,10 @@
 //! The methods of `shardlab.v1.Kv`. Each translates its messages for an operation of HTTP.
 
 use super::messages::{
-    AppendRequest, ConditionTest, DeleteRequest, DeleteResponse, GetRequest, GetResponse, KeyValue,
-    PutRequest, PutResponse, ScanRequest, ScanResponse, WatchKind, WatchRequest, WatchResponse,
-    WriteCondition,
+    AppendRequest, AppendResponse, ConditionTest, DeleteRequest, DeleteResponse, GetRequest,
+    GetResponse, KeyValue, PutRequest, PutResponse, ScanRequest, ScanResponse, WatchKind,
+    WatchRequest, WatchResponse, WriteCondition,
 };
-use super::wire::CallArgument;
 use crate::client::{WatchCursor, WatchEvent};
 use crate::gateway::Context;
 use crate::gateway::http::operations::{self, GatewayInterface};
@@ -20,30 +19,6 @@ use tonic::Status;
 /// By default, libraries refuse a message of more than 4 MiB.
 const GRPC: GatewayInterface =
     GatewayInterface { name: "grpc", page_bytes: 2 << 20, tags_writes: false };
-
-impl CallArgument for GetRequest {
-    const FIELDS: u32 = 1;
-}
-
-impl CallArgument for PutRequest {
-    const FIELDS: u32 = 5;
-}
-
-impl CallArgument for AppendRequest {
-    const FIELDS: u32 = 4;
-}
-
-impl CallArgument for DeleteRequest {
-    const FIELDS: u32 = 3;
-}
-
-impl CallArgument for ScanRequest {
-    const FIELDS: u32 = 3;
-}
-
-impl CallArgument for WatchRequest {
-    const FIELDS: u32 = 2;
-}
 
 pub async fn get(context: &Context, request: GetRequest) -> Result<GetResponse, Problem> {
     let read = operations::read_at_leader(context, GRPC, request.key).await;
@@ -68,9 +43,10 @@ pub async fn put(context: &Context, request: PutRequest) -> Result<PutResponse, 
     write(context, op, condition, request_id).await
 }
 
-pub async fn append(context: &Context, request: AppendRequest) -> Result<PutResponse, Problem> {
+pub async fn append(context: &Context, request: AppendRequest) -> Result<AppendResponse, Problem> {
     let AppendRequest { key, value, condition, request_id } = request;
-    write(context, TxnOp::new(key, OpKind::Append(value)), condition, request_id).await
+    let op = TxnOp::new(key, OpKind::Append(value));
+    Ok(AppendResponse { version: write(context, op, condition, request_id).await?.version })
 }
 
 pub async fn delete(context: &Context, request: DeleteRequest) -> Result<DeleteResponse, Problem> {

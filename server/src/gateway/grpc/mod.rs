@@ -5,7 +5,9 @@
 //! * `call`: runs one call; `wire`: its messages, deadline and status code in HTTP/2;
 //! * `kv` and `health`: the methods; `messages`: their arguments and results.
 //!
-//! `kv.binpb` is the compiled form of `kv.proto`, for reflection. A test regenerates it.
+//! `kv.binpb` is the compiled form of `kv.proto`, for reflection. Tests regenerate it, and from it
+//! `shardlab.v1.rs`. `docs/internals/decisions/0021-grpc-transport.md` says why tonic does not run
+//! the calls.
 
 mod call;
 mod connection;
@@ -30,9 +32,10 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 use tonic::Status;
+use tonic::codec::CompressionEncoding::Gzip;
 use tonic::codegen::Service;
 use tonic_reflection::server::Builder;
-use wire::{holding, streaming};
+use wire::{CallEncoding, holding, streaming};
 
 /// The most calls in progress in a node: as many as HTTP can have requests.
 const MAX_CALLS: usize = 1_024;
@@ -93,6 +96,7 @@ fn reflection() -> Router {
     };
     let valid = "the descriptors are valid";
     let (new, old) = (builder().build_v1().expect(valid), builder().build_v1alpha().expect(valid));
+    let (new, old) = (new.accept_compressed(Gzip), old.accept_compressed(Gzip));
     Router::new()
         .route_service(REFLECTION, new.max_decoding_message_size(MAX_REFLECTION_REQUEST))
         .route_service(OLD_REFLECTION, old.max_decoding_message_size(MAX_REFLECTION_REQUEST))
@@ -117,15 +121,17 @@ impl GrpcServer {
         };
         if [REFLECTION, OLD_REFLECTION].contains(&request.uri().path()) {
             let response = self.reflection.clone().call(request);
-            return response.then(|Ok(it)| send(responder, holding(permit, it))).boxed();
+            let limited = move |response| holding(permit, wire::until(deadline, response));
+            return response.then(|Ok(it)| send(responder, limited(it))).boxed();
         }
         let (body, body_time) = (std::mem::take(request.body_mut()), self.limits.body);
-        let call = AdmittedCall { body, body_time, deadline, permit, responder };
+        let encoding = CallEncoding::of(request.headers());
+        let call = AdmittedCall { body, body_time, deadline, encoding, permit, responder };
         self.dispatch(request.uri().path(), call)
     }
 
     fn dispatch(&self, path: &str, call: AdmittedCall) -> RunningCall<'_> {
-        let (context, deadline) = (&self.context, call.deadline);
+        let (context, options) = (&self.context, (call.deadline, call.encoding));
         match path {
             "/shardlab.v1.Kv/Get" => call.unary(|it| kv::get(context, it)),
             "/shardlab.v1.Kv/Put" => call.unary(|it| kv::put(context, it)),
@@ -134,12 +140,13 @@ impl GrpcServer {
             "/shardlab.v1.Kv/Scan" => call.unary(|it| kv::scan(context, it)),
             "/shardlab.v1.Kv/Watch" => call.streaming(move |it| async move {
                 let changes = kv::watch(context, &self.watchers, it).await?;
-                Ok(streaming(changes, deadline, self.stopping.clone()))
+                Ok(streaming(changes, options, self.stopping.clone()))
             }),
             "/grpc.health.v1.Health/Check" => call.unary(|it| health::check(context, it)),
+            "/grpc.health.v1.Health/List" => call.unary(|it| health::list(context, it)),
             "/grpc.health.v1.Health/Watch" => call.streaming(move |it| async move {
                 let states = health::watch(context.clone(), it);
-                let response = streaming(states, deadline, self.stopping.clone());
+                let response = streaming(states, options, self.stopping.clone());
                 Ok(holding(admit(&self.health_watches)?, response))
             }),
             _ => {

@@ -105,3 +105,28 @@ fn an_idle_connection_is_closed_and_a_silent_client_loses_its_watches() {
         connection.await.unwrap().unwrap();
     });
 }
+
+#[test]
+fn a_content_type_may_have_parameters() {
+    let is_refused = |content: &str| {
+        let request = Request::post("/").header("content-type", content);
+        super::wire::refuse_other_content(&request.body(Default::default()).unwrap()).is_some()
+    };
+    assert!(
+        !is_refused("application/grpc; charset=utf-8") && !is_refused("application/grpc+proto")
+    );
+    assert!(is_refused("application/grpc+json") && is_refused("application/grpc-web"));
+}
+
+#[test]
+fn reflection_ends_at_the_deadline_of_its_call() {
+    with_node(ClientLimits::default(), async |node| {
+        let request = Request::post(format!("http://localhost{}", super::REFLECTION));
+        let request =
+            request.header("content-type", "application/grpc").header("grpc-timeout", "9m");
+        let mut client = client(node).await.ready().await.unwrap();
+        let (response, _open) = client.send_request(request.body(()).unwrap(), false).unwrap();
+        let trailers = response.await.unwrap().into_body().trailers().await.unwrap().unwrap();
+        assert_eq!(Status::from_header_map(&trailers).unwrap().code(), Code::DeadlineExceeded);
+    });
+}

@@ -1,26 +1,33 @@
 //! How a call travels in HTTP/2: its message, its deadline, its replies and its status.
 
 use crate::gateway::http::request::single;
-use crate::gateway::http::{Problem, read_bytes};
+use crate::gateway::http::{MAX_BODY, Problem, read_bytes};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use flate2::Compression;
+use flate2::bufread::MultiGzDecoder;
+use flate2::write::GzEncoder;
 use futures::stream::{self, BoxStream, StreamExt};
-use http_body_util::BodyExt;
+use http_body_util::{BodyExt, StreamBody};
+use hyper::body::Frame;
 use prost::Message;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
+use std::io::{Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::{Instant, timeout_at};
-use tonic::codec::{BufferSettings, EncodeBody};
+use tonic::codec::{BufferSettings, CompressionEncoding, EncodeBody};
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
 use tonic_prost::ProstEncoder;
 
 const CONTENT_TYPE: &str = "application/grpc";
+const ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
+const ACCEPTED_ENCODINGS: HeaderName = HeaderName::from_static("grpc-accept-encoding");
 /// A message follows a flag for compression and four bytes with its length.
 const PREFIX: usize = 5;
 /// A stream sends its ready messages together, up to about this many bytes.
@@ -52,7 +59,9 @@ impl From<Problem> for Status {
 /// client would take for a success.
 pub fn refuse_other_content(request: &Request) -> Option<Response> {
     let content = request.headers().get(header::CONTENT_TYPE);
-    let is_grpc = content.is_some_and(|it| it == CONTENT_TYPE || it == "application/grpc+proto");
+    let content = content.and_then(|it| it.to_str().ok()?.split(';').next()).unwrap_or_default();
+    let is_named = |name: &&str| content.trim_end().eq_ignore_ascii_case(name);
+    let is_grpc = [CONTENT_TYPE, "application/grpc+proto"].iter().any(is_named);
     (!is_grpc || request.method() != Method::POST).then(|| {
         let detail = "this port serves gRPC: send a POST with `content-type: application/grpc`";
         Problem::refused(StatusCode::UNSUPPORTED_MEDIA_TYPE, detail).into_response()
@@ -69,6 +78,46 @@ pub fn check_metadata(headers: &HeaderMap) -> Result<(), Problem> {
         };
         Err(Problem::invalid(format!("not executed: cannot honour `{name}`: set `{field}`")))
     })
+}
+
+/// The compression that a client has chosen for its call. The replies get the same.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum CallEncoding {
+    Identity,
+    Gzip,
+    /// The client may still send its message without compression.
+    Unknown,
+}
+
+impl CallEncoding {
+    pub fn of(headers: &HeaderMap) -> CallEncoding {
+        match headers.get(ENCODING).map(HeaderValue::as_bytes) {
+            None | Some(b"identity") => CallEncoding::Identity,
+            Some(b"gzip") => CallEncoding::Gzip,
+            Some(_) => CallEncoding::Unknown,
+        }
+    }
+
+    fn decompress(self, message: &[u8]) -> Result<Bytes, Status> {
+        let invalid = |why: String| Err(Status::invalid_argument(format!("not executed: {why}")));
+        match self {
+            CallEncoding::Identity => invalid("a compressed message needs `grpc-encoding`".into()),
+            CallEncoding::Unknown => {
+                let accepted = [(ACCEPTED_ENCODINGS, HeaderValue::from_static("identity,gzip"))];
+                let metadata = MetadataMap::from_headers(HeaderMap::from_iter(accepted));
+                let detail = "not executed: compress with gzip, or not at all";
+                Err(Status::with_metadata(Code::Unimplemented, detail, metadata))
+            }
+            CallEncoding::Gzip => {
+                let mut plain = Vec::new();
+                match MultiGzDecoder::new(message).take(MAX_BODY as u64).read_to_end(&mut plain) {
+                    Ok(size) if PREFIX + size <= MAX_BODY => Ok(plain.into()),
+                    Ok(_) => invalid(format!("the message exceeds the limit of {MAX_BODY} bytes")),
+                    Err(error) => invalid(format!("the message is not valid gzip: {error}")),
+                }
+            }
+        }
+    }
 }
 
 pub fn deadline(headers: &HeaderMap) -> Result<Option<Instant>, Problem> {
@@ -105,13 +154,22 @@ pub trait CallArgument: Message + Default {
 pub struct CallBody(Bytes);
 
 impl CallBody {
-    pub async fn read(body: Body, time: Duration) -> Result<CallBody, Status> {
+    pub async fn read(
+        body: Body,
+        time: Duration,
+        encoding: CallEncoding,
+    ) -> Result<CallBody, Status> {
         let body = read_bytes(body, time).await?;
         match body.split_first_chunk::<PREFIX>() {
-            Some(([0, size @ ..], rest)) if u32::from_be_bytes(*size) as usize == rest.len() => {
-                Ok(CallBody(body.slice(PREFIX..)))
+            Some(([flag @ (0 | 1), size @ ..], rest))
+                if u32::from_be_bytes(*size) as usize == rest.len() =>
+            {
+                Ok(CallBody(if *flag == 0 {
+                    body.slice(PREFIX..)
+                } else {
+                    encoding.decompress(rest)?
+                }))
             }
-            Some(([1, ..], _)) => Err(Status::unimplemented("not executed: turn compression off")),
             _ => Err(Status::invalid_argument("not executed: send exactly one whole message")),
         }
     }
@@ -133,18 +191,26 @@ impl CallBody {
 }
 
 /// A message with its prefix.
-pub fn framed(message: &impl Message) -> Vec<u8> {
-    let size = message.encoded_len();
-    let mut bytes = Vec::with_capacity(PREFIX + size);
-    bytes.push(0);
-    bytes.extend((size as u32).to_be_bytes());
-    message.encode(&mut bytes).expect("a vector grows");
+pub fn framed(message: &impl Message, encoding: CallEncoding) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(PREFIX + message.encoded_len());
+    bytes.extend([u8::from(encoding == CallEncoding::Gzip), 0, 0, 0, 0]);
+    if encoding == CallEncoding::Gzip {
+        let mut gzip = GzEncoder::new(&mut bytes, Compression::fast());
+        gzip.write_all(&message.encode_to_vec()).and_then(|()| gzip.finish()).expect("it grows");
+    } else {
+        message.encode(&mut bytes).expect("a vector grows");
+    }
+    let size = (bytes.len() - PREFIX) as u32;
+    bytes[1..PREFIX].copy_from_slice(&size.to_be_bytes());
     bytes
 }
 
-pub fn response<B>(body: B) -> Response<B> {
+pub fn response<B>(body: B, encoding: CallEncoding) -> Response<B> {
     let mut response = Response::new(body);
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(CONTENT_TYPE));
+    if encoding == CallEncoding::Gzip {
+        response.headers_mut().insert(ENCODING, HeaderValue::from_static("gzip"));
+    }
     response
 }
 
@@ -157,7 +223,7 @@ pub fn success() -> HeaderMap {
 /// sender of `stopping` is dropped.
 pub fn streaming<M: Message + 'static>(
     messages: BoxStream<'static, Result<M, Status>>,
-    deadline: Option<Instant>,
+    (deadline, encoding): (Option<Instant>, CallEncoding),
     mut stopping: watch::Receiver<()>,
 ) -> Response {
     let end = async move {
@@ -174,7 +240,25 @@ pub fn streaming<M: Message + 'static>(
     };
     let messages = messages.take_until(end).chain(stream::once(reason));
     let encoder = ProstEncoder::new(BufferSettings::new(CHUNK, CHUNK));
-    response(Body::new(EncodeBody::new_server(encoder, messages, None, Default::default(), None)))
+    let gzip = (encoding == CallEncoding::Gzip).then_some(CompressionEncoding::Gzip);
+    let body = EncodeBody::new_server(encoder, messages, gzip, Default::default(), None);
+    response(Body::new(body), encoding)
+}
+
+/// Ends a response at the deadline, unless it has ended before.
+pub fn until(deadline: Option<Instant>, response: Response) -> Response {
+    let Some(deadline) = deadline else { return response };
+    response.map(|body| {
+        Body::new(StreamBody::new(stream::unfold(Some(body), move |body| async move {
+            let mut body = body?;
+            let Ok(frame) = timeout_at(deadline, body.frame()).await else {
+                let mut trailers = HeaderMap::new();
+                _ = Status::deadline_exceeded("the deadline has passed").add_header(&mut trailers);
+                return Some((Ok(Frame::trailers(trailers)), None));
+            };
+            Some((frame?, Some(body)))
+        })))
+    })
 }
 
 /// Keeps a permit until the last byte of the response is sent. HTTP/2 queues the bytes that a

@@ -59,7 +59,7 @@ impl Access {
         Access::for_port(config.token_file.as_deref(), config.tls, listen, "HTTP", advice)
     }
 
-    /// The same rules for a node of a ring, which has no TLS.
+    /// The same rules for a node of a ring, where a certificate does not replace the token.
     pub(crate) fn for_ring(
         token_file: Option<&Path>,
         listen: SocketAddr,

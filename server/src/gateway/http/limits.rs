@@ -20,7 +20,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 /// Maximum size of a body, in bytes. In a form or in JSON, a value is longer than in the store.
-const MAX_BODY: usize = 2 << 20;
+pub const MAX_BODY: usize = 2 << 20;
 /// The largest part of the process's file descriptors that connections may use.
 const SHARE_OF_DESCRIPTORS: u64 = 4;
 /// The number of concurrent writes of all nodes together. Each write needs a session, and a shard

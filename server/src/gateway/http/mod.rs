@@ -33,8 +33,8 @@ pub use listener::Listener;
 pub use turns::WriteTurns;
 pub(super) use watch::WatchSeats;
 pub(super) use {
-    conditions::tag_condition, limits::read_bytes, listener::short_reply, nodes::check_ready,
-    rest_kv::read_page, watch::PROGRESS_INTERVAL,
+    conditions::tag_condition, limits::MAX_BODY, limits::read_bytes, listener::short_reply,
+    nodes::check_ready, rest_kv::read_page, watch::PROGRESS_INTERVAL,
 };
 
 use super::{Context, dashboard};
