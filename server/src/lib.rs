@@ -58,6 +58,8 @@ mod stop;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::client::report::ClusterReport;
+    pub use crate::cluster::file::ClusterDocument;
+    pub use crate::ring::file::RingDocument;
 }
 
 pub use cluster::admin::MembershipChangeReply;

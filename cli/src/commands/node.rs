@@ -8,7 +8,8 @@ use super::tls_args::TlsArgs;
 use super::{CliError, CliResult, block_on, print};
 use bytesize::ByteSize;
 use clap::{Parser, Subcommand};
-use server::{ClusterConfig, ConfigError, GrpcConfig, NodeConfig, node};
+use server::internal::ClusterDocument;
+use server::{ClusterConfig, ConfigError, NodeConfig, node};
 use shardlab::rsm::storage::ScrubReport;
 use std::path::PathBuf;
 use tokio::runtime::Builder;
@@ -113,7 +114,7 @@ pub fn node(args: NodeCommandArgs) -> CliResult {
 }
 
 fn run(start: &Start) -> CliResult {
-    let (mut config, grpc) = start.cluster_config().map_err(CliError::usage)?;
+    let ClusterDocument { mut config, grpc } = start.cluster_config().map_err(CliError::usage)?;
     config.storage = start.storage.apply(config.storage);
     let mut config = config.validated("the command line").map_err(CliError::usage)?;
     server::names::learn_from(&config);
@@ -146,9 +147,9 @@ fn workers(config: &ClusterConfig, this_node: &NodeConfig) -> usize {
 }
 
 impl Start {
-    fn cluster_config(&self) -> Result<(ClusterConfig, GrpcConfig), ConfigError> {
+    fn cluster_config(&self) -> Result<ClusterDocument, ConfigError> {
         if let Some(file) = &self.config {
-            return ClusterConfig::load_with_grpc(file);
+            return ClusterDocument::load(file);
         }
         let location = "the command line";
         let invalid = |problem: String| ConfigError { location: location.into(), problem };
@@ -168,7 +169,7 @@ impl Start {
                 config.add_named(name, address, dir.clone(), joins).map_err(invalid)?;
             }
         }
-        Ok((config.validated(location)?, GrpcConfig::default()))
+        Ok(ClusterDocument::new(config.validated(location)?))
     }
 
     #[cfg(feature = "zoo")]

@@ -7,7 +7,8 @@ use super::{CliError, positive_duration};
 use clap::Args;
 use labrpc::net::Secret;
 use server::client::{Client, ClientOptions};
-use server::{ClusterConfig, NodeConfig, NodeInfo, NodeRole, Status};
+use server::internal::ClusterDocument;
+use server::{NodeConfig, NodeInfo, NodeRole, Status};
 use shardlab::shardmaster::GroupId;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -126,9 +127,9 @@ impl ClusterArgs {
                 "--dir already selects the certificates: omit --ca-file, --cert-file and --key-file",
             ));
         }
-        let config = ClusterConfig::load(&file).map_err(CliError::usage)?;
-        server::names::learn_from(&config);
-        Ok(LocalCluster { config, file })
+        let document = ClusterDocument::load(&file).map_err(CliError::usage)?;
+        server::names::learn_from(&document.config);
+        Ok(LocalCluster { document, file })
     }
 }
 
@@ -146,10 +147,10 @@ fn secret_from_environment() -> Result<Option<Secret>, CliError> {
 fn find_local(client: &Client) -> Option<LocalCluster> {
     client.nodes().into_iter().filter(|node| !node.data_dir.is_empty()).find_map(|node| {
         let file = Path::new(&node.data_dir).parent()?.join(CONFIG_FILE);
-        let config = ClusterConfig::load(&file)
+        let document = ClusterDocument::load(&file)
             .ok()
-            .filter(|config| config.cluster == client.cluster_id())?;
-        Some(LocalCluster { file, config })
+            .filter(|it| it.config.cluster == client.cluster_id())?;
+        Some(LocalCluster { file, document })
     })
 }
 
@@ -160,12 +161,14 @@ impl LocalCluster {
         let found = match led_role(node) {
             Some(role) => {
                 let client = self.connect(timeout).await?;
-                client.add_to_registry(&self.config);
-                self.config.nodes.get(&wait_for_leader(&client, role, timeout).await?.id)
+                client.add_to_registry(&self.document.config);
+                self.document.config.nodes.get(&wait_for_leader(&client, role, timeout).await?.id)
             }
-            None => self.config.find_node(node),
+            None => self.document.config.find_node(node),
         };
-        found.ok_or_else(|| unknown_node(node, self.config.nodes.values().map(|node| &*node.name)))
+        found.ok_or_else(|| {
+            unknown_node(node, self.document.config.nodes.values().map(|node| &*node.name))
+        })
     }
 }
 

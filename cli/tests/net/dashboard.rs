@@ -97,7 +97,7 @@ fn without_a_terminal_top_prints_the_current_values() {
 
 /// Kills a node, restarts it and moves a shard, as an administrator does in a browser. Writes
 /// pictures of the page to `target/tmp`. After you change the page, copy `dashboard-light.png` and
-/// `dashboard-dark.png` to `docs/images` for the README.
+/// `dashboard-dark.png` to `docs/images` for the manual.
 #[test]
 fn an_admin_kills_a_node_restarts_it_and_moves_a_shard_in_a_browser() {
     let Some(browser) = Browser::start() else { return };

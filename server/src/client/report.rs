@@ -1,15 +1,13 @@
 //! All that `cluster status` and `GET /v1/cluster` say about the nodes of a cluster.
 
 use super::Client;
-use crate::cluster::admin::{self, AdminReply, AdminRequest};
+use crate::cluster::features::PeerFeatures;
 use crate::cluster::handover::DrainStates;
 use crate::cluster::registry::NodeInfo;
 use crate::cluster::status::{Status, status_to_json_with, table_with_versions};
-use futures::FutureExt;
-use futures::future::{join, join_all, maybe_done, select_all};
-use labrpc::{Env, NodeId};
+use futures::future::{join, join_all};
+use labrpc::NodeId;
 use std::collections::BTreeMap;
-use std::pin::Pin;
 use std::time::Duration;
 
 /// The statuses and the versions of the nodes.
@@ -20,7 +18,7 @@ pub struct ClusterReport {
     /// Whether the groups that have left are still needed.
     pub states: DrainStates,
     cluster: u64,
-    versions: BTreeMap<NodeId, String>,
+    programs: BTreeMap<NodeId, PeerFeatures>,
 }
 
 impl ClusterReport {
@@ -28,44 +26,28 @@ impl ClusterReport {
     pub async fn ask(client: &Client, timeout: Duration) -> ClusterReport {
         let (env, nodes) = (&client.env(), client.statuses(timeout).await);
         let running = nodes.iter().filter(|(_, status)| status.is_some()).map(|(node, _)| node.id);
-        let versions =
-            running.map(|id| async move { Some((id, version(env, id, timeout).await?)) });
-        let (states, versions) = join(client.drain_states(&nodes), join_all(versions)).await;
-        let versions = versions.into_iter().flatten().collect();
-        ClusterReport { nodes, states, cluster: client.cluster_id(), versions }
+        let programs =
+            running.map(|id| async move { Some((id, PeerFeatures::ask(env, id, timeout).await?)) });
+        let (states, programs) = join(client.drain_states(&nodes), join_all(programs)).await;
+        let programs = programs.into_iter().flatten().collect();
+        ClusterReport { nodes, states, cluster: client.cluster_id(), programs }
     }
 
     /// A row for each node.
     pub fn table(&self) -> String {
-        table_with_versions(&self.nodes, &self.states, Some(&self.versions))
+        let versions = self.programs.iter().map(|(id, it)| (*id, it.version.clone())).collect();
+        table_with_versions(&self.nodes, &self.states, Some(&versions))
     }
 
-    /// The report for programs. The `version` of a node that has not replied is `null`.
+    /// The report for programs. A node that has not replied has `null` as its `version` and its
+    /// `features`.
     pub fn to_json(&self) -> serde_json::Value {
         let mut json = status_to_json_with(self.cluster, &self.nodes, &self.states);
         for (nth, (node, _)) in self.nodes.iter().enumerate() {
-            json["nodes"][nth]["version"] = self.versions.get(&node.id).cloned().into();
+            let program = self.programs.get(&node.id);
+            json["nodes"][nth]["version"] = program.map(|it| it.version.clone()).into();
+            json["nodes"][nth]["features"] = program.map(|it| it.features.clone()).into();
         }
         json
-    }
-}
-
-/// A node ignores a request that it does not know, and answers the others in order. So the first
-/// reply to these three requests tells its release, without a wait for a timeout.
-async fn version(env: &Env, node: NodeId, timeout: Duration) -> Option<String> {
-    let requests = [AdminRequest::Version, AdminRequest::Ping, AdminRequest::Status];
-    let deadline = env.now() + timeout;
-    let calls = requests.iter().map(|request| admin::call(env, node, request, deadline));
-    let mut calls = Vec::from_iter(calls.map(maybe_done));
-    select_all(&mut calls).await;
-    // On another thread, the reply to an earlier request may have arrived since its last poll.
-    let reply = calls.iter_mut().find_map(|call| {
-        (&mut *call).now_or_never()?;
-        Pin::new(call).take_output()?
-    });
-    match reply? {
-        AdminReply::Version(version) => Some(version),
-        AdminReply::Pong => Some("0.1.2".into()),
-        _ => Some("0.1.1".into()),
     }
 }

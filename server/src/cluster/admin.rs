@@ -2,6 +2,7 @@
 //! the service that the node runs.
 
 use super::data_dir::RolloutStage;
+use super::features::PeerFeatures;
 use super::load::LoadReport;
 use super::registry::NodeInfo;
 use super::scrub::ScrubProgress;
@@ -40,8 +41,8 @@ pub(crate) enum AdminRequest {
     SilentPeers,
     /// Tells the node that this stage has begun.
     Rollout(RolloutStage),
-    /// Requests the version of the program.
-    Version,
+    /// Requests the version and the features of the program.
+    Features,
 }
 
 /// The reply to a request to change the voters of a group. The group changes one server at a time,
@@ -75,7 +76,7 @@ pub(crate) enum AdminReply {
     SilentPeers(Vec<NodeId>),
     /// The stage that the node has recorded, and its registry.
     Rollout(RolloutStage, Vec<NodeInfo>),
-    Version(String),
+    Features(PeerFeatures),
 }
 
 /// Sends a request to a node. Returns `None` if no valid reply arrives before the deadline.

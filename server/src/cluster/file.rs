@@ -116,14 +116,61 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
+/// All that the file says. Programs construct a [`ClusterConfig`] field by field, so it cannot
+/// grow, and a new table becomes a field of this type.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ClusterDocument {
+    pub config: ClusterConfig,
+    pub grpc: GrpcConfig,
+}
+
 impl ClusterConfig {
     /// Reads a configuration file. Fails if the file is unreadable or the configuration invalid.
     pub fn load(path: &Path) -> Result<ClusterConfig, ConfigError> {
-        Ok(ClusterConfig::load_with_grpc(path)?.0)
+        Ok(ClusterDocument::load(path)?.config)
     }
 
     /// Like [`ClusterConfig::load`], but also returns the settings for gRPC.
     pub fn load_with_grpc(path: &Path) -> Result<(ClusterConfig, GrpcConfig), ConfigError> {
+        ClusterDocument::load(path).map(|document| (document.config, document.grpc))
+    }
+
+    #[cfg(test)]
+    pub(crate) fn parse(text: &str, base: &Path) -> Result<ClusterConfig, String> {
+        Ok(ClusterDocument::parse(text, base)?.config)
+    }
+
+    /// Writes the file atomically and durably. An existing file keeps its comments, and its
+    /// settings for gRPC.
+    pub fn save(&self, path: &Path) -> std::io::Result<()> {
+        self.replacing(path).save(path)
+    }
+
+    /// Like [`ClusterConfig::save`], but replaces the settings for gRPC.
+    pub fn save_with_grpc(&self, path: &Path, grpc: &GrpcConfig) -> std::io::Result<()> {
+        let mut document = self.replacing(path);
+        document.grpc = grpc.clone();
+        document.save(path)
+    }
+
+    /// This configuration with the other tables of a file, if that is valid.
+    fn replacing(&self, path: &Path) -> ClusterDocument {
+        let config = self.clone();
+        match ClusterDocument::load(path) {
+            Ok(document) => ClusterDocument { config, ..document },
+            Err(_) => ClusterDocument::new(config),
+        }
+    }
+}
+
+impl ClusterDocument {
+    /// The other tables have their defaults.
+    pub fn new(config: ClusterConfig) -> ClusterDocument {
+        ClusterDocument { config, grpc: GrpcConfig::default() }
+    }
+
+    /// Reads a configuration file. Fails if the file is unreadable or the configuration invalid.
+    pub fn load(path: &Path) -> Result<ClusterDocument, ConfigError> {
         let location = path.display().to_string();
         let text = text::read(path, TextLimits::SMALL).map_err(|error| ConfigError {
             location: location.clone(),
@@ -131,16 +178,10 @@ impl ClusterConfig {
         })?;
         // Paths in the file are relative to the file.
         let base = path.parent().map(PathBuf::from).unwrap_or_default();
-        ClusterConfig::parse_with_grpc(&text, &base)
-            .map_err(|problem| ConfigError { location, problem })
+        ClusterDocument::parse(&text, &base).map_err(|problem| ConfigError { location, problem })
     }
 
-    #[cfg(test)]
-    pub(crate) fn parse(text: &str, base: &Path) -> Result<ClusterConfig, String> {
-        Ok(ClusterConfig::parse_with_grpc(text, base)?.0)
-    }
-
-    fn parse_with_grpc(text: &str, base: &Path) -> Result<(ClusterConfig, GrpcConfig), String> {
+    fn parse(text: &str, base: &Path) -> Result<ClusterDocument, String> {
         let file: TomlConfig = parse_toml(text, "docs/reference/cluster.md")?;
         let TomlConfig {
             cluster,
@@ -194,36 +235,29 @@ impl ClusterConfig {
         }
         config.check()?;
         grpc.check(&config)?;
-        Ok((config, grpc))
+        Ok(ClusterDocument { config, grpc })
     }
 
-    /// Writes the file atomically and durably. An existing file keeps its comments, and its
-    /// settings for gRPC.
+    /// Writes the file atomically and durably. An existing file keeps its comments.
     pub fn save(&self, path: &Path) -> std::io::Result<()> {
-        let grpc = ClusterConfig::load_with_grpc(path).map(|(_, grpc)| grpc);
-        self.save_with_grpc(path, &grpc.unwrap_or_default())
-    }
-
-    /// Like [`ClusterConfig::save`], but replaces the settings for gRPC.
-    pub fn save_with_grpc(&self, path: &Path, grpc: &GrpcConfig) -> std::io::Result<()> {
         let base = path.parent().unwrap_or(Path::new(""));
-        let print = |config: &ClusterConfig, grpc: &GrpcConfig, format| {
-            let file = TomlConfig { format, ..config.to_toml(grpc, base) };
+        let print = |document: &ClusterDocument, format| {
+            let file = TomlConfig { format, ..document.to_toml(base) };
             toml::to_string(&file).expect("the configuration is valid TOML")
         };
         let layout = TomlLayout {
             identity: "name",
             aliases: &[("this_node", "me"), ("removed", "gone"), ("role", "part")],
             normalize: &|text| {
-                let (config, grpc) = ClusterConfig::parse_with_grpc(text, base).ok()?;
-                Some(print(&config, &grpc, format::format_of(text)))
+                Some(print(&ClusterDocument::parse(text, base).ok()?, format::format_of(text)))
             },
         };
-        layout.save(path, &print(self, grpc, format::to_write(path)))
+        layout.save(path, &print(self, format::to_write(path)))
     }
 
     /// Omits roles and ids that the names imply. Paths inside `base` become relative to it.
-    fn to_toml(&self, grpc: &GrpcConfig, base: &Path) -> TomlConfig {
+    fn to_toml(&self, base: &Path) -> TomlConfig {
+        let ClusterDocument { config, grpc } = self;
         let relative = |path: &Path| path.strip_prefix(base).unwrap_or(path).display().to_string();
         let explicit = |name: &str, role: NodeRole, id: NodeId| {
             let implied = parse_name(name);
@@ -257,27 +291,27 @@ impl ClusterConfig {
             TomlRemovedNode { name, role, id, joined }
         };
         TomlConfig {
-            cluster: self.cluster,
-            shards: self.shards,
+            cluster: config.cluster,
+            shards: config.shards,
             format: None,
-            secret_file: self.secret_file.as_deref().map(relative),
-            this_node: self.this_node.clone(),
-            storage: self.storage,
-            tls: self.tls.as_ref().map(|files| TomlTls {
+            secret_file: config.secret_file.as_deref().map(relative),
+            this_node: config.this_node.clone(),
+            storage: config.storage,
+            tls: config.tls.as_ref().map(|files| TomlTls {
                 ca_file: relative(&files.ca),
                 cert_file: relative(&files.cert),
                 key_file: relative(&files.key),
             }),
             http: TomlHttp {
-                listen: self.http.listen.clone(),
-                token_file: self.http.token_file.as_deref().map(relative),
-                tls: self.http.tls,
+                listen: config.http.listen.clone(),
+                token_file: config.http.token_file.as_deref().map(relative),
+                tls: config.http.tls,
             },
             grpc: GrpcConfig { nodes: Default::default(), ..grpc.clone() },
-            redis: self.redis.clone(),
-            memcached: self.memcached.clone(),
-            node: self.nodes.values().map(node).collect(),
-            removed: self.removed.iter().map(removed).collect(),
+            redis: config.redis.clone(),
+            memcached: config.memcached.clone(),
+            node: config.nodes.values().map(node).collect(),
+            removed: config.removed.iter().map(removed).collect(),
         }
     }
 }

@@ -11,6 +11,7 @@ pub(crate) mod admin;
 pub(crate) mod certificate_authority;
 pub(crate) mod config;
 pub(crate) mod data_dir;
+pub(crate) mod features;
 pub(crate) mod file;
 pub(crate) mod grpc_config;
 pub(crate) mod handover;

@@ -2,4 +2,5 @@
 //! form, and the nodes know one format. `docs/how-to/upgrade.md` lists the formats.
 
 mod format_1;
+pub(crate) mod peers;
 pub mod upgrade;

@@ -4,6 +4,7 @@ use super::event_recorder::EventRecorder;
 use super::rollout::NodeRollout;
 use crate::cluster::admin::{self, AdminReply, AdminRequest, MembershipChangeReply};
 use crate::cluster::config::NodeRole;
+use crate::cluster::features::PeerFeatures;
 use crate::cluster::load::LoadRecorder;
 use crate::cluster::pings::SilentPeers;
 use crate::cluster::registry::{NodeInfo, Registry};
@@ -75,7 +76,7 @@ impl Admin {
                     });
                 }
                 Ok(AdminRequest::Ping) => reply(&env, &request, &AdminReply::Pong),
-                Ok(AdminRequest::Version) => reply(&env, &request, &own_version()),
+                Ok(AdminRequest::Features) => reply(&env, &request, &own_features()),
                 Ok(AdminRequest::SilentPeers) => {
                     reply(&env, &request, &AdminReply::SilentPeers(silent.list(&host, &registry)));
                 }
@@ -132,8 +133,8 @@ async fn reconcile_membership(
     }
 }
 
-fn own_version() -> AdminReply {
-    AdminReply::Version(env!("CARGO_PKG_VERSION").into())
+fn own_features() -> AdminReply {
+    AdminReply::Features(PeerFeatures::own())
 }
 
 fn reply(env: &Env, request: &labrpc::Request, reply: &AdminReply) {

@@ -100,6 +100,7 @@ fn run_boxed<'a>(
         };
         let config = ShellConfig {
             host,
+            tuning: PlantedBug::tuning(bug),
             addresses: listeners::plan(cluster, grpc, node),
             data_dir: node.dir.clone(),
             location,

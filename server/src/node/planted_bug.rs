@@ -1,74 +1,57 @@
 //! Planted bugs for real nodes, so that a test of a cluster can show that it detects bugs. The
 //! simulator plants the same bugs. Without the feature `zoo`, no bug can be planted.
 
-use shardlab::{raft, rsm, shardkv, shardmaster};
+use labrpc::Tuning;
+use shardlab::internal::BugId;
+use shardlab::{shardkv, shardmaster};
 
 /// A known bug that can be planted in a node.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct PlantedBug(Layer);
-
-/// A bug, by the layer that contains it. Bugs in the controller have no effect in groups, and bugs
-/// in groups have no effect in the controller.
 ///
-/// Groups store the sessions of clients in each shard, because sessions move with the shards. So
-/// the bugs in the session code of [`rsm`] affect only the controller.
-#[cfg_attr(
-    not(feature = "zoo"),
-    allow(dead_code, reason = "without the feature no bug can be named")
-)]
+/// Bugs in the controller have no effect in groups, and bugs in groups have no effect in the
+/// controller. Groups store the sessions of clients in each shard, because sessions move with the
+/// shards. So the bugs in the session code of [`shardlab::rsm`] affect only the controller.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Layer {
-    Raft(raft::Bug),
-    Service(rsm::Bug),
-    Controller(shardmaster::Bug),
-    Group(shardkv::Bug),
-}
+pub struct PlantedBug(BugId);
 
 impl PlantedBug {
     pub const fn name(self) -> &'static str {
-        match self.0 {
-            Layer::Raft(bug) => bug.name(),
-            Layer::Service(bug) => bug.name(),
-            Layer::Controller(bug) => bug.name(),
-            Layer::Group(bug) => bug.name(),
-        }
+        self.0.name()
+    }
+
+    pub(super) fn tuning(bug: Option<PlantedBug>) -> Tuning {
+        Tuning::new(Vec::new(), bug.map(|bug| bug.name().into()))
     }
 
     pub(super) fn plant_in_controller(self, config: &mut shardmaster::MasterConfig) {
         match self.0 {
-            Layer::Raft(bug) => config.raft.bug = Some(bug),
-            Layer::Service(bug) => config.service.bug = Some(bug),
-            Layer::Controller(bug) => config.plant(Some(bug)),
-            Layer::Group(_) => {}
+            BugId::Raft(bug) => config.raft.bug = Some(bug),
+            BugId::Service(bug) => config.service.bug = Some(bug),
+            BugId::Controller(bug) => config.plant(Some(bug)),
+            BugId::Group(_) | BugId::Ring(_) | BugId::Named(_) => {}
         }
     }
 
     pub(super) fn plant_in_group(self, config: &mut shardkv::GroupConfig) {
         match self.0 {
-            Layer::Raft(bug) => config.raft.bug = Some(bug),
-            Layer::Service(bug) => config.service.bug = Some(bug),
-            Layer::Group(bug) => config.plant(Some(bug)),
-            Layer::Controller(_) => {}
+            BugId::Raft(bug) => config.raft.bug = Some(bug),
+            BugId::Service(bug) => config.service.bug = Some(bug),
+            BugId::Group(bug) => config.plant(Some(bug)),
+            BugId::Controller(_) | BugId::Ring(_) | BugId::Named(_) => {}
         }
     }
 }
 
-/// Whether a bug has an effect in nodes. The others are bugs of clients, or of scans and updates in
-/// the key/value store without shards, which nodes do not run.
+/// Whether a bug has an effect in nodes. The others are bugs of the ring, of clients, or of scans
+/// and updates in the key/value store without shards, which nodes do not run.
 #[cfg(feature = "zoo")]
-const fn affects_nodes(bug: rsm::Bug) -> bool {
-    use rsm::Bug;
-    !matches!(
-        bug,
-        Bug::RetryNewSeq
-            | Bug::EvictionMeansFailure
-            | Bug::ScanExceedsLimit
-            | Bug::FullScanSaysMore
-            | Bug::ScanSkipsPrefixKey
-            | Bug::ScanRepeatsLastKey
-            | Bug::ScanEndOverflows
-            | Bug::UpdateCreatesKey
-    )
+fn affects_nodes(bug: BugId) -> bool {
+    use shardlab::rsm::Bug::*;
+    match bug {
+        BugId::Service(RetryNewSeq | EvictionMeansFailure | UpdateCreatesKey) => false,
+        BugId::Service(ScanExceedsLimit | FullScanSaysMore | ScanSkipsPrefixKey) => false,
+        BugId::Service(ScanRepeatsLastKey | ScanEndOverflows) => false,
+        _ => !bug.is_of_ring() && bug.name() != "short-page-merged",
+    }
 }
 
 #[cfg(feature = "zoo")]
@@ -76,12 +59,9 @@ impl std::str::FromStr for PlantedBug {
     type Err = String;
 
     fn from_str(name: &str) -> Result<PlantedBug, String> {
-        let raft = raft::Bug::all().find(|bug| bug.name() == name).map(Layer::Raft);
-        let service = rsm::Bug::of_name(name).filter(|bug| affects_nodes(*bug)).map(Layer::Service);
-        let controller = shardmaster::Bug::of_name(name).map(Layer::Controller);
-        let group = shardkv::Bug::of_name(name).map(Layer::Group);
-        let found = raft.or(service).or(controller).or(group).map(PlantedBug);
+        let found = BugId::all().find(|bug| bug.name() == name && affects_nodes(*bug));
         found
+            .map(PlantedBug)
             .ok_or_else(|| format!("there is no bug `{name}` for nodes (see `shardlab list bugs`)"))
     }
 }
@@ -91,22 +71,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bugs_have_the_same_names_as_in_the_simulator() {
-        let names = [
-            raft::Bug::all().map(raft::Bug::name).collect::<Vec<_>>(),
-            shardmaster::Bug::ALL.iter().map(|bug| bug.name()).collect(),
-            shardkv::Bug::ALL.iter().map(|bug| bug.name()).collect(),
-            rsm::Bug::OF_REQUESTS
-                .iter()
-                .filter(|bug| affects_nodes(**bug))
-                .map(|bug| bug.name())
-                .collect(),
-        ];
-        for name in names.concat() {
-            assert_eq!(name.parse::<PlantedBug>().map(PlantedBug::name), Ok(name));
+    fn nodes_accept_the_bugs_of_the_simulator_that_can_affect_them() {
+        for name in
+            ["commit-unclamped", "no-dedup", "dup-join", "stale-delete", "cached-log-trusted"]
+        {
+            let bug = name.parse::<PlantedBug>().unwrap();
+            assert!(PlantedBug::tuning(Some(bug)).plants(name), "{name}");
         }
-        assert!(
-            "retry-new-seq".parse::<PlantedBug>().is_err() && "none".parse::<PlantedBug>().is_err()
-        );
+        for name in ["retry-new-seq", "short-page-merged", "old-copy-trusted", "none"] {
+            assert!(name.parse::<PlantedBug>().is_err(), "{name}");
+        }
     }
 }

@@ -44,6 +44,8 @@ pub enum NodeError {
 pub(crate) struct ShellConfig {
     /// The identity, the peers, the secret and the certificates.
     pub host: HostConfig,
+    /// It names the planted bug, if there is one.
+    pub tuning: labrpc::Tuning,
     pub addresses: AddressPlan,
     pub data_dir: PathBuf,
     /// Where these settings are from, for errors.
@@ -102,7 +104,7 @@ pub(crate) async fn run(
     let dir = Some(config.data_dir.join(DISK));
     let mut host = HostConfig { listen: Some(listen), dir, ..config.host };
     let prepared = service.prepare(&mut host)?;
-    let host = Arc::new(Host::start(host)?);
+    let host = Arc::new(Host::start_tuned(host, config.tuning)?);
     let (mut shell, mut booted) = (NodeShell { host: host.clone(), listen, gateway: None }, None);
     let life = async {
         let boot = service.boot(&mut shell, &lock, prepared);
@@ -137,7 +139,7 @@ impl ShellConfig {
     /// Fails if other machines could use the address without a secret or certificate, because every
     /// client can read all keys.
     fn listen_address(&self) -> Result<SocketAddr, NodeError> {
-        let ShellConfig { host, addresses, location, protections, data_dir } = self;
+        let ShellConfig { host, addresses, location, protections, data_dir, .. } = self;
         let invalid = |problem| ConfigError { location: location.clone(), problem };
         let address = resolve(&addresses.own.listeners[0].1)?;
         let is_protected = host.secret.is_some() || host.tls.is_some();

@@ -47,6 +47,13 @@ pub struct RingFile {
     pub nodes: Vec<RingNodeEntry>,
 }
 
+/// All that `ring.toml` says. Programs construct a [`RingFile`] field by field, so it cannot grow.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RingDocument {
+    pub file: RingFile,
+    pub settings: RingSettings,
+}
+
 /// One node of a ring.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -65,19 +72,31 @@ pub struct RingNodeEntry {
     pub has_left: bool,
 }
 
-impl RingFile {
+impl RingDocument {
     /// Reads the file in a directory. Fails if it is unreadable or invalid.
-    pub fn load(dir: &Path) -> Result<RingFile, ConfigError> {
+    pub fn load(dir: &Path) -> Result<RingDocument, ConfigError> {
         let path = dir.join(RING_FILE);
         let invalid = |problem| ConfigError { location: path.display().to_string(), problem };
         let text = text::read(&path, TextLimits::SMALL).map_err(|error| match path.exists() {
             true => invalid(error.to_string()),
             false => invalid(format!("{error}; create a ring with `ring up`")),
         })?;
-        let (file, _) = parse(&text).map_err(invalid)?;
+        let (file, settings) = parse(&text).map_err(invalid)?;
         let file = RingFile { dir: dir.into(), ..file };
         file.check().map_err(invalid)?;
-        Ok(file)
+        Ok(RingDocument { file, settings })
+    }
+
+    /// Writes the file atomically and durably. An existing file keeps its comments.
+    pub fn save(&self) -> std::io::Result<()> {
+        self.file.save_with(&self.settings)
+    }
+}
+
+impl RingFile {
+    /// Reads the file in a directory. Fails if it is unreadable or invalid.
+    pub fn load(dir: &Path) -> Result<RingFile, ConfigError> {
+        Ok(RingDocument::load(dir)?.file)
     }
 
     /// Writes the file atomically and durably. An existing file keeps its comments.
@@ -99,11 +118,13 @@ impl RingFile {
     fn to_text(&self, format: Option<u32>, settings: &RingSettings) -> String {
         let text = toml::to_string(self).expect("the configuration is valid TOML");
         let format = format.map(|format| format!("format = {format}\n"));
+        let bug = settings.bug.as_ref().filter(|_| self.bug.is_none());
+        let bug = bug.map_or(String::new(), |name| format!("bug = \"{name}\"\n"));
         // The first line has the id, and the top level ends at the first node.
         let (first, rest) = text.split_once('\n').expect("the file has several keys");
         let tables = toml::to_string(settings).expect("the settings are valid TOML");
         let gap = if tables.is_empty() { "" } else { "\n" };
-        format!("{first}\n{}{rest}{gap}{tables}", format.unwrap_or_default())
+        format!("{first}\n{}{bug}{rest}{gap}{tables}", format.unwrap_or_default())
     }
 
     /// Returns what is wrong with the configuration, in one line.
@@ -190,6 +211,27 @@ impl RingFile {
 }
 
 fn parse(text: &str) -> Result<(RingFile, RingSettings), String> {
-    let file = parse_toml_without(text, PAGE, &["format", "storage", "tls", "http"])?;
-    Ok((file, RingSettings::parse(text)?))
+    let settings = RingSettings::parse(text);
+    let mut others = vec!["format", "storage", "tls", "http"];
+    others.extend(settings.as_ref().is_ok_and(|it| it.bug.is_some()).then_some("bug"));
+    Ok((parse_toml_without(text, PAGE, &others)?, settings?))
+}
+
+#[cfg(all(test, feature = "zoo"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_keeps_any_bug_of_the_ring_and_refuses_others() {
+        let with = |bug: &str| {
+            let node = "[[node]]\nid = 1\nzone = 1\naddress = \"a:1\"";
+            parse(&format!("ring = 1\nn = 1\nr = 1\nw = 1\nsloppy = true\nbug = \"{bug}\"\n{node}"))
+        };
+        for bug in ["no-incarnation", "old-copy-trusted"] {
+            let (file, settings) = with(bug).unwrap();
+            assert_eq!(settings.bug_of(&file), Some(bug));
+            assert_eq!(parse(&file.to_text(None, &settings)), Ok((file, settings)));
+        }
+        assert!(with("cached-log-trusted").unwrap_err().contains("line 6"));
+    }
 }

@@ -5,7 +5,7 @@
 //! * `connection`: the client; `report`: the status as a table, as JSON and as metrics.
 
 mod connection;
-mod file;
+pub(crate) mod file;
 mod http;
 pub mod report;
 mod service;

@@ -5,6 +5,7 @@ use super::file::{RING_FILE, RingFile, RingNodeEntry};
 use super::http::{RingContext, router};
 use super::settings::RingSettings;
 use crate::cluster::admin::{self, AdminReply, AdminRequest};
+use crate::cluster::features::PeerFeatures;
 use crate::cluster::scrub::Scrubber;
 use crate::files::format::{RING_FORMAT, describe_newer, format_of};
 use crate::files::{ConfigError, DataDirError, PidLock, lock_pid, write_atomically};
@@ -18,7 +19,7 @@ use crate::stop::{StopSignal, with_stop};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use labrpc::net::{AdminRequests, Host, HostConfig, create_dir_durably};
-use labrpc::{Env, NodeId};
+use labrpc::{Env, NodeId, Tuning};
 use shardlab::ring::{MESSAGE_KINDS, RingClerk, RingConfig, RingEvent, RingServer};
 use std::path::Path;
 use std::sync::Arc;
@@ -70,6 +71,7 @@ fn run_boxed<'a>(
         let settings = RingSettings::load(&file.dir)?;
         let config = ShellConfig {
             host: HostConfig { limits: settings.storage.limits(), ..file.host_config(id)? },
+            tuning: Tuning::new(Vec::new(), settings.bug_of(file).map(String::from)),
             addresses: AddressPlan {
                 own: addresses(node),
                 others: file.members().filter(|it| it.id != id).map(addresses).collect(),
@@ -154,7 +156,7 @@ impl NodeService for RingService<'_> {
         }
         let requests = host.admin_requests(admin::KIND);
         let server = start_server(self, host.env(), recorder.clone()).await?;
-        env.spawn(serve_scrubs(host.env(), requests, server.clone()));
+        env.spawn(serve_admin_requests(host.env(), requests, server.clone()));
         *gateway = http.map(|(listener, access)| {
             let metrics = Metrics::of(id.to_string(), "ring".into(), file.data_dir(id));
             let context = RingContext {
@@ -193,15 +195,19 @@ impl NodeService for RingService<'_> {
     }
 }
 
-async fn serve_scrubs(env: Env, requests: AdminRequests, server: RingServer) {
+async fn serve_admin_requests(env: Env, requests: AdminRequests, server: RingServer) {
     let scrubber = Scrubber::default();
     loop {
         let (request, server) = (requests.accept().await, server.clone());
-        if let Ok(AdminRequest::Scrub { id, rate }) = labgob::decode(&request.body) {
-            let scrub = |report| async move { server.scrub(rate, report).await }.boxed();
-            let reply = AdminReply::Scrub(scrubber.request(&env, id, scrub));
-            env.reply(&request, labgob::encode(&reply).expect("a report is small"));
-        }
+        let reply = match labgob::decode(&request.body) {
+            Ok(AdminRequest::Scrub { id, rate }) => {
+                let scrub = |report| async move { server.scrub(rate, report).await }.boxed();
+                AdminReply::Scrub(scrubber.request(&env, id, scrub))
+            }
+            Ok(AdminRequest::Features) => AdminReply::Features(PeerFeatures::own()),
+            _ => continue,
+        };
+        env.reply(&request, labgob::encode(&reply).expect("a report is small"));
     }
 }
 
@@ -231,7 +237,7 @@ async fn start_server(
     // For the requests that the server takes before it follows the clock.
     let clock_offset = wall_clock().saturating_sub(Duration::from_nanos(env.now().nanos()));
     let config = RingConfig { clock_offset, ..file.ring_config(id) };
-    if let Some(bug) = config.bug.map(|bug| bug.name()) {
+    if let Some(bug) = settings.bug_of(file) {
         tracing::warn!(target: "shardlab::node", node = %id, "this node runs with the planted bug {bug}");
     }
     let observer = Box::new(move |event| {

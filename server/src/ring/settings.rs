@@ -9,6 +9,7 @@ use crate::{ClusterConfig, StorageConfig};
 use labrpc::NodeId;
 use labrpc::net::{FIRST_CLIENT, TlsFiles, certificate_name};
 use serde::{Deserialize, Serialize};
+use shardlab::internal::BugId;
 use std::path::Path;
 use userio::text::{self, TextLimits};
 
@@ -21,6 +22,9 @@ pub struct RingSettings {
     tls: Option<TomlTls>,
     #[serde(skip_serializing_if = "is_default")]
     http: RingHttp,
+    /// The key `bug`, if it names a bug that [`RingFile::bug`] cannot hold.
+    #[serde(skip_serializing)]
+    pub(super) bug: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -50,7 +54,9 @@ impl RingSettings {
     }
 
     pub(super) fn parse(text: &str) -> Result<RingSettings, String> {
-        let settings: RingSettings = parse_toml(text, PAGE)?;
+        let mut settings: RingSettings = parse_toml(text, PAGE)?;
+        let is_named = |bug: &BugId| matches!(bug, BugId::Named(_)) && bug.is_of_ring();
+        settings.bug.take_if(|name| !BugId::all().filter(is_named).any(|bug| bug.name() == name));
         settings.check().map(|()| settings)
     }
 
@@ -61,6 +67,11 @@ impl RingSettings {
             return Err("`tls` of `[http]` needs the certificates of `[tls]`: add them".into());
         }
         self.storage.check()
+    }
+
+    /// The name of the planted bug.
+    pub(super) fn bug_of(&self, file: &RingFile) -> Option<&str> {
+        file.bug.map(|bug| bug.name()).or(self.bug.as_deref())
     }
 
     pub fn has_tls(&self) -> bool {

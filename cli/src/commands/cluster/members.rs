@@ -60,7 +60,7 @@ pub async fn members(args: MembersArgs) -> CliResult {
     let MembersArgs { group: role, set, json, cluster } = args;
     let (client, local) = cluster.connect().await?;
     if let Some(local) = &local {
-        client.add_to_registry(&local.config);
+        client.add_to_registry(&local.document.config);
     }
     if !set.is_empty() {
         let find = |node: &String| {
@@ -87,7 +87,7 @@ pub async fn replace(args: ReplaceArgs) -> CliResult {
     let _lock = local.lock()?;
     let old = local.find(&node, cluster.timeout).await?.clone();
     let client = local.connect(cluster.timeout).await?;
-    client.add_to_registry(&local.config);
+    client.add_to_registry(&local.document.config);
     let deadline = Instant::now() + cluster.timeout;
     let before = wait_for_leader(&client, old.role, cluster.timeout).await?.members;
     if !before.voters.contains(&old.id) {
@@ -100,14 +100,18 @@ pub async fn replace(args: ReplaceArgs) -> CliResult {
     let others = before.voters.iter().copied().filter(|voter| *voter != old.id);
     check_voters(&client, old.role, &Vec::from_iter(others.clone())).await?;
     // An interrupted command may have created the new server.
-    let existing =
-        local.config.with_role(old.role).find(|node| node.replaces.as_ref() == Some(&old.name));
+    let existing = local
+        .document
+        .config
+        .with_role(old.role)
+        .find(|node| node.replaces.as_ref() == Some(&old.name));
     let name = match existing.map(|node| node.name.clone()) {
         Some(name) => name,
         None => create_replacement(&mut local, &client, &old)?,
     };
-    let new = local.config.find(&name).expect("the configuration contains the new node").clone();
-    client.add_to_registry(&local.config);
+    let new =
+        local.document.config.find(&name).expect("the configuration contains the new node").clone();
+    client.add_to_registry(&local.document.config);
     require_reachable(&client, |node| node.id == new.id)?;
     if !new.is_elsewhere() || client.status(new.id, 3 * STATUS_TIMEOUT).await.is_none() {
         let mut supervisor = LocalCluster::supervisor();
@@ -136,9 +140,9 @@ async fn remove_node(
     if !stopped && client.status(node.id, STATUS_TIMEOUT).await.is_some() {
         stop_by_request(client, node.id, &node.name).await?;
     }
-    local.config.remove(node.id);
+    local.document.config.remove(node.id);
     local.save()?;
-    client.add_to_registry(&local.config);
+    client.add_to_registry(&local.document.config);
     sync_registries(client, deadline).await?;
     if local.common_host(client).is_none() {
         note(&format!("`{}` has changed: copy it to the other machines", local.file.display()));
@@ -161,16 +165,15 @@ fn create_replacement(
             old.name
         ))
     })?;
-    let name = local.config.next_name(old.role);
+    let name = local.document.config.next_name(old.role);
     let dir = local.file.parent().unwrap_or(Path::new("")).to_path_buf();
-    let mut grpc = local.grpc()?;
-    add_nodes(&mut local.config, &mut grpc, &dir, &host, std::slice::from_ref(&name), true)?;
-    let mut nodes = local.config.nodes.values_mut();
+    add_nodes(&mut local.document, &dir, &host, std::slice::from_ref(&name), true)?;
+    let mut nodes = local.document.config.nodes.values_mut();
     nodes
         .find(|node| node.name == name)
         .into_iter()
         .for_each(|node| node.replaces = Some(old.name.clone()));
-    local.save_with_grpc(&grpc)?;
+    local.save()?;
     Ok(name)
 }
 

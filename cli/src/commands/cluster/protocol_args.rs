@@ -2,7 +2,7 @@
 
 use crate::commands::local::{LocalCluster, LocalPorts};
 use crate::commands::{CliError, CliResult};
-use server::{ClusterConfig, GrpcConfig};
+use server::internal::ClusterDocument;
 
 /// The usual ports of Redis and memcached. Nodes use the ports after them, so that they can run
 /// beside these programs.
@@ -40,13 +40,13 @@ pub struct ProtocolArgs {
 impl ProtocolArgs {
     /// Gives each node the ports that it lacks, and saves the configuration if it has changed.
     pub fn apply(&self, local: &mut LocalCluster, is_new: bool) -> CliResult {
-        let (before, grpc_before) = (local.config.clone(), local.grpc()?);
-        let mut grpc = grpc_before.clone();
+        let original = local.document.clone();
+        let (before, ClusterDocument { config, grpc }) = (&original.config, &mut local.document);
         // These ports are open to all users of the machine, in contrast to such a cluster.
         let is_protected = before.secret_file.is_some() || before.tls.is_some();
         let default = (is_new && !is_protected).then_some(None);
         let (redis, memcached) = (self.redis.or(default), self.memcached.or(default));
-        let mut ports = LocalPorts::of(&before, &grpc);
+        let mut ports = LocalPorts::of(before, grpc);
         let mut choose = |given: Option<u16>, usual: u16, offset: u32| {
             let port = u16::try_from(u32::from(given.unwrap_or(usual)) + offset).map_err(|_| {
                 CliError::usage("there are too few ports after PORT: use a lower number")
@@ -57,7 +57,7 @@ impl ProtocolArgs {
                 None => ports.any(),
             }
         };
-        for (node, nth) in local.config.nodes.values_mut().zip(1..) {
+        for (node, nth) in config.nodes.values_mut().zip(1..) {
             if let (Some(given), None) = (self.grpc, grpc.listen_of(node)) {
                 grpc.nodes.insert(node.name.clone(), choose(given, GRPC_PORT, nth)?);
             }
@@ -72,17 +72,13 @@ impl ProtocolArgs {
                 own.discovery = Some(choose(given, MEMCACHED_PORT, DISCOVERY_OFFSET + nth)?);
             }
         }
-        local.config.redis.redirects |= self.redis_redirects;
-        if local.config == before && grpc == grpc_before {
-            Ok(())
-        } else {
-            local.save_with_grpc(&grpc)
-        }
+        config.redis.redirects |= self.redis_redirects;
+        if local.document == original { Ok(()) } else { local.save() }
     }
 }
 
 /// Returns lines that tell the user how the clients of gRPC, Redis and memcached connect.
-pub fn connection_hints(config: &ClusterConfig, grpc: &GrpcConfig) -> String {
+pub fn connection_hints(ClusterDocument { config, grpc }: &ClusterDocument) -> String {
     let Some(first) = config.nodes.values().next() else { return String::new() };
     let addresses = config.protocols_advertised(first);
     let mut hints = String::new();

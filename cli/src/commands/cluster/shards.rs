@@ -87,18 +87,18 @@ async fn start_group(client: &Client, mut local: LocalCluster, args: &JoinArgs) 
     let (role, deadline) =
         (NodeRole::Group(args.group), Instant::now() + args.change.cluster.timeout);
     let _lock = local.lock()?;
-    client.add_to_registry(&local.config);
+    client.add_to_registry(&local.document.config);
     if !is_known(client, args.group) {
         let host = local.common_host(client).ok_or_else(|| unknown_group(args.group))?;
         let dir = local.file.parent().unwrap_or(Path::new("")).to_path_buf();
-        let default = local.config.with_role(NodeRole::Controller).count() as u32;
+        let default = local.document.config.with_role(NodeRole::Controller).count() as u32;
         let names = group_node_names(args.group, args.replicas.unwrap_or(default));
-        let mut grpc = local.grpc()?;
-        add_nodes(&mut local.config, &mut grpc, &dir, &host, &names, false)?;
-        local.save_with_grpc(&grpc)?;
-        client.add_to_registry(&local.config);
+        add_nodes(&mut local.document, &dir, &host, &names, false)?;
+        local.save()?;
+        client.add_to_registry(&local.document.config);
     }
-    let nodes = Vec::from_iter(local.config.with_role(role).filter(|node| !node.is_elsewhere()));
+    let nodes =
+        Vec::from_iter(local.document.config.with_role(role).filter(|node| !node.is_elsewhere()));
     let mut supervisor = LocalCluster::supervisor();
     for node in &nodes {
         local.start(&mut supervisor, node)?;

@@ -12,9 +12,10 @@ use clap::Parser;
 use futures::future::{Either, select};
 use labrpc::NodeId;
 use server::client::Client;
+use server::internal::ClusterDocument;
 use server::{
-    CertificateAuthority, ClusterConfig, GrpcConfig, NodeConfig, NodeInfo, NodeRole, Status,
-    TlsFiles, table_with,
+    CertificateAuthority, ClusterConfig, NodeConfig, NodeInfo, NodeRole, Status, TlsFiles,
+    table_with,
 };
 use shardlab::shardmaster::{ConfigNum, GroupId};
 use std::collections::BTreeMap;
@@ -122,12 +123,12 @@ pub async fn restore(
 fn prepare(args: &UpArgs) -> Result<LocalCluster, CliError> {
     let file = args.dir.join(CONFIG_FILE);
     let is_new = !file.exists();
-    let config = if is_new { create_cluster(args, &file)? } else { load_cluster(args, &file)? };
-    let mut local = LocalCluster { file, config };
-    let storage = args.storage.apply(local.config.storage);
-    if storage != local.config.storage {
-        let config = ClusterConfig { storage, ..local.config };
-        local.config = config.validated("the command line").map_err(CliError::usage)?;
+    let document = if is_new { create_cluster(args, &file)? } else { load_cluster(args, &file)? };
+    let mut local = LocalCluster { file, document };
+    let storage = args.storage.apply(local.document.config.storage);
+    if storage != local.document.config.storage {
+        let config = ClusterConfig { storage, ..local.document.config };
+        local.document.config = config.validated("the command line").map_err(CliError::usage)?;
         local.save()?;
     }
     if let Some(port) = args.http {
@@ -140,15 +141,15 @@ fn prepare(args: &UpArgs) -> Result<LocalCluster, CliError> {
 /// Stops the cluster. Returns how many nodes were running.
 async fn stop(local: LocalCluster, supervisor: &mut LocalNodes) -> Result<usize, CliError> {
     // Other commands may have added nodes. Stop all nodes of the current configuration.
-    let config = ClusterConfig::load(&local.file).map_err(CliError::usage)?;
-    let local = LocalCluster { config, ..local };
+    let document = ClusterDocument::load(&local.file).map_err(CliError::usage)?;
+    let local = LocalCluster { document, ..local };
     let stopped = supervisor.stop_all(local.nodes()).await;
     // Also record the nodes that were still starting.
     local.record_started();
     stopped
 }
 
-fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError> {
+fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterDocument, CliError> {
     let (groups, replicas) = (args.groups.unwrap_or(2), args.replicas.unwrap_or(3));
     let mut id = [0; 4];
     getrandom::fill(&mut id).map_err(CliError::failed)?;
@@ -165,30 +166,24 @@ fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError>
     }
     let mut names: Vec<String> = (1..=replicas).map(|nth| format!("m{nth}")).collect();
     names.extend((1..=groups).flat_map(|group| group_node_names(GroupId(group.into()), replicas)));
-    add_nodes(
-        &mut config,
-        &mut GrpcConfig::default(),
-        &args.dir,
-        server::hosts::LOOPBACK,
-        &names,
-        false,
-    )?;
-    let config = config.validated("the command line").map_err(CliError::usage)?;
-    check_format(&config)?;
-    config
+    let mut document = ClusterDocument::new(config);
+    add_nodes(&mut document, &args.dir, server::hosts::LOOPBACK, &names, false)?;
+    document.config = document.config.validated("the command line").map_err(CliError::usage)?;
+    check_format(&document.config)?;
+    document
         .save(file)
         .map_err(|error| CliError::failed(format!("cannot write `{}`: {error}", file.display())))?;
-    Ok(config)
+    Ok(document)
 }
 
 /// Gives each node a port for HTTP, and creates the token that permits the control of nodes.
 fn enable_http(local: &mut LocalCluster, port: u16) -> CliResult {
     // Each node gets its own port, so the common one is free.
     let mut ports = LocalPorts::of(
-        &ClusterConfig { http: Default::default(), ..local.config.clone() },
-        &local.grpc()?,
+        &ClusterConfig { http: Default::default(), ..local.document.config.clone() },
+        &local.document.grpc,
     );
-    for (node, port) in local.config.nodes.values_mut().zip(u32::from(port) + 1..) {
+    for (node, port) in local.document.config.nodes.values_mut().zip(u32::from(port) + 1..) {
         let port = u16::try_from(port).map_err(|_| {
             CliError::usage("there are too few ports after --http: use a lower number")
         })?;
@@ -196,7 +191,7 @@ fn enable_http(local: &mut LocalCluster, port: u16) -> CliResult {
             node.http = Some(ports.exactly(port)?);
         }
     }
-    if local.config.http.token_file.is_none() {
+    if local.document.config.http.token_file.is_none() {
         let path = local.file.with_file_name("http-token");
         let failed =
             |error| CliError::failed(format!("cannot write `{}`: {error}", path.display()));
@@ -210,16 +205,17 @@ fn enable_http(local: &mut LocalCluster, port: u16) -> CliResult {
             .open(&path)
             .and_then(|mut file| file.write_all(token.as_bytes()))
             .map_err(failed)?;
-        local.config.http.token_file = Some(path);
+        local.document.config.http.token_file = Some(path);
     }
     local.save()
 }
 
 /// Loads an existing cluster. Fails if the options do not match the cluster.
-fn load_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError> {
-    let config = ClusterConfig::load(file).map_err(CliError::usage)?;
+fn load_cluster(args: &UpArgs, file: &Path) -> Result<ClusterDocument, CliError> {
+    let document = ClusterDocument::load(file).map_err(CliError::usage)?;
+    let config = &document.config;
     // Before the options change the file, and before any node starts with an empty directory.
-    check_format(&config)?;
+    check_format(config)?;
     for role in config.groups().into_iter().map(NodeRole::Group).chain([NodeRole::Controller]) {
         let voters = Vec::from_iter(config.with_role(role).filter(|it| it.replaces.is_none()));
         if 2 * voters.iter().filter(|node| node.is_elsewhere()).count() >= voters.len() {
@@ -261,7 +257,7 @@ fn load_cluster(args: &UpArgs, file: &Path) -> Result<ClusterConfig, CliError> {
             )));
         }
     }
-    Ok(config)
+    Ok(document)
 }
 
 /// Reads a secret, to compare it with another one.
@@ -297,7 +293,7 @@ async fn start(
     // Let the groups join only in a new cluster. In an older one, an operator may have removed some
     // groups. All groups join in one change: if this command is interrupted, the next one finds
     // either a new cluster or a complete one.
-    let (config, groups) = (client.configuration().await?, local.config.groups());
+    let (config, groups) = (client.configuration().await?, local.document.config.groups());
     if config.num == ConfigNum(0) && !groups.is_empty() {
         client.join_all(&groups).await?;
     }
@@ -315,12 +311,12 @@ async fn start_nodes(
     deadline: Instant,
 ) -> Result<Failures, CliError> {
     let mut failures = Failures::new();
-    for node in local.config.nodes.values() {
+    for node in local.document.config.nodes.values() {
         if let Err(error) = local.start(supervisor, node) {
             failures.insert(node.id, error);
         }
     }
-    for node in local.config.nodes.values() {
+    for node in local.document.config.nodes.values() {
         if failures.contains_key(&node.id) {
             continue;
         }
@@ -330,7 +326,7 @@ async fn start_nodes(
     }
     let has_no_majority = |id: &NodeId| {
         // The replacement of a server is not a voter yet.
-        let servers = local.config.with_role(local.config.nodes[id].role);
+        let servers = local.document.config.with_role(local.document.config.nodes[id].role);
         let voters: Vec<&NodeConfig> = servers.filter(|node| node.replaces.is_none()).collect();
         let failed = voters.iter().filter(|voter| failures.contains_key(&voter.id)).count();
         2 * failed >= voters.len()
@@ -341,10 +337,10 @@ async fn start_nodes(
 
 /// Returns a line that tells the user how other commands connect to the cluster.
 fn connection_options(local: &LocalCluster) -> String {
-    let first = local.config.nodes.values().next().expect("a cluster has a controller");
+    let first = local.document.config.nodes.values().next().expect("a cluster has a controller");
     let mut files = Vec::new();
-    files.extend(local.config.secret_file.clone().map(|secret| ("--secret-file", secret)));
-    if let Some(TlsFiles { ca, cert, key }) = local.config.client_tls_files() {
+    files.extend(local.document.config.secret_file.clone().map(|secret| ("--secret-file", secret)));
+    if let Some(TlsFiles { ca, cert, key }) = local.document.config.client_tls_files() {
         files.extend([("--ca-file", ca), ("--cert-file", cert), ("--key-file", key)]);
     }
     let options =
@@ -354,7 +350,7 @@ fn connection_options(local: &LocalCluster) -> String {
     let dir = userio::path::quoted(local.file.parent().unwrap_or(Path::new(".")));
     format!(
         "cluster {} is up: use --dir {dir} or --endpoint {}{with}{options}\n",
-        local.config.cluster, first.address
+        local.document.config.cluster, first.address
     )
 }
 
@@ -373,7 +369,7 @@ async fn show_status(
     failures: &Failures,
     supervisor: &mut LocalNodes,
 ) -> CliResult {
-    let header = connection_options(local) + &connection_hints(&local.config, &local.grpc()?);
+    let header = connection_options(local) + &connection_hints(&local.document);
     let is_terminal = std::io::stdout().is_terminal();
     let mut before: BTreeMap<String, String> = BTreeMap::new();
     loop {
@@ -412,7 +408,7 @@ fn running_summary(NodeInfo { name, role, .. }: &NodeInfo, status: &Status) -> S
 }
 
 fn down_summary(node: &NodeInfo, local: &LocalCluster, failures: &Failures) -> String {
-    let configured = local.config.nodes.get(&node.id).map(|node| node.dir.clone());
+    let configured = local.document.config.nodes.get(&node.id).map(|node| node.dir.clone());
     // Another command may have added the node. Then the node itself has reported its directory.
     let reported = || (!node.data_dir.is_empty()).then(|| PathBuf::from(&node.data_dir));
     let reason = configured.or_else(reported).map_or(String::new(), |dir| last_error(&dir));

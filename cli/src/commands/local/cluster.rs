@@ -3,9 +3,8 @@
 use super::ports::LocalPorts;
 use crate::commands::{CliError, CliResult};
 use server::client::{Client, ClientOptions};
-use server::{
-    CertificateAuthority, ClusterConfig, DataDir, GrpcConfig, NodeConfig, hosts, processes,
-};
+use server::internal::ClusterDocument;
+use server::{CertificateAuthority, ClusterConfig, DataDir, NodeConfig, hosts, processes};
 use shardlab::shardmaster::GroupId;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -17,7 +16,7 @@ pub const CONFIG_FILE: &str = "cluster.toml";
 pub struct LocalCluster {
     /// The path of the configuration file.
     pub file: PathBuf,
-    pub config: ClusterConfig,
+    pub document: ClusterDocument,
 }
 
 impl LocalCluster {
@@ -34,29 +33,20 @@ impl LocalCluster {
                 "another command is changing this cluster: retry when it has finished",
             ));
         }
-        self.config = ClusterConfig::load(&self.file).map_err(CliError::usage)?;
+        self.document = ClusterDocument::load(&self.file).map_err(CliError::usage)?;
         Ok(file)
     }
 
-    /// Reads the settings for gRPC from the file.
-    pub fn grpc(&self) -> Result<GrpcConfig, CliError> {
-        Ok(ClusterConfig::load_with_grpc(&self.file).map_err(CliError::usage)?.1)
-    }
-
     pub fn save(&self) -> CliResult {
-        self.save_with_grpc(&self.grpc()?)
-    }
-
-    pub fn save_with_grpc(&self, grpc: &GrpcConfig) -> CliResult {
         let failed =
             |error| CliError::failed(format!("cannot write `{}`: {error}", self.file.display()));
-        self.config.save_with_grpc(&self.file, grpc).map_err(failed)
+        self.document.save(&self.file).map_err(failed)
     }
 
     /// The host for new nodes. `None` if the cluster is not on this machine alone: a command cannot
     /// know where a node belongs then. The cluster may have nodes that this file lacks.
     pub fn common_host(&self, client: &Client) -> Option<String> {
-        let (known, listed) = (client.nodes(), self.config.nodes.values());
+        let (known, listed) = (client.nodes(), self.document.config.nodes.values());
         let addresses = listed.map(|it| &it.address).chain(known.iter().map(|it| &it.address));
         hosts::common_host(addresses).map(String::from)
     }
@@ -65,23 +55,25 @@ impl LocalCluster {
     pub async fn connect(&self, timeout: Duration) -> Result<Client, CliError> {
         let is_running = |node: &&NodeConfig| matches!(processes::running_pid(node), Ok(Some(_)));
         let (remote, here): (Vec<_>, Vec<_>) =
-            self.config.nodes.values().partition(|node| node.is_elsewhere());
+            self.document.config.nodes.values().partition(|node| node.is_elsewhere());
         let nodes = here.into_iter().filter(is_running).chain(remote);
         let endpoints: Vec<String> = nodes.map(|node| node.address.clone()).collect();
         if endpoints.is_empty() {
-            check_format(&self.config)?;
+            check_format(&self.document.config)?;
             return Err(CliError::unknown(
                 "no node of the cluster is running: start the cluster with `cluster up`",
             ));
         }
         let client = Client::connect(&endpoints, self.client_options(timeout)?).await;
-        client.map_err(|error| check_format(&self.config).err().unwrap_or_else(|| error.into()))
+        client.map_err(|error| {
+            check_format(&self.document.config).err().unwrap_or_else(|| error.into())
+        })
     }
 
     /// Returns the options of a client, with the secret and the certificates of the cluster.
     pub fn client_options(&self, timeout: Duration) -> Result<ClientOptions, CliError> {
-        let secret = self.config.secret().map_err(CliError::usage)?;
-        let tls = self.config.client_tls().map_err(CliError::usage)?;
+        let secret = self.document.config.secret().map_err(CliError::usage)?;
+        let tls = self.document.config.client_tls().map_err(CliError::usage)?;
         Ok(ClientOptions { timeout, secret, tls })
     }
 }
@@ -99,8 +91,7 @@ pub fn group_node_names(group: GroupId, replicas: u32) -> Vec<String> {
 /// Adds nodes on free ports of `host`, with certificates if the cluster uses TLS, and with
 /// the protocols of the other nodes. Set `joins` if the nodes join an existing group.
 pub fn add_nodes(
-    config: &mut ClusterConfig,
-    grpc: &mut GrpcConfig,
+    ClusterDocument { config, grpc }: &mut ClusterDocument,
     dir: &Path,
     host: &str,
     names: &[String],

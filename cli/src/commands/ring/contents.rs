@@ -60,8 +60,8 @@ pub struct RingRestoreArgs {
 }
 
 async fn connect(ring: &mut LocalRing, r: Option<usize>) -> Result<RingConnection, CliError> {
-    ring.file.r = r.unwrap_or(ring.file.r);
-    ring.file.check().map_err(CliError::usage)?;
+    ring.document.file.r = r.unwrap_or(ring.document.file.r);
+    ring.document.file.check().map_err(CliError::usage)?;
     Ok(ring.connect(None)?.with_placement().await?)
 }
 
@@ -109,9 +109,9 @@ pub async fn save(
     mut ring: LocalRing,
     RingBackupArgs { file, r, .. }: RingBackupArgs,
 ) -> CliResult {
-    let r = r.or(Some(ring.file.n - ring.file.w + 1));
+    let r = r.or(Some(ring.document.file.n - ring.document.file.w + 1));
     let connection = connect(&mut ring, r).await?;
-    match backup::save(&ring.file, &connection, &file).await {
+    match backup::save(&ring.document.file, &connection, &file).await {
         Ok(summary) => print(format!("saved {} to `{}`\n", describe(&summary), file.display())),
         Err(RingBackupError::Ring(error)) => Err(describe_scan_error(error)),
         Err(error) => Err(CliError::failed(error)),
@@ -119,8 +119,8 @@ pub async fn save(
 }
 
 pub async fn restore(mut ring: LocalRing, args: RingRestoreArgs) -> CliResult {
-    let (summary, id) = (backup::verify(&args.file)?, ring.file.ring);
-    if summary.lww_prefixes != ring.file.lww_prefixes.iter().cloned().collect() {
+    let (summary, id) = (backup::verify(&args.file)?, ring.document.file.ring);
+    if summary.lww_prefixes != ring.document.file.lww_prefixes.iter().cloned().collect() {
         return Err(CliError::failed(format!(
             "the backup needs a ring with `lww_prefixes = {}` in its `{RING_FILE}`",
             json!(summary.lww_prefixes)

@@ -11,9 +11,8 @@ use labrpc::NodeId;
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::Signal;
 use server::hosts;
-use server::ring::{
-    RING_FILE, RingConnection, RingFile, RingNodeEntry, RingSettings, RingStatuses,
-};
+use server::internal::RingDocument;
+use server::ring::{RING_FILE, RingConnection, RingFile, RingNodeEntry, RingStatuses};
 use shardlab::ring::{MemberStatus, MoveTarget, RANGES, RingError, RingStatus};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -49,9 +48,9 @@ pub struct SpreadArgs {
 
 pub async fn join(mut ring: LocalRing, args: &JoinArgs) -> CliResult {
     ring.require_all_up().await?;
-    let id = args.node.map_or_else(|| ring.edit(|file| add_node(file, args.zone)), Ok)?;
-    let is_spread = ring.file.members().any(|node| !hosts::is_local(&node.address));
-    if let Some(RingNodeEntry { address, .. }) = ring.file.find(id)
+    let id = args.node.map_or_else(|| ring.edit(|it| add_node(it, args.zone)), Ok)?;
+    let is_spread = ring.document.file.members().any(|node| !hosts::is_local(&node.address));
+    if let Some(RingNodeEntry { address, .. }) = ring.document.file.find(id)
         && is_spread
         && hosts::is_loopback_everywhere(address)
     {
@@ -67,7 +66,10 @@ pub async fn join(mut ring: LocalRing, args: &JoinArgs) -> CliResult {
     print(format!("{id} has joined\n"))
 }
 
-fn add_node(file: &mut RingFile, zone: Option<u32>) -> Result<NodeId, CliError> {
+fn add_node(
+    RingDocument { file, settings }: &mut RingDocument,
+    zone: Option<u32>,
+) -> Result<NodeId, CliError> {
     let host = hosts::common_host(file.members().map(|node| &node.address)).ok_or_else(|| {
         CliError::failed(format!(
             "the ring is not on this machine alone: list the new node in each copy of \
@@ -89,7 +91,6 @@ fn add_node(file: &mut RingFile, zone: Option<u32>) -> Result<NodeId, CliError> 
         initial_virtual_nodes: None,
         has_left: false,
     });
-    let settings = RingSettings::load(&file.dir).map_err(CliError::usage)?;
     settings.sign_node(file, id).map_err(CliError::failed)?;
     Ok(id)
 }
@@ -106,7 +107,7 @@ pub async fn leave(mut ring: LocalRing, id: NodeId) -> CliResult {
 
 pub async fn remove(mut ring: LocalRing, lost: &[NodeId]) -> CliResult {
     // An interrupted command may have changed the file already.
-    let mut unknown = lost.iter().filter(|id| ring.file.find(**id).is_none());
+    let mut unknown = lost.iter().filter(|id| ring.document.file.find(**id).is_none());
     unknown.try_for_each(|id| ring.require_member(*id))?;
     let connection = ring.connect(None)?;
     let statuses = connection.statuses().await;
@@ -128,7 +129,7 @@ pub async fn remove(mut ring: LocalRing, lost: &[NodeId]) -> CliResult {
     let deadline = connection.deadline().min(connection.env().now() + REMOVAL_TIMEOUT);
     if !in_ring.is_empty() {
         let begun = connection.clerk().start_removal(&in_ring, deadline).await;
-        begun.map_err(|error| describe_removal_error(error, ring.file.n))?;
+        begun.map_err(|error| describe_removal_error(error, ring.document.file.n))?;
     }
     ring.mark_as_left(lost)?;
     let names = list(&lost.iter().copied().collect());
@@ -143,10 +144,10 @@ pub async fn remove(mut ring: LocalRing, lost: &[NodeId]) -> CliResult {
         Ok((!is_over).then(|| format!("copies to send: {keys}")))
     })
     .await?;
-    if in_ring.len() >= ring.file.w {
-        note(&format!("W is {}, so writes that no other node had are lost", ring.file.w));
+    if in_ring.len() >= ring.document.file.w {
+        note(&format!("W is {}, so writes that no other node had are lost", ring.document.file.w));
     }
-    print(format!("removed {names}: the keys have {} copies again\n", ring.file.n))
+    print(format!("removed {names}: the keys have {} copies again\n", ring.document.file.n))
 }
 
 fn describe_removal_error(error: RingError, n: usize) -> CliError {
@@ -179,13 +180,13 @@ pub async fn spread(ring: &LocalRing, args: &SpreadArgs) -> CliResult {
 
 pub async fn replace(ring: &LocalRing, id: NodeId) -> CliResult {
     ring.require_here(id, "ring replace")?;
-    let (dir, statuses) = (ring.file.data_dir(id), ring.connect(None)?.statuses().await);
+    let (dir, statuses) = (ring.document.file.data_dir(id), ring.connect(None)?.statuses().await);
     // The file can be outdated, for example if a node has left on another machine.
     let rows = statuses.values().filter(|status| status.node != id).flat_map(|it| &it.members);
     let members = rows.filter(|(peer, member)| **peer != id && !member.row.has_left);
     let mut peers = BTreeSet::from_iter(members.map(|(peer, _)| *peer));
     let silent = peers.iter().copied().find(|peer| !statuses.contains_key(peer));
-    if ring.file.n == 1 || !peers.iter().any(|peer| statuses.contains_key(peer)) {
+    if ring.document.file.n == 1 || !peers.iter().any(|peer| statuses.contains_key(peer)) {
         return Err(CliError::failed(format!("no running node has copies of the keys of {id}")));
     } else if let Some(peer) = silent.filter(|_| statuses.contains_key(&id)) {
         return Err(CliError::failed(format!(
@@ -223,22 +224,21 @@ impl LocalRing {
     /// Changes the file. The lock keeps concurrent commands from undoing each other's changes.
     fn edit<T>(
         &mut self,
-        change: impl FnOnce(&mut RingFile) -> Result<T, CliError>,
+        change: impl FnOnce(&mut RingDocument) -> Result<T, CliError>,
     ) -> Result<T, CliError> {
-        let lock = std::fs::File::open(&self.file.dir).map_err(CliError::failed)?;
+        let lock = std::fs::File::open(&self.document.file.dir).map_err(CliError::failed)?;
         flock(&lock, FlockOperation::LockExclusive).map_err(CliError::failed)?;
-        self.file = RingFile::load(&self.file.dir).map_err(CliError::usage)?;
-        let result = change(&mut self.file)?;
-        save(&self.file, &RingSettings::load(&self.file.dir).map_err(CliError::usage)?)
-            .map(|()| result)
+        self.document = RingDocument::load(&self.document.file.dir).map_err(CliError::usage)?;
+        let result = change(&mut self.document)?;
+        save(&self.document).map(|()| result)
     }
 
     fn mark_as_left(&mut self, ids: &[NodeId]) -> CliResult {
-        self.edit(|file| {
+        self.edit(|RingDocument { file, .. }| {
             file.nodes.iter_mut().for_each(|node| node.has_left |= ids.contains(&node.id));
             Ok(())
         })?;
-        if self.file.members().any(|node| !hosts::is_local(&node.address)) {
+        if self.document.file.members().any(|node| !hosts::is_local(&node.address)) {
             note(&format!("`{RING_FILE}` has changed: copy it to the other machines"));
         }
         Ok(())
@@ -251,9 +251,11 @@ impl LocalRing {
         let status = statuses.values().next().ok_or_else(|| connection.unreachable())?;
         let mut members = status.members.iter().filter(|(_, member)| !member.row.has_left);
         match members.find(|(id, _)| !statuses.contains_key(id)) {
-            Some((id, _)) if self.file.find(*id).is_none() => Err(CliError::failed(format!(
-                "{id} is a member, but this `{RING_FILE}` lacks it: copy the current file here"
-            ))),
+            Some((id, _)) if self.document.file.find(*id).is_none() => {
+                Err(CliError::failed(format!(
+                    "{id} is a member, but this `{RING_FILE}` lacks it: copy the current file here"
+                )))
+            }
             Some((id, _)) => Err(CliError::failed(format!(
                 "{id} does not reply, but a move needs all members: use `ring start {id}`, \
                  `ring replace {id}` or `ring remove {id}`"
@@ -291,7 +293,7 @@ impl LocalRing {
         what: &str,
         mut remaining: impl FnMut(&RingStatuses) -> Result<Option<String>, CliError>,
     ) -> CliResult {
-        let (mut file, mut connection) = (self.file.clone(), self.connect(None)?);
+        let (mut file, mut connection) = (self.document.file.clone(), self.connect(None)?);
         let deadline = Instant::now() + self.timeout;
         let mut lines = WaitLines::start();
         loop {

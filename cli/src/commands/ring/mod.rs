@@ -9,7 +9,8 @@ use super::node::{ScrubPace, print_scrub};
 use super::{CliError, CliResult, block_on, positive_duration, print};
 use clap::{Args, Parser, Subcommand};
 use labrpc::NodeId;
-use server::ring::{RingConnection, RingFile, report};
+use server::internal::RingDocument;
+use server::ring::{RingConnection, report};
 use shardlab::ring::{MAX_VIRTUAL_NODES, RingError};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -115,7 +116,7 @@ fn virtual_nodes() -> clap::builder::RangedI64ValueParser<u32> {
 
 /// The ring that a command uses.
 struct LocalRing {
-    file: RingFile,
+    document: RingDocument,
     timeout: Duration,
 }
 
@@ -123,20 +124,20 @@ impl LocalRing {
     /// Connects to all members, or to one.
     fn connect(&self, only: Option<NodeId>) -> Result<RingConnection, CliError> {
         only.into_iter().try_for_each(|node| self.require_member(node))?;
-        Ok(RingConnection::new(&self.file, only, self.timeout)?)
+        Ok(RingConnection::new(&self.document.file, only, self.timeout)?)
     }
 
     fn require_member(&self, id: NodeId) -> CliResult {
-        if self.file.members().any(|node| node.id == id) {
+        if self.document.file.members().any(|node| node.id == id) {
             return Ok(());
         }
-        let names = Vec::from_iter(self.file.members().map(|node| node.id.to_string()));
+        let names = Vec::from_iter(self.document.file.members().map(|node| node.id.to_string()));
         Err(CliError::usage(format!("the ring has no node {id}: use {}", names.join(", "))))
     }
 
     async fn status(&self, via: Option<NodeId>, as_json: bool) -> CliResult {
         let connection = self.connect(via)?;
-        let (file, statuses) = (&self.file, connection.survey().await);
+        let (file, statuses) = (&self.document.file, connection.survey().await);
         let all =
             report::RingReport::new(file, &statuses).ok_or_else(|| connection.unreachable())?;
         let one = via.and_then(|via| statuses.get(&via));
@@ -172,7 +173,7 @@ pub fn ring(RingArgs { command, dir, timeout }: RingArgs) -> CliResult {
         Scan(_) | Backup(_) | Restore(_) | Scrub { .. } => 30,
         _ => 600,
     }));
-    let load = || RingFile::load(&dir).map(|file| LocalRing { file, timeout });
+    let load = || RingDocument::load(&dir).map(|document| LocalRing { document, timeout });
     let ring = load().map_err(CliError::usage);
     match command {
         Up(args) => block_on(nodes::up(&dir, &args, timeout)),

@@ -11,6 +11,7 @@ use clap::Args;
 use futures::future::{Either, select};
 use labrpc::NodeId;
 use rustix::process::Signal;
+use server::internal::RingDocument;
 use server::ring::{RING_FILE, RingFile, RingNodeEntry, RingSettings};
 use server::{hosts, processes};
 use std::path::Path;
@@ -121,20 +122,22 @@ pub async fn up(dir: &Path, args: &RingUpArgs, timeout: Duration) -> CliResult {
     settings.storage = args.storage.apply(stored);
     settings.check().map_err(CliError::usage)?;
     let _lock = lock_for_up(dir, "ring up")?;
-    if let Some(file) = &new {
+    if let Some(file) = new {
         if args.tls {
-            settings.create_certificates(file).map_err(CliError::failed)?;
+            settings.create_certificates(&file).map_err(CliError::failed)?;
         }
-        save(file, &settings)?;
+        save(&RingDocument { file, settings: settings.clone() })?;
     }
-    let ring = LocalRing { file: RingFile::load(dir).map_err(CliError::usage)?, timeout };
-    if !args.fits(&ring.file) || args.tls && !settings.has_tls() {
+    let mut ring =
+        LocalRing { document: RingDocument::load(dir).map_err(CliError::usage)?, timeout };
+    if !args.fits(&ring.document.file) || args.tls && !settings.has_tls() {
         return Err(CliError::usage(format!(
             "the ring in `{}` has other settings: omit the options, or use another --dir",
             dir.display()
         )));
     } else if settings.storage != stored {
-        save(&ring.file, &settings)?;
+        ring.document.settings.storage = settings.storage;
+        save(&ring.document)?;
     }
     let mut supervisor = ring.supervisor();
     let result = match select(pin!(serve(&ring, &mut supervisor)), pin!(shutdown)).await {
@@ -142,8 +145,8 @@ pub async fn up(dir: &Path, args: &RingUpArgs, timeout: Duration) -> CliResult {
         Either::Right(_) => Ok(()),
     };
     // Other commands may have added nodes.
-    let ring = LocalRing { file: RingFile::load(dir).unwrap_or(ring.file), timeout };
-    let members = ring.file.members().map(|node| ring.node(node.id));
+    let ring = LocalRing { document: RingDocument::load(dir).unwrap_or(ring.document), timeout };
+    let members = ring.document.file.members().map(|node| ring.node(node.id));
     let stopped = supervisor.stop_all(members.collect()).await?;
     result?;
     print(describe_stopped(stopped))
@@ -151,7 +154,8 @@ pub async fn up(dir: &Path, args: &RingUpArgs, timeout: Duration) -> CliResult {
 
 /// Starts the members of this machine. A ring runs without some, and `ring replace` needs it to.
 async fn serve(ring: &LocalRing, supervisor: &mut LocalNodes) -> CliResult {
-    let here = Vec::from_iter(ring.file.members().filter(|node| hosts::is_local(&node.address)));
+    let here =
+        Vec::from_iter(ring.document.file.members().filter(|node| hosts::is_local(&node.address)));
     for node in &here {
         ring.spawn(supervisor, node.id)?;
     }
@@ -166,8 +170,8 @@ async fn serve(ring: &LocalRing, supervisor: &mut LocalNodes) -> CliResult {
     failures.iter().for_each(CliError::print);
     print(format!(
         "ring {} is up: use --dir {}\n",
-        ring.file.ring,
-        userio::path::quoted(&ring.file.dir)
+        ring.document.file.ring,
+        userio::path::quoted(&ring.document.file.dir)
     ))?;
     ring.status(None, false).await?;
     loop {
@@ -176,9 +180,10 @@ async fn serve(ring: &LocalRing, supervisor: &mut LocalNodes) -> CliResult {
     }
 }
 
-pub fn save(file: &RingFile, settings: &RingSettings) -> CliResult {
-    let path = file.dir.join(RING_FILE);
-    file.save_with(settings)
+pub fn save(document: &RingDocument) -> CliResult {
+    let path = document.file.dir.join(RING_FILE);
+    document
+        .save()
         .map_err(|why| CliError::failed(format!("cannot write `{}`: {why}", path.display())))
 }
 
@@ -197,11 +202,11 @@ pub async fn kill(ring: &LocalRing, id: NodeId) -> CliResult {
 
 pub fn run(ring: &LocalRing, id: NodeId, events: Option<&Path>) -> CliResult {
     ring.require_member(id)?;
-    let storage = RingSettings::load(&ring.file.dir).map_err(CliError::usage)?.storage;
+    let storage = ring.document.settings.storage;
     foreground::prepare(&storage, LogFormat::Text, Targets::new().with_default(Level::INFO));
     // One task does the work of the node. A second thread would only pass messages to it.
     foreground::run(&mut Builder::new_current_thread(), async |stop| {
-        server::ring::run_with_events(&ring.file, id, events, stop).await
+        server::ring::run_with_events(&ring.document.file, id, events, stop).await
     })
 }
 
@@ -213,13 +218,13 @@ impl LocalRing {
     }
 
     fn node(&self, id: NodeId) -> LocalNode {
-        LocalNode { name: id.to_string(), dir: self.file.data_dir(id) }
+        LocalNode { name: id.to_string(), dir: self.document.file.data_dir(id) }
     }
 
     /// Fails unless a member belongs to this machine. Otherwise it needs `command` on its own one.
     pub fn require_here(&self, id: NodeId, command: &str) -> CliResult {
         self.require_member(id)?;
-        match self.file.find(id).filter(|node| !hosts::is_local(&node.address)) {
+        match self.document.file.find(id).filter(|node| !hosts::is_local(&node.address)) {
             None => Ok(()),
             Some(RingNodeEntry { address, .. }) => Err(CliError::failed(format!(
                 "{id} belongs to another machine ({address}): run `{command} {id}` there"
@@ -238,8 +243,8 @@ impl LocalRing {
     fn spawn(&self, supervisor: &mut LocalNodes, id: NodeId) -> Result<bool, CliError> {
         supervisor.start(self.node(id), |program| {
             let mut command = Command::new(program);
-            command.args(["ring", "run", &id.to_string(), "--dir"]).arg(&self.file.dir);
-            processes::start_in(&self.file.data_dir(id), command)
+            command.args(["ring", "run", &id.to_string(), "--dir"]).arg(&self.document.file.dir);
+            processes::start_in(&self.document.file.data_dir(id), command)
         })
     }
 
