@@ -87,19 +87,19 @@ fn examined(code: &str) -> Vec<String> {
 
 #[test]
 fn an_exception_with_a_reason_covers_its_line_and_the_next() {
-    let beside = format!("fn f() {{ dbg!(1); }} {MARK}macros): a planted reason");
+    let beside = format!("fn f() {{ print!(1); }} {MARK}macros): a planted reason");
     assert_eq!(examined(&beside), [""; 0]);
     let above = format!(
-        "{MARK}macros): a planted reason\n// on two lines\nfn f() {{ dbg!(1); }}\nfn g() {{ dbg!(2); }}"
+        "{MARK}macros): a planted reason\n// on two lines\nfn f() {{ print!(1); }}\nfn g() {{ print!(2); }}"
     );
     assert_eq!(examined(&above), ["5:macros"]);
 }
 
 #[test]
 fn an_exception_without_a_reason_or_effect_is_a_violation() {
-    let without_reason = format!("fn f() {{ dbg!(1); }} {MARK}macros)");
+    let without_reason = format!("fn f() {{ print!(1); }} {MARK}macros)");
     assert_eq!(examined(&without_reason), ["2:allow"]);
-    let other_rule = format!("fn f() {{ dbg!(1); }} {MARK}imports): a planted reason");
+    let other_rule = format!("fn f() {{ print!(1); }} {MARK}imports): a planted reason");
     assert_eq!(examined(&other_rule), ["2:macros", "2:allow"]);
 }
 

@@ -39,13 +39,14 @@ impl Source {
         self.path.contains("src/compat/") || self.path.ends_with("src/compat.rs")
     }
 
-    /// Parses the text if the path ends with `.rs` and the file is not frozen.
+    /// Parses the text if the path ends with `.rs` and the file is neither frozen nor generated.
     ///
     /// # Panics
     /// If such a file is not valid Rust.
     pub fn new(path: &str, text: &str) -> Source {
+        let is_generated = text.starts_with("// This file is @generated");
         let mut source = Source { path: path.into(), text: text.into(), code: None };
-        source.code = (path.ends_with(".rs") && !source.is_frozen()).then(|| {
+        source.code = (path.ends_with(".rs") && !source.is_frozen() && !is_generated).then(|| {
             let tokens: TokenStream =
                 text.parse().unwrap_or_else(|why| panic!("{path} is not valid Rust: {why}"));
             let syntax = syn::parse2(tokens.clone())

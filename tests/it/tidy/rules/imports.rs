@@ -29,6 +29,7 @@ const PURE: &[&str] = &[
     "labrpc::Term",
     "labrpc::Time",
     "labrpc::Tuning",
+    "labrpc::settings",
     "labrpc::persister::Directory",
     "labrpc::persister::PersisterBug",
     "labrpc::persister::SnapshotId",

@@ -1,16 +1,10 @@
-//! Forbids leftovers of development: `dbg!`, unfinished code and disabled tests. Also forbids
-//! printing in libraries, and the macros that panic on a closed pipe in programs.
+//! Forbids disabled tests, printing in libraries, and the macros that panic on a closed pipe in
+//! programs. Clippy forbids `dbg!` and unfinished code.
 
 use super::{Report, caught, each_attribute, each_name};
 use crate::tidy::area;
 use crate::tidy::source::{Code, Source};
 use proc_macro2::TokenTree;
-
-const NEVER: &[(&str, &str)] = &[
-    ("dbg", "remove it"),
-    ("todo", "finish the code or remove it"),
-    ("unimplemented", "finish the code or remove it"),
-];
 
 const PRINTS: &[&str] = &["print", "println", "eprint", "eprintln"];
 
@@ -29,9 +23,6 @@ pub fn check(source: &Source, code: &Code, report: Report<'_>) {
             return;
         }
         let (text, line) = (name.to_string(), name.span().start().line);
-        if let Some((_, fix)) = NEVER.iter().find(|(never, _)| *never == text) {
-            report(line, format!("`{text}!`: {fix}"));
-        }
         let panics = PRINTS.iter().position(|it| *it == text);
         if let Some(nth) = panics.filter(|_| prints && is_in_program(&source.path)) {
             let safe = SAFE_PRINTS[nth];
@@ -56,10 +47,10 @@ pub fn check(source: &Source, code: &Code, report: Report<'_>) {
 }
 
 #[test]
-fn leftovers_are_reported_everywhere_and_printing_only_in_libraries() {
-    let code = "fn f() {\ndbg!(1);\ntodo!();\nunimplemented!()\n}\n#[test]\n#[ignore = \"slow\"]\nfn t() {}";
-    assert_eq!(caught("macros", "src/raft/core.rs", code), [2, 3, 4, 7]);
-    assert_eq!(caught("macros", "tests/raft.rs", code), [2, 3, 4, 7]);
+fn disabled_tests_are_reported_everywhere_and_printing_only_in_libraries() {
+    let code = "#[test]\n#[ignore = \"slow\"]\nfn t() {}";
+    assert_eq!(caught("macros", "src/raft/core.rs", code), [2]);
+    assert_eq!(caught("macros", "tests/raft.rs", code), [2]);
     let prints = "fn f() {\nprintln!();\neprint!(\"a\");\n}";
     assert_eq!(caught("macros", "sim/oracle/src/lib.rs", prints), [2, 3]);
     assert_eq!(caught("macros", "sim/src/cli/run.rs", prints), [2, 3]);
@@ -67,6 +58,6 @@ fn leftovers_are_reported_everywhere_and_printing_only_in_libraries() {
     let safe = "fn f() {\nuserio::outln!();\nerr!(\"a\");\n}";
     assert_eq!(caught("macros", "sim/oracle/src/lib.rs", safe), [2, 3]);
     assert_eq!(caught("macros", "cli/src/main.rs", safe), [0; 0]);
-    let fine = "fn f(dbg: bool) -> bool { dbg != true }\nconst A: &str = \"dbg!\";";
-    assert_eq!(caught("macros", "src/raft/core.rs", &fine.replace("dbg != true", "!dbg")), [0; 0]);
+    let fine = "fn f(print: bool) -> bool { !print }\nconst A: &str = \"print!\";";
+    assert_eq!(caught("macros", "src/raft/core.rs", fine), [0; 0]);
 }

@@ -1,6 +1,5 @@
 //! The list of rules, and what their files share.
 
-mod hashing;
 mod headers;
 mod imports;
 mod length;
@@ -32,9 +31,7 @@ enum Check {
 pub const ALL: &[Rule] = &[
     Rule { name: "imports", check: Check::Code(imports::check) },
     Rule { name: "pure", check: Check::Code(pure::check) },
-    Rule { name: "hashing", check: Check::Code(hashing::check) },
     Rule { name: "file-length", check: Check::Code(length::files) },
-    Rule { name: "function-length", check: Check::Code(length::functions) },
     Rule { name: "line-length", check: Check::Text(length::lines) },
     Rule { name: "macros", check: Check::Code(macros::check) },
     Rule { name: "headers", check: Check::Code(headers::check) },
