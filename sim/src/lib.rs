@@ -105,12 +105,12 @@ pub mod plan {
 
 /// Runs one plan: see [`sim_runner`].
 pub mod runner {
-    #[doc(hidden)]
-    pub use sim_runner::events_of_stopped_run;
     pub use sim_runner::{
         Record, Recording, RunFork, RunOutcome, RunReport, RunSummary, StateSample, commit_unit,
         missing_history, replicated_log, run_fork_here, run_here, run_plan,
     };
+    #[doc(hidden)]
+    pub use sim_runner::{events_of_stopped_run, record_here_until, run_chosen_fork_here};
 }
 
 /// The interface of a shard controller, and the checks of configurations and shards.

@@ -6,11 +6,11 @@
 use crate::campaign::{
     Finding, Job, RunCommands, Seeds, cargo_run, failure_report, run_spec_or_stop,
 };
+use crate::internal::RunSpec;
 use crate::plan::Plan;
 use crate::runner::{Record, RunReport};
 use crate::scenario::Suite;
 use crate::system::SystemUnderTest;
-use sim_model::internal::RunSpec;
 use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;

@@ -85,7 +85,7 @@ impl PlanBuilder {
             is_store: system.as_kv().is_some(),
             focus: FocusChoice::BySeed,
             is_focused: false,
-            spec: RunSpec { module: system.module().map(String::from), ..RunSpec::default() },
+            spec: RunSpec::default(),
         }
     }
 

@@ -308,7 +308,8 @@ impl Suite {
         plan.bug = bug.map(String::from);
         self.system.adapt_plan(&mut plan);
         waivers::waive(&mut plan);
-        let spec = builder.spec.with_plan(plan);
+        let module = self.system.module().map(String::from);
+        let spec = RunSpec { module, ..builder.spec.with_plan(plan) };
         if let Err(why) = spec.check_own_settings(self.system.own_settings()) {
             panic!("the scenario `{}` is invalid: {why}", scenario.name);
         }

@@ -17,6 +17,7 @@
 
 #![warn(missing_docs)]
 
+mod compat;
 mod execution;
 mod monitor;
 mod protocols;
@@ -36,7 +37,7 @@ pub use recording::{Record, Recording, StateSample};
 pub use report::{RunOutcome, RunReport, RunSummary};
 
 #[doc(hidden)]
-pub use run::events_of_stopped_run;
+pub use {compat::record_here_until, compat::run_chosen_fork_here, run::events_of_stopped_run};
 
 use self::protocols::protocol_of;
 use history::History;

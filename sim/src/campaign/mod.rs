@@ -58,9 +58,9 @@ pub(crate) use known::{KnownRuns, conclusion_with_known};
 pub(crate) use pool::{HangPolicy, RunPlace, describe_crash, run_in};
 pub(crate) use statistics::failure_bound;
 
+use crate::internal::RunSpec;
 use crate::scenario::{Scenario, Suite};
 use serde::{Deserialize, Serialize};
-use sim_model::internal::RunSpec;
 
 #[doc(hidden)]
 pub use crate::compat::api::items::campaign::*;

@@ -4,11 +4,11 @@ use super::{program, show};
 use crate::campaign::{
     Finding, Job, RunCommands, Signature, failure_report, format_count, is_interrupted, run_watched,
 };
+use crate::internal::RunSpec;
 use crate::oracle::Violation;
 use crate::runner::{Record, RunReport};
 use crate::scenario::Suite;
 use crate::shrink::{self, Runner};
-use sim_model::internal::RunSpec;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};

@@ -6,13 +6,13 @@ use super::{INCONCLUSIVE, OK, Usage, VIOLATION, program, show};
 use crate::campaign::{
     Finding, Job, RunCommands, failure_report, format_count, record_last_run, run_watched,
 };
+use crate::internal::RunSpec;
 use crate::oracle::Violation;
 use crate::plan::Plan;
 use crate::runner::Record;
 use crate::scenario::Suite;
 use crate::shrink::{Options, Runner, ShrinkError, Size, shrink_spec};
 use labrpc::sim::SimDuration;
-use sim_model::internal::RunSpec;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

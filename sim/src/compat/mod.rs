@@ -4,3 +4,4 @@
 #[doc(hidden)]
 pub mod api;
 pub(crate) mod files;
+pub(crate) mod forks;

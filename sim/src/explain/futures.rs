@@ -2,10 +2,10 @@
 
 use super::{ExplainError, ExplainOptions, shared_prefix};
 use crate::campaign::{parallel_map, run_watched};
+use crate::internal::RunSpec;
 use crate::runner::{Record, RunFork, RunReport};
 use crate::system::SystemUnderTest;
 use labrpc::sim::SimDuration;
-use sim_model::internal::RunSpec;
 use std::sync::Arc;
 use std::time::Duration;
 use timeline::CurvePoint;

@@ -9,10 +9,10 @@
 
 use super::ExplainOptions;
 use crate::campaign::HangLimits;
+use crate::internal::RunSpec;
 use crate::runner::{RunFork, RunReport};
 use crate::system::SystemUnderTest;
 use labrpc::sim::Fork;
-use sim_model::internal::RunSpec;
 use sim_runner::internal::run_chosen_fork_here;
 use std::collections::VecDeque;
 use std::io::{PipeWriter, Read, Write};

@@ -2,12 +2,12 @@
 //! phase.
 
 use super::search::{Edit, SpecEdit};
+use crate::internal::RunSpec;
 use crate::plan::{Knobs, SETTINGS};
 use labrpc::sim::{DiskConditions, NetConditions};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use sim_model::internal::RunSpec;
 
 /// Edits that reset all knobs, then individual ones.
 pub(super) fn knobs() -> Vec<Edit> {

@@ -8,13 +8,13 @@ use super::progress::ShrinkProgress;
 use super::search::SpecTester;
 use super::{FairnessGuard, Size, Tester};
 use crate::campaign::{IsolatedRuns, Signature, parallel_map, run_watched};
+use crate::internal::RunSpec;
 use crate::oracle::Violation;
 use crate::plan::Plan;
 use crate::runner::{Record, RunReport, RunSummary};
 use crate::system::SystemUnderTest;
 use crate::system::front_end::front_end;
 use labrpc::sim::SimDuration;
-use sim_model::internal::RunSpec;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -128,8 +128,8 @@ impl Runner {
         Runner::with(Executor { system, workers: None, hang_after }, &plan.into(), options)
     }
 
-    /// Like [`Runner::new`], for a command. If this program can be a worker, the runs execute in
-    /// workers, so that a smaller plan that crashes counts as one that passes.
+    /// Like [`Runner::new`], for a command. If a worker of this program has the same run, the
+    /// search uses workers, so that a smaller plan that crashes counts as one that passes.
     pub(crate) fn of_command(
         system: &Arc<dyn SystemUnderTest>,
         spec: &RunSpec,
@@ -137,8 +137,10 @@ impl Runner {
     ) -> Result<Runner, ShrinkError> {
         let hang_after = options.hang_after;
         let executor = |workers| Executor { system: system.clone(), workers, hang_after };
-        Runner::with(executor(Some(IsolatedRuns::default())), spec, options.clone())
-            .or_else(|_| Runner::with(executor(None), spec, options))
+        let (here, apart) = (executor(None), executor(Some(IsolatedRuns::default())));
+        let digest = here.run(spec).ok_or(ShrinkError::Hung)?.digest;
+        let is_same = apart.run(spec).is_some_and(|run| run.digest == digest);
+        Runner::with(if is_same { apart } else { here }, spec, options)
     }
 
     fn with(executor: Executor, spec: &RunSpec, options: Options) -> Result<Runner, ShrinkError> {

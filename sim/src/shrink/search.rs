@@ -5,9 +5,9 @@ use super::fairness::FairnessGuard;
 use super::lists::List;
 use super::repair::repaired;
 use super::{groups, reset, times};
+use crate::internal::RunSpec;
 use crate::plan::Plan;
 use labrpc::sim::SimDuration;
-use sim_model::internal::RunSpec;
 use std::sync::Arc;
 
 /// Decides which plans fail.

@@ -4,10 +4,10 @@
 //! causal steps between this event and the point of no return.
 
 use crate::explain::{ExplainError, ExplainOptions, explain_spec};
+use crate::internal::RunSpec;
 use crate::runner::Record;
 use crate::scenario::Suite;
 use crate::system::BugInfo;
-use sim_model::internal::RunSpec;
 use sim_runner::internal::run_spec;
 use std::fmt;
 use timeline::Causality;

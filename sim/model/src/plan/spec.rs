@@ -5,7 +5,7 @@
 //! convert, in `compat`.
 
 use super::keys::PlanKeys;
-use super::{OwnSetting, Plan, PlanError, SETTINGS, SettingInfo};
+use super::{OwnSetting, Plan, SETTINGS, SettingInfo};
 use labrpc::Tuning;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,14 +49,6 @@ impl RunSpec {
     /// The text of its file, ending with a newline.
     pub fn to_json(&self) -> String {
         serde_json::to_string_pretty(self).expect("a plan serializes to JSON") + "\n"
-    }
-
-    /// Checks whether it can be run by a system with these checks of its own.
-    ///
-    /// # Errors
-    /// [`PlanError::Impossible`] names the part of the plan and the reason.
-    pub fn check(&self, own_checks: &[&str]) -> Result<(), PlanError> {
-        super::check::all(self, own_checks)
     }
 
     /// Checks the settings that belong to a system.

@@ -11,10 +11,10 @@ pub use stuck_run::StuckRun;
 pub(super) use watch::HangCause;
 pub(crate) use watch::HangLimits;
 
+use crate::internal::RunSpec;
 use crate::plan::Plan;
 use crate::runner::{Record, RunFork, RunReport, events_of_stopped_run};
 use crate::system::SystemUnderTest;
-use sim_model::internal::RunSpec;
 use sim_runner::internal::{record_here_until, run_spec_here};
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,7 +85,7 @@ pub(crate) fn run_spec_or_stop(
 }
 
 /// Like [`run_or_stop`], but also describes a run that aborts or overflows its stack. This installs
-/// a handler of `SIGABRT`, so it is only for a program of ours.
+/// handlers for these signals, so it is only for a program of ours.
 ///
 /// # Errors
 /// If the run hangs or crashes. The caller must report that, and then end the process.

@@ -4,15 +4,16 @@
 //! keeps its locks. A stop is therefore undone and repeated until the thread holds none that the
 //! rest of the process needs.
 //!
-//! On request, a thread that aborts stops too, so that the process can report the crash before it
-//! ends. `SIGSEGV` and `SIGBUS` stay with their handlers: that of wasmtime turns them into traps,
-//! and that of Rust turns a stack overflow into an abort.
+//! On request, a thread that aborts or overflows its stack stops too, so that the process can
+//! report the crash before it ends. Any other invalid address goes to the earlier handler, such as
+//! that of wasmtime, which turns it into a trap.
 
 #![allow(unsafe_code, reason = "no safe function stops a thread")]
 
 use labrpc::lock;
-use libc::c_int;
+use libc::{c_int, c_void, siginfo_t};
 use std::cell::Cell;
+use std::ops::Range;
 use std::os::unix::thread::JoinHandleExt;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU8};
@@ -22,8 +23,12 @@ use std::time::{Duration, Instant};
 
 /// Other threads and debuggers ignore this signal.
 const STOP: c_int = libc::SIGURG;
-/// The stack that Rust gives to the handlers of a thread has no room for a second signal.
-const HANDLER_STACK_BYTES: usize = 256 << 10;
+/// A stack overflow raises one of the first two.
+const FATAL: [c_int; 3] = [libc::SIGSEGV, libc::SIGBUS, libc::SIGABRT];
+/// The size of a thread's stack, unless `RUST_MIN_STACK` sets another.
+const STACK_BYTES: usize = 2 << 20;
+/// The pages that guard the end of a stack lie within this distance.
+const GUARD_BYTES: usize = 128 << 10;
 /// For how long a stop is repeated.
 const ATTEMPTS_FOR: Duration = Duration::from_secs(2);
 /// How long a thread may wait for a core.
@@ -50,7 +55,8 @@ struct ThreadState {
     crash: AtomicU8,
     /// The kernel's id of the thread, on Linux.
     id: AtomicI32,
-    reports_crash: bool,
+    /// The addresses of the stack and its guard, if the thread reports a crash.
+    stack: OnceLock<Range<usize>>,
     /// From the heap of the thread. To grow it takes the lock of that heap.
     block: Mutex<Vec<u8>>,
 }
@@ -59,7 +65,7 @@ thread_local! {
     static STATE: Cell<*const ThreadState> = const { Cell::new(std::ptr::null()) };
 }
 
-static EARLIER_ABORT_HANDLER: OnceLock<libc::sigaction> = OnceLock::new();
+static EARLIER_HANDLERS: OnceLock<[libc::sigaction; FATAL.len()]> = OnceLock::new();
 
 /// Keeps the target of [`STATE`] alive.
 struct StateInUse(Arc<ThreadState>);
@@ -81,13 +87,18 @@ impl StoppableThread {
         reports_crash: bool,
         work: impl FnOnce() + Send + 'static,
     ) -> StoppableThread {
-        let state = Arc::new(ThreadState { reports_crash, ..Default::default() });
+        let state = Arc::new(ThreadState::default());
         let own = state.clone();
         let handle = thread::Builder::new().name(name).spawn(move || {
             let own = StateInUse(own);
             if reports_crash {
-                enlarge_handler_stack();
-                EARLIER_ABORT_HANDLER.get_or_init(|| install(libc::SIGABRT, 0));
+                let size = std::env::var("RUST_MIN_STACK").ok().and_then(|it| it.parse().ok());
+                let top = (&raw const own).addr();
+                _ = own
+                    .0
+                    .stack
+                    .set(top.saturating_sub(size.unwrap_or(STACK_BYTES) + GUARD_BYTES)..top);
+                EARLIER_HANDLERS.get_or_init(|| FATAL.map(install));
             }
             lock(&own.0.block).reserve_exact(BLOCK_BYTES);
             #[cfg(target_os = "linux")]
@@ -145,7 +156,7 @@ impl StoppableThread {
     /// of the process, or `None` if it has not stopped.
     pub fn stop(&self, is_good: impl Fn() -> bool) -> Option<bool> {
         // A program whose runs all end keeps its own handler.
-        install(STOP, libc::SA_ONSTACK);
+        install(STOP);
         let since = Instant::now();
         loop {
             let is_late = || self.crash().is_some() || since.elapsed() > ATTEMPTS_FOR;
@@ -231,26 +242,36 @@ pub fn wait_until(limit: Duration, is_done: impl Fn() -> bool) -> bool {
     is_done()
 }
 
+type Handler = unsafe extern "C" fn(c_int, *mut siginfo_t, *mut c_void);
+
 /// Returns the earlier handler.
-fn install(signal: c_int, flags: c_int) -> libc::sigaction {
+fn install(signal: c_int) -> libc::sigaction {
     // SAFETY: zero is valid for all fields, and the handler calls only signal-safe functions.
     unsafe {
         let [mut action, mut earlier]: [libc::sigaction; 2] = std::mem::zeroed();
-        action.sa_sigaction = on_signal as extern "C" fn(c_int) as usize;
-        action.sa_flags = flags | libc::SA_RESTART;
-        libc::sigfillset(&raw mut action.sa_mask);
+        action.sa_sigaction = on_signal as Handler as usize;
+        action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK | libc::SA_RESTART;
+        if matches!(signal, libc::SIGSEGV | libc::SIGBUS) {
+            // The handler of wasmtime may jump out of ours, so no signal may stay blocked.
+            action.sa_flags |= libc::SA_NODEFER;
+        } else {
+            // std gives each thread a second stack, which has room for one signal.
+            libc::sigfillset(&raw mut action.sa_mask);
+        }
         libc::sigaction(signal, &raw const action, &raw mut earlier);
         earlier
     }
 }
 
-extern "C" fn on_signal(signal: c_int) {
+/// # Safety
+/// The arguments are those of a signal to this thread.
+unsafe extern "C" fn on_signal(signal: c_int, info: *mut siginfo_t, context: *mut c_void) {
     // SAFETY: the pointer is null unless a `StateInUse` of this thread exists.
     let state = unsafe { STATE.get().as_ref() };
-    let Some(state) = state else { return pass_on(signal) };
     // SAFETY: the list of files is empty.
     let sleep = |millis| unsafe { libc::poll(std::ptr::null_mut(), 0, millis) };
     if signal == STOP {
+        let Some(state) = state else { return };
         _ = state.phase.compare_exchange(ASKED_TO_PAUSE, PAUSED, SeqCst, SeqCst);
         while state.phase.load(SeqCst) == PAUSED {
             sleep(1);
@@ -259,12 +280,19 @@ extern "C" fn on_signal(signal: c_int) {
             _ = state.phase.compare_exchange(RESUMING, RUNNING, SeqCst, SeqCst);
             return;
         }
-    } else if state.reports_crash {
-        // This handler asks for no stack of its own. So it is on one only inside that of Rust.
-        let crash = if is_on_handler_stack() { Crash::StackOverflow } else { Crash::Abort };
-        state.crash.store(crash as u8, SeqCst);
     } else {
-        return pass_on(signal);
+        let crash = state.and_then(|state| state.stack.get()).and_then(|stack| match signal {
+            libc::SIGABRT => Some(Crash::Abort),
+            // SAFETY: these signals have an address.
+            _ => {
+                stack.contains(&unsafe { (*info).si_addr() }.addr()).then_some(Crash::StackOverflow)
+            }
+        });
+        match state.zip(crash) {
+            Some((state, crash)) => state.crash.store(crash as u8, SeqCst),
+            // SAFETY: the arguments are unchanged.
+            None => return unsafe { pass_on(signal, info, context) },
+        }
     }
     loop {
         if sleep(-1) < 0 {
@@ -274,32 +302,26 @@ extern "C" fn on_signal(signal: c_int) {
     }
 }
 
-/// Leaves the abort of another thread to the earlier handler.
-fn pass_on(signal: c_int) {
-    let Some(earlier) = EARLIER_ABORT_HANDLER.get().filter(|_| signal == libc::SIGABRT) else {
+/// Leaves a signal to the earlier handler.
+///
+/// # Safety
+/// As for [`on_signal`].
+unsafe fn pass_on(signal: c_int, info: *mut siginfo_t, context: *mut c_void) {
+    let position = FATAL.iter().position(|fatal| *fatal == signal);
+    let Some(earlier) = EARLIER_HANDLERS.get().zip(position).map(|(all, at)| &all[at]) else {
         return;
     };
-    // SAFETY: the system has returned this action.
+    let is_function = ![libc::SIG_DFL, libc::SIG_IGN].contains(&earlier.sa_sigaction);
+    // SAFETY: the system has returned this action, and its flag says which type its function has.
     unsafe {
+        if is_function && earlier.sa_flags & libc::SA_SIGINFO != 0 {
+            let handler = std::mem::transmute::<usize, Handler>(earlier.sa_sigaction);
+            return handler(signal, info, context);
+        }
         libc::sigaction(signal, earlier, std::ptr::null_mut());
-        libc::raise(signal);
-    }
-}
-
-/// The memory is never freed. A process that reports a crash executes only a few runs.
-fn enlarge_handler_stack() {
-    let memory = vec![0_u8; HANDLER_STACK_BYTES].leak();
-    let stack =
-        libc::stack_t { ss_sp: memory.as_mut_ptr().cast(), ss_flags: 0, ss_size: memory.len() };
-    // SAFETY: the memory lives forever, and nothing else uses it.
-    unsafe { libc::sigaltstack(&raw const stack, std::ptr::null_mut()) };
-}
-
-fn is_on_handler_stack() -> bool {
-    // SAFETY: zero is valid for all fields, and `stack` is valid for the write.
-    unsafe {
-        let mut stack: libc::stack_t = std::mem::zeroed();
-        libc::sigaltstack(std::ptr::null(), &raw mut stack);
-        stack.ss_flags & libc::SS_ONSTACK != 0
+        // The other signals repeat with their instruction.
+        if signal == libc::SIGABRT {
+            libc::raise(signal);
+        }
     }
 }

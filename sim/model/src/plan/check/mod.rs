@@ -96,7 +96,7 @@ impl Plan {
     /// # Errors
     /// As for [`check`](Self::check).
     pub fn check_with(&self, own_checks: &[&str]) -> Result<(), PlanError> {
-        all(&self.into(), own_checks)
+        RunSpec::from(self).check(own_checks)
     }
 
     /// The numbers of servers, the knobs that they need, and the disabled checks.
@@ -164,12 +164,18 @@ impl Plan {
     }
 }
 
-pub(super) fn all(spec: &RunSpec, own_checks: &[&str]) -> Result<(), PlanError> {
-    spec.plan.check_outline(own_checks)?;
-    spec.check_settings().or_else(|why| reject("settings", why))?;
-    let printable = |place, text| check_printable(text).or_else(|why| reject(place, why));
-    spec.module.iter().try_for_each(|hash| printable("sampled", hash))?;
-    spec.settings.keys().try_for_each(|name| printable("settings", name))?;
-    Names::new(&spec.plan).all()?;
-    bounds::all(&spec.plan)
+impl RunSpec {
+    /// Checks whether it can be run by a system with these checks of its own.
+    ///
+    /// # Errors
+    /// [`PlanError::Impossible`] names the part of the plan and the reason.
+    pub fn check(&self, own_checks: &[&str]) -> Result<(), PlanError> {
+        self.plan.check_outline(own_checks)?;
+        self.check_settings().or_else(|why| reject("settings", why))?;
+        let printable = |place, text| check_printable(text).or_else(|why| reject(place, why));
+        self.module.iter().try_for_each(|hash| printable("sampled", hash))?;
+        self.settings.keys().try_for_each(|name| printable("settings", name))?;
+        Names::new(&self.plan).all()?;
+        bounds::all(&self.plan)
+    }
 }
