@@ -130,3 +130,16 @@ fn reflection_ends_at_the_deadline_of_its_call() {
         assert_eq!(Status::from_header_map(&trailers).unwrap().code(), Code::DeadlineExceeded);
     });
 }
+
+#[test]
+fn a_reply_is_compressed_only_for_a_client_that_uses_and_accepts_gzip() {
+    use super::wire::{CallEncoding, framed};
+    let flag = |used: &str, accepted: &str| {
+        let request = Request::post("/").header("grpc-encoding", used);
+        let request = request.header("grpc-accept-encoding", accepted).body(()).unwrap();
+        framed(&(), CallEncoding::of(request.headers()))[0]
+    };
+    let flags =
+        [flag("gzip", "identity, gzip"), flag("gzip", "identity"), flag("identity", "gzip")];
+    assert_eq!(flags, [1, 0, 0]);
+}

@@ -12,7 +12,7 @@ use flate2::bufread::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use futures::stream::{self, BoxStream, StreamExt};
 use http_body_util::{BodyExt, StreamBody};
-use hyper::body::Frame;
+use hyper::body::{Body as _, Frame};
 use prost::Message;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 use std::io::{Read, Write};
@@ -80,20 +80,26 @@ pub fn check_metadata(headers: &HeaderMap) -> Result<(), Problem> {
     })
 }
 
-/// The compression that a client has chosen for its call. The replies get the same.
+/// The compression that a client has chosen for its call.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum CallEncoding {
     Identity,
+    /// Also for the replies.
     Gzip,
+    /// The client has not said that it accepts gzip in replies.
+    GzipInRequest,
     /// The client may still send its message without compression.
     Unknown,
 }
 
 impl CallEncoding {
     pub fn of(headers: &HeaderMap) -> CallEncoding {
+        let lists = headers.get_all(ACCEPTED_ENCODINGS).iter().filter_map(|it| it.to_str().ok());
+        let mut accepted = lists.flat_map(|list| list.split(',')).map(str::trim);
         match headers.get(ENCODING).map(HeaderValue::as_bytes) {
             None | Some(b"identity") => CallEncoding::Identity,
-            Some(b"gzip") => CallEncoding::Gzip,
+            Some(b"gzip") if accepted.any(|name| name == "gzip") => CallEncoding::Gzip,
+            Some(b"gzip") => CallEncoding::GzipInRequest,
             Some(_) => CallEncoding::Unknown,
         }
     }
@@ -108,7 +114,7 @@ impl CallEncoding {
                 let detail = "not executed: compress with gzip, or not at all";
                 Err(Status::with_metadata(Code::Unimplemented, detail, metadata))
             }
-            CallEncoding::Gzip => {
+            CallEncoding::Gzip | CallEncoding::GzipInRequest => {
                 let mut plain = Vec::new();
                 match MultiGzDecoder::new(message).take(MAX_BODY as u64).read_to_end(&mut plain) {
                     Ok(size) if PREFIX + size <= MAX_BODY => Ok(plain.into()),
@@ -247,7 +253,10 @@ pub fn streaming<M: Message + 'static>(
 
 /// Ends a response at the deadline, unless it has ended before.
 pub fn until(deadline: Option<Instant>, response: Response) -> Response {
-    let Some(deadline) = deadline else { return response };
+    // A refusal has its status in the headers, which must end the stream.
+    let Some(deadline) = deadline.filter(|_| !response.body().is_end_stream()) else {
+        return response;
+    };
     response.map(|body| {
         Body::new(StreamBody::new(stream::unfold(Some(body), move |body| async move {
             let mut body = body?;
