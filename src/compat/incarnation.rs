@@ -7,7 +7,8 @@
 //! The types of commands and answers are released, and cannot grow. So the number travels as the
 //! servers of group 0, which cannot join. This file is the only one that knows that form.
 
-use crate::shardmaster::{ConfigNum, GroupId, MasterCommand, MasterQuery, ShardConfig};
+use crate::shardmaster::operation::{MasterCommand, MasterQuery};
+use crate::shardmaster::types::{ConfigNum, GroupId, ShardConfig};
 use labrpc::NodeId;
 
 const CARRIER: GroupId = GroupId(0);
@@ -54,7 +55,8 @@ impl MasterCommand {
 mod tests {
     use super::*;
     use crate::rsm::machine::StateMachine;
-    use crate::shardmaster::{MasterSettings, ShardMaster};
+    use crate::shardmaster::machine::ShardMaster;
+    use crate::shardmaster::settings::MasterSettings;
     use labrpc::Index;
 
     #[test]

@@ -17,13 +17,13 @@ mod clerk;
 mod history;
 #[cfg(feature = "sim")]
 pub mod lab;
-mod machine;
+pub(crate) mod machine;
 #[cfg(test)]
 mod machine_tests;
-mod operation;
+pub(crate) mod operation;
 mod rebalance;
 mod server_config;
-mod settings;
+pub(crate) mod settings;
 pub(crate) mod types;
 
 pub use crate::rsm::{Failure, Observation, Observer, Reads, RetryPolicy, Server};

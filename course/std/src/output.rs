@@ -79,7 +79,6 @@ macro_rules! dbg {
         }
     };
     ($($value:expr),+ $(,)?) => {
-        // tidy: allow(macros): this defines the macro.
         ($($crate::dbg!($value)),+,)
     };
 }

@@ -8,6 +8,7 @@ use crate::output::FileTree;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
+/// The settings of a workspace that builds the simulator.
 pub const CARGO_CONFIG: &str = include_str!("handout/template/config.txt");
 
 /// The name of each file in a checkout, and its content.
@@ -25,8 +26,9 @@ pub fn book() -> Result<PathBuf, String> {
 }
 
 /// Returns a directory with all carried sources, in which Cargo can build with `--locked`.
-pub fn kit() -> Result<PathBuf, String> {
-    cache::directory("kit", &workspace(), crate::kit::prune_lock_file)
+/// `prune` removes the other packages from the lock file.
+pub fn kit(prune: fn(&Path) -> Result<(), String>) -> Result<PathBuf, String> {
+    cache::directory("kit", &workspace(), prune)
 }
 
 fn files() -> FileTree {

@@ -77,7 +77,7 @@ impl Kit {
     /// # Errors
     /// If the variable names no checkout, the cache is not writable, or Cargo fails.
     pub fn sources() -> Result<PathBuf, String> {
-        named_checkout().unwrap_or_else(carried::kit)
+        named_checkout().unwrap_or_else(|| carried::kit(prune_lock_file))
     }
 
     /// Like [`sources`](Self::sources), but hides an error: then [`open`](Self::open) refuses the

@@ -71,6 +71,12 @@ const AREAS: &[Area] = &[
         ..AROUND
     },
     Area {
+        places: &["src/compat/incarnation.rs", "src/compat/ring_ids.rs"],
+        may_name: &["labgob", "labrpc", "shardlab"],
+        world: World::Pure,
+        ..INSIDE
+    },
+    Area {
         places: &["src/compat/"],
         may_name: &["labgob", "labrpc", "shardlab", "sim_model"],
         ..INSIDE
@@ -238,7 +244,7 @@ const AREAS: &[Area] = &[
         prints: true,
         ..AROUND
     },
-    Area { places: &["cli/"], may_name: ANY_DEPENDENCY, prints: true, ..AROUND },
+    Area { places: &["cli/", "userio/"], may_name: ANY_DEPENDENCY, prints: true, ..AROUND },
     // The labs. Drivers wait for events, adapters know the simulator, and all other files are pure.
     Area { places: &["src/lib.rs"], may_name: &["shardlab"], ..INSIDE },
     Area { places: &["src/suites.rs"], may_name: &["shardlab", "sim_scenarios"], ..INSIDE },

@@ -88,7 +88,7 @@ fn a_violation_is_reported_with_its_line_rule_and_fix() {
 #[test]
 fn a_frozen_file_is_checked_only_for_private_references() {
     let rules = |path: &str| -> Vec<&str> {
-        let text = concat!("fn f() { print!(\"/wo", "rk\"); }\n");
+        let text = concat!("#[ignore] fn f() { g(\"/wo", "rk\"); }\n");
         examine(&Source::new(path, text)).iter().map(|finding| finding.rule).collect()
     };
     assert_eq!(rules("tests/compat/220e376/foreign/src/lib.rs"), ["private-references"]);

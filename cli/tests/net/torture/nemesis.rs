@@ -3,7 +3,7 @@
 
 use super::links::Links;
 use super::load::client_options;
-use super::plan::{Action, GROUPS, NodeFault, ScheduledFault, roles};
+use super::plan::{FaultAction, GROUPS, NodeFault, ScheduledFault, roles};
 use super::small_disk::SmallDisk;
 use crate::recorder::Recorder;
 use crate::sandbox::TIMEOUT;
@@ -196,7 +196,7 @@ pub struct Nemesis {
 }
 
 enum Step {
-    Start(Action),
+    Start(FaultAction),
     Fault(NodeConfig, NodeFault, Duration),
     /// Ends a fault.
     Heal(NodeConfig, NodeFault),
@@ -216,7 +216,7 @@ impl Nemesis {
 
     /// Executes a plan. On return, all nodes with a disk are running and members of their groups,
     /// and all groups are in the configuration.
-    pub async fn execute(&mut self, plan: Vec<(Duration, Action)>) {
+    pub async fn execute(&mut self, plan: Vec<(Duration, FaultAction)>) {
         let start = Instant::now();
         // Configuration changes run one after another. If one is waiting already, the next one is
         // skipped. The same applies to membership changes.
@@ -245,7 +245,7 @@ impl Nemesis {
             sleep((start + at).saturating_duration_since(Instant::now())).await;
             self.nodes.assert_all_running();
             match step {
-                Step::Start(Action::InjectFaults { role, leader, first, faults }) => {
+                Step::Start(FaultAction::InjectFaults { role, leader, first, faults }) => {
                     let targets = self.targets(role, leader, first).await;
                     let faults = targets.into_iter().zip(faults);
                     schedule.extend(faults.map(
@@ -257,13 +257,13 @@ impl Nemesis {
                 Step::Fault(node, fault, duration) => {
                     let fault = self.inject_fault(&node, fault, duration);
                     if fault == NodeFault::LoseDisk {
-                        let replace = Action::SetMembers { role: node.role, without: 0 };
+                        let replace = FaultAction::SetMembers { role: node.role, without: 0 };
                         schedule.insert(numbered(at + duration), Step::Start(replace));
                     }
                     schedule.insert(numbered(at + duration), Step::Heal(node, fault));
                 }
                 Step::Start(change) => {
-                    let is_membership_change = matches!(change, Action::SetMembers { .. });
+                    let is_membership_change = matches!(change, FaultAction::SetMembers { .. });
                     let queue = if is_membership_change { &members } else { &changes };
                     if let Err(change) = queue.try_send(change) {
                         self.log("skip change", &change.into_inner().to_string());
@@ -397,19 +397,19 @@ async fn connect(config: &ClusterConfig) -> Client {
 }
 
 /// Executes configuration changes. At the end, adds all groups that have left.
-async fn configure(client: Client, mut changes: mpsc::Receiver<Action>, recorder: Recorder) {
+async fn configure(client: Client, mut changes: mpsc::Receiver<FaultAction>, recorder: Recorder) {
     while let Some(action) = changes.recv().await {
         let result = match action {
-            Action::Move(shard, group) => client.move_shard(shard, group).await,
+            FaultAction::Move(shard, group) => client.move_shard(shard, group).await,
             // Unlike `join`, does not wait until a majority of the group replies.
-            Action::Join(group) => client.join_all(&[group]).await,
+            FaultAction::Join(group) => client.join_all(&[group]).await,
             // The last group must keep the shards.
-            Action::Leave(group) => match client.configuration().await {
+            FaultAction::Leave(group) => match client.configuration().await {
                 Ok(config) if config.groups.len() > 1 => client.leave(group).await,
                 Ok(_) => continue,
                 Err(error) => Err(error),
             },
-            Action::InjectFaults { .. } | Action::SetMembers { .. } => {
+            FaultAction::InjectFaults { .. } | FaultAction::SetMembers { .. } => {
                 unreachable!("this is no configuration change")
             }
         };
@@ -439,7 +439,7 @@ async fn change_members(
     file: PathBuf,
     config: ClusterConfig,
     lost: Arc<OnceLock<NodeConfig>>,
-    mut changes: mpsc::Receiver<Action>,
+    mut changes: mpsc::Receiver<FaultAction>,
     recorder: Recorder,
 ) {
     let lost_in = |role| {
@@ -447,11 +447,11 @@ async fn change_members(
         config.with_role(role).position(|node| node.id == lost.id)
     };
     while let Some(change) = changes.recv().await {
-        let Action::SetMembers { role, without } = change else {
+        let FaultAction::SetMembers { role, without } = change else {
             unreachable!("this is no membership change")
         };
         let without = lost_in(role).unwrap_or(without);
-        let change = Action::SetMembers { role, without };
+        let change = FaultAction::SetMembers { role, without };
         let result = set_members(&file, &config, role, Some(without)).await;
         log(&recorder, "members", &format!("{change}: {}", result.unwrap_or_else(|error| error)));
     }

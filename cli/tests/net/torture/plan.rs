@@ -85,7 +85,7 @@ pub struct ScheduledFault {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Action {
+pub enum FaultAction {
     /// Injects faults into successive nodes of a group or of the controller. The first node is the
     /// leader if `leader` is set and there is a leader. Otherwise, it is the node with the number
     /// `first`, counted from 0.
@@ -106,16 +106,16 @@ pub enum Action {
     },
 }
 
-impl fmt::Display for Action {
+impl fmt::Display for FaultAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Action::InjectFaults { role, faults, .. } => {
+            FaultAction::InjectFaults { role, faults, .. } => {
                 write!(f, "inject {} faults into {role}", faults.len())
             }
-            Action::Move(shard, group) => write!(f, "move {shard} to {group}"),
-            Action::Leave(group) => write!(f, "{group} leaves"),
-            Action::Join(group) => write!(f, "{group} joins"),
-            Action::SetMembers { role, without } => {
+            FaultAction::Move(shard, group) => write!(f, "move {shard} to {group}"),
+            FaultAction::Leave(group) => write!(f, "{group} leaves"),
+            FaultAction::Join(group) => write!(f, "{group} joins"),
+            FaultAction::SetMembers { role, without } => {
                 write!(f, "members of {role}: all servers except number {without}")
             }
         }
@@ -133,7 +133,7 @@ pub fn roles() -> impl Iterator<Item = NodeRole> {
 ///
 /// All nodes of a group recover between two sets of faults, so the group soon has a majority again.
 /// The faults of different groups are independent.
-pub fn generate(seed: u64, length: Duration, links: bool) -> Vec<(Duration, Action)> {
+pub fn generate(seed: u64, length: Duration, links: bool) -> Vec<(Duration, FaultAction)> {
     let mut actions = Vec::new();
     for role in roles() {
         let mut rng = Rng::new(seed, &role.to_string());
@@ -141,7 +141,7 @@ pub fn generate(seed: u64, length: Duration, links: bool) -> Vec<(Duration, Acti
         while at < length {
             let action =
                 inject_faults(&mut rng, role, if links { ALL_FAULTS } else { PROCESS_FAULTS });
-            let Action::InjectFaults { faults, .. } = &action else {
+            let FaultAction::InjectFaults { faults, .. } = &action else {
                 unreachable!("`inject_faults` returns this variant")
             };
             let end = ends(faults);
@@ -151,7 +151,7 @@ pub fn generate(seed: u64, length: Duration, links: bool) -> Vec<(Duration, Acti
     }
     // Only one disk is lost, because a group has only one spare.
     let lost = Rng::new(seed, "lost disk").below(actions.len() as u64) as usize;
-    if let (_, Action::InjectFaults { faults, .. }) = &mut actions[lost] {
+    if let (_, FaultAction::InjectFaults { faults, .. }) = &mut actions[lost] {
         faults[0].fault = NodeFault::LoseDisk;
     }
     let mut rng = Rng::new(seed, "configurations");
@@ -166,7 +166,7 @@ pub fn generate(seed: u64, length: Duration, links: bool) -> Vec<(Duration, Acti
     while at < length {
         let role = *rng.pick(&roles);
         let without = rng.below((SERVERS + SPARES) as u64) as usize;
-        actions.push((at, Action::SetMembers { role, without }));
+        actions.push((at, FaultAction::SetMembers { role, without }));
         at += rng.duration_between(MEMBERS_INTERVAL.0, MEMBERS_INTERVAL.1);
     }
     actions.sort_by_key(|(at, _)| *at);
@@ -182,7 +182,7 @@ fn ends(faults: &[ScheduledFault]) -> Duration {
         .expect("a set has at least one fault")
 }
 
-fn inject_faults(rng: &mut Rng, role: NodeRole, kinds: &[NodeFault]) -> Action {
+fn inject_faults(rng: &mut Rng, role: NodeRole, kinds: &[NodeFault]) -> FaultAction {
     let count = match rng.below(10) {
         0..6 => 1,
         6..9 => 2,
@@ -199,7 +199,7 @@ fn inject_faults(rng: &mut Rng, role: NodeRole, kinds: &[NodeFault]) -> Action {
         ScheduledFault { after, fault, duration: rng.duration_between(shortest, longest) }
     };
     let faults = (0..count).map(|_| schedule(rng)).collect();
-    Action::InjectFaults {
+    FaultAction::InjectFaults {
         role,
         leader: rng.chance(800_000),
         first: rng.below(SERVERS as u64) as usize,
@@ -207,12 +207,12 @@ fn inject_faults(rng: &mut Rng, role: NodeRole, kinds: &[NodeFault]) -> Action {
     }
 }
 
-fn change(rng: &mut Rng) -> Action {
+fn change(rng: &mut Rng) -> FaultAction {
     let group = GroupId(rng.in_range(1..=GROUPS));
     match rng.below(5) {
-        0 => Action::Leave(group),
-        1 => Action::Join(group),
-        _ => Action::Move(ShardId(rng.below(SHARDS.into()) as u32), group),
+        0 => FaultAction::Leave(group),
+        1 => FaultAction::Join(group),
+        _ => FaultAction::Move(ShardId(rng.below(SHARDS.into()) as u32), group),
     }
 }
 
@@ -224,8 +224,8 @@ mod tests {
     fn the_seed_determines_the_plan() {
         assert_eq!(generate(7, ROUND, true), generate(7, ROUND, true));
         assert_ne!(generate(7, ROUND, true), generate(8, ROUND, true));
-        let has_link_faults = |action: &Action| match action {
-            Action::InjectFaults { faults, .. } => {
+        let has_link_faults = |action: &FaultAction| match action {
+            FaultAction::InjectFaults { faults, .. } => {
                 faults.iter().any(|scheduled| scheduled.fault.dropped_directions().is_some())
             }
             _ => false,
@@ -243,7 +243,7 @@ mod tests {
             for role in roles() {
                 let mut recovered_at = Duration::ZERO;
                 for (at, action) in &actions {
-                    let Action::InjectFaults { role: affected, faults, .. } = action else {
+                    let FaultAction::InjectFaults { role: affected, faults, .. } = action else {
                         continue;
                     };
                     if *affected != role {
@@ -264,13 +264,13 @@ mod tests {
             }
             for (_, action) in &actions {
                 match action {
-                    Action::Move(shard, _) => seen[7] += usize::from(shard.0 < SHARDS),
-                    Action::Leave(_) => seen[8] += 1,
-                    Action::Join(_) => seen[9] += 1,
-                    Action::SetMembers { without, .. } => {
+                    FaultAction::Move(shard, _) => seen[7] += usize::from(shard.0 < SHARDS),
+                    FaultAction::Leave(_) => seen[8] += 1,
+                    FaultAction::Join(_) => seen[9] += 1,
+                    FaultAction::SetMembers { without, .. } => {
                         seen[10] += usize::from(*without < SERVERS + SPARES);
                     }
-                    Action::InjectFaults { .. } => {}
+                    FaultAction::InjectFaults { .. } => {}
                 }
             }
         }

@@ -18,7 +18,6 @@ use std::path::{Path, PathBuf};
 /// The labs whose solutions the tests of a lab run on.
 const BUILDS_ON: [(&str, &[&str]); 2] = [("4", &["3"]), ("5", &["2", "3", "4"])];
 
-/// The settings of a workspace that builds the simulator.
 /// The templates have another extension, so that no tool takes them for a part of this package.
 const FIXED_FILES: [(&str, &str); 4] = [
     (".gitignore", "/target\n/failures\n/book/html\n/*.html\n/*.min.json\n"),

@@ -8,6 +8,7 @@ use crate::tidy::source::{Code, Source};
 
 /// The imports that a pure file may use: plain data, and operations on it.
 const PURE: &[&str] = &[
+    "clippy",
     "crc16",
     "kvapi",
     "bytes",
