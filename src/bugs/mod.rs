@@ -30,7 +30,7 @@ macro_rules! named_bugs {
     };
 }
 
-/// A row of [`named_bugs`].
+/// A bug that code selects by its name.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct NamedBug {
     name: &'static str,
