@@ -2,7 +2,8 @@
 
 use crate::driver::{DriverHandle, RawDriver};
 use bytes::Bytes;
-use futures::channel::mpsc;
+use futures::FutureExt;
+use futures::channel::{mpsc, oneshot};
 use futures::future::BoxFuture;
 use sim::prelude::{Booted, Env, Index, NodeId, PeerSetup, RaftPeer, Term};
 use sim_library::{KvService, LogStore};
