@@ -76,6 +76,9 @@ fn the_guide_leads_from_a_failure_to_its_cause() {
         if let Some(command) = line.strip_prefix("$ shardlab ") {
             let ended = shardlab_in(dir, &Vec::from_iter(command.split_whitespace()));
             (printed, commands) = (ended.out.lines().map(words).collect(), commands + 1);
+        } else if let Some(page) = line.trim().strip_prefix("xdg-open ") {
+            // The program that opens a page depends on the machine.
+            assert!(printed.iter().any(|it| it.ends_with(page)), "`{page}` is not in {printed:#?}");
         } else if line.trim() != "..." {
             assert!(
                 printed.iter().any(|it| it.starts_with(&words(line))),

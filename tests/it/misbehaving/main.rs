@@ -346,7 +346,9 @@ fn an_interrupted_campaign_reports_its_results() {
         assert!(count > 0, "the campaign has ended: {says}");
     }
     let group = format!("-{}", campaign.id());
-    let sent = Command::new("kill").args(["-INT", "--", &group]).status().expect("`kill` starts");
+    // A minimal system has `kill` only inside its shell.
+    let kill = format!("kill -s INT -- {group}");
+    let sent = Command::new("sh").args(["-c", &kill]).status().expect("`sh` starts");
     assert!(sent.success(), "{sent}");
     output.read_to_string(&mut says).expect("the output is text");
     assert_eq!(campaign.wait().expect("it ends").code(), Some(130), "{says}");
