@@ -41,11 +41,21 @@ pub mod engine;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::bugs::{BugId, NamedBug};
+    pub use crate::procedure::ProcedureError;
+
+    /// The procedures of a ring's operator.
+    pub mod ring {
+        pub use crate::ring::operations::{
+            RingAccess, RingSite, RingStatuses, ScanRange, SpreadRequest, back_up, is_drained, join,
+            leave, prepare_restore, remove, replace, restore, scan, spread,
+        };
+    }
 }
 #[cfg(feature = "sim")]
 mod handlers;
 pub mod kvraft;
 mod pacing;
+mod procedure;
 pub mod raft;
 pub mod ring;
 pub mod rsm;

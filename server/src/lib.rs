@@ -59,6 +59,7 @@ mod stop;
 pub mod internal {
     pub use crate::client::report::ClusterReport;
     pub use crate::cluster::file::ClusterDocument;
+    pub use crate::ring::connection::{ring_access, with_ring_access};
     pub use crate::ring::file::RingDocument;
 }
 

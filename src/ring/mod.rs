@@ -25,6 +25,7 @@
 //! | `status` | what a node tells an operator |
 //! | `storage` | the log, the checkpoints, and their repair |
 //! | `server`, `driver`, `clerk` | the parts that wait: [`RingServer`] and [`RingClerk`] |
+//! | `operations` | what the commands of an operator do: moves, replacements, scans and backups |
 
 pub(crate) mod bugs;
 mod clerk;
@@ -42,6 +43,7 @@ mod load;
 mod membership;
 mod merkle;
 mod message;
+pub(crate) mod operations;
 mod outbox;
 mod packet;
 mod placement;

@@ -21,6 +21,7 @@ mod value;
 use clap::{ArgMatches, FromArgMatches, Subcommand};
 use clap_complete::Shell;
 use server::client::ClientError;
+use shardlab::internal::ProcedureError;
 use std::fmt;
 use std::io::Write;
 use std::process::ExitCode;
@@ -119,6 +120,26 @@ impl CliError {
             CliError::Failed(_) => CliError::Failed(String::new()),
             CliError::Usage(_) => CliError::Usage(String::new()),
             CliError::Unknown(_) => CliError::Unknown(String::new()),
+        }
+    }
+}
+
+impl From<ProcedureError> for CliError {
+    fn from(error: ProcedureError) -> CliError {
+        match error {
+            ProcedureError::Refused(message) => CliError::Failed(message),
+            ProcedureError::Invalid(message) => CliError::Usage(message),
+            ProcedureError::Unfinished(message) => CliError::Unknown(message),
+        }
+    }
+}
+
+impl From<CliError> for ProcedureError {
+    fn from(error: CliError) -> ProcedureError {
+        match error {
+            CliError::Failed(message) => ProcedureError::Refused(message),
+            CliError::Usage(message) => ProcedureError::Invalid(message),
+            CliError::Unknown(message) => ProcedureError::Unfinished(message),
         }
     }
 }

@@ -1,20 +1,16 @@
-//! Backups of a running ring, and their restoration into another one.
-//!
-//! A backup is a scan of all keys. It keeps their siblings and version vectors, so a restore is a
-//! merge: it can be repeated, and replaces no later write.
+//! The files of a ring's backups. The procedures of the ring read and write the keys.
 
 use super::BackupError;
 use super::file::{BackupReader, BackupWriter, Part, through_draft};
+use crate::ring::connection::ring_access;
 use crate::ring::{RingConnection, RingFile};
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt};
 use serde::{Deserialize, Serialize};
+use shardlab::internal::ring as procedures;
 use shardlab::ring::{Object, RingError};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-/// The keys that a restore writes at once.
-const CONCURRENCY: usize = 64;
 /// A part ends after this many bytes.
 const PART_BYTES: u64 = 1 << 20;
 
@@ -62,12 +58,10 @@ pub async fn save(
     let lww_prefixes = file.lww_prefixes.iter().cloned().collect();
     let mut summary = RingSummary { ring: file.ring, lww_prefixes, keys: 0, bytes: 0 };
     let write = |draft: PathBuf| async move {
-        let (mut writer, mut next) = (BackupWriter::for_ring(&draft)?, Some(None));
-        let (mut part, mut size) = (Vec::new(), 0);
-        while let Some(after) = next {
-            let page = ring.scan(Bytes::new(), after).await?;
-            summary.count(&page.objects);
-            for (key, object) in page.objects {
+        let (mut writer, mut part, mut size) = (BackupWriter::for_ring(&draft)?, Vec::new(), 0);
+        let save = |objects: Vec<(Bytes, Object)>| {
+            summary.count(&objects);
+            for (key, object) in objects {
                 size += key.len() as u64 + object.size();
                 part.push((key, object));
                 if size >= PART_BYTES {
@@ -75,8 +69,9 @@ pub async fn save(
                     size = 0;
                 }
             }
-            next = page.next.map(Some);
-        }
+            Ok::<(), RingBackupError>(())
+        };
+        procedures::back_up(ring_access(ring), save).await?;
         writer.write(&Part::Objects(part))?;
         writer.write(&Part::RingEnd(summary.clone()))?;
         writer.sync()?;
@@ -108,17 +103,9 @@ pub fn verify(path: &Path) -> Result<RingSummary, BackupError> {
 /// [`RingBackupError`]. The ring may have a part of the keys.
 pub async fn restore(ring: &RingConnection, path: &Path) -> Result<(), RingBackupError> {
     let mut reader = BackupReader::for_ring(path)?;
-    let merge = |(key, object): (Bytes, Object)| async move {
-        let (mut clerk, deadline) = (ring.clerk().with_overtime(), ring.deadline());
-        loop {
-            match clerk.restore(key.clone(), object.clone(), deadline).await {
-                Err(RingError::Unknown) if ring.env().now() < deadline => {}
-                result => return result,
-            }
-        }
+    let next_part = || match reader.next_part()? {
+        Part::Objects(objects) => Ok(Some(objects)),
+        _ => Ok(None),
     };
-    while let Part::Objects(objects) = reader.next_part()? {
-        futures::stream::iter(objects).map(Ok).try_for_each_concurrent(CONCURRENCY, merge).await?;
-    }
-    Ok(())
+    procedures::restore(ring_access(ring), next_part).await
 }

@@ -5,14 +5,13 @@ use crate::client::{ClientError, random_client_id};
 use crate::cluster::scrub;
 use crate::cluster::survey::survey;
 use bytes::Bytes;
-use futures::stream::FuturesUnordered;
-use futures::{FutureExt, StreamExt};
+use futures::FutureExt;
 use labrpc::net::Host;
 use labrpc::{Env, NodeId, Time};
-use shardlab::ring::{RingClerk, RingConfig, RingError, RingPage, RingStatus, RingView};
+use shardlab::internal::ring::RingAccess;
+use shardlab::ring::{RingClerk, RingError, RingPage, RingStatus};
 use shardlab::rsm::storage::ScrubReport;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// What each node that has answered knows about the ring.
@@ -21,10 +20,20 @@ pub type RingStatuses = BTreeMap<NodeId, RingStatus>;
 /// The connections of a client. Each task takes its own [`RingClerk`] from them.
 pub struct RingConnection {
     host: Host,
-    config: Arc<RingConfig>,
-    nodes: Vec<NodeId>,
-    clerk: RingClerk,
-    timeout: Duration,
+    access: RingAccess,
+}
+
+/// What the procedures of the ring use. It works as long as the connection exists.
+pub fn ring_access(connection: &RingConnection) -> &RingAccess {
+    &connection.access
+}
+
+/// The same connections, with other settings.
+pub fn with_ring_access(
+    connection: RingConnection,
+    change: impl FnOnce(RingAccess) -> RingAccess,
+) -> RingConnection {
+    RingConnection { access: change(connection.access), ..connection }
 }
 
 impl RingConnection {
@@ -41,11 +50,11 @@ impl RingConnection {
     ) -> Result<RingConnection, ClientError> {
         let id = NodeId(random_client_id());
         let host = file.host_config(id).map_err(|error| ClientError::Connect(error.to_string()))?;
-        let (host, config) = (Host::start(host)?, Arc::new(file.ring_config(id)));
+        let host = Host::start(host)?;
         let members = file.members().map(|node| node.id);
         let nodes = Vec::from_iter(members.filter(|node| only.is_none_or(|only| only == *node)));
-        let clerk = RingClerk::new(host.env(), nodes.clone());
-        Ok(RingConnection { host, config, nodes, clerk, timeout })
+        let access = RingAccess::new(host.env(), file.ring_config(id), nodes, timeout);
+        Ok(RingConnection { host, access })
     }
 
     /// Asks the nodes for the members, so that clerks can go straight to the homes of a key.
@@ -53,15 +62,8 @@ impl RingConnection {
     /// # Errors
     /// [`ClientError::Connect`] if no node replies before the timeout.
     pub async fn with_placement(self) -> Result<RingConnection, ClientError> {
-        let deadline = self.deadline();
-        let status = loop {
-            match self.status().await {
-                Err(_) if self.env().now() < deadline && !self.nodes.is_empty() => {}
-                result => break result?,
-            }
-        };
-        let view = Arc::new(RingView::new(&self.config, status.table()));
-        Ok(RingConnection { clerk: self.clerk.with_view(view), ..self })
+        let access = self.access.clone().with_placement().await;
+        Ok(RingConnection { access: access.ok_or_else(|| self.unreachable())?, ..self })
     }
 
     pub fn env(&self) -> Env {
@@ -69,17 +71,17 @@ impl RingConnection {
     }
 
     pub fn clerk(&self) -> RingClerk {
-        self.clerk.another()
+        self.access.clerk()
     }
 
     /// The deadline of an operation that begins now.
     pub fn deadline(&self) -> Time {
-        self.env().now() + self.timeout
+        self.access.deadline()
     }
 
     /// Whether the last writer of a key wins.
     pub fn is_lww(&self, key: &[u8]) -> bool {
-        self.config.is_lww(key)
+        self.access.config.is_lww(key)
     }
 
     /// See [`RingClerk::scan`].
@@ -87,13 +89,13 @@ impl RingConnection {
     /// # Errors
     /// [`RingError`].
     pub async fn scan(&self, prefix: Bytes, after: Option<Bytes>) -> Result<RingPage, RingError> {
-        self.clerk().with_overtime().scan(&self.config, prefix, after, self.deadline()).await
+        self.access.page(prefix, after).await
     }
 
     /// Lets a running node verify all its files, at `rate` bytes per second, and repair them.
     /// Returns `None` if the node stops replying.
     pub async fn scrub(&self, node: NodeId, rate: u64) -> Option<ScrubReport> {
-        scrub::run_on(&self.env(), node, rate, self.timeout).await
+        scrub::run_on(&self.env(), node, rate, self.access.timeout).await
     }
 
     /// The status from the first node that replies.
@@ -101,23 +103,12 @@ impl RingConnection {
     /// # Errors
     /// [`ClientError::Connect`] if none does.
     pub async fn status(&self) -> Result<RingStatus, ClientError> {
-        let clerk = self.clerk();
-        let mut replies =
-            FuturesUnordered::from_iter(self.nodes.iter().map(|it| clerk.status(*it)));
-        while let Some(reply) = replies.next().await {
-            if let Some(status) = reply {
-                return Ok(status);
-            }
-        }
-        Err(self.unreachable())
+        self.access.status().await.ok_or_else(|| self.unreachable())
     }
 
     /// The statuses from all nodes that reply in time.
     pub async fn statuses(&self) -> RingStatuses {
-        let clerk = self.clerk();
-        let replies =
-            futures::future::join_all(self.nodes.iter().map(|it| clerk.status(*it))).await;
-        replies.into_iter().flatten().map(|status| (status.node, status)).collect()
+        self.access.statuses().await
     }
 
     /// Like [`RingConnection::statuses`], but does not wait for a node that refuses connections, or
@@ -125,7 +116,7 @@ impl RingConnection {
     pub async fn survey(&self) -> RingStatuses {
         let clerk = self.clerk();
         let (mut questions, mut witnesses) = (Vec::new(), Vec::new());
-        for &node in &self.nodes {
+        for &node in &self.access.nodes {
             let status = clerk.status(node).boxed().shared();
             questions.push((node, status.clone().boxed()));
             witnesses.push((node, status.map(|status| status.as_ref().map(dead_members)).boxed()));
@@ -135,7 +126,7 @@ impl RingConnection {
 
     /// The error for a ring in which no node replies.
     pub fn unreachable(&self) -> ClientError {
-        let reason = self.nodes.iter().find_map(|node| self.host.unreachable_reason(*node));
+        let reason = self.access.nodes.iter().find_map(|node| self.host.unreachable_reason(*node));
         ClientError::Connect(reason.unwrap_or_else(|| "no node replies".into()))
     }
 }

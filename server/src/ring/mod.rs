@@ -4,7 +4,7 @@
 //! * `file`, `settings`: the configuration; `service`: a node in this process; `http`: its paths;
 //! * `connection`: the client; `report`: the status as a table, as JSON and as metrics.
 
-mod connection;
+pub(crate) mod connection;
 pub(crate) mod file;
 mod http;
 pub mod report;

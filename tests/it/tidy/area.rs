@@ -276,6 +276,7 @@ const AREAS: &[Area] = &[
             "src/*/server_config.rs",
             "src/*/clerk.rs",
             "src/*/clerk/",
+            "src/*/operations/",
             "src/*/reconciler.rs",
             "src/*/migration.rs",
             "src/*/migration/",

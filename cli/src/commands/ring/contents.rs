@@ -10,9 +10,11 @@ use clap::Args;
 use serde_json::json;
 use server::backup::ring::{self as backup, RingBackupError, RingSummary};
 use server::inspection::ring::key_to_json;
+use server::internal::{ring_access, with_ring_access};
 use server::key_text::json_line;
 use server::ring::{RING_FILE, RingConnection};
-use shardlab::ring::RingError;
+use shardlab::internal::ring::{self as procedures, ScanRange};
+use shardlab::ring::{Object, RingError};
 use std::path::{Path, PathBuf};
 
 #[derive(Args)]
@@ -59,9 +61,11 @@ pub struct RingRestoreArgs {
     force: bool,
 }
 
-async fn connect(ring: &mut LocalRing, r: Option<usize>) -> Result<RingConnection, CliError> {
-    ring.document.file.r = r.unwrap_or(ring.document.file.r);
-    ring.document.file.check().map_err(CliError::usage)?;
+/// Refuses an invalid `r` before it contacts a node.
+async fn connect(ring: &LocalRing, r: Option<usize>) -> Result<RingConnection, CliError> {
+    let mut file = ring.document.file.clone();
+    file.r = r.unwrap_or(file.r);
+    file.check().map_err(CliError::usage)?;
     Ok(ring.connect(None)?.with_placement().await?)
 }
 
@@ -74,22 +78,29 @@ fn describe_scan_error(error: RingError) -> CliError {
     }
 }
 
-pub async fn scan(mut ring: LocalRing, args: RingScanArgs) -> CliResult {
+/// An error of the ring or of the output.
+struct ScanError(CliError);
+
+impl From<RingError> for ScanError {
+    fn from(error: RingError) -> ScanError {
+        ScanError(describe_scan_error(error))
+    }
+}
+
+pub async fn scan(ring: LocalRing, args: RingScanArgs) -> CliResult {
     let format = KeyFormat::new(args.json, args.encoded);
     let prefix = format.parse(&args.prefix)?;
-    let mut next = Some(args.after.map(|key| format.parse(&key)).transpose()?);
-    let connection = connect(&mut ring, args.r).await?;
-    let (mut left, mut more) = (args.limit, false);
-    while !more && let Some(after) = next {
-        let page = connection.scan(prefix.clone(), after).await.map_err(describe_scan_error)?;
-        let lines = page.objects.iter().take(left).map(|(key, object)| match args.json {
+    let after = args.after.map(|key| format.parse(&key)).transpose()?;
+    let connection = with_ring_access(connect(&ring, args.r).await?, |it| it.for_scan(args.r));
+    let show = |objects: Vec<(Bytes, Object)>| {
+        let lines = objects.iter().map(|(key, object)| match args.json {
             true => json_line(&key_to_json(key, &object.values())).into(),
             false => format.lines(key, &object.values()),
         });
-        print(Vec::from_iter(lines).concat())?;
-        (more, left) = (page.objects.len() > left, left.saturating_sub(page.objects.len()));
-        next = page.next.map(Some);
-    }
+        print(Vec::from_iter(lines).concat()).map_err(ScanError)
+    };
+    let range = ScanRange { prefix, after, limit: args.limit };
+    let more = procedures::scan(ring_access(&connection), range, show).await.map_err(|it| it.0)?;
     if more {
         note("there are more keys: use a higher --limit, or continue with --after KEY");
     }
@@ -105,12 +116,8 @@ pub fn verify(file: &Path) -> CliResult {
     print(format!("`{}` is intact: {}\n", file.display(), describe(&backup::verify(file)?)))
 }
 
-pub async fn save(
-    mut ring: LocalRing,
-    RingBackupArgs { file, r, .. }: RingBackupArgs,
-) -> CliResult {
-    let r = r.or(Some(ring.document.file.n - ring.document.file.w + 1));
-    let connection = connect(&mut ring, r).await?;
+pub async fn save(ring: LocalRing, RingBackupArgs { file, r, .. }: RingBackupArgs) -> CliResult {
+    let connection = with_ring_access(connect(&ring, r).await?, |it| it.for_backup(r));
     match backup::save(&ring.document.file, &connection, &file).await {
         Ok(summary) => print(format!("saved {} to `{}`\n", describe(&summary), file.display())),
         Err(RingBackupError::Ring(error)) => Err(describe_scan_error(error)),
@@ -118,7 +125,7 @@ pub async fn save(
     }
 }
 
-pub async fn restore(mut ring: LocalRing, args: RingRestoreArgs) -> CliResult {
+pub async fn restore(ring: LocalRing, args: RingRestoreArgs) -> CliResult {
     let (summary, id) = (backup::verify(&args.file)?, ring.document.file.ring);
     if summary.lww_prefixes != ring.document.file.lww_prefixes.iter().cloned().collect() {
         return Err(CliError::failed(format!(
@@ -126,15 +133,8 @@ pub async fn restore(mut ring: LocalRing, args: RingRestoreArgs) -> CliResult {
             json!(summary.lww_prefixes)
         )));
     }
-    let connection = connect(&mut ring, None).await?;
-    let first = connection.scan(Bytes::new(), None).await?;
-    if first.objects.len() + first.tombstones > 0 {
-        if !args.force {
-            return Err(CliError::failed(format!(
-                "ring {id} already has keys or tombstones: restore to an empty ring, or merge with \
-                 --force"
-            )));
-        }
+    let connection = connect(&ring, None).await?;
+    if procedures::prepare_restore(ring_access(&connection), args.force).await? {
         note("writes after the backup stay, and so do deletes whose tombstones the ring still has");
     }
     backup::restore(&connection, &args.file).await.map_err(|error| {

@@ -4,6 +4,7 @@ mod contents;
 mod keys;
 mod members;
 mod nodes;
+mod site;
 
 use super::node::{ScrubPace, print_scrub};
 use super::{CliError, CliResult, block_on, positive_duration, print};
@@ -11,6 +12,8 @@ use clap::{Args, Parser, Subcommand};
 use labrpc::NodeId;
 use server::internal::RingDocument;
 use server::ring::{RingConnection, report};
+use shardlab::internal::ProcedureError;
+use shardlab::internal::ring::is_drained;
 use shardlab::ring::{MAX_VIRTUAL_NODES, RingError};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -146,18 +149,14 @@ impl LocalRing {
             return print(format!("{}\n", json.unwrap_or_else(|| all.to_json())));
         }
         print(one.map_or_else(|| all.table(), |status| report::table(file, status, |_| false)))?;
-        let mut drained = statuses.keys().filter(|id| members::is_drained(&statuses, **id));
+        let mut drained = statuses.keys().filter(|id| is_drained(&statuses, **id));
         drained.try_for_each(|id| print(format!("{id} has left, and is safe to switch off\n")))
     }
 }
 
 impl From<RingError> for CliError {
     fn from(error: RingError) -> CliError {
-        match error {
-            RingError::Unknown => CliError::unknown(error),
-            RingError::Unavailable | RingError::InvalidMove => CliError::failed(error),
-            RingError::InvalidQuorum | RingError::TooLarge => CliError::usage(error),
-        }
+        ProcedureError::from(error).into()
     }
 }
 
@@ -183,8 +182,8 @@ pub fn ring(RingArgs { command, dir, timeout }: RingArgs) -> CliResult {
         Status { via, json } => block_on(ring?.status(via, json)),
         Join(args) => block_on(members::join(ring?, &args)),
         Leave(OneNode { node }) => block_on(members::leave(ring?, node)),
-        Replace(OneNode { node }) => block_on(members::replace(&ring?, node)),
-        Spread(args) => block_on(members::spread(&ring?, &args)),
+        Replace(OneNode { node }) => block_on(members::replace(ring?, node)),
+        Spread(args) => block_on(members::spread(ring?, &args)),
         Start(OneNode { node }) => block_on(nodes::start(&ring?, node)),
         Kill(OneNode { node }) => block_on(nodes::kill(&ring?, node)),
         Run { node: OneNode { node }, events } => nodes::run(&ring?, node, events.as_deref()),

@@ -1,0 +1,75 @@
+//! The file, the processes and the data directories of a ring, as its procedures use them.
+
+use super::LocalRing;
+use crate::commands::progress::WaitLines;
+use crate::commands::{CliError, print};
+use labrpc::NodeId;
+use rustix::process::Signal;
+use server::internal::ring_access;
+use server::ring::{RingConnection, RingFile};
+use shardlab::internal::ProcedureError;
+use shardlab::internal::ring::{RingAccess, RingSite};
+
+pub(super) struct LocalSite {
+    pub ring: LocalRing,
+    /// The latest is last. A procedure may still use the clock of an earlier one.
+    connections: Vec<RingConnection>,
+    /// The file of the latest connection. `None` if that must be replaced.
+    connected_to: Option<RingFile>,
+    lines: Option<WaitLines>,
+}
+
+impl LocalSite {
+    pub(super) fn new(ring: LocalRing) -> LocalSite {
+        LocalSite { ring, connections: Vec::new(), connected_to: None, lines: None }
+    }
+
+    fn latest(&self) -> &RingConnection {
+        self.connections.last().expect("a procedure connects first")
+    }
+}
+
+impl RingSite for LocalSite {
+    fn connect(&mut self) -> Result<RingAccess, ProcedureError> {
+        let known = self.connected_to.as_ref().unwrap_or(&self.ring.document.file);
+        let file = RingFile::load(&known.dir).unwrap_or_else(|_| known.clone());
+        if self.connected_to.as_ref() != Some(&file) {
+            let connection = RingConnection::new(&file, None, self.ring.timeout);
+            self.connections.push(connection.map_err(CliError::from)?);
+            self.connected_to = Some(file);
+        }
+        Ok(ring_access(self.latest()).clone())
+    }
+
+    fn unreachable(&self) -> ProcedureError {
+        CliError::from(self.latest().unreachable()).into()
+    }
+
+    fn mark_as_left(&mut self, nodes: &[NodeId]) -> Result<(), ProcedureError> {
+        Ok(self.ring.mark_as_left(nodes)?)
+    }
+
+    fn show_wait(&mut self, state: &str) {
+        self.lines.get_or_insert_with(WaitLines::start).show(state);
+    }
+
+    async fn start(&mut self, node: NodeId) -> Result<(), ProcedureError> {
+        // A connection that has failed waits before its next attempt.
+        self.connected_to = None;
+        Ok(self.ring.start(node).await.map(drop)?)
+    }
+
+    async fn stop(&mut self, node: NodeId) -> Result<bool, ProcedureError> {
+        Ok(self.ring.signal(node, Signal::TERM).await?)
+    }
+
+    async fn set_files_aside(&mut self, node: NodeId) -> Result<(), ProcedureError> {
+        let dir = self.ring.document.file.data_dir(node);
+        let mut names = (1..).map(|nth| dir.with_extension(format!("old-{nth}")));
+        if let Some(old) = names.find(|name| !name.exists()).filter(|_| dir.exists()) {
+            std::fs::rename(&dir, &old).map_err(CliError::failed)?;
+            print(format!("the old files are in `{}`\n", old.display()))?;
+        }
+        Ok(())
+    }
+}

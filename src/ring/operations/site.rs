@@ -1,0 +1,63 @@
+//! What a procedure needs besides messages, and how it waits for the nodes.
+
+use super::{RingAccess, RingStatuses, list, members_of};
+use crate::procedure::ProcedureError;
+use labrpc::NodeId;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The operator's side of a ring: the file that lists the nodes, their processes and their data
+/// directories. An error is the error of the procedure.
+pub trait RingSite {
+    /// Reaches the nodes that the file lists now. Another command may have changed it.
+    fn connect(&mut self) -> Result<RingAccess, ProcedureError>;
+
+    /// The error for a ring in which no node replies.
+    fn unreachable(&self) -> ProcedureError;
+
+    /// Notes in the file that these nodes are no longer members.
+    fn mark_as_left(&mut self, nodes: &[NodeId]) -> Result<(), ProcedureError>;
+
+    /// Tells the operator what the procedure waits for.
+    fn show_wait(&mut self, state: &str);
+
+    /// Starts a node, unless it runs.
+    fn start(&mut self, node: NodeId) -> impl Future<Output = Result<(), ProcedureError>>;
+
+    /// Stops a node, and waits for that. Returns false if it has no process on this machine.
+    fn stop(&mut self, node: NodeId) -> impl Future<Output = Result<bool, ProcedureError>>;
+
+    /// Gives a stopped node an empty disk.
+    fn set_files_aside(&mut self, node: NodeId)
+    -> impl Future<Output = Result<(), ProcedureError>>;
+}
+
+/// Waits until `remaining` describes no more work.
+pub(super) async fn wait_until(
+    site: &mut impl RingSite,
+    what: &str,
+    mut remaining: impl FnMut(&RingStatuses) -> Result<Option<String>, ProcedureError>,
+) -> Result<(), ProcedureError> {
+    let first = site.connect()?;
+    let deadline = first.deadline();
+    loop {
+        let ring = site.connect()?;
+        let statuses = ring.statuses().await;
+        let Some(mut state) = remaining(&statuses)? else { return Ok(()) };
+        let members = statuses.values().flat_map(members_of);
+        let silent = BTreeSet::from_iter(members.filter(|id| !statuses.contains_key(id)));
+        if !silent.is_empty() {
+            state += &format!("; this cannot finish without a reply from {}", list(&silent));
+        }
+        site.show_wait(&state);
+        if first.env.now() >= deadline {
+            return Err(ProcedureError::Unfinished(format!(
+                "timed out waiting until {what}: {state}; the nodes continue, so keep them all \
+                 running (see `ring status`)"
+            )));
+        }
+        first.env.sleep(POLL_INTERVAL).await;
+    }
+}
