@@ -42,6 +42,8 @@ pub mod engine;
 pub mod internal {
     pub use crate::bugs::{BugId, NamedBug};
     pub use crate::procedure::ProcedureError;
+    #[cfg(feature = "sim")]
+    pub use crate::suites::operated::suites_with_operators;
 
     /// The procedures of a ring's operator.
     pub mod ring {

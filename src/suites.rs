@@ -43,3 +43,18 @@ pub fn on_raft() -> [Suite; 4] {
 pub fn all() -> [Suite; 5] {
     [raft(), kvraft(), shardmaster(), shardkv(), ring()]
 }
+
+pub(crate) mod operated {
+    //! The suites of the command. Programs turn each scenario of the public suites into a `Plan`,
+    //! which cannot hold operators. So only these suites have the scenarios with operators.
+
+    use sim_scenarios::Suite;
+    use sim_scenarios::internal::RING_OPERATIONS;
+
+    /// [`all`](super::all), with the scenarios that have operators.
+    pub fn suites_with_operators() -> [Suite; 5] {
+        let [raft, kvraft, shardmaster, shardkv, mut ring] = super::all();
+        ring.scenarios.extend(RING_OPERATIONS);
+        [raft, kvraft, shardmaster, shardkv, ring]
+    }
+}

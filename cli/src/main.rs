@@ -52,7 +52,8 @@ fn execute_in_laboratory(matches: &clap::ArgMatches) -> Option<ExitCode> {
     }
     [course::execute, maelstrom::execute, go::execute].iter().find_map(|it| it(matches)).or_else(
         || {
-            let suites = [&shardlab::suites::all()[..], &course::reference_suites()].concat();
+            let labs = shardlab::internal::suites_with_operators();
+            let suites = [&labs[..], &course::reference_suites()].concat();
             sim::cli::execute(&suites, matches)
         },
     )

@@ -66,6 +66,7 @@ impl BugId {
             links::ROWS,
             commands::ROWS,
             space::ROWS,
+            operations::ROWS,
         ];
         (raft::Bug::all().map(BugId::Raft))
             .chain(rsm::Bug::OF_REQUESTS.iter().copied().map(BugId::Service))
@@ -98,6 +99,7 @@ pub(crate) mod commands;
 pub(crate) mod damage;
 pub(crate) mod limits;
 pub(crate) mod links;
+pub(crate) mod operations;
 pub(crate) mod pairs;
 pub(crate) mod space;
 pub(crate) mod stale;

@@ -96,7 +96,7 @@ bugs! { ($) ring ALL
         layer: Ring,
         difficulty: Hard,
         rule: "Dynamo §4.5: W durable copies",
-        directed: ("ring-power-failure-after-a-write", "no-lost-write"),
+        directed: ("ring-power-failure-after-a-write", "acked-copy-retained"),
     }
 
     // Repair.

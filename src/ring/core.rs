@@ -428,11 +428,13 @@ impl RingNode {
 
     /// `epoch` is that of this node, if it has coordinated the change.
     pub(super) fn put(&mut self, key: &Bytes, object: Object, epoch: Option<u64>) {
-        self.outbox.ready.records.push(StoreRecord::Put(key.clone(), object.clone()));
-        let after = object.values();
-        let before = self.store.put(&self.view, key, object, epoch).values();
         let homes = self.view.homes(key);
         let is_hint = !homes.contains(self.config.me);
+        if !(bug!(self.tuning, operations::HINT_NOT_LOGGED) && is_hint) {
+            self.outbox.ready.records.push(StoreRecord::Put(key.clone(), object.clone()));
+        }
+        let after = object.values();
+        let before = self.store.put(&self.view, key, object, epoch).values();
         if is_hint {
             self.handoffs.add_hint(key, homes.all());
         }

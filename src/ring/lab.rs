@@ -1,5 +1,8 @@
 //! Connects the ring to the simulator.
 
+mod claims;
+mod operator;
+
 use super::bugs::Bug;
 use super::message::{RingMessage, kind};
 use super::packet::{self, RingPacket};
@@ -16,6 +19,9 @@ use futures::future::BoxFuture;
 use labrpc::persister::{Persister, read_records};
 use labrpc::settings;
 use labrpc::{Direction, Env, Kind, NodeId, Time};
+use sim_model::internal::{
+    OperatedRing, ProcedureFailure, RingCall, RingClaim, RingInspector, RingResult,
+};
 use sim_model::system::ring::{
     KeyState, LWW_PREFIX, MemberState, RingClient, RingKnobs, RingProbe, RingQuorums, RingSetup,
     RingState, RingStep, RingSystem, WriteOutcome,
@@ -60,7 +66,7 @@ fn engine(env: &Env) -> EngineConfig {
 }
 
 /// Acts as the operator of a node that has refused an old copy of its files.
-async fn empty_refused_disk(env: &Env, owner: &str) -> Result<(), labrpc::DiskError> {
+async fn empty_refused_disk(env: &Env, owner: &str, on_emptied: &(dyn Fn() + Send + Sync)) -> Result<(), labrpc::DiskError> {
     let (disk, mut logs) = (env.disk(), BTreeMap::new());
     let names = disk.list().await?;
     for name in names.iter().filter(|name| name.starts_with("log-")) {
@@ -68,6 +74,7 @@ async fn empty_refused_disk(env: &Env, owner: &str) -> Result<(), labrpc::DiskEr
     }
     let records = read_records(&logs, owner).ok().flatten().unwrap_or_default();
     if RingLog::read(&records).is_ok_and(|log| log.refusal.is_some()) {
+        on_emptied();
         // The refusal must be durable while the other files go.
         Persister::replace(disk.clone(), owner, &records).await?;
         for name in names.iter().filter(|name| name.starts_with("state")) {
@@ -79,12 +86,13 @@ async fn empty_refused_disk(env: &Env, owner: &str) -> Result<(), labrpc::DiskEr
     Ok(())
 }
 
-impl RingSystem for ShardlabRing {
-    fn name(&self) -> &'static str {
-        "ring"
-    }
-
-    fn boot(&self, env: Env, setup: RingSetup) -> BoxFuture<'static, Result<RingProbe, String>> {
+impl OperatedRing for ShardlabRing {
+    fn boot_inspected(
+        &self,
+        env: Env,
+        setup: RingSetup,
+        on_emptied: Box<dyn Fn() + Send + Sync>,
+    ) -> BoxFuture<'static, Result<RingInspector, String>> {
         let RingSetup { servers, knobs, bug, observer } = setup;
         let bug = Bug::ALL.iter().copied().find(|known| Some(known.name()) == bug.as_deref());
         let config = RingConfig { bug, ..config(env.id(), &knobs, servers) };
@@ -92,7 +100,7 @@ impl RingSystem for ShardlabRing {
             let observer = Box::new(move |event| observer(step(event)));
             let (owner, engine) = (RingLog::owner("the ring", &config), engine(&env));
             let is_on_disk = engine.kind == EngineKind::Disk;
-            empty_refused_disk(&env, &owner).await.map_err(|error| error.to_string())?;
+            empty_refused_disk(&env, &owner, &*on_emptied).await.map_err(|error| error.to_string())?;
             let config = config.into();
             let start = RingStart { env: env.clone(), owner, config, engine, has_mirror: true };
             let server = RingServer::launch(start, observer).await?;
@@ -104,8 +112,31 @@ impl RingSystem for ShardlabRing {
                     server.scrub(u64::MAX, |_| {}).await;
                 });
             }
-            Ok(Arc::new(move || server.inspect(state)) as RingProbe)
+            Ok(Arc::new(move || server.inspect(claims::snapshot)) as RingInspector)
         })
+    }
+
+    fn claims(&self, kind: Kind, body: &[u8]) -> Vec<RingClaim> {
+        claims::of_packet(kind, body)
+    }
+
+    fn run(&self, call: RingCall) -> BoxFuture<'static, Result<RingResult, ProcedureFailure>> {
+        Box::pin(operator::run(call))
+    }
+}
+
+impl RingSystem for ShardlabRing {
+    fn name(&self) -> &'static str {
+        "ring"
+    }
+
+    fn boot(&self, env: Env, setup: RingSetup) -> BoxFuture<'static, Result<RingProbe, String>> {
+        let booted = self.boot_inspected(env, setup, Box::new(|| {}));
+        Box::pin(async { booted.await.map(|it| Arc::new(move || it().state) as RingProbe) })
+    }
+
+    fn operated(&self) -> Option<&dyn OperatedRing> {
+        Some(self)
     }
 
     fn client(&self, env: Env, servers: Vec<NodeId>) -> Box<dyn RingClient> {

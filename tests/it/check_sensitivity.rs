@@ -131,6 +131,16 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
         detects: None,
         reason: "no planted bug invents a value or refuses a stored write; a unit test violates it",
     },
+    SecondaryCheck {
+        check: "backup-complete",
+        detects: None,
+        reason: "the bugs of backups have no scenario; the swarms with operators detect them",
+    },
+    SecondaryCheck {
+        check: "procedure-outcome",
+        detects: None,
+        reason: "the bugs of procedures have no scenario; the swarms with operators detect them",
+    },
 ];
 
 /// The check that detects a bug in its scenario when the `disabled` checks are off.

@@ -123,26 +123,29 @@ fn the_swarms_of_the_stores_expire_keys_abort_transactions_and_watch() {
 
 /// The first of these seeds with which the swarm detects a bug. It must pass without the bug.
 #[cfg(feature = "zoo")]
-fn first_detection(suite: &Suite, bug: &str, seeds: usize) -> Option<u64> {
-    let fails =
-        |plan: &Plan| execute_plan(&suite.system, plan, Record::Nothing).violation().is_some();
+fn first_detection(suite: &Suite, bug: &str, seeds: u64) -> Option<u64> {
+    use sim::internal::{RunSpec, run_spec};
+    let fails = |spec: &RunSpec| run_spec(&suite.system, spec, Record::Nothing).violation().is_some();
     // Most of these bugs need a focus, and some a command. Those seeds go first.
     let needs_command = ["rename-", "flush-"].iter().any(|command| bug.starts_with(command));
     let needed = if needs_command { "commands of Redis" } else { "focus " };
-    let is_likely = |plan: &Plan| plan.sampled.iter().any(|choice| choice.contains(needed));
-    let plans = |likely| {
-        plans_with(suite, "", Some(bug)).take(seeds).filter(move |it| is_likely(it) == likely)
+    let is_likely = |spec: &RunSpec| {
+        !spec.operators.is_empty() || spec.plan.sampled.iter().any(|choice| choice.contains(needed))
     };
-    let plan = plans(true).chain(plans(false)).find(fails)?;
-    assert!(!fails(&Plan { bug: None, ..plan.clone() }), "{bug}, seed {}", plan.seed);
-    Some(plan.seed)
+    let swarms = suite.scenarios.iter().filter(|scenario| scenario.origin == Origin::Swarm);
+    let of_seed = |seed| swarms.clone().map(move |swarm| suite.spec(swarm, seed, Some(bug)));
+    let specs = |likely| (0..seeds).flat_map(of_seed).filter(move |it| is_likely(it) == likely);
+    let mut spec = specs(true).chain(specs(false)).find(fails)?;
+    spec.plan_mut().bug = None;
+    assert!(!fails(&spec), "{bug}, {} seed {}", spec.plan.scenario, spec.plan.seed);
+    Some(spec.plan.seed)
 }
 
 #[cfg(feature = "zoo")]
 #[test]
 fn a_hunt_of_150_seeds_detects_each_bug_without_a_targeted_scenario() {
     let mut missed = Vec::new();
-    for suite in shardlab::suites::all() {
+    for suite in shardlab::internal::suites_with_operators() {
         let bugs = suite.system.bugs().into_iter().filter(|bug| bug.directed.is_none());
         missed.extend(
             bugs.map(|bug| bug.name).filter(|bug| first_detection(&suite, bug, 150).is_none()),

@@ -117,7 +117,7 @@ fn what_had_no_effect_in_an_older_plan_still_has_none() {
 
 #[test]
 fn a_newer_plan_is_refused_before_its_unknown_keys() {
-    let newer = format!(r#"{{"weather":{{}},"format":{}}}"#, sim::plan::FORMAT_WITH_SETTINGS + 1);
+    let newer = format!(r#"{{"weather":{{}},"format":{}}}"#, sim::internal::NEWEST_FORMAT + 1);
     let path = file("newer.json", &newer);
     let commands: [&[&str]; 6] = [
         &["replay"],

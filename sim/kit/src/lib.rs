@@ -273,7 +273,7 @@ impl Suite {
     /// # Panics
     /// If the scenario uses a setting with a dot that the system does not have.
     pub fn plan(&self, scenario: &Scenario, seed: u64, bug: Option<&str>) -> Plan {
-        self.spec(scenario, seed, bug).into()
+        self.spec(scenario, seed, bug).into_plan()
     }
 
     #[doc(hidden)]
@@ -283,7 +283,7 @@ impl Suite {
 
     #[doc(hidden)]
     pub fn plan_by(&self, builder: PlanBuilder, scenario: &Scenario, bug: Option<&str>) -> Plan {
-        self.spec_by(builder, scenario, bug).into()
+        self.spec_by(builder, scenario, bug).into_plan()
     }
 
     fn spec_by(&self, mut builder: PlanBuilder, scenario: &Scenario, bug: Option<&str>) -> RunSpec {

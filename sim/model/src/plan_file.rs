@@ -19,7 +19,8 @@ impl Plan {
     /// Parses and validates a plan of this or an earlier release.
     ///
     /// # Errors
-    /// [`PlanError`] names the line and the field, or explains why the plan cannot be run.
+    /// [`PlanError`] names the line and the field, or explains why the plan cannot be run. A file
+    /// with `operators` is refused, because a `Plan` cannot hold them.
     pub fn from_json(text: &str) -> Result<Plan, PlanError> {
         Plan::from_json_with(text, &[])
     }
@@ -31,7 +32,7 @@ impl Plan {
     pub fn from_json_with(text: &str, own_checks: &[&str]) -> Result<Plan, PlanError> {
         let spec = RunSpec::parse(text)?;
         spec.check(own_checks)?;
-        Ok(spec.into())
+        spec.try_into()
     }
 
     /// Like [`from_json`](Self::from_json), for a plan that is known to be possible.
@@ -40,7 +41,7 @@ impl Plan {
     /// If the text is not a plan.
     #[doc(hidden)]
     pub fn from_json_unchecked(text: &str) -> Result<Plan, PlanError> {
-        RunSpec::parse(text).map(Plan::from)
+        RunSpec::parse(text)?.try_into()
     }
 }
 

@@ -30,3 +30,12 @@ pub use raft::{Oracle, recovery_violation};
 pub use sim_model::checks::{ALWAYS_ENABLED, CheckInfo, FactKind, Needs, Violation, When};
 pub use sim_model::system::ServiceSnapshot;
 pub use store::expiry::ExpiringKey;
+
+/// For the packages of shardlab. These items may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::catalog::operation_checks::OPERATION_CHECKS;
+    pub use crate::ring::facts::{RingFact, RingSnapshots};
+    pub use crate::ring::losses::LossKind;
+    pub use crate::ring::waivers::waiver_scopes;
+}

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use sim_check::lin::{self, Verdict};
 use sim_model::system::Wording;
 use sim_oracle::Violation;
+use std::collections::BTreeSet;
 use timeline::text::TraceLevel;
 use timeline::{FailedCheck, Timeline};
 
@@ -157,6 +158,16 @@ impl RunReport {
             not_checked: self.not_checked.iter().map(ToString::to_string).collect(),
         }
     }
+}
+
+/// The reason of each waiver. If the run is recorded, also what the waiver has covered.
+pub fn describe_waivers(report: &RunReport) -> Vec<String> {
+    let scopes = report.recording.as_ref().map_or(&[][..], |it| &it.waiver_scopes);
+    let describe = |reason: &String| match scopes.iter().find(|(of, _)| of == reason) {
+        Some((_, scope)) => format!("{reason} ({scope})"),
+        None => reason.clone(),
+    };
+    BTreeSet::from_iter(&report.waived).into_iter().map(describe).collect()
 }
 
 /// The result of one run as a line of JSON.

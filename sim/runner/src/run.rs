@@ -141,6 +141,9 @@ fn report(spec: &RunSpec, omitted: Vec<&'static str>, finished: Finished<Notes>)
         Err(ending) => (violation_of_ending(ending, stamp).or(found), Notes::default()),
     };
     let (summary, ledger) = (monitor.summary(), monitor.ledger());
+    if let Some(recording) = &mut ledger.recording {
+        recording.waiver_scopes = summary.waiver_scopes;
+    }
     RunReport {
         suite: plan.suite.clone(),
         scenario: plan.scenario.clone(),

@@ -24,3 +24,9 @@ pub use sim_kit::{Origin, Scenario, Suite, waivers};
 pub mod dsl {
     pub use sim_kit::dsl::{idle_client, s};
 }
+
+/// For the packages of shardlab. These items may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::ring::operations::SCENARIOS as RING_OPERATIONS;
+}

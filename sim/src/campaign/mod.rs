@@ -105,7 +105,7 @@ impl Job {
     /// # Panics
     /// If the suites have no such scenario.
     pub fn plan(&self, suites: &[Suite]) -> crate::plan::Plan {
-        self.spec(suites).into()
+        self.spec(suites).into_plan()
     }
 
     pub(crate) fn spec(&self, suites: &[Suite]) -> RunSpec {

@@ -7,6 +7,7 @@ use crate::campaign::{Finding, Job, failure_report, format_count};
 use crate::runner::{RunReport, commit_unit, missing_history};
 use crate::scenario::Suite;
 use clap::ValueEnum;
+use sim_runner::internal::describe_waivers;
 use std::borrow::Cow;
 use std::path::PathBuf;
 use timeline::page::RunPage;
@@ -220,8 +221,9 @@ fn summary(suite: &Suite, report: &RunReport) -> String {
     let bug = report.bug.as_ref().map_or(String::new(), |bug| format!(", bug {bug}"));
     let skipped = if report.skipped { "; did not reach the situation under test" } else { "" };
     let verdict = if report.violation().is_some() { "VIOLATED" } else { "ok" };
-    let unmet: String =
-        report.unreached.iter().map(|what| format!("  not reached: {what}\n")).collect();
+    let unreached = report.unreached.iter().map(|what| format!("  not reached: {what}\n"));
+    let waived = describe_waivers(report).into_iter().map(|what| format!("  waived: {what}\n"));
+    let unmet: String = unreached.chain(waived).collect();
     format!(
         "{} {}, seed {}{bug}: {verdict}{skipped}\n  {} events, {} messages, {:.3} simulated s, \
          {committed}digest {:016x}\n{unmet}",

@@ -95,7 +95,7 @@ pub fn shrink(suites: &[Suite], args: &ShrinkArgs) -> Result<u8, Usage> {
     confirm(
         suite,
         &super::suggest::check_names(suites),
-        &ShrunkFile { out: &out, before: &plan, violation: &violation, timeout, taken },
+        &ShrunkFile { out: &out, before: &spec, violation: &violation, timeout, taken },
     )
 }
 
@@ -138,11 +138,22 @@ fn write_new(path: &Path, text: &str) -> Result<(), Usage> {
 /// The file with the smaller plan, and the search that found the plan.
 struct ShrunkFile<'a> {
     out: &'a Path,
-    before: &'a Plan,
+    before: &'a RunSpec,
     violation: &'a Violation,
     timeout: Duration,
     /// The number of runs and the duration, as text.
     taken: String,
+}
+
+fn describe_size(spec: &RunSpec) -> String {
+    let size = Size::of(&spec.plan);
+    match spec.operators.iter().map(|operator| operator.commands.len()).sum::<usize>() {
+        0 => size.to_string(),
+        commands => {
+            let operators = format_count(spec.operators.len(), "operator");
+            format!("{size}, {operators} with {}", format_count(commands, "command"))
+        }
+    }
 }
 
 /// Runs the written plan twice, and reports the second run. Both runs must violate the same check
@@ -173,7 +184,7 @@ fn confirm(suite: &Suite, checks: &[&str], written: &ShrunkFile<'_>) -> Result<u
         ));
         return Ok(VIOLATION);
     };
-    let (before, after) = (Size::of(written.before), Size::of(&spec.plan));
+    let (before, after) = (describe_size(written.before), describe_size(&spec));
     show(format_args!("from  {before}\nto    {after}\nin    {}, to {name}\n\n", written.taken));
     let (job, again) = (Job::of(&spec.plan), RunCommands::new(&program(), &name.to_string()));
     show(format_args!(

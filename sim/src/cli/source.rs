@@ -147,7 +147,8 @@ fn read_plan<'a>(suites: &'a [Suite], file: &str) -> Result<(&'a Suite, RunSpec)
     let suite = suites.iter().find(|suite| suite.name == plan.suite).ok_or_else(|| {
         suggest::unknown_name("suite", &plan.suite, suites.iter().map(|suite| suite.name))
     })?;
-    suite.check_fit(&spec.to_plan()).map_err(|why| Usage(format!("`{file}`: {why}")))?;
+    let fit = suite.check_fit(&spec.to_plan()).and_then(|()| spec.check_procedures(&*suite.system));
+    fit.map_err(|why| Usage(format!("`{file}`: {why}")))?;
     if let Some((old, new)) = spec.module.as_deref().zip(module).filter(|(old, new)| old != new) {
         let old = old.escape_debug();
         userio::errln!("note: the plan is for the module {old}, not {new}, so its run may differ");

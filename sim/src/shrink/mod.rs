@@ -15,6 +15,7 @@ mod chunks;
 mod fairness;
 mod groups;
 mod lists;
+mod operators;
 mod progress;
 mod repair;
 mod reset;

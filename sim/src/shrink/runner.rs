@@ -326,7 +326,7 @@ impl SpecTester for Runner {
 impl Tester for Runner {
     fn first(&mut self, what: &str, candidates: &[Plan], tries: u32) -> Option<(usize, Plan)> {
         let specs = Vec::from_iter(candidates.iter().map(RunSpec::from));
-        self.first_spec(what, &specs, tries).map(|(nth, spec)| (nth, spec.into()))
+        self.first_spec(what, &specs, tries).map(|(nth, spec)| (nth, spec.into_plan()))
     }
 
     fn violation_time(&self) -> SimDuration {

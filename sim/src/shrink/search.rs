@@ -4,7 +4,7 @@ use super::chunks::remove_chunks;
 use super::fairness::FairnessGuard;
 use super::lists::List;
 use super::repair::repaired;
-use super::{groups, reset, times};
+use super::{groups, operators, reset, times};
 use crate::internal::RunSpec;
 use crate::plan::Plan;
 use labrpc::sim::SimDuration;
@@ -46,7 +46,7 @@ impl SpecTester for OfPlans<'_> {
         specs: &[RunSpec],
         tries: u32,
     ) -> Option<(usize, RunSpec)> {
-        let plans = Vec::from_iter(specs.iter().cloned().map(Plan::from));
+        let plans = Vec::from_iter(specs.iter().cloned().map(RunSpec::into_plan));
         self.0.first(what, &plans, tries).map(|(nth, plan)| (nth, plan.into()))
     }
 
@@ -68,7 +68,7 @@ const BATCH: usize = 16;
 
 /// Reduces a plan that fails. If the budget runs out, returns the smallest plan so far.
 pub fn shrink(plan: &Plan, tester: &mut dyn Tester) -> Plan {
-    shrink_spec(&plan.into(), &mut OfPlans(tester)).into()
+    shrink_spec(&plan.into(), &mut OfPlans(tester)).into_plan()
 }
 
 pub(crate) fn shrink_spec(spec: &RunSpec, tester: &mut dyn SpecTester) -> RunSpec {
@@ -101,6 +101,7 @@ impl Search<'_> {
             let sleep = times::sleep_for_late_faults(self.judge.tester().violation_time(), guard);
             self.edits("time", vec![sleep]);
         }
+        self.operators(guard);
         if guard.allows_fault_removal(&self.spec.plan) {
             self.list(List::Faults);
             self.list(List::Reactions);
@@ -134,6 +135,21 @@ impl Search<'_> {
                 return;
             }
         }
+    }
+
+    /// A command that must succeed may need the others. Only a control run can tell.
+    fn operators(&mut self, guard: FairnessGuard) {
+        let count = |spec: &RunSpec| operators::commands(spec).count();
+        if guard == FairnessGuard::KeepRemedies
+            && operators::commands(&self.spec).any(|command| command.expect_success)
+        {
+            return;
+        }
+        remove_chunks(count(&self.spec), |parts| {
+            let remove = |spec: &mut RunSpec, nth: usize| operators::remove(spec, &parts[nth]);
+            Some((self.first("commands", parts.len(), remove)?, count(&self.spec)))
+        });
+        self.spec_edits("commands", operators::simplifications(&self.spec));
     }
 
     /// Removes elements of a list.
@@ -178,7 +194,7 @@ impl Search<'_> {
                 edit(&mut spec, nth);
                 let Some(plan) = repaired(Arc::unwrap_or_clone(spec.plan)) else { continue };
                 spec.plan = plan.into();
-                if !is_same(&spec, &self.spec) {
+                if !is_same(&spec, &self.spec) && spec.check_operators().is_ok() {
                     numbers.push(nth);
                     candidates.push(spec);
                 }

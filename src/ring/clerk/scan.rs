@@ -2,6 +2,7 @@
 //! its next objects, and merges those of equal keys.
 
 use super::{REPLY_TIMEOUT, RingClerk};
+use crate::bugs::bug;
 use crate::ring::packet::{ClerkAnswer, ClerkRequest, LocalPage};
 use crate::ring::version::Versioning;
 use crate::ring::{Object, RingConfig, RingError, RingView};
@@ -50,7 +51,7 @@ impl RingClerk {
                 }
             };
             let pages = join_all(nodes.into_iter().map(ask)).await;
-            if let Some(page) = merge(config, pages.into_iter().flatten().collect()) {
+            if let Some(page) = self.merge(config, pages.into_iter().flatten().collect()) {
                 return Ok(page);
             } else if !self.pause(deadline).await {
                 return Err(RingError::Unavailable);
@@ -58,10 +59,9 @@ impl RingClerk {
             nodes = self.nodes.clone();
         }
     }
-}
 
 /// `None` unless the pages are a quorum in one view.
-fn merge(config: &Arc<RingConfig>, mut pages: Vec<(NodeId, LocalPage)>) -> Option<RingPage> {
+fn merge(&self, config: &Arc<RingConfig>, mut pages: Vec<(NodeId, LocalPage)>) -> Option<RingPage> {
     let is_old = |(node, own): &&(NodeId, LocalPage)| {
         pages.iter().any(|(_, other)| other.stamps.get(node) > own.stamps.get(node))
     };
@@ -76,7 +76,8 @@ fn merge(config: &Arc<RingConfig>, mut pages: Vec<(NodeId, LocalPage)>) -> Optio
         return None;
     }
     let unfinished = pages.iter().filter(|(_, page)| page.has_more);
-    let next = unfinished.filter_map(|(_, page)| Some(page.objects.last()?.0.clone())).min();
+    let ends = unfinished.filter_map(|(_, page)| Some(page.objects.last()?.0.clone()));
+    let next = if bug!(self.env.tuning(), operations::SCAN_FOLLOWS_LONGEST_PAGE) { ends.max() } else { ends.min() };
     let mut merged = BTreeMap::<Bytes, Object>::new();
     for (key, object) in pages.into_iter().flat_map(|(_, page)| page.objects) {
         if next.as_ref().is_none_or(|last| key <= last) {
@@ -86,4 +87,5 @@ fn merge(config: &Arc<RingConfig>, mut pages: Vec<(NodeId, LocalPage)>) -> Optio
     let tombstones = merged.values().filter(|object| object.is_tombstone()).count();
     let objects = merged.into_iter().filter(|(_, object)| !object.is_tombstone());
     Some(RingPage { objects: objects.collect(), tombstones, next })
+}
 }

@@ -1,5 +1,6 @@
 //! How a client reaches the nodes of a ring: its clerk, the settings of the ring, and a time limit.
 
+use crate::bugs::bug;
 use crate::ring::{Quorums, RingClerk, RingConfig, RingError, RingPage, RingStatus, RingView};
 use bytes::Bytes;
 use futures::StreamExt;
@@ -59,7 +60,7 @@ impl RingAccess {
 
     /// Lets scans meet each acknowledged write, unless the operator chooses `r`.
     pub fn for_backup(self, r: Option<usize>) -> RingAccess {
-        let enough = self.config.n - self.config.quorums.w + 1;
+        let enough = if bug!(self.env.tuning(), operations::BACKUP_READS_ONE_HOME) { 1 } else { self.config.n - self.config.quorums.w + 1 };
         self.for_scan(r.or(Some(enough)))
     }
 

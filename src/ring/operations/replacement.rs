@@ -2,6 +2,7 @@
 
 use super::site::wait_until;
 use super::{RingSite, RingStatuses, list, members_of, refuse};
+use crate::bugs::bug;
 use crate::procedure::ProcedureError;
 use crate::ring::RingStatus;
 use labrpc::NodeId;
@@ -34,7 +35,10 @@ pub async fn replace(site: &mut impl RingSite, id: NodeId) -> Result<(), Procedu
         )));
     }
     wait_until(site, &format!("{id} has its keys"), |statuses| {
-        Ok(remaining_differences(statuses, id, &mut peers))
+        let (before, remaining) = (peers.len(), remaining_differences(statuses, id, &mut peers));
+        Ok(remaining.filter(|_| {
+            !(bug!(ring.env.tuning(), operations::REPLACE_ENDS_AT_FIRST_PEER) && peers.len() < before)
+        }))
     })
     .await
 }

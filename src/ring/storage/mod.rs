@@ -14,6 +14,7 @@ pub use log::RingLog;
 
 use super::message::encode;
 use super::{RingNode, StoreRecord};
+use crate::bugs::bug;
 use crate::engine::{Batch, EngineError, Label};
 use crate::raft::SnapshotStore;
 use crate::rsm::storage::{Files, Storage, Stored};
@@ -133,6 +134,8 @@ impl RingStorage {
         };
         let (mut encoded, mut replaces) = (EncodedRecords::default(), false);
         match self.phase {
+            CheckpointPhase::Committing(_)
+                if bug!(node.tuning, operations::RECORDS_LOST_AT_CHECKPOINT) => {}
             CheckpointPhase::Committing(_) => encode_into(&mut self.later),
             CheckpointPhase::Committed => {
                 (encoded, replaces) = (std::mem::take(&mut self.later), true);

@@ -67,6 +67,9 @@ pub const CHECK_NAMES: &[&str] = &[
     "no-resurrection",
     "placement",
     "replica-convergence",
+    "acked-copy-retained",
+    "backup-complete",
+    "procedure-outcome",
 ];
 
 /// The checks that need the log or the vote of a server, which begin with those on its disk.

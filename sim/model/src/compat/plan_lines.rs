@@ -4,7 +4,7 @@
 //! module as a line of [`Plan::sampled`]. This file converts between these lines and a [`RunSpec`].
 
 use crate::plan::spec::RunSpec;
-use crate::plan::{OwnSetting, Plan};
+use crate::plan::{OwnSetting, Plan, PlanError};
 use labrpc::Tuning;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,9 +29,9 @@ impl RunSpec {
         RunSpec { plan: Arc::new(plan), ..self }
     }
 
-    /// What released functions return, and what the callbacks of a system get.
+    /// What the callbacks of a system get. It lacks what [`RunSpec::key_beyond_plan`] names.
     pub fn to_plan(&self) -> Arc<Plan> {
-        let RunSpec { mut plan, settings, module } = self.clone();
+        let RunSpec { mut plan, settings, module, .. } = self.clone();
         for (name, value) in settings {
             Arc::make_mut(&mut plan).set(&name, value);
         }
@@ -39,6 +39,14 @@ impl RunSpec {
             Arc::make_mut(&mut plan).set_module(module.as_deref());
         }
         plan
+    }
+
+    /// What released functions return.
+    ///
+    /// # Panics
+    /// If a plan cannot hold the run. No released function offers such a run.
+    pub fn into_plan(self) -> Plan {
+        Plan::try_from(self).unwrap_or_else(|why| panic!("{why}"))
     }
 }
 
@@ -54,11 +62,17 @@ impl From<&Plan> for RunSpec {
     }
 }
 
-impl From<RunSpec> for Plan {
-    fn from(spec: RunSpec) -> Plan {
+impl TryFrom<RunSpec> for Plan {
+    type Error = PlanError;
+
+    fn try_from(spec: RunSpec) -> Result<Plan, PlanError> {
+        if let Some(key) = spec.key_beyond_plan() {
+            let why = "the type `Plan` cannot hold this key; use the command `replay`".into();
+            return Err(PlanError::Impossible { place: key.into(), why });
+        }
         let plan = spec.to_plan();
         drop(spec);
-        Arc::unwrap_or_clone(plan)
+        Ok(Arc::unwrap_or_clone(plan))
     }
 }
 

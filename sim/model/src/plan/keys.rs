@@ -1,6 +1,7 @@
-//! The keys of a plan in JSON: its fields, and its settings.
+//! The keys of a plan in JSON: its fields, and those of its [`RunSpec`].
 
-use super::spec::RunSpec;
+use super::operator::Operator;
+use super::spec::{NEWEST_FORMAT, RunSpec};
 use super::{
     Client, FORMAT, FORMAT_WITH_SETTINGS, Fault, FinalPhase, Knobs, Plan, SETTINGS, Step, Trigger,
 };
@@ -51,6 +52,8 @@ pub(super) struct PlanKeys {
     triggers: Vec<Trigger>,
     #[serde(default)]
     clients: Vec<Client>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    operators: Vec<Operator>,
     #[serde(default)]
     script: Vec<Step>,
     #[serde(default)]
@@ -108,21 +111,27 @@ impl<'de> Visitor<'de> for UniqueSettings {
 macro_rules! conversions {
     ($($field:ident)+) => {
         impl From<RunSpec> for PlanKeys {
-            fn from(RunSpec { plan, settings, module }: RunSpec) -> PlanKeys {
+            fn from(spec: RunSpec) -> PlanKeys {
+                let format = match spec.key_beyond_plan() {
+                    Some(_) => NEWEST_FORMAT,
+                    None if spec.settings.is_empty() => spec.plan.format,
+                    None => FORMAT_WITH_SETTINGS,
+                };
+                let RunSpec { plan, settings, module, operators } = spec;
                 let mut plan = Arc::unwrap_or_clone(plan);
                 // Files have no key for the module.
                 plan.set_module(module.as_deref());
-                let format = if settings.is_empty() { plan.format } else { FORMAT_WITH_SETTINGS };
-                PlanKeys { format, settings, $($field: plan.$field),+ }
+                PlanKeys { format, settings, operators, $($field: plan.$field),+ }
             }
         }
 
         impl From<PlanKeys> for RunSpec {
             fn from(keys: PlanKeys) -> RunSpec {
-                let format = if keys.format == FORMAT_WITH_SETTINGS { FORMAT } else { keys.format };
+                let only_adds_keys = (FORMAT_WITH_SETTINGS..=NEWEST_FORMAT).contains(&keys.format);
+                let format = if only_adds_keys { FORMAT } else { keys.format };
                 let mut spec = RunSpec::from(Plan { format, $($field: keys.$field),+ });
                 spec.settings.extend(keys.settings);
-                spec
+                RunSpec { operators: keys.operators, ..spec }
             }
         }
     };

@@ -11,6 +11,7 @@ mod keys;
 mod knobs;
 mod kv;
 mod message_class;
+pub(crate) mod operator;
 mod own_setting;
 pub(crate) mod ring;
 mod selector;
@@ -48,7 +49,7 @@ pub const FORMAT_WITH_SETTINGS: u32 = 3;
 
 /// A run as data.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(from = "spec::RunSpec", into = "spec::RunSpec")]
+#[serde(try_from = "spec::RunSpec", into = "spec::RunSpec")]
 pub struct Plan {
     /// At most [`FORMAT`].
     pub format: u32,

@@ -5,11 +5,15 @@
 //! convert, in `compat`.
 
 use super::keys::PlanKeys;
+use super::operator::Operator;
 use super::{OwnSetting, Plan, SETTINGS, SettingInfo};
-use labrpc::Tuning;
+use labrpc::{NodeId, Tuning};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+/// The version in the JSON of a run that has more than a [`Plan`] can hold.
+pub const NEWEST_FORMAT: u32 = 4;
 
 /// A run as data. Copies share their plan.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -21,9 +25,22 @@ pub struct RunSpec {
     pub settings: BTreeMap<String, u64>,
     /// The hash of the [module](crate::system::SystemUnderTest::module) for which it was drawn.
     pub module: Option<String>,
+    /// They run the procedures of the system.
+    pub operators: Vec<Operator>,
 }
 
 impl RunSpec {
+    /// The first key of its file that needs [`NEWEST_FORMAT`], and that no [`Plan`] can hold.
+    pub fn key_beyond_plan(&self) -> Option<&'static str> {
+        let RunSpec { plan: _, settings: _, module: _, operators } = self;
+        (!operators.is_empty()).then_some("operators")
+    }
+
+    /// The node of an operator, by its number from 1. It follows that of the last client of a run.
+    pub fn operator_node(&self, number: u32) -> NodeId {
+        NodeId(self.plan.spare_node().0 + 1 + number)
+    }
+
     /// The plan, to change it.
     pub fn plan_mut(&mut self) -> &mut Plan {
         Arc::make_mut(&mut self.plan)

@@ -5,6 +5,8 @@ use super::SystemUnderTest;
 use super::black_box::BlackBox;
 use super::ring::{RingCapabilities, RingSystem};
 use crate::checks::CheckInfo;
+use crate::plan::operator::Procedure;
+use crate::plan::spec::RunSpec;
 use crate::plan::{Client, ExtendedCall, KvOp, Plan};
 use std::sync::Arc;
 
@@ -14,6 +16,20 @@ pub fn front_end(system: &dyn SystemUnderTest) -> Box<dyn FrontEnd<'_> + '_> {
         (Some(ring), _) => Box::new(RingFront(system, ring)),
         (_, Some(black_box)) => Box::new(BlackBoxFront(black_box)),
         _ => Box::new(RaftFront(system)),
+    }
+}
+
+impl RunSpec {
+    /// Checks whether a system has the procedures of all operators.
+    ///
+    /// # Errors
+    /// The first one that it lacks.
+    pub fn check_procedures(&self, system: &dyn SystemUnderTest) -> Result<(), String> {
+        let mut all = self.operators.iter().flat_map(|it| &it.commands).map(|it| &it.run);
+        match all.find(|procedure| !front_end(system).has_procedure(procedure)) {
+            Some(it) => Err(format!("an operator runs `{it}`, which `{}` lacks", system.name())),
+            None => Ok(()),
+        }
     }
 }
 
@@ -34,6 +50,11 @@ pub trait FrontEnd<'a> {
     /// Why the system cannot run the plan.
     fn check_plan(&self, _plan: &Plan) -> Result<(), String> {
         Ok(())
+    }
+
+    /// Whether an operator can run this procedure.
+    fn has_procedure(&self, _procedure: &Procedure) -> bool {
+        false
     }
 
     /// The checks that the servers and clients of the system report themselves.
@@ -91,6 +112,10 @@ impl<'a> FrontEnd<'a> for RingFront<'a> {
     fn check_services(&self, name: &str, plan: &Plan) -> Result<(), String> {
         let missing = (!has_only(plan, KvOp::is_for_ring)).then_some("service on Raft");
         check_built_in(self.0, name, plan, missing)
+    }
+
+    fn has_procedure(&self, procedure: &Procedure) -> bool {
+        matches!(procedure, Procedure::Ring(_)) && self.1.operated().is_some()
     }
 
     fn ring_capabilities(&self) -> RingCapabilities {

@@ -4,6 +4,7 @@
 
 pub use crate::plan::ring::{RANGES, RingKnobs, RingQuorums};
 
+use super::operated_ring::OperatedRing;
 use super::{Booted, BugInfo, MessageClass, PeerSetup, Recovered, RunChecker, SystemUnderTest};
 use crate::plan::Plan;
 use bytes::Bytes;
@@ -67,6 +68,12 @@ pub trait RingSystem: Send + Sync + 'static {
     fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {
         let _ = plan;
         Vec::new()
+    }
+
+    /// For the ring of shardlab: its procedures, and what its messages acknowledge.
+    #[doc(hidden)]
+    fn operated(&self) -> Option<&dyn OperatedRing> {
+        None
     }
 
     /// The bugs that can be planted in the system.

@@ -1,5 +1,6 @@
 //! The list of all checks.
 
+pub(crate) mod operation_checks;
 mod runner_checks;
 
 pub use runner_checks::RUNNER_CHECKS;
@@ -9,6 +10,7 @@ use crate::raft::membership_change;
 use crate::ring;
 use crate::store::{expiry, reply_matches_log, stale_read, watch};
 use labrpc::sim::EventTime;
+use operation_checks::OPERATION_CHECKS;
 use sim_model::checks::{CheckInfo, Violation};
 use sim_model::plan::Plan;
 
@@ -30,6 +32,7 @@ pub fn all_checks() -> Vec<&'static CheckInfo> {
         .chain(CROSS_GROUP_CHECKS)
         .chain(RUNNER_CHECKS)
         .chain(ring::RING_CHECKS)
+        .chain(OPERATION_CHECKS)
         .collect()
 }
 
@@ -38,7 +41,8 @@ pub fn all_checks() -> Vec<&'static CheckInfo> {
 /// # Panics
 /// If there is none.
 pub fn runner_check(id: &str) -> &'static CheckInfo {
-    let mut checks = RUNNER_CHECKS.iter().chain(CROSS_GROUP_CHECKS).chain(ring::RING_CHECKS);
+    let of_stores = ring::RING_CHECKS.iter().chain(OPERATION_CHECKS);
+    let mut checks = RUNNER_CHECKS.iter().chain(CROSS_GROUP_CHECKS).chain(of_stores);
     checks.find(|check| check.id == id).expect("the name is a literal in the runner")
 }
 

@@ -90,4 +90,12 @@ pub const RING_CHECKS: &[CheckInfo] = &[
         "Without clients there is no read repair, so gossip, handoff and anti-entropy must finish \
          the work. Equal objects need equal digests, whichever way they have arrived.",
     ),
+    check(
+        "acked-copy-retained",
+        "After a restart, a server has each value, tombstone and hint that it has acknowledged and \
+         not yet handed off or collected, and each change of the members that it has passed on",
+        "Dynamo §4.5, §4.6",
+        "The other replicas repair such a server, so clients seldom notice the loss. Find its \
+         acknowledgement, and the sync before it. Then follow the record through each checkpoint.",
+    ),
 ];

@@ -1,12 +1,18 @@
 //! The oracle of a ring. It judges by true causality: by what each client had read when it wrote.
 //!
-//! It never looks into a version vector or a timestamp, because those are what it tests. Each value
-//! of a run is unique, so a value identifies its write.
+//! No version vector or timestamp decides what a write has seen, because those are what it tests.
+//! Each value of a run is unique, so a value identifies its write.
 
+mod attempts;
 mod checks;
 mod convergence;
+mod disks;
+pub(crate) mod facts;
+pub(crate) mod losses;
+mod successes;
 #[cfg(test)]
 mod tests;
+pub(crate) mod waivers;
 
 pub use checks::RING_CHECKS;
 pub use convergence::{RingStates, find_divergence, find_misplaced_key};
@@ -36,6 +42,7 @@ pub enum RingClientStep {
 /// Writes, by their positions in [`RingOracle::writes`].
 type WriteSet = BTreeSet<usize>;
 
+#[derive(Clone)]
 struct ClientWrite {
     key: Bytes,
     value: Option<Bytes>,
@@ -43,6 +50,26 @@ struct ClientWrite {
     /// The puts that this write has seen, directly or not.
     past: WriteSet,
     outcome: WriteOutcome,
+    /// The number of the event at which it began, and the time of that event.
+    began: u64,
+    nanos: u64,
+    /// The beginning and the quorums of the latest restore that has written it again.
+    restored: Option<(u64, RingQuorums)>,
+}
+
+/// Why a quorum may miss a write, as the waiver of a read and as that of a scan.
+struct MissReason {
+    of_read: &'static str,
+    of_listing: &'static str,
+}
+
+macro_rules! miss_reason {
+    ($why:literal) => {
+        Some(MissReason {
+            of_read: concat!("regular-register: ", $why),
+            of_listing: concat!("backup-complete: ", $why),
+        })
+    };
 }
 
 enum PendingOperation {
@@ -64,6 +91,16 @@ pub struct RingOracle {
     seen: BTreeMap<(u32, Bytes), WriteSet>,
     dots: BTreeSet<(Bytes, String)>,
     minted: WriteSet,
+    /// The number and the time of the current event.
+    now: u64,
+    nanos: u64,
+    disks: BTreeMap<NodeId, disks::NodeDisk>,
+    losses: losses::DataLosses,
+    attempts: Vec<attempts::ProcedureAttempt>,
+    /// The latest handoff of each key.
+    handed_off_at: BTreeMap<Bytes, u64>,
+    waived_writes: BTreeMap<&'static str, WriteSet>,
+    /// Like `removed`, this counts only losses whose keys are unknown.
     lost_disks: u32,
     has_restored_disk: bool,
     has_moved: bool,
@@ -140,7 +177,9 @@ impl RingOracle {
                 }
                 self.pending.insert(client, PendingOperation::Write(at));
                 let outcome = WriteOutcome::Unknown;
-                self.writes.push(ClientWrite { key, value, quorums, past, outcome });
+                let (began, nanos, restored) = (self.now, self.nanos, None);
+                let write = ClientWrite { key, value, quorums, past, outcome, began, nanos, restored };
+                self.writes.push(write);
             }
             (RingClientStep::Got(None), Some(PendingOperation::Read(..))) => {}
             (
@@ -173,21 +212,12 @@ impl RingOracle {
         let reader = format!("client {client} reads");
         let siblings = self.check_siblings(&reader, &key, values);
         let seen = self.with_past(&siblings);
-        let is_missed = |at: &&usize| {
-            let write = &self.writes[**at];
-            !write.past.is_disjoint(&siblings)
-                || (self.is_lost(**at, &seen) && !self.has_rival(**at))
-        };
-        for at in Vec::from_iter(acknowledged.iter().filter(is_missed).copied()) {
-            let write = self.writes[at].quorums;
-            if quorums.sloppy || write.sloppy || quorums.r + write.w <= self.n {
-                self.waived.insert("regular-register: a quorum is sloppy, or R + W <= N");
-            } else if self.lost_disks > 0 {
-                self.waived.insert("regular-register: a disk is lost");
-            } else if self.removed.len() as u32 >= quorums.r.min(write.w) {
-                self.waived.insert("regular-register: R or W members are removed");
-            } else if !self.removed.is_empty() && self.has_requested_move {
-                self.waived.insert("regular-register: a member is removed beside a move");
+        let missed = acknowledged.iter().filter(|at| self.is_missed(**at, &siblings));
+        for at in Vec::from_iter(missed.copied()) {
+            if let Some(reason) = self.reason_to_miss(&self.writes[at], quorums) {
+                self.waive(reason.of_read, at);
+            } else if self.is_back_from_backup(at, &siblings) {
+                self.waive("regular-register: a restored backup has the value", at);
             } else {
                 let (values, name) = (describe(values), self.name(at));
                 let detail = format!("{reader} {values}, after {name} was acknowledged");
@@ -204,8 +234,36 @@ impl RingOracle {
         }
     }
 
+    /// Whether these siblings of its key do not reflect a write.
+    fn is_missed(&self, at: usize, siblings: &WriteSet) -> bool {
+        !self.writes[at].past.is_disjoint(siblings)
+            || (self.is_lost(at, &self.with_past(siblings)) && !self.has_rival(at))
+    }
+
+    /// Whether a write is missed only because an operator has restored what it had replaced.
+    fn is_back_from_backup(&self, at: usize, siblings: &WriteSet) -> bool {
+        let others = siblings.iter().copied().filter(|it| !self.is_restored(*it));
+        !self.is_missed(at, &others.collect())
+    }
+
+    fn reason_to_miss(&self, write: &ClientWrite, read: RingQuorums) -> Option<MissReason> {
+        let (disks, removed) = self.hiding_losses(write);
+        if read.sloppy || write.quorums.sloppy || read.r + write.quorums.w <= self.n {
+            miss_reason!("a quorum is sloppy, or R + W <= N")
+        } else if disks > 0 {
+            miss_reason!("a disk is lost")
+        } else if removed >= read.r.min(write.quorums.w) {
+            miss_reason!("R or W members are removed")
+        } else if removed > 0 && self.has_requested_move {
+            miss_reason!("a member is removed beside a move")
+        } else {
+            None
+        }
+    }
+
     /// Checks a step of a server.
     pub fn server_step(&mut self, node: NodeId, step: &RingStep) {
+        self.follow_step(node, step);
         match step {
             RingStep::Minted { key, dot, value } => {
                 let write = value.as_ref().and_then(|value| self.by_value.get(value)).copied();
@@ -248,25 +306,27 @@ impl RingOracle {
         let values = copies.flat_map(|copy| &copy.values);
         let left: WriteSet = values.filter_map(|value| self.by_value.get(value).copied()).collect();
         let seen = self.with_past(&left);
-        let lost_disks = self.lost_disks + self.removed.len() as u32;
-        let is_detected = self.detects_old_copies && lost_disks == 1;
-        // A server that has left, and then loses its disk, takes writes as a member for a moment.
-        let may_return =
-            (self.has_restored_disk && !is_detected) || (self.has_moved && lost_disks > 0);
-        for at in Vec::from_iter(self.acknowledged_writes()) {
-            let write = &self.writes[at];
-            let returned = write.past.intersection(&left).next().copied();
+        let is_promised = |at: &usize| {
+            let write = &self.writes[*at];
+            write.outcome == WriteOutcome::Acknowledged || write.restored.is_some()
+        };
+        for at in Vec::from_iter((0..self.writes.len()).filter(is_promised)) {
+            let mut write = self.writes[at].clone();
+            (write.began, write.quorums) = write.restored.unwrap_or((write.began, write.quorums));
+            // A value without a reason to return comes first.
+            let returned = write.past.intersection(&left).map(|it| (self.reason_to_return(*it), *it));
+            let (reason, returned) = returned.min().unzip();
             let is_lost = self.is_lost(at, &seen);
-            if (is_lost || returned.is_some()) && lost_disks >= write.quorums.w {
-                self.waived.insert("no-lost-write and no-resurrection: W or more disks are lost");
-            } else if returned.is_some() && may_return {
-                self.waived.insert("no-resurrection: a disk is restored, or lost beside a move");
+            if (is_lost || returned.is_some()) && self.lost_copies(&write) >= write.quorums.w {
+                self.waive("no-lost-write and no-resurrection: W or more disks are lost", at);
+            } else if let Some(reason) = reason.flatten() {
+                self.waive(reason, at);
             } else if let Some(old) = returned {
                 let (old, new) = (self.name(old), self.name(at));
                 let detail = format!("{old} is still there, but {new} has replaced it");
                 self.violations.push(("no-resurrection", detail));
             } else if is_lost && self.has_rival(at) {
-                self.waived.insert("no-lost-write: the last writer wins");
+                self.waive("no-lost-write: the last writer wins", at);
                 self.hit(Mark::UpdateLostToLastWriter);
             } else if is_lost {
                 let detail = format!("{} was acknowledged, and is lost", self.name(at));

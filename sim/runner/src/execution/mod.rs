@@ -8,6 +8,7 @@ mod complete_digest;
 mod disk_images;
 mod final_phase;
 mod log_truncation;
+mod operators;
 mod plan_runner;
 mod protocol;
 mod responses;
@@ -17,6 +18,7 @@ mod shared;
 mod wait;
 
 pub use clients::{ClientNode, ClientWorker, bytes, command};
+pub(crate) use operators::OperatorNode;
 pub use plan_runner::{Notes, PlanRunner, Stop};
 pub use protocol::{Protocol, ProtocolRun};
 pub use servers::{Started, refuse_to_start};

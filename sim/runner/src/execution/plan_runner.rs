@@ -119,12 +119,13 @@ impl PlanRunner {
         self.start_faults();
         self.start_triggers();
         self.start_clients();
+        self.start_operators();
     }
 
-    /// Waits until all timed faults have happened, because the script may end before them.
+    /// Waits for the timed faults and the operators, because the script may end before them.
     async fn wait_for_faults(&mut self) {
-        self.wait_until(Time::NEVER, |runner| (runner.shared.faults_left() == 0).then_some(()))
-            .await;
+        let is_over = |shared: &Shared| shared.faults_left() == 0 && !shared.has_busy_operators();
+        self.wait_until(Time::NEVER, |runner| is_over(&runner.shared).then_some(())).await;
     }
 
     // --- situations that did not occur

@@ -1,5 +1,6 @@
 //! The runner's only path to a system under test.
 
+use super::operators::OperatorNode;
 use super::plan_runner::{PlanRunner, Stop};
 use super::shared::Shared;
 use crate::monitor::{ProtocolMonitor, RunLedger};
@@ -8,6 +9,7 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, LocalBoxFuture};
 use labrpc::sim::{NodeSet, SimHandle};
 use labrpc::{Env, Index, NodeId, Time};
+use sim_model::internal::{OperatorCommand, ProcedureFailure};
 use sim_model::plan::Client;
 use std::future::ready;
 use std::sync::Arc;
@@ -36,6 +38,16 @@ pub trait ProtocolRun: Send + Sync {
         self: Arc<Self>,
         runner: &mut PlanRunner,
     ) -> LocalBoxFuture<'_, Result<(), Stop>>;
+
+    /// Runs one attempt of a procedure, and checks what it has done. An interruption drops the
+    /// future.
+    fn operate(
+        self: Arc<Self>,
+        _operator: OperatorNode,
+        _command: OperatorCommand,
+    ) -> BoxFuture<'static, Result<(), ProcedureFailure>> {
+        unreachable!("the plan fits the system under test")
+    }
 
     // --- requests of a plan to one server. By default, the server declines.
 

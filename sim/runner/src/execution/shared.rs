@@ -44,6 +44,7 @@ pub struct Shared {
     clients_pause_until: AtomicU64,
     /// Clients that have not completed all their operations in the plan.
     busy_clients: AtomicU32,
+    busy_operators: AtomicU32,
     triggers_disarmed: AtomicBool,
     /// Timed faults that have not happened yet.
     faults_left: AtomicU32,
@@ -63,6 +64,7 @@ impl Shared {
     pub fn new(system: Arc<dyn SystemUnderTest>, spec: RunSpec, redraw: Option<Reseed>) -> Shared {
         let plan = spec.plan.clone();
         Shared {
+            busy_operators: AtomicU32::new(spec.operators.len() as u32),
             spec,
             redraw,
             system,
@@ -174,6 +176,16 @@ impl Shared {
 
     pub fn disarm_triggers(&self) {
         self.triggers_disarmed.store(true, Ordering::Relaxed);
+    }
+
+    // --- operators
+
+    pub fn operator_finished(&self) {
+        self.busy_operators.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    pub fn has_busy_operators(&self) -> bool {
+        self.busy_operators.load(Ordering::Relaxed) > 0
     }
 
     // --- clients

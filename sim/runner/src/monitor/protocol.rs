@@ -202,13 +202,16 @@ pub struct ProtocolSummary {
     pub marks: Vec<u32>,
     /// Besides the waivers of the plan.
     pub waived: Vec<String>,
+    /// For some of these reasons, the keys and the time that the waiver has covered.
+    pub waiver_scopes: Vec<(String, String)>,
     pub not_checked: Vec<&'static str>,
     pub shards: Vec<(Time, Event)>,
 }
 
 impl Default for ProtocolSummary {
     fn default() -> ProtocolSummary {
-        let (waived, not_checked, shards) = Default::default();
-        ProtocolSummary { commits: 0, marks: vec![0; MARKS.len()], waived, not_checked, shards }
+        let (waived, waiver_scopes, not_checked, shards) = Default::default();
+        let marks = vec![0; MARKS.len()];
+        ProtocolSummary { commits: 0, marks, waived, waiver_scopes, not_checked, shards }
     }
 }

@@ -8,7 +8,7 @@ mod translate;
 pub(super) use narrator::Narrator;
 pub(super) use text::describe_fault;
 
-use super::reports::{ClientReport, ServiceReport};
+use super::reports::{ClientReport, OperatorReport, ServiceReport};
 use bytes::Bytes;
 use labrpc::sim::{AnyReport, DiskAct, DropReason, Observed, Packet, SendOutcome, SimCommand};
 use labrpc::{Direction, Event, Index, Kind, NodeId, SourceLine, Time};
@@ -59,6 +59,8 @@ pub struct Recording {
     files: Vec<String>,
     /// By node: the position in `files` of the name that it used last.
     last_files: [usize; LAST_FILES],
+    /// The reasons of waivers, each with what it has covered.
+    pub(super) waiver_scopes: Vec<(String, String)>,
     /// See [`Record::WithSamples`]. By event number and server.
     pub samples: Vec<(u64, NodeId, StateSample)>,
 }
@@ -103,6 +105,7 @@ enum Occurrence {
     Ring(Box<RingStep>),
     RingClient(Box<(u32, RingClientStep)>),
     Log(Box<LogStep>),
+    Operator(Box<OperatorReport>),
     Note(String),
 }
 
@@ -157,6 +160,7 @@ impl Recording {
             insights,
             files,
             last_files,
+            waiver_scopes: Vec::new(),
             samples,
         }
     }
@@ -310,6 +314,7 @@ fn reported(report: AnyReport<'_>) -> Occurrence {
             .or_else(|| copy(report).map(Occurrence::Ring))
             .or_else(|| copy(report).map(Occurrence::RingClient))
             .or_else(|| copy(report).map(Occurrence::Log))
+            .or_else(|| copy(report).map(Occurrence::Operator))
             .expect("only the runner makes reports"),
     }
 }

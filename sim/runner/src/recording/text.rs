@@ -15,8 +15,11 @@ use timeline::StateChange;
 use timeline::protocol::vote_text;
 
 /// The node after the clients runs the second process of a server, or the last client of a ring.
+/// The operators follow the last client.
 pub(super) fn node_name(plan: &Plan, node: NodeId) -> String {
+    let last_client = plan.spare_node().0 + 1;
     match node.0.checked_sub(plan.server_count()) {
+        _ if node.0 > last_client => format!("O{}", node.0 - last_client),
         _ if node == plan.spare_node() => "extra".into(),
         Some(client) if client > 0 => format!("C{client}"),
         _ => node.to_string(),

@@ -3,7 +3,7 @@
 use super::faults::LastingFaults;
 use super::text::{self, node_name, set_on};
 use super::{Insight, MessageContent, Occurrence, RecordedEvent, Recording, SentMessage};
-use crate::reports::{ClientReport, ServiceReport};
+use crate::reports::{ClientReport, OperatorReport, OperatorStep, ServiceReport};
 use bytes::Bytes;
 use labrpc::sim::{DiskAct, DropReason};
 use labrpc::{Direction, Index, Kind, NodeId, Term};
@@ -172,6 +172,7 @@ impl<'a> TimelineBuilder<'a> {
             Occurrence::Log(ref step) => {
                 event(Step, &step.to_string(), vec![StateChange::set("applied", step.slot())])
             }
+            Occurrence::Operator(ref report) => self.operator(report),
             Occurrence::Note(ref text) => event(Note, text, vec![]),
         }
     }
@@ -290,16 +291,32 @@ impl<'a> TimelineBuilder<'a> {
         self.of_client(client, kind, text::ring_client(step))
     }
 
+    fn operator(&mut self, OperatorReport { operator, step }: &OperatorReport) -> TimelineEvent {
+        let kind = match step {
+            OperatorStep::Began(_) => EventKind::Invoke,
+            OperatorStep::Changes(..) => EventKind::Step,
+            OperatorStep::Ended(_) => EventKind::Return,
+        };
+        self.of_caller(operator.slot(), kind, step.to_string())
+    }
+
     fn of_client(&mut self, process: u32, kind: EventKind, text: String) -> TimelineEvent {
         let client = self.recording.narrator.client_of(self.plan, process);
-        let lane = (self.plan.server_count() + client) as usize;
+        let mut event = self.of_caller((self.plan.server_count() + client) as usize, kind, text);
+        if event.cause.is_none() && client != process {
+            event.text += &format!(" (as client {process})");
+        }
+        event
+    }
+
+    /// Links the end of a call to its beginning.
+    fn of_caller(&mut self, lane: usize, kind: EventKind, text: String) -> TimelineEvent {
         if kind == EventKind::Invoke {
             self.invoked.insert(lane, self.timeline.events.len());
         }
         let cause = if kind == EventKind::Return { self.invoked.remove(&lane) } else { None };
         let text = match cause.map(|invoked| &self.timeline.events[invoked].text) {
             Some(call) => format!("{} {text}", call.trim_start_matches("invokes ")),
-            None if client != process => format!("{text} (as client {process})"),
             None => text,
         };
         TimelineEvent { cause, ..TimelineEvent::new(lane, kind, text) }

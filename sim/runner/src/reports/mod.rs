@@ -3,6 +3,9 @@
 //! Each report is one event of the run. The simulator adds the report's hash to the run's digest.
 
 pub mod display;
+mod operators;
+
+pub(crate) use operators::{OperatorReport, OperatorStep};
 
 use bytes::Bytes;
 use history::Call;

@@ -14,7 +14,7 @@ use sim_model::system::ring::{LWW_PREFIX, RANGES, RingCapabilities, RingKnobs, R
 
 /// The clients and the faults are active for this long.
 const SECONDS: u64 = 12;
-const DURATION: SimDuration = SimDuration::secs(SECONDS);
+pub(super) const DURATION: SimDuration = SimDuration::secs(SECONDS);
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario::extended(
@@ -172,7 +172,7 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
     plan
 }
 
-fn sample_quorums(rng: &mut Rng, n: u32) -> RingQuorums {
+pub(super) fn sample_quorums(rng: &mut Rng, n: u32) -> RingQuorums {
     let w = rng.in_range(1..=n.into()) as u32;
     let r = if rng.chance(800_000) { n + 1 - w } else { rng.in_range(1..=n.into()) as u32 };
     RingQuorums { r, w, sloppy: rng.chance(400_000) }
@@ -197,7 +197,7 @@ fn sample_ring(builder: &mut PlanBuilder) -> Plan {
     plan
 }
 
-fn sample_clients(rng: &mut Rng, plan: &mut Plan, abilities: RingCapabilities) {
+pub(super) fn sample_clients(rng: &mut Rng, plan: &mut Plan, abilities: RingCapabilities) {
     let prefix = if rng.chance(150_000) && abilities.last_writer_wins { LWW_PREFIX } else { "" };
     let (count, first) = (*rng.pick(&[1, 2, 4, 16]), rng.below(100));
     let keys: Vec<String> = (first..first + count).map(|nth| format!("{prefix}k{nth}")).collect();
@@ -245,7 +245,7 @@ fn long_outage(rng: &mut Rng, plan: &mut Plan) {
 }
 
 /// Some servers answer, but miss most objects. They still coordinate writes.
-fn stale_replicas(rng: &mut Rng, plan: &mut Plan) {
+pub(super) fn stale_replicas(rng: &mut Rng, plan: &mut Plan) {
     use MessageClass::{AntiEntropy, Handoff, ReadRepair, Replicate};
     let action = Action::Rule {
         name: "stale".into(),
@@ -298,7 +298,7 @@ fn lose_disk(rng: &mut Rng, plan: &mut Plan) {
 
 const LATE_OBJECTS: &str = "late objects";
 
-const FAMILIES: &[(&str, Family)] = &[
+pub(super) const FAMILIES: &[(&str, Family)] = &[
     ("partitions", partition),
     ("crashes", |builder| {
         let who = if builder.rng.chance(200_000) { Selector::All } else { Selector::All.any(1) };
@@ -326,7 +326,7 @@ const FAMILIES: &[(&str, Family)] = &[
     (LATE_OBJECTS, late_objects),
 ];
 
-fn partition(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
+pub(super) fn partition(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
     let some = Selector::All.any(builder.rng.in_range(1..=2) as u32);
     let action = match builder.rng.below(4) {
         0 => Action::Cut { from: some, to: Selector::All.any(2) },

@@ -2,6 +2,8 @@
 
 mod load;
 mod losses;
+pub(crate) mod operations;
+mod operator_stories;
 mod story;
 mod targeted;
 

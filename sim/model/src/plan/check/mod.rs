@@ -2,13 +2,14 @@
 
 mod bounds;
 mod names;
+mod operators;
 mod ring;
 mod selector_size;
 #[cfg(test)]
 mod tests;
 
-use super::spec::RunSpec;
-use super::{FORMAT_WITH_SETTINGS as NEWEST, Plan};
+use super::Plan;
+use super::spec::{NEWEST_FORMAT as NEWEST, RunSpec};
 use crate::checks::{ALWAYS_ENABLED, CHECK_NAMES};
 use labrpc::sim::NodeSet;
 use names::Names;
@@ -176,6 +177,7 @@ impl RunSpec {
         self.module.iter().try_for_each(|hash| printable("sampled", hash))?;
         self.settings.keys().try_for_each(|name| printable("settings", name))?;
         Names::new(&self.plan).all()?;
-        bounds::all(&self.plan)
+        bounds::all(&self.plan)?;
+        self.check_operators()
     }
 }

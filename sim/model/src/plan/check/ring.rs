@@ -2,6 +2,7 @@
 
 use super::bounds::within;
 use super::{MAX_NODES, PlanError, reject};
+use crate::plan::operator::RingProcedure;
 use crate::plan::ring::{RANGES, RingQuorums};
 use crate::plan::{KvOp, Plan};
 
@@ -30,6 +31,25 @@ pub(super) fn operation(plan: &Plan, place: &str, op: &KvOp) -> Result<(), PlanE
         KvOp::SetVirtualNodes { count, range, .. } => {
             within(&format!("{place}.set-virtual-nodes.range"), range.unwrap_or(0), 0, RANGES - 1)?;
             within(&format!("{place}.set-virtual-nodes.count"), count, 0, MAX_VIRTUAL_NODES)
+        }
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn procedure(plan: &Plan, place: &str, run: &RingProcedure) -> Result<(), PlanError> {
+    super::operators::servers(plan, place, run.servers())?;
+    let count = |count| within(&format!("{place}.virtual_nodes"), count, 1, MAX_VIRTUAL_NODES);
+    match *run {
+        RingProcedure::Join { virtual_nodes, .. } => count(virtual_nodes),
+        RingProcedure::Spread { range, virtual_nodes, .. } => {
+            within(&format!("{place}.range"), range.unwrap_or(0), 0, RANGES - 1)?;
+            count(virtual_nodes)
+        }
+        RingProcedure::Remove { ref servers, .. } if servers.is_empty() => {
+            reject(place, "names no server".into())
+        }
+        RingProcedure::Scan { r: Some(r), .. } | RingProcedure::Backup { r: Some(r) } => {
+            within(&format!("{place}.r"), r, 1, plan.knobs.ring.n)
         }
         _ => Ok(()),
     }

@@ -57,7 +57,10 @@ impl RingWorker {
                 WriteOutcome::Acknowledged
             }
             KvOp::SetVirtualNodes { server, count: 0, .. } if self.is_lost(*server) => {
-                self.tell_oracle(|oracle| oracle.member_removed(NodeId(*server)));
+                // The messages of an operated ring show whether the removal takes effect.
+                if self.ring.system.operated().is_none() {
+                    self.tell_oracle(|oracle| oracle.member_removed(NodeId(*server)));
+                }
                 self.clerk.remove_member(NodeId(*server), deadline).await
             }
             KvOp::SetVirtualNodes { server, count, range } => {

@@ -2,19 +2,23 @@
 
 use crate::monitor::{ProtocolMonitor, ProtocolSummary, RunLedger};
 use crate::recording::{Insight, StateSample};
+use crate::reports::{OperatorReport, OperatorStep};
 use history::{Call, Reply};
-use labrpc::NodeId;
+use labrpc::{Direction, Event, NodeId};
 use labrpc::settings;
-use labrpc::sim::{EventTime, Observed, SimCommand, View};
+use labrpc::sim::{EventTime, Observed, Packet, SimCommand, View};
 use sim_model::system::kv::{CallError, ClerkReply};
-use sim_model::system::ring::{RingProbe, WriteOutcome};
+use sim_model::system::ring::{RingProbe, RingSystem, WriteOutcome};
+use sim_oracle::internal::{LossKind, RingFact, waiver_scopes};
 use sim_oracle::ring::{RingClientStep, RingOracle, is_lww};
 use sim_oracle::{MarkSet, runner_violation};
 use std::collections::BTreeMap;
 use std::mem::take;
+use std::sync::Arc;
 
 pub struct RingMonitor {
     ledger: RunLedger,
+    system: Arc<dyn RingSystem>,
     oracle: RingOracle,
     /// The running servers, if the run takes samples.
     probes: BTreeMap<NodeId, RingProbe>,
@@ -32,6 +36,9 @@ impl ProtocolMonitor for RingMonitor {
         _: &View<'_>,
         _: &mut Vec<SimCommand>,
     ) {
+        if let Some(fact) = self.fact_of(seen) {
+            self.with_oracle(|oracle| fact.tell(oracle));
+        }
         match *seen {
             Observed::Reported { node, report } => {
                 if let Some((node, step)) = node.zip(report.downcast_ref()) {
@@ -52,7 +59,8 @@ impl ProtocolMonitor for RingMonitor {
                     let is_emptied = matches!(command, SimCommand::Wipe { .. });
                     let faults = &self.ledger.disk_faults;
                     // A damaged disk that its server has refused already counts as lost.
-                    if !(is_emptied && faults.corrupted().and(faults.refused()).contains(node)) {
+                    let is_counted = faults.corrupted().and(faults.refused()).contains(node);
+                    if self.system.operated().is_none() && !(is_emptied && is_counted) {
                         self.with_oracle(|oracle| oracle.disk_lost(!is_emptied));
                     }
                     let is_damaged = matches!(command, SimCommand::Corrupt { .. });
@@ -71,6 +79,7 @@ impl ProtocolMonitor for RingMonitor {
             commits: self.oracle.acknowledged(),
             marks: take(&mut self.oracle.marks),
             waived: self.oracle.waived.iter().map(ToString::to_string).collect(),
+            waiver_scopes: waiver_scopes(&self.oracle),
             ..ProtocolSummary::default()
         }
     }
@@ -89,12 +98,54 @@ impl ProtocolMonitor for RingMonitor {
 }
 
 impl RingMonitor {
-    pub fn new(ledger: RunLedger) -> RingMonitor {
+    pub fn new(ledger: RunLedger, system: Arc<dyn RingSystem>) -> RingMonitor {
         let mut oracle = RingOracle::new(ledger.plan.knobs.ring.n);
         if ledger.spec.settings.get(settings::RING_OLD_COPIES.name) == Some(&1) {
             oracle.expect_detection_of_old_copies();
         }
-        RingMonitor { ledger, oracle, probes: BTreeMap::new() }
+        RingMonitor { ledger, system, oracle, probes: BTreeMap::new() }
+    }
+
+    /// What an event shows about the disks and the procedures of an operated ring.
+    fn fact_of(&self, seen: &Observed<'_>) -> Option<RingFact> {
+        let ring = self.system.operated()?;
+        let claims = |packet: &Packet| match packet.direction {
+            Direction::OneWay => ring.claims(packet.kind, &packet.body),
+            _ => Vec::new(),
+        };
+        Some(match *seen {
+            Observed::Sent { packet, .. } => {
+                RingFact::Sent { from: packet.from, to: packet.to, claims: claims(packet) }
+            }
+            Observed::Delivered { packet } if packet.direction == Direction::Reply => {
+                RingFact::Replied { server: packet.from, to: packet.to }
+            }
+            Observed::Delivered { packet } => {
+                RingFact::Delivered { from: packet.from, to: packet.to, claims: claims(packet) }
+            }
+            Observed::Crashed { node, .. } => RingFact::Crashed(node),
+            Observed::Emitted { node, event: Event::Repaired { .. } } => RingFact::Repaired(node),
+            Observed::Executed { command } => {
+                let kind = match command {
+                    SimCommand::Wipe { .. } => LossKind::Emptied,
+                    SimCommand::RollBack { .. } => LossKind::Restored,
+                    _ => LossKind::Damaged,
+                };
+                RingFact::DiskChanged(command.node_losing_data()?, kind)
+            }
+            Observed::Reported { report, .. } => {
+                match report.downcast_ref::<OperatorReport>()?.clone() {
+                    OperatorReport { operator, step: OperatorStep::Changes(change, server) } => {
+                        RingFact::Changes { operator, change, server }
+                    }
+                    OperatorReport { operator, step: OperatorStep::Ended(Err(failure)) } => {
+                        RingFact::Failed { operator, failure }
+                    }
+                    _ => return None,
+                }
+            }
+            _ => return None,
+        })
     }
 
     /// A server has read its disk. No event says what it has found.
@@ -139,6 +190,7 @@ impl RingMonitor {
 
     /// Calls the oracle of the ring, and reports the violations that it finds.
     pub fn with_oracle(&mut self, call: impl FnOnce(&mut RingOracle)) {
+        RingFact::Now(self.ledger.stamp).tell(&mut self.oracle);
         call(&mut self.oracle);
         for (check, detail) in take(&mut self.oracle.violations) {
             self.ledger.violate(runner_violation(check, detail, self.ledger.stamp));

@@ -3,6 +3,7 @@
 use crate::recording::Narrator;
 use history::{Call, History};
 use sim_model::system::SystemUnderTest;
+use sim_oracle::internal::OPERATION_CHECKS;
 use sim_oracle::ring::RING_CHECKS;
 use timeline::text::TraceLevel;
 
@@ -25,7 +26,7 @@ impl Narrator for RingNarrator {
 
     /// A ring always gossips, so its last messages would hide the writes that matter.
     fn trace_level(&self, check: &str) -> TraceLevel {
-        let is_about_writes = RING_CHECKS.iter().any(|known| known.id == check);
+        let is_about_writes = RING_CHECKS.iter().chain(OPERATION_CHECKS).any(|known| known.id == check);
         if is_about_writes { TraceLevel::Milestones } else { TraceLevel::Messages }
     }
 }

@@ -53,6 +53,7 @@ impl ProtocolMonitor for RaftMonitor {
             commits: self.oracles.commits(),
             marks: marks.map(|(of_groups, of_service)| of_groups + of_service).collect(),
             waived: Vec::new(),
+            waiver_scopes: Vec::new(),
             not_checked: self.oracles.not_checked(self.ledger.decodes_messages),
             shards: take(&mut self.shards.log),
         }

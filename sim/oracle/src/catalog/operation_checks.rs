@@ -1,0 +1,25 @@
+//! What the procedures of an operator promise, in any store.
+
+use sim_model::checks::CheckInfo;
+
+/// The checks of procedures.
+pub const OPERATION_CHECKS: &[CheckInfo] = &[
+    CheckInfo::external(
+        "backup-complete",
+        "A backup that reports success has each write that was acknowledged before it began, and \
+         no value that was replaced or deleted before then. A restore that reports success has \
+         stored all of it. The same holds for a scan, as far as its quorum reaches",
+        "this program",
+        "List the servers whose replies the backup has used for the key, and those that had \
+         acknowledged the write. Then look at the border between two pages.",
+    ),
+    CheckInfo::external(
+        "procedure-outcome",
+        "A procedure that reports success has done what it says. One that refuses has stopped no \
+         server, and one that fails leaves none stopped. None gives up the last copy of an \
+         acknowledged write, unless the operator accepts that",
+        "this program",
+        "A procedure must check all that it can before its first effect, and wait for the last \
+         server that matters. Find the replies on which it has based its decision.",
+    ),
+];

@@ -1,0 +1,135 @@
+//! Runs the operators of a plan: interrupts and repeats their commands, and controls the machines
+//! for their procedures. The protocol runs a procedure, and judges it.
+
+use super::plan_runner::PlanRunner;
+use super::protocol::ProtocolRun;
+use super::shared::Shared;
+use super::wait::with_deadline;
+use crate::monitor::end_with_violation;
+use crate::reports::{OperatorReport, OperatorStep};
+use futures::future::BoxFuture;
+use labrpc::sim::{BootFn, DiskConditions, DiskVersion, NodeSet, SimCommand, SimHandle};
+use labrpc::{Env, NodeId, Time};
+use sim_model::internal::{MachineChange, Machines, OperatorCommand, ProcedureFailure};
+use sim_oracle::runner_check;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The time before each change to a machine.
+const MACHINE_DELAY: Duration = Duration::from_millis(10);
+/// The time before an operator repeats a command.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// An operator, run as a task of its node.
+#[derive(Clone)]
+pub(crate) struct OperatorNode {
+    pub env: Env,
+    pub lab: SimHandle,
+}
+
+impl PlanRunner {
+    pub(super) fn start_operators(&self) {
+        for number in 1..=self.shared.spec.operators.len() as u32 {
+            let (lab, shared, run) = (self.lab.clone(), self.shared.clone(), self.protocol.clone());
+            let booter: BootFn = Arc::new(move |env| {
+                let operator = OperatorNode { env, lab: lab.clone() };
+                Box::pin(operator.run_all(number, shared.clone(), run.clone()))
+            });
+            let node = self.shared.spec.operator_node(number);
+            self.lab.add_node(node, DiskConditions::default(), booter);
+            self.lab.execute(SimCommand::Boot { node });
+        }
+    }
+}
+
+impl OperatorNode {
+    async fn run_all(self, number: u32, shared: Arc<Shared>, protocol: Arc<dyn ProtocolRun>) {
+        for command in &shared.spec.operators[number as usize - 1].commands {
+            self.lab.sleep(command.after.0).await;
+            self.relink(command, |from, to| SimCommand::Cut { from, to });
+            let mut result = self.attempt(&protocol, command, true).await;
+            for _ in 0..command.retries {
+                if result.is_err() {
+                    self.lab.sleep(RETRY_PAUSE).await;
+                    result = self.attempt(&protocol, command, false).await;
+                }
+            }
+            self.relink(command, |from, to| SimCommand::Heal { from, to });
+            if command.expect_success && result.is_err() {
+                let detail = format!("`{}` {}", command.run, OperatorStep::Ended(result));
+                end_with_violation(&self.lab, runner_check("availability"), detail);
+            }
+        }
+        shared.operator_finished();
+    }
+
+    async fn attempt(
+        &self,
+        protocol: &Arc<dyn ProtocolRun>,
+        command: &OperatorCommand,
+        is_first: bool,
+    ) -> Result<(), ProcedureFailure> {
+        self.report(OperatorStep::Began(command.run.clone()));
+        let interruption = command.interrupt_after.filter(|_| is_first);
+        let deadline = interruption.map_or(Time::NEVER, |span| self.lab.now() + span.0);
+        let procedure = protocol.clone().operate(self.clone(), command.clone());
+        let result = with_deadline(&self.lab, deadline, procedure).await;
+        let result = result.unwrap_or(Err(ProcedureFailure::Interrupted));
+        self.report(OperatorStep::Ended(result.clone()));
+        result
+    }
+
+    fn relink(&self, command: &OperatorCommand, change: fn(NodeSet, NodeSet) -> SimCommand) {
+        let servers = NodeSet::from_iter(command.cut_from.iter().copied());
+        if !servers.is_empty() {
+            self.lab.execute(change(self.env.id().into(), servers));
+            self.lab.execute(change(servers, self.env.id().into()));
+        }
+    }
+
+    fn report(&self, step: OperatorStep) {
+        self.lab.report(&OperatorReport { operator: self.env.id(), step });
+    }
+
+    fn is_up(&self, server: NodeId) -> bool {
+        self.lab.view(|view| view.is_up(server))
+    }
+}
+
+impl Machines for OperatorNode {
+    fn start(&self, node: NodeId) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.lab.sleep(MACHINE_DELAY).await;
+            self.report(OperatorStep::Changes(MachineChange::Start, node));
+            self.lab.execute(SimCommand::Boot { node });
+        })
+    }
+
+    fn stop(&self, node: NodeId) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            self.lab.sleep(MACHINE_DELAY).await;
+            let was_up = self.is_up(node);
+            if was_up {
+                self.report(OperatorStep::Changes(MachineChange::Stop, node));
+                self.lab.execute(SimCommand::Crash { node, power: false });
+            }
+            was_up
+        })
+    }
+
+    fn wipe(&self, node: NodeId) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.lab.sleep(MACHINE_DELAY).await;
+            // A fork can omit one crash, and no disk may change under a running server.
+            for _ in 0..2 {
+                self.lab.execute(SimCommand::Crash { node, power: false });
+            }
+            self.report(OperatorStep::Changes(MachineChange::Wipe, node));
+            self.lab.execute(SimCommand::Wipe { node });
+        })
+    }
+
+    fn has_files(&self, node: NodeId) -> bool {
+        self.lab.view(|view| view.disk(node, DiskVersion::Current).files().next().is_some())
+    }
+}

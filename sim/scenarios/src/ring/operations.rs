@@ -1,0 +1,190 @@
+//! The swarm in which operators run the procedures of a ring: under faults, two at once, interrupted
+//! and repeated. Each seed tells one of the stories in `operator_stories`.
+
+use super::load::{DURATION, FAMILIES, sample_clients, sample_quorums};
+use super::losses::sample_storage;
+use super::operator_stories::STORIES;
+use super::story::ring_plan;
+use labrpc::sim::SimDuration;
+use labrpc::{NodeId, Rng, settings};
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::idle_client;
+use sim_kit::small_limits::{self, size_between};
+use sim_kit::{Scenario, faults};
+use sim_model::internal::{Operator, OperatorCommand, Procedure, RingProcedure};
+use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector};
+use sim_model::system::ring::{RANGES, RingKnobs, RingQuorums};
+
+/// For a ring that has the procedures. A `Plan` cannot hold these runs.
+pub const SCENARIOS: &[Scenario] = &[Scenario::swarm(
+    "ring-operations-swarm",
+    "Operators move, replace, remove, back up and restore under faults; each command does what it says.",
+    swarm,
+)];
+
+/// The keys that a client writes once at the start, and how many of them another deletes later.
+const EARLY_KEYS: u64 = 24;
+const DELETED_KEYS: u64 = 8;
+
+fn swarm(builder: &mut PlanBuilder) -> Plan {
+    let (about, tell) = STORIES[builder.seed as usize % STORIES.len()];
+    let mut plan = sample_ring(builder);
+    plan.sampled.push(format!("operators: {about}"));
+    sample_clients(&mut builder.rng, &mut plan, builder.ring_abilities);
+    add_lasting_keys(&mut plan);
+    sample_storage(builder, &mut plan);
+    if builder.rng.chance(700_000) {
+        plan.set(settings::PAGE_ITEMS.name, size_between(&mut builder.rng, 2, 16));
+    }
+    let mut servers = Vec::from_iter((1..plan.servers).map(NodeId));
+    builder.rng.shuffle(&mut servers);
+    plan.sleep(DURATION);
+    tell(&mut OperatorStage { builder, plan: &mut plan, servers });
+    small_limits::add_to_some(builder, &mut plan);
+    plan
+}
+
+/// A ring that can spare some members, with one server that may join.
+fn sample_ring(builder: &mut PlanBuilder) -> Plan {
+    let rng = &mut builder.rng;
+    let n = *rng.pick(&[3, 3, 2]);
+    let usual = RingQuorums { r: n - 1, w: 2, sloppy: rng.chance(500_000) };
+    let knobs = RingKnobs {
+        n,
+        quorums: if rng.chance(600_000) { usual } else { sample_quorums(rng, n) },
+        zones: *rng.pick(&[1, 2, 3]),
+        virtual_nodes: *rng.pick(&[1, 4, 16]),
+        spares: 1,
+        round_bytes: *rng.pick(&[600, 64 << 10, 64 << 10]),
+        rewrite_bytes: *rng.pick(&[300, 1_000, 64 << 10]),
+    };
+    let (members, RingKnobs { quorums, zones, .. }) = (n + rng.in_range(1..=3) as u32, &knobs);
+    let line = format!("{members} members, 1 spare, {zones} zones, N = {n}, {quorums}");
+    let mut plan = ring_plan(builder, members + 1, knobs);
+    plan.sampled.push(line);
+    plan
+}
+
+/// No later write hides that one of these keys is lost, or has returned.
+fn add_lasting_keys(plan: &mut Plan) {
+    let op = |millis, op| Op::Kv { after: SimDuration::millis(millis), op };
+    let key = |nth| format!("once{nth}");
+    let put = |nth| {
+        let pause = if nth < EARLY_KEYS { 40 } else { 300 };
+        op(pause, KvOp::Put { key: key(nth), value: "v".into() })
+    };
+    let delete = |nth| [op(100, KvOp::Get { key: key(nth) }), op(0, KvOp::Delete { key: key(nth) })];
+    let puts = Client { ops: (0..EARLY_KEYS + 36).map(put).collect(), ..idle_client(Selector::All) };
+    let ops = (0..DELETED_KEYS).flat_map(delete).collect();
+    plan.clients.extend([puts, Client { talks_to: Selector::All, from: SimDuration::secs(5), ops }]);
+}
+
+/// What a story adds its operators and faults to.
+pub(super) struct OperatorStage<'a> {
+    pub builder: &'a mut PlanBuilder,
+    pub plan: &'a mut Plan,
+    /// The first members, in a random order.
+    pub servers: Vec<NodeId>,
+}
+
+impl OperatorStage<'_> {
+    pub(super) fn rng(&mut self) -> &mut Rng {
+        &mut self.builder.rng
+    }
+
+    pub(super) fn spare(&self) -> NodeId {
+        NodeId(self.plan.servers)
+    }
+
+    /// The members without which N remain. A leave and a removal do not see each other, so together
+    /// they must take no others.
+    pub(super) fn dispensable(&self) -> Vec<NodeId> {
+        self.servers[self.plan.knobs.ring.n as usize..].into()
+    }
+
+    pub(super) fn any_server(&mut self) -> NodeId {
+        NodeId(self.builder.rng.in_range(1..=self.plan.servers.into()) as u32)
+    }
+
+    /// One undisturbed attempt, after a pause of up to this many milliseconds.
+    pub(super) fn plain(&mut self, pause: u64, run: RingProcedure) -> OperatorCommand {
+        let after = SimDuration::millis(self.rng().in_range(pause / 2..=pause));
+        OperatorCommand::new(after, Procedure::Ring(run))
+    }
+
+    /// A command that may time out, be interrupted, and be repeated.
+    pub(super) fn rough(&mut self, pause: u64, run: RingProcedure) -> OperatorCommand {
+        let command = self.plain(pause, run);
+        let rng = self.rng();
+        let interruption = SimDuration::millis(size_between(rng, 2, 2_000));
+        OperatorCommand {
+            timeout: SimDuration::millis(*rng.pick(&[300, 2_000, 4_000, 4_000])),
+            interrupt_after: rng.chance(300_000).then_some(interruption),
+            retries: *rng.pick(&[0, 1, 1]),
+            ..command
+        }
+    }
+
+    pub(super) fn add_operator(&mut self, commands: Vec<OperatorCommand>) {
+        self.builder.spec.operators.push(Operator { commands });
+    }
+
+    pub(super) fn spread(&mut self) -> RingProcedure {
+        let (to, rng) = (self.any_server(), self.rng());
+        let (range, to) = (rng.below(RANGES.into()) as u32, rng.chance(500_000).then_some(to));
+        RingProcedure::Spread { range: Some(range), to, virtual_nodes: *rng.pick(&[1, 8]) }
+    }
+
+    pub(super) fn scan(&mut self) -> RingProcedure {
+        let (n, rng) = (self.plan.knobs.ring.n, self.rng());
+        RingProcedure::Scan {
+            prefix: rng.pick(&["", "once", "once1", "k"]).to_string(),
+            after: rng.chance(400_000).then(|| format!("once{}", rng.below(30))),
+            limit: rng.chance(400_000).then(|| rng.below(20) as u32),
+            r: rng.chance(300_000).then(|| rng.in_range(1..=n.into()) as u32),
+        }
+    }
+
+    pub(super) fn replace(&mut self, server: NodeId) -> RingProcedure {
+        let (accept_loss, unmovable_files) = (self.rng().chance(150_000), self.rng().chance(80_000));
+        RingProcedure::Replace { server, accept_loss, unmovable_files }
+    }
+
+    /// Adds each kind of fault with this probability. In the end, all servers lose their power, so
+    /// that each must show what it has acknowledged.
+    pub(super) fn add_faults(&mut self, ppm: u32) {
+        let (builder, plan) = (&mut *self.builder, &mut *self.plan);
+        if builder.rng.chance(2 * ppm) {
+            plan.net = faults::network(builder);
+            plan.sampled.push("an unreliable network".into());
+        }
+        if builder.rng.chance(600_000) {
+            plan.disk = faults::disk(builder);
+            plan.sampled.push(format!("disks that sync in at most {}", plan.disk.sync.max));
+        }
+        let restarts: (&str, faults::Family) = ("quick restarts", quick_restart);
+        for (name, family) in FAMILIES.iter().chain([&restarts]) {
+            if builder.rng.chance(if *name == restarts.0 { 2 * ppm } else { ppm }) {
+                faults::add_family(builder, plan, *family, DURATION);
+                plan.sampled.push(format!("faults: {name}"));
+            }
+        }
+        plan.bind("running", Selector::Up);
+        plan.act(Action::Crash { who: Selector::Up, power: true });
+        plan.restart(Selector::bound("running"));
+    }
+}
+
+/// A server loses its power right after it has sent something, such as an acknowledgement.
+fn quick_restart(builder: &mut PlanBuilder) -> (Action, Option<Action>) {
+    let action = Action::CrashAt {
+        who: Selector::Up.any(2),
+        effect: labrpc::sim::Effect::Send,
+        on: String::new(),
+        nth: builder.rng.in_range(1..=12) as u32,
+        edge: labrpc::sim::CrashTiming::After,
+        power: true,
+        back_after: Some(SimDuration::millis(builder.rng.below(50))),
+    };
+    (action, None)
+}

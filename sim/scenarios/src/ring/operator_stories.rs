@@ -1,0 +1,212 @@
+//! What the operators of `ring-operations-swarm` do. Times are in milliseconds.
+
+use super::load::{DURATION, partition, stale_replicas};
+use super::operations::OperatorStage;
+use labrpc::NodeId;
+use labrpc::sim::SimDuration;
+use sim_kit::faults::{add_family, in_sequence};
+use sim_model::internal::OperatorCommand;
+use sim_model::internal::RingProcedure::{Backup, Join, Leave, Remove, Replace, Restore, Spread};
+use sim_model::plan::{Action, KvOp, Op, Selector};
+
+type TellStory = fn(&mut OperatorStage<'_>);
+
+pub(super) const STORIES: &[(&str, TellStory)] = &[
+    ("any commands, two at once", any_commands),
+    ("backups while replicas differ", backups),
+    ("members are lost, and removed", lost_members),
+    ("disks are replaced, one soon after another", replacements),
+    ("a server leaves, joins again, and returns with an old disk", rejoin),
+    ("each command succeeds without faults", calm_day),
+    ("any commands, two at once", any_commands),
+    ("backups while replicas differ", backups),
+    ("all disks are lost, and a backup is restored", disaster),
+];
+
+fn selector(servers: &[NodeId]) -> Selector {
+    servers.iter().copied().map(Selector::Server).reduce(Selector::or).unwrap_or(Selector::None)
+}
+
+fn calm_day(stage: &mut OperatorStage<'_>) {
+    let accept_loss = stage.plan.knobs.ring.quorums.w == 1;
+    let (replaced, gone) = (stage.servers[0], stage.dispensable()[0]);
+    let mut spread = stage.spread();
+    if let Spread { to, .. } = &mut spread {
+        *to = to.and(Some(stage.servers[1]));
+    }
+    let mut all = vec![
+        Join { server: stage.spare(), virtual_nodes: 8 },
+        Replace { server: replaced, accept_loss, unmovable_files: false },
+        spread,
+        stage.scan(),
+        Backup { r: None },
+    ];
+    stage.rng().shuffle(&mut all);
+    let is_removed = stage.rng().chance(500_000);
+    let removal = Remove { servers: vec![gone], accept_loss };
+    all.extend([Restore { force: true }, if is_removed { removal } else { Leave { server: gone } }]);
+    let command = |run| OperatorCommand {
+        cut_from: if matches!(run, Remove { .. }) { vec![gone] } else { Vec::new() },
+        timeout: SimDuration::secs(60),
+        expect_success: true,
+        ..stage.plain(1_200, run)
+    };
+    let commands = all.into_iter().map(command).collect();
+    stage.add_operator(commands);
+}
+
+fn any_commands(stage: &mut OperatorStage<'_>) {
+    for _ in 0..2 {
+        let mut commands = Vec::new();
+        for _ in 0..stage.rng().in_range(2..=4) {
+            commands.push(any_command(stage));
+            if stage.rng().chance(150_000) {
+                commands.extend(commands.last().cloned());
+            }
+        }
+        stage.add_operator(commands);
+    }
+    stage.add_faults(120_000);
+}
+
+fn any_command(stage: &mut OperatorStage<'_>) -> OperatorCommand {
+    let dispensable = [stage.dispensable(), vec![stage.spare()]].concat();
+    let (any, server) = (stage.any_server(), *stage.rng().pick(&dispensable));
+    let run = match stage.rng().below(12) {
+        0 | 1 => Join { server: stage.spare(), virtual_nodes: 16 },
+        2 => Join { server, virtual_nodes: *stage.rng().pick(&[2, 32]) },
+        3 | 4 => Leave { server },
+        5 => stage.spread(),
+        6 => Remove { servers: vec![server], accept_loss: stage.rng().chance(300_000) },
+        7 => stage.replace(any),
+        8 => stage.scan(),
+        9 | 10 => Backup { r: None },
+        _ => Restore { force: stage.rng().chance(700_000) },
+    };
+    // The operator takes a running member for lost.
+    let cut_from = if matches!(run, Remove { .. }) { vec![server] } else { Vec::new() };
+    OperatorCommand { cut_from, ..stage.rough(2_000, run) }
+}
+
+fn backups(stage: &mut OperatorStage<'_>) {
+    for _ in 0..2 {
+        let mut commands = Vec::new();
+        for _ in 0..4 {
+            let run = match stage.rng().below(10) {
+                0 | 1 => stage.scan(),
+                2 => Restore { force: stage.rng().chance(500_000) },
+                _ => Backup { r: None },
+            };
+            stage.builder.rng.shuffle(&mut stage.servers);
+            let silent = stage.rng().below(3) as usize;
+            let (cut_from, timeout) = (stage.servers[..silent].into(), SimDuration::millis(1_500));
+            commands.push(OperatorCommand { cut_from, timeout, retries: 0, ..stage.rough(2_000, run) });
+        }
+        stage.add_operator(commands);
+    }
+    if stage.rng().chance(400_000) {
+        stale_replicas(&mut stage.builder.rng, stage.plan);
+    } else if stage.rng().chance(500_000) {
+        add_family(stage.builder, stage.plan, partition, DURATION);
+    } else {
+        // Only the side that the last backup cannot reach has its own writes.
+        let side = stage.servers[..2].to_vec();
+        in_sequence(&mut stage.plan.faults)(1_500_000, Action::Partition(vec![selector(&side)]));
+        let last = OperatorCommand { cut_from: side, ..stage.rough(10_000, Backup { r: None }) };
+        stage.add_operator(vec![last]);
+    }
+    stage.add_faults(80_000);
+}
+
+fn lost_members(stage: &mut OperatorStage<'_>) {
+    let mut lost = stage.dispensable();
+    match stage.rng().below(8) {
+        0 => lost.push(stage.servers[0]),
+        1 | 2 => lost.truncate(1),
+        _ => {}
+    }
+    let at = stage.rng().in_range(1_500..=6_000);
+    let crash = Action::Crash { who: selector(&lost), power: true };
+    in_sequence(&mut stage.plan.faults)(at * 1_000, crash);
+    let remove = |servers: &[NodeId], accept_loss| Remove { servers: servers.into(), accept_loss };
+    let first = stage.rough(0, remove(&lost[..1], false));
+    let mut commands = vec![OperatorCommand { after: SimDuration::millis(at + 10), ..first }];
+    commands.push(stage.rough(200, remove(&lost, false)));
+    if stage.rng().chance(600_000) {
+        commands.push(stage.rough(200, remove(&lost, true)));
+    }
+    commands.push(stage.rough(500, Backup { r: None }));
+    stage.add_operator(commands);
+    if stage.rng().chance(300_000) {
+        let replacement = stage.replace(stage.servers[1]);
+        let other = stage.rough(10_000, replacement);
+        stage.add_operator(vec![other]);
+    }
+    stage.add_faults(60_000);
+}
+
+fn replacements(stage: &mut OperatorStage<'_>) {
+    let (one, other) = (stage.servers[0], stage.servers[1]);
+    if stage.rng().chance(500_000) {
+        stale_replicas(&mut stage.builder.rng, stage.plan);
+    }
+    let (at, kind) = (stage.rng().in_range(1_000_000..=3_000_000), stage.rng().below(4));
+    let (who, mut then) = (Selector::Server(other), in_sequence(&mut stage.plan.faults));
+    match kind {
+        0 => then(at, Action::Crash { who: selector(&[one, other]), power: true }),
+        1 => then(at, Action::Crash { who: who.clone(), power: true }),
+        _ => {}
+    }
+    if kind < 2 {
+        then(0, Action::Wipe { who, safely: false });
+    }
+    drop(then);
+    let mut commands = Vec::new();
+    for (pause, server) in [(5_000, one), (20, other), (20, stage.servers[2]), (20, one)] {
+        let replacement = stage.replace(server);
+        commands.push(stage.rough(pause, replacement));
+    }
+    stage.add_operator(commands);
+    if stage.rng().chance(300_000) {
+        let commands = vec![any_command(stage), any_command(stage)];
+        stage.add_operator(commands);
+    }
+    stage.add_faults(60_000);
+}
+
+/// Keys are deleted only while the server is away, so no collection marks its old disk as outdated.
+fn rejoin(stage: &mut OperatorStage<'_>) {
+    let (server, is_kept) = (stage.servers[0], stage.plan.clients.len() - 1);
+    for client in &mut stage.plan.clients[..is_kept] {
+        client.ops.retain(|op| !matches!(op, Op::Kv { op: KvOp::Delete { .. }, .. }));
+    }
+    let (who, back) = (|| Selector::Server(server), stage.rng().in_range(6_000_000..=10_000_000));
+    let mut then = in_sequence(&mut stage.plan.faults);
+    then(1_400_000, Action::TakeImage { who: who(), name: "member".into() });
+    then(back, Action::Crash { who: who(), power: true });
+    then(0, Action::RollBack { who: who(), to: "member".into(), safely: false });
+    then(100_000, Action::Restart(who()));
+    drop(then);
+    let (leave, join) = (Leave { server }, Join { server, virtual_nodes: 16 });
+    for (millis, run) in [(1_500, leave), (7_000, join)] {
+        let command = OperatorCommand { after: SimDuration::millis(millis), ..stage.rough(0, run) };
+        stage.add_operator(vec![OperatorCommand { retries: 1, ..command }]);
+    }
+    stage.add_faults(40_000);
+}
+
+fn disaster(stage: &mut OperatorStage<'_>) {
+    let at = stage.rng().in_range(7_000..=13_000);
+    let mut then = in_sequence(&mut stage.plan.faults);
+    then(at * 1_000, Action::Crash { who: Selector::All, power: true });
+    then(0, Action::Wipe { who: Selector::All, safely: false });
+    then(100_000, Action::Restart(Selector::All));
+    drop(then);
+    let backups = vec![stage.rough(3_000, Backup { r: None }), stage.rough(5_000, Backup { r: None })];
+    stage.add_operator(backups);
+    let first = stage.rough(0, Restore { force: false });
+    let first = OperatorCommand { after: SimDuration::millis(at + 150), ..first };
+    let rest = [stage.rough(300, Restore { force: true }), stage.rough(300, Backup { r: None })];
+    stage.add_operator([first].into_iter().chain(rest).collect());
+    stage.add_faults(120_000);
+}

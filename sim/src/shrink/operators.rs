@@ -1,0 +1,46 @@
+//! Removes and simplifies the commands of operators.
+
+use super::search::SpecEdit;
+use crate::internal::RunSpec;
+use labrpc::sim::SimDuration;
+use sim_model::internal::OperatorCommand;
+use std::ops::Range;
+
+pub(super) fn commands(spec: &RunSpec) -> impl Iterator<Item = &OperatorCommand> {
+    spec.operators.iter().flat_map(|operator| &operator.commands)
+}
+
+/// Removes a range of all commands. The next command of an operator inherits their pauses.
+pub(super) fn remove(spec: &mut RunSpec, part: &Range<usize>) {
+    let mut numbers = 0..;
+    for operator in &mut spec.operators {
+        let mut pause = SimDuration::ZERO;
+        operator.commands.retain_mut(|command| {
+            command.after.0 += std::mem::take(&mut pause).0;
+            let is_removed = numbers.next().is_some_and(|nth| part.contains(&nth));
+            if is_removed {
+                pause = command.after;
+            }
+            !is_removed
+        });
+    }
+    spec.operators.retain(|operator| !operator.commands.is_empty());
+}
+
+/// Edits that each take one disturbance from one command, or shorten its pause.
+pub(super) fn simplifications(spec: &RunSpec) -> Vec<SpecEdit> {
+    let changes: [fn(&mut OperatorCommand); 5] = [
+        |command| command.interrupt_after = None,
+        |command| command.retries = 0,
+        |command| command.cut_from.clear(),
+        |command| command.after = SimDuration::ZERO,
+        |command| command.after = SimDuration::millis(command.after.0.as_millis() as u64 / 2),
+    ];
+    let edit = |nth: usize, change: fn(&mut OperatorCommand)| -> SpecEdit {
+        Box::new(move |spec| {
+            let mut all = spec.operators.iter_mut().flat_map(|operator| &mut operator.commands);
+            all.nth(nth).into_iter().for_each(change);
+        })
+    };
+    (0..commands(spec).count()).flat_map(|nth| changes.map(|change| edit(nth, change))).collect()
+}

@@ -1,0 +1,148 @@
+//! Runs the procedures of the ring for a simulated operator, as the commands do for a real one.
+
+use crate::procedure::ProcedureError;
+use crate::ring::Object;
+use crate::ring::message::encode;
+use crate::ring::operations::{self, RingAccess, RingSite, ScanRange, SpreadRequest};
+use bytes::Bytes;
+use labrpc::{NodeId, lock};
+use sim_model::internal::{ProcedureFailure, RingCall, RingListing, RingProcedure, RingResult};
+
+/// The objects of each page.
+type BackupParts = Vec<Vec<(Bytes, Object)>>;
+
+struct SimulatedSite(RingCall);
+
+pub(super) async fn run(call: RingCall) -> Result<RingResult, ProcedureFailure> {
+    SimulatedSite(call).run().await.map_err(|error| match error {
+        ProcedureError::Refused(why) | ProcedureError::Invalid(why) => {
+            ProcedureFailure::Refused(why)
+        }
+        ProcedureError::Unfinished(why) => ProcedureFailure::Unfinished(why),
+    })
+}
+
+fn listing(parts: &BackupParts) -> RingListing {
+    parts.iter().flatten().map(|(key, object)| (key.clone(), object.values())).collect()
+}
+
+impl SimulatedSite {
+    async fn run(mut self) -> Result<RingResult, ProcedureError> {
+        match self.0.procedure.clone() {
+            RingProcedure::Join { server, virtual_nodes } => {
+                let list = move |site: &mut SimulatedSite| {
+                    lock(&site.0.listed).insert(server);
+                    Ok(server)
+                };
+                operations::join(&mut self, virtual_nodes, list).await?;
+            }
+            RingProcedure::Leave { server } => {
+                self.require_listed(server)?;
+                operations::leave(&mut self, server).await?;
+            }
+            RingProcedure::Spread { range, to, virtual_nodes } => {
+                let request = SpreadRequest { range, to, virtual_nodes };
+                let (server, range) = operations::spread(&mut self, request).await?;
+                return Ok(RingResult::Spread { server, range });
+            }
+            RingProcedure::Remove { servers, .. } => {
+                operations::remove(&mut self, &servers).await?;
+            }
+            RingProcedure::Replace { server, .. } => {
+                self.require_listed(server)?;
+                operations::replace(&mut self, server).await?;
+            }
+            RingProcedure::Scan { prefix, after, limit, r } => {
+                let limit = limit.map_or(usize::MAX, |limit| limit as usize);
+                let range = ScanRange { prefix: prefix.into(), after: after.map(Into::into), limit };
+                return self.scan(range, r).await;
+            }
+            RingProcedure::Backup { r } => return self.back_up(r).await,
+            RingProcedure::Restore { force } => self.restore(force).await?,
+        }
+        Ok(RingResult::Done)
+    }
+
+    fn require_listed(&self, server: NodeId) -> Result<(), ProcedureError> {
+        let unknown = || ProcedureError::Invalid(format!("the ring has no node {server}"));
+        lock(&self.0.listed).contains(&server).then_some(()).ok_or_else(unknown)
+    }
+
+    async fn with_placement(&mut self) -> Result<RingAccess, ProcedureError> {
+        self.connect()?.with_placement().await.ok_or_else(|| self.unreachable())
+    }
+
+    async fn scan(mut self, range: ScanRange, r: Option<u32>) -> Result<RingResult, ProcedureError> {
+        let ring = self.with_placement().await?.for_scan(r.map(|r| r as usize));
+        let mut parts = BackupParts::new();
+        let keep = |objects| {
+            parts.push(objects);
+            Ok::<(), ProcedureError>(())
+        };
+        let has_more = operations::scan(&ring, range, keep).await?;
+        Ok(RingResult::Listed { keys: listing(&parts), has_more })
+    }
+
+    async fn back_up(mut self, r: Option<u32>) -> Result<RingResult, ProcedureError> {
+        let ring = self.with_placement().await?.for_backup(r.map(|r| r as usize));
+        let mut parts = BackupParts::new();
+        let keep = |objects| {
+            parts.push(objects);
+            Ok::<(), ProcedureError>(())
+        };
+        operations::back_up(&ring, keep).await?;
+        Ok(RingResult::Saved { keys: listing(&parts), file: encode(&parts).into() })
+    }
+
+    async fn restore(mut self, force: bool) -> Result<(), ProcedureError> {
+        let parts = self.0.backup.as_ref().and_then(|file| labgob::decode::<BackupParts>(file).ok());
+        let parts = parts.ok_or_else(|| ProcedureError::Refused("there is no backup".into()))?;
+        let (ring, mut parts) = (self.with_placement().await?, parts.into_iter());
+        operations::prepare_restore(&ring, force).await?;
+        let merged = operations::restore(&ring, || Ok::<_, ProcedureError>(parts.next())).await;
+        merged.map_err(|error| ProcedureError::Unfinished(error.to_string()))
+    }
+
+    fn require_movable_files(&self) -> Result<(), ProcedureError> {
+        match self.0.procedure {
+            RingProcedure::Replace { unmovable_files: true, .. } => {
+                Err(ProcedureError::Refused("the old files cannot be moved".into()))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl RingSite for SimulatedSite {
+    fn connect(&mut self) -> Result<RingAccess, ProcedureError> {
+        let RingCall { env, knobs, servers, listed, timeout, .. } = &self.0;
+        let config = super::config(env.id(), knobs, *servers);
+        Ok(RingAccess::new(env.clone(), config, lock(listed).iter().copied().collect(), *timeout))
+    }
+
+    fn unreachable(&self) -> ProcedureError {
+        ProcedureError::Unfinished("no node replies".into())
+    }
+
+    fn mark_as_left(&mut self, nodes: &[NodeId]) -> Result<(), ProcedureError> {
+        lock(&self.0.listed).retain(|node| !nodes.contains(node));
+        Ok(())
+    }
+
+    fn show_wait(&mut self, _: &str) {}
+
+    async fn start(&mut self, node: NodeId) -> Result<(), ProcedureError> {
+        self.0.machines.start(node).await;
+        Ok(())
+    }
+
+    async fn stop(&mut self, node: NodeId) -> Result<bool, ProcedureError> {
+        Ok(self.0.machines.stop(node).await)
+    }
+
+    async fn set_files_aside(&mut self, node: NodeId) -> Result<(), ProcedureError> {
+        self.require_movable_files()?;
+        self.0.machines.wipe(node).await;
+        Ok(())
+    }
+}
