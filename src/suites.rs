@@ -49,11 +49,14 @@ pub(crate) mod operated {
     //! which cannot hold operators. So only these suites have the scenarios with operators.
 
     use sim_scenarios::Suite;
-    use sim_scenarios::internal::RING_OPERATIONS;
+    use sim_scenarios::internal::{KV_DISKS, RING_DISKS, RING_OPERATIONS, SHARD_DISKS};
 
     /// [`all`](super::all), with the scenarios that have operators.
     pub fn suites_with_operators() -> [Suite; 5] {
-        let [raft, kvraft, shardmaster, shardkv, mut ring] = super::all();
+        let [raft, mut kvraft, shardmaster, mut shardkv, mut ring] = super::all();
+        kvraft.scenarios.extend(KV_DISKS);
+        shardkv.scenarios.extend(SHARD_DISKS);
+        ring.scenarios.extend(RING_DISKS);
         ring.scenarios.extend(RING_OPERATIONS);
         [raft, kvraft, shardmaster, shardkv, ring]
     }

@@ -19,6 +19,7 @@ pub(crate) trait BlockingBackend: Send + Sync {
     /// Opens a file. With `create`, a missing file is created.
     fn open(&self, name: &str, create: bool) -> Result<Box<dyn BlockingFile>, DiskError>;
     fn list(&self) -> Result<Vec<String>, DiskError>;
+    fn free_bytes(&self) -> Option<u64>;
     /// Executes an operation on the directory.
     fn execute(&self, op: DiskOp<'_>) -> Result<(), DiskError>;
 }
@@ -86,6 +87,12 @@ impl BlockingDisk {
     /// [`DiskError::Failed`].
     pub fn list(&self) -> Result<Vec<String>, DiskError> {
         self.0.list()
+    }
+
+    /// The bytes by which the files can still grow; `None` if the disk does not tell.
+    #[doc(hidden)]
+    pub fn free_bytes(&self) -> Option<u64> {
+        self.0.free_bytes()
     }
 
     /// Renames a file. An existing file with the new name is replaced atomically.

@@ -454,11 +454,7 @@ impl Env {
     pub(crate) async fn disk_read(&self, file: &str) -> Result<Vec<u8>, DiskError> {
         match &self.backend {
             #[cfg(feature = "sim")]
-            Backend::Sim(env) => {
-                let content =
-                    env.read(|disk| disk.read(file).map(std::borrow::Cow::into_owned)).await;
-                content.ok_or_else(|| DiskError::NotFound(file.into()))
-            }
+            Backend::Sim(env) => env.read(|disk| disk.read_from_device(file)).await,
             #[cfg(feature = "net")]
             Backend::Net(env) => env.disk_read(file).await,
         }

@@ -126,6 +126,17 @@ settings! {
         "1: no deleted value may return from one restored disk";
     LINK_QUEUE_BYTES = "link_queue_bytes", 1..=1 << 30,
         "a link with a `bandwidth` drops new messages while this many bytes wait";
+    DISK_ROOM_LEFT = "disk_room_left", 0..=1 << 30,
+        "servers see the `capacity` of their disks, and must not fill them; a lower one leaves \
+         this many bytes free";
+    ROOM_MARGIN_BYTES = "room_margin_bytes", 4 << 10..=4 << 20,
+        "free bytes that a server keeps for deletes and for its next start";
+    STEADY_CLIENT = "steady_client", 1..=64,
+        "each operation of this client must succeed";
+    DAMAGE_IS_UNREADABLE = "damage_is_unreadable", 0..=1,
+        "1: a read of a sector with a flipped bit fails, until the whole sector is written";
+    DAMAGE_WHILE_SERVING = "damage_while_serving", 0..=1,
+        "1: `corrupt` also damages the engine of a server that is running";
     FAILED_SYNC_KEEPS_CACHE = "failed_sync_keeps_cache", 0..=1,
         "1: after a failed sync, reads still return the data that the disk has lost, as on Linux";
 }

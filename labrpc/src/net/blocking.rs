@@ -90,6 +90,12 @@ impl BlockingBackend for NetBlockingDisk {
         self.run("the directory", list_files)
     }
 
+    fn free_bytes(&self) -> Option<u64> {
+        let found = rustix::fs::statvfs(self.0.disk.path.as_deref()?).ok()?;
+        // Some file systems, such as ramfs, report no size.
+        (found.f_blocks > 0).then(|| found.f_bavail.saturating_mul(found.f_frsize))
+    }
+
     fn execute(&self, op: DiskOp<'_>) -> Result<(), DiskError> {
         let counts = &self.0.disk.counts;
         match op {

@@ -52,6 +52,10 @@ impl BlockingBackend for SimBlockingDisk {
         })
     }
 
+    fn free_bytes(&self) -> Option<u64> {
+        self.0.shared.lock_without_time().free_bytes(self.0.boot_id.node)
+    }
+
     fn execute(&self, op: DiskOp<'_>) -> Result<(), DiskError> {
         self.0.shared.lock().disk_execute(self.0.boot_id, &op)
     }

@@ -42,16 +42,19 @@ impl World {
                 self.nodes[node.slot()].clock.jump(by.nanos(), self.now);
                 self.wake_sleepers(node);
             }
-            SimCommand::Disk { node, conditions } => {
-                self.nodes[node.slot()].disk_conditions = conditions
-            }
+            SimCommand::Disk { node, conditions } => self.set_disk_conditions(node, conditions),
             SimCommand::StallDisk { node, span } => {
                 let until = self.now.saturating_add(span.nanos());
                 let stalled = &mut self.nodes[node.slot()].disk_stalled_until;
                 *stalled = until.max(*stalled);
             }
             SimCommand::Corrupt { node, ref file, offset } => {
-                self.nodes[node.slot()].disk.corrupt(file, offset);
+                let disk = &mut self.nodes[node.slot()].disk;
+                if let Some(file) = disk.corrupt(file, offset)
+                    && crate::settings::DAMAGE_IS_UNREADABLE.get(&self.tuning) == Some(1)
+                {
+                    disk.toggle_unreadable(&file, offset);
+                }
                 self.record(&Observed::Executed { command: &command });
             }
             SimCommand::ServiceTime { node, span, kinds } => {

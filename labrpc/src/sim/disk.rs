@@ -13,6 +13,7 @@ use crate::persister::Directory;
 use bytes::Bytes;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Unit in which a write is torn.
@@ -55,6 +56,16 @@ enum Patch {
 }
 
 impl Patch {
+    /// Whether nothing remains of the sector at this offset, in a file of this length.
+    fn replaces_sector(&self, start: u64, file_len: u64) -> bool {
+        match self {
+            Patch::Write { offset, bytes } => {
+                *offset <= start && file_len.min(start + SECTOR) <= offset + bytes.len() as u64
+            }
+            Patch::Truncate { len } => *len <= start,
+        }
+    }
+
     fn apply(&self, content: &mut Vec<u8>) {
         match self {
             Patch::Write { offset, bytes } => {
@@ -111,10 +122,18 @@ struct Inode {
     /// The number of patches removed from `pending` so far. A sync identifies the patches that it
     /// covers by this number.
     settled: u64,
+    /// The offsets of the damaged bytes whose sectors cannot be read.
+    unreadable: Vec<u64>,
 }
 
 impl Inode {
+    fn is_readable(&self, bytes: Range<u64>) -> bool {
+        let start = |at: &u64| at / SECTOR * SECTOR;
+        !self.unreadable.iter().map(start).any(|at| at < bytes.end && bytes.start < at + SECTOR)
+    }
+
     fn patch(&mut self, patch: Patch) {
+        self.unreadable.retain(|at| !patch.replaces_sector(at / SECTOR * SECTOR, self.len));
         self.len = match &patch {
             Patch::Write { offset, bytes } => self.len.max(offset + bytes.len() as u64),
             Patch::Truncate { len } => *len,
@@ -245,6 +264,9 @@ impl SimDisk {
             return Ok(false);
         }
         let end = offset + buffer.len() as u64;
+        if !inode.is_readable(offset..end) {
+            return Err(DiskError::Failed(file.into()));
+        }
         let covers = |patch: &Patch| match patch {
             Patch::Write { offset: at, bytes } => *at <= offset && end <= at + bytes.len() as u64,
             Patch::Truncate { .. } => false,
@@ -389,6 +411,16 @@ impl SimDisk {
         Some(name.to_string())
     }
 
+    /// Makes the sector of this byte unreadable. A second call for the byte undoes that, as a second
+    /// flip of its bit does.
+    pub fn toggle_unreadable(&mut self, file: &str, offset: u64) {
+        let Ok(Inode { unreadable, .. }) = self.inode_mut(file) else { return };
+        match unreadable.iter().position(|at| *at == offset) {
+            Some(nth) => _ = unreadable.remove(nth),
+            None => unreadable.push(offset),
+        }
+    }
+
     /// Makes all pending changes durable, and then removes the end of a file.
     pub fn lose_end(&mut self, file: &str, len: u64) {
         self.write_back();
@@ -481,6 +513,13 @@ impl<'a> DiskView<'a> {
             DiskVersion::Durable => Cow::Borrowed(&inode.durable),
             DiskVersion::Current => inode.current(),
         })
+    }
+
+    /// Like [`DiskView::read`], for the node itself, which cannot read a bad sector.
+    pub(crate) fn read_from_device(&self, file: &str) -> Result<Vec<u8>, DiskError> {
+        let (_, inode) = self.disk.inode(file)?;
+        let content = inode.is_readable(0..inode.len).then(|| inode.current().into_owned());
+        content.ok_or_else(|| DiskError::Failed(file.into()))
     }
 
     fn names(&self) -> &'a FileNames {

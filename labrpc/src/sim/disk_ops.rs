@@ -1,14 +1,18 @@
 //! Operations of a simulated disk: their latency, their failures and the tasks that wait for them.
 
+use super::conditions::DiskConditions;
 use super::disk::SyncPoint;
 use super::hash_rng::HashRng;
 use super::node::{Node, store_waker};
 use super::observe::{DiskAct, Effect, Observed};
 use super::world::{BootId, Scheduled, World};
 use crate::disk_op::{DiskError, DiskOp};
-use crate::settings;
+use crate::{NodeId, settings};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
+
+/// The size of a file system without a capacity, in bytes.
+const LARGE_DISK: u64 = 1 << 40;
 
 /// The effect label of an operation, by which crash points select it.
 fn effect(op: &DiskOp<'_>) -> Effect {
@@ -182,10 +186,17 @@ impl World {
         let disk = &mut node.disk;
         let outcome = match op {
             DiskOp::Append { file, bytes } | DiskOp::WriteAt { file, bytes, .. } => {
-                if conditions
-                    .capacity
-                    .is_some_and(|capacity| disk.used_bytes() + bytes.len() as u64 > capacity)
-                {
+                let is_full = |capacity| {
+                    let is_file_system = settings::DISK_ROOM_LEFT.get(&self.tuning).is_some();
+                    let kept = match op {
+                        DiskOp::WriteAt { offset, .. } if is_file_system => {
+                            disk.size(file).unwrap_or(0).saturating_sub(*offset)
+                        }
+                        _ => 0,
+                    };
+                    disk.used_bytes() + (bytes.len() as u64).saturating_sub(kept) > capacity
+                };
+                if conditions.capacity.is_some_and(is_full) {
                     Err(DiskError::Full(file.to_string()))
                 } else if rng.chance(conditions.write_error) {
                     Err(DiskError::Failed(file.to_string()))
@@ -229,6 +240,24 @@ impl World {
         self.counters.disk_ops += 1;
         self.record_inline(&Observed::Disk { node: boot_id.node, act, file: op.file(), bytes });
         outcome.map(|_| ())
+    }
+
+    /// What a node learns if it asks for the free room on its disk.
+    pub fn free_bytes(&self, node: NodeId) -> Option<u64> {
+        settings::DISK_ROOM_LEFT.get(&self.tuning)?;
+        let Node { disk, disk_conditions, .. } = &self.nodes[node.slot()];
+        Some(disk_conditions.capacity.unwrap_or(LARGE_DISK).saturating_sub(disk.used_bytes()))
+    }
+
+    /// A lower capacity of a file system means that other programs take room. They cannot take
+    /// what the node has, and they leave some.
+    pub fn set_disk_conditions(&mut self, node: NodeId, mut conditions: DiskConditions) {
+        let left = settings::DISK_ROOM_LEFT.get(&self.tuning).zip(self.free_bytes(node));
+        let node = &mut self.nodes[node.slot()];
+        if let Some(((left, free), capacity)) = left.zip(conditions.capacity.as_mut()) {
+            *capacity = (node.disk.used_bytes() + left.min(free)).max(*capacity);
+        }
+        node.disk_conditions = conditions;
     }
 
     /// Simulates a power failure of a node's disk.

@@ -6,6 +6,7 @@
 
 pub mod comparison;
 mod digests;
+mod disks;
 mod focus;
 pub mod kv;
 mod nemesis;
@@ -28,5 +29,6 @@ pub mod dsl {
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::disks::{OF_KV as KV_DISKS, OF_RING as RING_DISKS, OF_SHARDS as SHARD_DISKS};
     pub use crate::ring::operations::SCENARIOS as RING_OPERATIONS;
 }

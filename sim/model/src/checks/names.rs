@@ -70,6 +70,7 @@ pub const CHECK_NAMES: &[&str] = &[
     "acked-copy-retained",
     "backup-complete",
     "procedure-outcome",
+    "room-kept",
 ];
 
 /// The checks that need the log or the vote of a server, which begin with those on its disk.

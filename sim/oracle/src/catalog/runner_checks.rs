@@ -237,4 +237,12 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
         when: When::After,
         needs: Needs::Nothing,
     },
+    CheckInfo::external(
+        "room-kept",
+        "A server that can see how full its disk is never stops for lack of room. It still serves \
+         reads and deletes, and accepts writes again when they have made room",
+        "this program",
+        "Add up what the server still had to write when it accepted the last command: its log, its \
+         next checkpoint beside the old one, and any snapshot or shard that it was receiving.",
+    ),
 ];

@@ -3,6 +3,7 @@
 use super::clients::command;
 use super::plan_runner::{PlanRunner, Proposed};
 use crate::monitor::{DiskFaults, Monitored};
+use labrpc::settings;
 use labrpc::sim::{CrashPoint, DiskConditions, MessageAction, NodeSet, Rule, SimCommand};
 use labrpc::{Index, NodeId, Time};
 use sim_model::plan::{Action, Fault, RuleAction, Selector};
@@ -300,7 +301,8 @@ impl PlanRunner {
     fn set_disk_conditions(&mut self, who: &Selector, conditions: &DiskConditions) {
         let fails = conditions.write_error > 0
             || conditions.sync_error > 0
-            || conditions.capacity.is_some();
+            || conditions.capacity.is_some()
+                && !self.shared.spec.settings.contains_key(settings::DISK_ROOM_LEFT.name);
         let nodes = self.resolve_and_log(who);
         let update = if fails { DiskFaults::fail } else { DiskFaults::heal };
         self.lab.with_ledger(|ledger| update(&mut ledger.disk_faults, nodes));
@@ -310,7 +312,11 @@ impl PlanRunner {
     }
 
     fn corrupt(&mut self, who: &Selector, file: &str, offset: u64, safely: bool) {
-        let nodes = self.resolve_and_log(who).minus(self.up());
+        let is_live = self.shared.spec.settings.get(settings::DAMAGE_WHILE_SERVING.name)
+            == Some(&1)
+            && file.starts_with("state");
+        let nodes =
+            self.resolve_and_log(who).minus(if is_live { NodeSet::NONE } else { self.up() });
         if nodes.is_empty() {
             return self
                 .report_unreached(format!("no disk corrupted: no server of `{who}` is down"));

@@ -2,6 +2,7 @@
 
 use super::plan_runner::PlanRunner;
 use super::shared::Shared;
+use crate::monitor::Monitored;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use labrpc::sim::{BootFn, DiskConditions, SimCommand, SimHandle};
@@ -27,6 +28,12 @@ pub trait ClientWorker {
 }
 
 impl ClientNode {
+    /// Notes an operation of this client that has not succeeded.
+    pub fn count_failure(&self, failure: String) {
+        self.lab.with_ledger(|ledger| ledger.report_failure(self.number, &failure));
+        self.shared.operation_failed(failure);
+    }
+
     /// Executes the operations that the plan lists for this client.
     pub async fn run_planned(&self, worker: &mut impl ClientWorker) {
         let planned = &self.shared.plan.clients[self.number as usize - 1];

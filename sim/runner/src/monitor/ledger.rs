@@ -11,6 +11,7 @@ use crate::recording::{Insight, Narrator, Record, Recording};
 use crate::reports::display::describe_window;
 use history::History;
 use labrpc::sim::{Digest, EventTime, Observed, Packet, SendOutcome, SimCommand, View};
+use labrpc::{Event, settings};
 use labrpc::{NodeId, Time};
 use sim_check::lin;
 use sim_model::internal::RunSpec;
@@ -94,6 +95,9 @@ impl RunLedger {
             return false;
         }
         self.coverage.observe(stamp.at, seen);
+        if let Observed::Emitted { node, event: Event::Halted { why } } = seen {
+            self.check_halt(*node, why);
+        }
         if !self.triggers.is_empty() {
             self.triggers.observe(stamp, seen);
         }
@@ -202,6 +206,24 @@ impl RunLedger {
     pub fn violate_if(&mut self, violation: Option<Violation>) {
         if let Some(violation) = violation {
             self.violate(violation);
+        }
+    }
+
+    /// Only a fault of its disk excuses a server that can see how much room it has.
+    #[cold]
+    fn check_halt(&mut self, node: NodeId, why: &str) {
+        let faulty = self.disk_faults.corrupted().or(self.disk_faults.failed_since_boot());
+        if self.spec.settings.contains_key(settings::DISK_ROOM_LEFT.name) && !faulty.contains(node)
+        {
+            self.violate(runner_violation("room-kept", format!("{node} stops: {why}"), self.stamp));
+        }
+    }
+
+    /// An operation of this client has failed, as `failure` describes.
+    pub fn report_failure(&mut self, client: u32, failure: &str) {
+        if self.spec.settings.get(settings::STEADY_CLIENT.name) == Some(&client.into()) {
+            let detail = format!("{failure}, but all its operations must succeed");
+            self.violate(runner_violation("room-kept", detail, self.stamp));
         }
     }
 

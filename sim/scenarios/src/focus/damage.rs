@@ -38,6 +38,13 @@ const COLD_KEYS: u64 = 16;
 const COLD_VALUE: usize = 2_200;
 
 fn install(builder: &mut PlanBuilder, plan: &mut Plan, _: SimDuration) {
+    let mut rng = builder.separate_rng("kinds of damage");
+    let has_files = builder.abilities.engines || builder.ring.is_some();
+    for setting in [settings::DAMAGE_IS_UNREADABLE, settings::DAMAGE_WHILE_SERVING] {
+        if has_files && builder.supports(setting.name) && rng.chance(500_000) {
+            plan.set(setting.name, 1);
+        }
+    }
     if builder.ring.is_some() {
         if !super::only_loss::lose_only_one(builder, plan) {
             damage_ring(&mut builder.rng, plan);
@@ -107,8 +114,17 @@ fn damage_ring(rng: &mut Rng, plan: &mut Plan) {
     plan.sleep_millis(5_000);
 }
 
+/// The other copy of the header is intact, so the server needs no help.
+fn damage_one_header(rng: &mut Rng, plan: &mut Plan) {
+    let offset = PAGE * rng.below(2) + in_seal(rng);
+    plan.bind("victim", Selector::All.any(1)).power_off(victim());
+    plan.act(flip("state-", offset, false)).restart(victim()).sleep_millis(1_000);
+}
+
 fn damage_service(builder: &mut PlanBuilder, plan: &mut Plan) {
     use Engines::{Alternating, Disk, Memory};
+    let mut own_rng = builder.separate_rng("one header");
+    let is_ours = builder.supports(settings::DAMAGE_IS_UNREADABLE.name);
     let (rng, knobs) = (&mut builder.rng, &mut plan.knobs);
     knobs.engines = *rng.pick(&[Disk, Disk, Disk, Disk, Alternating, Memory]);
     (knobs.snapshot_bytes, knobs.buffer_bytes) = (Some(4_000), 16_000);
@@ -145,6 +161,9 @@ fn damage_service(builder: &mut PlanBuilder, plan: &mut Plan) {
         }
         await_repair(plan, &group);
     }
+    if is_ours {
+        damage_one_header(&mut own_rng, plan);
+    }
 }
 
 fn set_cold_key(plan: &mut Plan, nth: u64, exists: bool) {
@@ -169,7 +188,9 @@ fn await_repair(plan: &mut Plan, group: &Selector) {
 
 /// Damage that shows only when a page is read. The victim then leads, and serves those that lag.
 fn damage_pages(rng: &mut Rng, plan: &mut Plan) {
-    plan.power_off(victim());
+    if !plan.settings().contains_key(settings::DAMAGE_WHILE_SERVING.name) {
+        plan.power_off(victim());
+    }
     for _ in 0..rng.in_range(1..=3) {
         plan.act(flip("state-", rng.in_range(2 * PAGE..=40 * PAGE), false));
     }

@@ -22,11 +22,11 @@ use sim_kit::builder::{ELECTION_TIMEOUT, PlanBuilder};
 use sim_kit::dsl::idle_client;
 use sim_model::plan::{Action, Client, KvOp, Plan, Selector};
 
-fn get(key: &str) -> KvOp {
+pub(crate) fn get(key: &str) -> KvOp {
     KvOp::Get { key: key.into() }
 }
 
-fn put(key: &str, value: &str) -> KvOp {
+pub(crate) fn put(key: &str, value: &str) -> KvOp {
     KvOp::Put { key: key.into(), value: value.into() }
 }
 

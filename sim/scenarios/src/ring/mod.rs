@@ -4,7 +4,7 @@ mod load;
 mod losses;
 pub(crate) mod operations;
 mod operator_stories;
-mod story;
+pub(crate) mod story;
 mod targeted;
 
 use sim_kit::Suite;

@@ -16,7 +16,7 @@ pub(super) const SLOPPY: RingQuorums = RingQuorums { r: 2, w: 2, sloppy: true };
 pub(super) const ALL: &[u32] = &[1, 2, 3, 4, 5];
 
 /// An empty plan for a ring.
-pub(super) fn ring_plan(builder: &mut PlanBuilder, servers: u32, ring: RingKnobs) -> Plan {
+pub(crate) fn ring_plan(builder: &mut PlanBuilder, servers: u32, ring: RingKnobs) -> Plan {
     let mut plan = builder.plan(servers);
     plan.knobs = Knobs { ring, operation_timeout: SimDuration::secs(2), ..Knobs::default() };
     plan

@@ -72,7 +72,7 @@ impl RingWorker {
         self.ring.running_operations.fetch_sub(1, Ordering::Relaxed);
         if outcome != WriteOutcome::Acknowledged {
             let (number, op) = (self.client.number, serde_json::json!(op));
-            self.client.shared.operation_failed(format!("client {number} gave up `{op}`"));
+            self.client.count_failure(format!("client {number} gave up `{op}`"));
         }
         outcome == WriteOutcome::Acknowledged
     }

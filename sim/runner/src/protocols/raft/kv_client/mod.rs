@@ -70,10 +70,14 @@ impl ClientNode {
         // table, evictions are expected. With the default table, the monitor checks for one.
         let may_be_evicted =
             is_write && self.shared.plan.knobs.max_sessions < Knobs::default().max_sessions;
-        if self.env.now() < deadline && !may_be_evicted && error != CallError::Unsupported {
+        let may_be_full = is_write
+            && error == CallError::Refused
+            && self.shared.spec.settings.contains_key(labrpc::settings::DISK_ROOM_LEFT.name);
+        let is_excused = may_be_evicted || may_be_full || error == CallError::Unsupported;
+        if self.env.now() < deadline && !is_excused {
             self.lab.report(&ClientReport::GaveUp { failure: failure.clone(), is_write });
         }
-        self.shared.operation_failed(failure);
+        self.count_failure(failure);
     }
 
     /// Waits for a result. Returns `None` if the run stops its clients first.

@@ -1,0 +1,210 @@
+//! The swarms in which clients fill the disks of a store, and other programs take room too.
+//!
+//! Meanwhile servers crash and fall behind. Then all restart, and a steady client reads, deletes
+//! half of the keys and writes again. At last it deletes everything, and the files must shrink.
+
+use crate::kv::{get, put};
+use crate::ring::story::ring_plan;
+use crate::shard::two_groups::{AssignSteps, G2, G3, READER, WRITER, key_of, two_groups};
+use labrpc::sim::{DiskConditions, SimDuration};
+use labrpc::{Rng, settings};
+use sim_kit::Scenario;
+use sim_kit::bounds::BoundSteps;
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::idle_client;
+use sim_kit::small_limits::size_between;
+use sim_model::plan::{Action, Condition, Engines, KvOp, OnTimeout, Plan, Selector, Step};
+use sim_model::system::ring::RingKnobs;
+
+const ABOUT: &str =
+    "Clients and other programs fill the disks; no server stops, and deletes make room again.";
+
+/// For a key/value store that minds the room on its disks.
+pub const OF_KV: &[Scenario] = &[Scenario::swarm("kv-disk-swarm", ABOUT, kv_swarm)];
+/// For such a sharded store.
+pub const OF_SHARDS: &[Scenario] = &[Scenario::swarm("shard-disk-swarm", ABOUT, shard_swarm)];
+/// For such a ring.
+pub const OF_RING: &[Scenario] = &[Scenario::swarm("ring-disk-swarm", ABOUT, ring_swarm)];
+
+/// In bytes. The margin and the largest value are in the same ratio as on a real node.
+const MARGIN: u64 = 16 << 10;
+const LARGEST_VALUE: u64 = MARGIN / 4;
+/// What the files of an empty store may take, in bytes: headers, sessions and a short log.
+const EMPTY_STORE: u64 = 3 * MARGIN;
+/// The time in which a store notices that it can shrink, and does so.
+const QUIET_MILLIS: u64 = 8_000;
+
+/// One run: the servers whose disks fill, and the keys that fill them.
+struct Filling {
+    rng: Rng,
+    servers: Selector,
+    capacity: u64,
+    keys: Vec<String>,
+    /// The operations that each client has been given so far.
+    invoked: [u32; 4],
+    is_ring: bool,
+}
+
+fn kv_swarm(builder: &mut PlanBuilder) -> Plan {
+    let servers = *builder.rng.pick(&[1, 3, 3, 3]);
+    let mut plan = builder.plan(servers);
+    plan.clients = vec![idle_client(Selector::All); 3];
+    plan.check_one_leader();
+    let mut filling = Filling::new(builder, &mut plan, Selector::All);
+    filling.fill(&mut plan, "");
+    filling.make_room(&mut plan);
+    filling.empty(&mut plan);
+    plan
+}
+
+fn shard_swarm(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = two_groups(builder, 3);
+    let mut filling = Filling::new(builder, &mut plan, Selector::Group(G2));
+    filling.fill(&mut plan, &format!("{{{}}}", key_of(0)));
+    match filling.rng.below(3) {
+        0 => filling.make_room(&mut plan),
+        1 => {
+            plan.assign(0, G3).sleep_millis(2 * QUIET_MILLIS);
+            filling.run(&mut plan, READER, put(&key_of(1), "again"));
+        }
+        _ => {
+            // The full group must not take this shard before it has room.
+            let prefix = format!("{{{}}}", key_of(2));
+            let value = "v".repeat(LARGEST_VALUE as usize);
+            (0..6).for_each(|nth| {
+                filling.run(&mut plan, READER, put(&format!("{prefix}{nth}"), &value));
+            });
+            filling.wait(&mut plan, READER);
+            plan.assign(2, G2).sleep_millis(2_000);
+            filling.delete(&mut plan, filling.keys.len());
+            filling.run(&mut plan, READER, get(&format!("{prefix}0")));
+        }
+    }
+    filling.wait(&mut plan, READER);
+    plan
+}
+
+fn ring_swarm(builder: &mut PlanBuilder) -> Plan {
+    let rewrite_bytes = *builder.rng.pick(&[1_000, 8_000, 64 << 10]);
+    let mut plan = ring_plan(builder, 3, RingKnobs { rewrite_bytes, ..RingKnobs::default() });
+    plan.clients = vec![idle_client(Selector::All); 3];
+    plan.sleep_millis(1_000);
+    let mut filling = Filling::new(builder, &mut plan, Selector::All);
+    filling.fill(&mut plan, "");
+    filling.make_room(&mut plan);
+    filling.empty(&mut plan);
+    plan
+}
+
+impl Filling {
+    fn new(builder: &PlanBuilder, plan: &mut Plan, servers: Selector) -> Filling {
+        let (mut rng, is_ring) = (builder.separate_rng("filling"), builder.ring.is_some());
+        let is_on_disk = rng.chance(500_000);
+        if is_ring {
+            plan.set(settings::RING_ENGINES.name, is_on_disk.into());
+            plan.set(settings::RING_BUFFER_BYTES.name, size_between(&mut rng, 8_000, 200_000));
+        } else {
+            let knobs = &mut plan.knobs;
+            knobs.engines = if is_on_disk { Engines::Disk } else { Engines::Memory };
+            knobs.snapshot_bytes = Some(size_between(&mut rng, 2_000, 8_000) as u32);
+            knobs.buffer_bytes = size_between(&mut rng, 8_000, 200_000) as u32;
+            (knobs.snapshot_every, knobs.pre_vote, knobs.change_log_bytes) = (None, true, 0);
+            knobs.operation_timeout = SimDuration::secs(8);
+        }
+        plan.set(settings::ENGINE_SEGMENT_BYTES.name, size_between(&mut rng, 256, MARGIN / 16));
+        plan.set(settings::ENGINE_NODE_BYTES.name, size_between(&mut rng, 64, 400));
+        plan.set(settings::ROOM_MARGIN_BYTES.name, MARGIN);
+        plan.set(settings::DISK_ROOM_LEFT.name, rng.in_range(MARGIN / 2..=2 * MARGIN));
+        plan.set(settings::STEADY_CLIENT.name, READER.into());
+        plan.disk.capacity = None;
+        let capacity = rng.in_range(8 * MARGIN..=14 * MARGIN);
+        plan.sampled.push(format!("disks of {capacity} bytes"));
+        Filling { rng, servers, capacity, keys: Vec::new(), invoked: [0; 4], is_ring }
+    }
+
+    fn resize(&self, plan: &mut Plan, who: Selector, capacity: u64) {
+        let conditions = DiskConditions { capacity: Some(capacity), ..plan.disk.clone() };
+        plan.act(Action::Disk { who, conditions });
+    }
+
+    fn run(&mut self, plan: &mut Plan, client: u32, op: KvOp) {
+        plan.invoke(client, op);
+        self.invoked[client as usize] += 1;
+    }
+
+    fn wait(&self, plan: &mut Plan, client: u32) {
+        let condition = Condition::Completed { client, count: self.invoked[client as usize] };
+        let within = SimDuration::secs(600);
+        plan.then(Step::Await { condition, within, on_timeout: OnTimeout::default() });
+    }
+
+    /// Offers about as many bytes as a disk has, in several rounds with one fault each.
+    fn fill(&mut self, plan: &mut Plan, prefix: &str) {
+        const ROUNDS: u64 = 5;
+        self.resize(plan, self.servers.clone(), self.capacity);
+        let largest = size_between(&mut self.rng, 1_500, LARGEST_VALUE);
+        let overwrites = *self.rng.pick(&[0, 0, 300_000]);
+        for _ in 0..ROUNDS {
+            self.disturb(plan);
+            let mut bytes = 0;
+            while bytes < self.capacity / ROUNDS {
+                let size = self.rng.in_range(20..=largest);
+                let key = match self.keys.is_empty() || !self.rng.chance(overwrites) {
+                    true => self.new_key(prefix),
+                    false => self.rng.pick(&self.keys).clone(),
+                };
+                self.run(plan, WRITER, put(&key, &"v".repeat(size as usize)));
+                bytes += size;
+            }
+            plan.sleep_millis(self.rng.below(2_500));
+            plan.act(Action::Heal).restart(self.servers.clone());
+            self.resize(plan, self.servers.clone(), self.capacity);
+            self.wait(plan, WRITER);
+        }
+        plan.power_off(self.servers.clone()).restart(self.servers.clone()).sleep_millis(3_000);
+    }
+
+    /// The keys are in no order, so that deletes hit all parts of a file.
+    fn new_key(&mut self, prefix: &str) -> String {
+        let key = format!("{prefix}{:02}.{}", self.rng.below(100), self.keys.len());
+        self.keys.push(key.clone());
+        key
+    }
+
+    fn disturb(&mut self, plan: &mut Plan) {
+        let one = self.servers.clone().any(1);
+        match self.rng.below(7) {
+            0 => _ = plan.disconnect(one),
+            1 => _ = plan.power_off(one),
+            2 => self.resize(plan, one, 0),
+            3 => self.resize(plan, self.servers.clone(), 0),
+            _ => {}
+        }
+    }
+
+    /// Reads and deletes the first keys. A client of a ring deletes only what it has read.
+    fn delete(&mut self, plan: &mut Plan, count: usize) {
+        for (nth, key) in Vec::from_iter(self.keys.drain(..count)).into_iter().enumerate() {
+            if self.is_ring || nth < 3 {
+                self.run(plan, READER, get(&key));
+            }
+            self.run(plan, READER, KvOp::Delete { key });
+        }
+        self.wait(plan, READER);
+        plan.sleep_millis(QUIET_MILLIS);
+    }
+
+    /// The store has accepted the first keys, unless others had taken its room at that time. So at
+    /// least half of its data goes.
+    fn make_room(&mut self, plan: &mut Plan) {
+        let key = self.keys.last().cloned().unwrap_or_default();
+        self.delete(plan, self.keys.len() * 4 / 5);
+        self.run(plan, READER, put(&key, "again"));
+    }
+
+    fn empty(&mut self, plan: &mut Plan) {
+        self.delete(plan, self.keys.len());
+        let (on, within) = (self.servers.clone(), SimDuration::secs(20));
+        plan.then(Step::ExpectDiskUsage { on, at_most: EMPTY_STORE, within });
+    }
+}
