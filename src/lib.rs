@@ -41,6 +41,7 @@ pub mod engine;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::bugs::{BugId, NamedBug};
+    pub use crate::kvraft::growth::adds_data;
     pub use crate::procedure::ProcedureError;
     #[cfg(feature = "sim")]
     pub use crate::suites::operated::suites_with_operators;
@@ -48,8 +49,8 @@ pub mod internal {
     /// The procedures of a ring's operator.
     pub mod ring {
         pub use crate::ring::operations::{
-            RingAccess, RingSite, RingStatuses, ScanRange, SpreadRequest, back_up, is_drained, join,
-            leave, prepare_restore, remove, replace, restore, scan, spread,
+            RingAccess, RingSite, RingStatuses, ScanRange, SpreadRequest, back_up, is_drained,
+            join, leave, prepare_restore, remove, replace, restore, scan, spread,
         };
     }
 }

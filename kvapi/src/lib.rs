@@ -21,6 +21,10 @@ mod txn;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::action::Action;
+
+    /// Why a store refuses a write that adds data, in the words of every interface.
+    pub const NO_ROOM: &str =
+        "the store has no room: a disk is nearly full; delete keys, or free room on that disk";
 }
 
 #[doc(hidden)]

@@ -84,6 +84,13 @@ pub enum BackendError {
     Unknown,
 }
 
+impl BackendError {
+    /// The refusal of a store whose disks are nearly full. Each protocol has its own error for it.
+    pub fn no_room() -> BackendError {
+        BackendError::NotExecuted(kvapi::internal::NO_ROOM.into())
+    }
+}
+
 /// What a client may do.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Permission {

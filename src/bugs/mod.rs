@@ -67,6 +67,7 @@ impl BugId {
             commands::ROWS,
             space::ROWS,
             operations::ROWS,
+            room::ROWS,
         ];
         (raft::Bug::all().map(BugId::Raft))
             .chain(rsm::Bug::OF_REQUESTS.iter().copied().map(BugId::Service))
@@ -101,6 +102,7 @@ pub(crate) mod limits;
 pub(crate) mod links;
 pub(crate) mod operations;
 pub(crate) mod pairs;
+pub(crate) mod room;
 pub(crate) mod space;
 pub(crate) mod stale;
 pub(crate) mod syncs;

@@ -130,6 +130,14 @@ impl Engine for DiskEngine {
         self.0.commit(batch)
     }
 
+    fn commit_within(&self, batch: &Batch, room: u64) -> Result<Option<Checkpoint>, EngineError> {
+        self.0.commit_within(batch, room)
+    }
+
+    fn reclaim_within(&self, room: u64) -> Result<bool, EngineError> {
+        self.0.reclaim_within(room)
+    }
+
     fn cache_stats(&self) -> CacheStats {
         self.0.cache_stats()
     }
@@ -184,6 +192,15 @@ impl Engine for SegmentEngine {
 
     fn commit(&self, batch: &Batch) -> Result<Checkpoint, EngineError> {
         self.run(|committer| committer.commit(batch))
+    }
+
+    fn commit_within(&self, batch: &Batch, room: u64) -> Result<Option<Checkpoint>, EngineError> {
+        self.run(|committer| committer.within(room, |committer| committer.commit(batch)))
+    }
+
+    fn reclaim_within(&self, room: u64) -> Result<bool, EngineError> {
+        self.run(|committer| committer.within(room, Committer::reclaim_if_idle))
+            .map(|has_work| has_work == Some(true))
     }
 
     fn cache_stats(&self) -> CacheStats {

@@ -59,6 +59,19 @@ pub trait Engine: Send + Sync {
     /// [`EngineError`]. The engine must not be used again.
     fn commit(&self, batch: &Batch) -> Result<Checkpoint, EngineError>;
 
+    /// Like [`Engine::commit`], but returns `None` and changes nothing if the file would have to
+    /// grow by more than `room` bytes.
+    #[doc(hidden)]
+    fn commit_within(&self, batch: &Batch, _room: u64) -> Result<Option<Checkpoint>, EngineError> {
+        self.commit(batch).map(Some)
+    }
+
+    /// Like [`Engine::reclaim_space`], but the file grows by at most `room` bytes.
+    #[doc(hidden)]
+    fn reclaim_within(&self, _room: u64) -> Result<bool, EngineError> {
+        self.reclaim_space()
+    }
+
     /// What the cache has counted. All zeros if the engine has no cache.
     fn cache_stats(&self) -> CacheStats {
         CacheStats::default()

@@ -423,6 +423,18 @@ impl StateMachine for Kv {
         batch.iter().flat_map(|txn| &txn.ops).map(|op| op.padding() as u64).sum()
     }
 
+    fn adds_data(command: &KvCommand) -> bool {
+        command.adds_data()
+    }
+
+    fn cancellation(command: &KvCommand) -> Option<KvCommand> {
+        Some(command.cancellation())
+    }
+
+    fn is_cancelled(reply: &KvReply) -> bool {
+        reply.is_cancelled()
+    }
+
     fn check_size(command: &KvCommand) -> Result<(), TooLarge> {
         command.check()
     }

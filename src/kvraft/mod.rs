@@ -16,6 +16,7 @@
 
 mod change_log;
 mod clerk;
+pub(crate) mod growth;
 #[cfg(feature = "sim")]
 pub mod lab;
 pub(crate) mod machine;

@@ -14,7 +14,7 @@ use super::mailbox::lock;
 use super::message::{InstallSnapshot, Message};
 use super::node::{Call, Delivery, DriverOptions, Shared};
 use super::ready::{Apply, Outgoing, ProposeError, Ready, Write};
-use super::snapshot_store::{PersistSteps, SnapshotStore};
+use super::snapshot_store::{PersistSteps, SnapshotStore, lacks_room};
 use super::storage;
 use super::types::{EntryId, Index, Role};
 use bytes::Bytes;
@@ -307,6 +307,13 @@ impl Driver {
         // Ignore a message that does not decode: its sender runs another version.
         let Ok(message) = labgob::decode(body) else { return };
         Keepalive::observe(&mut self.keepalive, (from, &message), &self.env, self.config.heartbeat);
+        if let Some(term) = lacks_room(&mut *self.snapshots, &message, body.len()) {
+            // As if the network had lost the message, except that no election follows.
+            if term == self.raft.term() {
+                self.step(Input::LeaderIsAlive { leader: from });
+            }
+            return;
+        }
         // The reply to a chunk asks for the next one. So a chunk that waits slows the leader to the
         // speed of the disk.
         match message {
@@ -493,6 +500,7 @@ impl Driver {
             self.snapshots.persist(snapshot, &needed)
         });
         let state = snapshot.as_ref().and_then(|_| self.shorter_log(persister.log_size()));
+        let state = state.filter(|records| self.snapshots.takes_entries(records.size() as u64));
         let rewrites = state.is_some();
         let records = state.unwrap_or_else(|| storage::records(write));
         let job: BoxFuture<'static, Written> = if bug!(self, SnapLogNotAtomic) {

@@ -5,8 +5,10 @@
 
 use super::bugs::bug;
 use super::config::Config;
+use super::message::Message;
 use super::ready::{ReceivedChunk, SnapshotSource, SnapshotWrite};
 use super::storage;
+use super::types::Term;
 use super::types::{EntryId, Index};
 use bytes::Bytes;
 use futures::future::{self, BoxFuture};
@@ -31,6 +33,18 @@ pub trait SnapshotStore: Send {
     /// The core needs no snapshot before this one any more.
     fn release_before(&mut self, _last: EntryId) {}
 
+    /// Whether the disk has room for this many more bytes of log. The driver then writes them.
+    #[doc(hidden)]
+    fn takes_entries(&mut self, _bytes: u64) -> bool {
+        true
+    }
+
+    /// Whether the disk has room for a leader's snapshot up to the end of this chunk.
+    #[doc(hidden)]
+    fn takes_chunk(&mut self, _offset: u64, _bytes: u64, _is_last: bool) -> bool {
+        true
+    }
+
     /// At most `length` bytes of a snapshot from `offset`, and whether the snapshot ends with them.
     fn read(
         &mut self,
@@ -42,6 +56,23 @@ pub trait SnapshotStore: Send {
     /// The service must restore this snapshot. Returns the content of its
     /// [`super::Delivery::Snapshot`].
     fn deliver(&mut self, last: EntryId) -> Bytes;
+}
+
+/// The term of a leader's message of this size, if the disk has no room for its content.
+pub(super) fn lacks_room(
+    store: &mut dyn SnapshotStore,
+    message: &Message,
+    size: usize,
+) -> Option<Term> {
+    match message {
+        Message::AppendEntries(it) if !it.entries.is_empty() => {
+            (!store.takes_entries(size as u64)).then_some(it.term)
+        }
+        Message::InstallSnapshot(it) => {
+            (!store.takes_chunk(it.offset, it.data.len() as u64, it.done)).then_some(it.term)
+        }
+        _ => None,
+    }
 }
 
 /// What must happen around the record with which a snapshot replaces a part of the log (§7).

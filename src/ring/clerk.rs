@@ -16,6 +16,7 @@ use bytes::Bytes;
 use futures::future::{Either, select};
 use labrpc::{Env, NodeId, PendingCall, Rng, Time, lock};
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -67,6 +68,7 @@ pub struct RingClerk {
     rng: Arc<Mutex<Rng>>,
     /// How long after its deadline an operation may wait for a busy link.
     overtime: Duration,
+    lacks_room: AtomicBool,
 }
 
 impl RingClerk {
@@ -74,12 +76,21 @@ impl RingClerk {
     pub fn new(env: Env, nodes: Vec<NodeId>) -> RingClerk {
         let rng = env.rng(&format!("ring clerk {}", env.next_id_in_boot()));
         let (contacts, rng) = (Arc::default(), Arc::new(Mutex::new(rng)));
-        RingClerk { env, nodes, view: None, contacts, rng, overtime: Duration::ZERO }
+        RingClerk {
+            env,
+            nodes,
+            view: None,
+            contacts,
+            rng,
+            overtime: Duration::ZERO,
+            lacks_room: false.into(),
+        }
     }
 
     /// A clerk for another task. Both share their tickets, and what they learn about silent nodes.
     pub fn another(&self) -> RingClerk {
         RingClerk {
+            lacks_room: false.into(),
             env: self.env.clone(),
             nodes: self.nodes.clone(),
             view: self.view.clone(),
@@ -232,9 +243,21 @@ impl RingClerk {
         request: impl Fn(u64) -> Option<ClerkRequest>,
         deadline: Time,
     ) -> Result<(), RingError> {
+        let mut full = Vec::new();
+        self.lacks_room.store(false, Ordering::Relaxed);
         for node in nodes {
+            // Every node has had its turn since this one refused.
+            if full.contains(&node) {
+                self.lacks_room.store(true, Ordering::Relaxed);
+                break;
+            }
             if let Some(request) = self.ticket(node, deadline).await.and_then(&request) {
-                match self.call(node, &request, REPLY_TIMEOUT, deadline).await {
+                let answer = self.exchange(node, &request, REPLY_TIMEOUT, deadline).await;
+                if matches!(answer, Some(ClerkAnswer::NoRoom)) {
+                    full.push(node);
+                    continue;
+                }
+                match answer.and_then(ClerkAnswer::into_reply) {
                     Some(RingReply::Done) => return Ok(()),
                     Some(RingReply::Failed(RingError::Unavailable)) => {}
                     Some(RingReply::Failed(error)) => return Err(error),
@@ -255,10 +278,13 @@ impl RingClerk {
         timeout: Duration,
         deadline: Time,
     ) -> Option<RingReply> {
-        match self.exchange(node, request, timeout, deadline).await? {
-            ClerkAnswer::Plain(reply) | ClerkAnswer::AndTicket(reply, _) => Some(reply),
-            ClerkAnswer::Page(_) => None,
-        }
+        self.exchange(node, request, timeout, deadline).await?.into_reply()
+    }
+
+    /// Whether the last write has failed with [`RingError::Unavailable`] because a disk is nearly
+    /// full.
+    pub fn lacks_room(&self) -> bool {
+        self.lacks_room.load(Ordering::Relaxed)
     }
 
     async fn exchange(

@@ -5,6 +5,7 @@ use super::links::NO_TICKET;
 use super::message::{RingReply, encode, kind};
 use super::outbox::{Output, RingReady};
 use super::packet::{self, ClerkAnswer, ClerkRequest, RingPacket};
+use super::room::Doorkeeper;
 use super::server::{RingObserver, RingServer};
 use super::storage::RingStorage;
 use crate::engine::EngineError;
@@ -177,15 +178,25 @@ impl RingDriver {
     }
 
     fn step(&mut self, node: &mut RingNode, now: Time, input: DriverInput) {
+        let room = &self.storage.checkpoints.room;
+        let door =
+            room.is_known().then(|| Doorkeeper { room, may_grow: self.storage.may_grow(node) });
         match input {
             DriverInput::Alarm => node.step(now, RingInput::Alarm),
             DriverInput::Durable => node.step(now, RingInput::Durable),
             DriverInput::Packet(from, packet) => {
                 packet.stamps.iter().for_each(|(of, stamp)| node.learn_stamp(*of, *stamp));
-                packet.into_envelopes().for_each(|it| node.step(now, RingInput::Message(from, it)));
+                for envelope in packet.into_envelopes() {
+                    if door.as_ref().is_none_or(|door| door.admits(node, from, &envelope)) {
+                        node.step(now, RingInput::Message(from, envelope));
+                    }
+                }
             }
             DriverInput::Request(request, decoded) => {
-                node.step_with(now, |node| self.accept(node, request, decoded));
+                match door.and_then(|door| door.turn_away(node, &decoded)) {
+                    Some(answer) => self.answers.extend(answer.map(|answer| (request, answer))),
+                    None => node.step_with(now, |node| self.accept(node, request, decoded)),
+                }
             }
         }
     }

@@ -51,6 +51,7 @@ mod placement;
 mod placement_tests;
 mod proxy;
 mod repair;
+mod room;
 mod server;
 mod stamps;
 mod status;

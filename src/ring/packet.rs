@@ -40,6 +40,8 @@ pub enum ClerkAnswer {
     Plain(RingReply),
     AndTicket(RingReply, u64),
     Page(LocalPage),
+    /// The node has no room for the write, and has used up its ticket.
+    NoRoom,
 }
 
 /// The objects of one node in the order of their keys, including hints and tombstones.
@@ -80,6 +82,13 @@ impl ClerkRequest {
 }
 
 impl ClerkAnswer {
+    pub fn into_reply(self) -> Option<RingReply> {
+        match self {
+            ClerkAnswer::Plain(reply) | ClerkAnswer::AndTicket(reply, _) => Some(reply),
+            ClerkAnswer::Page(_) | ClerkAnswer::NoRoom => None,
+        }
+    }
+
     pub fn encode(&self) -> Option<Vec<u8>> {
         match self {
             ClerkAnswer::Plain(reply) => labgob::encode(reply).ok(),

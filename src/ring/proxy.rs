@@ -256,7 +256,7 @@ impl RingNode {
         ticket
     }
 
-    fn use_ticket(&mut self, ticket: u64) -> bool {
+    pub(super) fn use_ticket(&mut self, ticket: u64) -> bool {
         if bug!(self, CoordinatedTwice) {
             self.tickets.contains_key(&ticket)
         } else {

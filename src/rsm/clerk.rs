@@ -4,11 +4,12 @@
 //! deadline passes, the clerk reports whether the command *may* have been executed; it never
 //! guesses.
 
+pub(crate) mod lack_of_room;
 mod large_request;
 
 use super::bugs::{Bug, bug};
 use super::machine::{StateMachine, TooLarge};
-use super::message::{Consistency, Kinds, ReplicaAnswer, Request, Response};
+use super::message::{Consistency, Kinds, ReplicaAnswer, Request, Response, decode_response};
 use super::servers::SharedServers;
 use super::sessions::SessionId;
 use crate::pacing::{LARGE_MESSAGE, await_reply};
@@ -122,6 +123,8 @@ pub struct ServiceClerk<M: StateMachine> {
     session: Option<SessionId>,
     /// Serial number of the last command.
     seq: u64,
+    /// Until then, the clerk asks for room before it sends data.
+    cautious_until: Time,
     machine: PhantomData<fn() -> M>,
 }
 
@@ -155,6 +158,7 @@ impl<M: StateMachine> ServiceClerk<M> {
             last_answered: None,
             session: None,
             seq: 0,
+            cautious_until: Time::ZERO,
             machine: PhantomData,
         }
     }
@@ -172,6 +176,7 @@ impl<M: StateMachine> ServiceClerk<M> {
     pub async fn command(&mut self, command: M::Command) -> Result<(Index, M::Reply), Failure> {
         M::check_size(&command)?;
         let deadline = self.env.now() + self.config.deadline;
+        self.check_room(&command).await?;
         let session = match self.session {
             Some(session) => session,
             // If the registration fails, the command itself was never sent.
@@ -179,7 +184,12 @@ impl<M: StateMachine> ServiceClerk<M> {
         };
         self.seq += 1;
         let request = Request::Operate { session, seq: self.seq, command };
-        match self.request(request, deadline).await? {
+        let mut response = self.request_with_overtime(&request, deadline, deadline).await?;
+        if let Some((cancel, refusal)) = lack_of_room::cancellation::<M>(&request, &response) {
+            let cancelled = Box::pin(self.request(cancel, deadline)).await;
+            response = lack_of_room::outcome::<M>(cancelled.or(Err(Failure::Unknown))?, refusal);
+        }
+        match response {
             Response::Done { index, reply } => Ok((index, reply)),
             Response::TooLarge(error) => Err(error.into()),
             Response::Expired => {
@@ -377,9 +387,10 @@ impl<M: StateMachine> ServiceClerk<M> {
                 Box::pin(self.attempt_large((kind, body), end, &mut was_sent)).await
             } else {
                 was_sent = true;
+                let size = body.len();
                 let mut call = self.env.start_call(server, kind, body, until);
                 let reply = await_reply(&self.env, &mut call, server, end).await;
-                reply.and_then(|bytes| labgob::decode(&bytes).ok())
+                reply.and_then(|bytes| decode_response(&bytes, size))
             };
             let hint = match response {
                 Some(Response::NotLeader(hint) | Response::Unknown(hint)) => {
@@ -396,6 +407,7 @@ impl<M: StateMachine> ServiceClerk<M> {
                 }
                 Some(response) => {
                     self.last_answered = Some((server, now));
+                    self.note_refusal(&response);
                     return Ok(response);
                 }
             };

@@ -264,6 +264,7 @@ pub fn replica_reply(answer: ClerkReply, staleness: Option<Staleness>) -> Replic
 /// Converts a clerk's failure for the laboratory.
 pub fn to_call_error(failure: Failure) -> CallError {
     match failure {
+        Failure::TooLarge(it) if it.is_lack_of_room() => CallError::Refused,
         Failure::TooLarge(_) | Failure::CrossShard => CallError::Unsupported,
         _ if failure.may_have_executed() => CallError::Unknown,
         _ => CallError::Refused,

@@ -6,7 +6,7 @@ pub use crate::engine::types::Malformed;
 use labrpc::{Event, Index, Tuning};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::fmt::Debug;
+use std::fmt::{self, Debug};
 use std::hash::Hash;
 
 /// A deterministic state machine.
@@ -150,6 +150,26 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
         0
     }
 
+    /// True if the command can make the state larger. A leader refuses it if a disk of its group is
+    /// nearly full. The service must then have a [`StateMachine::cancellation`] for it.
+    #[doc(hidden)]
+    fn adds_data(_command: &Self::Command) -> bool {
+        false
+    }
+
+    /// A small command without an effect, for the same session table as `command`. A clerk sends it
+    /// under the serial number of a refused command, so that no late copy of that one is executed.
+    #[doc(hidden)]
+    fn cancellation(_command: &Self::Command) -> Option<Self::Command> {
+        None
+    }
+
+    /// True for the reply to a cancellation. No command that had an effect has this reply.
+    #[doc(hidden)]
+    fn is_cancelled(_reply: &Self::Reply) -> bool {
+        false
+    }
+
     /// Checks the size of a command before it enters the log.
     ///
     /// # Errors
@@ -160,11 +180,27 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
 }
 
 /// A request exceeds a limit, in bytes or in items. The request has no effect.
-#[derive(
-    Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, serde::Deserialize, thiserror::Error,
-)]
-#[error("too large: {size} exceeds the limit of {limit}")]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, serde::Deserialize)]
 pub struct TooLarge {
     pub size: u64,
+    /// A store whose disks are nearly full accepts no data at all, so its limit is 0.
     pub limit: u64,
 }
+
+impl TooLarge {
+    /// Whether the store lacks room on its disks. The same request can then succeed later.
+    pub fn is_lack_of_room(&self) -> bool {
+        self.limit == 0
+    }
+}
+
+impl fmt::Display for TooLarge {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            it if it.is_lack_of_room() => f.write_str(kvapi::internal::NO_ROOM),
+            TooLarge { size, limit } => write!(f, "too large: {size} exceeds the limit of {limit}"),
+        }
+    }
+}
+
+impl std::error::Error for TooLarge {}

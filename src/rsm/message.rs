@@ -4,12 +4,51 @@ use super::machine::TooLarge;
 use super::sessions::SessionId;
 use crate::raft::types::SnapshotMeta;
 use bytes::Bytes;
-use labrpc::{Index, Kind, NodeId};
+use labrpc::{Env, Index, Kind, NodeId, Time};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// The message kind of [`Request::Export`] and [`Request::Barrier`], for every service.
 pub const EXPORT: Kind = Kind::new("export");
+
+/// The kind of an empty request for a [`RoomReport`].
+#[doc(hidden)]
+pub const ROOM: Kind = Kind::new("room");
+
+/// The reply to a command that adds data, if a disk is nearly full. This request has no effect.
+///
+/// [`Response`] cannot grow, and none begins with this byte. So a clerk of an earlier release tries
+/// again until its deadline.
+pub(crate) const NO_ROOM: &[u8] = b"\xffno room";
+
+/// How much room a server has.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct RoomReport {
+    /// The cost of the commands that still fit on its own disk.
+    pub spare: u64,
+    /// Whether a checkpoint is about to return room.
+    pub may_grow: bool,
+    /// Whether it has no room even for the entries of its leader.
+    pub is_exhausted: bool,
+    /// As the leader, it refuses a command of a higher cost.
+    pub refuses_above: u64,
+}
+
+impl RoomReport {
+    pub(crate) async fn ask(env: &Env, server: NodeId, deadline: Time) -> Option<RoomReport> {
+        labgob::decode(&env.call(server, ROOM, Bytes::new(), deadline).await.ok()?).ok()
+    }
+}
+
+/// Decodes the reply to a request of this size.
+pub(super) fn decode_response<R: DeserializeOwned, A: DeserializeOwned>(
+    reply: &[u8],
+    size: usize,
+) -> Option<Response<R, A>> {
+    let no_room = Response::TooLarge(TooLarge { size: size as u64, limit: 0 });
+    if reply == NO_ROOM { Some(no_room) } else { labgob::decode(reply).ok() }
+}
 
 /// A client's request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

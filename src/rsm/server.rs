@@ -12,10 +12,12 @@
 //! A waiter is identified by the index *and* the term of its entry, because the entry of another
 //! leader may replace an uncommitted one at the same index (thesis 3.5).
 
+mod admission;
 mod checkpoints;
 mod reads;
 mod reconciling;
 
+use self::admission::Admission;
 use self::checkpoints::Checkpoints;
 use self::reads::{IndexedReads, Readers};
 use self::reconciling::{BackgroundCommand, Reconciling};
@@ -23,7 +25,7 @@ use super::bugs::bug;
 use super::config::{Reads, ServiceConfig};
 use super::digest;
 use super::machine::{StateMachine, TooLarge};
-use super::message::{Request, Response};
+use super::message::{ROOM, Request, Response};
 use super::observation::{Observation, Observer};
 use super::pending_replies::{OperationKey, PendingReplies};
 use super::reconciler::Reconciler;
@@ -92,6 +94,7 @@ impl Server {
             observer,
             replica: Replica::new(config, settings).tuned(&env.tuning()),
             checkpoints: Checkpoints::new(storage.clone(), &initial, knows_members, chunk),
+            admission: Admission::new(storage.room.clone()),
             pending_replies: PendingReplies::new(&env.tuning()),
             proposals: VecDeque::new(),
             waiters: BTreeMap::new(),
@@ -146,6 +149,7 @@ struct Driver<M: StateMachine> {
     observer: Option<Observer>,
     replica: Replica<M>,
     checkpoints: Checkpoints,
+    admission: Admission,
     pending_replies: PendingReplies<labrpc::Request>,
     /// The proposals without an answer. Raft answers them in this order.
     proposals: VecDeque<Proposal<M>>,
@@ -197,6 +201,7 @@ impl<M: StateMachine> Driver<M> {
             // applied before leadership changed.
             self.check_leadership();
             progress |= self.poll_reconciler(context);
+            progress |= self.poll_admission(context);
             if let Err(error) = self.replica.view().check() {
                 return Poll::Ready(error);
             }
@@ -237,7 +242,7 @@ impl<M: StateMachine> Driver<M> {
                             self.observe_refusal(&LogCommand::Operate { session, seq, command });
                         }
                         self.respond(&request, self.response(&outcome));
-                    } else {
+                    } else if self.admit(OperationKey::Operate(session, seq), &request, &command) {
                         // Such a request has the encoding of its `LogCommand`. The log gets a copy,
                         // because the body keeps the whole buffer of its connection.
                         let command = Bytes::copy_from_slice(&request.body);
@@ -266,6 +271,7 @@ impl<M: StateMachine> Driver<M> {
                 Ok(Request::Barrier) => {
                     self.propose(LogCommand::ReadBarrier, Waiter::Barrier(request));
                 }
+                Err(_) if request.kind == ROOM => self.report_room(&request),
                 Err(_) => self.respond(&request, Response::Malformed),
             }
         }
@@ -298,6 +304,11 @@ impl<M: StateMachine> Driver<M> {
     }
 
     fn propose_encoded(&mut self, command: Bytes, waiter: Waiter<M>) {
+        if !(matches!(waiter, Waiter::Reconciler(_))
+            || self.admission.room.take(command.len() as u64))
+        {
+            return self.reject(waiter, ProposeError::Busy);
+        }
         if bug!(self, AckOnAppend)
             && let (Waiter::Client(key), (_, true)) = (&waiter, self.node.state())
             && self.proposals.is_empty()
@@ -514,6 +525,7 @@ impl<M: StateMachine> Driver<M> {
 
     /// Sends the response to every request that waits for the operation.
     fn reply(&mut self, key: OperationKey, response: &Response<&M::Reply, M::Answer>) {
+        self.admission.forget(key);
         for request in self.pending_replies.take(key) {
             self.respond(&request, response.clone());
         }

@@ -12,7 +12,7 @@ use super::operation::{GroupAnswer, GroupCommand, GroupQuery, GroupReply, GroupS
 use super::server_config::KINDS;
 use super::shard::Executed;
 use crate::kvraft;
-use crate::rsm::clerk::MAX_BACKOFF_FACTOR;
+use crate::rsm::clerk::{MAX_BACKOFF_FACTOR, lack_of_room};
 use crate::rsm::{
     self, Consistency, Failure, ReplicaAnswer, Request, Response, RetryPolicy, SessionId,
     Staleness, StateMachine,
@@ -71,6 +71,8 @@ pub struct Clerk {
     session: Option<SessionId>,
     /// Serial number of the last command, in any group.
     seq: u64,
+    /// Whether a group has ever had no room for a command of this clerk.
+    was_refused: bool,
 }
 
 impl Clerk {
@@ -99,6 +101,7 @@ impl Clerk {
             silent: Vec::new(),
             session: None,
             seq: 0,
+            was_refused: false,
         }
     }
 
@@ -145,6 +148,12 @@ impl Clerk {
     ) -> Result<(LogPosition, kvraft::KvReply), Failure> {
         ShardKv::check_size(&command)?;
         let deadline = self.env.now() + self.retry_policy.deadline;
+        let target = || Target::Key(key.clone());
+        if self.was_refused
+            && let Some((_, clerk, _)) = self.route(&target())
+        {
+            clerk.check_room(&command).await?;
+        }
         let session = match self.session {
             Some(session) => session,
             // If the registration fails, the command itself was never sent.
@@ -152,7 +161,15 @@ impl Clerk {
         };
         self.seq += 1;
         let request = Request::Operate { session, seq: self.seq, command };
-        match self.request(Target::Key(key.clone()), &request, deadline).await? {
+        let mut answer = self.request(target(), &request, deadline).await?;
+        if let Some((cancel, refusal)) = lack_of_room::cancellation::<ShardKv>(&request, &answer.1)
+        {
+            self.was_refused = true;
+            let cancelled = Box::pin(self.request(target(), &cancel, deadline)).await;
+            let (group, response) = cancelled.or(Err(Failure::Unknown))?;
+            answer = (group, lack_of_room::outcome::<ShardKv>(response, refusal));
+        }
+        match answer {
             (_, Response::Done { index, reply: GroupReply::Done(Executed { group, reply }) }) => {
                 match reply {
                     kvraft::KvReply::TooLarge(error) => Err(error.into()),

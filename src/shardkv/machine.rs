@@ -568,6 +568,19 @@ impl StateMachine for ShardKv {
         command.of_client().map_or(0, |(command, _)| Kv::generated_bytes(command))
     }
 
+    fn adds_data(command: &GroupCommand) -> bool {
+        matches!(command, GroupCommand::InstallPiece { .. })
+            || command.of_client().is_some_and(|(command, _)| command.adds_data())
+    }
+
+    fn cancellation(command: &GroupCommand) -> Option<GroupCommand> {
+        command.of_client().map(|(command, _)| GroupCommand::Client(command.cancellation()))
+    }
+
+    fn is_cancelled(reply: &GroupReply) -> bool {
+        matches!(reply, GroupReply::Done(executed) if executed.reply.is_cancelled())
+    }
+
     fn check_size(command: &GroupCommand) -> Result<(), TooLarge> {
         let Some((command, token)) = command.of_client() else { return Ok(()) };
         token.map_or(Ok(()), |token| kv::within(token, MAX_TOKEN))?;

@@ -72,6 +72,10 @@ enum CliError {
 type CliResult = Result<(), CliError>;
 
 impl CliError {
+    fn no_room() -> CliError {
+        CliError::failed(format!("not executed: {}", server::internal::NO_ROOM))
+    }
+
     fn failed(message: impl fmt::Display) -> CliError {
         CliError::Failed(message.to_string())
     }
@@ -147,6 +151,7 @@ impl From<CliError> for ProcedureError {
 impl From<ClientError> for CliError {
     fn from(error: ClientError) -> CliError {
         match error {
+            ClientError::TooLarge(it) if it.is_lack_of_room() => CliError::no_room(),
             ClientError::TooLarge(_) => CliError::usage(error),
             ClientError::Refused(_)
             | ClientError::Counter(_)

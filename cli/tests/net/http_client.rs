@@ -117,7 +117,7 @@ impl KvBackend for HttpClient {
             (_, 201 | 204) => Ok(Reply::Written { version }),
             // The reply has no value, so the history has a reply only if the key is absent.
             (_, 412) if version == 0 => Ok(Reply::CasFailed { value: None, version }),
-            (_, 412 | 429 | 503) => Err(OperationError::NotExecuted),
+            (_, 412 | 429 | 503 | 507) => Err(OperationError::NotExecuted),
             (_, 504) => Err(OperationError::Unknown),
             (call, status) => panic!("{call:?} got {status}: {}", String::from_utf8_lossy(&body)),
         }

@@ -8,6 +8,7 @@ mod cluster;
 mod compat;
 mod config_files;
 mod dashboard;
+mod full_disk;
 mod grpc;
 mod grpc_client;
 mod handover;

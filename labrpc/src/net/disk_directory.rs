@@ -122,6 +122,24 @@ impl Directory {
         })
     }
 
+    /// Removes the unfinished files of an earlier boot, which may take all the room that a start
+    /// needs. Leaves them alone if their process still runs.
+    pub fn remove_leftovers(&self) -> io::Result<()> {
+        let mut drafts = list_files(&self.path)?;
+        drafts.retain(|name| {
+            name.ends_with(".tmp") && (name.starts_with("snap-") || name.starts_with("log-"))
+        });
+        if !drafts.is_empty()
+            && let Ok(lock) = File::open(self.path.join(LOCK))
+            && flock(&lock, FlockOperation::NonBlockingLockExclusive).is_ok()
+        {
+            let removed = drafts.iter().try_for_each(|name| fs::remove_file(self.path.join(name)));
+            let _ = flock(&lock, FlockOperation::Unlock);
+            return removed;
+        }
+        Ok(())
+    }
+
     /// Adds a boot with this token to the boots of the node. The boot is durable on return.
     pub fn count_boot(&self, token: u64) -> io::Result<BootHistory> {
         // If two processes start at the same time, neither boot must overwrite the other. A failure
@@ -174,7 +192,13 @@ impl Directory {
     /// begins a new table. This breaks no promise of the node. But until the node has heard from a
     /// peer again, it does not notice that the disk of this peer is outdated.
     pub fn read_peers(&self) -> io::Result<LatestBoots> {
-        let Some(bytes) = self.read_own(PEERS)? else { return Ok(LatestBoots::default()) };
+        let bytes = match self.read_own(PEERS) {
+            Err(why) if why.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) => {
+                Vec::new()
+            }
+            Ok(None) => return Ok(LatestBoots::default()),
+            read => read?.unwrap_or_default(),
+        };
         if let Some(boots) = unframe::<PeerBoots>(&bytes) {
             return Ok(LatestBoots::from_disk(boots));
         }

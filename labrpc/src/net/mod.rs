@@ -409,6 +409,7 @@ fn open_disk(
     // The token 0 would mean that the node has no disk.
     let token = u64::from_le_bytes(entropy()) | 1;
     let opened = Directory::open(&path).and_then(|directory| {
+        directory.remove_leftovers()?;
         let peers = directory.read_peers()?;
         Ok((directory.count_boot(token)?, peers, directory))
     });

@@ -51,6 +51,12 @@ pub enum RecoveryError {
 }
 
 impl RecoveryError {
+    /// A bad sector stays bad, so what the device cannot read is lost.
+    pub(super) fn unreadable(missing: MissingPart, file: &str) -> RecoveryError {
+        let present = format!("a file `{file}`, which the device cannot read,");
+        RecoveryError::Missing { missing, present }
+    }
+
     /// What is wrong, without the advice of the full message.
     pub fn problem(&self) -> String {
         match self {

@@ -339,10 +339,20 @@ impl Persister {
         }
         persister.write_identity(&image).await?;
         if !persister.has_last_batch(&image[&persister.file], log.tail)? {
-            // A new file depends on nothing that the failure has left in the file system.
-            persister.rewrite(log.records.iter()).await?;
+            persister.write_again(&image[&persister.file], &log).await?;
         }
         Ok((persister, log.records))
+    }
+
+    /// A new file depends on nothing that a failed sync has left in the file system. Without room
+    /// for one, only the records after the last mark are written again.
+    async fn write_again(&mut self, bytes: &[u8], log: &RecoveredLog) -> Result<(), DiskError> {
+        let Tail { mark, end, .. } = log.tail;
+        if self.disk.env.blocking_disk().free_bytes().is_none_or(|free| free > 2 * end) {
+            return self.rewrite(log.records.iter()).await;
+        }
+        self.disk.write_at(&self.file, mark, bytes[mark as usize..end as usize].to_vec()).await?;
+        self.disk.sync(&self.file).await
     }
 
     /// Whether the device has the records after the last mark. If an earlier boot has failed to
@@ -513,11 +523,19 @@ async fn seal(disk: &Disk, name: &str, bytes: Vec<u8>) -> Result<(), DiskError> 
 }
 
 /// Reads the files that recovery needs. Of the other files, it records only the names.
-async fn load(disk: &Disk) -> Result<BTreeMap<String, Vec<u8>>, DiskError> {
-    let mut image = BTreeMap::new();
-    for name in disk.list().await? {
-        let is_read = name == IDENTITY || (name.starts_with("log-") && !name.ends_with(".tmp"));
-        let content = if is_read { disk.read(&name).await? } else { Vec::new() };
+async fn load(disk: &Disk) -> Result<BTreeMap<String, Vec<u8>>, RecoveryError> {
+    let (mut image, names) = (BTreeMap::new(), disk.list().await?);
+    let log = newest(&names).map(log_name);
+    for name in names {
+        let is_read = name == IDENTITY || Some(&name) == log.as_ref();
+        let content = match if is_read { disk.read(&name).await } else { Ok(Vec::new()) } {
+            // The log names its owner too, and the start writes this file again.
+            Err(DiskError::Failed(_)) if name == IDENTITY && log.is_some() => continue,
+            Err(DiskError::Failed(_)) => {
+                return Err(RecoveryError::unreadable(MissingPart::Log, &name));
+            }
+            content => content?,
+        };
         image.insert(name, content);
     }
     Ok(image)

@@ -1,7 +1,7 @@
 //! The snapshot files of a node. They are independent of its log, so the node can write a snapshot
 //! while it appends to the log.
 
-use super::{RecoveryError, Seal, read_snapshot, seal};
+use super::{MissingPart, RecoveryError, Seal, read_snapshot, seal};
 use crate::blocking::BlockingDisk;
 use crate::disk::Disk;
 use crate::disk_op::DiskError;
@@ -113,6 +113,9 @@ impl Snapshots {
         let image = match self.disk.read(&name).await {
             Ok(content) => BTreeMap::from([(name, content)]),
             Err(DiskError::NotFound(_)) => BTreeMap::new(),
+            Err(DiskError::Failed(_)) => {
+                return Err(RecoveryError::unreadable(MissingPart::Snapshot(id), &name));
+            }
             Err(error) => return Err(error.into()),
         };
         read_snapshot(&image, id, &self.identity)

@@ -166,6 +166,9 @@ fn report(context: &str, error: BackendError, noreply: bool, output: &mut Vec<u8
     // A client must learn that its write is lost, even with `noreply`. But it takes the line for
     // the reply to a later command, which may have been executed. So it must not retry.
     let error = if noreply { BackendError::Unknown } else { error };
+    // Clients recognize the words of memcached itself.
+    let is_full = error == BackendError::no_room();
+    let context = if is_full { "out of memory storing object: " } else { context };
     write_line(format_args!("SERVER_ERROR {context}{error}"), output);
     (error == BackendError::Unknown).then_some(Flow::Close)
 }

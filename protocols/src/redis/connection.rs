@@ -399,7 +399,10 @@ fn finish(
         },
         (Ok(TxnReply::Aborted), _) => call.out.null_array(),
         // After `TRYAGAIN`, a client would repeat the transaction without its `WATCH`.
-        (Err(BackendError::NotExecuted(_)), AwaitedReply::Exec { has_guards: true, .. }) => {
+        (
+            Err(error @ BackendError::NotExecuted(_)),
+            AwaitedReply::Exec { has_guards: true, .. },
+        ) if error != BackendError::no_room() => {
             call.out.null_array();
         }
         (Err(error), awaited) => {

@@ -10,6 +10,7 @@ use labrpc::Kind;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use shardlab::raft::message::kind;
+use shardlab::rsm::message::{EXPORT, ROOM};
 use shardlab::rsm::{Kinds, Request, Response};
 use shardlab::shardkv;
 use shardlab::shardmaster::{self, GroupId, MasterCommand, MasterQuery, MasterReply};
@@ -31,10 +32,7 @@ pub(crate) fn kinds() -> Vec<Kind> {
     ];
     let services = [shardkv::KINDS, shardmaster::KINDS].into_iter().flat_map(of_service);
     let Kinds { operate, query, .. } = shardkv::MIGRATION_KINDS;
-    raft.into_iter()
-        .chain(services)
-        .chain([operate, query, shardlab::rsm::message::EXPORT, admin::KIND])
-        .collect()
+    raft.into_iter().chain(services).chain([operate, query, EXPORT, ROOM, admin::KIND]).collect()
 }
 
 fn of_service(Kinds { register, operate, query }: Kinds) -> [Kind; 3] {

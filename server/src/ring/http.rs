@@ -134,7 +134,9 @@ async fn write(
         None => CausalContext::default(),
     };
     let (mut clerk, deadline) = node.clerk();
-    clerk.write(WriteRequest { key, value, context, quorums: Some(quorums) }, deadline).await?;
+    let write = WriteRequest { key, value, context, quorums: Some(quorums) };
+    let written = clerk.write(write, deadline).await;
+    written.map_err(|error| if clerk.lacks_room() { Problem::no_room() } else { error.into() })?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

@@ -97,7 +97,9 @@ fn ring_swarm(builder: &mut PlanBuilder) -> Plan {
 }
 
 impl Filling {
-    fn new(builder: &PlanBuilder, plan: &mut Plan, servers: Selector) -> Filling {
+    fn new(builder: &mut PlanBuilder, plan: &mut Plan, servers: Selector) -> Filling {
+        // A lost disk would stop its server for another reason.
+        builder.is_focused = true;
         let (mut rng, is_ring) = (builder.separate_rng("filling"), builder.ring.is_some());
         let is_on_disk = rng.chance(500_000);
         if is_ring {
@@ -116,7 +118,6 @@ impl Filling {
         plan.set(settings::ROOM_MARGIN_BYTES.name, MARGIN);
         plan.set(settings::DISK_ROOM_LEFT.name, rng.in_range(MARGIN / 2..=2 * MARGIN));
         plan.set(settings::STEADY_CLIENT.name, READER.into());
-        plan.disk.capacity = None;
         let capacity = rng.in_range(8 * MARGIN..=14 * MARGIN);
         plan.sampled.push(format!("disks of {capacity} bytes"));
         Filling { rng, servers, capacity, keys: Vec::new(), invoked: [0; 4], is_ring }

@@ -43,6 +43,10 @@ impl NodeCache {
         }
     }
 
+    pub fn clear(&mut self) {
+        (self.nodes, self.hand, self.stats.bytes) = (BTreeMap::new(), 0, 0);
+    }
+
     pub fn remove(&mut self, offset: u64) {
         self.stats.bytes -= self.nodes.remove(&offset).map_or(0, |it| it.0.memory());
     }

@@ -7,7 +7,7 @@ use super::index_writer::{IndexWriter, REMOVED};
 use super::manifest::Manifest;
 use super::node::IndexNode;
 use super::records::size_at;
-use super::space::Appender;
+use super::space::{Appender, GrowthLimit};
 use super::sweep::Sweep;
 use crate::bugs::bug;
 use crate::engine::view::{RowSource, Rows};
@@ -16,6 +16,7 @@ use bytes::Bytes;
 use labrpc::settings;
 use labrpc::{Tuning, lock};
 use std::ops::{Bound, Range};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, Weak};
 
 /// A commit syncs after this many bytes. One large sync at its end would occupy the device, and the
@@ -100,6 +101,8 @@ pub struct Committer {
     batch_bytes: u64,
     /// Whether there was a batch since the last [`Committer::reclaim_if_idle`].
     is_busy: bool,
+    /// Set during [`Committer::within`].
+    limit: Option<Arc<GrowthLimit>>,
     tuning: Tuning,
 }
 
@@ -120,6 +123,7 @@ impl Committer {
             sweeps_since_batch,
             batch_bytes,
             is_busy: false,
+            limit: None,
             tuning,
         })
     }
@@ -133,8 +137,40 @@ impl Committer {
         Checkpoint { label: self.manifest().label, head: self.head.clone(), view }
     }
 
+    /// Runs a job that may grow the file by `room` bytes. Returns `None` if it needs more. With
+    /// `u64::MAX`, a full disk is an error.
+    pub fn within<T>(
+        &mut self,
+        room: u64,
+        job: impl FnOnce(&mut Committer) -> Result<T, EngineError>,
+    ) -> Result<Option<T>, EngineError> {
+        let len = self.latest.index.records.file.size()?.saturating_add(room);
+        self.limit = (len < u64::MAX).then(|| Arc::new(GrowthLimit { len, was_hit: false.into() }));
+        let outcome = self.unless_too_large(job);
+        self.limit = None;
+        outcome
+    }
+
+    /// Undoes a job that has hit the limit. It has written only to free segments, and no header.
+    fn unless_too_large<T>(
+        &mut self,
+        job: impl FnOnce(&mut Committer) -> Result<T, EngineError>,
+    ) -> Result<Option<T>, EngineError> {
+        let outcome = job(self);
+        if !self.limit.as_ref().is_some_and(|it| it.was_hit.swap(false, Ordering::Relaxed)) {
+            return outcome.map(Some);
+        }
+        let IndexReader { records, cache } = &*self.latest.index;
+        lock(cache).clear();
+        let end = BODY + self.taken().len() as u64 * self.manifest().usage.segment_bytes;
+        if records.file.size()? > end {
+            records.file.truncate(end)?;
+        }
+        Ok(None)
+    }
+
     pub fn commit(&mut self, batch: &Batch) -> Result<Checkpoint, EngineError> {
-        self.reclaim(self.batch_bytes.max(1))?;
+        self.unless_too_large(|it| it.reclaim(it.batch_bytes.max(1)))?;
         let (index, mut manifest) = (self.latest.index.clone(), Manifest::clone(&self.manifest()));
         let mut writer = self.begin(&index, &manifest);
         write_rows(&mut writer, &mut manifest, batch)?;
@@ -149,10 +185,10 @@ impl Committer {
             } else {
                 pieces
             };
-            self.head = new.clone();
         }
         manifest.label = batch.label;
         self.latest.manifest = Arc::new(Mutex::new(self.finish(&mut writer, manifest)?));
+        self.head = batch.head.clone().unwrap_or_else(|| self.head.clone());
         (self.batch_bytes, self.sweeps_since_batch, self.is_busy) = (writer.out.written, 0, true);
         Ok(self.checkpoint())
     }
@@ -210,7 +246,8 @@ impl Committer {
     fn begin<'a>(&self, index: &'a IndexReader, manifest: &Manifest) -> IndexWriter<'a> {
         let space = (manifest.usage.clone(), manifest.tail);
         let sync_after = settings::ENGINE_SYNC_BYTES.limit(&self.tuning, SYNC_AFTER);
-        let out = Appender::new(&*index.records.file, space, self.taken(), sync_after);
+        let mut out = Appender::new(&*index.records.file, space, self.taken(), sync_after);
+        out.limit = self.limit.clone();
         IndexWriter::new(index, out, self.tuning.clone())
     }
 

@@ -47,10 +47,17 @@ pub fn recover(
     name: &str,
     tuning: &Tuning,
 ) -> Result<Vec<u8>, EngineError> {
-    let mut copies = [None, None];
+    let (mut copies, mut unreadable) = ([None, None], Vec::new());
     for (copy, offset) in copies.iter_mut().zip(COPIES) {
         let mut bytes = [0; SIZE];
-        *copy = file.read_at(offset, &mut bytes)?.then(|| decode(&bytes).map(Vec::from)).flatten();
+        let is_read = match file.read_at(offset, &mut bytes) {
+            Err(DiskError::Failed(_)) if !bug!(tuning, room::UNREADABLE_HEADER_IS_FATAL) => {
+                unreadable.push(offset);
+                false
+            }
+            read => read?,
+        };
+        *copy = is_read.then(|| decode(&bytes).map(Vec::from)).flatten();
     }
     // The first copy is never older than the second.
     let Some(header) = copies.iter().flatten().next().cloned() else {
@@ -68,7 +75,10 @@ pub fn recover(
     let order = if copies[1].is_none() { [1, 0] } else { [0, 1] };
     for (copy, offset) in order.map(|nth| (&copies[nth], COPIES[nth])) {
         if copy.as_ref() != Some(&header) || !is_durable(offset) {
-            file.write_at(offset, &bytes)?;
+            // To change a part of a block, a file system must first read it.
+            let mut block = bytes.clone();
+            block.resize(if unreadable.contains(&offset) { COPIES[1] as usize } else { SIZE }, 0);
+            file.write_at(offset, &block)?;
             file.sync()?;
         }
     }

@@ -4,6 +4,8 @@ use super::header::BODY;
 use super::records::{Extent, SEGMENT, extents};
 use labrpc::{BlockingFile, DiskError};
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A commit ends with a whole block, so that the next one cannot tear it.
 const BLOCKS_IN_SEGMENT: u64 = 64;
@@ -42,6 +44,13 @@ impl Usage {
     }
 }
 
+/// The length up to which a file may grow.
+pub struct GrowthLimit {
+    pub len: u64,
+    /// Whether the limit or the disk had no room for a write. Unlike a failed sync, that is harmless.
+    pub was_hit: AtomicBool,
+}
+
 /// Writes the records of one commit one after another, into the lowest free segments.
 pub struct Appender<'a> {
     file: &'a dyn BlockingFile,
@@ -57,6 +66,7 @@ pub struct Appender<'a> {
     pub written: u64,
     unsynced: u64,
     sync_after: u64,
+    pub limit: Option<Arc<GrowthLimit>>,
 }
 
 impl<'a> Appender<'a> {
@@ -77,6 +87,7 @@ impl<'a> Appender<'a> {
             written,
             unsynced,
             sync_after,
+            limit: None,
         }
     }
 
@@ -120,7 +131,16 @@ impl<'a> Appender<'a> {
     fn flush(&mut self) -> Result<(), DiskError> {
         let len = self.buffer.len() as u64;
         if len > 0 {
-            self.file.write_at(BODY + self.tail - len, &self.buffer)?;
+            let written = match &self.limit {
+                Some(limit) if BODY + self.tail > limit.len => {
+                    Err(DiskError::Full("a commit".into()))
+                }
+                _ => self.file.write_at(BODY + self.tail - len, &self.buffer),
+            };
+            if let (Some(limit), Err(DiskError::Full(_))) = (&self.limit, &written) {
+                limit.was_hit.store(true, Ordering::Relaxed);
+            }
+            written?;
             (self.written, self.unsynced) = (self.written + len, self.unsynced + len);
             self.buffer.clear();
         }

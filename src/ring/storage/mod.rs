@@ -21,7 +21,7 @@ use crate::rsm::storage::{Files, Storage, Stored};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use labrpc::persister::Persister;
-use labrpc::{DiskError, Env};
+use labrpc::{DiskError, Env, Sleep};
 use log::RingLogRecord;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
@@ -30,6 +30,9 @@ use std::time::Duration;
 /// The pause between two steps in which an idle engine reclaims space, and between two checks.
 const RECLAIM_PAUSE: Duration = Duration::from_millis(20);
 const UPKEEP_PAUSE: Duration = Duration::from_secs(1);
+
+/// How often a node checks whether a checkpoint would return room.
+const ROOM_CHECK_PAUSE: Duration = Duration::from_millis(500);
 
 /// How far the next checkpoint is.
 enum CheckpointPhase {
@@ -73,11 +76,15 @@ pub(super) struct RingStorage {
     /// The records since the batch was taken.
     later: EncodedRecords,
     rewrite_after: u64,
-    /// The size of the log after the last rewrite.
+    /// The size of the log after the last write.
+    log_size: u64,
+    /// The size of the log after the last rewrite, or when a checkpoint found no room.
     rewritten: u64,
     /// The size of the write buffer. The memory engine has no limit.
     buffer_bytes: u64,
     is_requested: bool,
+    /// When the node next checks whether a checkpoint would return room.
+    room_check: Option<Sleep>,
 }
 
 impl RingStorage {
@@ -96,8 +103,10 @@ impl RingStorage {
             writing: None,
             later: EncodedRecords::default(),
             rewrite_after: start.config.rewrite_after,
+            log_size: 0,
             rewritten: 0,
             is_requested: false,
+            room_check: None,
         }
     }
 
@@ -111,6 +120,39 @@ impl RingStorage {
         log.log_size() - self.rewritten > longest
             || node.store.changed_bytes > self.buffer_bytes
             || self.is_requested
+            || self.checkpoints.room.is_checkpoint_urgent(&self.latest, node.store.changed_bytes)
+    }
+
+    /// Whether a checkpoint is about to return room, or to show that the changes need less.
+    pub fn may_grow(&self, node: &RingNode) -> bool {
+        let room = &self.checkpoints.room;
+        match self.phase {
+            CheckpointPhase::Idle => {
+                room.has_claim() || node.store.changed_bytes > room.margin / 16
+            }
+            _ => !room.is_blocked(),
+        }
+    }
+
+    /// Requests a checkpoint if room is short, and anything has changed or can now be saved.
+    fn poll_room(&mut self, context: &mut Context<'_>, node: &Mutex<RingNode>) -> bool {
+        let room = &self.checkpoints.room;
+        while room.is_known()
+            && let timer = self.room_check.get_or_insert_with(|| self.env.sleep(ROOM_CHECK_PAUSE))
+            && timer.poll_unpin(context).is_ready()
+        {
+            self.room_check = None;
+            let (changes, short) = (labrpc::lock(node).store.changed_bytes, 2 * room.margin);
+            room.set_changes(changes);
+            room.settle();
+            if changes > 0 && room.spare(short) < short
+                || !self.latest.is_saved && self.latest.snapshot_bytes() <= room.for_files()
+            {
+                self.is_requested |= matches!(self.phase, CheckpointPhase::Idle);
+                return true;
+            }
+        }
+        false
     }
 
     /// Lets the node cause a write, if the checkpoint needs one. A new log needs the members.
@@ -148,6 +190,8 @@ impl RingStorage {
         encode_into(&mut encoded);
         if matches!(self.phase, CheckpointPhase::Idle) && self.is_due(node, &log) {
             let label = Label { index: self.latest.last().index.next(), ..Label::default() };
+            self.checkpoints.room.set_changes(node.store.changed_bytes);
+            self.checkpoints.room.begin_checkpoint();
             self.phase = CheckpointPhase::Taken(node.store.take_batch(label));
             self.is_requested = false;
         }
@@ -165,6 +209,7 @@ impl RingStorage {
         let written = std::task::ready!(writing.poll_unpin(context));
         self.writing = None;
         let size = self.persister.insert(written?).log_size();
+        self.log_size = size;
         self.phase = match std::mem::replace(&mut self.phase, CheckpointPhase::Idle) {
             CheckpointPhase::Taken(batch) => {
                 CheckpointPhase::Committing(self.checkpoints.commit(&self.latest, batch))
@@ -195,12 +240,22 @@ impl RingStorage {
             self.upkeep = self.checkpoints.reclaim_space(&self.latest, pause);
             return Poll::Ready(Ok(()));
         }
+        if self.poll_room(context, node) {
+            return Poll::Ready(Ok(()));
+        }
         let CheckpointPhase::Committing(commit) = &mut self.phase else { return Poll::Pending };
         self.latest = std::task::ready!(commit.poll_unpin(context));
         // This frees the rows of the batch.
         self.env.run_long(|| labrpc::lock(node).store.attach(&self.latest.view));
-        self.checkpoints.release_before(self.latest.last());
-        self.phase = CheckpointPhase::Committed;
+        self.checkpoints.room.set_state(&self.latest);
+        if self.latest.is_saved {
+            self.checkpoints.release_before(self.latest.last());
+            self.phase = CheckpointPhase::Committed;
+        } else {
+            // The log keeps all its records, and counts as short again.
+            (self.phase, self.later) = (CheckpointPhase::Idle, EncodedRecords::default());
+            self.rewritten = self.log_size;
+        }
         Poll::Ready(Ok(()))
     }
 

@@ -7,7 +7,7 @@
 use super::{FinalResponse, ServiceClerk, encoded};
 use crate::pacing::{LONGEST_DELAY, await_reply, longest_crossing};
 use crate::rsm::machine::StateMachine;
-use crate::rsm::message::{EXPORT, Request, Response};
+use crate::rsm::message::{EXPORT, Request, Response, decode_response};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::{Either, select};
@@ -58,7 +58,7 @@ impl<M: StateMachine> ServiceClerk<M> {
         let end = end.min(env.now() + LONGEST_DELAY + longest_crossing(body.len() as u64));
         let after = |span| end.min(env.now() + span);
         let patience = 2 * timeout + longest_crossing(body.len() as u64);
-        let mut give_up = after(patience);
+        let (mut give_up, size) = (after(patience), body.len());
         let mut call = env.start_call(server, kind, body, after(timeout));
         let (mut probes, mut is_overtaken) = (FuturesUnordered::new(), false);
         let verdict = loop {
@@ -71,7 +71,7 @@ impl<M: StateMachine> ServiceClerk<M> {
                 }
             };
             match event {
-                Either::Left(Ok(reply)) => return labgob::decode(&reply).ok(),
+                Either::Left(Ok(reply)) => return decode_response(&reply, size),
                 Either::Left(Err(_)) if env.now() >= give_up => break None,
                 Either::Left(Err(_)) => {
                     probes.extend(self.servers.iter().map(|server| self.probe(*server, end)));
@@ -96,7 +96,7 @@ impl<M: StateMachine> ServiceClerk<M> {
         // The answer to a probe may have overtaken the reply.
         call.reset(after(self.config.backoff));
         let reply = await_reply(env, &mut call, server, end).await;
-        reply.map_or(verdict, |reply| labgob::decode(&reply).ok())
+        reply.map_or(verdict, |reply| decode_response(&reply, size))
     }
 
     async fn probe(&self, server: NodeId, end: Time) -> (NodeId, Option<FinalResponse<M>>) {

@@ -13,6 +13,7 @@ pub fn describe(direction: Direction, body: &[u8]) -> Option<String> {
             }
             _ => None,
         },
+        Direction::Reply if body == crate::rsm::message::NO_ROOM => Some("no room".into()),
         Direction::Reply => response(labgob::decode_prefix(body).ok()?),
     }
 }

@@ -47,6 +47,8 @@ pub(super) struct Checkpoints {
     upkeep: Option<BoxFuture<'static, bool>>,
     /// The attempts without work since the last checkpoint began.
     upkeeps: u32,
+    /// The calls of [`Driver::checkpoint_if_idle`] since the last entry.
+    idle_checks: u32,
     /// The last applied entry.
     applied: EntryId,
     /// The approximate size of the log since the last checkpoint began, in bytes.
@@ -65,9 +67,12 @@ pub(super) struct Checkpoints {
 
 impl Checkpoints {
     pub fn new(storage: Storage, latest: &Arc<Stored>, knows_members: bool, chunk: u64) -> Self {
+        storage.room.set_state(latest);
+        storage.room.set_changes(0);
         Checkpoints {
             upkeep: storage.reclaim_space(latest, UPKEEP_PAUSE),
             upkeeps: 0,
+            idle_checks: 0,
             storage,
             latest: latest.clone(),
             committing: None,
@@ -84,12 +89,17 @@ impl Checkpoints {
     /// Counts an applied entry, which has read or generated this many bytes of rows.
     pub fn count(&mut self, id: EntryId, payload: &Payload, bytes_read: u64) {
         let size = payload.size() as u64 + ENTRY_OVERHEAD;
-        self.applied = id;
+        (self.applied, self.idle_checks) = (id, 0);
         self.log_bytes += size;
         // A changed row has the size of its command after a put, and of the old row after a small
         // append. At worst, this is too low by half.
         self.buffered_bytes += size.max(bytes_read);
+        self.storage.room.set_changes(self.buffered_bytes);
         self.knows_members |= matches!(payload, Payload::Membership(_));
+    }
+
+    pub fn is_saved(&self) -> bool {
+        self.latest.is_saved
     }
 
     fn expire_exports(&mut self, env: &Env) {
@@ -113,7 +123,9 @@ impl<M: StateMachine> Driver<M> {
     pub(super) fn checkpoint_if_due(&mut self) {
         let Checkpoints { latest, committing, log_bytes, is_requested, .. } = &self.checkpoints;
         let is_long = |after: u64| *log_bytes > after.max(latest.worthwhile_log());
-        let is_due = self.config.snapshot_after.is_some_and(is_long) || self.is_buffer_full();
+        let is_due = self.config.snapshot_after.is_some_and(is_long)
+            || self.is_buffer_full()
+            || self.admission.room.is_checkpoint_urgent(latest, self.checkpoints.buffered_bytes);
         if !(is_due || *is_requested) || committing.is_some() || !self.checkpoints.knows_members {
             return;
         }
@@ -123,11 +135,38 @@ impl<M: StateMachine> Driver<M> {
         let spare =
             checkpoints.storage.swap_spare_head(Bytes::new()).try_into_mut().unwrap_or_default();
         let batch = self.env.run_long(|| self.replica.take_batch_reusing(term, spare.into()));
+        checkpoints.storage.room.begin_checkpoint();
         checkpoints.committing = Some(checkpoints.storage.commit(&checkpoints.latest, batch));
         (checkpoints.log_bytes, checkpoints.buffered_bytes) = (0, 0);
         (checkpoints.is_requested, checkpoints.upkeeps) = (false, 0);
         if bug!(self, CompactionBeforeCommit) {
             self.node.snapshot(index, Bytes::new());
+        }
+    }
+
+    /// Begins a checkpoint if one would return room. Returns whether one is under way.
+    pub(super) fn begin_to_make_room(&mut self) -> bool {
+        let (it, room) = (&mut self.checkpoints, &self.admission.room);
+        if it.committing.is_none() && !room.has_claim() {
+            it.is_requested |= it.buffered_bytes > room.margin / 16
+                || it.log_bytes > 0 && !self.replica.dropped_tables().is_empty()
+                || !it.latest.is_saved && it.latest.snapshot_bytes() <= room.for_files();
+            self.checkpoint_if_due();
+        }
+        let room = &self.admission.room;
+        self.checkpoints.committing.is_some() && !room.is_blocked() || room.has_claim()
+    }
+
+    /// Without further writes, deleted data would stay in the last snapshot and in the log. So an
+    /// idle server takes a checkpoint if a good part of its state has changed. Call this regularly.
+    pub(super) fn checkpoint_if_idle(&mut self) {
+        let it = &mut self.checkpoints;
+        it.idle_checks = it.idle_checks.saturating_add(1);
+        let worthwhile = (it.latest.snapshot_bytes() / 4).max(self.admission.room.margin / 4);
+        if it.idle_checks > PATIENT_UPKEEPS && it.committing.is_none() {
+            it.is_requested |= it.buffered_bytes > worthwhile
+                || it.log_bytes > 0 && !self.replica.dropped_tables().is_empty();
+            self.checkpoint_if_due();
         }
     }
 
@@ -163,8 +202,11 @@ impl<M: StateMachine> Driver<M> {
         let Poll::Ready(stored) = committing.as_mut().poll(context) else { return false };
         // This frees the rows of the batch.
         self.env.run_long(|| self.replica.attach(&stored.view));
-        // Raft gets the content from the storage.
-        self.node.snapshot(stored.last().index, Bytes::new());
+        self.admission.room.set_state(&stored);
+        if stored.is_saved {
+            // Raft gets the content from the storage.
+            self.node.snapshot(stored.last().index, Bytes::new());
+        }
         if let Some(head) = self.checkpoints.latest.release_head(&self.env.tuning()) {
             self.checkpoints.storage.swap_spare_head(head);
         }
@@ -211,9 +253,15 @@ impl<M: StateMachine> Driver<M> {
         checkpoints.expire_exports(&self.env);
         let mut chosen = index;
         if offset == 0 {
-            let recorded = checkpoints.storage.recorded();
+            let (latest, (since, members)) = (&checkpoints.latest, &*self.node.membership());
+            let recorded = if !latest.is_saved && *since <= latest.last().index {
+                let meta = SnapshotMeta { last: latest.last(), membership: members.clone() };
+                Some((meta, latest.clone()))
+            } else {
+                checkpoints.storage.recorded()
+            };
             let Some((meta, stored)) = recorded.filter(|(meta, _)| meta.last.index >= index) else {
-                let is_in_reach = checkpoints.latest.last().index < index;
+                let is_in_reach = latest.last().index < index || !latest.is_saved;
                 checkpoints.is_requested |= is_in_reach && index <= checkpoints.applied.index;
                 checkpoints.is_requested &= checkpoints.committing.is_none();
                 self.checkpoint_if_due();

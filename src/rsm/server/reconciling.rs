@@ -61,7 +61,13 @@ impl<M: StateMachine> Driver<M> {
         let commands = reconciler.poll(context, self.replica.machine(), leader_term, open);
         let has_commands = !commands.is_empty();
         for command in commands {
-            let bytes = encoded(&LogCommand::Sessionless(command));
+            let bytes = encoded(&LogCommand::Sessionless(&command));
+            let open = self.reconciling.in_log + self.reconciling.waiting.len();
+            if !self.admit_background(&command, bytes.len(), open) {
+                // The reconciler repeats what is lost.
+                self.reconciling.backoff = Some(self.env.sleep(ERROR_BACKOFF));
+                continue;
+            }
             if bug!(self, ReconcilerNotInLog) || bug!(self, LocalClockExpiry) {
                 self.replica.apply(self.replica.applied(), &bytes);
                 continue;

@@ -7,6 +7,7 @@
 //! state.incoming           a disk engine that is receiving a snapshot
 //! ```
 
+use super::room::Room;
 use super::stored::Stored;
 use crate::compat::redb_engine::RedbEngine;
 use crate::engine::stream::{self, Encoder, Loader};
@@ -55,6 +56,7 @@ pub(crate) struct Files {
     pub owner: String,
     pub config: ServiceConfig,
     pub tuning: Tuning,
+    pub room: Room,
     /// A simulation lets the first boots write the format of an earlier release.
     pub wants_earlier_format: bool,
     receiving: Option<Receiving>,
@@ -69,6 +71,7 @@ impl Files {
             owner: owner.into(),
             config,
             tuning: env.tuning(),
+            room: Room::new(env),
             wants_earlier_format: settings::EARLIER_ENGINE_BOOTS.get(&env.tuning())
                 >= Some(env.boot().0.into()),
             receiving: None,
@@ -116,8 +119,9 @@ impl Files {
         self.disk.sync_dir()
     }
 
-    /// Commits a batch to the engine of `previous`, and makes the result durable.
-    pub fn commit(&self, previous: &Stored, batch: &Batch) -> Result<Stored, EngineError> {
+    /// Commits a batch to the engine of `previous`, and makes the result durable if there is room.
+    /// `None`: the disk engine has no room, and has not changed.
+    pub fn commit(&self, previous: &Stored, batch: &Batch) -> Result<Option<Stored>, EngineError> {
         let Stored { engine, file, .. } = previous;
         if bug!(self, AppliedIndexOutsideBatch) {
             engine.commit(&Batch { label: previous.label, ..batch.clone() })?;
@@ -125,20 +129,42 @@ impl Files {
             let head = Some(previous.checkpoint().head);
             engine.commit(&Batch { head, ..batch.clone() })?;
         }
-        let stored = Stored::new(engine.commit(batch)?, engine.clone(), file.clone());
-        if file.is_none() {
-            self.write_snapshot(&stored)?;
+        let (index, room) = (batch.label.index, self.room.for_files());
+        if file.is_some() {
+            self.room.claim_for_changes(index);
         }
-        Ok(stored)
+        let Some(checkpoint) = engine.commit_within(batch, room)? else {
+            self.room.block();
+            return Ok(None);
+        };
+        let mut stored = Stored::new(checkpoint, engine.clone(), file.clone());
+        stored.is_saved = file.is_some() || stored.snapshot_bytes() <= self.room.for_files();
+        if file.is_none() && stored.is_saved {
+            self.room.claim(index, stored.snapshot_bytes());
+            match self.write_snapshot(&stored) {
+                // Another program has taken the room meanwhile. The draft is removed.
+                Err(DiskError::Full(_)) if self.room.is_known() => {
+                    stored.is_saved = false;
+                    self.room.drop_claim();
+                }
+                written => written?,
+            }
+        }
+        Ok(Some(stored))
     }
 
     fn write_snapshot(&self, stored: &Stored) -> Result<(), DiskError> {
         let snapshot = (storage::snapshot_id(stored.last()), stored.fixed_cost);
         let Checkpoint { head, view, .. } = stored.checkpoint();
         let mut encoder = Encoder::new(head);
-        self.snapshots.write_blocking(&self.disk, snapshot, |offset, length| {
+        let written = self.snapshots.write_blocking(&self.disk, snapshot, |offset, length| {
             encoder.read((offset, length), |table, key| view.rows(table, key)).0
-        })
+        });
+        if self.room.is_known() && matches!(written, Err(DiskError::Full(_))) {
+            // If this fails too, the next start removes the draft.
+            _ = self.remove(|name| name.starts_with("snap-") && name.ends_with(".tmp"));
+        }
+        written
     }
 
     // --- snapshots of other servers
@@ -156,6 +182,7 @@ impl Files {
             return self.remove(|name| name.starts_with(INCOMING)).map(|()| None);
         };
         let (last, loader) = (draft.last(), Loader::resume(received));
+        self.room.set_received(received);
         self.receiving =
             Some(Receiving { last, engine: draft.engine, loader, committed: received });
         Ok(Some(Incoming { last, received }))
@@ -188,7 +215,11 @@ impl Files {
         let checkpoint = receiving.engine.commit(&receiving.loader.take_batch(label))?;
         receiving.committed = loaded;
         let complete = self.receiving.take_if(|_| chunk.done);
-        complete.map(|Receiving { engine, .. }| self.finish(checkpoint, engine)).transpose()
+        let complete = complete.map(|Receiving { engine, .. }| self.finish(checkpoint, engine));
+        if chunk.done || self.config.engine.kind == EngineKind::Disk {
+            self.room.set_received(if chunk.done { 0 } else { loaded });
+        }
+        complete.transpose()
     }
 
     /// Gives up the snapshot that is being received, if it has filled the disk. Otherwise the node
@@ -283,6 +314,10 @@ impl Files {
             SnapshotId::parse(name).is_some_and(|SnapshotId(index, _)| index < last.index.0)
                 || is_overtaken && name == INCOMING
         })?;
+        if is_overtaken {
+            self.room.set_received(0);
+        }
+        self.room.release(last.index);
         // Raft may just have removed an old log. With the disk engine, nothing else would make that
         // durable.
         if self.config.engine.kind == EngineKind::Disk { self.disk.sync_dir() } else { Ok(()) }

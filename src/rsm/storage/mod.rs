@@ -7,17 +7,20 @@
 //! * this file: [`Storage`], what the service and Raft call;
 //! * `files`: the jobs;
 //! * `boot`: how a server finds its log and its state when it starts;
+//! * `room`: how much of its disk it may still use;
 //! * `repair`: how it replaces them if they are damaged;
 //! * `scrub`: how a running server verifies its files.
 
 mod boot;
 mod files;
 mod repair;
+mod room;
 mod scrub;
 mod stored;
 
 pub(crate) use files::Files;
 pub use files::engine_file;
+pub(crate) use room::{Room, cost};
 pub(crate) use scrub::REPAIR_ADVICE;
 pub use scrub::ScrubReport;
 pub(crate) use stored::Stored;
@@ -42,6 +45,9 @@ use std::time::Duration;
 /// After a chunk of this size, the link is so fast that it would wait for the next read.
 const READ_AHEAD_FROM: u64 = 1 << 20;
 
+/// The pause before another attempt at a commit for which the disk had no room.
+const ROOM_PAUSE: Duration = Duration::from_millis(500);
+
 /// A snapshot, an offset and a length.
 type ChunkPlace = (EntryId, u64, u64);
 type Job = Box<dyn FnOnce(&mut Files) -> Result<(), EngineError> + Send>;
@@ -53,6 +59,7 @@ pub struct Storage {
     config: ServiceConfig,
     jobs: mpsc::UnboundedSender<Job>,
     shared: Arc<Mutex<KeptCheckpoints>>,
+    pub(crate) room: Room,
 }
 
 #[derive(Default)]
@@ -116,7 +123,9 @@ impl Storage {
             ..KeptCheckpoints::default()
         };
         let (jobs, queue) = mpsc::unbounded();
-        let storage = Storage { env: env.clone(), config, jobs, shared: Mutex::new(shared).into() };
+        let (shared, room) = (Mutex::new(shared).into(), lock(&files).room.clone());
+        room.set_state(&stored);
+        let storage = Storage { env: env.clone(), config, jobs, shared, room };
         env.spawn(work(env.clone(), files, queue));
         let node = Node::start_with(env.clone(), recovery, Box::new(storage.clone()), incoming);
         Ok((node, storage, stored))
@@ -129,10 +138,12 @@ impl Storage {
         files: Arc<Mutex<Files>>,
         stored: &Arc<Stored>,
     ) -> (Storage, BoxFuture<'static, EngineError>) {
+        let room = lock(&files).room.clone();
+        room.set_state(stored);
         let stored = BTreeMap::from([(stored.last(), stored.clone())]);
         let shared = Mutex::new(KeptCheckpoints { stored, ..KeptCheckpoints::default() }).into();
         let ((jobs, queue), config) = (mpsc::unbounded(), lock(&files).config);
-        let storage = Storage { env: env.clone(), config, jobs, shared };
+        let storage = Storage { env: env.clone(), config, jobs, shared, room };
         (storage, first_failure(env.clone(), files, queue).boxed())
     }
 
@@ -144,6 +155,13 @@ impl Storage {
     /// The bytes that the latest checkpoint needs in the file of the disk engine.
     pub fn live_bytes(&self) -> u64 {
         self.newest().engine.live_bytes()
+    }
+
+    /// About how many bytes of new keys and values still fit, beside the room that the node keeps
+    /// for its own work. `None` if the disk tells no size.
+    #[doc(hidden)]
+    pub fn room_for_data(&self) -> Option<u64> {
+        self.room.report().map(room::data_bytes)
     }
 
     /// Whether the disk had no room to convert the engine of an earlier release.
@@ -161,7 +179,7 @@ impl Storage {
         let (storage, engine) = (self.clone(), stored.engine.clone());
         Some(Box::pin(async move {
             storage.env.sleep(pause).await;
-            storage.run(move |_| engine.reclaim_space()).await
+            storage.run(move |files| engine.reclaim_within(files.room.for_files())).await
         }))
     }
 
@@ -203,14 +221,32 @@ impl Storage {
         self.spawn(|_| Err(error));
     }
 
-    /// Commits a batch to the engine of `previous`. Completes when the result is durable.
+    /// Commits a batch to the engine of `previous`. Completes when the result is durable, unless
+    /// the memory engine has no room to [save](Stored::is_saved) it. The disk engine waits for room.
     pub(crate) fn commit(
         &self,
         previous: &Arc<Stored>,
         batch: Arc<Batch>,
     ) -> BoxFuture<'static, Arc<Stored>> {
-        let (previous, shared) = (previous.clone(), self.shared.clone());
-        self.run(move |files| Ok(keep(&shared, files.commit(&previous, &batch)?)))
+        let (previous, storage) = (previous.clone(), self.clone());
+        let attempt = move || {
+            let (previous, batch, shared) =
+                (previous.clone(), batch.clone(), storage.shared.clone());
+            storage.run(move |files| {
+                let stored = files.commit(&previous, &batch)?;
+                Ok(stored.map(|it| if it.is_saved { keep(&shared, it) } else { Arc::new(it) }))
+            })
+        };
+        let (mut job, env) = (attempt(), self.env.clone());
+        Box::pin(async move {
+            loop {
+                if let Some(stored) = job.await {
+                    return stored;
+                }
+                env.sleep(ROOM_PAUSE).await;
+                job = attempt();
+            }
+        })
     }
 
     /// The checkpoint of the oldest [`raft::Delivery::Snapshot`] that the service has not restored.
@@ -316,6 +352,15 @@ fn keep(shared: &Mutex<KeptCheckpoints>, stored: Stored) -> Arc<Stored> {
 impl SnapshotStore for Storage {
     /// The storage has kept the checkpoint when it committed it.
     fn offer(&mut self, _: Index, _: Bytes) {}
+
+    fn takes_entries(&mut self, bytes: u64) -> bool {
+        self.room.forget_snapshot();
+        self.room.take(bytes)
+    }
+
+    fn takes_chunk(&mut self, offset: u64, bytes: u64, is_last: bool) -> bool {
+        self.room.take_snapshot((offset, offset + bytes), is_last)
+    }
 
     /// The chunks for the next commit may queue up, so that the leader reads while this server
     /// writes.

@@ -148,6 +148,9 @@ fn verify_file(disk: &BlockingDisk, name: &str, owner: &str) -> Result<Option<u6
     }
     let content = match disk.read(name) {
         Err(DiskError::NotFound(_)) => return Ok(None),
+        Err(DiskError::Failed(_)) => {
+            return Err(format!("the device cannot read `{name}`; {REPAIR_ADVICE}"));
+        }
         content => content.map_err(|error| error.to_string())?,
     };
     persister::verify_file(name, &content, owner).map_err(|error| match error.is_repairable() {

@@ -24,6 +24,9 @@ pub(crate) struct Stored {
     /// The bytes that the next checkpoint encodes even if nothing has changed.
     pub(super) fixed_cost: u64,
     encoder: Mutex<Encoder>,
+    /// False for a checkpoint of the memory engine whose file would not fit on the disk. It serves
+    /// for backups, but the log must keep its entries.
+    pub is_saved: bool,
 }
 
 impl Stored {
@@ -33,7 +36,7 @@ impl Stored {
         let Checkpoint { label, head, view } = checkpoint;
         let (head_len, head) = (head.len(), Mutex::new(Some(head)));
         let encoder = Mutex::new(Encoder::without_head(head_len as u64));
-        Stored { label, view, head, head_len, engine, file, fixed_cost, encoder }
+        Stored { label, view, head, head_len, engine, file, fixed_cost, encoder, is_saved: true }
     }
 
     pub fn checkpoint(&self) -> Checkpoint {
@@ -66,6 +69,11 @@ impl Stored {
     /// waits for up to four times its size (thesis 5.1.2), as far as [`EXTRA_LOG`] allows.
     pub fn worthwhile_log(&self) -> u64 {
         self.fixed_cost + (3 * self.excess_in_memory()).min(EXTRA_LOG)
+    }
+
+    /// The size of the snapshot file of the memory engine, with its frames, in bytes.
+    pub fn snapshot_bytes(&self) -> u64 {
+        self.fixed_cost + self.fixed_cost / 64 + 256
     }
 
     /// The bytes by which a state of the memory engine exceeds a megabyte.

@@ -122,6 +122,8 @@ pub async fn write(ring: &LocalRing, args: WriteArgs, value: Option<Bytes>) -> C
         })?,
         None => clerk.get(key.clone(), quorums, connection.deadline()).await?.context,
     };
-    clerk.write(WriteRequest { key, value, context, quorums }, connection.deadline()).await?;
+    let write = WriteRequest { key, value, context, quorums };
+    let written = clerk.write(write, connection.deadline()).await;
+    written.map_err(|error| if clerk.lacks_room() { CliError::no_room() } else { error.into() })?;
     print("ok\n")
 }

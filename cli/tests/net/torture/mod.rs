@@ -20,6 +20,6 @@ mod nemesis;
 mod plan;
 mod run;
 mod shared_keys;
-mod small_disk;
+pub mod small_disk;
 pub mod tests;
 mod text_client;

@@ -285,11 +285,27 @@ impl Nemesis {
         changed.expect("all servers become members in time").expect("the task does not panic");
     }
 
-    /// Keeps the disk full until several nodes have stopped. Then frees it, and restarts them.
-    pub async fn fill_disk(&mut self, disk: &SmallDisk) {
-        let deadline = Instant::now() + TIMEOUT;
-        while self.nodes.exited().len() < 3 {
+    /// Leaves so little room that the cluster refuses writes, which must stop no node.
+    pub async fn crowd_disk(&mut self, disk: &SmallDisk) {
+        let (deadline, mut refusals) = (Instant::now() + TIMEOUT, 0);
+        while refusals < 40 {
             assert!(Instant::now() < deadline, "the nodes do not notice that their disk is full");
+            tokio::task::block_in_place(|| disk.fill_except(4 << 20));
+            let put = self.client.put("crowded", vec![0; 20_000]).await;
+            let is_refused = matches!(put, Err(server::client::ClientError::TooLarge(it)) if it.is_lack_of_room());
+            refusals += u32::from(is_refused);
+            sleep(Duration::from_millis(50)).await;
+        }
+        self.client.delete("crowded").await.expect("a full store deletes");
+        assert!(self.nodes.exited().is_empty(), "{:?}", self.nodes.exited());
+        disk.free();
+    }
+
+    /// Takes the last bytes until several nodes have stopped, or for two seconds. Then frees the
+    /// disk, and restarts them.
+    pub async fn fill_disk(&mut self, disk: &SmallDisk) {
+        let end = Instant::now() + Duration::from_secs(2);
+        while self.nodes.exited().len() < 3 && Instant::now() < end {
             tokio::task::block_in_place(|| disk.fill());
             sleep(Duration::from_millis(50)).await;
         }

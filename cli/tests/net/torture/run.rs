@@ -149,6 +149,8 @@ async fn faults_and_load(root: &Path, torture: &Torture, recorder: &Recorder) {
     nemesis.execute(generate(torture.seed, torture.length, torture.links)).await;
     wait_for_progress(&progress, "after the faults").await;
     if let Some(disk) = &torture.small_disk {
+        nemesis.crowd_disk(disk).await;
+        wait_for_progress(&progress, "after the disk was nearly full").await;
         for _ in 0..2 {
             nemesis.fill_disk(disk).await;
             wait_for_progress(&progress, "after the disk was full").await;

@@ -23,8 +23,12 @@ fn run(command: &mut Command) -> Result<(), String> {
 impl SmallDisk {
     /// Mounts a new file system at `root/data`. The error says why this machine does not allow it.
     pub fn mount(root: &Path) -> Result<SmallDisk, String> {
+        SmallDisk::mount_with_size(root, SIZE)
+    }
+
+    pub fn mount_with_size(root: &Path, size: u64) -> Result<SmallDisk, String> {
         let (image, mount_point) = (root.join("disk.img"), root.join("data"));
-        File::create(&image).unwrap().set_len(SIZE).unwrap();
+        File::create(&image).unwrap().set_len(size).unwrap();
         fs::create_dir(&mount_point).unwrap();
         // Without reserved blocks, the disk is also full for root.
         run(Command::new("mkfs.ext4").args(["-q", "-m", "0", "-b", "4096"]).arg(&image))?;
@@ -39,6 +43,15 @@ impl SmallDisk {
             let end = || filler.metadata().unwrap().len();
             while fallocate(&filler, FallocateFlags::empty(), end(), step).is_ok() {}
         }
+    }
+
+    /// Like [`SmallDisk::fill`], but never takes the last bytes.
+    pub fn fill_except(&self, bytes: u64) {
+        let filler = File::options().create(true).append(true).open(self.filler()).unwrap();
+        let found = rustix::fs::fstatvfs(&filler).unwrap();
+        let taken = (found.f_bavail * found.f_frsize).saturating_sub(bytes).max(1);
+        fallocate(&filler, FallocateFlags::empty(), filler.metadata().unwrap().len(), taken)
+            .unwrap();
     }
 
     pub fn free(&self) {

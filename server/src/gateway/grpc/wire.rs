@@ -44,7 +44,9 @@ impl From<Problem> for Status {
             StatusCode::FORBIDDEN => Code::PermissionDenied,
             StatusCode::GONE => Code::OutOfRange,
             StatusCode::PRECONDITION_FAILED => Code::FailedPrecondition,
-            StatusCode::TOO_MANY_REQUESTS => Code::ResourceExhausted,
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::INSUFFICIENT_STORAGE => {
+                Code::ResourceExhausted
+            }
             StatusCode::SERVICE_UNAVAILABLE | StatusCode::REQUEST_TIMEOUT => Code::Aborted,
             StatusCode::UNPROCESSABLE_ENTITY => {
                 return Status::already_exists("not executed: another write had this `request_id`");

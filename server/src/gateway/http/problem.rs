@@ -76,6 +76,11 @@ impl Problem {
         Problem::new(StatusCode::PRECONDITION_FAILED, "condition_failed", detail)
     }
 
+    pub fn no_room() -> Problem {
+        let detail = format!("not executed: {}", kvapi::internal::NO_ROOM);
+        Problem::refused(StatusCode::INSUFFICIENT_STORAGE, detail)
+    }
+
     pub fn unavailable(detail: impl Into<String>) -> Problem {
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", detail)
     }
@@ -85,6 +90,7 @@ impl From<ClientError> for Problem {
     fn from(error: ClientError) -> Problem {
         let (status, outcome) = match &error {
             _ if error.may_have_executed() => return Problem::unknown(error.to_string()),
+            ClientError::TooLarge(it) if it.is_lack_of_room() => return Problem::no_room(),
             ClientError::TooLarge(_) => (StatusCode::PAYLOAD_TOO_LARGE, "refused"),
             ClientError::Refused(_) => (StatusCode::CONFLICT, "refused"),
             _ => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),

@@ -117,7 +117,16 @@ impl Lane {
         let in_node = memory.clone();
         let bytes = Arc::new(QueuedBytes { in_lane: AtomicUsize::new(0), in_node });
         let lane = Lane { arrivals: sender, bytes: bytes.clone() };
-        (lane, LaneBacklog { arrivals, waiting: VecDeque::new(), bytes, timeout })
+        (
+            lane,
+            LaneBacklog {
+                arrivals,
+                waiting: VecDeque::new(),
+                next_batch_len: usize::MAX,
+                bytes,
+                timeout,
+            },
+        )
     }
 
     /// Queues a transaction that fits into a batch. The transaction is executed even if the caller
@@ -148,6 +157,8 @@ pub struct LaneBacklog {
     arrivals: mpsc::UnboundedReceiver<QueuedTxn>,
     /// The transactions without a result, oldest first. The batch in flight is at the front.
     waiting: VecDeque<QueuedTxn>,
+    /// The most transactions in the next batch.
+    next_batch_len: usize,
     bytes: Arc<QueuedBytes>,
     timeout: Duration,
 }
@@ -200,7 +211,8 @@ impl LaneBacklog {
             (ops, bytes) = (ops + txn.op_count(), bytes + txn.size());
             ops <= MAX_BATCH_OPS && bytes <= MAX_BATCH_BYTES
         });
-        all.take(fitting.count()).cloned().collect()
+        let most = std::mem::replace(&mut self.next_batch_len, usize::MAX);
+        all.take(fitting.count().min(most)).cloned().collect()
     }
 
     /// Answers the `sent` transactions of a batch. Those that the group has left out stay queued.
@@ -215,6 +227,9 @@ impl LaneBacklog {
                 let (executed, mut replies) = (replies.len().min(sent), replies.into_iter());
                 self.answer(executed, observer, |_| replies.next().ok_or(BackendError::Unknown));
             }
+            Err(ClientError::TooLarge(it)) if it.is_lack_of_room() => {
+                self.refuse_data(sent, observer)
+            }
             Err(error) => self.answer(sent, observer, |txn| {
                 Err(match (error.may_have_executed(), txn.is_read_only()) {
                     (true, false) => BackendError::Unknown,
@@ -223,6 +238,17 @@ impl LaneBacklog {
                 })
             }),
         }
+    }
+
+    /// Refuses those of the `sent` transactions that add data. The others become the next batch,
+    /// without newer ones, which could get it refused again.
+    fn refuse_data(&mut self, sent: usize, observer: &RequestObserver) {
+        let adds = |queued: &QueuedTxn| shardlab::internal::adds_data(&queued.submission.txn);
+        let batch = &mut self.waiting.make_contiguous()[..sent];
+        batch.sort_by_key(|queued| !adds(queued));
+        let refused = batch.partition_point(adds);
+        self.next_batch_len = if refused < sent { sent - refused } else { usize::MAX };
+        self.answer(refused, observer, |_| Err(BackendError::no_room()));
     }
 
     /// Removes the first `count` transactions, and gives each one its result.

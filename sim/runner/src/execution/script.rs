@@ -471,10 +471,14 @@ impl PlanRunner {
         timeout: SimDuration,
     ) -> Result<(), Stop> {
         let on = self.resolve_and_log(on);
+        // A file system frees the room of a truncated file without waiting for a sync.
+        let has_size =
+            self.shared.spec.settings.contains_key(labrpc::settings::DISK_ROOM_LEFT.name);
+        let version = if has_size { DiskVersion::Current } else { DiskVersion::Durable };
         let largest = |runner: &PlanRunner| {
             let size = |node| {
                 runner.lab.view(|view| {
-                    let disk = view.disk(node, DiskVersion::Durable);
+                    let disk = view.disk(node, version);
                     disk.files()
                         .filter_map(|file| disk.read(file))
                         .map(|content| content.len() as u64)

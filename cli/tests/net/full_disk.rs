@@ -1,0 +1,167 @@
+//! Clients fill the small file system of each node, in both stores and with both engines.
+
+use crate::sandbox::{Sandbox, args, free_http_ports, text, wait_until};
+use crate::torture::small_disk::SmallDisk;
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
+use std::process::Command;
+use testkit::tool::skip;
+
+const DISK: u64 = 24 << 20;
+const VALUE: usize = 400_000;
+
+struct Store {
+    /// Unmounted after the nodes have stopped.
+    sandbox: Sandbox,
+    disks: Vec<SmallDisk>,
+    /// The commands for the store as a whole, and for its keys.
+    commands: [&'static str; 2],
+    up: usize,
+    http: u16,
+}
+
+fn value(key: usize) -> String {
+    format!("{key:07},").repeat(VALUE / 8)
+}
+
+impl Store {
+    /// `None` if this machine cannot mount a file system.
+    fn start(store: &'static str, options: &str, nodes: [&str; 3]) -> Option<Store> {
+        let name = format!("full-{store}-{}", options.rsplit(' ').next().unwrap());
+        let mut sandbox =
+            if store == "ring" { Sandbox::for_ring(&name) } else { Sandbox::new(&name) };
+        let http = free_http_ports();
+        let create = format!("{store} up --dir d --http {http} {options}");
+        let up = sandbox.start_cluster(&args(&create), "up");
+        sandbox.stop(up, "-TERM");
+        let mut disks = Vec::new();
+        for node in nodes {
+            let dir = sandbox.root.join("d").join(node);
+            let mounted = SmallDisk::mount_with_size(&dir, DISK);
+            disks.push(mounted.inspect_err(|why| skip(&format!("no loop mount: {why}"))).ok()?);
+            let moved = Command::new("mv").current_dir(&dir).args(["disk", "data"]).status();
+            assert!(moved.unwrap().success());
+            std::os::unix::fs::symlink("data/disk", dir.join("disk")).unwrap();
+        }
+        let up = sandbox.start_cluster(&[store, "up", "--dir", "d"], "up-again");
+        let commands = [store, if store == "ring" { "ring" } else { "kv" }];
+        Some(Store { sandbox, disks, commands, up, http })
+    }
+
+    fn run(&self, nth: usize, command: &str) -> String {
+        self.sandbox.run_ok(&args(&format!("{} {command} --dir d", self.commands[nth])))
+    }
+
+    /// Returns whether the store has accepted the key.
+    fn put(&self, key: usize) -> bool {
+        fs::write(self.sandbox.root.join("value"), value(key)).unwrap();
+        let output =
+            self.sandbox.run(&args(&format!("{} put k{key} @value --dir d", self.commands[1])));
+        let error = text(&output.stderr);
+        let is_refused = output.status.code() == Some(1)
+            && error.contains("not executed: the store has no room");
+        assert!(output.status.success() || is_refused, "{error}");
+        output.status.success()
+    }
+
+    fn survive_a_full_disk(&mut self) {
+        let stored = (0..DISK as usize / VALUE).take_while(|key| self.put(*key)).count();
+        assert!((8..DISK as usize / VALUE).contains(&stored), "it took {stored} values");
+        self.expect_refusal_by_http();
+        self.expect_no_stop();
+        self.sandbox.stop(self.up, "-TERM");
+        self.up = self.sandbox.start_cluster(&[self.commands[0], "up", "--dir", "d"], "up-full");
+        let saved = self.run(0, "backup saved");
+        assert!(saved.contains(&format!("saved {stored} keys")), "{saved}");
+        (0..stored).step_by(2).for_each(|key| _ = self.run(1, &format!("delete k{key}")));
+        wait_until("writes resume", || self.put(0).then_some(()));
+        for key in (1..stored).step_by(2).chain([0]) {
+            assert!(self.run(1, &format!("get k{key}")).contains(&value(key)), "k{key} is lost");
+        }
+        self.expect_no_stop();
+        self.sandbox.stop(self.up, "-TERM");
+        self.disks.clear();
+    }
+
+    fn expect_refusal_by_http(&self) {
+        let route = self.commands[1];
+        let head = format!(
+            "PUT /v1/{route}/h HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n",
+            2 * VALUE
+        );
+        let reply = first_line(self.http + 1, &(head + &value(0).repeat(2)));
+        assert!(reply.starts_with("HTTP/1.1 507"), "{reply}");
+    }
+
+    fn expect_no_stop(&self) {
+        let status = self.run(0, "status");
+        assert!(!status.contains(" down") && !status.contains(" dead"), "{status}");
+    }
+}
+
+fn first_line(port: u16, request: &str) -> String {
+    let (mut stream, mut line) = (TcpStream::connect(("127.0.0.1", port)).unwrap(), String::new());
+    stream.write_all(request.as_bytes()).unwrap();
+    BufReader::new(stream).read_line(&mut line).unwrap();
+    line
+}
+
+fn fill_cluster(engine: &str) {
+    let options = format!("--groups 1 --shards 1 --engine {engine}");
+    let store = Store::start("cluster", &options, ["g1-1", "g1-2", "g1-3"]);
+    store.into_iter().for_each(|mut store| store.survive_a_full_disk());
+}
+
+fn fill_ring(engine: &str) {
+    let store = Store::start("ring", &format!("--nodes 3 --engine {engine}"), ["S1", "S2", "S3"]);
+    store.into_iter().for_each(|mut store| store.survive_a_full_disk());
+}
+
+#[test]
+fn a_full_cluster_in_memory_restarts_backs_up_and_resumes_after_deletes() {
+    fill_cluster("memory");
+}
+
+#[test]
+fn a_full_cluster_on_disk_restarts_backs_up_and_resumes_after_deletes() {
+    fill_cluster("disk");
+}
+
+#[test]
+fn a_full_ring_in_memory_restarts_backs_up_and_resumes_after_deletes() {
+    fill_ring("memory");
+}
+
+#[test]
+fn a_full_ring_on_disk_restarts_backs_up_and_resumes_after_deletes() {
+    fill_ring("disk");
+}
+
+/// Another program takes the room that a snapshot would need, and then the rest.
+#[test]
+fn a_cluster_without_room_for_a_snapshot_is_saved_and_starts_despite_a_leftover() {
+    let [redis, memcached] = [(); 2].map(|()| free_http_ports());
+    let options = format!("--groups 1 --shards 1 --redis {redis} --memcached {memcached}");
+    let Some(mut store) = Store::start("cluster", &options, ["g1-1", "g1-2", "g1-3"]) else {
+        return;
+    };
+    assert!((0..10).all(|key| store.put(key)));
+    store.disks.iter().for_each(|disk| disk.fill_except(3 << 20));
+    assert!(store.run(0, "backup saved").contains("saved 10 keys"));
+    assert!((10..12).any(|key| !store.put(key)));
+    let reply = first_line(redis + 1, "SET a b\r\n");
+    assert!(reply.starts_with("-OOM command not executed"), "{reply}");
+    assert_eq!(first_line(redis + 1, "DEL k1\r\n"), ":1\r\n");
+    let reply = first_line(memcached + 1, "set a 0 0 1\r\nb\r\n");
+    assert!(reply.starts_with("SERVER_ERROR out of memory storing object"), "{reply}");
+    store.expect_no_stop();
+
+    store.run(0, "stop g1-1");
+    store.disks[0].fill();
+    let data = store.sandbox.root.join("d/g1-1/data");
+    fs::rename(data.join("filler"), data.join("disk/snap-0000002a-00000001.tmp")).unwrap();
+    store.run(0, "restart g1-1");
+    store.expect_no_stop();
+    store.sandbox.stop(store.up, "-TERM");
+}

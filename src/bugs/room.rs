@@ -1,0 +1,32 @@
+//! Bugs that show when a disk is full, or cannot read a sector.
+
+named_bugs! {
+    /// A server never asks how much room its disk has, and stops when a write fails.
+    FREE_ROOM_IGNORED = "free-room-ignored" {
+        suite: "kvraft",
+        layer: Persistence,
+        difficulty: (Easy, because "any disk that fills shows it"),
+        rule: "this program: a full store serves reads and deletes",
+    }
+    /// A server accepts writes until only its margin is free, and keeps no room for a checkpoint.
+    NO_ROOM_FOR_CHECKPOINT = "no-room-for-checkpoint" {
+        suite: "kvraft",
+        layer: Snapshot,
+        difficulty: (Medium, because "the deletes must leave more data than the margin holds"),
+        rule: "this program: deletes make room in a full store",
+    }
+    /// A leader without spare room refuses deletes too.
+    FULL_STORE_REFUSES_DELETES = "full-store-refuses-deletes" {
+        suite: "kvraft",
+        layer: Persistence,
+        difficulty: (Medium, because "not even a small command may fit"),
+        rule: "this program: a full store serves reads and deletes",
+    }
+    /// The disk engine gives up if it cannot read one copy of its header.
+    UNREADABLE_HEADER_IS_FATAL = "unreadable-header-is-fatal" {
+        suite: "kvraft",
+        layer: Persistence,
+        difficulty: (Medium, because "a sector of the header must be unreadable"),
+        rule: "a read error is damage like any other",
+    }
+}

@@ -1,0 +1,104 @@
+//! Which writes a node of a ring takes when its disk is nearly full.
+//!
+//! A node that is asked to coordinate a write refuses it before any replica has it. A replica that
+//! has no room drops the copy, as the network might. So replicas keep a smaller reserve than
+//! coordinators: among equal disks, writes are refused before their outcome becomes unknown.
+
+use super::RingNode;
+use super::message::{Envelope, RingMessage, RingReply, RingRequest};
+use super::packet::{ClerkAnswer, ClerkRequest};
+use super::proxy::Requester;
+use super::{Object, RingError, WriteRequest};
+use crate::rsm::storage::{Room, cost};
+use labrpc::NodeId;
+
+/// What a node does with a write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RoomVerdict {
+    Fits,
+    /// A checkpoint is about to return room.
+    Later,
+    Full,
+}
+
+/// Judges the inputs of one batch.
+pub(super) struct Doorkeeper<'a> {
+    pub(super) room: &'a Room,
+    pub(super) may_grow: bool,
+}
+
+impl Doorkeeper<'_> {
+    /// `reserve` is the part of the spare room that the write must leave.
+    fn judge(&self, node: &RingNode, bytes: u64, reserve: Option<u64>) -> RoomVerdict {
+        self.room.set_changes(node.store.changed_bytes);
+        let fits = |reserve| {
+            let wanted = cost(bytes as usize) + reserve;
+            self.room.spare(wanted) >= wanted
+        };
+        match reserve.is_none_or(fits) && self.room.take(bytes) {
+            true => RoomVerdict::Fits,
+            false if self.may_grow => RoomVerdict::Later,
+            false => RoomVerdict::Full,
+        }
+    }
+
+    /// The replicas store the whole object, with the siblings that it already has.
+    fn judge_write(&self, node: &RingNode, write: &WriteRequest) -> RoomVerdict {
+        let bytes = (write.key.len() + write.value.as_ref().map_or(0, |it| it.len())) as u64;
+        let reserve = write.value.as_ref().map(|_| self.room.margin / 2);
+        self.judge(node, bytes + write.context.size(), reserve)
+    }
+
+    /// The answer to a request for which the node has no room. `Some(None)`: the request is a
+    /// repetition, and its first copy gets the reply.
+    pub(super) fn turn_away(
+        &self,
+        node: &mut RingNode,
+        request: &ClerkRequest,
+    ) -> Option<Option<ClerkAnswer>> {
+        let (ticket, verdict) = match request {
+            ClerkRequest::Plain(RingRequest::Write(ticket, write))
+            | ClerkRequest::AndTicket(RingRequest::Write(ticket, write)) => {
+                (*ticket, self.judge_write(node, write))
+            }
+            ClerkRequest::Restore(ticket, key, object) => {
+                let bytes = key.len() as u64 + object.size();
+                (*ticket, self.judge(node, bytes, Some(self.room.margin / 2)))
+            }
+            _ => return None,
+        };
+        let answer = match verdict {
+            RoomVerdict::Fits => return None,
+            // A clerk of the second release knows only plain replies.
+            RoomVerdict::Full if !matches!(request, ClerkRequest::Plain(_)) => ClerkAnswer::NoRoom,
+            _ => ClerkAnswer::Plain(RingReply::Failed(RingError::Unavailable)),
+        };
+        Some(node.use_ticket(ticket).then_some(answer))
+    }
+
+    /// Whether the node takes a message. If not, it has answered the message or dropped it.
+    pub(super) fn admits(&self, node: &mut RingNode, from: NodeId, envelope: &Envelope) -> bool {
+        let verdict = match &envelope.message {
+            RingMessage::Forward { id, ticket, write } => {
+                let verdict = self.judge_write(node, write);
+                if verdict != RoomVerdict::Fits && node.use_ticket(*ticket) {
+                    let refusal = RingReply::Failed(RingError::Unavailable);
+                    node.reply(Requester::Proxy(from, *id), refusal);
+                }
+                verdict
+            }
+            RingMessage::Store { key, object, .. } => {
+                let (bytes, stored) = (key.len() as u64 + object.size(), node.store.summary(key));
+                let grows = !object.is_tombstone() && stored.is_none_or(|it| it.size < bytes);
+                self.judge(node, bytes, grows.then_some(0))
+            }
+            RingMessage::Pin { tombstones, .. } => {
+                let size =
+                    |(key, object): &(bytes::Bytes, Object)| key.len() as u64 + object.size();
+                self.judge(node, tombstones.iter().map(size).sum(), None)
+            }
+            _ => RoomVerdict::Fits,
+        };
+        verdict == RoomVerdict::Fits
+    }
+}

@@ -1,0 +1,196 @@
+//! Which commands a leader accepts when the disks of its group are nearly full.
+//!
+//! Every member logs every command, so the member with the least room decides. The leader asks the
+//! others for their room, and subtracts what it has accepted since. A member that does not answer,
+//! such as one of an earlier release, sets no limit.
+
+use super::Driver;
+use crate::bugs::bug;
+use crate::rsm::machine::StateMachine;
+use crate::rsm::message::{NO_ROOM, ROOM, Response, RoomReport};
+use crate::rsm::pending_replies::OperationKey;
+use crate::rsm::storage::{Room, cost};
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use labrpc::{NodeId, Sleep, Time};
+use std::collections::BTreeMap;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+/// How often a server checks whether a checkpoint would return room. A refusal needs a report that
+/// is younger than this.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a leader asks a member that has too little room.
+const ASK_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(super) struct Admission {
+    pub(super) room: Room,
+    /// The cost of each accepted command that adds data and is not applied yet, and their sum.
+    unapplied: BTreeMap<OperationKey, u64>,
+    unapplied_cost: u64,
+    /// The cost of all accepted commands that add data.
+    accepted: u64,
+    peers: BTreeMap<NodeId, PeerRoom>,
+    questions: FuturesUnordered<BoxFuture<'static, (NodeId, PeerRoom)>>,
+    next_check: Option<Sleep>,
+}
+
+/// What the leader knows about the room of another member.
+#[derive(Default)]
+struct PeerRoom {
+    report: Option<RoomReport>,
+    /// The cost of the commands that were applied when the leader asked.
+    applied: u64,
+    asked_at: Time,
+    is_asked: bool,
+}
+
+/// A command is accepted up to the cost `now`, and refused above `ever`. In between, it must wait.
+struct CostLimits {
+    now: u64,
+    ever: u64,
+}
+
+impl CostLimits {
+    fn lower(&mut self, spare: u64, is_final: bool) {
+        self.now = self.now.min(spare);
+        self.ever = if is_final { self.ever.min(spare) } else { self.ever };
+    }
+}
+
+impl Admission {
+    pub(super) fn new(room: Room) -> Admission {
+        let (unapplied, unapplied_cost, accepted, peers, questions) = Default::default();
+        Admission { room, unapplied, unapplied_cost, accepted, peers, questions, next_check: None }
+    }
+
+    /// The command is applied, or no longer concerns this server.
+    pub(super) fn forget(&mut self, key: OperationKey) {
+        self.unapplied_cost -= self.unapplied.remove(&key).unwrap_or(0);
+    }
+}
+
+impl<M: StateMachine> Driver<M> {
+    /// Whether a client's command may enter the log. If not, replies to the request.
+    pub(super) fn admit(
+        &mut self,
+        key: OperationKey,
+        request: &labrpc::Request,
+        command: &M::Command,
+    ) -> bool {
+        let adds =
+            M::adds_data(command) || bug!(self.env.tuning(), room::FULL_STORE_REFUSES_DELETES);
+        let is_new = || !self.admission.unapplied.contains_key(&key);
+        if !(self.admission.room.is_known() && adds && is_new() && self.node.state().1) {
+            return true;
+        }
+        let cost = cost(request.body.len() + M::generated_bytes(command) as usize);
+        let limits = self.cost_limits(cost);
+        if cost > limits.ever {
+            self.env.reply(request, NO_ROOM);
+        } else if cost > limits.now {
+            self.respond(request, Response::Busy);
+        } else {
+            let it = &mut self.admission;
+            it.unapplied.insert(key, cost);
+            (it.unapplied_cost, it.accepted) = (it.unapplied_cost + cost, it.accepted + cost);
+            return true;
+        }
+        false
+    }
+
+    /// Whether a command of the reconciler may enter the log behind `open` others.
+    pub(super) fn admit_background(
+        &mut self,
+        command: &M::Command,
+        size: usize,
+        open: usize,
+    ) -> bool {
+        if self.admission.room.is_known() && M::adds_data(command) {
+            let with_open = cost(size) * (open as u64 + 1);
+            if with_open > self.cost_limits(with_open).now {
+                return false;
+            }
+            self.admission.accepted += cost(size);
+        }
+        self.admission.room.take(size as u64)
+    }
+
+    fn cost_limits(&mut self, wanted: u64) -> CostLimits {
+        let mut limits = CostLimits { now: u64::MAX, ever: u64::MAX };
+        let unapplied = self.admission.unapplied_cost;
+        let own = self.admission.room.spare(unapplied + wanted).saturating_sub(unapplied);
+        limits.lower(own, own < wanted && unapplied == 0 && !self.begin_to_make_room());
+        let members = Vec::from_iter(self.node.membership().1.members());
+        self.admission.peers.retain(|peer, _| members.contains(peer));
+        let is_exhausted = |peer: &&PeerRoom| peer.report.is_some_and(|it| it.is_exhausted);
+        // A member without room for entries is as good as down, and a minority may be down.
+        let is_minority =
+            2 * self.admission.peers.values().filter(is_exhausted).count() < members.len();
+        let (me, now) = (self.env.id(), self.env.now());
+        for member in members.into_iter().filter(|member| *member != me) {
+            let (accepted, step) = (self.admission.accepted, self.admission.room.step());
+            let peer = self.admission.peers.entry(member).or_default();
+            let (since, age) = (accepted.saturating_sub(peer.applied), now.since(peer.asked_at));
+            let spare = peer.report.map_or(u64::MAX, |it| it.spare.saturating_sub(since));
+            if let Some(report) = peer.report.filter(|it| !(it.is_exhausted && is_minority)) {
+                limits.lower(spare, since == 0 && age < CHECK_INTERVAL && !report.may_grow);
+            }
+            let is_outdated = since > step.max(spare / 8)
+                || since + wanted > step && (age >= CHECK_INTERVAL || peer.asked_at == Time::ZERO)
+                || spare < wanted && (since > 0 || age >= ASK_INTERVAL);
+            if is_outdated && !std::mem::replace(&mut peer.is_asked, true) {
+                self.ask_for_room(member);
+            }
+        }
+        limits
+    }
+
+    fn ask_for_room(&mut self, member: NodeId) {
+        let (env, asked_at) = (self.env.clone(), self.env.now());
+        let applied = self.admission.accepted - self.admission.unapplied_cost;
+        self.admission.questions.push(Box::pin(async move {
+            let report = RoomReport::ask(&env, member, asked_at + CHECK_INTERVAL).await;
+            (member, PeerRoom { report, applied, asked_at, is_asked: false })
+        }));
+    }
+
+    /// Answers a request of the kind [`ROOM`].
+    pub(super) fn report_room(&mut self, request: &labrpc::Request) {
+        debug_assert_eq!(request.kind, ROOM);
+        let room = self.admission.room.clone();
+        let spare = room.spare(u64::MAX);
+        let may_grow = spare < 4 * room.margin && self.begin_to_make_room();
+        let refuses_above = if self.node.state().1 {
+            self.cost_limits(spare.min(room.margin) + 1).ever
+        } else {
+            u64::MAX
+        };
+        let report =
+            RoomReport { spare, may_grow, is_exhausted: room.is_exhausted(), refuses_above };
+        self.env.reply(request, labgob::encode(&report).expect("a report is small"));
+    }
+
+    /// Receives the reports of the other members, and makes room from time to time.
+    pub(super) fn poll_admission(&mut self, context: &mut Context<'_>) -> bool {
+        let it = &mut self.admission;
+        if !it.room.is_known() {
+            return false;
+        }
+        while let Poll::Ready(Some((member, peer))) = it.questions.poll_next_unpin(context) {
+            it.peers.insert(member, peer);
+        }
+        let timer = it.next_check.get_or_insert_with(|| self.env.sleep(CHECK_INTERVAL));
+        if timer.poll_unpin(context).is_pending() {
+            return false;
+        }
+        it.next_check = None;
+        it.room.settle();
+        if it.room.spare(it.room.margin) < it.room.margin || !self.checkpoints.is_saved() {
+            self.begin_to_make_room();
+        }
+        self.checkpoint_if_idle();
+        true
+    }
+}
