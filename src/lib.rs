@@ -48,8 +48,8 @@ pub mod internal {
     /// The procedures of a ring's operator.
     pub mod ring {
         pub use crate::ring::operations::{
-            RingAccess, RingSite, RingStatuses, ScanRange, SpreadRequest, back_up, is_drained, join,
-            leave, prepare_restore, remove, replace, restore, scan, spread,
+            RingAccess, RingSite, RingStatuses, ScanRange, SpreadRequest, back_up, is_drained,
+            join, leave, prepare_restore, remove, replace, restore, scan, spread,
         };
     }
 }

@@ -66,7 +66,11 @@ fn engine(env: &Env) -> EngineConfig {
 }
 
 /// Acts as the operator of a node that has refused an old copy of its files.
-async fn empty_refused_disk(env: &Env, owner: &str, on_emptied: &(dyn Fn() + Send + Sync)) -> Result<(), labrpc::DiskError> {
+async fn empty_refused_disk(
+    env: &Env,
+    owner: &str,
+    on_emptied: &(dyn Fn() + Send + Sync),
+) -> Result<(), labrpc::DiskError> {
     let (disk, mut logs) = (env.disk(), BTreeMap::new());
     let names = disk.list().await?;
     for name in names.iter().filter(|name| name.starts_with("log-")) {
@@ -100,7 +104,9 @@ impl OperatedRing for ShardlabRing {
             let observer = Box::new(move |event| observer(step(event)));
             let (owner, engine) = (RingLog::owner("the ring", &config), engine(&env));
             let is_on_disk = engine.kind == EngineKind::Disk;
-            empty_refused_disk(&env, &owner, &*on_emptied).await.map_err(|error| error.to_string())?;
+            empty_refused_disk(&env, &owner, &*on_emptied)
+                .await
+                .map_err(|error| error.to_string())?;
             let config = config.into();
             let start = RingStart { env: env.clone(), owner, config, engine, has_mirror: true };
             let server = RingServer::launch(start, observer).await?;

@@ -125,7 +125,8 @@ fn the_swarms_of_the_stores_expire_keys_abort_transactions_and_watch() {
 #[cfg(feature = "zoo")]
 fn first_detection(suite: &Suite, bug: &str, seeds: u64) -> Option<u64> {
     use sim::internal::{RunSpec, run_spec};
-    let fails = |spec: &RunSpec| run_spec(&suite.system, spec, Record::Nothing).violation().is_some();
+    let fails =
+        |spec: &RunSpec| run_spec(&suite.system, spec, Record::Nothing).violation().is_some();
     // Most of these bugs need a focus, and some a command. Those seeds go first.
     let needs_command = ["rename-", "flush-"].iter().any(|command| bug.starts_with(command));
     let needed = if needs_command { "commands of Redis" } else { "focus " };

@@ -103,7 +103,8 @@ fn regression_plans_pass_and_still_cover_their_situations() {
     let suites = shardlab::suites::all();
     for (name, proof) in KEPT {
         let mut spec = load_plan(name);
-        let suite = suites.iter().find(|suite| suite.name == spec.plan.suite).expect("the suite exists");
+        let suite =
+            suites.iter().find(|suite| suite.name == spec.plan.suite).expect("the suite exists");
         let report = run_spec(&suite.system, &spec, Record::Nothing);
         if let Some(violation) = report.violation() {
             panic!("{name}: {} {}", violation.check, violation.detail);
@@ -141,7 +142,8 @@ fn each_regression_plan_keeps_its_digest() {
         (shardlab::suites::all(), BTreeSet::from_iter(KEPT.iter().map(|it| it.0)));
     let line = |name: &str| {
         let spec = load_plan(name);
-        let suite = suites.iter().find(|suite| suite.name == spec.plan.suite).expect("the suite exists");
+        let suite =
+            suites.iter().find(|suite| suite.name == spec.plan.suite).expect("the suite exists");
         format!("{:016x} {name}\n", run_spec(&suite.system, &spec, Record::Nothing).digest)
     };
     let (file, digests) =
@@ -165,7 +167,8 @@ fn every_regression_plan_has_a_proof() {
 }
 
 fn scenarios() -> Vec<(Arc<Suite>, Scenario)> {
-    let suites = shardlab::internal::suites_with_operators().into_iter().chain(course::reference_suites());
+    let suites =
+        shardlab::internal::suites_with_operators().into_iter().chain(course::reference_suites());
     let of = |suite: Arc<Suite>| {
         suite.scenarios.clone().into_iter().map(move |scenario| (suite.clone(), scenario))
     };

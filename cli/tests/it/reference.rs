@@ -70,7 +70,9 @@ fn the_page_of_scenarios_is_current() {
          - *Efficiency* scenarios bound messages, latency and disk space. They are optional.\n\
          - A *swarm* also draws which kinds of faults occur.\n",
     );
-    for suite in shardlab::internal::suites_with_operators().into_iter().chain(course::reference_suites()) {
+    for suite in
+        shardlab::internal::suites_with_operators().into_iter().chain(course::reference_suites())
+    {
         let _ = write!(
             text,
             "\n## {}\n\n| scenario | origin | what happens |\n|---|---|---|\n",

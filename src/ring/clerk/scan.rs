@@ -60,32 +60,41 @@ impl RingClerk {
         }
     }
 
-/// `None` unless the pages are a quorum in one view.
-fn merge(&self, config: &Arc<RingConfig>, mut pages: Vec<(NodeId, LocalPage)>) -> Option<RingPage> {
-    let is_old = |(node, own): &&(NodeId, LocalPage)| {
-        pages.iter().any(|(_, other)| other.stamps.get(node) > own.stamps.get(node))
-    };
-    let old = Vec::from_iter(pages.iter().filter(is_old).map(|(node, _)| *node));
-    pages.retain(|(node, _)| !old.contains(node));
-    let tables = pages.iter().map(|(_, page)| &page.members);
-    let latest =
-        tables.max_by_key(|table| table.values().map(|row| u128::from(row.version)).sum::<u128>());
-    let view = RingView::new(config, latest?.clone());
-    pages.retain(|(_, page)| page.members == *view.table());
-    if !view.has_quorum_everywhere(&pages.iter().map(|it| it.0).collect(), config.quorums.r) {
-        return None;
-    }
-    let unfinished = pages.iter().filter(|(_, page)| page.has_more);
-    let ends = unfinished.filter_map(|(_, page)| Some(page.objects.last()?.0.clone()));
-    let next = if bug!(self.env.tuning(), operations::SCAN_FOLLOWS_LONGEST_PAGE) { ends.max() } else { ends.min() };
-    let mut merged = BTreeMap::<Bytes, Object>::new();
-    for (key, object) in pages.into_iter().flat_map(|(_, page)| page.objects) {
-        if next.as_ref().is_none_or(|last| key <= last) {
-            Versioning { config, key: &key }.merge(merged.entry(key.clone()).or_default(), &object);
+    /// `None` unless the pages are a quorum in one view.
+    fn merge(
+        &self,
+        config: &Arc<RingConfig>,
+        mut pages: Vec<(NodeId, LocalPage)>,
+    ) -> Option<RingPage> {
+        let is_old = |(node, own): &&(NodeId, LocalPage)| {
+            pages.iter().any(|(_, other)| other.stamps.get(node) > own.stamps.get(node))
+        };
+        let old = Vec::from_iter(pages.iter().filter(is_old).map(|(node, _)| *node));
+        pages.retain(|(node, _)| !old.contains(node));
+        let tables = pages.iter().map(|(_, page)| &page.members);
+        let latest = tables
+            .max_by_key(|table| table.values().map(|row| u128::from(row.version)).sum::<u128>());
+        let view = RingView::new(config, latest?.clone());
+        pages.retain(|(_, page)| page.members == *view.table());
+        if !view.has_quorum_everywhere(&pages.iter().map(|it| it.0).collect(), config.quorums.r) {
+            return None;
         }
+        let unfinished = pages.iter().filter(|(_, page)| page.has_more);
+        let ends = unfinished.filter_map(|(_, page)| Some(page.objects.last()?.0.clone()));
+        let next = if bug!(self.env.tuning(), operations::SCAN_FOLLOWS_LONGEST_PAGE) {
+            ends.max()
+        } else {
+            ends.min()
+        };
+        let mut merged = BTreeMap::<Bytes, Object>::new();
+        for (key, object) in pages.into_iter().flat_map(|(_, page)| page.objects) {
+            if next.as_ref().is_none_or(|last| key <= last) {
+                Versioning { config, key: &key }
+                    .merge(merged.entry(key.clone()).or_default(), &object);
+            }
+        }
+        let tombstones = merged.values().filter(|object| object.is_tombstone()).count();
+        let objects = merged.into_iter().filter(|(_, object)| !object.is_tombstone());
+        Some(RingPage { objects: objects.collect(), tombstones, next })
     }
-    let tombstones = merged.values().filter(|object| object.is_tombstone()).count();
-    let objects = merged.into_iter().filter(|(_, object)| !object.is_tombstone());
-    Some(RingPage { objects: objects.collect(), tombstones, next })
-}
 }

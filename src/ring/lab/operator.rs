@@ -54,7 +54,8 @@ impl SimulatedSite {
             }
             RingProcedure::Scan { prefix, after, limit, r } => {
                 let limit = limit.map_or(usize::MAX, |limit| limit as usize);
-                let range = ScanRange { prefix: prefix.into(), after: after.map(Into::into), limit };
+                let range =
+                    ScanRange { prefix: prefix.into(), after: after.map(Into::into), limit };
                 return self.scan(range, r).await;
             }
             RingProcedure::Backup { r } => return self.back_up(r).await,
@@ -72,7 +73,11 @@ impl SimulatedSite {
         self.connect()?.with_placement().await.ok_or_else(|| self.unreachable())
     }
 
-    async fn scan(mut self, range: ScanRange, r: Option<u32>) -> Result<RingResult, ProcedureError> {
+    async fn scan(
+        mut self,
+        range: ScanRange,
+        r: Option<u32>,
+    ) -> Result<RingResult, ProcedureError> {
         let ring = self.with_placement().await?.for_scan(r.map(|r| r as usize));
         let mut parts = BackupParts::new();
         let keep = |objects| {
@@ -95,7 +100,8 @@ impl SimulatedSite {
     }
 
     async fn restore(mut self, force: bool) -> Result<(), ProcedureError> {
-        let parts = self.0.backup.as_ref().and_then(|file| labgob::decode::<BackupParts>(file).ok());
+        let parts =
+            self.0.backup.as_ref().and_then(|file| labgob::decode::<BackupParts>(file).ok());
         let parts = parts.ok_or_else(|| ProcedureError::Refused("there is no backup".into()))?;
         let (ring, mut parts) = (self.with_placement().await?, parts.into_iter());
         operations::prepare_restore(&ring, force).await?;

@@ -60,7 +60,11 @@ impl RingAccess {
 
     /// Lets scans meet each acknowledged write, unless the operator chooses `r`.
     pub fn for_backup(self, r: Option<usize>) -> RingAccess {
-        let enough = if bug!(self.env.tuning(), operations::BACKUP_READS_ONE_HOME) { 1 } else { self.config.n - self.config.quorums.w + 1 };
+        let enough = if bug!(self.env.tuning(), operations::BACKUP_READS_ONE_HOME) {
+            1
+        } else {
+            self.config.n - self.config.quorums.w + 1
+        };
         self.for_scan(r.or(Some(enough)))
     }
 

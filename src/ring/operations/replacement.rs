@@ -37,7 +37,8 @@ pub async fn replace(site: &mut impl RingSite, id: NodeId) -> Result<(), Procedu
     wait_until(site, &format!("{id} has its keys"), |statuses| {
         let (before, remaining) = (peers.len(), remaining_differences(statuses, id, &mut peers));
         Ok(remaining.filter(|_| {
-            !(bug!(ring.env.tuning(), operations::REPLACE_ENDS_AT_FIRST_PEER) && peers.len() < before)
+            !(bug!(ring.env.tuning(), operations::REPLACE_ENDS_AT_FIRST_PEER)
+                && peers.len() < before)
         }))
     })
     .await

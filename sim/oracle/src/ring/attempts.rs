@@ -34,7 +34,10 @@ impl ProcedureAttempt {
 
     fn accepts_loss(&self) -> bool {
         use RingProcedure::{Remove, Replace};
-        matches!(self.procedure, Remove { accept_loss: true, .. } | Replace { accept_loss: true, .. })
+        matches!(
+            self.procedure,
+            Remove { accept_loss: true, .. } | Replace { accept_loss: true, .. }
+        )
     }
 
     /// A procedure knows only the quorums of the ring, not those that a client has chosen.

@@ -178,7 +178,8 @@ impl RingOracle {
                 self.pending.insert(client, PendingOperation::Write(at));
                 let outcome = WriteOutcome::Unknown;
                 let (began, nanos, restored) = (self.now, self.nanos, None);
-                let write = ClientWrite { key, value, quorums, past, outcome, began, nanos, restored };
+                let write =
+                    ClientWrite { key, value, quorums, past, outcome, began, nanos, restored };
                 self.writes.push(write);
             }
             (RingClientStep::Got(None), Some(PendingOperation::Read(..))) => {}
@@ -314,7 +315,8 @@ impl RingOracle {
             let mut write = self.writes[at].clone();
             (write.began, write.quorums) = write.restored.unwrap_or((write.began, write.quorums));
             // A value without a reason to return comes first.
-            let returned = write.past.intersection(&left).map(|it| (self.reason_to_return(*it), *it));
+            let returned =
+                write.past.intersection(&left).map(|it| (self.reason_to_return(*it), *it));
             let (reason, returned) = returned.min().unzip();
             let is_lost = self.is_lost(at, &seen);
             if (is_lost || returned.is_some()) && self.lost_copies(&write) >= write.quorums.w {

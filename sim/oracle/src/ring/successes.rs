@@ -132,14 +132,16 @@ impl RingOracle {
             return Some(format!("{server} has its old disk"));
         };
         let rows = &end.get(&server).filter(|_| self.is_steady(server, *wiped_at))?.rows;
-        let peers = attempt.servers.iter().filter(|(peer, before)| {
-            before.rows == *rows && self.is_steady(**peer, attempt.began)
-        });
+        let peers = attempt
+            .servers
+            .iter()
+            .filter(|(peer, before)| before.rows == *rows && self.is_steady(**peer, attempt.began));
         for (peer, before) in peers {
             for (key, copy) in &before.state.keys {
                 let is_shared = copy.homes.contains(peer) && copy.homes.contains(&server);
                 let mut writes = copy.values.iter().filter_map(|value| self.by_value.get(value));
-                if is_shared && writes.any(|it| self.must_stay(*it) && !self.has_copy(server, *it)) {
+                if is_shared && writes.any(|it| self.must_stay(*it) && !self.has_copy(server, *it))
+                {
                     let (values, key) = (describe(&copy.values), key.escape_ascii());
                     return Some(format!("{server} lacks `{key}`, for which {peer} has {values}"));
                 }
@@ -174,7 +176,8 @@ impl RingOracle {
         r: u32,
         is_asked: impl Fn(&Bytes) -> bool,
     ) {
-        if !keys.is_sorted_by(|one, next| one.0 < next.0) || !keys.iter().all(|it| is_asked(&it.0)) {
+        if !keys.is_sorted_by(|one, next| one.0 < next.0) || !keys.iter().all(|it| is_asked(&it.0))
+        {
             return self.blame("backup-complete", at, "lists keys out of order, or of its range");
         }
         let subject = format!("`{}` lists", self.attempts[at].procedure);

@@ -73,10 +73,13 @@ fn add_lasting_keys(plan: &mut Plan) {
         let pause = if nth < EARLY_KEYS { 40 } else { 300 };
         op(pause, KvOp::Put { key: key(nth), value: "v".into() })
     };
-    let delete = |nth| [op(100, KvOp::Get { key: key(nth) }), op(0, KvOp::Delete { key: key(nth) })];
-    let puts = Client { ops: (0..EARLY_KEYS + 36).map(put).collect(), ..idle_client(Selector::All) };
+    let delete =
+        |nth| [op(100, KvOp::Get { key: key(nth) }), op(0, KvOp::Delete { key: key(nth) })];
+    let puts =
+        Client { ops: (0..EARLY_KEYS + 36).map(put).collect(), ..idle_client(Selector::All) };
     let ops = (0..DELETED_KEYS).flat_map(delete).collect();
-    plan.clients.extend([puts, Client { talks_to: Selector::All, from: SimDuration::secs(5), ops }]);
+    plan.clients
+        .extend([puts, Client { talks_to: Selector::All, from: SimDuration::secs(5), ops }]);
 }
 
 /// What a story adds its operators and faults to.
@@ -146,7 +149,8 @@ impl OperatorStage<'_> {
     }
 
     pub(super) fn replace(&mut self, server: NodeId) -> RingProcedure {
-        let (accept_loss, unmovable_files) = (self.rng().chance(150_000), self.rng().chance(80_000));
+        let (accept_loss, unmovable_files) =
+            (self.rng().chance(150_000), self.rng().chance(80_000));
         RingProcedure::Replace { server, accept_loss, unmovable_files }
     }
 

@@ -44,7 +44,10 @@ fn calm_day(stage: &mut OperatorStage<'_>) {
     stage.rng().shuffle(&mut all);
     let is_removed = stage.rng().chance(500_000);
     let removal = Remove { servers: vec![gone], accept_loss };
-    all.extend([Restore { force: true }, if is_removed { removal } else { Leave { server: gone } }]);
+    all.extend([
+        Restore { force: true },
+        if is_removed { removal } else { Leave { server: gone } },
+    ]);
     let command = |run| OperatorCommand {
         cut_from: if matches!(run, Remove { .. }) { vec![gone] } else { Vec::new() },
         timeout: SimDuration::secs(60),
@@ -100,7 +103,12 @@ fn backups(stage: &mut OperatorStage<'_>) {
             stage.builder.rng.shuffle(&mut stage.servers);
             let silent = stage.rng().below(3) as usize;
             let (cut_from, timeout) = (stage.servers[..silent].into(), SimDuration::millis(1_500));
-            commands.push(OperatorCommand { cut_from, timeout, retries: 0, ..stage.rough(2_000, run) });
+            commands.push(OperatorCommand {
+                cut_from,
+                timeout,
+                retries: 0,
+                ..stage.rough(2_000, run)
+            });
         }
         stage.add_operator(commands);
     }
@@ -202,7 +210,8 @@ fn disaster(stage: &mut OperatorStage<'_>) {
     then(0, Action::Wipe { who: Selector::All, safely: false });
     then(100_000, Action::Restart(Selector::All));
     drop(then);
-    let backups = vec![stage.rough(3_000, Backup { r: None }), stage.rough(5_000, Backup { r: None })];
+    let backups =
+        vec![stage.rough(3_000, Backup { r: None }), stage.rough(5_000, Backup { r: None })];
     stage.add_operator(backups);
     let first = stage.rough(0, Restore { force: false });
     let first = OperatorCommand { after: SimDuration::millis(at + 150), ..first };

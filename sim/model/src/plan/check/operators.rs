@@ -37,7 +37,8 @@ impl RunSpec {
 }
 
 fn check_command(plan: &Plan, place: &str, command: &OperatorCommand) -> Result<(), PlanError> {
-    let span = |name, span, least| within(&format!("{place}.{name}"), span, least, plan.limits.time);
+    let span =
+        |name, span, least| within(&format!("{place}.{name}"), span, least, plan.limits.time);
     span("after", command.after, SimDuration::ZERO)?;
     span("timeout", command.timeout, SimDuration::millis(1))?;
     span("interrupt_after", command.interrupt_after.unwrap_or_default(), SimDuration::ZERO)?;

@@ -26,7 +26,8 @@ impl Narrator for RingNarrator {
 
     /// A ring always gossips, so its last messages would hide the writes that matter.
     fn trace_level(&self, check: &str) -> TraceLevel {
-        let is_about_writes = RING_CHECKS.iter().chain(OPERATION_CHECKS).any(|known| known.id == check);
+        let is_about_writes =
+            RING_CHECKS.iter().chain(OPERATION_CHECKS).any(|known| known.id == check);
         if is_about_writes { TraceLevel::Milestones } else { TraceLevel::Messages }
     }
 }
