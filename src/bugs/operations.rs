@@ -8,13 +8,6 @@ named_bugs! {
         difficulty: (Hard, because "the other replicas repair the node"),
         rule: "Dynamo §4.5: W durable copies",
     }
-    /// A node of a ring keeps its hints only in memory until the next checkpoint.
-    HINT_NOT_LOGGED = "hint-not-logged" {
-        suite: "ring",
-        layer: Ring,
-        difficulty: (Medium, because "a fallback must restart before its handoff"),
-        rule: "Dynamo §4.6: hinted handoff",
-    }
     /// A scan of a ring continues after the longest page of any node, not after the shortest.
     SCAN_FOLLOWS_LONGEST_PAGE = "scan-follows-longest-page" {
         suite: "ring",

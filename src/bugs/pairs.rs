@@ -38,4 +38,11 @@ named_bugs! {
         difficulty: (Medium, because "a read must ask only a new home and one that lags"),
         rule: "Dynamo §4.9: keys are transferred to a new node",
     }
+    /// A node of a ring keeps its hints only in memory until the next checkpoint.
+    HINT_NOT_LOGGED = "hint-not-logged" {
+        suite: "ring",
+        layer: Ring,
+        difficulty: (Medium, because "a fallback must restart before its handoff"),
+        rule: "Dynamo §4.6: hinted handoff",
+    }
 }

@@ -430,7 +430,7 @@ impl RingNode {
     pub(super) fn put(&mut self, key: &Bytes, object: Object, epoch: Option<u64>) {
         let homes = self.view.homes(key);
         let is_hint = !homes.contains(self.config.me);
-        if !(bug!(self.tuning, operations::HINT_NOT_LOGGED) && is_hint) {
+        if !(bug!(self.tuning, pairs::HINT_NOT_LOGGED) && is_hint) {
             self.outbox.ready.records.push(StoreRecord::Put(key.clone(), object.clone()));
         }
         let after = object.values();
