@@ -5,7 +5,9 @@ use super::facts::RingSnapshots;
 use super::losses::{DataLoss, LossKind};
 use super::{RingOracle, WriteSet};
 use labrpc::NodeId;
-use sim_model::internal::{MachineChange, ProcedureFailure, RingListing, RingProcedure};
+use sim_model::internal::{
+    MachineChange, ProcedureFailure, RingListing, RingProcedure, RingSnapshot,
+};
 use sim_model::system::ring::RingQuorums;
 use std::collections::BTreeSet;
 
@@ -21,6 +23,7 @@ pub(super) struct ProcedureAttempt {
     pub servers: RingSnapshots,
     /// For a restore, the values of its backup.
     pub saved: WriteSet,
+    /// The servers that have replied before its first change to a machine.
     replied: BTreeSet<NodeId>,
     pub changes: Vec<(MachineChange, NodeId, u64)>,
     /// `None` while it runs.
@@ -38,6 +41,14 @@ impl ProcedureAttempt {
             self.procedure,
             Remove { accept_loss: true, .. } | Replace { accept_loss: true, .. }
         )
+    }
+
+    fn replaces_running_server(&self) -> bool {
+        let RingProcedure::Replace { server, accept_loss: false, .. } = self.procedure else {
+            return false;
+        };
+        self.replied.contains(&server)
+            && self.changes.iter().any(|(change, ..)| *change == MachineChange::Stop)
     }
 
     /// A procedure knows only the quorums of the ring, not those that a client has chosen.
@@ -88,7 +99,7 @@ impl RingOracle {
     }
 
     pub(super) fn replied(&mut self, server: NodeId, to: NodeId) {
-        if let Some(at) = self.attempt_of(to) {
+        if let Some(at) = self.attempt_of(to).filter(|at| self.attempts[*at].changes.is_empty()) {
             self.attempts[at].replied.insert(server);
         }
     }
@@ -137,7 +148,7 @@ impl RingOracle {
             self.must_stay(*write)
                 && given_up.iter().any(|node| self.has_copy(*node, *write))
                 && !others.iter().any(|node| self.has_copy(*node, *write))
-                && self.could_have_known(&self.attempts[at], *write)
+                && self.could_have_known(&self.attempts[at], given_up, *write)
         });
         if let Some(write) = lost {
             let what = format!("gives up the last copy of {}", self.name(write));
@@ -147,13 +158,14 @@ impl RingOracle {
 
     /// Whether a procedure could tell that it may take the last copy of this write. An earlier loss
     /// can leave fewer copies than W without a sign.
-    fn could_have_known(&self, attempt: &ProcedureAttempt, at: usize) -> bool {
+    fn could_have_known(&self, attempt: &ProcedureAttempt, given_up: &[NodeId], at: usize) -> bool {
         let write = &self.writes[at];
-        let is_still_silent = |loss: &DataLoss| {
-            loss.kind == LossKind::Emptied && loss.awaits_boot && loss.since < attempt.began
-        };
         let mut losses = self.losses.all.iter().filter(|loss| loss.covers(write));
-        let follows_from_w = attempt.protects(write.quorums) && losses.all(is_still_silent);
+        let follows_from_w = attempt.protects(write.quorums)
+            && losses.all(|loss| {
+                self.is_evident(loss, attempt, given_up)
+                    || attempt.replaces_running_server() && self.is_of_replacement(loss)
+            });
         // A server that replies can pass its keys on first.
         let RingProcedure::Replace { server, .. } = attempt.procedure else {
             return follows_from_w;
@@ -162,6 +174,37 @@ impl RingOracle {
             && self.disks.iter().all(|(node, it)| *node == server || it.crashed_at < attempt.began);
         follows_from_w
             || is_calm && attempt.replied.contains(&server) && attempt.acknowledged.contains(&at)
+    }
+
+    /// Whether the servers show an attempt that this loss is not yet made up for.
+    fn is_evident(&self, loss: &DataLoss, attempt: &ProcedureAttempt, given_up: &[NodeId]) -> bool {
+        let knows_removal = |(node, state): (&NodeId, &RingSnapshot)| {
+            attempt.replied.contains(node)
+                && self.is_steady(*node, attempt.began)
+                && state.rows.get(&loss.node).is_some_and(|row| row.is_removed)
+        };
+        loss.since < attempt.began
+            && match loss.kind {
+                LossKind::Emptied => {
+                    loss.awaits_boot
+                        || self.is_steady(loss.node, loss.since + 1)
+                            && given_up.iter().all(|node| !loss.heard.contains(node))
+                }
+                LossKind::Removed => {
+                    self.losses.unfinished_removals.contains(&loss.node)
+                        && attempt.servers.iter().any(knows_removal)
+                }
+                LossKind::Restored | LossKind::Damaged => false,
+            }
+    }
+
+    /// Whether an operator has caused this loss, without accepting one. Of two such commands, at
+    /// least one can see the other.
+    fn is_of_replacement(&self, loss: &DataLoss) -> bool {
+        let mut careful = self.attempts.iter().filter(|it| it.replaces_running_server());
+        // The disk changes in the event after the operator's report.
+        let wipe = (MachineChange::Wipe, loss.node, loss.since - 1);
+        careful.any(|attempt| attempt.changes.contains(&wipe))
     }
 
     pub(super) fn check_failure(&mut self, operator: NodeId, failure: ProcedureFailure) {

@@ -97,7 +97,10 @@ impl RingOracle {
                 disk.forget(key);
                 self.handed_off_at.insert(key.clone(), self.now);
             }
-            RingStep::Collected { key } => disk.forget(key),
+            RingStep::Collected { key } => {
+                disk.forget(key);
+                self.collected_at.insert(key.clone(), self.now);
+            }
             RingStep::Minted { .. } | RingStep::Rehomed { .. } | RingStep::Moved { .. } => {}
         }
     }
@@ -135,6 +138,12 @@ impl RingOracle {
         let known = &self.losses.versions;
         rows.retain(|member, row| row.version > known.get(member).copied().unwrap_or(0));
         self.losses.versions.extend(rows.iter().map(|(member, row)| (*member, row.version)));
+        for (member, row) in rows.iter().filter(|(_, row)| row.is_removed) {
+            match row.virtual_nodes {
+                0 => self.losses.unfinished_removals.remove(member),
+                _ => self.losses.unfinished_removals.insert(*member),
+            };
+        }
         rows.retain(|member, row| row.is_removed && !self.losses.is_removed(*member));
         let removed = Vec::from_iter(rows.into_keys());
         self.check_removal(&removed);

@@ -61,6 +61,7 @@ impl RingFact {
                 claims.into_iter().for_each(|claim| oracle.sent(from, to, claim));
             }
             RingFact::Delivered { from, to, claims } => {
+                oracle.losses.hears(to, from);
                 claims.into_iter().for_each(|claim| oracle.delivered(from, to, claim));
             }
             RingFact::Crashed(node) => oracle.disks.entry(node).or_default().crashed(oracle.now),

@@ -32,6 +32,8 @@ pub(super) struct DataLoss {
     keys: BTreeSet<Bytes>,
     /// Whether the server has not started since.
     pub awaits_boot: bool,
+    /// The nodes whose messages have reached the server since.
+    pub heard: BTreeSet<NodeId>,
     stale: StaleTable,
 }
 
@@ -64,6 +66,8 @@ pub(super) struct DataLosses {
     pub all: Vec<DataLoss>,
     /// The latest version of each row that has changed, as messages show it.
     pub versions: BTreeMap<NodeId, u64>,
+    /// The removed members whose keys the others still copy.
+    pub unfinished_removals: BTreeSet<NodeId>,
 }
 
 impl DataLosses {
@@ -98,6 +102,10 @@ impl DataLosses {
                 loss.stale.is_in_use = key.is_some() || !loss.stale.lacks.is_empty();
             }
         }
+    }
+
+    pub(super) fn hears(&mut self, node: NodeId, sender: NodeId) {
+        self.of(node).for_each(|loss| _ = loss.heard.insert(sender));
     }
 
     /// A table has reached a server.
@@ -141,7 +149,17 @@ impl RingOracle {
         let (since, until) = (self.now, if lasts { u64::MAX } else { self.now });
         let (lacks, is_in_use) = (needs.clone(), kind == LossKind::Removed);
         let stale = StaleTable { needs, lacks, is_in_use, ..StaleTable::default() };
-        self.losses.all.push(DataLoss { node, kind, since, until, keys, awaits_boot: true, stale });
+        let (awaits_boot, heard) = (true, BTreeSet::new());
+        self.losses.all.push(DataLoss {
+            node,
+            kind,
+            since,
+            until,
+            keys,
+            awaits_boot,
+            heard,
+            stale,
+        });
     }
 
     pub(super) fn repaired(&mut self, node: NodeId) {

@@ -97,8 +97,9 @@ pub struct RingOracle {
     disks: BTreeMap<NodeId, disks::NodeDisk>,
     losses: losses::DataLosses,
     attempts: Vec<attempts::ProcedureAttempt>,
-    /// The latest handoff of each key.
+    /// The latest handoff and the latest collection of each key.
     handed_off_at: BTreeMap<Bytes, u64>,
+    collected_at: BTreeMap<Bytes, u64>,
     waived_writes: BTreeMap<&'static str, WriteSet>,
     /// Like `removed`, this counts only losses whose keys are unknown.
     lost_disks: u32,

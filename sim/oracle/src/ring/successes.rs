@@ -2,10 +2,13 @@
 
 use super::attempts::ProcedureAttempt;
 use super::facts::RingSnapshots;
+use super::losses::LossKind;
 use super::{RingOracle, describe};
 use bytes::Bytes;
 use labrpc::NodeId;
-use sim_model::internal::{MachineChange, RingListing, RingProcedure, RingResult, RingRow};
+use sim_model::internal::{
+    MachineChange, RingListing, RingProcedure, RingResult, RingRow, RingSnapshot,
+};
 use sim_model::system::ring::RingQuorums;
 use std::collections::BTreeMap;
 
@@ -47,7 +50,11 @@ impl RingOracle {
             (Restore { force }, _) => self.check_restore(at, force),
             (Spread { .. } | Scan { .. } | Backup { .. }, _) => Some("has no result".into()),
         };
-        if let Some(flaw) = flaw {
+        let is_move = matches!(
+            self.attempts[at].procedure,
+            Join { .. } | Leave { .. } | Spread { .. } | Remove { .. }
+        );
+        if let Some(flaw) = flaw.or_else(|| is_move.then(|| self.find_uncopied_key(at, end))?) {
             self.blame("procedure-outcome", at, &format!("succeeds, but {flaw}"));
         }
         self.attempts[at].end = Some((Ok(()), self.now));
@@ -74,7 +81,7 @@ impl RingOracle {
     }
 
     /// Whether a server has run without a crash since this event.
-    fn is_steady(&self, node: NodeId, since: u64) -> bool {
+    pub(super) fn is_steady(&self, node: NodeId, since: u64) -> bool {
         self.disks.get(&node).is_none_or(|disk| disk.crashed_at < since)
     }
 
@@ -99,6 +106,36 @@ impl RingOracle {
         })?;
         (!self.is_contested(at, server))
             .then(|| format!("the member {node} does not know that the move of {server} has ended"))
+    }
+
+    /// A value that a new home lacks, although an old home has had it since before the move.
+    fn find_uncopied_key(&self, at: usize, end: &RingSnapshots) -> Option<String> {
+        let ProcedureAttempt { began, ref servers, .. } = self.attempts[at];
+        let is_sound = |node: &NodeId| {
+            self.is_steady(*node, began) && self.losses.all.iter().all(|it| it.node != *node)
+        };
+        let is_at_rest =
+            |it: &RingSnapshot| it.rows.values().all(|it| it.virtual_nodes == it.target);
+        let mut others = self.losses.all.iter().filter(|loss| loss.kind != LossKind::Removed);
+        others.all(|loss| loss.since < began).then_some(())?;
+        for (old, before) in servers.iter().filter(|(old, it)| is_sound(old) && is_at_rest(it)) {
+            let Some(after) = end.get(old).filter(|it| is_at_rest(it)) else { continue };
+            for (key, copy) in before.state.keys.iter().filter(|it| it.1.homes.contains(old)) {
+                let homes = after.state.keys.get(key).into_iter().flat_map(|it| &it.homes);
+                let mut added = homes.filter(|home| !copy.homes.contains(home) && is_sound(home));
+                if let Some(home) = added.find(|home| self.lacks_any(**home, &copy.values)) {
+                    let (values, key) = (describe(&copy.values), key.escape_ascii());
+                    return Some(format!("{home} lacks `{key}`, for which {old} had {values}"));
+                }
+            }
+        }
+        None
+    }
+
+    /// Whether a server has not seen one of these values, which must stay.
+    fn lacks_any(&self, server: NodeId, values: &[Bytes]) -> bool {
+        let mut writes = values.iter().filter_map(|value| self.by_value.get(value));
+        writes.any(|write| self.must_stay(*write) && !self.has_copy(server, *write))
     }
 
     fn find_key_left_behind(&self, at: usize, server: NodeId) -> Option<String> {
@@ -139,9 +176,7 @@ impl RingOracle {
         for (peer, before) in peers {
             for (key, copy) in &before.state.keys {
                 let is_shared = copy.homes.contains(peer) && copy.homes.contains(&server);
-                let mut writes = copy.values.iter().filter_map(|value| self.by_value.get(value));
-                if is_shared && writes.any(|it| self.must_stay(*it) && !self.has_copy(server, *it))
-                {
+                if is_shared && self.lacks_any(server, &copy.values) {
                     let (values, key) = (describe(&copy.values), key.escape_ascii());
                     return Some(format!("{server} lacks `{key}`, for which {peer} has {values}"));
                 }
@@ -162,8 +197,10 @@ impl RingOracle {
         }
         if self.hiding_losses(write) != (0, 0) {
             Some("backup-complete: a disk is lost")
-        } else if self.handed_off_at.get(&write.key) >= Some(&attempt.began) {
-            Some("backup-complete: a hint is handed off during the backup")
+        } else if self.collected_at.get(&write.key) >= Some(&attempt.began)
+            && self.handed_off_at.get(&write.key) >= Some(&attempt.began)
+        {
+            Some("backup-complete: a tombstone is handed off and collected during the backup")
         } else {
             None
         }

@@ -1,5 +1,5 @@
-//! The swarm in which operators run the procedures of a ring: under faults, two at once, interrupted
-//! and repeated. Each seed tells one of the stories in `operator_stories`.
+//! The swarm in which operators run the procedures of a ring: under faults, two at once,
+//! interrupted and repeated. Each seed tells one of the stories in `operator_stories`.
 
 use super::load::{DURATION, FAMILIES, sample_clients, sample_quorums};
 use super::losses::sample_storage;

@@ -5,9 +5,10 @@ use super::operations::OperatorStage;
 use labrpc::NodeId;
 use labrpc::sim::SimDuration;
 use sim_kit::faults::{add_family, in_sequence};
-use sim_model::internal::OperatorCommand;
 use sim_model::internal::RingProcedure::{Backup, Join, Leave, Remove, Replace, Restore, Spread};
+use sim_model::internal::{OperatorCommand, Procedure};
 use sim_model::plan::{Action, KvOp, Op, Selector};
+use sim_model::system::ring::RingQuorums;
 
 type TellStory = fn(&mut OperatorStage<'_>);
 
@@ -21,6 +22,8 @@ pub(super) const STORIES: &[(&str, TellStory)] = &[
     ("any commands, two at once", any_commands),
     ("backups while replicas differ", backups),
     ("all disks are lost, and a backup is restored", disaster),
+    ("several operators replace disks at the same moment", replacements_at_once),
+    ("a zone is cut off, and takes writes that a backup cannot see", isolated_zone),
 ];
 
 fn selector(servers: &[NodeId]) -> Selector {
@@ -179,6 +182,47 @@ fn replacements(stage: &mut OperatorStage<'_>) {
         let commands = vec![any_command(stage), any_command(stage)];
         stage.add_operator(commands);
     }
+    stage.add_faults(60_000);
+}
+
+/// Each operator finds all servers up. Between them, they may empty every copy of a key.
+fn replacements_at_once(stage: &mut OperatorStage<'_>) {
+    let (at, count) = (stage.rng().in_range(2_000..=8_000), stage.plan.knobs.ring.n as usize);
+    let spread = *stage.rng().pick(&[0, 30, 60, 600]);
+    for server in stage.servers[..count].to_vec() {
+        let command =
+            stage.plain(0, Replace { server, accept_loss: false, unmovable_files: false });
+        let after = SimDuration::millis(at + stage.rng().in_range(0..=spread));
+        stage.add_operator(vec![OperatorCommand { after, retries: 1, ..command }]);
+    }
+    if stage.rng().chance(300_000) {
+        // One operator learns late what the servers do.
+        let cut_from = vec![stage.servers[count]];
+        stage.builder.spec.operators[0].commands[0].cut_from = cut_from;
+    }
+    stage.add_faults(40_000);
+}
+
+/// Each key has its other homes in the other zones, so they alone satisfy a scan. Backups follow
+/// each other closely when the hints return.
+fn isolated_zone(stage: &mut OperatorStage<'_>) {
+    let knobs = &mut stage.plan.knobs.ring;
+    (knobs.zones, knobs.quorums) = (knobs.n, RingQuorums { r: knobs.n - 1, w: 2, sloppy: true });
+    stage.plan.sampled.push(format!("instead: {} zones, {}", knobs.zones, knobs.quorums));
+    let in_zone = |server: &NodeId| knobs.zone_of(*server) == knobs.zone_of(NodeId(1));
+    let zone = Vec::from_iter(stage.servers.iter().copied().filter(in_zone));
+    let (from, span) = (stage.rng().in_range(200..=2_000), stage.rng().in_range(5_000..=8_000));
+    let mut then = in_sequence(&mut stage.plan.faults);
+    then(from * 1_000, Action::Partition(vec![selector(&zone)]));
+    then(span * 1_000, Action::Heal);
+    drop(then);
+    let backup = |after| {
+        let run = Procedure::Ring(Backup { r: None });
+        let timeout = SimDuration::millis(1_500);
+        OperatorCommand { timeout, ..OperatorCommand::new(SimDuration::millis(after), run) }
+    };
+    stage.add_operator(vec![OperatorCommand { cut_from: zone, ..backup(from + span - 1_500) }]);
+    stage.add_operator([from + span].into_iter().chain([40; 12]).map(backup).collect());
     stage.add_faults(60_000);
 }
 
