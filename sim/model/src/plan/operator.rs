@@ -91,8 +91,8 @@ pub enum RingProcedure {
         #[serde(default)]
         accept_loss: bool,
         /// No option, but a fault: the files of the server cannot be set aside.
-        #[serde(default, skip_serializing_if = "is_default")]
-        unmovable_files: bool,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        unmovable_files: Option<MoveFailure>,
     },
     Scan {
         #[serde(default)]
@@ -109,6 +109,16 @@ pub enum RingProcedure {
         #[serde(default)]
         force: bool,
     },
+}
+
+/// When a procedure can notice that the files of a server cannot be set aside.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum MoveFailure {
+    /// At any time, as with a volume that is read-only.
+    Foreseeable,
+    /// Only when it tries.
+    Sudden,
 }
 
 impl RingProcedure {

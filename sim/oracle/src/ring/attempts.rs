@@ -6,7 +6,7 @@ use super::losses::{DataLoss, LossKind};
 use super::{RingOracle, WriteSet};
 use labrpc::NodeId;
 use sim_model::internal::{
-    MachineChange, ProcedureFailure, RingListing, RingProcedure, RingSnapshot,
+    MachineChange, MoveFailure, ProcedureFailure, RingListing, RingProcedure, RingSnapshot,
 };
 use sim_model::system::ring::RingQuorums;
 use std::collections::BTreeSet;
@@ -25,6 +25,8 @@ pub(super) struct ProcedureAttempt {
     pub saved: WriteSet,
     /// The servers that have replied before its first change to a machine.
     replied: BTreeSet<NodeId>,
+    /// Those that have replied at any time.
+    pub reached: BTreeSet<NodeId>,
     pub changes: Vec<(MachineChange, NodeId, u64)>,
     /// `None` while it runs.
     pub end: Option<(Result<(), ProcedureFailure>, u64)>,
@@ -77,6 +79,7 @@ impl RingOracle {
             servers,
             saved: saved.collect(),
             replied: BTreeSet::new(),
+            reached: BTreeSet::new(),
             changes: Vec::new(),
             end: None,
             procedure,
@@ -99,15 +102,23 @@ impl RingOracle {
     }
 
     pub(super) fn replied(&mut self, server: NodeId, to: NodeId) {
-        if let Some(at) = self.attempt_of(to).filter(|at| self.attempts[*at].changes.is_empty()) {
-            self.attempts[at].replied.insert(server);
+        if let Some(at) = self.attempt_of(to) {
+            let attempt = &mut self.attempts[at];
+            attempt.reached.insert(server);
+            attempt.replied.extend(attempt.changes.is_empty().then_some(server));
         }
     }
 
     pub(super) fn change_machine(&mut self, operator: NodeId, change: MachineChange, to: NodeId) {
         let Some(at) = self.attempt_of(operator) else { return };
         self.attempts[at].changes.push((change, to, self.now));
-        if change == MachineChange::Wipe && !self.attempts[at].accepts_loss() {
+        let fault = match self.attempts[at].procedure {
+            RingProcedure::Replace { unmovable_files, .. } => unmovable_files,
+            _ => None,
+        };
+        if change == MachineChange::Stop && fault == Some(MoveFailure::Foreseeable) {
+            self.blame("procedure-outcome", at, &format!("stops {to}, whose files cannot move"));
+        } else if change == MachineChange::Wipe && !self.attempts[at].accepts_loss() {
             self.check_last_copies(at, &[to]);
         }
     }

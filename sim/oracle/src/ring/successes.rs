@@ -12,6 +12,14 @@ use sim_model::internal::{
 use sim_model::system::ring::RingQuorums;
 use std::collections::BTreeMap;
 
+impl ProcedureAttempt {
+    /// Whether all servers take a node for a member, at the beginning and at the end.
+    fn has_member(&self, node: NodeId, end: &RingSnapshots) -> bool {
+        let mut all = self.servers.values().chain(end.values());
+        all.all(|it| it.rows.get(&node).is_some_and(|row| !row.has_left))
+    }
+}
+
 impl RingOracle {
     pub(super) fn check_success(&mut self, who: NodeId, result: &RingResult, end: &RingSnapshots) {
         use RingProcedure::*;
@@ -50,11 +58,13 @@ impl RingOracle {
             (Restore { force }, _) => self.check_restore(at, force),
             (Spread { .. } | Scan { .. } | Backup { .. }, _) => Some("has no result".into()),
         };
-        let is_move = matches!(
-            self.attempts[at].procedure,
-            Join { .. } | Leave { .. } | Spread { .. } | Remove { .. }
-        );
-        if let Some(flaw) = flaw.or_else(|| is_move.then(|| self.find_uncopied_key(at, end))?) {
+        let flaw = flaw.or_else(|| match self.attempts[at].procedure {
+            Join { .. } | Leave { .. } | Spread { .. } | Remove { .. } | Replace { .. } => {
+                self.find_unasked(at, end).or_else(|| self.find_uncopied_key(at, end))
+            }
+            Scan { .. } | Backup { .. } | Restore { .. } => None,
+        });
+        if let Some(flaw) = flaw {
             self.blame("procedure-outcome", at, &format!("succeeds, but {flaw}"));
         }
         self.attempts[at].end = Some((Ok(()), self.now));
@@ -85,6 +95,15 @@ impl RingOracle {
         self.disks.get(&node).is_none_or(|disk| disk.crashed_at < since)
     }
 
+    /// A member that has never replied, although only it can say that its part is done.
+    fn find_unasked(&self, at: usize, end: &RingSnapshots) -> Option<String> {
+        let attempt = &self.attempts[at];
+        let mut nodes = attempt.servers.values().next()?.rows.keys();
+        let node =
+            nodes.find(|it| !attempt.reached.contains(it) && attempt.has_member(**it, end))?;
+        Some(format!("the member {node} has never replied"))
+    }
+
     /// A member whose table does not show the end of a move.
     fn find_unaware(
         &self,
@@ -94,13 +113,9 @@ impl RingOracle {
         has_ended: impl Fn(Option<&RingRow>) -> bool,
     ) -> Option<String> {
         let attempt = &self.attempts[at];
-        let is_member = |node: NodeId| {
-            let mut all = attempt.servers.values().chain(end.values());
-            all.all(|it| it.rows.get(&node).is_some_and(|row| !row.has_left))
-        };
         let (node, _) = end.iter().find(|(node, state)| {
             **node != server
-                && is_member(**node)
+                && attempt.has_member(**node, end)
                 && self.is_steady(**node, attempt.began)
                 && !has_ended(state.rows.get(&server))
         })?;

@@ -11,7 +11,7 @@ use sim_kit::builder::PlanBuilder;
 use sim_kit::dsl::idle_client;
 use sim_kit::small_limits::{self, size_between};
 use sim_kit::{Scenario, faults};
-use sim_model::internal::{Operator, OperatorCommand, Procedure, RingProcedure};
+use sim_model::internal::{MoveFailure, Operator, OperatorCommand, Procedure, RingProcedure};
 use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector};
 use sim_model::system::ring::{RANGES, RingKnobs, RingQuorums};
 
@@ -150,7 +150,9 @@ impl OperatorStage<'_> {
 
     pub(super) fn replace(&mut self, server: NodeId) -> RingProcedure {
         let (accept_loss, unmovable_files) =
-            (self.rng().chance(150_000), self.rng().chance(80_000));
+            (self.rng().chance(150_000), self.rng().chance(150_000));
+        let failure = *self.rng().pick(&[MoveFailure::Foreseeable, MoveFailure::Sudden]);
+        let unmovable_files = unmovable_files.then_some(failure);
         RingProcedure::Replace { server, accept_loss, unmovable_files }
     }
 

@@ -30,6 +30,14 @@ fn selector(servers: &[NodeId]) -> Selector {
     servers.iter().copied().map(Selector::Server).reduce(Selector::or).unwrap_or(Selector::None)
 }
 
+/// Cuts these servers off for the time before `until`, so that they alone have some writes.
+fn isolate_before(stage: &mut OperatorStage<'_>, servers: &[NodeId], until: u64) {
+    let span = stage.rng().in_range(500..=until.min(2_500));
+    let mut then = in_sequence(&mut stage.plan.faults);
+    then((until - span) * 1_000, Action::Partition(vec![selector(servers)]));
+    then((span + 1) * 1_000, Action::Heal);
+}
+
 fn calm_day(stage: &mut OperatorStage<'_>) {
     let accept_loss = stage.plan.knobs.ring.quorums.w == 1;
     let (replaced, gone) = (stage.servers[0], stage.dispensable()[0]);
@@ -39,7 +47,7 @@ fn calm_day(stage: &mut OperatorStage<'_>) {
     }
     let mut all = vec![
         Join { server: stage.spare(), virtual_nodes: 8 },
-        Replace { server: replaced, accept_loss, unmovable_files: false },
+        Replace { server: replaced, accept_loss, unmovable_files: None },
         spread,
         stage.scan(),
         Backup { r: None },
@@ -86,7 +94,8 @@ fn any_command(stage: &mut OperatorStage<'_>) -> OperatorCommand {
         6 => Remove { servers: vec![server], accept_loss: stage.rng().chance(300_000) },
         7 => stage.replace(any),
         8 => stage.scan(),
-        9 | 10 => Backup { r: None },
+        9 => Backup { r: None },
+        10 => Backup { r: stage.rng().chance(500_000).then_some(2) },
         _ => Restore { force: stage.rng().chance(700_000) },
     };
     // The operator takes a running member for lost.
@@ -137,6 +146,9 @@ fn lost_members(stage: &mut OperatorStage<'_>) {
         _ => {}
     }
     let at = stage.rng().in_range(1_500..=6_000);
+    if stage.rng().chance(600_000) {
+        isolate_before(stage, &lost, at);
+    }
     let crash = Action::Crash { who: selector(&lost), power: true };
     in_sequence(&mut stage.plan.faults)(at * 1_000, crash);
     let remove = |servers: &[NodeId], accept_loss| Remove { servers: servers.into(), accept_loss };
@@ -161,15 +173,19 @@ fn replacements(stage: &mut OperatorStage<'_>) {
     if stage.rng().chance(500_000) {
         stale_replicas(&mut stage.builder.rng, stage.plan);
     }
-    let (at, kind) = (stage.rng().in_range(1_000_000..=3_000_000), stage.rng().below(4));
-    let (who, mut then) = (Selector::Server(other), in_sequence(&mut stage.plan.faults));
-    match kind {
-        0 => then(at, Action::Crash { who: selector(&[one, other]), power: true }),
-        1 => then(at, Action::Crash { who: who.clone(), power: true }),
-        _ => {}
-    }
+    let (at, kind) = (stage.rng().in_range(1_000..=2_400), stage.rng().below(5));
     if kind < 2 {
-        then(0, Action::Wipe { who, safely: false });
+        isolate_before(stage, &[one, other], at);
+    }
+    let (who, mut then) = (Selector::Server(other), in_sequence(&mut stage.plan.faults));
+    if kind < 3 {
+        let crashed = if kind < 2 { selector(&[one, other]) } else { who.clone() };
+        then(at * 1_000, Action::Crash { who: crashed, power: true });
+        then(0, Action::Wipe { who: who.clone(), safely: false });
+    }
+    if kind == 1 {
+        // It looks healthy, but lacks what it has shared with the stopped server.
+        then(50_000, Action::Restart(who));
     }
     drop(then);
     let mut commands = Vec::new();
@@ -190,8 +206,7 @@ fn replacements_at_once(stage: &mut OperatorStage<'_>) {
     let (at, count) = (stage.rng().in_range(2_000..=8_000), stage.plan.knobs.ring.n as usize);
     let spread = *stage.rng().pick(&[0, 30, 60, 600]);
     for server in stage.servers[..count].to_vec() {
-        let command =
-            stage.plain(0, Replace { server, accept_loss: false, unmovable_files: false });
+        let command = stage.plain(0, Replace { server, accept_loss: false, unmovable_files: None });
         let after = SimDuration::millis(at + stage.rng().in_range(0..=spread));
         stage.add_operator(vec![OperatorCommand { after, retries: 1, ..command }]);
     }
