@@ -61,6 +61,7 @@ pub mod internal {
     pub use crate::cluster::file::ClusterDocument;
     pub use crate::ring::connection::{ring_access, with_ring_access};
     pub use crate::ring::file::RingDocument;
+    pub use crate::ring::old_files::RingDataDir;
 }
 
 pub use cluster::admin::MembershipChangeReply;

@@ -24,4 +24,11 @@ named_bugs! {
         difficulty: (Medium, because "a key must be deleted and collected after the copy"),
         rule: "this program: no replaced value outlives its tombstone",
     }
+    /// A node of a ring that joins again still accepts its files from before it has left.
+    REJOIN_KEEPS_STAMP = "rejoin-keeps-stamp" {
+        suite: "ring",
+        layer: Ring,
+        difficulty: (Hard, because "a key must be collected while the node is away, and an old disk must return"),
+        rule: "this program: no replaced value outlives its tombstone",
+    }
 }

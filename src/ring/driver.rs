@@ -197,6 +197,9 @@ impl RingDriver {
             ClerkRequest::Plain(it) | ClerkRequest::AndTicket(it) => node.on_request(number, it),
             ClerkRequest::Restore(ticket, key, it) => node.on_restore(number, ticket, key, &it),
             ClerkRequest::Remove(ticket, lost) => node.on_remove(number, ticket, &lost),
+            ClerkRequest::Boot => {
+                return self.answers.push((request, ClerkAnswer::Boot(node.boot_report())));
+            }
             ClerkRequest::Scan { prefix, after } => {
                 let failed = |error| ClerkAnswer::Plain(RingReply::Failed(error));
                 let page = node.scan(&prefix, after).map_or_else(failed, ClerkAnswer::Page);

@@ -7,6 +7,7 @@
 pub(crate) mod connection;
 pub(crate) mod file;
 mod http;
+pub(crate) mod old_files;
 pub mod report;
 mod service;
 mod settings;

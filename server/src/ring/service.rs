@@ -27,7 +27,7 @@ use std::time::{Duration, SystemTime};
 use userio::text::{self, TextLimits};
 
 /// The file with the format of a data directory. A directory without it has format 2.
-const FORMAT_FILE: &str = "format";
+pub(super) const FORMAT_FILE: &str = "format";
 /// How often a node reads the file again, for the addresses of nodes that join or move.
 const RELOAD_INTERVAL: Duration = Duration::from_millis(500);
 
