@@ -29,4 +29,46 @@ named_bugs! {
         difficulty: (Easy, because "anti-entropy visits one peer at a time"),
         rule: "this program: a command that succeeds has done what it says",
     }
+    /// A backup of a sloppy ring is content with enough homes, however many fallbacks are silent.
+    BACKUP_MISSES_SILENT_FALLBACKS = "backup-misses-silent-fallbacks" {
+        suite: "ring",
+        layer: Ring,
+        difficulty: (Medium, because "W silent nodes must leave each key enough homes"),
+        rule: "Dynamo §4.6: sloppy quorum",
+    }
+    /// `ring remove` does not ask before it removes all nodes that have a write.
+    REMOVAL_DROPS_LAST_COPIES = "removal-drops-last-copies" {
+        suite: "ring",
+        layer: Ring,
+        difficulty: (Easy, because "it needs only W lost members"),
+        rule: "this program: no command gives up the last copy of a write unasked",
+    }
+    /// `ring replace` empties a stopped node, although the other copies of its writes are gone.
+    REPLACE_DROPS_LAST_COPIES = "replace-drops-last-copies" {
+        suite: "ring",
+        layer: Ring,
+        difficulty: (Medium, because "another disk must be lost at the same time"),
+        rule: "this program: no command gives up the last copy of a write unasked",
+    }
+    /// `ring replace` empties a running node before its peers have all its keys.
+    REPLACE_BEFORE_PEERS_EQUAL = "replace-before-peers-equal" {
+        suite: "ring",
+        layer: Ring,
+        difficulty: (Medium, because "an earlier replacement must be unfinished"),
+        rule: "this program: no command gives up the last copy of a write unasked",
+    }
+    /// `ring replace` does not look at the peers again after it has stopped its node.
+    REPLACE_IGNORES_OTHER_REPLACE = "replace-ignores-other-replace" {
+        suite: "ring",
+        layer: Ring,
+        difficulty: (Hard, because "two operators must act within milliseconds"),
+        rule: "this program: no command gives up the last copy of a write unasked",
+    }
+    /// `ring replace` stops its node before it checks that the files can be set aside.
+    REPLACE_STOPS_BEFORE_CHECK = "replace-stops-before-check" {
+        suite: "ring",
+        layer: Ring,
+        difficulty: (Easy, because "it needs only files that cannot move"),
+        rule: "this program: a command checks all that it can before its first effect",
+    }
 }

@@ -1,6 +1,9 @@
 //! The client of the ring. It tries one node after another, but never sends a write twice.
 
+mod boot;
 mod scan;
+
+pub(super) use scan::ScanReach;
 
 pub use scan::RingPage;
 
@@ -257,7 +260,7 @@ impl RingClerk {
     ) -> Option<RingReply> {
         match self.exchange(node, request, timeout, deadline).await? {
             ClerkAnswer::Plain(reply) | ClerkAnswer::AndTicket(reply, _) => Some(reply),
-            ClerkAnswer::Page(_) => None,
+            ClerkAnswer::Page(_) | ClerkAnswer::Boot(_) => None,
         }
     }
 

@@ -98,6 +98,9 @@ impl RingNode {
         if row.is_removed() {
             return Err(RingError::InvalidMove);
         } else if target != row.target {
+            if self.view.table().get(&self.config.me).is_some_and(|row| row.has_left) {
+                self.count_return();
+            }
             // The virtual nodes so far keep their positions, because they have or get their keys.
             let placed = row.virtual_nodes.max(row.target);
             row.ranges.retain(|nth, _| *nth < placed);

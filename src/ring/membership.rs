@@ -95,6 +95,12 @@ impl Homes {
         self.all.contains(&node)
     }
 
+    /// The most homes of one placement that `nodes` include.
+    fn most_among(&self, nodes: &BTreeSet<NodeId>) -> usize {
+        let among = |homes: &Vec<NodeId>| nodes.iter().filter(|node| homes.contains(node)).count();
+        self.by_placement.iter().map(among).max().unwrap_or_else(|| among(&self.all))
+    }
+
     /// Whether `nodes` include `count` homes of each placement.
     pub fn has_quorum(&self, nodes: &BTreeSet<NodeId>, count: usize) -> bool {
         let among = |homes: &Vec<NodeId>| nodes.iter().filter(|node| homes.contains(node)).count();
@@ -171,6 +177,20 @@ impl RingView {
     pub(super) fn has_quorum_everywhere(&self, nodes: &BTreeSet<NodeId>, count: usize) -> bool {
         let mut borders = self.placements.iter().flat_map(Placement::circle);
         borders.all(|(position, _)| self.homes_at(position).has_quorum(nodes, count))
+    }
+
+    /// The share of all keys for which `nodes` include `count` homes of some placement.
+    pub(super) fn share_with_homes(&self, nodes: &BTreeSet<NodeId>, count: usize) -> f64 {
+        let borders = self.placements.iter().flat_map(Placement::circle).map(|it| it.0);
+        let (mut first, mut positions) = (0, 0);
+        for last in BTreeSet::from_iter(borders.chain([u64::MAX])) {
+            let end = u128::from(last) + 1;
+            if self.homes_at(last).most_among(nodes) >= count {
+                positions += end - first;
+            }
+            first = end;
+        }
+        positions as f64 / first as f64
     }
 
     pub(super) fn is_removed(&self, node: NodeId) -> bool {

@@ -33,6 +33,8 @@ pub enum ClerkRequest {
     Restore(u64, Bytes, Object),
     /// Remove these members, with a ticket.
     Remove(u64, Vec<NodeId>),
+    /// Describe the current boot of this node. Releases up to 0.1.2 drop this request.
+    Boot,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -40,6 +42,17 @@ pub enum ClerkAnswer {
     Plain(RingReply),
     AndTicket(RingReply, u64),
     Page(LocalPage),
+    Boot(BootReport),
+}
+
+/// What an operator must know about a node before it relies on the copies of that node.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct BootReport {
+    /// Differs for each boot.
+    pub id: u64,
+    /// If the node has started without keys: the members that it has not heard since. It may have
+    /// lost writes that it shared with them.
+    pub unheard: Vec<NodeId>,
 }
 
 /// The objects of one node in the order of their keys, including hints and tombstones.
@@ -144,6 +157,12 @@ fn shared_size(message: &RingMessage) -> Option<u64> {
 }
 
 impl RingNode {
+    pub(super) fn boot_report(&self) -> BootReport {
+        let unheard = self.view.members().filter(|node| !self.generations.contains_key(node));
+        let unheard = unheard.filter(|_| self.stamps.was_empty).collect();
+        BootReport { id: self.first_id, unheard }
+    }
+
     pub(super) fn uses_packets(&self, node: NodeId) -> bool {
         match self.generations.get(&node) {
             Some(generation) => understands_packets(*generation),

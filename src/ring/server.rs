@@ -112,7 +112,7 @@ impl RingServer {
                 DriverEnd::Refused(why) => {
                     // Without the record, the next start finds the same reason.
                     _ = storage.refuse(why).await;
-                    return Err(format!("{why}: empty its disk (see `ring replace`)"));
+                    return Err(format!("{why}: set them aside (see `ring replace`)"));
                 }
             }
             let (node, storage) = start.recover().boxed().await?;

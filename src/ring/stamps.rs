@@ -1,12 +1,12 @@
 //! Detects a node that runs on an old copy of its files. Such a copy may have values whose
 //! tombstones are collected, and they would return.
 //!
-//! A node counts on its disk how often it has pinned tombstones. That is its *stamp*. The messages
-//! of a collection carry all stamps, so each member has stored them before any member forgets a
-//! tombstone. Each later message tells its receiver the stamp that the sender knows of it. If the
-//! disk of the receiver has a lower one, the receiver stops before it handles the message. It
-//! cannot send an object earlier, because it needs a generation or a request from the peer for
-//! that.
+//! A node counts on its disk how often it has pinned tombstones, or has joined again. That is its
+//! *stamp*. The messages of a collection carry all stamps, so each member has stored them before
+//! any member forgets a tombstone. Each later message tells its receiver the stamp that the sender
+//! knows of it. If the disk of the receiver has a lower one, the receiver stops before it handles
+//! the message. It cannot send an object earlier, because it needs a generation or a request from
+//! the peer for that.
 
 use super::bugs::bug;
 use super::core::RingNode;
@@ -37,7 +37,7 @@ pub(super) struct StampKeeper {
     pub durable: Option<DiskStamp>,
     pins_at_boot: u64,
     /// A node that has started without objects can bring none back.
-    was_empty: bool,
+    pub was_empty: bool,
     is_old_copy: bool,
 }
 
@@ -61,6 +61,14 @@ impl RingNode {
             self.advance_stamp(0);
         }
         has_heard_all
+    }
+
+    /// This node joins again. The collections in its absence have not counted a pin here, but each
+    /// copy of its files from before them is old.
+    pub(super) fn count_return(&mut self) {
+        if self.uses_packets(self.config.me) && !bug!(self.tuning, damage::REJOIN_KEEPS_STAMP) {
+            self.advance_stamp(0);
+        }
     }
 
     fn advance_stamp(&mut self, beyond: u64) {

@@ -57,7 +57,12 @@ fn a_ring_keeps_siblings_and_serves_without_a_majority() {
     // S3 is the only node of its zone, and so a home of each key.
     fails(&sandbox, "ring get cart --strict --r 3 --timeout 1s", 1, "too few replicas");
     fails(&sandbox, "ring join", 1, "S1 does not reply, but a move needs all members");
-    fails(&sandbox, "ring replace S4", 1, "first start or replace S1");
+    fails(
+        &sandbox,
+        "ring replace S4",
+        1,
+        "first start S1, or give up these writes with --accept-loss",
+    );
     ring(&sandbox, "put late v");
     assert!(sandbox.stop(up, "-TERM").success());
     fails(&sandbox, "ring up --n 2", 2, "has other settings");

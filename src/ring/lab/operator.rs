@@ -6,7 +6,9 @@ use crate::ring::message::encode;
 use crate::ring::operations::{self, RingAccess, RingSite, ScanRange, SpreadRequest};
 use bytes::Bytes;
 use labrpc::{NodeId, lock};
-use sim_model::internal::{ProcedureFailure, RingCall, RingListing, RingProcedure, RingResult};
+use sim_model::internal::{
+    MoveFailure, ProcedureFailure, RingCall, RingListing, RingProcedure, RingResult,
+};
 
 /// The objects of each page.
 type BackupParts = Vec<Vec<(Bytes, Object)>>;
@@ -45,12 +47,12 @@ impl SimulatedSite {
                 let (server, range) = operations::spread(&mut self, request).await?;
                 return Ok(RingResult::Spread { server, range });
             }
-            RingProcedure::Remove { servers, .. } => {
-                operations::remove(&mut self, &servers).await?;
+            RingProcedure::Remove { servers, accept_loss } => {
+                operations::remove(&mut self, &servers, accept_loss).await?;
             }
-            RingProcedure::Replace { server, .. } => {
+            RingProcedure::Replace { server, accept_loss, .. } => {
                 self.require_listed(server)?;
-                operations::replace(&mut self, server).await?;
+                operations::replace(&mut self, server, accept_loss).await?;
             }
             RingProcedure::Scan { prefix, after, limit, r } => {
                 let limit = limit.map_or(usize::MAX, |limit| limit as usize);
@@ -104,14 +106,16 @@ impl SimulatedSite {
             self.0.backup.as_ref().and_then(|file| labgob::decode::<BackupParts>(file).ok());
         let parts = parts.ok_or_else(|| ProcedureError::Refused("there is no backup".into()))?;
         let (ring, mut parts) = (self.with_placement().await?, parts.into_iter());
-        operations::prepare_restore(&ring, force).await?;
+        operations::prepare_restore(&ring, "the ring", force).await?;
         let merged = operations::restore(&ring, || Ok::<_, ProcedureError>(parts.next())).await;
         merged.map_err(|error| ProcedureError::Unfinished(error.to_string()))
     }
 
-    fn require_movable_files(&self) -> Result<(), ProcedureError> {
+    fn fail_with(&self, faults: &[MoveFailure]) -> Result<(), ProcedureError> {
         match self.0.procedure {
-            RingProcedure::Replace { unmovable_files: true, .. } => {
+            RingProcedure::Replace { unmovable_files: Some(fault), .. }
+                if faults.contains(&fault) =>
+            {
                 Err(ProcedureError::Refused("the old files cannot be moved".into()))
             }
             _ => Ok(()),
@@ -130,6 +134,10 @@ impl RingSite for SimulatedSite {
         ProcedureError::Unfinished("no node replies".into())
     }
 
+    fn check_file_can_change(&self) -> Result<(), ProcedureError> {
+        Ok(())
+    }
+
     fn mark_as_left(&mut self, nodes: &[NodeId]) -> Result<(), ProcedureError> {
         lock(&self.0.listed).retain(|node| !nodes.contains(node));
         Ok(())
@@ -146,8 +154,16 @@ impl RingSite for SimulatedSite {
         Ok(self.0.machines.stop(node).await)
     }
 
+    fn has_files(&self, node: NodeId) -> bool {
+        self.0.machines.has_files(node)
+    }
+
+    fn check_files_can_move(&self, _: NodeId) -> Result<(), ProcedureError> {
+        self.fail_with(&[MoveFailure::Foreseeable])
+    }
+
     async fn set_files_aside(&mut self, node: NodeId) -> Result<(), ProcedureError> {
-        self.require_movable_files()?;
+        self.fail_with(&[MoveFailure::Foreseeable, MoveFailure::Sudden])?;
         self.0.machines.wipe(node).await;
         Ok(())
     }

@@ -1,6 +1,8 @@
 //! How a client reaches the nodes of a ring: its clerk, the settings of the ring, and a time limit.
 
+use super::members_of;
 use crate::bugs::bug;
+use crate::ring::clerk::ScanReach;
 use crate::ring::{Quorums, RingClerk, RingConfig, RingError, RingPage, RingStatus, RingView};
 use bytes::Bytes;
 use futures::StreamExt;
@@ -23,6 +25,7 @@ pub struct RingAccess {
     /// Limits an operation or a wait, including its retries.
     pub timeout: Duration,
     clerk: RingClerk,
+    reach: ScanReach,
 }
 
 impl Clone for RingAccess {
@@ -35,7 +38,7 @@ impl Clone for RingAccess {
 impl RingAccess {
     pub fn new(env: Env, config: RingConfig, nodes: Vec<NodeId>, timeout: Duration) -> RingAccess {
         let clerk = RingClerk::new(env.clone(), nodes.clone());
-        RingAccess { env, config: config.into(), nodes, timeout, clerk }
+        RingAccess { env, config: config.into(), nodes, timeout, clerk, reach: ScanReach::Homes }
     }
 
     /// Asks the nodes for the members, so that clerks can go straight to the homes of a key. `None`
@@ -65,7 +68,24 @@ impl RingAccess {
         } else {
             self.config.n - self.config.quorums.w + 1
         };
-        self.for_scan(r.or(Some(enough)))
+        let needs_fallbacks = r.is_none()
+            && self.config.quorums.sloppy
+            && !bug!(self.env.tuning(), operations::BACKUP_MISSES_SILENT_FALLBACKS);
+        let reach = if needs_fallbacks { ScanReach::MovingHints } else { ScanReach::Homes };
+        RingAccess { reach, ..self.for_scan(r.or(Some(enough))) }
+    }
+
+    /// Lets scans read each page only once if no member has a hint now. They then still meet each
+    /// write that was acknowledged before.
+    pub(super) async fn skipping_absent_hints(self) -> RingAccess {
+        if self.reach != ScanReach::MovingHints {
+            return self;
+        }
+        let statuses = self.statuses().await;
+        let has_none = |node| statuses.get(&node).is_some_and(|status| status.hints == 0);
+        let is_settled =
+            !statuses.is_empty() && statuses.values().flat_map(members_of).all(has_none);
+        RingAccess { reach: if is_settled { ScanReach::Fallbacks } else { self.reach }, ..self }
     }
 
     pub fn clerk(&self) -> RingClerk {
@@ -82,7 +102,8 @@ impl RingAccess {
     /// # Errors
     /// [`RingError`].
     pub async fn page(&self, prefix: Bytes, after: Option<Bytes>) -> Result<RingPage, RingError> {
-        self.clerk().with_overtime().scan(&self.config, prefix, after, self.deadline()).await
+        let clerk = self.clerk().with_overtime();
+        clerk.scan_with(&self.config, self.reach, (prefix, after), self.deadline()).await
     }
 
     /// The status from the first node that replies.

@@ -49,21 +49,25 @@ pub async fn back_up<E: From<RingError>>(
     save: impl FnMut(Vec<(Bytes, Object)>) -> Result<(), E>,
 ) -> Result<(), E> {
     let all = ScanRange { prefix: Bytes::new(), after: None, limit: usize::MAX };
-    scan(ring, all, save).await.map(drop)
+    scan(&ring.clone().skipping_absent_hints().await, all, save).await.map(drop)
 }
 
-/// Checks that a ring may take a backup. Returns whether it has keys or tombstones.
+/// Checks that a ring may take a backup. Returns whether it has keys or tombstones. An error calls
+/// the ring by this `name`.
 ///
 /// # Errors
 /// [`ProcedureError::Refused`] if it has some, unless `force` is set.
-pub async fn prepare_restore(ring: &RingAccess, force: bool) -> Result<bool, ProcedureError> {
+pub async fn prepare_restore(
+    ring: &RingAccess,
+    name: &str,
+    force: bool,
+) -> Result<bool, ProcedureError> {
     let first = ring.page(Bytes::new(), None).await?;
     let has_keys = first.objects.len() + first.tombstones > 0;
     if has_keys && !force {
-        return refuse(
-            "the ring already has keys or tombstones: restore to an empty ring, or merge with \
-             --force",
-        );
+        return refuse(format!(
+            "{name} already has keys or tombstones: restore to an empty ring, or merge with --force"
+        ));
     }
     Ok(has_keys)
 }

@@ -4,6 +4,7 @@
 
 mod access;
 mod contents;
+mod last_copies;
 mod moves;
 mod removal;
 mod replacement;
@@ -34,6 +35,11 @@ impl From<RingError> for ProcedureError {
 
 fn refuse<T>(why: impl Into<String>) -> Result<T, ProcedureError> {
     Err(ProcedureError::Refused(why.into()))
+}
+
+/// After the first effect of a procedure, no error is a refusal.
+fn unfinished(error: ProcedureError) -> ProcedureError {
+    ProcedureError::Unfinished(error.to_string())
 }
 
 fn members_of(status: &RingStatus) -> impl Iterator<Item = NodeId> {

@@ -1,7 +1,7 @@
 //! Lets a node join, leave or take a part of a hot range, and waits until all members know it.
 
 use super::site::wait_until;
-use super::{RingSite, RingStatuses, list, members_of, refuse};
+use super::{RingSite, RingStatuses, list, members_of, refuse, unfinished};
 use crate::procedure::ProcedureError;
 use crate::ring::{MemberStatus, MoveTarget, RingError, RingStatus};
 use labrpc::NodeId;
@@ -31,10 +31,11 @@ pub async fn join<S: RingSite>(
 /// # Errors
 /// [`ProcedureError`].
 pub async fn leave(site: &mut impl RingSite, id: NodeId) -> Result<bool, ProcedureError> {
+    site.check_file_can_change()?;
     require_all_up(site).await?;
     move_to(site, id, MoveTarget { virtual_nodes: 0, range: None }).await?;
-    site.mark_as_left(&[id])?;
-    site.stop(id).await
+    site.mark_as_left(&[id]).map_err(unfinished)?;
+    site.stop(id).await.map_err(unfinished)
 }
 
 /// The arguments of [`spread`].

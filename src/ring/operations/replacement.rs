@@ -1,7 +1,11 @@
-//! Restarts a node with an empty disk.
+//! Restarts a node with an empty disk, without giving up the last copy of a write.
+//!
+//! No lock spans the machines of two operators. Instead, each stops its node first, and then
+//! confirms that no peer has stopped since its checks. So at least one of them sees the other.
 
+use super::last_copies::RingSurvey;
 use super::site::wait_until;
-use super::{RingSite, RingStatuses, list, members_of, refuse};
+use super::{RingAccess, RingSite, RingStatuses, list, members_of, refuse, unfinished};
 use crate::bugs::bug;
 use crate::procedure::ProcedureError;
 use crate::ring::RingStatus;
@@ -12,26 +16,45 @@ use std::collections::BTreeSet;
 ///
 /// # Errors
 /// [`ProcedureError`].
-pub async fn replace(site: &mut impl RingSite, id: NodeId) -> Result<(), ProcedureError> {
+pub async fn replace(
+    site: &mut impl RingSite,
+    id: NodeId,
+    accept_loss: bool,
+) -> Result<(), ProcedureError> {
     let ring = site.connect()?;
-    let statuses = ring.statuses().await;
-    let mut peers = peers_of(id, &statuses);
-    let silent = peers.iter().copied().find(|peer| !statuses.contains_key(peer));
-    if ring.config.n == 1 || !peers.iter().any(|peer| statuses.contains_key(peer)) {
+    let survey = RingSurvey::of(&ring, &ring.nodes).await;
+    let mut peers = peers_of(id, &survey.statuses);
+    let silent = peers.iter().copied().find(|peer| !survey.replies(*peer));
+    if ring.config.n == 1 || !peers.iter().any(|peer| survey.replies(*peer)) {
         return refuse(format!("no running node has copies of the keys of {id}"));
-    } else if let Some(peer) = silent.filter(|_| statuses.contains_key(&id)) {
-        return refuse(format!(
-            "{id} may have the only reachable copy of a key: first start or replace {peer}"
-        ));
-    } else if !site.stop(id).await? && statuses.contains_key(&id) {
-        return refuse(format!("{id} runs on another machine: replace it there"));
+    } else if !bug!(ring.env.tuning(), operations::REPLACE_STOPS_BEFORE_CHECK) {
+        site.check_files_can_move(id)?;
     }
-    site.set_files_aside(id).await?;
-    site.start(id).await?;
+    let keeps_writes = !accept_loss && (survey.replies(id) || site.has_files(id));
+    if keeps_writes {
+        check_other_copies(&ring, &survey, id, silent)?;
+        if survey.replies(id) && !bug!(ring.env.tuning(), operations::REPLACE_BEFORE_PEERS_EQUAL) {
+            pass_keys_on(site, id, peers.clone()).await?;
+        }
+    }
+    let was_running = site.stop(id).await?;
+    if !was_running && survey.replies(id) {
+        return refuse(format!(
+            "{id} has replied, but has no process on this machine: replace it where it runs"
+        ));
+    }
+    let emptied = match keeps_writes && was_running {
+        true => confirm_peers(&ring, &survey, &peers).await,
+        false => Ok(()),
+    };
+    let emptied = if emptied.is_ok() { site.set_files_aside(id).await } else { emptied };
+    if emptied.is_ok() || was_running {
+        site.start(id).await.map_err(unfinished)?;
+    }
+    emptied.map_err(|why| ProcedureError::Unfinished(format!("{id} keeps its files: {why}")))?;
     if let Some(peer) = silent {
         return Err(ProcedureError::Unfinished(format!(
-            "{id} has started empty, and lacks the writes that only {peer} has: start {peer}, or \
-             replace it too"
+            "{id} has started empty, and lacks the writes that only {peer} has: start {peer}"
         )));
     }
     wait_until(site, &format!("{id} has its keys"), |statuses| {
@@ -42,6 +65,67 @@ pub async fn replace(site: &mut impl RingSite, id: NodeId) -> Result<(), Procedu
         }))
     })
     .await
+}
+
+/// Refuses if the files of a node may have a write that no running node has.
+fn check_other_copies(
+    ring: &RingAccess,
+    survey: &RingSurvey,
+    id: NodeId,
+    silent: Option<NodeId>,
+) -> Result<(), ProcedureError> {
+    let risk = (survey.risk_without(ring, &[id].into()))
+        .filter(|_| !bug!(ring.env.tuning(), operations::REPLACE_DROPS_LAST_COPIES));
+    let (risk, advice) = match (risk, silent) {
+        (Some(risk), Some(peer)) => (risk, format!("first start {peer}")),
+        (Some(risk), None) if survey.replies(id) => (risk, format!("use `ring leave {id}`")),
+        (Some(risk), None) => (risk, format!("first start {id}")),
+        (None, Some(peer)) if survey.replies(id) => (
+            format!("{id} may have the only reachable copy of a key"),
+            format!("first start {peer}"),
+        ),
+        (None, _) => return Ok(()),
+    };
+    refuse(format!("{risk}: {advice}, or give up these writes with --accept-loss"))
+}
+
+/// Waits until the peers have all that a running node has. An earlier loss of a disk can leave a
+/// write with fewer than W copies.
+async fn pass_keys_on(
+    site: &mut impl RingSite,
+    id: NodeId,
+    mut peers: BTreeSet<NodeId>,
+) -> Result<(), ProcedureError> {
+    let what = format!("the others have the keys of {id}");
+    let passed = wait_until(site, &what, |statuses| match statuses.get(&id) {
+        Some(own) if own.hints > 0 => Ok(Some(format!("keys to hand off: {}", own.hints))),
+        _ => Ok(remaining_differences(statuses, id, &mut peers)),
+    });
+    passed.await.or_else(|_| {
+        refuse(format!(
+            "timed out waiting until {what}, so it keeps its files: repeat the command with fewer \
+             writes or a longer --timeout, or give up what only {id} has with --accept-loss"
+        ))
+    })
+}
+
+/// Fails if a peer that has replied to the first survey has stopped since.
+async fn confirm_peers(
+    ring: &RingAccess,
+    first: &RingSurvey,
+    peers: &BTreeSet<NodeId>,
+) -> Result<(), ProcedureError> {
+    let peers = Vec::from_iter(peers.iter().copied().filter(|peer| first.replies(*peer)));
+    let second = RingSurvey::of(ring, &peers).await;
+    match peers.iter().find(|peer| !second.has_stayed(**peer, first)) {
+        Some(peer) if !bug!(ring.env.tuning(), operations::REPLACE_IGNORES_OTHER_REPLACE) => {
+            refuse(format!(
+                "{peer} has stopped or restarted meanwhile; replace one node at a time, and repeat \
+                 the command"
+            ))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The other members. The file can be outdated, for example if a node has left on another machine.

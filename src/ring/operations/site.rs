@@ -17,6 +17,9 @@ pub trait RingSite {
     /// The error for a ring in which no node replies.
     fn unreachable(&self) -> ProcedureError;
 
+    /// Fails if [`RingSite::mark_as_left`] would, as far as that is known in advance.
+    fn check_file_can_change(&self) -> Result<(), ProcedureError>;
+
     /// Notes in the file that these nodes are no longer members.
     fn mark_as_left(&mut self, nodes: &[NodeId]) -> Result<(), ProcedureError>;
 
@@ -28,6 +31,12 @@ pub trait RingSite {
 
     /// Stops a node, and waits for that. Returns false if it has no process on this machine.
     fn stop(&mut self, node: NodeId) -> impl Future<Output = Result<bool, ProcedureError>>;
+
+    /// Whether the disk of a node may have data.
+    fn has_files(&self, node: NodeId) -> bool;
+
+    /// Fails if [`RingSite::set_files_aside`] would, as far as that is known in advance.
+    fn check_files_can_move(&self, node: NodeId) -> Result<(), ProcedureError>;
 
     /// Gives a stopped node an empty disk.
     fn set_files_aside(&mut self, node: NodeId)

@@ -46,7 +46,8 @@ pub struct RingBackupArgs {
     /// Write nothing: verify the checksums of FILE, and say what it contains. Needs no ring.
     #[arg(long)]
     pub verify: bool,
-    /// Require this many homes of each key. Fewer can miss writes [default: N - W + 1]
+    /// Require only this many homes of each key, which can miss writes [default: N - W + 1, and
+    /// with sloppy quorums all members but W - 1]
     #[arg(long, value_name = "R", conflicts_with = "verify")]
     r: Option<usize>,
 }
@@ -72,7 +73,8 @@ async fn connect(ring: &LocalRing, r: Option<usize>) -> Result<RingConnection, C
 fn describe_scan_error(error: RingError) -> CliError {
     match error {
         RingError::Unavailable => CliError::failed(
-            "some keys have too few homes that reply: start or upgrade the nodes, or lower --r",
+            "some keys have too few homes that reply: start or upgrade the nodes, or accept with a \
+             lower --r that writes can be missed",
         ),
         other => other.into(),
     }
@@ -120,6 +122,15 @@ pub async fn save(ring: LocalRing, RingBackupArgs { file, r, .. }: RingBackupArg
     let connection = with_ring_access(connect(&ring, r).await?, |it| it.for_backup(r));
     match backup::save(&ring.document.file, &connection, &file).await {
         Ok(summary) => print(format!("saved {} to `{}`\n", describe(&summary), file.display())),
+        Err(RingBackupError::Ring(RingError::Unavailable))
+            if r.is_none() && ring.document.file.sloppy =>
+        {
+            Err(CliError::failed(format!(
+                "at least W = {} members do not reply, and may hold all copies of a write: start or \
+                 upgrade them, or accept with --r that writes can be missed",
+                ring.document.file.w
+            )))
+        }
         Err(RingBackupError::Ring(error)) => Err(describe_scan_error(error)),
         Err(error) => Err(CliError::failed(error)),
     }
@@ -134,7 +145,8 @@ pub async fn restore(ring: LocalRing, args: RingRestoreArgs) -> CliResult {
         )));
     }
     let connection = connect(&ring, None).await?;
-    if procedures::prepare_restore(ring_access(&connection), args.force).await? {
+    let name = format!("ring {id}");
+    if procedures::prepare_restore(ring_access(&connection), &name, args.force).await? {
         note("writes after the backup stay, and so do deletes whose tombstones the ring still has");
     }
     backup::restore(&connection, &args.file).await.map_err(|error| {

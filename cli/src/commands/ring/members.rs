@@ -100,13 +100,13 @@ pub async fn leave(ring: LocalRing, id: NodeId) -> CliResult {
     print(format!("{id} has left\n{advice}"))
 }
 
-pub async fn remove(ring: LocalRing, lost: &[NodeId]) -> CliResult {
+pub async fn remove(ring: LocalRing, lost: &[NodeId], accept_loss: bool) -> CliResult {
     // An interrupted command may have changed the file already.
     let mut unknown = lost.iter().filter(|id| ring.document.file.find(**id).is_none());
     unknown.try_for_each(|id| ring.require_member(*id))?;
-    let (n, w) = (ring.document.file.n, ring.document.file.w);
-    if procedures::remove(&mut LocalSite::new(ring), lost).await? {
-        note(&format!("W is {w}, so writes that no other node had are lost"));
+    let n = ring.document.file.n;
+    if let Some(risk) = procedures::remove(&mut LocalSite::new(ring), lost, accept_loss).await? {
+        note(&format!("{risk}: these are lost"));
     }
     let names = Vec::from_iter(BTreeSet::from_iter(lost).into_iter().map(NodeId::to_string));
     print(format!("removed {}: the keys have {n} copies again\n", names.join(", ")))
@@ -119,9 +119,9 @@ pub async fn spread(ring: LocalRing, args: &SpreadArgs) -> CliResult {
     print(format!("{id} has {virtual_nodes} more virtual nodes in range {range}\n"))
 }
 
-pub async fn replace(ring: LocalRing, id: NodeId) -> CliResult {
+pub async fn replace(ring: LocalRing, id: NodeId, accept_loss: bool) -> CliResult {
     ring.require_here(id, "ring replace")?;
-    procedures::replace(&mut LocalSite::new(ring), id).await?;
+    procedures::replace(&mut LocalSite::new(ring), id, accept_loss).await?;
     print(format!("{id} has its keys again\n"))
 }
 

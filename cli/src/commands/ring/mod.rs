@@ -65,12 +65,15 @@ enum RingCommand {
     Leave(OneNode),
     /// Remove members that are lost for good, and wait until their keys have N copies again.
     ///
-    /// All other members must be up. Writes that only the removed nodes had are lost, and these
-    /// nodes can never join again. If a node still runs, use `ring leave`.
+    /// All other members must be up. Refuses if the lost ones may have the last copy of a write.
+    /// Removed nodes can never join again. If a node still runs, use `ring leave`.
     Remove {
         /// Names of the nodes, such as S2.
         #[arg(required = true, value_name = "NODE", value_parser = node_id)]
         nodes: Vec<NodeId>,
+        /// Give up the writes that only these nodes have.
+        #[arg(long)]
+        accept_loss: bool,
     },
     /// Let a running node verify all its files, and repair them. Exits with 1 if one is damaged.
     Scrub {
@@ -81,9 +84,17 @@ enum RingCommand {
     },
     /// Restart a node with an empty disk, and wait until it has its keys again.
     ///
-    /// Use this after a disk is lost or damaged. The old files stay beside the new ones. The wait
-    /// ends when the node equals each other one for a moment, which a high write rate can prevent.
-    Replace(OneNode),
+    /// Use this after a disk is lost or damaged. The old files stay beside the new ones. Refuses if
+    /// they may have the last copy of a write, and lets a running node pass its keys on first. Each
+    /// wait ends when the node equals each other one for a moment, which a high write rate can
+    /// prevent.
+    Replace {
+        #[command(flatten)]
+        node: OneNode,
+        /// Give up the writes that only this node has.
+        #[arg(long)]
+        accept_loss: bool,
+    },
     /// Add virtual nodes in a hot range to a node, which then takes a part of its keys.
     Spread(members::SpreadArgs),
     /// Start a node in the background.
@@ -182,7 +193,9 @@ pub fn ring(RingArgs { command, dir, timeout }: RingArgs) -> CliResult {
         Status { via, json } => block_on(ring?.status(via, json)),
         Join(args) => block_on(members::join(ring?, &args)),
         Leave(OneNode { node }) => block_on(members::leave(ring?, node)),
-        Replace(OneNode { node }) => block_on(members::replace(ring?, node)),
+        Replace { node: OneNode { node }, accept_loss } => {
+            block_on(members::replace(ring?, node, accept_loss))
+        }
         Spread(args) => block_on(members::spread(ring?, &args)),
         Start(OneNode { node }) => block_on(nodes::start(&ring?, node)),
         Kill(OneNode { node }) => block_on(nodes::kill(&ring?, node)),
@@ -190,7 +203,7 @@ pub fn ring(RingArgs { command, dir, timeout }: RingArgs) -> CliResult {
         Scan(args) => block_on(contents::scan(ring?, args)),
         Backup(args) => block_on(contents::save(ring?, args)),
         Restore(args) => block_on(contents::restore(ring?, args)),
-        Remove { nodes } => block_on(members::remove(ring?, &nodes)),
+        Remove { nodes, accept_loss } => block_on(members::remove(ring?, &nodes, accept_loss)),
         Scrub { node: OneNode { node }, pace } => block_on(async {
             let report = ring?.connect(Some(node))?.scrub(node, pace.rate).await;
             print_scrub(&node.to_string(), report)

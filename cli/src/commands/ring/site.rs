@@ -4,9 +4,10 @@ use super::LocalRing;
 use crate::commands::progress::WaitLines;
 use crate::commands::{CliError, print};
 use labrpc::NodeId;
+use rustix::fs::{Access, access};
 use rustix::process::Signal;
-use server::internal::ring_access;
-use server::ring::{RingConnection, RingFile};
+use server::internal::{RingDataDir, ring_access};
+use server::ring::{RING_FILE, RingConnection, RingFile};
 use shardlab::internal::ProcedureError;
 use shardlab::internal::ring::{RingAccess, RingSite};
 
@@ -22,6 +23,10 @@ pub(super) struct LocalSite {
 impl LocalSite {
     pub(super) fn new(ring: LocalRing) -> LocalSite {
         LocalSite { ring, connections: Vec::new(), connected_to: None, lines: None }
+    }
+
+    fn data_dir(&self, node: NodeId) -> RingDataDir {
+        RingDataDir(self.ring.document.file.data_dir(node))
     }
 
     fn latest(&self) -> &RingConnection {
@@ -45,6 +50,14 @@ impl RingSite for LocalSite {
         CliError::from(self.latest().unreachable()).into()
     }
 
+    fn check_file_can_change(&self) -> Result<(), ProcedureError> {
+        let dir = &self.ring.document.file.dir;
+        access(dir, Access::WRITE_OK).map_err(|why| {
+            let file = dir.join(RING_FILE);
+            ProcedureError::Refused(format!("cannot write `{}`: {why}", file.display()))
+        })
+    }
+
     fn mark_as_left(&mut self, nodes: &[NodeId]) -> Result<(), ProcedureError> {
         Ok(self.ring.mark_as_left(nodes)?)
     }
@@ -63,13 +76,28 @@ impl RingSite for LocalSite {
         Ok(self.ring.signal(node, Signal::TERM).await?)
     }
 
+    fn has_files(&self, node: NodeId) -> bool {
+        self.data_dir(node).has_files()
+    }
+
+    fn check_files_can_move(&self, node: NodeId) -> Result<(), ProcedureError> {
+        let dir = self.data_dir(node);
+        dir.movable_part().map(drop).map_err(|why| cannot_move(&dir, &why))
+    }
+
     async fn set_files_aside(&mut self, node: NodeId) -> Result<(), ProcedureError> {
-        let dir = self.ring.document.file.data_dir(node);
-        let mut names = (1..).map(|nth| dir.with_extension(format!("old-{nth}")));
-        if let Some(old) = names.find(|name| !name.exists()).filter(|_| dir.exists()) {
-            std::fs::rename(&dir, &old).map_err(CliError::failed)?;
-            print(format!("the old files are in `{}`\n", old.display()))?;
+        let dir = self.data_dir(node);
+        if let Some(old) = dir.set_aside().map_err(|why| cannot_move(&dir, &why))? {
+            // The node must start again, even if nobody reads the output.
+            _ = print(format!("the old files are in `{}`\n", old.display()));
         }
         Ok(())
     }
+}
+
+fn cannot_move(RingDataDir(dir): &RingDataDir, why: &std::io::Error) -> ProcedureError {
+    ProcedureError::Refused(format!(
+        "cannot set the files in `{}` aside: {why}; mend that, or mount a new disk there",
+        dir.display()
+    ))
 }
