@@ -87,6 +87,14 @@ const KEPT: &[(&str, Proof)] = &[
         "committed-entries-lost-to-an-empty-disk",
         Proof::Bug("outdated-peers-heard", "leader-completeness"),
     ),
+    ("old-copy-after-rejoin", Proof::Bug("rejoin-keeps-stamp", "no-resurrection")),
+    ("removal-drops-last-copies", Proof::Bug("removal-drops-last-copies", "procedure-outcome")),
+    ("replacements-overlap", Proof::Bug("replace-before-peers-equal", "procedure-outcome")),
+    ("replace-stops-before-check", Proof::Bug("replace-stops-before-check", "procedure-outcome")),
+    (
+        "backup-misses-silent-fallbacks",
+        Proof::Bug("backup-misses-silent-fallbacks", "backup-complete"),
+    ),
 ];
 
 fn load_plan(name: &str) -> RunSpec {

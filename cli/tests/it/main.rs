@@ -17,6 +17,7 @@ mod installation;
 #[cfg(feature = "zoo")]
 mod reference;
 mod report;
+mod ring_operators;
 #[cfg(feature = "zoo")]
 mod shrink;
 #[cfg(feature = "zoo")]

@@ -27,6 +27,7 @@ mod recorder;
 mod resource_limits;
 mod restore;
 mod ring;
+mod ring_losses;
 mod ring_storage;
 mod ring_torture;
 mod run_page;
