@@ -1,6 +1,9 @@
 //! The client of the ring. It tries one node after another, but never sends a write twice.
 
+mod boot;
 mod scan;
+
+pub(super) use scan::ScanReach;
 
 pub use scan::RingPage;
 

@@ -1,5 +1,5 @@
-//! The swarm in which operators run the procedures of a ring: under faults, two at once, interrupted
-//! and repeated. Each seed tells one of the stories in `operator_stories`.
+//! The swarm in which operators run the procedures of a ring: under faults, two at once,
+//! interrupted and repeated. Each seed tells one of the stories in `operator_stories`.
 
 use super::load::{DURATION, FAMILIES, sample_clients, sample_quorums};
 use super::losses::sample_storage;
@@ -11,7 +11,7 @@ use sim_kit::builder::PlanBuilder;
 use sim_kit::dsl::idle_client;
 use sim_kit::small_limits::{self, size_between};
 use sim_kit::{Scenario, faults};
-use sim_model::internal::{Operator, OperatorCommand, Procedure, RingProcedure};
+use sim_model::internal::{MoveFailure, Operator, OperatorCommand, Procedure, RingProcedure};
 use sim_model::plan::{Action, Client, KvOp, Op, Plan, Selector};
 use sim_model::system::ring::{RANGES, RingKnobs, RingQuorums};
 
@@ -73,10 +73,13 @@ fn add_lasting_keys(plan: &mut Plan) {
         let pause = if nth < EARLY_KEYS { 40 } else { 300 };
         op(pause, KvOp::Put { key: key(nth), value: "v".into() })
     };
-    let delete = |nth| [op(100, KvOp::Get { key: key(nth) }), op(0, KvOp::Delete { key: key(nth) })];
-    let puts = Client { ops: (0..EARLY_KEYS + 36).map(put).collect(), ..idle_client(Selector::All) };
+    let delete =
+        |nth| [op(100, KvOp::Get { key: key(nth) }), op(0, KvOp::Delete { key: key(nth) })];
+    let puts =
+        Client { ops: (0..EARLY_KEYS + 36).map(put).collect(), ..idle_client(Selector::All) };
     let ops = (0..DELETED_KEYS).flat_map(delete).collect();
-    plan.clients.extend([puts, Client { talks_to: Selector::All, from: SimDuration::secs(5), ops }]);
+    plan.clients
+        .extend([puts, Client { talks_to: Selector::All, from: SimDuration::secs(5), ops }]);
 }
 
 /// What a story adds its operators and faults to.
@@ -146,7 +149,10 @@ impl OperatorStage<'_> {
     }
 
     pub(super) fn replace(&mut self, server: NodeId) -> RingProcedure {
-        let (accept_loss, unmovable_files) = (self.rng().chance(150_000), self.rng().chance(80_000));
+        let (accept_loss, unmovable_files) =
+            (self.rng().chance(150_000), self.rng().chance(150_000));
+        let failure = *self.rng().pick(&[MoveFailure::Foreseeable, MoveFailure::Sudden]);
+        let unmovable_files = unmovable_files.then_some(failure);
         RingProcedure::Replace { server, accept_loss, unmovable_files }
     }
 

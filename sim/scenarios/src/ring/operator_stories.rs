@@ -5,9 +5,10 @@ use super::operations::OperatorStage;
 use labrpc::NodeId;
 use labrpc::sim::SimDuration;
 use sim_kit::faults::{add_family, in_sequence};
-use sim_model::internal::OperatorCommand;
 use sim_model::internal::RingProcedure::{Backup, Join, Leave, Remove, Replace, Restore, Spread};
+use sim_model::internal::{OperatorCommand, Procedure};
 use sim_model::plan::{Action, KvOp, Op, Selector};
+use sim_model::system::ring::RingQuorums;
 
 type TellStory = fn(&mut OperatorStage<'_>);
 
@@ -21,10 +22,20 @@ pub(super) const STORIES: &[(&str, TellStory)] = &[
     ("any commands, two at once", any_commands),
     ("backups while replicas differ", backups),
     ("all disks are lost, and a backup is restored", disaster),
+    ("several operators replace disks at the same moment", replacements_at_once),
+    ("a zone is cut off, and takes writes that a backup cannot see", isolated_zone),
 ];
 
 fn selector(servers: &[NodeId]) -> Selector {
     servers.iter().copied().map(Selector::Server).reduce(Selector::or).unwrap_or(Selector::None)
+}
+
+/// Cuts these servers off for the time before `until`, so that they alone have some writes.
+fn isolate_before(stage: &mut OperatorStage<'_>, servers: &[NodeId], until: u64) {
+    let span = stage.rng().in_range(500..=until.min(2_500));
+    let mut then = in_sequence(&mut stage.plan.faults);
+    then((until - span) * 1_000, Action::Partition(vec![selector(servers)]));
+    then((span + 1) * 1_000, Action::Heal);
 }
 
 fn calm_day(stage: &mut OperatorStage<'_>) {
@@ -36,7 +47,7 @@ fn calm_day(stage: &mut OperatorStage<'_>) {
     }
     let mut all = vec![
         Join { server: stage.spare(), virtual_nodes: 8 },
-        Replace { server: replaced, accept_loss, unmovable_files: false },
+        Replace { server: replaced, accept_loss, unmovable_files: None },
         spread,
         stage.scan(),
         Backup { r: None },
@@ -44,7 +55,10 @@ fn calm_day(stage: &mut OperatorStage<'_>) {
     stage.rng().shuffle(&mut all);
     let is_removed = stage.rng().chance(500_000);
     let removal = Remove { servers: vec![gone], accept_loss };
-    all.extend([Restore { force: true }, if is_removed { removal } else { Leave { server: gone } }]);
+    all.extend([
+        Restore { force: true },
+        if is_removed { removal } else { Leave { server: gone } },
+    ]);
     let command = |run| OperatorCommand {
         cut_from: if matches!(run, Remove { .. }) { vec![gone] } else { Vec::new() },
         timeout: SimDuration::secs(60),
@@ -80,7 +94,8 @@ fn any_command(stage: &mut OperatorStage<'_>) -> OperatorCommand {
         6 => Remove { servers: vec![server], accept_loss: stage.rng().chance(300_000) },
         7 => stage.replace(any),
         8 => stage.scan(),
-        9 | 10 => Backup { r: None },
+        9 => Backup { r: None },
+        10 => Backup { r: stage.rng().chance(500_000).then_some(2) },
         _ => Restore { force: stage.rng().chance(700_000) },
     };
     // The operator takes a running member for lost.
@@ -100,7 +115,12 @@ fn backups(stage: &mut OperatorStage<'_>) {
             stage.builder.rng.shuffle(&mut stage.servers);
             let silent = stage.rng().below(3) as usize;
             let (cut_from, timeout) = (stage.servers[..silent].into(), SimDuration::millis(1_500));
-            commands.push(OperatorCommand { cut_from, timeout, retries: 0, ..stage.rough(2_000, run) });
+            commands.push(OperatorCommand {
+                cut_from,
+                timeout,
+                retries: 0,
+                ..stage.rough(2_000, run)
+            });
         }
         stage.add_operator(commands);
     }
@@ -126,6 +146,9 @@ fn lost_members(stage: &mut OperatorStage<'_>) {
         _ => {}
     }
     let at = stage.rng().in_range(1_500..=6_000);
+    if stage.rng().chance(600_000) {
+        isolate_before(stage, &lost, at);
+    }
     let crash = Action::Crash { who: selector(&lost), power: true };
     in_sequence(&mut stage.plan.faults)(at * 1_000, crash);
     let remove = |servers: &[NodeId], accept_loss| Remove { servers: servers.into(), accept_loss };
@@ -150,15 +173,19 @@ fn replacements(stage: &mut OperatorStage<'_>) {
     if stage.rng().chance(500_000) {
         stale_replicas(&mut stage.builder.rng, stage.plan);
     }
-    let (at, kind) = (stage.rng().in_range(1_000_000..=3_000_000), stage.rng().below(4));
-    let (who, mut then) = (Selector::Server(other), in_sequence(&mut stage.plan.faults));
-    match kind {
-        0 => then(at, Action::Crash { who: selector(&[one, other]), power: true }),
-        1 => then(at, Action::Crash { who: who.clone(), power: true }),
-        _ => {}
-    }
+    let (at, kind) = (stage.rng().in_range(1_000..=2_400), stage.rng().below(5));
     if kind < 2 {
-        then(0, Action::Wipe { who, safely: false });
+        isolate_before(stage, &[one, other], at);
+    }
+    let (who, mut then) = (Selector::Server(other), in_sequence(&mut stage.plan.faults));
+    if kind < 3 {
+        let crashed = if kind < 2 { selector(&[one, other]) } else { who.clone() };
+        then(at * 1_000, Action::Crash { who: crashed, power: true });
+        then(0, Action::Wipe { who: who.clone(), safely: false });
+    }
+    if kind == 1 {
+        // It looks healthy, but lacks what it has shared with the stopped server.
+        then(50_000, Action::Restart(who));
     }
     drop(then);
     let mut commands = Vec::new();
@@ -171,6 +198,46 @@ fn replacements(stage: &mut OperatorStage<'_>) {
         let commands = vec![any_command(stage), any_command(stage)];
         stage.add_operator(commands);
     }
+    stage.add_faults(60_000);
+}
+
+/// Each operator finds all servers up. Between them, they may empty every copy of a key.
+fn replacements_at_once(stage: &mut OperatorStage<'_>) {
+    let (at, count) = (stage.rng().in_range(2_000..=8_000), stage.plan.knobs.ring.n as usize);
+    let spread = *stage.rng().pick(&[0, 30, 60, 600]);
+    for server in stage.servers[..count].to_vec() {
+        let command = stage.plain(0, Replace { server, accept_loss: false, unmovable_files: None });
+        let after = SimDuration::millis(at + stage.rng().in_range(0..=spread));
+        stage.add_operator(vec![OperatorCommand { after, retries: 1, ..command }]);
+    }
+    if stage.rng().chance(300_000) {
+        // One operator learns late what the servers do.
+        let cut_from = vec![stage.servers[count]];
+        stage.builder.spec.operators[0].commands[0].cut_from = cut_from;
+    }
+    stage.add_faults(40_000);
+}
+
+/// Each key has its other homes in the other zones, so they alone satisfy a scan. Backups follow
+/// each other closely when the hints return.
+fn isolated_zone(stage: &mut OperatorStage<'_>) {
+    let knobs = &mut stage.plan.knobs.ring;
+    (knobs.zones, knobs.quorums) = (knobs.n, RingQuorums { r: knobs.n - 1, w: 2, sloppy: true });
+    stage.plan.sampled.push(format!("instead: {} zones, {}", knobs.zones, knobs.quorums));
+    let in_zone = |server: &NodeId| knobs.zone_of(*server) == knobs.zone_of(NodeId(1));
+    let zone = Vec::from_iter(stage.servers.iter().copied().filter(in_zone));
+    let (from, span) = (stage.rng().in_range(200..=2_000), stage.rng().in_range(5_000..=8_000));
+    let mut then = in_sequence(&mut stage.plan.faults);
+    then(from * 1_000, Action::Partition(vec![selector(&zone)]));
+    then(span * 1_000, Action::Heal);
+    drop(then);
+    let backup = |after| {
+        let run = Procedure::Ring(Backup { r: None });
+        let timeout = SimDuration::millis(1_500);
+        OperatorCommand { timeout, ..OperatorCommand::new(SimDuration::millis(after), run) }
+    };
+    stage.add_operator(vec![OperatorCommand { cut_from: zone, ..backup(from + span - 1_500) }]);
+    stage.add_operator([from + span].into_iter().chain([40; 12]).map(backup).collect());
     stage.add_faults(60_000);
 }
 
@@ -202,7 +269,8 @@ fn disaster(stage: &mut OperatorStage<'_>) {
     then(0, Action::Wipe { who: Selector::All, safely: false });
     then(100_000, Action::Restart(Selector::All));
     drop(then);
-    let backups = vec![stage.rough(3_000, Backup { r: None }), stage.rough(5_000, Backup { r: None })];
+    let backups =
+        vec![stage.rough(3_000, Backup { r: None }), stage.rough(5_000, Backup { r: None })];
     stage.add_operator(backups);
     let first = stage.rough(0, Restore { force: false });
     let first = OperatorCommand { after: SimDuration::millis(at + 150), ..first };
