@@ -7,3 +7,16 @@ pub mod output;
 pub mod path;
 pub mod secret;
 pub mod text;
+
+#[cfg(unix)]
+mod file;
+
+/// What only the packages of this repository share. It can change in any release.
+#[cfg(unix)]
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::file::{
+        FileDraft, RereadableInput, STANDARD_INPUT, STANDARD_OUTPUT, WriteRule, is_draft,
+        is_standard_output, is_stream, open_input, write_file, write_file_as,
+    };
+}
