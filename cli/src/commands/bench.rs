@@ -13,6 +13,7 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use userio::internal::{FileDraft, WriteRule};
 
 const HELP: &str = "\
 Without --rate, each client starts its next operation when the previous one completes (closed
@@ -185,14 +186,9 @@ fn random_number() -> u32 {
     getrandom::u32().expect("the system provides entropy")
 }
 
-/// Opens a file for writing. The file keeps its content until there are results.
-fn create(path: &Path) -> Result<File, CliError> {
-    File::options()
-        .create(true)
-        .truncate(false)
-        .write(true)
-        .open(path)
-        .map_err(|error| not_writable(path, error))
+/// The file keeps its content until there are results.
+fn create(path: &Path) -> Result<FileDraft, CliError> {
+    FileDraft::begin(WriteRule::Ordinary, path).map_err(|error| not_writable(path, error))
 }
 
 fn not_writable(path: &Path, error: std::io::Error) -> CliError {
@@ -200,16 +196,13 @@ fn not_writable(path: &Path, error: std::io::Error) -> CliError {
 }
 
 fn write(
-    file: File,
-    text: impl FnOnce(&mut BufWriter<File>) -> std::io::Result<()>,
+    mut draft: FileDraft,
+    text: impl FnOnce(&mut BufWriter<&mut File>) -> std::io::Result<()>,
 ) -> std::io::Result<()> {
-    // Pipes cannot be truncated.
-    if file.metadata()?.is_file() {
-        file.set_len(0)?;
-    }
-    let mut file = BufWriter::new(file);
+    let mut file = BufWriter::new(draft.file());
     text(&mut file)?;
-    file.flush()
+    file.into_inner()?;
+    draft.finish()
 }
 
 fn bench_error(error: BenchError) -> CliError {

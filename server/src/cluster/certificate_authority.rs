@@ -21,10 +21,11 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose,
 };
-use std::fs::{self, DirBuilder, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::fs::DirBuilder;
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use userio::internal::{WriteRule, write_file_as};
 use userio::text::{self, TextLimits};
 
 /// The name of the client certificate.
@@ -155,15 +156,8 @@ fn ca_params(cluster: u64) -> CertificateParams {
 
 /// Writes a file. Sets the mode when it creates the file, so that other users can never read a key.
 fn write(path: &Path, text: &str, mode: u32) -> Result<(), CertificateError> {
-    let failed = |error| CertificateError::Write { path: path.into(), error };
-    // An existing file would keep its mode.
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
-        _ => {}
-    }
-    let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
-    file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()))
-        .map_err(failed)
+    write_file_as(WriteRule::Fresh(mode), path, text.as_bytes())
+        .map_err(|error| CertificateError::Write { path: path.into(), error })
 }
 
 /// A key, and its certificates that expire at the start of these years, as PEM.

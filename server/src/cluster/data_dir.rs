@@ -14,7 +14,7 @@
 
 use super::config::{ClusterConfig, NodeConfig, NodeRole};
 use crate::files::format::{FORMAT, NODE_FORMAT, UPGRADE_PAGE, describe_newer, format_of};
-use crate::files::{DISK, DataDirError, PID, PidLock, lock_pid, write_atomically};
+use crate::files::{DISK, DataDirError, PID, PidLock, lock_pid};
 use labrpc::NodeId;
 use labrpc::net::create_dir_durably;
 use serde::{Deserialize, Serialize};
@@ -24,7 +24,7 @@ use std::path::{Path, PathBuf};
 use userio::text::{self, TextLimits};
 
 pub(crate) const IDENTITY: &str = "owner";
-/// What an interrupted [`write_atomically`] leaves behind.
+/// What an earlier release leaves behind if it is interrupted while it writes [`IDENTITY`].
 const IDENTITY_DRAFT: &str = "owner.draft";
 pub(crate) const STAGED: &str = "upgrade";
 /// The extension of the files that `cluster upgrade` has replaced.
@@ -247,7 +247,7 @@ fn has_others(path: &Path, expected: &[&str]) -> io::Result<bool> {
     };
     entries.try_fold(false, |any, entry| {
         let name = entry?.file_name();
-        Ok(any || !expected.iter().any(|expected| name == *expected))
+        Ok(any || !(userio::internal::is_draft(&name) || expected.iter().any(|it| name == *it)))
     })
 }
 
@@ -278,7 +278,7 @@ pub(crate) fn read_identity_file(path: &Path) -> Result<Option<NodeIdentity>, Da
 /// Writes the file atomically and durably.
 pub(crate) fn write_identity(path: &Path, identity: &NodeIdentity) -> io::Result<()> {
     let text = toml::to_string(identity).expect("an identity is valid TOML");
-    write_atomically(&path.join(IDENTITY), &text)
+    userio::internal::write_file(path.join(IDENTITY), text)
 }
 
 /// How far the [rollout](super::rollout) of this release has come. It is a key of `owner`.
@@ -310,7 +310,7 @@ pub(crate) fn record_stage(path: &Path, rollout: RolloutStage) -> Result<(), Dat
     let identity = NodeIdentity { format: NODE_FORMAT, ..found };
     let parts = [toml::to_string(&RecordedStage { rollout }), toml::to_string(&identity)];
     let text = parts.map(|part| part.expect("both are valid TOML")).concat();
-    write_atomically(&path.join(IDENTITY), &text)
+    userio::internal::write_file(path.join(IDENTITY), text)
         .map_err(|error| DataDirError::Io { path: path.into(), error })
 }
 

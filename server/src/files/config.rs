@@ -1,10 +1,8 @@
-//! Reads and writes the configuration files of both stores, and the secrets that they name.
+//! Reads the configuration files of both stores, and the secrets that they name.
 
 use super::format;
 use labrpc::net::{Secret, Tls, TlsError, TlsFiles};
 use serde::de::DeserializeOwned;
-use std::io::Write;
-use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::Path;
 use userio::text::{self, TextLimits};
 
@@ -76,20 +74,4 @@ pub(crate) fn read_to_rewrite(path: &Path) -> std::io::Result<String> {
         Ok(text) if !text.contains('\0') && !text.contains("\n\u{feff}") => Ok(text.into()),
         _ => text::decode(&bytes),
     }
-}
-
-/// After a crash, the file has its old text or the new one.
-pub(crate) fn write_atomically(path: &Path, text: &str) -> std::io::Result<()> {
-    let draft = path.with_extension("draft");
-    let mut out = std::fs::File::create(&draft)?;
-    if let Ok(old) = std::fs::metadata(path) {
-        // A service must still read a file that root has changed. Only root can keep the owner.
-        _ = fchown(&out, Some(old.uid()), Some(old.gid()));
-        _ = out.set_permissions(old.permissions());
-    }
-    out.write_all(text.as_bytes())?;
-    out.sync_all()?;
-    std::fs::rename(&draft, path)?;
-    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
-    std::fs::File::open(dir.unwrap_or(Path::new(".")))?.sync_all()
 }

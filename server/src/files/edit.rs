@@ -1,7 +1,7 @@
 //! Saves a configuration as an edit of its file, so that the operator's comments, order and
 //! spelling stay. This module does not know what the keys mean.
 
-use super::config::{read_to_rewrite, write_atomically};
+use super::config::read_to_rewrite;
 use std::io;
 use std::path::Path;
 use toml_edit::{ArrayOfTables, Decor, DocumentMut, Item, RawString, Table, TableLike};
@@ -24,7 +24,7 @@ impl TomlLayout<'_> {
         // A link stays a link.
         let path = path.canonicalize().unwrap_or_else(|_| path.into());
         let edited = read_to_rewrite(&path).ok().and_then(|old| self.edit(&old, new));
-        write_atomically(&path, edited.as_deref().unwrap_or(new))
+        userio::internal::write_file(&path, edited.as_deref().unwrap_or(new))
     }
 
     /// Changes only the values in which the normal form of `old` differs from `new`.

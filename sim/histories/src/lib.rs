@@ -187,8 +187,10 @@ pub fn check_history(args: &CheckHistoryArgs) -> Result<u8, String> {
     }
     if let Some(path) = &args.html {
         match page {
-            Some((page, passes)) if !passes || worst == OK => std::fs::write(path, page)
-                .map_err(|error| format!("cannot write `{}`: {error}", path.display()))?,
+            Some((page, passes)) if !passes || worst == OK => {
+                userio::internal::write_file(path, page)
+                    .map_err(|error| format!("cannot write `{}`: {error}", path.display()))?
+            }
             // The page must not show a history that passes as the reason for the exit code.
             _ => userio::errln!(
                 "error: did not write `{}`: a file has no verdict, and all other histories pass",

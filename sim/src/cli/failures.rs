@@ -147,7 +147,7 @@ impl FailureStore<'_> {
         report: &RunReport,
         violation: &Violation,
     ) -> io::Result<()> {
-        let write = |file, text: String| fs::write(directory.join(file), text);
+        let write = |file, text: String| userio::internal::write_file(directory.join(file), text);
         let commands = RunCommands::new(&program(), &directory.display().to_string());
         let timeline = report.timeline();
         write(PLAN_FILE, spec.to_json())?;

@@ -178,7 +178,7 @@ fn print(text: &str) {
 }
 
 fn write(path: &Path, content: impl AsRef<[u8]>) -> Result<(), Usage> {
-    std::fs::write(path, content)
+    userio::internal::write_file(path, content)
         .map_err(|error| Usage(format!("cannot write `{}`: {error}", path.display())))
 }
 

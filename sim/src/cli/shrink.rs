@@ -13,9 +13,9 @@ use crate::runner::Record;
 use crate::scenario::Suite;
 use crate::shrink::{Options, Runner, ShrinkError, Size, shrink_spec};
 use labrpc::sim::SimDuration;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use userio::internal::{WriteRule, write_file_as};
 
 #[derive(clap::Args)]
 pub struct ShrinkArgs {
@@ -130,8 +130,7 @@ fn plan_name(args: &ShrinkArgs, plan: &Plan) -> String {
 
 /// Writes a new file. Returns an error if the file exists.
 fn write_new(path: &Path, text: &str) -> Result<(), Usage> {
-    let file = std::fs::File::create_new(path);
-    file.and_then(|mut file| file.write_all(text.as_bytes()))
+    write_file_as(WriteRule::OnlyNew, path, text.as_bytes())
         .map_err(|error| Usage(format!("cannot write `{}`: {error}", path.display())))
 }
 

@@ -3,19 +3,13 @@
 use super::progress::GradingProgress;
 use super::sheet::GradingObserver;
 use super::{Grade, GradeFormat, markdown};
-use std::fs::{self, Permissions};
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::{fs, io};
+use userio::internal::{WriteRule, is_stream, write_file, write_file_as};
 
 /// Classroom 50 shows students this file, and none of the feedback in `result.json`.
 const RELEASE_BODY: &str = "release-body.md";
-
-/// A file may be writable though it cannot be replaced: its directory is not ours, or the file
-/// alone is mounted into a container.
-const IN_PLACE_AFTER: [ErrorKind; 3] =
-    [ErrorKind::PermissionDenied, ErrorKind::ReadOnlyFilesystem, ErrorKind::ResourceBusy];
 
 /// Each format of the command. [`GradeFormat`] is released, and cannot grow.
 pub enum ResultFormat {
@@ -72,7 +66,8 @@ impl ResultWriter<'_> {
         }
         let Some(body) = self.release_body() else { return Ok(()) };
         // The directory is the student's, so a link of this name is replaced and not followed.
-        replace(&body, markdown::render(grade).as_bytes()).map_err(|why| unwritable(&body, &why))
+        write_file_as(WriteRule::Fresh(0o666), &body, markdown::render(grade).as_bytes())
+            .map_err(|why| unwritable(&body, &why))
     }
 
     fn release_body(&self) -> Option<PathBuf> {
@@ -118,35 +113,8 @@ impl GradingObserver for ResultWriter<'_> {
 
 /// Writes a file so that a reader finds all of the old content, or all of the new.
 pub fn write(file: &Path, content: impl AsRef<[u8]>) -> Result<(), String> {
-    let write = || {
-        file.parent().map_or(Ok(()), fs::create_dir_all)?;
-        if is_stream(file) || (file.is_symlink() && !file.exists()) {
-            return fs::write(file, &content);
-        }
-        match replace(&file.canonicalize().unwrap_or(file.into()), content.as_ref()) {
-            Err(why) if IN_PLACE_AFTER.contains(&why.kind()) => fs::write(file, &content),
-            replaced => replaced,
-        }
-    };
-    write().map_err(|why| unwritable(file, &why))
-}
-
-fn replace(file: &Path, content: &[u8]) -> io::Result<()> {
-    let permissions =
-        fs::metadata(file).map_or(Permissions::from_mode(0o666), |it| it.permissions());
-    let mut new = tempfile::Builder::new()
-        .permissions(permissions)
-        .tempfile_in(file.parent().unwrap_or(file))?;
-    new.write_all(content)?;
-    new.persist(file)?;
-    Ok(())
-}
-
-/// Whether each write would add to the earlier ones, as with a pipe or `/dev/stdout`.
-fn is_stream(file: &Path) -> bool {
-    let is_descriptor =
-        file.is_symlink() && ["/dev", "/proc"].iter().any(|it| file.starts_with(it));
-    is_descriptor || fs::metadata(file).is_ok_and(|it| !it.is_file() && !it.is_dir())
+    let directory = file.parent().map_or(Ok(()), fs::create_dir_all);
+    directory.and_then(|()| write_file(file, content)).map_err(|why| unwritable(file, &why))
 }
 
 fn unwritable(file: &Path, why: &io::Error) -> String {

@@ -24,7 +24,7 @@ pub use report::{GroupFinding, UpgradeReport};
 use crate::cluster::config::{ClusterConfig, NodeRole};
 use crate::cluster::data_dir::{self, RETIRED};
 use crate::files::format::{FORMAT, UPGRADE_PAGE};
-use crate::files::{ConfigError, DataDirError, PidLock, lock_pid, write_atomically};
+use crate::files::{ConfigError, DataDirError, PidLock, lock_pid};
 use new_state::NewState;
 use node_dir::{NodeDir, Stage};
 use old_state::OldCluster;
@@ -244,8 +244,8 @@ fn check_copied_back(dir: &NodeDir) -> Result<(), UpgradeError> {
 fn keep_config(file: &Path) -> Result<(), UpgradeError> {
     let mut copy = file.as_os_str().to_owned();
     copy.push(format!(".{RETIRED}"));
-    let copied =
-        crate::files::read_to_rewrite(file).and_then(|text| write_atomically(copy.as_ref(), &text));
+    let copied = crate::files::read_to_rewrite(file)
+        .and_then(|text| userio::internal::write_file(&copy, &text));
     copied.map_err(node_dir::failed(copy.as_ref()))
 }
 
