@@ -3,6 +3,7 @@
 //! A command that fails prints an error that starts with `error: `, and exits with 1 (failed), 2
 //! (usage error) or 3 (no reply, or unknown outcome).
 
+mod backup_file;
 mod bench;
 mod cluster;
 mod inspect;

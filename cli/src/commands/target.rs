@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 /// Variables of the environment that replace --dir, --endpoint and the content of --secret-file.
 pub const DIR: &str = "SHARDLAB_DIR";
-const ENDPOINT: &str = "SHARDLAB_ENDPOINT";
+pub const ENDPOINT: &str = "SHARDLAB_ENDPOINT";
 const SECRET: &str = "SHARDLAB_SECRET";
 
 #[derive(Args)]

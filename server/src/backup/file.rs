@@ -8,11 +8,12 @@ use bytes::Bytes;
 use labgob::frame::{self, FrameError};
 use serde::{Deserialize, Serialize};
 use shardlab::ring::Object;
-use shardlab::shardmaster::{MAX_SHARDS, ShardId};
+use shardlab::shardmaster::{MAX_SHARDS, ShardId, shard_of};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
+use userio::internal::{FileDraft, WriteRule, is_stream, open_input};
 
 /// The header is this text, followed by the version of the format.
 const HEADER: &str = "shardlab backup ";
@@ -143,21 +144,16 @@ impl SavedKey {
     }
 }
 
-/// Lets `write` fill a draft, which replaces the file only if that succeeds.
+/// Lets `write` fill a draft, which replaces the file only if that succeeds. A pipe gets the
+/// finished draft.
 pub async fn through_draft<T, E: From<BackupError>, F: Future<Output = Result<T, E>>>(
     path: &Path,
     write: impl FnOnce(PathBuf) -> F,
 ) -> Result<T, E> {
-    let mut draft = path.as_os_str().to_owned();
-    draft.push(".draft");
-    let saved = write(draft.clone().into()).await.and_then(|result| {
-        let directory = path.parent().filter(|parent| *parent != Path::new(""));
-        std::fs::rename(&draft, path)
-            .and_then(|()| File::open(directory.unwrap_or(Path::new(".")))?.sync_all())
-            .map_err(file_error(path))?;
-        Ok(result)
-    });
-    saved.inspect_err(|_| _ = std::fs::remove_file(&draft))
+    let draft = FileDraft::begin(WriteRule::Precious, path).map_err(file_error(path))?;
+    let result = write(draft.path().into()).await?;
+    draft.finish().map_err(file_error(path))?;
+    Ok(result)
 }
 
 pub fn file_error(path: &Path) -> impl Fn(io::Error) -> BackupError {
@@ -178,6 +174,11 @@ impl BackupReader {
         BackupReader::with_header(path, (HEADER, FORMAT), other)
     }
 
+    /// Whether a new backup at `path` would replace a complete one. Reads nothing from a pipe.
+    pub fn finds_complete(path: &Path) -> bool {
+        !is_stream(path) && BackupReader::open(path).is_ok_and(|old| !old.is_partial)
+    }
+
     pub fn for_ring(path: &Path) -> Result<BackupReader, BackupError> {
         let other = (HEADER, "it is the backup of a cluster; use `cluster restore`");
         BackupReader::with_header(path, (RING_HEADER, RING_FORMAT), other)
@@ -188,7 +189,7 @@ impl BackupReader {
         (header, latest): (&str, u32),
         (other_header, advice): (&str, &str),
     ) -> Result<BackupReader, BackupError> {
-        let file = BufReader::new(File::open(path).map_err(file_error(path))?);
+        let file = BufReader::new(open_input(path).map_err(file_error(path))?);
         let mut reader = BackupReader { path: path.into(), file, parts: 0, is_partial: false };
         let format = match reader.next_part()? {
             Part::Header(text) if text.starts_with(other_header) => {
@@ -273,4 +274,17 @@ pub fn verify(path: &Path) -> Result<Summary, BackupError> {
     let Coverage { summary, missing } = examine(path)?;
     let partial = || file_error(path)(io::Error::other("it is a partial backup"));
     if missing.is_empty() { Ok(summary) } else { Err(partial()) }
+}
+
+/// Counts the keys of a complete backup that belong to the shards which a partial one lacks.
+///
+/// # Errors
+/// [`BackupError::File`], [`BackupError::Damaged`].
+pub fn measure_rest(path: &Path, partial: &Coverage) -> Result<Summary, BackupError> {
+    let (mut reader, mut counted) = (BackupReader::open(path)?, Summary::default());
+    while let Part::Keys(mut keys) = reader.next_part()? {
+        keys.retain(|it| partial.missing.contains(&shard_of(&it.key, partial.summary.shards)));
+        count(&mut counted, &keys);
+    }
+    Ok(counted)
 }

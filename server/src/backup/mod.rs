@@ -4,7 +4,7 @@
 //! within a shard, so it has each of them completely or not at all. It keeps keys, values, flags
 //! and times to live. Versions, revisions and sessions start again in the restored cluster.
 
-mod file;
+pub(crate) mod file;
 mod restoring;
 pub mod ring;
 mod saving;

@@ -1,21 +1,22 @@
 //! `shardlab cluster backup` and `cluster restore`.
 
 use super::up::{self, UpArgs};
+use crate::commands::backup_file::{BackupInput, BackupOutput, input_path};
 use crate::commands::local::variable;
-use crate::commands::target::{ClusterArgs, DIR};
+use crate::commands::target::{ClusterArgs, DIR, ENDPOINT};
 use crate::commands::tls_args::TlsArgs;
 use crate::commands::{CliError, CliResult, positive_duration, print};
 use bytesize::ByteSize;
 use clap::Parser;
-use clap::builder::ArgPredicate;
 use server::backup::{self, BackupError, Coverage, Summary};
 use server::client::Client;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 #[derive(Parser)]
 pub struct BackupArgs {
-    /// Write the backup to this file. It replaces an existing file only when it is finished.
+    /// Write the backup to this file or pipe. It replaces an existing file only when it is
+    /// finished. `-` is standard output, or standard input with --verify.
     file: PathBuf,
     /// Write nothing: verify the checksums of FILE, and say what it contains. Needs no cluster.
     #[arg(long)]
@@ -29,11 +30,13 @@ pub struct BackupArgs {
 }
 
 /// The options that shape a new cluster, and so mean nothing for a running one.
-const OF_NEW_CLUSTER: [&str; 10] = [
+const OF_NEW_CLUSTER: [&str; 12] = [
     "groups",
     "replicas",
     "shards",
     "tls",
+    "tls_all",
+    "grpc",
     "http",
     "redis",
     "memcached",
@@ -41,21 +44,20 @@ const OF_NEW_CLUSTER: [&str; 10] = [
     "engine",
     "memory",
 ];
-/// Stands for the directory, which [`UpArgs`] demands even with --endpoint.
+const STEP_TIMEOUT: Duration = Duration::from_secs(30);
+/// Stands for the directory, which [`UpArgs`] demands even for a running cluster.
 const NO_DIR: &str = "-";
 
 fn optional_dir(dir: clap::Arg) -> clap::Arg {
-    dir.help("Create the new cluster in this directory")
-        .required(false)
-        .required_unless_present("endpoint")
-        .default_value_if("endpoint", ArgPredicate::IsPresent, NO_DIR)
+    let dir = dir.help("Create the new cluster in this directory").required(false);
+    dir.default_value(NO_DIR).hide_default_value(true)
 }
 
 #[derive(Parser)]
 #[command(mut_arg("dir", optional_dir))]
 #[command(mut_arg("shards", |it| it.help("Create this many shards [default: as in the backup]")))]
 pub struct RestoreArgs {
-    /// A file from `cluster backup`.
+    /// A file from `cluster backup`, or a pipe. `-` is standard input.
     file: PathBuf,
     /// Accept a partial backup. The keys of the shards that it lacks stay absent.
     #[arg(long)]
@@ -66,17 +68,16 @@ pub struct RestoreArgs {
     #[command(flatten)]
     cluster: UpArgs,
     /// Create no cluster: write to the empty cluster of this node. Repeat the option for
-    /// alternatives.
+    /// alternatives [env: SHARDLAB_ENDPOINT, unless there is a directory]
     #[arg(long, value_name = "HOST:PORT", conflicts_with_all = OF_NEW_CLUSTER)]
     endpoint: Vec<String>,
     /// With --endpoint, accept a cluster that has keys. Those in the backup are overwritten, and
     /// the others stay.
-    #[arg(long, requires = "endpoint")]
+    #[arg(long)]
     force: bool,
-    /// With --endpoint, limit the time of each step.
-    #[arg(long, value_name = "DURATION", value_parser = positive_duration, default_value = "30s")]
-    #[arg(requires = "endpoint")]
-    timeout: Duration,
+    /// With --endpoint, limit the time of each step [default: 30s]
+    #[arg(long, value_name = "DURATION", value_parser = positive_duration)]
+    timeout: Option<Duration>,
     #[command(flatten)]
     certificates: TlsArgs,
 }
@@ -116,6 +117,7 @@ fn print_gap(coverage: &Coverage) -> CliResult {
 
 pub async fn backup(BackupArgs { file, verify, partial, cluster }: &BackupArgs) -> CliResult {
     if *verify {
+        let file = input_path(file);
         let coverage = backup::examine(file)?;
         if !*partial && let Some(gap) = describe_gap(&coverage) {
             return Err(CliError::failed(format!("{gap}; accept that with --partial")));
@@ -123,12 +125,13 @@ pub async fn backup(BackupArgs { file, verify, partial, cluster }: &BackupArgs) 
         print(format!("`{}` is intact: {}\n", file.display(), describe(coverage.summary)))?;
         return print_gap(&coverage);
     }
-    let (client, _) = cluster.connect().await?;
-    let saved = |summary| print(format!("saved {} to `{}`\n", describe(summary), file.display()));
+    let output = BackupOutput::new(file)?;
+    let ((client, _), file) = (cluster.connect().await?, &output.path);
+    let saved = |summary| output.report_saved(&describe(summary));
     if *partial {
         let coverage = backup::save_available(&client, file, cluster.timeout).await?;
         saved(coverage.summary)?;
-        return print_gap(&coverage);
+        return describe_gap(&coverage).map_or(Ok(()), |gap| output.report(&gap));
     }
     match backup::save(&client, file, cluster.timeout).await.map_err(CliError::from) {
         Err(CliError::Unknown(error)) => {
@@ -139,77 +142,125 @@ pub async fn backup(BackupArgs { file, verify, partial, cluster }: &BackupArgs) 
 }
 
 pub async fn restore(mut args: RestoreArgs) -> CliResult {
+    let running = args.running_cluster()?;
     // Before anything is created.
-    let coverage = args.examine_files()?;
-    let restored = describe(coverage.summary);
-    if !args.endpoint.is_empty() {
-        let id = args.fill_running_cluster(&coverage).await?;
-        return print(format!("restored {restored} to cluster {id}\n"));
+    let files = RestoreFiles::examine(&args)?;
+    if let Some(target) = running {
+        let (id, restored) = files.fill_running_cluster(&target, args.force).await?;
+        return print(format!("restored {} to cluster {id}\n", describe(restored)));
     }
-    if args.certificates.files()?.is_some() {
-        return Err(CliError::usage("--ca-file needs --endpoint: for a new cluster, use --tls"));
-    }
-    args.cluster.shards = args.cluster.shards.or(Some(coverage.summary.shards));
-    let id = up::restore(&args.cluster, async |client| args.fill(client, &coverage).await).await?;
-    let dir = userio::path::quoted(&args.cluster.dir);
+    args.cluster.shards = args.cluster.shards.or(Some(files.coverage.summary.shards));
+    let (id, restored) =
+        up::restore(&args.cluster, async |client| files.fill(client).await).await?;
+    let (restored, dir) = (describe(restored), userio::path::quoted(&args.cluster.dir));
     print(format!("restored {restored} as cluster {id}; start it with `cluster up --dir {dir}`\n"))
 }
 
 impl RestoreArgs {
-    fn examine_files(&self) -> Result<Coverage, CliError> {
-        let coverage = backup::examine(&self.file)?;
-        match (describe_gap(&coverage), &self.rest_from) {
-            (Some(gap), None) if !self.partial => Err(CliError::failed(format!(
-                "{gap}; take them from an older backup with --rest-from FILE, or do without them \
-                 with --partial"
-            ))),
-            (_, Some(rest)) => {
-                let (own, other) = (coverage.summary.cluster, backup::verify(rest)?.cluster);
-                if own == other {
-                    return Ok(coverage);
-                }
-                let (file, rest) = (self.file.display(), rest.display());
-                Err(CliError::failed(format!(
-                    "`{file}` is of cluster {own}, but `{rest}` is of cluster {other}: --rest-from \
-                     needs a backup of the same cluster"
-                )))
-            }
-            (_, None) => Ok(coverage),
-        }
-    }
-
-    async fn fill(&self, client: &Client, coverage: &Coverage) -> CliResult {
-        backup::restore(client, &self.file).await?;
-        print_gap(coverage)?;
-        let Some(rest) = &self.rest_from else { return Ok(()) };
-        let count = backup::restore_rest(client, rest, coverage).await?;
-        print(format!("took {} of the missing shards from `{}`\n", keys(count), rest.display()))
-    }
-
-    /// Returns the id of the cluster.
-    async fn fill_running_cluster(&self, coverage: &Coverage) -> Result<u64, CliError> {
-        // Not a conflict for clap, because an option takes precedence over the environment.
-        if self.cluster.dir != variable(DIR).map_or(NO_DIR.into(), userio::path::expand) {
+    /// The cluster to write to; `None` for a new one. Options take precedence over the environment.
+    fn running_cluster(&self) -> Result<Option<ClusterArgs>, CliError> {
+        let has_dir = self.cluster.dir != Path::new(NO_DIR);
+        let names_dir =
+            self.cluster.dir != variable(DIR).map_or(NO_DIR.into(), userio::path::expand);
+        let names_endpoint = !self.endpoint.is_empty();
+        if names_dir && names_endpoint {
             return Err(CliError::usage("use either --dir or --endpoint"));
         }
-        let target = ClusterArgs {
+        if has_dir && !names_endpoint {
+            let has_files = self.certificates.files()?.is_some();
+            let problem = match (has_files, self.force, self.timeout) {
+                (true, ..) => "--ca-file needs --endpoint: for a new cluster, use --tls",
+                (_, true, _) => "--force needs --endpoint: a new cluster has no keys",
+                (.., Some(_)) => "--timeout needs --endpoint: omit it for a new cluster",
+                _ => return Ok(None),
+            };
+            return Err(CliError::usage(problem));
+        }
+        if !names_endpoint && variable(ENDPOINT).is_none() {
+            return Err(CliError::usage(format!(
+                "no cluster given: use --dir DIR for a new one or --endpoint HOST:PORT for a \
+                 running one, or set {DIR} or {ENDPOINT}"
+            )));
+        }
+        if self.cluster.shapes_cluster() {
+            return Err(CliError::usage(
+                "some options describe a new cluster: omit them, or create one with --dir",
+            ));
+        }
+        Ok(Some(ClusterArgs {
             dir: None,
             endpoint: self.endpoint.clone(),
             secret_file: self.cluster.secret_file.clone(),
             tls: self.certificates.clone(),
-            timeout: self.timeout,
-        };
+            timeout: self.timeout.unwrap_or(STEP_TIMEOUT),
+        }))
+    }
+}
+
+/// The verified backups of a restore.
+struct RestoreFiles {
+    backup: BackupInput,
+    coverage: Coverage,
+    rest: Option<BackupInput>,
+}
+
+impl RestoreFiles {
+    fn examine(args: &RestoreArgs) -> Result<RestoreFiles, CliError> {
+        if args.rest_from.as_deref().map(input_path) == Some(input_path(&args.file))
+            && userio::internal::is_stream(input_path(&args.file))
+        {
+            return Err(CliError::usage("FILE and --rest-from name the same pipe: use two"));
+        }
+        let backup = BackupInput::open(&args.file)?;
+        let coverage = backup.check(backup::examine)?;
+        let rest = args.rest_from.as_deref().map(BackupInput::open).transpose()?;
+        if let Some(rest) = &rest {
+            let (own, other) = (coverage.summary.cluster, rest.check(backup::verify)?.cluster);
+            if own != other {
+                let (file, rest) = (backup.name(), rest.name());
+                return Err(CliError::failed(format!(
+                    "`{file}` is of cluster {own}, but `{rest}` is of cluster {other}: --rest-from \
+                     needs a backup of the same cluster"
+                )));
+            }
+        } else if let Some(gap) = describe_gap(&coverage).filter(|_| !args.partial) {
+            return Err(CliError::failed(format!(
+                "{gap}; take them from an older backup with --rest-from FILE, or do without them \
+                 with --partial"
+            )));
+        }
+        Ok(RestoreFiles { backup, coverage, rest })
+    }
+
+    /// Returns the totals of both files.
+    async fn fill(&self, client: &Client) -> Result<Summary, CliError> {
+        let (coverage, own) = (&self.coverage, self.coverage.summary);
+        backup::restore(client, self.backup.path()).await?;
+        print_gap(coverage)?;
+        let Some(rest) = &self.rest else { return Ok(own) };
+        let taken = rest.check(|path| server::internal::measure_rest(path, coverage))?;
+        let count = backup::restore_rest(client, rest.path(), coverage).await?;
+        print(format!("took {} of the missing shards from `{}`\n", keys(count), rest.name()))?;
+        Ok(Summary { keys: own.keys + taken.keys, bytes: own.bytes + taken.bytes, ..own })
+    }
+
+    /// Also returns the id of the cluster.
+    async fn fill_running_cluster(
+        &self,
+        target: &ClusterArgs,
+        force: bool,
+    ) -> Result<(u64, Summary), CliError> {
         let (client, _) = target.connect().await?;
         // Counting also waits until each shard is served.
         let (id, count) = (client.cluster_id(), client.count().await?);
-        if count > 0 && !self.force {
+        if count > 0 && !force {
             return Err(CliError::failed(format!(
                 "cluster {id} already has {}: restore to an empty cluster, or overwrite keys with \
                  --force",
                 keys(count)
             )));
         }
-        self.fill(&client, coverage).await.map(|()| id).map_err(|error| {
+        self.fill(&client).await.map(|restored| (id, restored)).map_err(|error| {
             let reason = error.message();
             CliError::unknown(format!(
                 "the restore is unfinished, so repeat it with --force: {reason}"

@@ -1,6 +1,7 @@
 //! `ring scan`, `ring backup` and `ring restore`.
 
 use super::LocalRing;
+use crate::commands::backup_file::{BackupInput, BackupOutput, input_path};
 use crate::commands::key_format::KeyFormat;
 use crate::commands::progress::note;
 use crate::commands::{CliError, CliResult, print};
@@ -41,7 +42,8 @@ pub struct RingScanArgs {
 
 #[derive(Args)]
 pub struct RingBackupArgs {
-    /// Write the backup to this file. It replaces an existing file only when it is finished.
+    /// Write the backup to this file or pipe. It replaces an existing file only when it is
+    /// finished. `-` is standard output, or standard input with --verify.
     pub file: PathBuf,
     /// Write nothing: verify the checksums of FILE, and say what it contains. Needs no ring.
     #[arg(long)]
@@ -53,7 +55,7 @@ pub struct RingBackupArgs {
 
 #[derive(Args)]
 pub struct RingRestoreArgs {
-    /// A file from `ring backup`.
+    /// A file from `ring backup`, or a pipe. `-` is standard input.
     file: PathBuf,
     /// Accept a ring that has keys. Later writes stay, other values become siblings, and deleted
     /// keys can return.
@@ -113,20 +115,23 @@ fn describe(RingSummary { ring, keys, bytes, .. }: &RingSummary) -> String {
 }
 
 pub fn verify(file: &Path) -> CliResult {
+    let file = input_path(file);
     print(format!("`{}` is intact: {}\n", file.display(), describe(&backup::verify(file)?)))
 }
 
 pub async fn save(ring: LocalRing, RingBackupArgs { file, r, .. }: RingBackupArgs) -> CliResult {
+    let output = BackupOutput::new(&file)?;
     let connection = with_ring_access(connect(&ring, r).await?, |it| it.for_backup(r));
-    match backup::save(&ring.document.file, &connection, &file).await {
-        Ok(summary) => print(format!("saved {} to `{}`\n", describe(&summary), file.display())),
+    match backup::save(&ring.document.file, &connection, &output.path).await {
+        Ok(summary) => output.report_saved(&describe(&summary)),
         Err(RingBackupError::Ring(error)) => Err(describe_scan_error(error)),
         Err(error) => Err(CliError::failed(error)),
     }
 }
 
 pub async fn restore(ring: LocalRing, args: RingRestoreArgs) -> CliResult {
-    let (summary, id) = (backup::verify(&args.file)?, ring.document.file.ring);
+    let input = BackupInput::open(&args.file)?;
+    let (summary, id) = (input.check(backup::verify)?, ring.document.file.ring);
     if summary.lww_prefixes != ring.document.file.lww_prefixes.iter().cloned().collect() {
         return Err(CliError::failed(format!(
             "the backup needs a ring with `lww_prefixes = {}` in its `{RING_FILE}`",
@@ -137,7 +142,7 @@ pub async fn restore(ring: LocalRing, args: RingRestoreArgs) -> CliResult {
     if procedures::prepare_restore(ring_access(&connection), args.force).await? {
         note("writes after the backup stay, and so do deletes whose tombstones the ring still has");
     }
-    backup::restore(&connection, &args.file).await.map_err(|error| {
+    backup::restore(&connection, input.path()).await.map_err(|error| {
         CliError::unknown(format!("the restore is unfinished, so repeat it with --force: {error}"))
     })?;
     print(format!("restored {} to ring {id}\n", describe(&summary)))
