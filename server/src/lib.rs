@@ -57,10 +57,15 @@ mod stop;
 /// What only the packages of this workspace share. It can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::backup::file::measure_rest;
     pub use crate::client::report::ClusterReport;
     pub use crate::cluster::file::ClusterDocument;
+    pub use crate::node::exposure::PortExposure;
+    pub use crate::node::listeners::cluster_exposure;
     pub use crate::ring::connection::{ring_access, with_ring_access};
     pub use crate::ring::file::RingDocument;
+    pub use crate::ring::service::ring_exposure;
+    pub use crate::ring::settings::enable_https;
 }
 
 pub use cluster::admin::MembershipChangeReply;

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 
 #[derive(Args, Clone, Default)]
 pub struct TlsArgs {
-    /// Use TLS, and verify certificates with this CA certificate (PEM). Requires --cert-file and
-    /// --key-file.
+    /// Use TLS on the node port, and verify certificates with this CA certificate (PEM). Requires
+    /// --cert-file and --key-file.
     #[arg(long, global = true, value_name = "FILE")]
     ca_file: Option<PathBuf>,
     /// Present this certificate (PEM).

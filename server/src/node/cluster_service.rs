@@ -142,6 +142,9 @@ impl NodeService for ClusterService<'_> {
 
     fn prepare(&self, host: &mut HostConfig) -> Result<PreparedNode, NodeError> {
         let listeners = listeners::bind(self.cluster, self.grpc, self.node, host.tls.as_ref())?;
+        for port in listeners::cluster_exposure(self.cluster, self.grpc, self.node)? {
+            port.log(self.node.id);
+        }
         let certificates = self.cluster.tls_files(&self.node.name);
         let metrics = Metrics::new(&own_info(self.cluster, self.node));
         let metrics = Arc::new(metrics.with_certificates(certificates.as_ref()));

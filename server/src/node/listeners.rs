@@ -1,6 +1,7 @@
 //! Binds the ports that a node's configuration asks for, and refuses those that are unsafe.
 
 use super::addresses::{AddressPlan, NodeAddresses};
+use super::exposure::{PortCredential, PortExposure};
 use super::shell::{NodeError, resolve};
 use crate::cluster::config::{ClusterConfig, NodeConfig};
 use crate::cluster::grpc_config::GrpcConfig;
@@ -28,55 +29,111 @@ pub(super) fn plan(cluster: &ClusterConfig, grpc: &GrpcConfig, node: &NodeConfig
     }
 }
 
+/// The client ports of a node, and who may use each.
+struct PortRules {
+    http: Option<SocketAddr>,
+    /// The dashboard needs it even without HTTP.
+    access: Access,
+    grpc: Option<(SocketAddr, Access)>,
+    redis: Option<(SocketAddr, Access)>,
+    memcached: Option<SocketAddr>,
+    discovery: Option<SocketAddr>,
+}
+
+impl PortRules {
+    /// Returns `None` if the node has no gateway. Fails if other machines could use the node
+    /// without a token or certificate.
+    fn of(
+        cluster: &ClusterConfig,
+        grpc: &GrpcConfig,
+        node: &NodeConfig,
+    ) -> Result<Option<PortRules>, NodeError> {
+        let listen = cluster.protocols_listen(node);
+        let resolved = |address: Option<&str>| address.map(resolve).transpose();
+        let http = resolved(cluster.http_listen(node))?;
+        let redis = resolved(listen.redis.as_deref())?;
+        let memcached = resolved(listen.memcached.as_deref())?;
+        let discovery = resolved(listen.discovery.as_deref())?;
+        let grpc_address = resolved(grpc.listen_of(node))?;
+        if [http, redis, memcached, discovery, grpc_address].iter().all(Option::is_none) {
+            return Ok(None);
+        }
+        let access = Access::new(&cluster.http, http.unwrap_or((Ipv4Addr::LOCALHOST, 0).into()))?;
+        let grpc_access =
+            grpc_address.map(|address| check_grpc(cluster, grpc, address, &access)).transpose()?;
+        let strictest = grpc_access.as_ref().filter(|it| it.demands_token()).unwrap_or(&access);
+        let redis_access =
+            redis.map(|address| Access::for_redis(cluster, address, strictest)).transpose()?;
+        let demands_token = redis_access.iter().chain([strictest]).any(Access::demands_token);
+        for address in memcached.into_iter().chain(discovery) {
+            check_memcached(cluster, address, demands_token)?;
+        }
+        let (grpc, redis) = (grpc_address.zip(grpc_access), redis.zip(redis_access));
+        Ok(Some(PortRules { http, access, grpc, redis, memcached, discovery }))
+    }
+}
+
+/// How each port of a node of a cluster is protected.
+///
+/// # Errors
+/// If the node would refuse to start with these ports.
+pub fn cluster_exposure(
+    cluster: &ClusterConfig,
+    grpc: &GrpcConfig,
+    node: &NodeConfig,
+) -> Result<Vec<PortExposure>, NodeError> {
+    let own = resolve(node.listen.as_ref().unwrap_or(&node.address))?;
+    let (has_tls, has_secret) = (cluster.tls.is_some(), cluster.secret_file.is_some());
+    let mut ports = vec![PortExposure::of_node_port(own, has_tls, has_secret)];
+    let Some(rules) = PortRules::of(cluster, grpc, node)? else { return Ok(ports) };
+    let of_memcached =
+        if cluster.memcached.tls { PortCredential::Certificate } else { PortCredential::Nothing };
+    let with_access = |(address, access): (SocketAddr, Access)| (address, access.credential());
+    let clients = [
+        ("HTTP", rules.http.map(|address| (address, rules.access.credential()))),
+        ("gRPC", rules.grpc.map(with_access)),
+        ("Redis", rules.redis.map(with_access)),
+        ("memcached", rules.memcached.map(|address| (address, of_memcached))),
+        ("memcached discovery", rules.discovery.map(|address| (address, of_memcached))),
+    ];
+    for (protocol, port) in clients {
+        ports.extend(port.map(|(address, demands)| PortExposure { protocol, address, demands }));
+    }
+    Ok(ports)
+}
+
 /// Also returns who may use HTTP, and the limits of clients. Returns `None` if the node has no
-/// gateway. Fails if other machines could use the node without a token or certificate.
+/// gateway.
 pub(super) fn bind(
     cluster: &ClusterConfig,
     grpc: &GrpcConfig,
     node: &NodeConfig,
     tls: Option<&Tls>,
 ) -> Result<Option<(Listeners, Access, ClientLimits)>, NodeError> {
-    let listen = cluster.protocols_listen(node);
-    let resolved = |address: Option<&str>| address.map(resolve).transpose();
-    let http = resolved(cluster.http_listen(node))?;
-    let redis = resolved(listen.redis.as_deref())?;
-    let memcached = resolved(listen.memcached.as_deref())?;
-    let discovery = resolved(listen.discovery.as_deref())?;
-    let has_ports = listen.iter().next().is_some();
-    let grpc_address = resolved(grpc.listen_of(node))?;
-    let limits =
-        match [http.is_some(), grpc_address.is_some(), has_ports].map(u64::from).iter().sum() {
-            0 => return Ok(None),
-            kinds => ClientLimits::for_cluster(cluster.nodes.len()).for_one_of(kinds),
-        };
-    let access = Access::new(&cluster.http, http.unwrap_or((Ipv4Addr::LOCALHOST, 0).into()))?;
-    let grpc_access =
-        grpc_address.map(|address| check_grpc(cluster, grpc, address, &access)).transpose()?;
-    let strictest = grpc_access.as_ref().filter(|it| it.demands_token()).unwrap_or(&access);
-    let redis_access =
-        redis.map(|address| Access::for_redis(cluster, address, strictest)).transpose()?;
-    let demands_token = redis_access.iter().chain([strictest]).any(Access::demands_token);
-    for address in memcached.into_iter().chain(discovery) {
-        check_memcached(cluster, address, demands_token)?;
-    }
+    let Some(rules) = PortRules::of(cluster, grpc, node)? else { return Ok(None) };
+    let has_ports = cluster.protocols_listen(node).iter().next().is_some();
+    let kinds = [rules.http.is_some(), rules.grpc.is_some(), has_ports].map(u64::from).iter().sum();
+    let limits = ClientLimits::for_cluster(cluster.nodes.len()).for_one_of(kinds);
+    let of_http = limits.with_watchers(kinds);
     let tls_if = |is_wanted: bool| tls.filter(|_| is_wanted).cloned();
     let bind = |address: Option<SocketAddr>, has_tls| {
         address.map(|address| Port::bind(address, tls_if(has_tls))).transpose()
     };
-    let http = http.map(|address| Listener::bind(address, tls_if(cluster.http.tls), limits));
+    let http = rules.http.map(|address| Listener::bind(address, tls_if(cluster.http.tls), of_http));
     let grpc_tls = tls_if(grpc.tls).map(|tls| tls.with_application_protocol("h2"));
-    let grpc = grpc_address.map(|address| Listener::bind(address, grpc_tls, limits));
+    let ((grpc, grpc_access), (redis, redis_access)) = (rules.grpc.unzip(), rules.redis.unzip());
+    let grpc = grpc.map(|address| Listener::bind(address, grpc_tls, of_http));
     let grpc = grpc.transpose()?.zip(grpc_access);
     let ports = Ports {
         redis: bind(redis, cluster.redis.tls)?.zip(redis_access),
-        memcached: bind(memcached, cluster.memcached.tls)?,
-        discovery: bind(discovery, cluster.memcached.tls)?,
+        memcached: bind(rules.memcached, cluster.memcached.tls)?,
+        discovery: bind(rules.discovery, cluster.memcached.tls)?,
         redirects: cluster.redis.redirects,
         shards: cluster.shards,
         limits,
     };
     let listeners = Listeners { http: http.transpose()?, grpc, tcp: has_ports.then_some(ports) };
-    Ok(Some((listeners, access, limits)))
+    Ok(Some((listeners, rules.access, limits)))
 }
 
 /// Returns who may use gRPC.

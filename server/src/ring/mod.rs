@@ -8,8 +8,8 @@ pub(crate) mod connection;
 pub(crate) mod file;
 mod http;
 pub mod report;
-mod service;
-mod settings;
+pub(crate) mod service;
+pub(crate) mod settings;
 
 pub use connection::{RingConnection, RingStatuses};
 pub use file::{RING_FILE, RingFile, RingNodeEntry};

@@ -8,12 +8,13 @@ use crate::cluster::admin::{self, AdminReply, AdminRequest};
 use crate::cluster::features::PeerFeatures;
 use crate::cluster::scrub::Scrubber;
 use crate::files::format::{RING_FORMAT, describe_newer, format_of};
-use crate::files::{ConfigError, DataDirError, PidLock, lock_pid, write_atomically};
+use crate::files::{ConfigError, DataDirError, PidLock, lock_pid};
 use crate::gateway::Gateway;
 use crate::gateway::http::{Access, ClientLimits, Listener};
 use crate::metrics::Metrics;
 use crate::node::addresses::{AddressPlan, NodeAddresses};
 use crate::node::event_recorder::EventRecorder;
+use crate::node::exposure::PortExposure;
 use crate::node::shell::{self, NodeError, NodeService, NodeShell, ShellConfig, resolve};
 use crate::stop::{StopSignal, with_stop};
 use futures::FutureExt;
@@ -104,6 +105,34 @@ fn addresses(node: &RingNodeEntry) -> NodeAddresses {
     NodeAddresses { name: node.id.to_string(), address: node.address.clone(), listeners }
 }
 
+/// Where a node serves HTTP, and to whom.
+fn http_access(
+    file: &RingFile,
+    settings: &RingSettings,
+    node: &RingNodeEntry,
+) -> Result<Option<(std::net::SocketAddr, Access)>, NodeError> {
+    let Some(address) = node.http.as_deref().map(resolve).transpose()? else { return Ok(None) };
+    let token_file = file.token_file.as_ref().map(|token| userio::path::resolve(&file.dir, token));
+    Ok(Some((address, Access::for_ring(token_file.as_deref(), settings.has_https(), address)?)))
+}
+
+/// How each port of a node of a ring is protected.
+///
+/// # Errors
+/// If the node would refuse to start with these ports.
+pub fn ring_exposure(
+    file: &RingFile,
+    settings: &RingSettings,
+    node: &RingNodeEntry,
+) -> Result<Vec<PortExposure>, NodeError> {
+    let (has_tls, has_secret) = (settings.has_tls(), file.secret_file.is_some());
+    let mut ports = vec![PortExposure::of_node_port(resolve(&node.address)?, has_tls, has_secret)];
+    if let Some((address, access)) = http_access(file, settings, node)? {
+        ports.push(PortExposure { protocol: "HTTP", address, demands: access.credential() });
+    }
+    Ok(ports)
+}
+
 struct RingService<'a> {
     file: &'a RingFile,
     node: &'a RingNodeEntry,
@@ -123,7 +152,7 @@ impl NodeService for RingService<'_> {
         let lock = lock_pid(dir)?;
         if check_format(dir)? != Some(RING_FORMAT) {
             let text = format!("format = {RING_FORMAT}\n");
-            write_atomically(&dir.join(FORMAT_FILE), &text).map_err(failed)?;
+            userio::internal::write_file(dir.join(FORMAT_FILE), text).map_err(failed)?;
         }
         Ok(lock)
     }
@@ -134,12 +163,10 @@ impl NodeService for RingService<'_> {
         let open = |path| EventRecorder::of(node.id, names, MESSAGE_KINDS.into(), Some(path));
         let recorder = events.map(open).transpose()?.map(Arc::new);
         host.event_observer = recorder.clone().map(|recorder| recorder as _);
-        let Some(address) = node.http.as_deref().map(resolve).transpose()? else {
+        ring_exposure(file, settings, node)?.iter().for_each(|port| port.log(node.id));
+        let Some((address, access)) = http_access(file, settings, node)? else {
             return Ok((None, recorder));
         };
-        let token_file =
-            file.token_file.as_ref().map(|token| userio::path::resolve(&file.dir, token));
-        let access = Access::for_ring(token_file.as_deref(), address)?;
         let tls = host.tls.clone().filter(|_| settings.has_https());
         Ok((Some((Listener::bind(address, tls, ClientLimits::default())?, access)), recorder))
     }

@@ -37,6 +37,11 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
+/// Turns on `tls` in `[http]`.
+pub fn enable_https(settings: &mut RingSettings) {
+    settings.http.tls = true;
+}
+
 impl RingSettings {
     /// Reads the file in a directory. A ring that a program configures without one has the
     /// defaults.

@@ -38,6 +38,10 @@ pub struct ProtocolArgs {
 }
 
 impl ProtocolArgs {
+    pub fn is_given(&self) -> bool {
+        self.grpc.or(self.redis).or(self.memcached).is_some() || self.redis_redirects
+    }
+
     /// Gives each node the ports that it lacks, and saves the configuration if it has changed.
     pub fn apply(&self, local: &mut LocalCluster, is_new: bool) -> CliResult {
         let original = local.document.clone();
@@ -88,7 +92,12 @@ pub fn connection_hints(ClusterDocument { config, grpc }: &ClusterDocument) -> S
     }
     if let Some((host, port)) = addresses.redis.as_ref().and_then(|it| it.rsplit_once(':')) {
         let follow = if config.redis.redirects { " -c" } else { "" };
-        hints += &format!("Redis clients: redis-cli{follow} -h {host} -p {port}\n");
+        let tls = config.client_tls_files().filter(|_| config.redis.tls).map(|files| {
+            let [ca, cert, key] = [files.ca, files.cert, files.key].map(userio::path::quoted);
+            format!(" --tls --cacert {ca} --cert {cert} --key {key}")
+        });
+        let tls = tls.unwrap_or_default();
+        hints += &format!("Redis clients: redis-cli{follow} -h {host} -p {port}{tls}\n");
     }
     if let Some(address) = addresses.memcached {
         let discovery = addresses.discovery.map(|address| format!(", discovery at {address}"));

@@ -4,7 +4,7 @@ use super::protocol_args::{ProtocolArgs, connection_hints};
 use super::requests::STATUS_TIMEOUT;
 use crate::commands::local::{
     CONFIG_FILE, LocalCluster, LocalNodes, LocalPorts, POLL_INTERVAL, add_nodes, check_format,
-    describe_stopped, group_node_names, last_error, lock_for_up, require_here,
+    describe_stopped, group_node_names, last_error, lock_for_up, require_here, require_stopped,
 };
 use crate::commands::storage_args::StorageArgs;
 use crate::commands::{CliError, CliResult, print, shutdown_signal};
@@ -12,19 +12,19 @@ use clap::Parser;
 use futures::future::{Either, select};
 use labrpc::NodeId;
 use server::client::Client;
-use server::internal::ClusterDocument;
+use server::internal::{ClusterDocument, PortExposure, cluster_exposure};
 use server::{
     CertificateAuthority, ClusterConfig, NodeConfig, NodeInfo, NodeRole, Status, TlsFiles,
     table_with,
 };
 use shardlab::shardmaster::{ConfigNum, GroupId};
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
-use std::io::{IsTerminal, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs::{self, File};
+use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::{Duration, Instant};
+use userio::internal::{WriteRule, write_file_as};
 
 /// Timeout for starting all nodes and electing leaders.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -53,9 +53,14 @@ pub struct UpArgs {
     /// its secret.
     #[arg(long, value_name = "FILE")]
     pub secret_file: Option<PathBuf>,
-    /// Use TLS for all connections. Creates a CA and all certificates in DIR/tls.
+    /// Use TLS between nodes and for this command, but not for HTTP, gRPC, Redis and memcached.
+    /// Creates a CA and all certificates in DIR/tls.
     #[arg(long)]
     tls: bool,
+    /// Like --tls, and also use TLS for HTTP, gRPC, Redis and memcached. Every client then needs a
+    /// certificate. The cluster keeps this setting.
+    #[arg(long)]
+    tls_all: bool,
     /// Serve HTTP to programs on this machine: the first node on port PORT+1, the second on PORT+2,
     /// and so on. Without a PORT, the ports begin at 8001. An existing cluster keeps its ports.
     #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "8000")]
@@ -64,6 +69,22 @@ pub struct UpArgs {
     protocols: ProtocolArgs,
     #[command(flatten)]
     storage: StorageArgs,
+}
+
+impl UpArgs {
+    /// Whether an option describes a cluster, and so means nothing to the client of a running one.
+    pub fn shapes_cluster(&self) -> bool {
+        let storage = server::StorageConfig::default();
+        self.groups.or(self.replicas).or(self.shards).is_some()
+            || self.wants_tls()
+            || self.http.is_some()
+            || self.protocols.is_given()
+            || self.storage.apply(storage) != storage
+    }
+
+    fn wants_tls(&self) -> bool {
+        self.tls || self.tls_all
+    }
 }
 
 pub async fn up(args: UpArgs) -> CliResult {
@@ -89,11 +110,11 @@ pub async fn up(args: UpArgs) -> CliResult {
     print(describe_stopped(stopped?))
 }
 
-/// Creates a cluster, lets `fill` write its keys, and stops it. Returns its id.
-pub async fn restore(
+/// Creates a cluster, lets `fill` write its keys, and stops it. Returns its id too.
+pub async fn restore<T>(
     args: &UpArgs,
-    fill: impl AsyncFnOnce(&Client) -> CliResult,
-) -> Result<u64, CliError> {
+    fill: impl AsyncFnOnce(&Client) -> Result<T, CliError>,
+) -> Result<(u64, T), CliError> {
     let shutdown = shutdown_signal()?;
     let (_lock, dir) = (lock_for_up(&args.dir, "cluster up")?, args.dir.display());
     if args.dir.join(CONFIG_FILE).exists() {
@@ -106,17 +127,16 @@ pub async fn restore(
     let (local, mut supervisor) = (prepare(args)?, LocalCluster::supervisor());
     let run = async {
         let (client, _) = start(&local, &mut supervisor).await?;
-        fill(&client).await?;
-        Ok(client.cluster_id())
+        Ok((client.cluster_id(), fill(&client).await?))
     };
     let result = match select(pin!(run), pin!(shutdown)).await {
         Either::Left((result, _)) => result,
         Either::Right(_) => Err(CliError::failed(format!("interrupted: remove `{dir}`"))),
     };
     let stopped = stop(local, &mut supervisor).await;
-    let id = result.and_then(|id| stopped.map(|_| id))?;
+    let filled = result.and_then(|filled| stopped.map(|_| filled))?;
     fs::remove_file(marker).map_err(CliError::failed)?;
-    Ok(id)
+    Ok(filled)
 }
 
 /// Creates or loads the configuration, and applies the options to it.
@@ -125,6 +145,9 @@ fn prepare(args: &UpArgs) -> Result<LocalCluster, CliError> {
     let is_new = !file.exists();
     let document = if is_new { create_cluster(args, &file)? } else { load_cluster(args, &file)? };
     let mut local = LocalCluster { file, document };
+    if args.tls_all {
+        encrypt_client_ports(&mut local)?;
+    }
     let storage = args.storage.apply(local.document.config.storage);
     if storage != local.document.config.storage {
         let config = ClusterConfig { storage, ..local.document.config };
@@ -136,6 +159,17 @@ fn prepare(args: &UpArgs) -> Result<LocalCluster, CliError> {
     }
     args.protocols.apply(&mut local, is_new)?;
     Ok(local)
+}
+
+fn encrypt_client_ports(local: &mut LocalCluster) -> CliResult {
+    let before = local.document.clone();
+    let ClusterDocument { config, grpc } = &mut local.document;
+    (config.http.tls, grpc.tls, config.redis.tls, config.memcached.tls) = (true, true, true, true);
+    if local.document == before {
+        return Ok(());
+    }
+    require_stopped(local.nodes(), "--tls-all")?;
+    local.save()
 }
 
 /// Stops the cluster. Returns how many nodes were running.
@@ -159,7 +193,7 @@ fn create_cluster(args: &UpArgs, file: &Path) -> Result<ClusterDocument, CliErro
     let secret_file = args.secret_file.as_deref().map(std::path::absolute);
     config.secret_file = secret_file.transpose().map_err(CliError::failed)?;
     config.secret().map_err(CliError::usage)?;
-    if args.tls {
+    if args.wants_tls() {
         // The configuration stores relative paths, so the directory can be moved.
         CertificateAuthority::create(&mut config, &args.dir.join("tls"))
             .map_err(CliError::failed)?;
@@ -199,12 +233,7 @@ fn enable_http(local: &mut LocalCluster, port: u16) -> CliResult {
         getrandom::fill(&mut bytes).map_err(CliError::failed)?;
         let token: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         // Other users must not read it at any time.
-        let mut options = OpenOptions::new();
-        options.write(true).create(true).truncate(true).mode(0o600);
-        options
-            .open(&path)
-            .and_then(|mut file| file.write_all(token.as_bytes()))
-            .map_err(failed)?;
+        write_file_as(WriteRule::Fresh(0o600), &path, token.as_bytes()).map_err(failed)?;
         local.document.config.http.token_file = Some(path);
     }
     local.save()
@@ -223,7 +252,7 @@ fn load_cluster(args: &UpArgs, file: &Path) -> Result<ClusterDocument, CliError>
         }
     }
     let dir = args.dir.display();
-    if args.tls && config.tls.is_none() {
+    if args.wants_tls() && config.tls.is_none() {
         return Err(CliError::usage(format!(
             "the cluster in `{dir}` was created without --tls: omit the option, or use another --dir"
         )));
@@ -354,6 +383,14 @@ fn connection_options(local: &LocalCluster) -> String {
     )
 }
 
+/// Returns lines that say how the ports of the nodes on this machine are protected.
+fn exposure(ClusterDocument { config, grpc }: &ClusterDocument) -> String {
+    let here = config.nodes.values().filter(|node| !node.is_elsewhere());
+    // A node with unusable ports has reported its failure.
+    let ports = here.filter_map(|node| cluster_exposure(config, grpc, node).ok());
+    PortExposure::summarize(ports.flatten())
+}
+
 fn all_have_leaders(nodes: &[(NodeInfo, Option<Status>)]) -> bool {
     let leads = |status: &Option<Status>| status.as_ref().is_some_and(|status| status.is_leader);
     nodes.iter().all(|(node, _)| {
@@ -369,7 +406,8 @@ async fn show_status(
     failures: &Failures,
     supervisor: &mut LocalNodes,
 ) -> CliResult {
-    let header = connection_options(local) + &connection_hints(&local.document);
+    let header =
+        connection_options(local) + &connection_hints(&local.document) + &exposure(&local.document);
     let is_terminal = std::io::stdout().is_terminal();
     let mut before: BTreeMap<String, String> = BTreeMap::new();
     loop {

@@ -11,7 +11,10 @@ mod ports;
 mod startup;
 
 pub use cluster::{CONFIG_FILE, LocalCluster, add_nodes, check_format, group_node_names};
-pub use nodes::{LocalNode, LocalNodes, POLL_INTERVAL, describe_stopped, last_error, lock_for_up};
+pub use nodes::{
+    LocalNode, LocalNodes, POLL_INTERVAL, describe_stopped, last_error, lock_for_up,
+    require_stopped,
+};
 pub use ports::LocalPorts;
 pub use startup::{STOP_TIMEOUT, check_data_dir, require_here};
 

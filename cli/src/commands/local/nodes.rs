@@ -213,3 +213,19 @@ mod tests {
         assert!(nodes.children.is_empty());
     }
 }
+
+/// Refuses an option that running nodes would ignore, because they read their file only once.
+pub fn require_stopped(
+    nodes: impl IntoIterator<Item = LocalNode>,
+    option: &str,
+) -> Result<(), CliError> {
+    for node in nodes {
+        if node.is_running()? {
+            let name = node.name;
+            return Err(CliError::failed(format!(
+                "{name} is running and would ignore {option}: first stop all nodes"
+            )));
+        }
+    }
+    Ok(())
+}

@@ -4,6 +4,7 @@ use super::{LocalRing, virtual_nodes};
 use crate::commands::local::foreground::{self, LogFormat};
 use crate::commands::local::{
     LocalNode, LocalNodes, LocalPorts, POLL_INTERVAL, describe_stopped, lock_for_up,
+    require_stopped,
 };
 use crate::commands::storage_args::StorageArgs;
 use crate::commands::{CliError, CliResult, print, shutdown_signal};
@@ -11,7 +12,7 @@ use clap::Args;
 use futures::future::{Either, select};
 use labrpc::NodeId;
 use rustix::process::Signal;
-use server::internal::RingDocument;
+use server::internal::{PortExposure, RingDocument, enable_https, ring_exposure};
 use server::ring::{RING_FILE, RingFile, RingNodeEntry, RingSettings};
 use server::{hosts, processes};
 use std::path::Path;
@@ -52,9 +53,14 @@ pub struct RingUpArgs {
     /// PORT, the ports begin at 8001.
     #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "8000")]
     http: Option<u16>,
-    /// Use TLS between nodes, and for native clients. Creates a CA and all certificates in DIR/tls.
+    /// Use TLS between nodes, and for native clients, but not for HTTP. Creates a CA and all
+    /// certificates in DIR/tls.
     #[arg(long)]
     tls: bool,
+    /// Like --tls, and also use TLS for HTTP. Every client then needs a certificate. The ring keeps
+    /// this setting.
+    #[arg(long)]
+    tls_all: bool,
     #[command(flatten)]
     storage: StorageArgs,
 }
@@ -122,15 +128,19 @@ pub async fn up(dir: &Path, args: &RingUpArgs, timeout: Duration) -> CliResult {
     settings.storage = args.storage.apply(stored);
     settings.check().map_err(CliError::usage)?;
     let _lock = lock_for_up(dir, "ring up")?;
+    let wants_tls = args.tls || args.tls_all;
     if let Some(file) = new {
-        if args.tls {
+        if wants_tls {
             settings.create_certificates(&file).map_err(CliError::failed)?;
+        }
+        if args.tls_all {
+            enable_https(&mut settings);
         }
         save(&RingDocument { file, settings: settings.clone() })?;
     }
     let mut ring =
         LocalRing { document: RingDocument::load(dir).map_err(CliError::usage)?, timeout };
-    if !args.fits(&ring.document.file) || args.tls && !settings.has_tls() {
+    if !args.fits(&ring.document.file) || wants_tls && !settings.has_tls() {
         return Err(CliError::usage(format!(
             "the ring in `{}` has other settings: omit the options, or use another --dir",
             dir.display()
@@ -138,6 +148,9 @@ pub async fn up(dir: &Path, args: &RingUpArgs, timeout: Duration) -> CliResult {
     } else if settings.storage != stored {
         ring.document.settings.storage = settings.storage;
         save(&ring.document)?;
+    }
+    if args.tls_all {
+        encrypt_http(&mut ring)?;
     }
     let mut supervisor = ring.supervisor();
     let result = match select(pin!(serve(&ring, &mut supervisor)), pin!(shutdown)).await {
@@ -150,6 +163,16 @@ pub async fn up(dir: &Path, args: &RingUpArgs, timeout: Duration) -> CliResult {
     let stopped = supervisor.stop_all(members.collect()).await?;
     result?;
     print(describe_stopped(stopped))
+}
+
+fn encrypt_http(ring: &mut LocalRing) -> CliResult {
+    let before = ring.document.settings.clone();
+    enable_https(&mut ring.document.settings);
+    if ring.document.settings == before {
+        return Ok(());
+    }
+    require_stopped(ring.document.file.members().map(|node| ring.node(node.id)), "--tls-all")?;
+    save(&ring.document)
 }
 
 /// Starts the members of this machine. A ring runs without some, and `ring replace` needs it to.
@@ -173,6 +196,10 @@ async fn serve(ring: &LocalRing, supervisor: &mut LocalNodes) -> CliResult {
         ring.document.file.ring,
         userio::path::quoted(&ring.document.file.dir)
     ))?;
+    let RingDocument { file, settings } = &ring.document;
+    // A node with unusable ports has reported its failure.
+    let ports = here.iter().filter_map(|node| ring_exposure(file, settings, node).ok());
+    print(PortExposure::summarize(ports.flatten()))?;
     ring.status(None, false).await?;
     loop {
         supervisor.reap();

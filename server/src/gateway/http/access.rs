@@ -17,6 +17,7 @@ use super::problem::Problem;
 use super::request::has_effect;
 use crate::cluster::config::{ClusterConfig, HttpConfig};
 use crate::files::ConfigError;
+use crate::node::exposure::PortCredential;
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, StatusCode, Version, header};
 use std::net::{IpAddr, SocketAddr};
@@ -59,12 +60,19 @@ impl Access {
         Access::for_port(config.token_file.as_deref(), config.tls, listen, "HTTP", advice)
     }
 
-    /// The same rules for a node of a ring, where a certificate does not replace the token.
+    /// The same rules for a node of a ring.
     pub(crate) fn for_ring(
         token_file: Option<&Path>,
+        has_tls: bool,
         listen: SocketAddr,
     ) -> Result<Access, ConfigError> {
-        Access::for_port(token_file, false, listen, "HTTP", "set `token_file`")
+        Access::for_port(
+            token_file,
+            has_tls,
+            listen,
+            "HTTP",
+            "set `token_file`, or `tls` in `[http]`",
+        )
     }
 
     /// The same rules for Redis, whose clients send the token as their password. Redis must
@@ -120,6 +128,14 @@ impl Access {
 
     pub(crate) fn demands_token(&self) -> bool {
         self.demands_token
+    }
+
+    pub(crate) fn credential(&self) -> PortCredential {
+        match (self.demands_token, self.demands_local_name) {
+            (true, _) => PortCredential::Token,
+            (false, true) => PortCredential::Nothing,
+            (false, false) => PortCredential::Certificate,
+        }
     }
 
     /// Returns whether a request has the token, which also unlocks the controls of the dashboard.
