@@ -67,6 +67,21 @@ impl AdmittedCall {
         })
     }
 
+    /// Likewise, for a stream that has a permit of its own. Once it is open, it counts as no call.
+    pub fn watch<'a, M: CallArgument, F>(
+        mut self,
+        method: impl FnOnce(M) -> F + Send + 'a,
+    ) -> RunningCall<'a>
+    where
+        F: Future<Output = Result<Response, Status>> + Send,
+    {
+        Box::pin(async move {
+            let response = self.execute(method).await;
+            drop(self.permit);
+            send(self.responder, response.unwrap_or_else(Status::into_http)).await
+        })
+    }
+
     /// Reads the argument and runs the method, until the deadline or until the client cancels.
     async fn execute<M: CallArgument, R, E: Into<Status>, F: Future<Output = Result<R, E>>>(
         &mut self,

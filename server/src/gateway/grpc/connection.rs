@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep, timeout};
 /// The first bytes from a client of HTTP/2 (RFC 9113, §3.4).
 const PREFACE: &[u8] = b"PRI ";
 /// The most calls in progress on a connection. The client's library holds back further calls.
-const MAX_STREAMS: u32 = 128;
+const MAX_STREAMS: u32 = 1_024;
 /// The client works on these replies while the node prepares the next ones.
 const REPLIES_PER_WRITE: usize = 24;
 /// Maximum size of the metadata of a call, in bytes.

@@ -37,7 +37,7 @@ use tonic::codegen::Service;
 use tonic_reflection::server::Builder;
 use wire::{CallEncoding, holding, streaming};
 
-/// The most calls in progress in a node: as many as HTTP can have requests.
+/// The most calls in progress in a node. Watches of keys have a limit of their own.
 const MAX_CALLS: usize = 1_024;
 /// The most of these calls that watch the health. They need no token, and never end.
 const MAX_HEALTH_WATCHES: usize = 128;
@@ -138,7 +138,7 @@ impl GrpcServer {
             "/shardlab.v1.Kv/Append" => call.unary(|it| kv::append(context, it)),
             "/shardlab.v1.Kv/Delete" => call.unary(|it| kv::delete(context, it)),
             "/shardlab.v1.Kv/Scan" => call.unary(|it| kv::scan(context, it)),
-            "/shardlab.v1.Kv/Watch" => call.streaming(move |it| async move {
+            "/shardlab.v1.Kv/Watch" => call.watch(move |it| async move {
                 let changes = kv::watch(context, &self.watchers, it).await?;
                 Ok(streaming(changes, options, self.stopping.clone()))
             }),

@@ -21,6 +21,10 @@ use tokio::time::timeout;
 
 /// Maximum size of a body, in bytes. In a form or in JSON, a value is longer than in the store.
 pub const MAX_BODY: usize = 2 << 20;
+/// The most watchers of a node. They share their requests, but each holds pages of changes.
+pub(super) const MAX_WATCHERS: usize = 2_048;
+/// The most connections of a port, apart from its room for watchers.
+const MAX_CONNECTIONS: usize = 1_024;
 /// The largest part of the process's file descriptors that connections may use.
 const SHARE_OF_DESCRIPTORS: u64 = 4;
 /// The number of concurrent writes of all nodes together. Each write needs a session, and a shard
@@ -49,7 +53,7 @@ pub struct ClientLimits {
 impl Default for ClientLimits {
     fn default() -> ClientLimits {
         ClientLimits {
-            connections: connection_limit(SHARE_OF_DESCRIPTORS),
+            connections: connection_limit(SHARE_OF_DESCRIPTORS, MAX_CONNECTIONS),
             idle: Duration::from_secs(30),
             body: Duration::from_secs(30),
             unread: Duration::from_secs(30),
@@ -61,9 +65,9 @@ impl Default for ClientLimits {
 }
 
 /// The number of connections that need at most the `share`th part of the file descriptors.
-fn connection_limit(share: u64) -> usize {
+fn connection_limit(share: u64, most: usize) -> usize {
     let descriptors = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
-    usize::try_from(descriptors.unwrap_or(u64::MAX) / share).unwrap_or(usize::MAX).clamp(1, 1_024)
+    usize::try_from(descriptors.unwrap_or(u64::MAX) / share).unwrap_or(usize::MAX).clamp(1, most)
 }
 
 impl ClientLimits {
@@ -84,7 +88,14 @@ impl ClientLimits {
 
     /// Likewise for any number of kinds. gRPC is the third.
     pub(crate) fn for_one_of(self, kinds: u64) -> ClientLimits {
-        ClientLimits { connections: connection_limit(kinds * SHARE_OF_DESCRIPTORS), ..self }
+        let connections = connection_limit(kinds * SHARE_OF_DESCRIPTORS, MAX_CONNECTIONS);
+        ClientLimits { connections, ..self }
+    }
+
+    /// Likewise for a port with watchers. Their connections must not lock out other clients.
+    pub(crate) fn with_watchers(self, kinds: u64) -> ClientLimits {
+        let most = MAX_CONNECTIONS + MAX_WATCHERS;
+        ClientLimits { connections: connection_limit(kinds * SHARE_OF_DESCRIPTORS, most), ..self }
     }
 
     /// Creates one permit for each scan that may be in progress.

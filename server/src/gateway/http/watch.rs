@@ -3,6 +3,7 @@
 //! The node reads further changes only when the connection is ready for more. So a slow watcher
 //! falls behind, but takes no more memory.
 
+use super::limits::MAX_WATCHERS;
 use super::problem::{HandlerResult, Problem, json_line};
 use super::request::{optional_key, single};
 use super::rest_kv::to_base64;
@@ -28,8 +29,6 @@ use tokio::time::timeout;
 
 /// The first two paths watch all keys.
 pub const PATHS: [&str; 3] = ["/v1/watch", "/v1/watch/", "/v1/watch/{*prefix}"];
-/// Each watcher asks the shards several times per second, and holds pages of their changes.
-const MAX_WATCHERS: usize = 32;
 /// Without changes, a watcher gets its cursor this often. An old cursor would soon be compacted,
 /// because other keys change, too.
 pub const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
