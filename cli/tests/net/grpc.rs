@@ -45,7 +45,7 @@ fn assert_has(output: &str, expected: &str) {
     assert!(output.contains(expected), "`{expected}` is not in: {output}");
 }
 
-fn run_python(sandbox: &Sandbox, module: &str) {
+pub fn run_python(sandbox: &Sandbox, module: &str) {
     run_python_in(sandbox, &in_checkout("clients/python/tests"), module, None);
 }
 
@@ -55,7 +55,7 @@ fn run_python_in(sandbox: &Sandbox, dir: &Path, module: &str, client: Option<Pat
         return testkit::tool::skip("set SHARDLAB_PYTHON to a Python that has clients/python");
     };
     let mut command = Command::new(python);
-    command.args(["-B", "-m", "unittest", module]).current_dir(dir);
+    command.args(["-B", "-m", "unittest"]).args(args(module)).current_dir(dir);
     command.envs(client.map(|source| ("PYTHONPATH", source)));
     command.env("SHARDLAB", env!("CARGO_BIN_EXE_shardlab")).env_remove("SHARDLAB_ENDPOINT");
     let output = command.env("SHARDLAB_DIR", sandbox.root.join("data")).output().unwrap();
@@ -98,6 +98,11 @@ fn the_python_client_passes_its_tests() {
 }
 
 #[test]
+fn the_python_client_bears_slow_and_broken_links() {
+    run_python(&start("grpc-python-links", "--replicas 1 --grpc"), "test_slow_link");
+}
+
+#[test]
 fn the_library_of_python_can_use_gzip_and_the_whole_of_the_standard_services() {
     run_python(&start("grpc-standard", "--replicas 1 --grpc"), "test_standard");
 }
@@ -107,7 +112,12 @@ fn the_python_program_of_each_release_works_with_its_own_client_and_with_todays(
     for python in of_releases("python") {
         for client in [Some(python.join("src")), None] {
             let sandbox = start("grpc-released", "--replicas 1 --grpc");
-            run_python_in(&sandbox, &python.join("tests"), "test_client", client);
+            // One test of release bc1616d2 demands that a node refuses its 33rd watcher.
+            let source = fs::read_to_string(python.join("tests/test_client.py")).unwrap();
+            let tests = source.split("def test_").skip(1).filter_map(|it| it.split('(').next());
+            let tests = tests.filter(|name| *name != "a_node_limits_its_watchers_until_one_leaves");
+            let options: String = tests.map(|name| format!("-k test_{name} ")).collect();
+            run_python_in(&sandbox, &python.join("tests"), &(options + "test_client"), client);
         }
     }
 }

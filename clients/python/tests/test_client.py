@@ -1,6 +1,5 @@
 """Each operation, and each way in which it can fail, on a healthy cluster."""
 
-import contextlib
 import socket
 import threading
 import unittest
@@ -156,18 +155,11 @@ class ClientTest(unittest.TestCase):
         watch.close()
         self.assertEqual(changes.result(TIMEOUT / 2), [])
 
-    def test_a_node_limits_its_watchers_until_one_leaves(self):
-        watches = [self.kv.watch("none") for _ in range(32)]
-        channel = self.enterContext(grpc.insecure_channel(ENDPOINTS[0]))
-        start = channel.unary_stream("/shardlab.v1.Kv/Watch")
-        self.assertEqual(start(b"", timeout=TIMEOUT).code(), grpc.StatusCode.RESOURCE_EXHAUSTED)
-        watches[0].close()
-
-        def is_admitted():
-            with contextlib.suppress(grpc.RpcError):
-                return next(start(b"", timeout=TIMEOUT))
-
-        wait_until(is_admitted)
+    def test_a_client_has_a_thousand_watches_and_can_still_write(self):
+        watches = [self.kv.watch(f"{{many}}{nth % 2}") for nth in range(1_000)]
+        for nth in range(2):
+            self.kv.put(f"{{many}}{nth}", str(nth))
+        self.assertEqual([next(watch).value for watch in watches], [b"0", b"1"] * 500)
 
     def test_bad_input_is_refused_with_its_reason(self):
         kv = self.kv

@@ -2,7 +2,7 @@
 
 from ._client import Client, Entry
 from ._errors import Compacted, ConditionFailed, Error, NotExecuted, OutcomeUnknown
-from ._transport import Tls
+from ._node import Tls
 from ._watch import Change, Watch
 
 __all__ = [

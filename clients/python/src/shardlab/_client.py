@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from typing import Any, Self
 
 from ._errors import ConditionFailed, NotExecuted
-from ._transport import Tls, Transport
+from ._node import Tls
+from ._transport import Transport
 from ._watch import Watch
 
 # The most keys that a node returns at once.

@@ -1,13 +1,13 @@
 """Follows the changes of keys, through any number of nodes."""
 
-import threading
 from dataclasses import dataclass
 from typing import Any, Literal, Self
 
 import grpc
 
 from ._errors import Error, NotExecuted
-from ._transport import Node, Transport, message_type
+from ._node import Attempt, Node, message_type
+from ._transport import Transport
 
 Kind = Literal["put", "append", "prepend", "touch", "delete", "expire"]
 _KINDS: dict[int, Kind] = {
@@ -41,21 +41,21 @@ class Watch:
         self._is_closed = False
         self._stream = transport.retry(self._open)
 
-    def _open(self, node: Node, timeout: float) -> Any:
+    def _open(self, node: Node, attempt: Attempt) -> Any:
         if self._is_closed:
             raise NotExecuted("the watch is closed")
         request = message_type("WatchRequest")(prefix=self._prefix, cursor=self.cursor)
-        stream = node.methods["Watch"](request, metadata=self._transport.metadata)
+        stream = node.watch(request, metadata=attempt.metadata)
         # A deadline would limit the whole stream, not only its first response.
-        timer = threading.Timer(timeout, stream.cancel)
-        timer.start()
-        try:
+        with attempt.cancelling(stream):
             self.cursor = next(stream).cursor
-        finally:
-            timer.cancel()
+        self._node = node
         return stream
 
     def _reopen(self) -> None:
+        # The node may be cut off from its cluster, and still accept a watch.
+        if not self._has_ended():
+            self._transport.avoid(self._node)
         try:
             self._stream = self._transport.retry(self._open)
         except NotExecuted:
