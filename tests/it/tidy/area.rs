@@ -280,6 +280,7 @@ const AREAS: &[Area] = &[
             "src/*/reconciler.rs",
             "src/*/migration.rs",
             "src/*/migration/",
+            "src/*/shared_changes.rs",
             "src/*/ticker.rs",
             "src/*/recovery.rs",
             "src/*/snapshot_store.rs",
