@@ -62,7 +62,7 @@ impl BackupJob<'_> {
     async fn run(self, path: &Path) -> Result<Coverage, BackupError> {
         let save = |draft: PathBuf| async move {
             let coverage = self.save_shards(BackupWriter::create(&draft)?).await?;
-            let replaces_complete = || BackupReader::open(path).is_ok_and(|old| !old.is_partial);
+            let replaces_complete = || BackupReader::finds_complete(path);
             if !coverage.missing.is_empty() && replaces_complete() {
                 let problem = "a partial backup does not replace a complete one; use another file";
                 return Err(file_error(path)(io::Error::other(problem)));
