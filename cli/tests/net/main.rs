@@ -3,6 +3,7 @@
 //! These tests have a separate binary: simulations in parallel would take the processors that a
 //! real cluster needs to reply in time.
 
+mod backup_files;
 mod browser;
 mod cluster;
 mod compat;
@@ -19,6 +20,7 @@ mod http_semantics;
 mod inspect;
 mod load_test;
 mod machine;
+mod many_watchers;
 mod members;
 mod metrics;
 mod operator_errors;
@@ -35,5 +37,6 @@ mod scripting;
 mod smoke;
 mod storage;
 mod tls;
+mod tls_everywhere;
 mod torture;
 mod watch;
