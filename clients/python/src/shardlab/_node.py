@@ -211,12 +211,12 @@ class Node:
             call.cancel()
 
     def _is_worse_than(self, nodes: Sequence["Node"], attempt: Attempt) -> bool:
-        """A full link delays the probes of all nodes, and a failed node only its own."""
-        half = attempt.options(attempt.patience / 2)
-        others = [node._probe.future(b"", **half) for node in nodes if node is not self]
-        if not others or _is_serving(self._probe.future(b"", **attempt.options(attempt.patience))):
+        """A full link delays the probes of all nodes, and loses some. So it needs a wide margin."""
+        short, long = attempt.patience / 4, attempt.patience * 2
+        others = [it._probe.future(b"", **attempt.options(short)) for it in nodes if it is not self]
+        if not any(map(_is_serving, others)):
             return False
-        return any(map(_is_serving, others))
+        return not _is_serving(self._probe.future(b"", **attempt.options(long)))
 
 
 def _bind(kind: Any, method: str) -> Any:
