@@ -278,9 +278,14 @@ impl RingClerk {
             return Some(ClerkAnswer::Plain(RingReply::Failed(RingError::TooLarge)));
         };
         let (now, end) = (self.env.now(), deadline + self.overtime);
+        // On a slower link, the largest value may use all of the overtime.
+        let is_restore = matches!(request, ClerkRequest::Restore(..));
+        let slowness = if self.overtime.is_zero() || is_restore { 1 } else { 4 };
         let until = match body.len() as u64 {
             // A write is never repeated, so giving up early gains nothing.
-            size @ LARGE_MESSAGE.. if writes => end.min(now + timeout + longest_crossing(size)),
+            size @ LARGE_MESSAGE.. if writes => {
+                end.min(now + timeout + slowness * longest_crossing(size))
+            }
             _ => deadline.min(now + timeout),
         };
         let mut call = self.env.start_call(node, kind::CLIENT, body, until);

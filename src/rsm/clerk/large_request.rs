@@ -5,7 +5,7 @@
 //! first, the request or its reply is lost. Probes to the other servers find a new leader.
 
 use super::{FinalResponse, ServiceClerk, encoded};
-use crate::pacing::{LONGEST_DELAY, await_reply, longest_crossing};
+use crate::pacing::{LARGE_MESSAGE, LONGEST_DELAY, await_reply, longest_crossing};
 use crate::rsm::machine::StateMachine;
 use crate::rsm::message::{EXPORT, Request, Response};
 use bytes::Bytes;
@@ -58,7 +58,10 @@ impl<M: StateMachine> ServiceClerk<M> {
         let end = end.min(env.now() + LONGEST_DELAY + longest_crossing(body.len() as u64));
         let after = |span| end.min(env.now() + span);
         let patience = 2 * timeout + longest_crossing(body.len() as u64);
-        let mut give_up = after(patience);
+        // Without followers, nothing shows that the server still leads. But no other server could
+        // take the request, and a second copy would only queue behind the first.
+        let has_no_choice = self.servers.len() == 1 && body.len() as u64 >= LARGE_MESSAGE;
+        let mut give_up = if has_no_choice { end } else { after(patience) };
         let mut call = env.start_call(server, kind, body, after(timeout));
         let (mut probes, mut is_overtaken) = (FuturesUnordered::new(), false);
         let verdict = loop {

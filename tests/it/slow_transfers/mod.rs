@@ -2,6 +2,7 @@
 
 mod cluster;
 mod ring;
+mod uploads;
 
 use crate::world::run_observed;
 use bytes::Bytes;
