@@ -42,15 +42,14 @@ pub mod engine;
 pub mod internal {
     pub use crate::bugs::{BugId, NamedBug};
     pub use crate::procedure::ProcedureError;
-    pub use crate::shardkv::shared_changes::{ChangeReader, SharedChanges};
     #[cfg(feature = "sim")]
     pub use crate::suites::operated::suites_with_operators;
 
     /// The procedures of a ring's operator.
     pub mod ring {
         pub use crate::ring::operations::{
-            RingAccess, RingSite, RingStatuses, ScanRange, SpreadRequest, back_up, is_drained,
-            join, leave, prepare_restore, remove, replace, restore, scan, spread,
+            RingAccess, RingSite, RingStatuses, ScanRange, SpreadRequest, back_up, is_drained, join,
+            leave, prepare_restore, remove, replace, restore, scan, spread,
         };
     }
 }

@@ -35,7 +35,6 @@ mod reconciler;
 mod server_config;
 pub(crate) mod settings;
 pub(crate) mod shard;
-pub(crate) mod shared_changes;
 
 pub use crate::rsm::{Consistency, Failure, Observation, Observer, Reads, RetryPolicy, Server};
 pub use bugs::Bug;

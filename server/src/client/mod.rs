@@ -174,7 +174,6 @@ pub struct Client {
     cluster: u64,
     retry_policy: RetryPolicy,
     clerks: Clerks,
-    changes: shardlab::internal::SharedChanges,
     /// For the client of a node's gateways: the peers that do not answer the pings of that node.
     silent: Arc<Mutex<Vec<NodeId>>>,
     incarnation: OnceLock<Incarnation>,
@@ -275,7 +274,6 @@ impl Client {
             retry_policy: RetryPolicy { deadline: options.timeout, ..RetryPolicy::default() },
             clerks: Clerks::default(),
             silent: Arc::default(),
-            changes: Default::default(),
             incarnation: OnceLock::new(),
             options: Some(options.clone()),
             rollout: Arc::default(),

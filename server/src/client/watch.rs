@@ -13,8 +13,8 @@ use futures::future::try_join_all;
 use futures::stream::{self, BoxStream, SelectAll, StreamExt};
 use kvapi::{ChangeKind, ChangePage, KeyChange};
 use labrpc::{Env, Time};
-use shardlab::internal::ChangeReader;
 use shardlab::rsm::{Failure, SharedServers};
+use shardlab::shardkv::Clerk;
 use shardlab::shardmaster::{MAX_SHARDS, ShardId, shard_of};
 use std::collections::VecDeque;
 use std::fmt;
@@ -178,7 +178,7 @@ impl Watch {
 /// Asks some shards for their changes, one shard after another.
 struct ShardPoller {
     env: Env,
-    reader: ChangeReader,
+    clerk: Clerk,
     registry: Registry,
     /// The servers of the controller, which the clerk uses. They can change during a long watch.
     masters: SharedServers,
@@ -204,7 +204,7 @@ impl ShardPoller {
             self.requests += 1;
             self.positions.rotate_left(1);
             let (shard, after) = self.positions.back_mut().expect("a poller has a shard");
-            let answer = self.reader.changes(*shard, self.prefix.clone(), *after).await;
+            let answer = self.clerk.changes(*shard, self.prefix.clone(), *after).await;
             if let Some(options) = &self.options
                 && self.env.now().since(self.confirmed_at) > SILENCE
             {
@@ -216,7 +216,7 @@ impl ShardPoller {
                 self.confirmed_at = self.env.now();
             }
             let page = match answer {
-                Ok(page) => ShardChanges::new(*shard, Some(*after), page)?,
+                Ok((_, page)) => ShardChanges::new(*shard, Some(*after), page)?,
                 Err(failure @ Failure::ShardCountMismatch { .. }) => {
                     return Err(ClientError::from(failure).into());
                 }
@@ -303,7 +303,7 @@ impl Client {
         }
         Ok(ShardPoller {
             env: self.env(),
-            reader: self.changes.reader(self.env(), shards, || self.create_clerk()),
+            clerk: self.create_clerk(),
             registry: self.registry.clone(),
             masters: self.masters.clone(),
             prefix: prefix.clone(),

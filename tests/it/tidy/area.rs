@@ -280,7 +280,6 @@ const AREAS: &[Area] = &[
             "src/*/reconciler.rs",
             "src/*/migration.rs",
             "src/*/migration/",
-            "src/*/shared_changes.rs",
             "src/*/ticker.rs",
             "src/*/recovery.rs",
             "src/*/snapshot_store.rs",
