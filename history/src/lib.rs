@@ -23,6 +23,7 @@ mod edn;
 pub mod file;
 mod parse;
 mod recorder;
+mod rules;
 mod txn;
 mod txn_json;
 mod version;
@@ -33,6 +34,16 @@ pub use parse::{ObjectModel, ParseError};
 pub use recorder::{OperationError, Recorder};
 pub use txn::{ReportedKey, txn_reply_text, txn_text};
 pub use write::text as json_text;
+
+/// For the packages of shardlab. These items may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::rules::{
+        ClearedStore, MAX_BATCH_BYTES, MAX_KEY, MAX_TICK, MAX_TTL_MILLIS, MAX_VALUE, action_of,
+        add_decimals, charged_bytes, cleared_store, condition_of, extended_op, keys_of, plain_op,
+        shard_of_key, written_bytes,
+    };
+}
 
 use bytes::Bytes;
 use kvapi::{Txn, TxnReply};
@@ -101,7 +112,7 @@ impl Call {
             | Call::Delete { key }
             | Call::Cas { key, .. }
             | Call::Scan { prefix: key, .. } => key,
-            Call::Txn(txn) => txn.keys().next().unwrap_or(&EMPTY),
+            Call::Txn(txn) => rules::keys_of(txn).next().unwrap_or(&EMPTY),
         }
     }
 
@@ -111,13 +122,13 @@ impl Call {
             Call::Txn(txn) => (None, Some(txn)),
             call => (Some(call.key()), None),
         };
-        single.into_iter().chain(txn.into_iter().flat_map(Txn::keys))
+        single.into_iter().chain(txn.into_iter().flat_map(rules::keys_of))
     }
 
     /// Whether the call changes no key, whatever its reply is.
     pub fn is_read(&self) -> bool {
         match self {
-            Call::Txn(txn) => txn.is_read_only(),
+            Call::Txn(txn) => rules::only_reads(txn),
             call => matches!(call, Call::Get { .. } | Call::Scan { .. }),
         }
     }

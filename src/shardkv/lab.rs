@@ -14,7 +14,7 @@ use crate::rsm::digest;
 use crate::rsm::lab::{self as adapter, LabService};
 use crate::rsm::{Failure, LogCommand, Malformed, Observer, RetryPolicy};
 use crate::shardmaster::lab::{ControllerClerk, ShardlabMaster};
-use crate::shardmaster::{self, GroupId, ShardId, shard_of};
+use crate::shardmaster::{self, GroupId, ShardId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use kvapi::ClockTick;
@@ -178,7 +178,8 @@ impl KvSystem for ShardlabShards {
     }
 
     fn shard_of(&self, knobs: &Knobs, key: &[u8]) -> Option<u32> {
-        Some(shard_of(key, knobs.shards).0)
+        // Not the function of the store, or the checks would repeat its mistakes.
+        Some(sim_model::history::internal::shard_of_key(key, knobs.shards))
     }
 }
 
