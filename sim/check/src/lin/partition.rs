@@ -9,7 +9,7 @@
 use super::search::NEVER;
 use super::table::{Table, hash_bytes};
 use history::{Call, History, Key, OpId, Operation, Outcome, Reply};
-use kvapi::StoreClear;
+use history::internal::{ClearedStore, cleared_store, keys_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
@@ -120,7 +120,7 @@ pub struct Partitions<'h> {
     /// Pairs of the first key of a transaction and any of its keys.
     links: BTreeSet<(u32, u32)>,
     /// The operations that clear a store.
-    clears: Vec<(u32, StoreClear)>,
+    clears: Vec<(u32, ClearedStore)>,
 }
 
 impl<'h> Partitions<'h> {
@@ -146,8 +146,8 @@ impl<'h> Partitions<'h> {
             of_key.push(named.unwrap_or(u32::MAX));
             if let (Some(first), Call::Txn(txn)) = (named, &operation.call) {
                 links.insert((first, first));
-                links.extend(txn.keys().map(|key| (first, find(key))));
-                clears.extend(txn.as_clear().map(|clear| (of_key.len() as u32 - 1, clear)));
+                links.extend(keys_of(txn).map(|key| (first, find(key))));
+                clears.extend(cleared_store(txn).map(|clear| (of_key.len() as u32 - 1, clear)));
             }
             if let Outcome::Ok { reply: Reply::Entries { items, .. }, .. } = &operation.outcome {
                 has_scans = true;
@@ -157,7 +157,7 @@ impl<'h> Partitions<'h> {
             }
         }
         for (_, clear) in &clears {
-            let covered = (0..).zip(&keys).filter(|(_, key)| clear.covers(key));
+            let covered = (0..).zip(&keys).filter(|(_, key)| clear.contains(key));
             links.extend(covered.map(|(id, _)| (id, id)));
         }
         let mut starts = vec![0; keys.len() + 1];
@@ -248,7 +248,7 @@ impl<'h> Partitions<'h> {
         partition.absent = history.absent.as_deref();
         partition.ops.clear();
         let named = &self.ops[self.starts[key]..self.starts[key + 1]];
-        let clears = self.clears.iter().filter(|(_, clear)| clear.covers(self.keys[key]));
+        let clears = self.clears.iter().filter(|(_, clear)| clear.contains(self.keys[key]));
         let clears = clears.map(|(op, _)| op).filter(|op| named.binary_search(op).is_err());
         for op in named.iter().chain(clears) {
             let operation = &history.operations[*op as usize];

@@ -13,7 +13,8 @@ use super::reference_store::{Store, StoreId};
 use crate::ghost::CheckResult;
 use history::{Call, Key, quoted};
 use kvapi::internal::Action;
-use kvapi::{MAX_TICK, Ttl, TxnOp};
+use history::internal::{MAX_TICK, action_of};
+use kvapi::{Ttl, TxnOp};
 use labrpc::Time;
 use labrpc::sim::TRUE_RATE;
 use sim_model::checks::{CheckInfo, Needs, When};
@@ -112,7 +113,7 @@ impl ExpiryBounds {
     pub fn invoked(&mut self, now: Time, client: u32, call: &Call) {
         let sets_ttl = |op: &TxnOp| {
             matches!(
-                op.action(),
+                action_of(op),
                 Action::Set { ttl: Ttl::Millis(_), .. } | Action::Touch(Ttl::Millis(_))
             )
         };

@@ -10,10 +10,11 @@
 use super::reference_changes::ReferenceChanges;
 use super::reference_operations::{KeyEffect, OpContext, evaluate};
 use bytes::Bytes;
+use history::internal::{MAX_TTL_MILLIS, MAX_VALUE, action_of, cleared_store};
 use history::{Call, Expect, Key, Reply, Value};
 use kvapi::internal::Action;
 use kvapi::{
-    ChangeKind, ClockTick, KeyChange, KeyInfo, MAX_TTL_MILLIS, MAX_VALUE, OpStatus, Ttl, Txn,
+    ChangeKind, ClockTick, KeyChange, KeyInfo, OpStatus, Ttl, Txn,
     TxnReply,
 };
 use labrpc::Index;
@@ -139,7 +140,7 @@ impl ReferenceMap {
         if txn.guards.iter().any(|guard| revision(&guard.key) != guard.revision) {
             return TxnReply::Aborted;
         }
-        let (clear, mut results) = (txn.as_clear(), Vec::with_capacity(txn.ops.len()));
+        let (clear, mut results) = (cleared_store(txn), Vec::with_capacity(txn.ops.len()));
         let mut context = OpContext { clears: clear.is_some(), ..OpContext::default() };
         let mut skipped = 0;
         for op in &txn.ops {
@@ -148,7 +149,7 @@ impl ReferenceMap {
             let (result, effect) = evaluate(op, self.describe(&op.key, at), context);
             context.returned += result.value.as_ref().map_or(0, Bytes::len);
             context.previous = Some(&op.key);
-            skipped = match (skipped, result.status, op.action()) {
+            skipped = match (skipped, result.status, action_of(op)) {
                 (0, OpStatus::ConditionFailed, Action::Require { next, .. }) => next,
                 _ => u32::saturating_sub(skipped, 1),
             };

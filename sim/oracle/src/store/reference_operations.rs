@@ -1,14 +1,12 @@
 //! What an operation of a transaction returns and does, as the comments in `kvapi` specify it.
 //!
-//! This file shares only the sum of decimals with the stores under test, so that a mistake in one
-//! shows against the other.
+//! This file shares no code with the stores under test, so that a mistake in one shows against the
+//! other.
 
 use bytes::Bytes;
+use history::internal::{MAX_BATCH_BYTES, MAX_VALUE, action_of, add_decimals, condition_of};
 use kvapi::internal::Action;
-use kvapi::{
-    KeyInfo, MAX_BATCH_BYTES, MAX_VALUE, OpResult, OpStatus, Precondition, Requirement, Ttl, TxnOp,
-    decimal_sum,
-};
+use kvapi::{KeyInfo, OpResult, OpStatus, Precondition, Requirement, Ttl, TxnOp};
 
 /// A change of one key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -53,10 +51,10 @@ pub fn evaluate(
     if value.is_some() && context.returned >= MAX_BATCH_BYTES {
         return (OpResult { status: OpStatus::ReplyTooLarge, before, value: None }, None);
     }
-    let (status, effect) = if context.is_skipped || !holds(op.precondition(), before) {
+    let (status, effect) = if context.is_skipped || !holds(condition_of(op), before) {
         (OpStatus::ConditionFailed, None)
     } else {
-        perform(op.action(), found, context).unwrap_or_else(|failure| (failure, None))
+        perform(action_of(op), found, context).unwrap_or_else(|failure| (failure, None))
     };
     (OpResult { status, before, value: value.map(Bytes::copy_from_slice) }, effect)
 }
@@ -114,7 +112,7 @@ fn perform(
             let end = old.skip(offset as usize + bytes.len());
             rewrite(start.chain(bytes.iter().copied()).chain(end).collect())
         }
-        Action::AddDecimal(amount) => rewrite(decimal_sum(old.unwrap_or(b"0"), amount)?.into()),
+        Action::AddDecimal(amount) => rewrite(add_decimals(old.unwrap_or(b"0"), amount)?.into()),
         Action::CopyPrevious => {
             Some(KeyEffect::Copy(context.previous.ok_or(OpStatus::ConditionFailed)?.clone()))
         }

@@ -16,6 +16,7 @@ mod tests;
 use super::{Counterexample, KeyAccess, Partition, PartitionOp, Partitions, Timed};
 use crate::SearchWatch;
 use bytes::Bytes;
+use history::internal::cleared_store;
 use history::{Call, History, OpId};
 use model::{KeyStep, TxnSteps};
 use search::{DeadEnd, TxnSearchResult};
@@ -57,7 +58,7 @@ impl<'h> KeyComponent<'h> {
         // The partition of each key has the transactions that clear its store.
         let mut clears = BTreeSet::new();
         accesses.retain(|(_, op)| match op.access {
-            KeyAccess::Call(Call::Txn(txn), _) if txn.as_clear().is_some() => clears.insert(op.id),
+            KeyAccess::Call(Call::Txn(txn), _) if cleared_store(txn).is_some() => clears.insert(op.id),
             _ => true,
         });
         accesses.sort_by_key(|(_, op)| (op.returned == super::NEVER, op.invoked));

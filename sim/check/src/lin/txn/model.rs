@@ -8,7 +8,8 @@
 //! * Any part of a time to live may be left, so a comparison with it may go either way.
 
 use super::values::{ValueId, ValueTable};
-use kvapi::{MAX_BATCH_BYTES, MAX_TTL_MILLIS, MAX_VALUE, OpStatus, Ttl, decimal_sum};
+use history::internal::{MAX_BATCH_BYTES, MAX_TTL_MILLIS, MAX_VALUE, add_decimals};
+use kvapi::{OpStatus, Ttl};
 
 /// If an operation has more results than this, the model leaves out the others.
 const MAX_RESULTS: usize = 1 << 12;
@@ -326,7 +327,7 @@ impl TxnModel {
             }
             StepEffect::AddDecimal(amount) => {
                 let old = key.value.map_or(&b"0"[..], |old| values.rewritten(old));
-                let sum = decimal_sum(old, values.rewritten(amount))?;
+                let sum = add_decimals(old, values.rewritten(amount))?;
                 write(values.exact(sum.into()))?
             }
             StepEffect::Copy(source) => {

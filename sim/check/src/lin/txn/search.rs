@@ -26,7 +26,8 @@ use super::goals::{KeyGoal, goals};
 use super::model::{KeyStep, KeyTest, ModelKey, StepEffect, TxnModel, TxnSteps};
 use crate::SearchWatch;
 use crate::lin::{NEVER, Timed};
-use kvapi::{MAX_BATCH_BYTES, MAX_VALUE, Ttl};
+use history::internal::{MAX_BATCH_BYTES, MAX_VALUE};
+use kvapi::Ttl;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 

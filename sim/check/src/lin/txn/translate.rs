@@ -4,10 +4,11 @@ use super::model::{KeyStep, KeyTest, Sighting, StepEffect, TxnModel, TxnSteps};
 use super::values::{ValueId, ValueTable};
 use crate::lin::{KeyAccess, PartitionOp, Timed};
 use bytes::Bytes;
+use history::internal::{ClearedStore, action_of, cleared_store, condition_of};
 use history::{Call, Expect, Reply, ReportedKey, Value};
 use kvapi::internal::Action;
 use kvapi::{
-    KeyGuard, OpResult, OpStatus, Precondition, Requirement, StoreClear, Ttl, Txn, TxnOp, TxnReply,
+    KeyGuard, OpResult, OpStatus, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply,
 };
 use std::collections::BTreeSet;
 
@@ -24,10 +25,10 @@ pub fn translate(
             matches!(op.access, KeyAccess::Call(Call::Txn(txn), _) if txn.ops.iter().any(is_wanted))
         })
     };
-    let has_prepends = has(|op| matches!(op.action(), Action::Prepend(_)));
+    let has_prepends = has(|op| matches!(action_of(op), Action::Prepend(_)));
     let mut translator = Translator { keys, values: ValueTable::new(observed, has_prepends) };
     translator.values.has_rewrites =
-        has(|op| matches!(op.action(), Action::SetRange { .. } | Action::AddDecimal(_)));
+        has(|op| matches!(action_of(op), Action::SetRange { .. } | Action::AddDecimal(_)));
     let mut counts_versions = vec![false; keys.len()];
     let mut ops = Vec::new();
     for (key, PartitionOp { access, invoked, returned, .. }) in accesses {
@@ -48,7 +49,7 @@ fn collect_observed(access: KeyAccess<'_>, observed: &mut BTreeSet<Bytes>) {
     }
     if let KeyAccess::Call(Call::Txn(txn), _) = access {
         for op in &txn.ops {
-            if let Action::Require { test, .. } = op.action()
+            if let Action::Require { test, .. } = action_of(op)
                 && let Requirement::Equal(value) | Requirement::Unequal(value) = test
             {
                 observed.insert(value);
@@ -153,7 +154,7 @@ impl Translator<'_> {
                 return Some(TxnSteps::Any(steps.collect()));
             }
         };
-        if let Some(clear) = txn.as_clear() {
+        if let Some(clear) = cleared_store(txn) {
             return self.clear(clear, &txn.ops[0], results.map(|results| &results[0]));
         }
         // If the outcome is unknown, an abort is the same as no execution.
@@ -170,13 +171,13 @@ impl Translator<'_> {
     /// Deletes the keys of the component that are in the store.
     fn clear(
         &mut self,
-        clear: StoreClear,
+        clear: ClearedStore,
         op: &TxnOp,
         result: Option<&OpResult>,
     ) -> Option<TxnSteps> {
         let seen = result.map_or(Some(Sighting::default()), |result| self.seen(op, result))?;
         let (effect, status) = (StepEffect::Touch(Ttl::Millis(0)), result.map(|it| it.status));
-        let covered = self.keys.iter().enumerate().filter(|(_, key)| clear.covers(key));
+        let covered = self.keys.iter().enumerate().filter(|(_, key)| clear.contains(key));
         let steps = covered.map(|(position, key)| {
             let seen = if op.key == *key { seen } else { Sighting::default() };
             KeyStep { effect, status, ..read(position, seen) }
@@ -204,7 +205,7 @@ impl Translator<'_> {
         previous: Option<&TxnOp>,
         result: Option<&OpResult>,
     ) -> Option<KeyStep> {
-        let test = match op.precondition() {
+        let test = match condition_of(op) {
             Precondition::Always => KeyTest::Always,
             Precondition::Absent => KeyTest::Version(0),
             Precondition::Present => KeyTest::Present,
@@ -218,7 +219,7 @@ impl Translator<'_> {
         {
             seen.version = seen.version.or(Some(version));
         }
-        let (test, dependents) = match (op.action(), previous) {
+        let (test, dependents) = match (action_of(op), previous) {
             (Action::Require { test, next }, _) => (self.requirement(test), next),
             (Action::CopyPrevious, None) | (Action::Clear { .. }, _) => (KeyTest::Never, 0),
             _ => (test, 0),
@@ -226,7 +227,7 @@ impl Translator<'_> {
         Some(KeyStep {
             test,
             dependents,
-            effect: self.effect(op.action(), previous, result.is_some()),
+            effect: self.effect(action_of(op), previous, result.is_some()),
             returns_value: op.returns_value,
             status: result.map(|result| result.status),
             ..read(self.position(&op.key), seen)

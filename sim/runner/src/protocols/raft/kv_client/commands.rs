@@ -3,6 +3,7 @@
 //!
 //! This is the side of the client. It shares no code with the package `protocols`.
 
+use history::internal::written_bytes;
 use kvapi::{OpKind, OpResult, OpStatus, Precondition, Ttl, Txn, TxnOp};
 use sim_model::plan::ClientProtocol;
 
@@ -180,7 +181,7 @@ fn memcached_reply(op: &TxnOp, OpResult { status, before, value }: &OpResult) ->
         let first = [b"VALUE ", &op.key[..], numbers.as_bytes()].concat();
         return [line(first), line(value), line("END")].concat();
     }
-    let stores = op.kind.value().is_some();
+    let stores = written_bytes(op).is_some();
     let is_cas = matches!(op.condition, Precondition::ValueRevision(_));
     line(match (&op.kind, status) {
         _ if op.returns_value => "END",

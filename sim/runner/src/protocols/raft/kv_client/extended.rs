@@ -5,8 +5,9 @@ use super::commands::{array, bulk, line, redis_request, start_of_reply};
 use super::{LastSeen, Route, Worker, bytes, is_known};
 use bytes::Bytes;
 use history::Call;
+use history::internal::{add_decimals, extended_op, plain_op};
 use kvapi::internal::Action;
-use kvapi::{OpKind, OpResult, OpStatus, Requirement, Ttl, Txn, TxnOp, decimal_sum};
+use kvapi::{OpKind, OpResult, OpStatus, Requirement, Ttl, Txn, TxnOp};
 use sim_model::plan::{ClientProtocol, ExpireOption, ExtendedCall, PlannedCommand};
 
 impl Worker {
@@ -15,8 +16,10 @@ impl Worker {
         let commands = match call {
             ExtendedCall::Redis(commands) => commands,
             ExtendedCall::Clear { store_of, listed } => {
-                let clear = Action::Clear { shards: self.shards(), listed }.on(bytes(&store_of));
-                return is_known(&self.call(Call::Txn(clear.into()), Route::Leader).await);
+                let clear = Action::Clear { shards: self.shards(), listed };
+let ops = vec![extended_op(bytes(&store_of), &clear)];
+let clear = Txn { guards: Vec::new(), ops };
+                return is_known(&self.call(Call::Txn(clear), Route::Leader).await);
             }
         };
         let (requests, ops): (Vec<_>, Vec<_>) =
@@ -36,6 +39,31 @@ impl Worker {
     }
 }
 
+fn require(test: Requirement, key: Bytes, next: u32) -> TxnOp {
+    extended_op(key, &Action::Require { test, next })
+}
+
+pub(super) fn set(value: &str) -> OpKind {
+    OpKind::Set { value: bytes(value), flags: 0, ttl: Ttl::Never }
+}
+
+pub(super) fn returning(op: TxnOp) -> TxnOp {
+    TxnOp { returns_value: true, ..op }
+}
+
+pub(super) fn add_decimal(key: &str, amount: &str) -> TxnOp {
+    returning(extended_op(bytes(key), &Action::AddDecimal(&bytes(amount))))
+}
+
+/// The reply to `INCRBYFLOAT`, if the key had the value `old`.
+pub(super) fn sum_reply(old: Option<&[u8]>, amount: &[u8]) -> Vec<u8> {
+    match add_decimals(old.unwrap_or(b"0"), amount) {
+        Ok(sum) => bulk(sum.as_bytes()),
+        Err(OpStatus::Overflow) => line("-ERR increment would produce NaN or Infinity"),
+        Err(_) => line("-ERR value is not a valid float"),
+    }
+}
+
 fn amount(hundredths: i32) -> String {
     format!("{hundredths}e-2")
 }
@@ -49,17 +77,17 @@ fn request_with(planned: &[&str], end: &[&[u8]]) -> Vec<u8> {
 /// The request for a command, and its operations.
 fn resolve(command: &PlannedCommand, seen: &LastSeen) -> (Vec<u8>, Vec<TxnOp>) {
     let request = |words: &[&str]| request_with(words, &[]);
-    let op = |key: &String, kind| TxnOp::new(bytes(key), kind);
+    let op = |key: &String, kind| plain_op(bytes(key), kind);
     let compared = |start: &[&str], equal: bool, then: TxnOp| {
         let value = seen.in_transactions.value(&then.key);
         let (option, test): (_, fn(Bytes) -> Requirement) =
             if equal { ("IFEQ", Requirement::Equal) } else { ("IFNE", Requirement::Unequal) };
         let request = request_with(start, &[option.as_bytes(), &value]);
-        (request, vec![test(value).of(then.key.clone(), 1), then])
+        (request, vec![require(test(value), then.key.clone(), 1), then])
     };
     match command {
         PlannedCommand::Set { key, value, equal } => {
-            compared(&["SET", key, value], *equal, op(key, OpKind::set(bytes(value))))
+            compared(&["SET", key, value], *equal, op(key, set(value)))
         }
         PlannedCommand::Delex { key, equal } => {
             compared(&["DELEX", key], *equal, op(key, OpKind::Delete))
@@ -67,28 +95,28 @@ fn resolve(command: &PlannedCommand, seen: &LastSeen) -> (Vec<u8>, Vec<TxnOp>) {
         PlannedCommand::Pexpire { key, millis, option } => {
             let (word, test) = expire_option(*option, (*millis).into());
             let touch = op(key, OpKind::Touch(Ttl::Millis((*millis).into())));
-            let ops = vec![test.of(bytes(key), 1), touch];
+            let ops = vec![require(test, bytes(key), 1), touch];
             (request(&["PEXPIRE", key, &millis.to_string(), word]), ops)
         }
         PlannedCommand::PexpireTime { key } => {
             (request(&["PEXPIRETIME", key]), vec![op(key, OpKind::Read)])
         }
         PlannedCommand::GetRange { key, start, end } => {
-            let ops = vec![TxnOp::get(bytes(key))];
+            let ops = vec![returning(op(key, OpKind::Read))];
             (request(&["GETRANGE", key, &start.to_string(), &end.to_string()]), ops)
         }
         PlannedCommand::SetRange { key, offset, value } => {
             let write = Action::SetRange { offset: (*offset).into(), bytes: &bytes(value) };
-            let op = if value.is_empty() { op(key, OpKind::Read) } else { write.on(bytes(key)) };
+            let op = if value.is_empty() { op(key, OpKind::Read) } else { extended_op(bytes(key), &write) };
             (request(&["SETRANGE", key, &offset.to_string(), value]), vec![op])
         }
         PlannedCommand::IncrByFloat { key, hundredths } => {
-            let add = Action::AddDecimal(&amount(*hundredths).into()).on(bytes(key));
-            (request(&["INCRBYFLOAT", key, &amount(*hundredths)]), vec![add.returning_value()])
+            let add = add_decimal(key, &amount(*hundredths));
+            (request(&["INCRBYFLOAT", key, &amount(*hundredths)]), vec![add])
         }
         PlannedCommand::MsetNx { keys: [one, other], value } => {
-            let absent = |key, next| Requirement::Absent.of(bytes(key), next);
-            let set = |key| op(key, OpKind::set(bytes(value)));
+            let absent = |key, next| require(Requirement::Absent, bytes(key), next);
+            let set = |key| op(key, set(value));
             let ops = vec![absent(one, 3), absent(other, 2), set(one), set(other)];
             (request(&["MSETNX", one, value, other, value]), ops)
         }
@@ -101,20 +129,20 @@ fn resolve(command: &PlannedCommand, seen: &LastSeen) -> (Vec<u8>, Vec<TxnOp>) {
 
 fn expire_option(option: ExpireOption, millis: u64) -> (&'static str, Requirement) {
     match option {
-        ExpireOption::Nx => ("NX", Requirement::NEVER_EXPIRES),
-        ExpireOption::Xx => ("XX", Requirement::EXPIRES),
+        ExpireOption::Nx => ("NX", Requirement::TtlAbove(u64::MAX)),
+        ExpireOption::Xx => ("XX", Requirement::TtlBelow(u64::MAX)),
         ExpireOption::Gt => ("GT", Requirement::TtlBelow(millis)),
         ExpireOption::Lt => ("LT", Requirement::TtlAbove(millis)),
     }
 }
 
 fn rename(from: Bytes, to: Bytes, nx: bool) -> Vec<TxnOp> {
-    let read = TxnOp::new(from.clone(), OpKind::Read);
+    let read = plain_op(from.clone(), OpKind::Read);
     if from == to && !nx {
         return vec![read];
     }
-    let is_free = nx.then(|| Requirement::Absent.of(to.clone(), 3));
-    let moves = [read, Action::CopyPrevious.on(to), TxnOp::new(from, OpKind::Delete)];
+    let is_free = nx.then(|| require(Requirement::Absent, to.clone(), 3));
+    let moves = [read, extended_op(to, &Action::CopyPrevious), plain_op(from, OpKind::Delete)];
     is_free.into_iter().chain(moves).collect()
 }
 
@@ -143,12 +171,7 @@ fn reply(command: &PlannedCommand, results: &[OpResult]) -> Vec<u8> {
             before.map_or(0, |key| key.len).max(end).into()
         }
         PlannedCommand::IncrByFloat { hundredths, .. } => {
-            let old = value.as_deref().unwrap_or(b"0");
-            return match decimal_sum(old, amount(*hundredths).as_bytes()) {
-                Ok(sum) => bulk(sum.as_bytes()),
-                Err(OpStatus::Overflow) => line("-ERR increment would produce NaN or Infinity"),
-                Err(_) => line("-ERR value is not a valid float"),
-            };
+            return sum_reply(value.as_deref(), amount(*hundredths).as_bytes());
         }
     };
     line(format!(":{number}"))

@@ -1,7 +1,7 @@
 //! The operations that a store must reject, whatever its state: see the limits in [`kvapi`].
 
 use history::Call;
-use kvapi::{MAX_BATCH_BYTES, MAX_KEY, MAX_VALUE};
+use history::internal::{MAX_BATCH_BYTES, MAX_KEY, MAX_VALUE, charged_bytes, written_bytes};
 use sim_model::system::kv::spans_shards;
 
 /// Describes how an operation exceeds a limit. `None`: it does not. `shard_of` returns the shard of
@@ -20,10 +20,10 @@ pub(super) fn excess(call: &Call, shard_of: impl Fn(&[u8]) -> Option<u32>) -> Op
             if spans_shards(call, |key| shard_of(key)) {
                 return Some("on keys of several shards".into());
             }
-            let mut values = txn.ops.iter().filter_map(|op| op.kind.value());
+            let mut values = txn.ops.iter().filter_map(written_bytes);
             // A valid plan cannot exceed the limit of operations.
-            too_large("total size", txn.size(), MAX_BATCH_BYTES)
-                .or_else(|| txn.keys().find_map(|it| key(it)))
+            too_large("total size", charged_bytes(txn), MAX_BATCH_BYTES)
+                .or_else(|| call.keys().find_map(|it| key(it)))
                 .or_else(|| values.find_map(|it| value(it)))
         }
     }
