@@ -40,8 +40,8 @@ pub use write::text as json_text;
 pub mod internal {
     pub use crate::rules::{
         ClearedStore, MAX_BATCH_BYTES, MAX_KEY, MAX_TICK, MAX_TTL_MILLIS, MAX_VALUE, action_of,
-        add_decimals, charged_bytes, cleared_store, condition_of, extended_op, keys_of, plain_op,
-        shard_of_key, written_bytes,
+        add_decimals, charged_bytes, cleared_store, condition_of, extended_op, keys_of, only_reads,
+        plain_op, shard_of_key, written_bytes,
     };
 }
 

@@ -115,8 +115,8 @@ mod tests {
         let long = ["0".repeat(5_119), "0".repeat(5_120)];
         let texts = Vec::from_iter(texts.split(' ').chain(["", " 1", &long[0], &long[1]]));
         for (one, other) in texts.iter().flat_map(|one| texts.iter().map(move |it| (one, it))) {
-            let [own, of_stores] = [add_decimals, kvapi::decimal_sum]
-                .map(|add| add(one.as_bytes(), other.as_bytes()));
+            let [own, of_stores] =
+                [add_decimals, kvapi::decimal_sum].map(|add| add(one.as_bytes(), other.as_bytes()));
             assert_eq!(own, of_stores, "{one} + {other}");
         }
     }

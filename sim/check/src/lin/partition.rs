@@ -8,8 +8,8 @@
 
 use super::search::NEVER;
 use super::table::{Table, hash_bytes};
-use history::{Call, History, Key, OpId, Operation, Outcome, Reply};
 use history::internal::{ClearedStore, cleared_store, keys_of};
+use history::{Call, History, Key, OpId, Operation, Outcome, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 

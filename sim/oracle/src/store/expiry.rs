@@ -11,9 +11,9 @@
 use super::reference_map::{StorePoint, TimeToLive};
 use super::reference_store::{Store, StoreId};
 use crate::ghost::CheckResult;
+use history::internal::{MAX_TICK, action_of};
 use history::{Call, Key, quoted};
 use kvapi::internal::Action;
-use history::internal::{MAX_TICK, action_of};
 use kvapi::{Ttl, TxnOp};
 use labrpc::Time;
 use labrpc::sim::TRUE_RATE;

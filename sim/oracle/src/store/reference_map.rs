@@ -13,10 +13,7 @@ use bytes::Bytes;
 use history::internal::{MAX_TTL_MILLIS, MAX_VALUE, action_of, cleared_store};
 use history::{Call, Expect, Key, Reply, Value};
 use kvapi::internal::Action;
-use kvapi::{
-    ChangeKind, ClockTick, KeyChange, KeyInfo, OpStatus, Ttl, Txn,
-    TxnReply,
-};
+use kvapi::{ChangeKind, ClockTick, KeyChange, KeyInfo, OpStatus, Ttl, Txn, TxnReply};
 use labrpc::Index;
 use std::collections::BTreeMap;
 

@@ -58,7 +58,9 @@ impl<'h> KeyComponent<'h> {
         // The partition of each key has the transactions that clear its store.
         let mut clears = BTreeSet::new();
         accesses.retain(|(_, op)| match op.access {
-            KeyAccess::Call(Call::Txn(txn), _) if cleared_store(txn).is_some() => clears.insert(op.id),
+            KeyAccess::Call(Call::Txn(txn), _) if cleared_store(txn).is_some() => {
+                clears.insert(op.id)
+            }
             _ => true,
         });
         accesses.sort_by_key(|(_, op)| (op.returned == super::NEVER, op.invoked));

@@ -7,9 +7,7 @@ use bytes::Bytes;
 use history::internal::{ClearedStore, action_of, cleared_store, condition_of};
 use history::{Call, Expect, Reply, ReportedKey, Value};
 use kvapi::internal::Action;
-use kvapi::{
-    KeyGuard, OpResult, OpStatus, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply,
-};
+use kvapi::{KeyGuard, OpResult, OpStatus, Precondition, Requirement, Ttl, Txn, TxnOp, TxnReply};
 use std::collections::BTreeSet;
 
 /// The model and the operations, in the same order. `keys` is sorted. Each access has the position
