@@ -31,6 +31,12 @@ pub trait Backend: Sync {
         Err("the store does not support it".into())
     }
 
+    /// Whether a simulation plants the bug with this name.
+    #[doc(hidden)]
+    fn plants(&self, _bug: &str) -> bool {
+        false
+    }
+
     /// The first keys with a prefix that come after `after`, in order, and whether there are more.
     /// Returns at most `limit` keys, and at least one if there are more.
     fn keys(

@@ -8,6 +8,7 @@
 //! it has computed from that value, and no command is ever sent twice.
 
 mod backend;
+mod bugs;
 pub mod memcached;
 pub mod redis;
 

@@ -5,6 +5,7 @@ use super::command::{FlushCommand, KeyCommand, OtherCommand, Work};
 use super::reader::CommandReader;
 use super::reply::{ReplyForm, write_line};
 use super::stats::MemcachedNode;
+use crate::bugs::bug;
 use crate::{Backend, BackendError, Connection, Flow, TxnFuture};
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
@@ -52,6 +53,9 @@ impl MemcachedConnection {
                 Some(Work::Key(KeyCommand { op, form, noreply })) => {
                     let (key, result) = (op.key.clone(), backend.submit(op.into()));
                     self.queue.push_back(QueuedWork::Submitted { result, key, form, noreply });
+                    if bug!(backend, "memcached-replies-reversed") {
+                        self.queue.rotate_right(1);
+                    }
                     submitted += 1;
                 }
                 Some(Work::Other(command)) => {

@@ -14,6 +14,7 @@ use super::split::{SplitCommand, SplitFailure};
 use super::strings::{ReplyForm, Translation};
 use super::table::{self, CommandHandler, CommandSpec};
 use super::{RedisNode, extended, unsupported};
+use crate::bugs::bug;
 use crate::{Backend, BackendError, Connection, Flow, Permission, TxnFuture};
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
@@ -125,10 +126,14 @@ impl RedisConnection {
         while ops < WINDOW_OPS && bytes < WINDOW_BYTES && call.out.output.len() < output_limit {
             let is_anonymous = call.session.permission == Permission::Nothing;
             let Some(request) = self.parser.parse(input, is_anonymous) else {
+                if bug!(backend, "partial-request-forgotten") {
+                    self.parser = RequestParser::default();
+                }
                 flow = Flow::NeedInput;
                 break;
             };
-            let Some(effect) = start(request, self.window.is_empty(), &mut call) else { break };
+            let is_next = self.window.is_empty() || bug!(backend, "reply-overtakes-pipeline");
+            let Some(effect) = start(request, is_next, &mut call) else { break };
             self.parser.finish();
             match effect {
                 RequestEffect::Replied => {}
@@ -330,6 +335,10 @@ fn dispatch(
         }
         CommandHandler::Exec => return exec(call),
         CommandHandler::Discard if !in_multi => return Err("ERR DISCARD without MULTI".into()),
+        CommandHandler::Discard if bug!(call.backend, "discard-keeps-watch") => {
+            call.session.queue = None;
+            call.out.ok();
+        }
         CommandHandler::Discard => {
             call.session.discard_transaction();
             call.out.ok();
@@ -367,7 +376,7 @@ fn exec(call: &mut LocalCall<'_, '_>) -> Result<RequestEffect, ErrorLine> {
     if queue.is_refused {
         return Err("EXECABORT Transaction discarded because of previous errors.".into());
     }
-    if watched.is_incomplete {
+    if watched.is_incomplete && !bug!(call.backend, "failed-watch-ignored") {
         call.out.null_array();
         return Ok(RequestEffect::Replied);
     }
@@ -392,6 +401,9 @@ fn finish(
         (Ok(TxnReply::Committed(results)), awaited) => match awaited {
             AwaitedReply::Command(form) => form.write(&results, call.out),
             AwaitedReply::Watch(keys) => {
+                if bug!(call.backend, "watch-forgets-earlier-keys") {
+                    call.session.watched = Default::default();
+                }
                 call.session.watched.add(keys, &results);
                 call.out.ok();
             }

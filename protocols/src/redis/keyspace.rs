@@ -8,6 +8,7 @@ use super::glob::Glob;
 use super::reply::{ErrorLine, ReplyWriter};
 use super::request::{SYNTAX_ERROR, c_string, integer_argument, is_option};
 use crate::Backend;
+use crate::bugs::bug;
 use bytes::Bytes;
 use kvapi::{MAX_BATCH_BYTES, MAX_KEY, shard_of_slot, slot_of};
 use std::collections::BTreeMap;
@@ -152,6 +153,9 @@ impl KeyWalk<'_> {
         self.after = keys.last().cloned();
         self.has_more = has_more && self.after.is_some();
         keys.retain(|key| glob.matches(key) && self.is_visible(key));
+        if bug!(self.backend, "scan-ends-without-match") {
+            self.has_more &= !keys.is_empty();
+        }
         Ok(keys)
     }
 

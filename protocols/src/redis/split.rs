@@ -3,6 +3,7 @@
 
 use super::reply::ErrorLine;
 use super::routing::shard_of;
+use crate::bugs::bug;
 use crate::{Backend, BackendError, TxnFuture};
 use kvapi::{MAX_BATCH_BYTES, OpResult, OpStatus, Txn, TxnOp, TxnReply};
 use std::collections::BTreeMap;
@@ -31,7 +32,11 @@ impl SplitCommand {
         // A flush is the only command with extended operations in several shards.
         let unit = if txn.has_extended_ops() { "shards" } else { "keys" };
         let mut by_shard: BTreeMap<u32, (Vec<usize>, Vec<TxnOp>)> = BTreeMap::new();
-        for (position, op) in txn.ops.into_iter().enumerate() {
+        let mut ops = txn.ops;
+        if bug!(backend, "split-results-by-shard") {
+            ops.sort_by_key(|op| shard_of(&op.key, backend));
+        }
+        for (position, op) in ops.into_iter().enumerate() {
             by_shard.entry(shard_of(&op.key, backend)).or_default().extend([(position, op)]);
         }
         let submit = |(positions, ops)| (positions, backend.submit(Txn { guards: vec![], ops }));

@@ -2,6 +2,7 @@
 //! so a plan keeps them in [`KvOp::Custom`].
 
 use super::KvOp;
+use super::pipeline::Pipeline;
 use serde::{Deserialize, Serialize};
 
 /// One call of a client.
@@ -13,6 +14,10 @@ pub enum ExtendedCall {
     Redis(Vec<PlannedCommand>),
     /// Deletes all keys in the store of a key: see [`kvapi::internal::Action::Clear`].
     Clear { store_of: String, listed: u64 },
+    /// A `Clear` in a transaction that also reads the key, or guards it. The store must not clear.
+    MixedClear { store_of: String, guarded: bool },
+    /// Several commands on one connection.
+    Pipeline(Pipeline),
 }
 
 /// A command of Redis. `equal` chooses `IFEQ` or `IFNE`, with the value that the client last saw.
@@ -55,6 +60,7 @@ impl ExtendedCall {
             Ok(ExtendedCall::Redis(all)) if !(1..=MAX_COMMANDS).contains(&all.len()) => {
                 Err(format!("{} commands; must be 1 to {MAX_COMMANDS}", all.len()))
             }
+            Ok(ExtendedCall::Pipeline(it)) => it.check().map(|()| ExtendedCall::Pipeline(it)),
             parsed => parsed.map_err(|error| error.to_string().escape_debug().to_string()),
         }
     }

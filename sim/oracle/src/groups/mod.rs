@@ -306,6 +306,14 @@ impl Oracles {
         }
     }
 
+    /// Records that this operation is the `nth` of a batch with a log entry, from 0.
+    #[doc(hidden)]
+    pub fn operation_batched(&mut self, client: u32, nth: usize) {
+        if let Some(replies) = &mut self.replies {
+            replies.batched.insert(client, nth);
+        }
+    }
+
     /// Compares the reply to a client's operation with the log.
     pub fn operation_completed(
         &mut self,

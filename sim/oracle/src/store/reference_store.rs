@@ -83,6 +83,17 @@ pub struct StoreLimits {
     pub has_revisions: bool,
 }
 
+/// The size of the values in the reply to a write.
+pub fn value_bytes(reply: &Reply) -> usize {
+    match reply {
+        Reply::CasFailed { value: Some(value), .. } => value.len(),
+        Reply::Txn(TxnReply::Committed(results)) => {
+            results.iter().flat_map(|result| &result.value).map(|value| value.len()).sum()
+        }
+        _ => 0,
+    }
+}
+
 impl Store {
     /// Creates an empty store. A shard has no owner yet; the store of a group always belongs to the
     /// group.
@@ -121,19 +132,20 @@ impl Store {
         self.tenures.iter().rposition(owns).map(|tenure| StorePoint { tenure, index })
     }
 
-    /// Executes an operation of a client session.
+    /// Records that a session begins its next request.
+    pub fn forget_reply(&mut self, session: u64) {
+        self.sessions.entry(session).and_modify(|size| *size = PER_SESSION);
+    }
+
+    /// Executes an operation of a client session, and adds its result to the last reply.
     pub fn execute(&mut self, at: StorePoint, session: u64, call: &Call) -> Option<Reply> {
         let reply = self.reference.execute(at, call);
-        let value = match &reply {
-            Some(Reply::CasFailed { value: Some(value), .. }) => value.len() as u64,
-            Some(Reply::Txn(TxnReply::Committed(results))) => {
-                let values = results.iter().filter_map(|result| result.value.as_ref());
-                values.map(|value| value.len() as u64).sum::<u64>()
-                    + results.len() as u64 * PER_RESULT
-            }
+        let results = match &reply {
+            Some(Reply::Txn(TxnReply::Committed(results))) => results.len() as u64,
             _ => 0,
         };
-        self.sessions.insert(session, PER_SESSION + value);
+        let size = reply.as_ref().map_or(0, value_bytes) as u64 + results * PER_RESULT;
+        *self.sessions.entry(session).or_insert(PER_SESSION) += size;
         reply
     }
 

@@ -6,7 +6,8 @@
 //! A scan must show the keys of a store at the same entry. If the scan returns only some of these
 //! keys, they must be the first ones in order, and the reply must say that there are more. A scan
 //! that continues an earlier one skips the keys that the earlier one returned. A transaction counts
-//! as a read if it is read-only, and otherwise as a write. Its whole reply must match.
+//! as a read if it is read-only, and otherwise as a write. Its whole reply must match. The
+//! transactions of a batch share one entry, and take effect in their order.
 //!
 //! An operation must also follow every operation that completed before it began. So a read names
 //! the latest entry that was acknowledged before the read began, or a later entry. A write names a
@@ -19,9 +20,10 @@
 //! groups together.
 
 use super::reference_map::{ReferenceMap, StorePoint, TimeToLive};
-use super::reference_store::{Store, StoreId, StoreLimits};
+use super::reference_store::{Store, StoreId, StoreLimits, value_bytes};
 use super::storage_bounds::StorageBounds;
 use crate::ghost::CheckResult;
+use history::internal::MAX_BATCH_BYTES;
 use history::{At, Call, Key, Reply};
 use kvapi::ClockTick;
 use labrpc::{Index, ShardChange};
@@ -93,7 +95,10 @@ pub struct ReplyMatchesLog {
     pub limits: StoreLimits,
     shard_of: ShardOf,
     stores: BTreeMap<StoreId, Store>,
-    executed: BTreeMap<LogPosition, Executed>,
+    /// The operations of each entry. Only a batch has several.
+    executed: BTreeMap<LogPosition, Vec<Executed>>,
+    /// The position of each client's current operation in its batch, if the batch writes.
+    pub batched: BTreeMap<u32, usize>,
     /// Where each operation was executed. The key includes the group if each group has its own
     /// store.
     executed_at: BTreeMap<(Option<u32>, [u64; 2]), LogPosition>,
@@ -107,7 +112,8 @@ pub struct ReplyMatchesLog {
 impl ReplyMatchesLog {
     /// Starts with empty logs.
     pub fn new(groups: u32, limits: StoreLimits, shard_of: ShardOf) -> ReplyMatchesLog {
-        let (stores, executed, executed_at, frontier, invoked, storage) = Default::default();
+        let (stores, executed, executed_at, frontier, invoked, batched, storage) =
+            Default::default();
         ReplyMatchesLog {
             groups,
             limits,
@@ -117,6 +123,7 @@ impl ReplyMatchesLog {
             executed_at,
             frontier,
             invoked,
+            batched,
             storage,
         }
     }
@@ -179,13 +186,14 @@ impl ReplyMatchesLog {
 
     /// The store on which the entry at `place` executed an operation, and the point of the entry.
     pub fn point_of_write(&self, place: LogPosition) -> Option<(StoreId, StorePoint)> {
-        let executed = self.executed.get(&place)?;
+        let executed = self.executed.get(&place)?.first()?;
         Some((self.store_of(executed.call.key(), place.group), executed.at?))
     }
 
     /// The writes that were executed, but whose replies no client has received.
     pub fn unacknowledged(&self) -> Vec<Execution<'_>> {
-        let open = self.executed.values().filter(|executed| !executed.acknowledged);
+        let open = self.executed.values().flatten();
+        let open = open.filter(|executed| !executed.acknowledged && !executed.call.is_read());
         open.filter_map(|Executed { call, event, reply, .. }| {
             Some(Execution { call, reply: reply.as_ref()?, at: *event })
         })
@@ -213,7 +221,7 @@ impl ReplyMatchesLog {
     }
 
     /// Records that a group executes an operation. Fails if the operation was executed before. Call
-    /// this once for each entry, in log order.
+    /// this once for each entry, or for each transaction of a batch, in log order.
     pub fn operation_executed(
         &mut self,
         event: At,
@@ -222,16 +230,27 @@ impl ReplyMatchesLog {
     ) -> CheckResult {
         let id = self.store_of(call.key(), place.group);
         let group = matches!(id, StoreId::Group(_)).then_some(place.group);
-        if let Some(first) = self.executed_at.insert((group, *by), place) {
+        if let Some(first) = self.executed_at.insert((group, *by), place).filter(|it| *it != place)
+        {
             let (first, again) = (self.name(first), self.name(place));
             return Err(format!("the operation executed at {first} is executed again at {again}"));
         }
+        let earlier = self.executed.get(&place).map_or(&[][..], Vec::as_slice);
+        let returned: usize = earlier.iter().flat_map(|it| &it.reply).map(value_bytes).sum();
+        if returned >= MAX_BATCH_BYTES {
+            // A batch ends when its reply is full.
+            return Ok(());
+        }
+        let is_first = earlier.is_empty();
         let store = self.store(id);
+        if is_first {
+            store.forget_reply(by[0]);
+        }
         let at = store.current_point(place);
         let reply = at.and_then(|at| store.execute(at, by[0], call));
         store.receipts += u64::from(*has_receipt);
-        self.executed
-            .insert(place, Executed { call: call.clone(), event, at, reply, acknowledged: false });
+        let executed = Executed { call: call.clone(), event, at, reply, acknowledged: false };
+        self.executed.entry(place).or_default().push(executed);
         self.resized(place, id);
         Ok(())
     }
@@ -239,6 +258,7 @@ impl ReplyMatchesLog {
     /// Records that a client invokes an operation.
     pub fn invoked(&mut self, client: u32) {
         self.invoked.insert(client, self.frontier.clone());
+        self.batched.remove(&client);
     }
 
     /// Checks the reply to a client's operation. `applied` tells whether any server has applied an
@@ -263,7 +283,7 @@ impl ReplyMatchesLog {
         let &[place] = &positions[..] else {
             return Err("a reply does not name the log entry that it comes from".into());
         };
-        if !call.is_read() {
+        if !call.is_read() || self.batched.contains_key(&client) {
             return self.check_write(client, call, reply, place, &invoked);
         }
         let key = call.key();
@@ -413,9 +433,9 @@ impl ReplyMatchesLog {
         invoked: &Frontier,
     ) -> CheckResult {
         let (id, name) = (self.store_of(call.key(), place.group), self.name(place));
-        let Some(executed) =
-            self.executed.get_mut(&place).filter(|executed| executed.call == *call)
-        else {
+        let nth = self.batched.get(&client).copied().unwrap_or(0);
+        let executed = self.executed.get_mut(&place).and_then(|batch| batch.get_mut(nth));
+        let Some(executed) = executed.filter(|executed| executed.call == *call) else {
             return Err(format!(
                 "client {client} received a reply from {name}, which is not its operation"
             ));

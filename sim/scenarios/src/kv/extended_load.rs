@@ -3,6 +3,7 @@
 
 use labrpc::Rng;
 use sim_kit::builder::PlanBuilder;
+use sim_model::history::internal::MAX_KEY;
 use sim_model::plan::{ExpireOption, ExtendedCall, KvOp, Op, Plan, PlannedCommand};
 
 /// The share of the seeds with transactions, and of their transactions, in parts per million.
@@ -16,6 +17,7 @@ pub fn add_extended_calls(builder: &PlanBuilder, plan: &mut Plan) {
         return;
     }
     let (clears, mut count) = (*rng.pick(&[0, 30_000, 100_000]), 0);
+    let mut edges = builder.separate_rng("extended calls at the edges");
     for op in plan.clients.iter_mut().flat_map(|client| &mut client.ops) {
         let Op::Kv { op, .. } = op else { continue };
         let KvOp::Txn(txn) = op else { continue };
@@ -26,18 +28,38 @@ pub fn add_extended_calls(builder: &PlanBuilder, plan: &mut Plan) {
         let key = txn.ops[0].key.as_bytes();
         let key = String::from_utf8_lossy(kvapi::hash_tag(key).unwrap_or(key)).into_owned();
         let call = if rng.chance(clears) {
-            ExtendedCall::Clear { store_of: key, listed: *rng.pick(&[0, 2, 1_024]) }
+            ExtendedCall::Clear { store_of: key.clone(), listed: *rng.pick(&[0, 2, 1_024]) }
         } else {
             let keys = super::transaction_load::keys_beside(&key);
             let commands = 0..*rng.pick(&[1, 1, 1, 2, 3]);
             let draw = |nth| command(&mut rng, &keys, format!("x{count}.{nth};"));
             ExtendedCall::Redis(commands.map(draw).collect())
         };
-        *op = call.to_op();
+        *op = at_an_edge(&mut edges, &key).unwrap_or(call).to_op();
     }
     if count > 0 {
         plan.sampled.push(format!("{count} transactions with the rarer commands of Redis"));
     }
+}
+
+/// Sometimes, a call just within or just beyond a rule of the store.
+fn at_an_edge(rng: &mut Rng, key: &str) -> Option<ExtendedCall> {
+    let beyond = rng.below(2) as usize;
+    Some(match rng.below(100) {
+        0..3 => {
+            ExtendedCall::MixedClear { store_of: format!("{{{key}}}.none"), guarded: beyond > 0 }
+        }
+        3 => {
+            let key = "z".repeat(MAX_KEY + beyond);
+            ExtendedCall::Redis(vec![PlannedCommand::Delex { key, equal: true }])
+        }
+        // Each copy counts as 64 KiB, so 64 of them and their keys exceed the size of a transaction.
+        4 => {
+            let (from, to) = (format!("{{{key}}}.none"), key.into());
+            ExtendedCall::Redis(vec![PlannedCommand::Rename { from, to, nx: false }; 63 + beyond])
+        }
+        _ => return None,
+    })
 }
 
 fn command(rng: &mut Rng, keys: &[String; 3], value: String) -> PlannedCommand {

@@ -11,6 +11,8 @@ pub(crate) mod follower_reads;
 pub(crate) mod large_state;
 pub(crate) mod limits;
 pub(crate) mod load;
+pub(crate) mod node_knobs;
+pub(crate) mod pipeline_load;
 pub(crate) mod targeted;
 pub(crate) mod transaction_load;
 pub(crate) mod transactions;

@@ -15,7 +15,7 @@ use sim_model::plan::{
 const SEEDS: u32 = 500_000;
 
 /// The choices of one seed, and the random numbers of one client.
-struct TxnLoad {
+pub(super) struct TxnLoad {
     rng: Rng,
     /// The share of the operations that are replaced, in parts per million.
     share: u32,
@@ -77,7 +77,7 @@ pub(super) fn keys_beside(key: &str) -> [String; 3] {
     [key.into(), format!("{{{key}}}.text"), format!("{{{key}}}.count")]
 }
 
-fn key_of(op: &KvOp) -> Option<String> {
+pub(super) fn key_of(op: &KvOp) -> Option<String> {
     match op {
         KvOp::Get { key }
         | KvOp::GetAnywhere { key, .. }
@@ -98,6 +98,11 @@ fn compared_keys(txn: &PlannedTxn) -> Vec<&str> {
 }
 
 impl TxnLoad {
+    /// A load that only draws single operations for a protocol.
+    pub(super) fn of_commands(rng: Rng, expiring: u32, via: ClientProtocol) -> TxnLoad {
+        TxnLoad { rng, share: 0, expiring, hot_key: String::new(), via: Some(via) }
+    }
+
     fn replace(&mut self, ops: &mut [Op], client: u32) {
         // A transaction that waits for the read of the keys that it compares.
         let mut next = None;
@@ -139,7 +144,7 @@ impl TxnLoad {
         PlannedTxn { guards, ops, via: self.via }
     }
 
-    fn op(&mut self, keys: &[String; 3], value: String) -> PlannedOp {
+    pub(super) fn op(&mut self, keys: &[String; 3], value: String) -> PlannedOp {
         use PlannedCondition::{Absent, Present, SameValue, SameVersion};
         let is_memcached = self.via == Some(ClientProtocol::Memcached);
         let by = self.rng.in_range(1..=9);

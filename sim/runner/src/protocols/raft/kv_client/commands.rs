@@ -74,7 +74,9 @@ pub(super) fn array(words: &[&[u8]]) -> Vec<u8> {
     line(format!("*{}", words.len())).into_iter().chain(items).collect()
 }
 
-fn redis_command(TxnOp { key, condition, kind, returns_value }: &TxnOp) -> Option<Vec<u8>> {
+pub(super) fn redis_command(
+    TxnOp { key, condition, kind, returns_value }: &TxnOp,
+) -> Option<Vec<u8>> {
     let with = |name: &[u8], argument: &[u8]| array(&[name, key, argument]);
     Some(match (kind, condition, returns_value) {
         (OpKind::Set { value, flags: 0, ttl: Ttl::Never }, Precondition::Always, true) => {
@@ -113,7 +115,7 @@ fn redis_command(TxnOp { key, condition, kind, returns_value }: &TxnOp) -> Optio
     })
 }
 
-fn redis_reply(op: &TxnOp, OpResult { status, before, value }: &OpResult) -> Vec<u8> {
+pub(super) fn redis_reply(op: &TxnOp, OpResult { status, before, value }: &OpResult) -> Vec<u8> {
     let ttl = before.map(|info| info.ttl_millis);
     let number: i128 = match (&op.kind, status) {
         _ if op.returns_value => return value.as_deref().map_or_else(|| line("$-1"), bulk),

@@ -7,18 +7,26 @@ use bytes::Bytes;
 use history::Call;
 use history::internal::{add_decimals, extended_op, plain_op};
 use kvapi::internal::Action;
-use kvapi::{OpKind, OpResult, OpStatus, Requirement, Ttl, Txn, TxnOp};
+use kvapi::{KeyGuard, OpKind, OpResult, OpStatus, Requirement, Ttl, Txn, TxnOp};
 use sim_model::plan::{ClientProtocol, ExpireOption, ExtendedCall, PlannedCommand};
 
 impl Worker {
-    /// Returns whether the outcome is known.
+    /// Returns whether the process of the client may begin another operation.
     pub(super) async fn call_extended(&mut self, call: ExtendedCall) -> bool {
         let commands = match call {
             ExtendedCall::Redis(commands) => commands,
+            ExtendedCall::Pipeline(pipeline) => {
+                self.send_pipeline(pipeline).await;
+                return true;
+            }
+            ExtendedCall::MixedClear { store_of, guarded } => {
+                let txn = mixed_clear(bytes(&store_of), self.shards(), guarded);
+                return is_known(&self.call(Call::Txn(txn), Route::Leader).await);
+            }
             ExtendedCall::Clear { store_of, listed } => {
                 let clear = Action::Clear { shards: self.shards(), listed };
-let ops = vec![extended_op(bytes(&store_of), &clear)];
-let clear = Txn { guards: Vec::new(), ops };
+                let ops = vec![extended_op(bytes(&store_of), &clear)];
+                let clear = Txn { guards: Vec::new(), ops };
                 return is_known(&self.call(Call::Txn(clear), Route::Leader).await);
             }
         };
@@ -35,7 +43,16 @@ let clear = Txn { guards: Vec::new(), ops };
             });
             start_of_reply(commands.len()).bytes().chain(replies.flatten()).collect()
         };
-        self.converse(ClientProtocol::Redis, redis_request(&requests), &txn, &expected).await
+        self.converse(ClientProtocol::Redis, redis_request(&requests), &txn, &expected).await;
+        true
+    }
+}
+
+fn mixed_clear(key: Bytes, shards: u32, is_guarded: bool) -> Txn {
+    let clear = extended_op(key.clone(), &Action::Clear { shards, listed: 0 });
+    match is_guarded {
+        true => Txn { guards: vec![KeyGuard { key, revision: 0 }], ops: vec![clear] },
+        false => Txn { guards: Vec::new(), ops: vec![clear, plain_op(key, OpKind::Read)] },
     }
 }
 
@@ -107,7 +124,11 @@ fn resolve(command: &PlannedCommand, seen: &LastSeen) -> (Vec<u8>, Vec<TxnOp>) {
         }
         PlannedCommand::SetRange { key, offset, value } => {
             let write = Action::SetRange { offset: (*offset).into(), bytes: &bytes(value) };
-            let op = if value.is_empty() { op(key, OpKind::Read) } else { extended_op(bytes(key), &write) };
+            let op = if value.is_empty() {
+                op(key, OpKind::Read)
+            } else {
+                extended_op(bytes(key), &write)
+            };
             (request(&["SETRANGE", key, &offset.to_string(), value]), vec![op])
         }
         PlannedCommand::IncrByFloat { key, hundredths } => {

@@ -4,12 +4,20 @@
 //! results become the history that the checks judge.
 
 #[cfg(feature = "protocols")]
+mod batch;
+#[cfg(feature = "protocols")]
 mod commands;
 #[cfg(feature = "protocols")]
 mod connection;
 #[cfg(feature = "protocols")]
 mod extended;
 mod limits;
+#[cfg(feature = "protocols")]
+mod link;
+#[cfg(feature = "protocols")]
+mod pipeline;
+#[cfg(feature = "protocols")]
+mod pipeline_model;
 mod transactions;
 
 use self::transactions::SeenKeys;
@@ -97,7 +105,8 @@ struct Worker {
     last_seen: LastSeen,
     /// The process id of the next operation in the history.
     process: u32,
-    /// Decides where a command of Redis or memcached is split into pieces.
+    /// Decides where a command of Redis or memcached is split into pieces, and which shard of a
+    /// pipeline comes next.
     #[cfg_attr(not(feature = "protocols"), allow(dead_code))]
     splits: Rng,
 }
@@ -133,14 +142,18 @@ impl ClientWorker for Worker {
             ResolvedOp::Controller(ask) => self.ask_controller(ask).await,
         };
         if !is_known {
-            // An operation with an unknown outcome stays open. Its process must not begin another
-            // operation, so the client continues under a new process id.
-            self.process += self.client.shared.plan.clients.len() as u32;
+            self.abandon_processes(1);
         }
     }
 }
 
 impl Worker {
+    /// An operation with an unknown outcome stays open. Its process must not begin another
+    /// operation, so the client continues under a new process id.
+    fn abandon_processes(&mut self, count: usize) {
+        self.process += (count * self.client.shared.plan.clients.len()) as u32;
+    }
+
     /// Calls the key/value service.
     async fn call(&mut self, call: Call, route: Route) -> CallResult {
         let process = self.process;

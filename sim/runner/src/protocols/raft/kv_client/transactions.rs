@@ -23,7 +23,7 @@ impl SeenKeys {
         Txn { guards: planned.guards.iter().map(guard).collect(), ops }
     }
 
-    fn resolve_op(&self, PlannedOp { key, verb, condition, get }: &PlannedOp) -> TxnOp {
+    pub fn resolve_op(&self, PlannedOp { key, verb, condition, get }: &PlannedOp) -> TxnOp {
         let key = bytes(key);
         let condition = match condition {
             None => Precondition::Always,
