@@ -67,6 +67,7 @@ impl BugId {
             commands::ROWS,
             space::ROWS,
             operations::ROWS,
+            pipelines::ROWS,
         ];
         (raft::Bug::all().map(BugId::Raft))
             .chain(rsm::Bug::OF_REQUESTS.iter().copied().map(BugId::Service))
@@ -89,6 +90,13 @@ impl BugId {
         }
     }
 
+    /// Whether the bug is in the package `protocols`, where only the simulator plants bugs.
+    pub fn is_of_connections(self) -> bool {
+        let name = self.name();
+        name != pipelines::BATCH_READS_OLD_STATE
+            && pipelines::ROWS.iter().any(|row| row.name == name)
+    }
+
     /// Whether the bug is one of the ring, and not of Raft or a service on it.
     pub fn is_of_ring(self) -> bool {
         matches!(self, BugId::Ring(_) | BugId::Named(NamedBug { suite: "ring", .. }))
@@ -101,6 +109,7 @@ pub(crate) mod limits;
 pub(crate) mod links;
 pub(crate) mod operations;
 pub(crate) mod pairs;
+pub(crate) mod pipelines;
 pub(crate) mod space;
 pub(crate) mod stale;
 pub(crate) mod syncs;

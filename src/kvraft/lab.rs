@@ -7,7 +7,7 @@ use crate::raft::{BootError, Node};
 use crate::rsm::lab::{self as adapter, LabService};
 use crate::rsm::{Bug, Failure, LogCommand, Malformed, Observer, ReplicaAnswer, RetryPolicy};
 use futures::future::BoxFuture;
-use kvapi::{ClockTick, TxnReply};
+use kvapi::{ClockTick, Txn, TxnReply};
 use labrpc::{Env, Index, Kind, NodeId, Time};
 use sim_model::history::{Call, Expect, Reply};
 use sim_model::system::kv::{
@@ -81,6 +81,15 @@ impl KvSystem for ShardlabKv {
         }
     }
 
+    fn decode_batch(&self, _: u32, bytes: &[u8]) -> Vec<LoggedOperation> {
+        match labgob::decode(bytes) {
+            Ok(LogCommand::Operate { session, seq, command }) => {
+                of_batch([session.0, seq], command)
+            }
+            _ => Vec::new(),
+        }
+    }
+
     fn decode_ticks(&self, _: u32, bytes: &[u8]) -> Vec<(Option<u32>, ClockTick)> {
         match labgob::decode(bytes) {
             Ok(LogCommand::Sessionless(KvCommand::Tick(tick))) => vec![(None, tick)],
@@ -106,6 +115,18 @@ impl KvClerk for LabClerk {
         Box::pin(async move {
             self.set_deadline(deadline);
             self.execute(call).await.map_err(adapter::to_call_error)
+        })
+    }
+
+    fn call_batch(
+        &mut self,
+        batch: Vec<Txn>,
+        deadline: Time,
+    ) -> BoxFuture<'_, Result<Vec<ClerkReply>, CallError>> {
+        Box::pin(async move {
+            self.set_deadline(deadline);
+            let (at, replies) = self.clerk.transact(batch).await.map_err(adapter::to_call_error)?;
+            Ok(replies.into_iter().map(|reply| self.reply(at, Reply::Txn(reply))).collect())
         })
     }
 
@@ -198,7 +219,7 @@ pub(crate) fn to_command(call: Call) -> Option<KvCommand> {
     })
 }
 
-/// The inverse of [`to_command`]; `None` for a command that no client of the laboratory sends.
+/// The inverse of [`to_command`]; `None` for a tick, and for a batch of several transactions.
 pub(crate) fn to_call(command: KvCommand) -> Option<Call> {
     Some(match command {
         KvCommand::Put { key, value } => Call::Put { key, value },
@@ -217,7 +238,14 @@ pub(crate) fn to_call(command: KvCommand) -> Option<Call> {
     })
 }
 
-/// The element of a batch of one. The laboratory sends no other batches.
+/// The transactions of a command, if it is a batch.
+pub(crate) fn of_batch(id: [u64; 2], command: KvCommand) -> Vec<LoggedOperation> {
+    let KvCommand::Batch(batch) = command else { return Vec::new() };
+    let logged = |txn| LoggedOperation { id, call: Call::Txn(txn), has_receipt: false };
+    batch.into_iter().map(logged).collect()
+}
+
+/// The element of a batch of one.
 pub(crate) fn only<T>(batch: Vec<T>) -> Option<T> {
     <[T; 1]>::try_from(batch).ok().map(|[only]| only)
 }

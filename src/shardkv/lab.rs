@@ -7,7 +7,7 @@ use super::migration::Timing;
 use super::operation::{GroupCommand, GroupQuery};
 use super::server_config::{GroupConfig, KINDS, MIGRATION_KINDS, digest_of_snapshot};
 use super::settings::GroupSettings;
-use crate::kvraft::lab::{only, to_call, to_command, txn_reply, write_reply};
+use crate::kvraft::lab::{of_batch, only, to_call, to_command, txn_reply, write_reply};
 use crate::kvraft::operation::KvCommand;
 use crate::raft::{BootError, Node};
 use crate::rsm::digest;
@@ -17,7 +17,7 @@ use crate::shardmaster::lab::{ControllerClerk, ShardlabMaster};
 use crate::shardmaster::{self, GroupId, ShardId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use kvapi::ClockTick;
+use kvapi::{ClockTick, Txn};
 use labrpc::settings;
 use labrpc::{Env, Kind, NodeId, Time};
 use sim_model::history::{Call, Reply};
@@ -153,6 +153,17 @@ impl KvSystem for ShardlabShards {
         }
     }
 
+    fn decode_batch(&self, group: u32, bytes: &[u8]) -> Vec<LoggedOperation> {
+        match labgob::decode(bytes) {
+            Ok(LogCommand::Operate { session, seq, command: GroupCommand::Client(command) })
+                if group != MASTER =>
+            {
+                of_batch([session.0, seq], command)
+            }
+            _ => Vec::new(),
+        }
+    }
+
     fn decode_ticks(&self, group: u32, bytes: &[u8]) -> Vec<(Option<u32>, ClockTick)> {
         match labgob::decode(bytes) {
             Ok(LogCommand::Sessionless(GroupCommand::Ticks(ticks))) if group != MASTER => {
@@ -212,6 +223,19 @@ impl KvClerk for LabClerk {
         Box::pin(async move {
             let command = to_command(call.clone()).expect("only writes are repeated");
             self.execute_twice(&command, deadline).await.map_err(adapter::to_call_error)
+        })
+    }
+
+    fn call_batch(
+        &mut self,
+        batch: Vec<Txn>,
+        deadline: Time,
+    ) -> BoxFuture<'_, Result<Vec<ClerkReply>, CallError>> {
+        Box::pin(async move {
+            self.set_deadline(deadline);
+            let (at, replies) = self.clerk.transact(batch).await.map_err(adapter::to_call_error)?;
+            let reply = |reply| ClerkReply { reply, positions: vec![to_position(at)] };
+            Ok(replies.into_iter().map(Reply::Txn).map(reply).collect())
         })
     }
 

@@ -82,7 +82,7 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
     SecondaryCheck {
         check: "protocol",
         detects: None,
-        reason: "the protocols of Redis and memcached are no lab, and have no planted bugs",
+        reason: "the bugs of connections have no scenario; the swarms and `pipelines.rs` detect them",
     },
     SecondaryCheck {
         check: "limits",

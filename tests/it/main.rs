@@ -17,6 +17,7 @@ mod multi_paxos;
 mod nemeses;
 mod own_checks;
 mod paper;
+mod pipelines;
 #[cfg(feature = "zoo")]
 mod raft_bugs;
 mod raft_catch_up;

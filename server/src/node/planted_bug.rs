@@ -41,7 +41,8 @@ impl PlantedBug {
     }
 }
 
-/// Whether a bug has an effect in nodes. The others are bugs of the ring, of clients, or of scans
+/// Whether a bug has an effect in nodes. The others are bugs of the ring, of clients, of
+/// connections, or of scans
 /// and updates in the key/value store without shards, which nodes do not run.
 #[cfg(feature = "zoo")]
 fn affects_nodes(bug: BugId) -> bool {
@@ -50,6 +51,7 @@ fn affects_nodes(bug: BugId) -> bool {
         BugId::Service(RetryNewSeq | EvictionMeansFailure | UpdateCreatesKey) => false,
         BugId::Service(ScanExceedsLimit | FullScanSaysMore | ScanSkipsPrefixKey) => false,
         BugId::Service(ScanRepeatsLastKey | ScanEndOverflows) => false,
+        BugId::Named(_) if bug.is_of_connections() => false,
         _ => !bug.is_of_ring() && bug.name() != "short-page-merged",
     }
 }

@@ -18,8 +18,9 @@ pub use history;
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::plan::spec::NEWEST_FORMAT;
     pub use crate::plan::operator::{Operator, OperatorCommand, Procedure, RingProcedure};
+    pub use crate::plan::pipeline::{Pipeline, PipelineStep};
+    pub use crate::plan::spec::NEWEST_FORMAT;
     pub use crate::plan::spec::RunSpec;
     pub use crate::system::operated_ring::{
         CopyRequest, OperatedRing, RingCall, RingClaim, RingInspector, RingListing, RingResult,

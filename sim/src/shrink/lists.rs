@@ -2,6 +2,8 @@
 
 use super::fairness::FairnessGuard;
 use crate::plan::{Action, Condition, KvOp, Op, Plan, PlannedTxn, Step, Trigger};
+use sim_model::internal::Pipeline;
+use sim_model::plan::ExtendedCall;
 use std::ops::Range;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -16,6 +18,8 @@ pub(super) enum List {
     Ops,
     /// The guards of all transactions, and their operations after the first.
     TxnParts,
+    /// The steps of the pipelines of all clients.
+    PipelineSteps,
     /// The steps of the script. A repetition comes before its inner steps.
     Steps,
     /// Clocks that run too fast or too slow.
@@ -31,6 +35,7 @@ impl List {
             List::Clients => "clients",
             List::Ops => "operations",
             List::TxnParts => "transactions",
+            List::PipelineSteps => "pipelines",
             List::Steps => "steps",
             List::Clocks => "clocks",
         }
@@ -49,6 +54,10 @@ impl List {
                     _ => 0,
                 };
                 plan.service_ops().into_iter().map(parts).sum()
+            }
+            List::PipelineSteps => {
+                let pipelines = plan.clients.iter().flat_map(|it| &it.ops).filter_map(pipeline_of);
+                pipelines.map(|pipeline| pipeline.steps.len()).sum()
             }
             List::Steps => size.steps,
             List::Clocks => plan.clocks.len(),
@@ -100,6 +109,7 @@ impl List {
                 let mut is_first = true;
                 txn.ops.retain(|_| std::mem::take(&mut is_first) || stays(false));
             }),
+            List::PipelineSteps => keep_pipeline_steps(&mut plan, &mut || stays(false)),
             List::Steps => keep_steps(&mut plan.script, &mut stays, guard),
             List::Clocks => plan.clocks.retain(|_| stays(false)),
         }
@@ -149,6 +159,27 @@ fn keep_clients(plan: &mut Plan, kept: &[bool]) {
 }
 
 /// Calls a function with each transaction of a plan.
+fn pipeline_of(op: &Op) -> Option<Pipeline> {
+    let Op::Kv { op: KvOp::Custom(custom), .. } = op else { return None };
+    let Ok(ExtendedCall::Pipeline(pipeline)) = ExtendedCall::parse(custom) else { return None };
+    Some(pipeline)
+}
+
+/// Also removes the pipelines that have no step left.
+fn keep_pipeline_steps(plan: &mut Plan, stays: &mut impl FnMut() -> bool) {
+    for client in &mut plan.clients {
+        client.ops.retain_mut(|op| {
+            let (Some(mut pipeline), Op::Kv { op, .. }) = (pipeline_of(op), op) else {
+                return true;
+            };
+            pipeline.steps.retain(|_| stays());
+            let has_steps = !pipeline.steps.is_empty();
+            *op = ExtendedCall::Pipeline(pipeline).to_op();
+            has_steps
+        });
+    }
+}
+
 fn each_txn(plan: &mut Plan, change: &mut impl FnMut(&mut PlannedTxn)) {
     for op in plan.clients.iter_mut().flat_map(|client| &mut client.ops) {
         if let Op::Kv { op: KvOp::Txn(txn), .. } = op {

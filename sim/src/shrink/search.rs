@@ -106,7 +106,7 @@ impl Search<'_> {
             self.list(List::Faults);
             self.list(List::Reactions);
         }
-        for list in [List::Clients, List::Ops, List::TxnParts, List::Clocks] {
+        for list in [List::Clients, List::Ops, List::TxnParts, List::PipelineSteps, List::Clocks] {
             self.list(list);
         }
         self.script(is_free);

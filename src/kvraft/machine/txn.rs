@@ -21,7 +21,12 @@ impl Kv {
                 it.value()
             });
         }
+        let is_early = bug!(self.tuning, pipelines::BATCH_READS_OLD_STATE);
+        let mut early = if is_early { self.read_batch(batch) } else { Vec::new() }.into_iter();
         run_batch(batch, |txn| {
+            if let Some(reply) = early.next().filter(|_| txn.is_read_only()) {
+                return reply;
+            }
             if !self.guards_hold(txn) {
                 if bug!(self, ExecHalfApplied) {
                     _ = txn.ops.first().map(|op| self.execute(op, &[], txn));

@@ -14,6 +14,7 @@ mod area;
 mod layout;
 mod lost_paths;
 mod one_protocol;
+mod own_rules;
 mod path;
 mod rules;
 mod source;
@@ -46,6 +47,7 @@ fn the_tree_is_tidy() {
     let tree = source::tree(crate::repository());
     assert_complete(&tree);
     one_protocol::assert_one_caller(&tree);
+    own_rules::assert_no_shared_logic(&tree);
     let mut report = String::new();
     for source in &tree {
         for Finding { path, line, rule, message } in examine(source) {

@@ -13,6 +13,7 @@ mod kv;
 mod message_class;
 pub(crate) mod operator;
 mod own_setting;
+pub(crate) mod pipeline;
 pub(crate) mod ring;
 mod selector;
 pub(crate) mod spec;

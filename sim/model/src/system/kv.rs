@@ -8,7 +8,7 @@
 use super::Knobs;
 use futures::future::BoxFuture;
 use history::{Call, Key, Reply, quoted};
-use kvapi::{ChangePage, ClockTick};
+use kvapi::{ChangePage, ClockTick, Txn};
 use labrpc::{Env, Index, NodeId, Time};
 use std::fmt;
 use std::time::Duration;
@@ -31,6 +31,13 @@ pub trait KvSystem: Send + Sync {
     fn decode_command(&self, group: u32, command: &[u8]) -> Option<LoggedOperation> {
         let _ = (group, command);
         None
+    }
+
+    /// Decodes a command from [`KvClerk::call_batch`], for which `decode_command` returns `None`.
+    #[doc(hidden)]
+    fn decode_batch(&self, group: u32, command: &[u8]) -> Vec<LoggedOperation> {
+        let _ = (group, command);
+        Vec::new()
     }
 
     /// Decodes the ticks in a command that is not an operation of a client. Each tick comes with
@@ -178,6 +185,18 @@ pub trait KvClerk: Send {
         deadline: Time,
     ) -> BoxFuture<'a, Result<ClerkReply, CallError>> {
         self.call(call, deadline)
+    }
+
+    /// Executes the first transactions of a batch in order, at least one, and returns their
+    /// replies. Unless all transactions only read, they share one log entry.
+    #[doc(hidden)]
+    fn call_batch(
+        &mut self,
+        batch: Vec<Txn>,
+        deadline: Time,
+    ) -> BoxFuture<'_, Result<Vec<ClerkReply>, CallError>> {
+        let _ = (batch, deadline);
+        Box::pin(async { Err(CallError::Unsupported) })
     }
 
     /// Executes a read at any server, not only at the leader. The reply may be out of date only if

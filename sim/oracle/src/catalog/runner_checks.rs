@@ -90,8 +90,9 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
     },
     CheckInfo {
         id: "protocol",
-        property: "A command of Redis or memcached becomes the one transaction that it stands for, \
-                   and its reply states the result of this transaction",
+        property: "A command of Redis or memcached becomes the transactions that it stands for, \
+                   and its reply states their results. A pipeline keeps its order, `EXEC` has the \
+                   guards of its `WATCH`, and the pages of a `SCAN` leave no gap",
         source: "the specifications of both protocols",
         lesson: "The other checks see only transactions. A connection that sends another \
                  transaction, or misreports a result, breaks their guarantees for its client.",

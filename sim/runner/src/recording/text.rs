@@ -123,6 +123,7 @@ pub(super) fn client(report: &ClientReport) -> String {
         ClientReport::Returned { result, .. } => {
             format!("returns: {}", OperationResult::of(result.as_ref()))
         }
+        ClientReport::Batched { nth, .. } => format!("sends it as part {} of a batch", nth + 1),
         ClientReport::ControllerInvoked { ask, .. } => format!("invokes {ask}"),
         ClientReport::ControllerReturned { result, .. } => {
             format!("returns: {}", ControllerResult(result.as_ref()))

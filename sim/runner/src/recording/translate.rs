@@ -267,6 +267,7 @@ impl<'a> TimelineBuilder<'a> {
             ChangesRequested { process, .. } | ChangesReceived { process, .. } => {
                 (process, EventKind::Step)
             }
+            Batched { process, .. } => (process, EventKind::Step),
             StaleRead { client, .. } | Conversed { client, .. } => (client, EventKind::Step),
             // Such a client calls its server directly.
             Acknowledged { node, .. } | ReadIndex { node, .. } => {

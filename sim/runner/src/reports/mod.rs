@@ -125,6 +125,9 @@ pub(super) enum ClientReport {
     Began { client: u32, operation: String },
     /// This operation ends.
     Ended { client: u32, result: String },
+    /// The operation that has just begun is the `nth` of a batch with a log entry, from 0.
+    #[cfg_attr(not(feature = "protocols"), allow(dead_code))]
+    Batched { process: u32, nth: usize },
 }
 
 impl ClientReport {

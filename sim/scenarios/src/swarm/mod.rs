@@ -14,6 +14,8 @@ use crate::focus::{self, FOCUSES};
 use crate::kv::extended_load::add_extended_calls;
 use crate::kv::large_state::add_large_state;
 use crate::kv::load::{Load, Mix};
+use crate::kv::node_knobs::enable_what_nodes_enable;
+use crate::kv::pipeline_load::add_pipelines;
 use crate::kv::transaction_load::{add_long_clock_jumps, add_transactions};
 use crate::nemesis::{self, AppliesTo, Nemesis};
 use crate::raft::membership;
@@ -111,11 +113,13 @@ fn kv(builder: &mut PlanBuilder) -> Plan {
     add_store_clients(builder, &mut plan, 0);
     limit_sessions(builder, &mut plan);
     choose_engines(builder, &mut plan);
+    enable_what_nodes_enable(builder, &mut plan);
     if focus::install(builder, &mut plan, FAULT_DURATION) {
         return plan;
     }
     let mut plan = add_faults(builder, plan, &[AppliesTo::Raft, AppliesTo::Service]);
     add_extended_calls(builder, &mut plan);
+    add_pipelines(builder, &mut plan);
     replace_servers(builder, plan)
 }
 
@@ -142,12 +146,14 @@ fn shards(builder: &mut PlanBuilder) -> Plan {
     add_store_clients(builder, &mut plan, 1);
     limit_sessions(builder, &mut plan);
     choose_engines(builder, &mut plan);
+    enable_what_nodes_enable(builder, &mut plan);
     if focus::install(builder, &mut plan, FAULT_DURATION) {
         return plan;
     }
     let systems = [AppliesTo::Raft, AppliesTo::Service, AppliesTo::Shards];
     let mut plan = add_faults(builder, plan, &systems);
     add_extended_calls(builder, &mut plan);
+    add_pipelines(builder, &mut plan);
     replace_servers(builder, plan)
 }
 

@@ -15,6 +15,7 @@ impl RaftMonitor {
                 self.ledger.history.invoked(stamp, process, call);
                 self.oracles.operation_invoked(process, call);
             }
+            ClientReport::Batched { process, nth } => self.oracles.operation_batched(process, nth),
             ClientReport::Returned { process, ref result } => {
                 let call = self.ledger.history.returned(stamp, process, result.as_ref());
                 match (call, result) {

@@ -18,7 +18,9 @@ impl RaftMonitor {
     ) {
         let LogPosition { group: number, .. } = group.log_position(index);
         let Some(kv) = self.ledger.system.as_kv() else { return };
-        let Some(entry) = kv.decode_command(number, command) else {
+        let single = kv.decode_command(number, command);
+        let entries = single.map_or_else(|| kv.decode_batch(number, command), |entry| vec![entry]);
+        let Some(first) = entries.first() else {
             for tick in kv.decode_ticks(number, command) {
                 let violation = self.oracles.ticked((group, index), tick, &mut self.marks);
                 self.ledger.violate_if(violation);
@@ -26,9 +28,11 @@ impl RaftMonitor {
             return;
         };
         if executed {
-            let violation = self.oracles.operation_executed(stamp, group, index, &entry);
-            self.ledger.violate_if(violation);
-        } else if self.oracles.has_executed(group, index, &entry) {
+            for entry in &entries {
+                let violation = self.oracles.operation_executed(stamp, group, index, entry);
+                self.ledger.violate_if(violation);
+            }
+        } else if self.oracles.has_executed(group, index, first) {
             self.marks.operation_duplicated();
         }
     }
@@ -46,7 +50,8 @@ impl RaftMonitor {
         let call = if is_query {
             kv.decode_query(number, request)
         } else {
-            kv.decode_command(number, request).map(|entry| entry.call)
+            let entry = kv.decode_command(number, request);
+            entry.or_else(|| kv.decode_batch(number, request).pop()).map(|entry| entry.call)
         };
         let violation = match call {
             // A scan reads several shards. The report does not say which of them the server refused
