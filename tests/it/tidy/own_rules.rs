@@ -19,24 +19,29 @@ const STORES: [&str; 4] = ["src/", "kvapi/src/", "protocols/src/", "server/src/"
 /// Tells the checks the shard of a key, by their own rule.
 const ADAPTER: &str = "src/shardkv/lab.rs";
 /// Methods that other types have too. They count only on these receivers.
-const COMMON: [(&str, &str); 4] =
-    [("keys", "txn"), ("value", "kind"), ("covers", "clear"), ("size", "txn")];
+const COMMON: [(&str, &str); 5] = [
+    ("keys", "txn"),
+    ("value", "kind"),
+    ("covers", "clear"),
+    ("size", "txn"),
+    ("has_extended_ops", "txn"),
+];
 
 /// A public function or constant of `kvapi`.
 struct SharedItem {
     /// Its type, or `kvapi`.
     owner: String,
     name: String,
-    /// For a method: whether it has arguments besides `self`.
-    has_arguments: Option<bool>,
+    /// For a method: the number of its arguments besides `self`.
+    arity: Option<usize>,
 }
 
 fn shared_items(tree: &[Source]) -> Vec<SharedItem> {
     let files = tree.iter().filter(|source| source.path.starts_with("kvapi/src/"));
     let mut found = Vec::new();
-    let mut add = |visibility: &Visibility, owner: &str, name: &syn::Ident, has_arguments| {
+    let mut add = |visibility: &Visibility, owner: &str, name: &syn::Ident, arity| {
         if matches!(visibility, Visibility::Public(_)) {
-            found.push(SharedItem { owner: owner.into(), name: name.to_string(), has_arguments });
+            found.push(SharedItem { owner: owner.into(), name: name.to_string(), arity });
         }
     };
     for item in files.flat_map(|source| &source.code).flat_map(|code| &code.syntax.items) {
@@ -49,8 +54,8 @@ fn shared_items(tree: &[Source]) -> Vec<SharedItem> {
                 for item in &block.items {
                     match item {
                         ImplItem::Fn(it) => {
-                            let has_arguments = it.sig.receiver().map(|_| it.sig.inputs.len() > 1);
-                            add(&it.vis, &owner, &it.sig.ident, has_arguments);
+                            let arity = it.sig.receiver().map(|_| it.sig.inputs.len() - 1);
+                            add(&it.vis, &owner, &it.sig.ident, arity);
                         }
                         ImplItem::Const(it) => add(&it.vis, &owner, &it.ident, None),
                         _ => {}
@@ -72,12 +77,14 @@ fn method_calls(tokens: TokenStream, shared: &[SharedItem], found: &mut Vec<(usi
         else {
             continue;
         };
-        let has_arguments = Some(!arguments.stream().is_empty());
+        let list = Vec::from_iter(arguments.stream());
+        let parts = list.split(|it| matches!(it, TokenTree::Punct(mark) if mark.as_char() == ','));
+        let arity = Some(parts.filter(|part| !part.is_empty()).count());
         let is_other =
             |(common, own): &(&str, &str)| name == common && receiver.to_string() != *own;
         if dot.as_char() == '.'
             && arguments.delimiter() == Delimiter::Parenthesis
-            && shared.iter().any(|it| *name == it.name && it.has_arguments == has_arguments)
+            && shared.iter().any(|it| *name == it.name && it.arity == arity)
             && !COMMON.iter().any(is_other)
         {
             found.push((name.span().start().line, name.to_string()));
