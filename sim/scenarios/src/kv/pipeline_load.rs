@@ -143,11 +143,11 @@ impl PipelineLoad<'_> {
         steps
     }
 
-    /// Sets a time to live beyond the limit, reads it, and removes it again.
+    /// Sets the longest time to live, reads it, and removes it again.
     fn longest_ttl(&mut self) -> PipelineStep {
         let (key, value) = (self.key(0), self.value());
         PipelineStep::Exec(vec![
-            PlannedOp::set(&key, &value, PlannedTtl::millis(MAX_TTL_MILLIS + 1)),
+            PlannedOp::set(&key, &value, PlannedTtl::millis(MAX_TTL_MILLIS)),
             PlannedOp::new(&key, Verb::Read),
             PlannedOp::new(&key, Verb::Touch(PlannedTtl::Never)),
         ])

@@ -3,7 +3,7 @@
 //!
 //! This is the side of the client. It shares no code with the package `protocols`.
 
-use history::internal::written_bytes;
+use history::internal::{MAX_TTL_MILLIS, written_bytes};
 use kvapi::{OpKind, OpResult, OpStatus, Precondition, Ttl, Txn, TxnOp};
 use sim_model::plan::ClientProtocol;
 
@@ -79,6 +79,12 @@ pub(super) fn redis_command(
 ) -> Option<Vec<u8>> {
     let with = |name: &[u8], argument: &[u8]| array(&[name, key, argument]);
     Some(match (kind, condition, returns_value) {
+        // A connection shortens such a time, so it would submit another transaction.
+        (OpKind::Set { ttl: Ttl::Millis(millis), .. } | OpKind::Touch(Ttl::Millis(millis)), ..)
+            if *millis > MAX_TTL_MILLIS =>
+        {
+            return None;
+        }
         (OpKind::Set { value, flags: 0, ttl: Ttl::Never }, Precondition::Always, true) => {
             with(b"GETSET", value)
         }
