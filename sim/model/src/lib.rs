@@ -18,6 +18,7 @@ pub use history;
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::plan::pipeline::{Pipeline, PipelineStep};
     pub use crate::plan::operator::{
         MoveFailure, Operator, OperatorCommand, Procedure, RingProcedure,
     };

@@ -3,6 +3,7 @@
 //!
 //! This is the side of the client. It shares no code with the package `protocols`.
 
+use history::internal::{MAX_TTL_MILLIS, written_bytes};
 use kvapi::{OpKind, OpResult, OpStatus, Precondition, Ttl, Txn, TxnOp};
 use sim_model::plan::ClientProtocol;
 
@@ -73,9 +74,17 @@ pub(super) fn array(words: &[&[u8]]) -> Vec<u8> {
     line(format!("*{}", words.len())).into_iter().chain(items).collect()
 }
 
-fn redis_command(TxnOp { key, condition, kind, returns_value }: &TxnOp) -> Option<Vec<u8>> {
+pub(super) fn redis_command(
+    TxnOp { key, condition, kind, returns_value }: &TxnOp,
+) -> Option<Vec<u8>> {
     let with = |name: &[u8], argument: &[u8]| array(&[name, key, argument]);
     Some(match (kind, condition, returns_value) {
+        // A connection shortens such a time, so it would submit another transaction.
+        (OpKind::Set { ttl: Ttl::Millis(millis), .. } | OpKind::Touch(Ttl::Millis(millis)), ..)
+            if *millis > MAX_TTL_MILLIS =>
+        {
+            return None;
+        }
         (OpKind::Set { value, flags: 0, ttl: Ttl::Never }, Precondition::Always, true) => {
             with(b"GETSET", value)
         }
@@ -112,7 +121,7 @@ fn redis_command(TxnOp { key, condition, kind, returns_value }: &TxnOp) -> Optio
     })
 }
 
-fn redis_reply(op: &TxnOp, OpResult { status, before, value }: &OpResult) -> Vec<u8> {
+pub(super) fn redis_reply(op: &TxnOp, OpResult { status, before, value }: &OpResult) -> Vec<u8> {
     let ttl = before.map(|info| info.ttl_millis);
     let number: i128 = match (&op.kind, status) {
         _ if op.returns_value => return value.as_deref().map_or_else(|| line("$-1"), bulk),
@@ -180,7 +189,7 @@ fn memcached_reply(op: &TxnOp, OpResult { status, before, value }: &OpResult) ->
         let first = [b"VALUE ", &op.key[..], numbers.as_bytes()].concat();
         return [line(first), line(value), line("END")].concat();
     }
-    let stores = op.kind.value().is_some();
+    let stores = written_bytes(op).is_some();
     let is_cas = matches!(op.condition, Precondition::ValueRevision(_));
     line(match (&op.kind, status) {
         _ if op.returns_value => "END",
