@@ -12,6 +12,7 @@
 //! | [`kvraft`] | stores keys and values in one group of servers |
 //! | [`shardmaster`] | assigns shards of the keys to groups |
 //! | [`shardkv`] | stores keys and values in several groups, and moves shards between them |
+//! | [`operations`] | describes a sharded cluster to its operator |
 //! | [`ring`] | stores keys and values without a leader, and stays available in a partition |
 //! | `suites` | prepares the five labs for the simulator, with their scenarios (feature `sim`) |
 //!
@@ -45,6 +46,11 @@ pub mod internal {
     #[cfg(feature = "sim")]
     pub use crate::suites::operated::suites_with_operators;
 
+    /// The procedures of a sharded cluster's operator.
+    pub mod cluster {
+        pub use crate::operations::shared::*;
+    }
+
     /// The procedures of a ring's operator.
     pub mod ring {
         pub use crate::ring::operations::{
@@ -56,6 +62,7 @@ pub mod internal {
 #[cfg(feature = "sim")]
 mod handlers;
 pub mod kvraft;
+pub mod operations;
 mod pacing;
 mod procedure;
 pub mod raft;

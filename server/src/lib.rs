@@ -69,7 +69,6 @@ pub use cluster::certificate_authority::{CertificateAuthority, CertificateError}
 pub use cluster::config::{ClusterConfig, HttpConfig, NodeConfig, NodeRole, RemovedNode};
 pub use cluster::data_dir::{DataDir, NodeIdentity};
 pub use cluster::grpc_config::GrpcConfig;
-pub use cluster::handover::{DrainState, DrainStates};
 pub use cluster::health::GroupHealth;
 pub use cluster::names;
 pub use cluster::protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
@@ -84,3 +83,4 @@ pub use files::{ConfigError, DataDirError};
 pub use history::json_text;
 pub use labrpc::net::TlsFiles;
 pub use node::planted_bug::PlantedBug;
+pub use shardlab::operations::{DrainState, DrainStates};

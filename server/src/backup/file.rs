@@ -7,6 +7,7 @@ use crate::files::format::describe_newer;
 use bytes::Bytes;
 use labgob::frame::{self, FrameError};
 use serde::{Deserialize, Serialize};
+use shardlab::internal::cluster::SavedKey;
 use shardlab::ring::Object;
 use shardlab::shardmaster::{MAX_SHARDS, ShardId};
 use std::collections::BTreeSet;
@@ -35,15 +36,6 @@ pub enum Part {
     /// The keys of a ring, each with its siblings and their past.
     Objects(Vec<(Bytes, Object)>),
     RingEnd(RingSummary),
-}
-
-#[derive(Serialize, Deserialize)]
-pub struct SavedKey {
-    pub key: Bytes,
-    pub value: Bytes,
-    pub flags: u32,
-    /// The time to live that was left.
-    pub ttl_millis: Option<u64>,
 }
 
 /// How much of a backup is written.
@@ -134,12 +126,6 @@ impl BackupWriter {
         self.position = to;
         let moved = self.file.seek(SeekFrom::Start(to.offset));
         moved.and_then(|offset| self.file.set_len(offset)).map_err(file_error(&self.path))
-    }
-}
-
-impl SavedKey {
-    fn size(&self) -> usize {
-        self.key.len() + self.value.len()
     }
 }
 

@@ -1,9 +1,8 @@
 //! The part of the client that talks to the nodes themselves: status, members and stop.
 
 use super::{Client, ClientError};
-use crate::cluster::admin::{self, AdminReply, AdminRequest, MembershipChangeReply};
+use crate::cluster::admin::{self, AdminReply, AdminRequest};
 use crate::cluster::config::{ClusterConfig, NodeRole};
-use crate::cluster::health::GroupHealth;
 use crate::cluster::load::LoadReport;
 use crate::cluster::registry::NodeInfo;
 use crate::cluster::scrub;
@@ -12,16 +11,11 @@ use crate::hosts::{host_of, is_loopback_everywhere};
 use labrpc::NodeId;
 use shardlab::rsm::RetryPolicy;
 use shardlab::rsm::storage::ScrubReport;
-use shardlab::shardmaster::{GroupId, ShardConfig};
-use std::collections::BTreeMap;
+use shardlab::shardmaster::ShardConfig;
 use std::time::Duration;
 
 /// Timeout for one status request or membership step.
 const ADMIN_TIMEOUT: Duration = Duration::from_millis(500);
-/// Time between two membership steps, and between two checks for a majority.
-const STEP_INTERVAL: Duration = Duration::from_millis(20);
-/// How long [`Client::join`] waits until a majority of the group replies.
-const MAJORITY_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Client {
     /// Returns all nodes in the registry, running or not. Omits removed nodes.
@@ -130,37 +124,6 @@ impl Client {
         self.group_health(role, ADMIN_TIMEOUT).await.leader().cloned()
     }
 
-    /// Returns the status of each leader, as [`Client::leader_status`] does for one.
-    pub(super) async fn leaders(&self) -> BTreeMap<NodeRole, Status> {
-        let groups = GroupHealth::of(self.statuses(ADMIN_TIMEOUT).await);
-        groups.iter().filter_map(|group| Some((group.role, group.leader()?.clone()))).collect()
-    }
-
-    /// Waits until a majority of the servers of a group replies.
-    pub(super) async fn wait_for_majority(&self, group: GroupId) -> Result<(), ClientError> {
-        let env = self.host.env();
-        let deadline = env.now() + MAJORITY_TIMEOUT.min(self.retry_policy.deadline);
-        loop {
-            let mut servers = self.statuses(ADMIN_TIMEOUT).await;
-            servers.retain(|(node, _)| node.role == NodeRole::Group(group));
-            // The registry can contain servers that are not members yet, or no longer are.
-            let leaders = servers.iter().flat_map(|(_, status)| status).filter(|it| it.is_leader);
-            if let Some(leader) = leaders.max_by_key(|leader| leader.term) {
-                let voters = leader.members.voters.clone();
-                servers.retain(|(node, _)| voters.contains(&node.id));
-            }
-            let running = servers.iter().filter(|(_, status)| status.is_some()).count();
-            // The controller refuses a group without servers.
-            if 2 * running > servers.len() || servers.is_empty() {
-                return Ok(());
-            }
-            if env.now() >= deadline {
-                return Err(ClientError::NoMajority { group, running, servers: servers.len() });
-            }
-            env.sleep(STEP_INTERVAL).await;
-        }
-    }
-
     /// Changes the members of a group or of the controller to exactly these voters. The leader
     /// changes the servers one by one. `on_wait` gets each new reason for waiting.
     ///
@@ -173,68 +136,18 @@ impl Client {
         &self,
         role: NodeRole,
         voters: &[NodeId],
-        mut on_wait: impl FnMut(&str),
+        on_wait: impl FnMut(&str),
     ) -> Result<(), ClientError> {
-        let env = self.host.env();
-        let deadline = env.now() + self.retry_policy.deadline;
-        let request = AdminRequest::ReconcileMembership(voters.to_vec());
-        let (mut last, mut leader) = (String::from("there is no leader"), None);
-        let (mut informed, mut settled) = (None, None);
-        loop {
-            let mut wait_for = |reason: String| {
-                if reason != last {
-                    on_wait(&reason);
-                    last = reason;
-                }
-            };
-            // A learner has no vote, so it can catch up during the wait below.
-            let mut adds_learner = false;
-            if leader.is_none() {
-                let status = self.leader_status(role).await;
-                adds_learner = status.as_ref().is_some_and(|Status { members, .. }| {
-                    members.learners.is_empty()
-                        && voters.iter().any(|voter| !members.voters.contains(voter))
-                });
-                (leader, settled) = (status.map(|status| status.id), None);
-            }
-            if let Some(current) = leader.filter(|_| leader != informed) {
-                let introduction = self.introduce(voters, current).await;
-                informed = introduction.map(|()| current).map_err(&mut wait_for).ok();
-                leader = informed;
-            }
-            if let Some(current) = leader {
-                // A leader counts a server as reachable for an election timeout after its last
-                // reply, and after the election. Before that, it could accept dead voters.
-                if !adds_learner && settled.replace(current) != Some(current) {
-                    env.sleep(shardlab::raft::Config::new(current, []).election_timeout.0).await;
-                }
-                match admin::call(&env, current, &request, env.now() + ADMIN_TIMEOUT).await {
-                    Some(AdminReply::Step(MembershipChangeReply::Done)) => return Ok(()),
-                    Some(AdminReply::Step(MembershipChangeReply::Started)) => {}
-                    Some(AdminReply::Step(MembershipChangeReply::Blocked(reason))) => {
-                        wait_for(reason);
-                    }
-                    Some(AdminReply::Step(MembershipChangeReply::Invalid(reason))) => {
-                        return Err(ClientError::Membership(reason));
-                    }
-                    Some(AdminReply::Step(MembershipChangeReply::NotLeader(other))) => {
-                        leader = other.filter(|other| *other != current);
-                    }
-                    _ => leader = None,
-                }
-            }
-            if env.now() >= deadline {
-                return Err(ClientError::Membership(format!(
-                    "timed out: {last}: start the servers, then repeat the command"
-                )));
-            }
-            env.sleep(STEP_INTERVAL).await;
-        }
+        Ok(self.procedures().reconfigure(role, voters, on_wait).await?)
     }
 
     /// Tells the leader about voters that have just started, and have not reached it yet. An entry
     /// stays in all registries for good, so the voter must reply first.
-    async fn introduce(&self, voters: &[NodeId], leader: NodeId) -> Result<(), String> {
+    pub(super) async fn introduce_voters(
+        &self,
+        voters: &[NodeId],
+        leader: NodeId,
+    ) -> Result<(), String> {
         const SILENT_LEADER: &str = "the leader does not reply";
         let (env, request) = (self.host.env(), AdminRequest::Registry(Vec::new()));
         let reply = admin::call(&env, leader, &request, env.now() + ADMIN_TIMEOUT).await;

@@ -1,93 +1,15 @@
-//! Follows a change of the configuration until its shards have moved. The controller only records
-//! a change: the groups do the work afterwards, whether or not a client waits.
+//! The part of the client that waits for shards to move.
 
 use super::{Client, ClientError};
-use crate::cluster::config::NodeRole;
-use crate::cluster::handover::{DrainState, DrainStates, Holdings};
-use crate::cluster::health::GroupHealth;
 use crate::cluster::registry::NodeInfo;
-use crate::cluster::status::Status;
-use bytesize::ByteSize;
+use crate::cluster::status::{Status, reports_of};
 use labrpc::NodeId;
-use shardlab::rsm::{RetryPolicy, ServiceClerk};
-use shardlab::shardkv::MIGRATION_KINDS;
-use shardlab::shardmaster::{
-    self, ConfigNum, GroupId, MasterQuery, Refusal, ShardConfig, ShardId, ShardMaster,
-};
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::time::{Duration, Instant};
+use shardlab::operations::DrainStates;
+use shardlab::shardmaster::{ConfigNum, GroupId};
 
-const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
-/// On a slow link, a status waits behind the pieces of shards.
-const SLOW_REPLY_TIMEOUT: Duration = Duration::from_secs(3);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// How long a drained group gets to delete its spare copies. The new owners ask until it has.
-const DELETION_TIME: Duration = Duration::from_secs(3);
-/// A request for a piece of a shard, and a reply without one, have fewer bytes.
-const EMPTY_MESSAGE: u64 = 128;
-/// How many configurations before the latest one may prove that a group is drained.
-const LOOKBACK: usize = 4;
+pub use shardlab::operations::{HandoverGoal, PendingHandover};
 
 type Nodes = [(NodeInfo, Option<Status>)];
-
-/// What must hold before a change is complete.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub enum HandoverGoal {
-    /// The group has all its shards.
-    Joined(GroupId),
-    /// The group holds nothing that others need.
-    Left(GroupId),
-    /// The shard has reached its owner.
-    Moved(ShardId),
-}
-
-/// Why a change is not complete yet.
-#[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub struct PendingHandover {
-    /// What remains to be done, as a clause.
-    pub work: String,
-    /// What prevents the work, such as a group that is down. One clause each.
-    pub obstacles: Vec<String>,
-    /// The time since data last moved.
-    pub stalled_for: Duration,
-}
-
-impl fmt::Display for PendingHandover {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.work)?;
-        self.obstacles.iter().try_for_each(|obstacle| write!(f, "; {obstacle}"))
-    }
-}
-
-/// Notices that data moves, also within one large shard.
-#[derive(Default)]
-struct HandoverMeter {
-    steps: BTreeMap<GroupId, (ConfigNum, usize)>,
-    /// The messages and bytes of migrations that each node had received at its last status.
-    received: BTreeMap<NodeId, (u64, u64)>,
-    bytes: u64,
-}
-
-impl HandoverMeter {
-    fn has_advanced(&mut self, nodes: &Nodes) -> bool {
-        let before = (self.steps.clone(), self.bytes);
-        for (group, step) in Holdings::of(nodes).steps() {
-            let highest = self.steps.entry(group).or_default();
-            *highest = step.max(*highest);
-        }
-        for status in nodes.iter().flat_map(|(_, status)| status) {
-            let pulls = status.counters.messages.get(MIGRATION_KINDS.query.name());
-            let now = pulls.map_or((0, 0), |it| (it.received, it.received_bytes));
-            let last = self.received.insert(status.id, now).unwrap_or(now);
-            let (messages, bytes) = (now.0.saturating_sub(last.0), now.1.saturating_sub(last.1));
-            self.bytes += bytes.saturating_sub(messages * EMPTY_MESSAGE);
-        }
-        before.0 != self.steps || before.1 != self.bytes
-    }
-}
 
 impl Client {
     /// Like [`Client::join`], but returns the latest configuration if the group has joined and may
@@ -97,14 +19,7 @@ impl Client {
     /// As for [`Client::join`] and [`Client::configuration`]. [`Refusal::AlreadyJoined`] means that
     /// the group has all its shards.
     pub async fn join_or_resume(&self, group: GroupId) -> Result<ConfigNum, ClientError> {
-        match self.join(group).await {
-            Err(refused @ ClientError::Refused(Refusal::AlreadyJoined(_))) => {
-                let (goal, latest) = (HandoverGoal::Joined(group), self.configuration().await?.num);
-                let is_complete = self.wait_for_handover(goal, latest, |_| false).await.is_ok();
-                if is_complete { Err(refused) } else { Ok(latest) }
-            }
-            result => result,
-        }
+        Ok(self.procedures().join_or_resume(group).await?)
     }
 
     /// Like [`Client::leave`], but returns the latest configuration if a known group is not in it.
@@ -113,47 +28,13 @@ impl Client {
     /// # Errors
     /// As for [`Client::leave`] and [`Client::configuration`].
     pub async fn leave_or_resume(&self, group: GroupId) -> Result<ConfigNum, ClientError> {
-        match self.leave(group).await {
-            Err(ClientError::Refused(Refusal::UnknownGroup(_)))
-                if !self.registry.servers_of(group).is_empty() =>
-            {
-                Ok(self.configuration().await?.num)
-            }
-            result => result,
-        }
+        Ok(self.procedures().leave_or_resume(group).await?)
     }
 
     /// Tells which groups are not in the configuration, and whether they are safe to switch off.
     /// `nodes` is the result of [`Client::statuses`]. Empty if the controller has no leader.
     pub async fn drain_states(&self, nodes: &Nodes) -> DrainStates {
-        let latest = self.ask_leader(nodes, None).await.filter(|it| it.num > ConfigNum(0));
-        let mut states = DrainStates::new();
-        for role in BTreeSet::from_iter(nodes.iter().map(|(node, _)| node.role)) {
-            if let (NodeRole::Group(group), Some(latest)) = (role, &latest) {
-                states.extend(self.drain_state(nodes, group, latest).await.map(|it| (role, it)));
-            }
-        }
-        states
-    }
-
-    /// A group that is switched off stays drained while later changes move shards between others.
-    async fn drain_state(
-        &self,
-        nodes: &Nodes,
-        group: GroupId,
-        latest: &ShardConfig,
-    ) -> Option<DrainState> {
-        let holdings = Holdings::of(nodes);
-        let mut state = holdings.drain_state(group, latest)?;
-        let mut earlier = (1..latest.num.0).rev().take(LOOKBACK).map(ConfigNum);
-        while state == DrainState::Draining
-            && let Some(num) = earlier.next()
-            && let Some(config) = self.ask_leader(nodes, Some(num)).await
-            && let Some(proven) = holdings.drain_state(group, &config)
-        {
-            state = proven;
-        }
-        Some(state)
+        self.procedures().drain_states(&reports_of(nodes)).await
     }
 
     /// The servers at which the others look for the shards of a group that has left. `None` unless
@@ -165,18 +46,7 @@ impl Client {
         &self,
         group: GroupId,
     ) -> Result<Option<Vec<NodeId>>, ClientError> {
-        let states = self.drain_states(&self.statuses(REPLY_TIMEOUT).await).await;
-        if states.get(&NodeRole::Group(group)) != Some(&DrainState::Draining) {
-            return Ok(None);
-        }
-        let (mut controller, mut num) = (self.controller(), None);
-        loop {
-            let mut config = controller.query(num).await.map_err(|_| ClientError::ReadTimeout)?;
-            match (config.groups.remove(&group), config.num.0.checked_sub(1)) {
-                (None, Some(previous)) => num = Some(ConfigNum(previous)),
-                (servers, _) => return Ok(servers),
-            }
-        }
+        Ok(self.procedures().draining_servers(group).await?)
     }
 
     /// Waits until the change that created the configuration `num` is complete, or until
@@ -188,111 +58,8 @@ impl Client {
         &self,
         goal: HandoverGoal,
         num: ConfigNum,
-        mut keeps_waiting: impl FnMut(&PendingHandover) -> bool,
+        keeps_waiting: impl FnMut(&PendingHandover) -> bool,
     ) -> Result<(), PendingHandover> {
-        let (mut meter, mut advanced_at) = (HandoverMeter::default(), Instant::now());
-        let mut is_slow = false;
-        loop {
-            let timeout = if is_slow { SLOW_REPLY_TIMEOUT } else { REPLY_TIMEOUT };
-            let nodes = self.statuses(timeout).await;
-            if meter.has_advanced(&nodes) {
-                advanced_at = Instant::now();
-            }
-            let stalled_for = advanced_at.elapsed();
-            match (self.remaining(goal, num, &nodes).await, goal) {
-                // A needed group gets more time before it counts as an obstacle.
-                (Some((_, obstacles)), _) if !is_slow && !obstacles.is_empty() => is_slow = true,
-                (Some((mut work, obstacles)), _) => {
-                    is_slow = !obstacles.is_empty();
-                    if meter.bytes > 0 {
-                        work += &format!(" ({} copied)", ByteSize(meter.bytes));
-                    }
-                    let pending = PendingHandover { work, obstacles, stalled_for };
-                    if !keeps_waiting(&pending) {
-                        return Err(pending);
-                    }
-                }
-                (None, HandoverGoal::Left(group))
-                    if Holdings::of(&nodes).held(group) > Some(0)
-                        && stalled_for < DELETION_TIME => {}
-                (None, _) => return Ok(()),
-            }
-            self.env().sleep(POLL_INTERVAL).await;
-        }
+        self.procedures().wait_for_handover(goal, num, keeps_waiting).await
     }
-
-    /// The work and its obstacles. `None` if the goal is reached.
-    async fn remaining(
-        &self,
-        goal: HandoverGoal,
-        num: ConfigNum,
-        nodes: &Nodes,
-    ) -> Option<(String, Vec<String>)> {
-        // A group that has left can join again.
-        let wanted = (!matches!(goal, HandoverGoal::Left(_))).then_some(num);
-        let Some(config) = self.ask_leader(nodes, wanted).await else {
-            let obstacles = Vec::from_iter(outage(nodes, NodeRole::Controller));
-            return Some(("the controller does not reply".into(), obstacles));
-        };
-        let (holdings, mut needed) = (Holdings::of(nodes), BTreeSet::new());
-        let mut missing = holdings.missing(&config);
-        match goal {
-            HandoverGoal::Joined(group) => missing.retain(|it| config.owner(*it) == Some(group)),
-            HandoverGoal::Moved(shard) => missing.retain(|it| *it == shard),
-            HandoverGoal::Left(group) => match self.drain_state(nodes, group, &config).await {
-                Some(DrainState::Drained) => return None,
-                Some(DrainState::Draining) => _ = needed.insert(group),
-                None => return Some((format!("{group} has joined again"), Vec::new())),
-            },
-        }
-        if missing.is_empty() {
-            return None;
-        }
-        needed.extend(missing.iter().filter_map(|shard| config.owner(*shard)));
-        missing.retain(|it| !config.owner(*it).is_some_and(|owner| holdings.serves(owner, *it)));
-        let work = match &*missing {
-            [] => format!("not all groups have adopted {}", config.num),
-            [shard] => format!("{shard} has not reached its owner"),
-            shards => format!("{} shards have not reached their owners", shards.len()),
-        };
-        // An earlier change can hold up this one, and its source may have left long ago.
-        for num in BTreeSet::from_iter(holdings.unfinished()) {
-            let before = self.ask_leader(nodes, Some(ConfigNum(num.0.saturating_sub(1)))).await;
-            if let Some((before, after)) = before.zip(self.ask_leader(nodes, Some(num)).await) {
-                let missing = holdings.missing(&after).into_iter();
-                let moving = missing.filter(|it| before.owner(*it) != after.owner(*it));
-                needed.extend(moving.filter_map(|shard| before.owner(shard)));
-            }
-        }
-        let outages = needed.into_iter().filter_map(|group| outage(nodes, NodeRole::Group(group)));
-        Some((work, outages.collect()))
-    }
-
-    /// Reads a configuration, or the latest one, without waiting for a server that is down.
-    async fn ask_leader(&self, nodes: &Nodes, num: Option<ConfigNum>) -> Option<ShardConfig> {
-        let leader = vec![health_of(nodes, NodeRole::Controller).leader()?.id];
-        let policy = RetryPolicy {
-            deadline: REPLY_TIMEOUT,
-            attempt_timeout: REPLY_TIMEOUT,
-            ..self.retry_policy
-        };
-        let mut clerk =
-            ServiceClerk::<ShardMaster>::new(self.env(), leader, shardmaster::KINDS, policy);
-        clerk.query(MasterQuery(num)).await.ok().map(|(_, config)| config)
-    }
-}
-
-fn health_of(nodes: &Nodes, role: NodeRole) -> GroupHealth {
-    GroupHealth { role, nodes: nodes.iter().filter(|(it, _)| it.role == role).cloned().collect() }
-}
-
-/// Says why a group or the controller cannot work. `None` if it has a leader.
-fn outage(nodes: &Nodes, role: NodeRole) -> Option<String> {
-    let silent = nodes.iter().filter(|(node, status)| node.role == role && status.is_none());
-    let names = Vec::from_iter(silent.map(|(node, _)| &*node.name)).join(", ");
-    let health = health_of(nodes, role);
-    health.outage().map(|outage| match health.lacks_majority() && !names.is_empty() {
-        true => format!("{role} is down (no reply from {names})"),
-        false => format!("{role} {outage}"),
-    })
 }

@@ -20,6 +20,7 @@
 //! # }
 //! ```
 
+mod access;
 mod admin;
 mod cas;
 mod clerks;
@@ -50,6 +51,7 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use labrpc::net::{FIRST_CLIENT, Host, HostConfig, Secret, StartError, Tls, TlsFiles, probe};
 use labrpc::{Env, NodeId};
+use shardlab::internal::cluster::ClusterError;
 use shardlab::kvraft;
 use shardlab::rsm::{Failure, RetryPolicy, SharedServers, TooLarge};
 use shardlab::shardmaster::{self, ConfigNum, GroupId, Refusal, ShardConfig, ShardId};
@@ -62,8 +64,6 @@ use std::time::Duration;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long an endpoint may be silent before the client also tries the next one.
 const HEAD_START: Duration = Duration::from_millis(100);
-/// Timeout for the query that explains why an operation has failed.
-const EXPLANATION_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug)]
 pub struct ClientOptions {
@@ -108,14 +108,11 @@ pub enum ClientError {
     #[error(transparent)]
     Start(#[from] StartError),
     /// A read got no reply in time.
-    #[error(
-        "no reply before the timeout: servers are unreachable, or a group has no leader or has not \
-         joined; retry"
-    )]
+    #[error("{}", ClusterError::ReadTimeout)]
     ReadTimeout,
     /// No group owns the shard of the key, because none has joined or all have left. The operation
     /// was not executed.
-    #[error("not executed: no group owns the shard; add a group with `cluster join`")]
+    #[error("{}", ClusterError::NoOwner)]
     NoOwner,
     /// A write failed; the failure tells whether the write may have been executed. A read can fail
     /// with [`Failure::ShardCountMismatch`] too.
@@ -128,14 +125,11 @@ pub enum ClientError {
     #[error("not executed: {0}")]
     Counter(&'static str),
     /// The membership change was refused, or was not complete in time.
-    #[error("cannot change the members: {0}")]
+    #[error("{}", ClusterError::Membership(.0.clone()))]
     Membership(String),
     /// A group cannot join, because no majority of its servers replies. The configuration is
     /// unchanged.
-    #[error(
-        "cannot join {group}: only {running} of its {servers} servers reply, which is no majority; \
-         start the servers first (see `cluster status`)"
-    )]
+    #[error("{}", ClusterError::NoMajority { group: *.group, running: *.running, servers: *.servers })]
     NoMajority { group: GroupId, running: usize, servers: usize },
     /// The controller rejected the command. The configuration is unchanged.
     #[error(transparent)]
@@ -360,27 +354,13 @@ impl Client {
     }
 
     async fn read_error(&self, failure: Failure) -> ClientError {
-        if matches!(failure, Failure::ShardCountMismatch { .. }) {
-            // A configuration error: a retry does not help, and the message names the fix.
-            failure.into()
-        } else if self.has_no_groups().await {
-            ClientError::NoOwner
-        } else {
-            ClientError::ReadTimeout
-        }
+        self.procedures().read_error(failure).await.into()
     }
 
     /// Returns whether the controller replies that there are no groups. Then no shard has an owner.
     #[inline(never)]
     fn has_no_groups(&self) -> BoxFuture<'_, bool> {
-        Box::pin(async move {
-            let mut controller = self.controller();
-            controller.set_retry_policy(RetryPolicy {
-                deadline: EXPLANATION_TIMEOUT,
-                ..self.retry_policy
-            });
-            controller.query(None).await.is_ok_and(|config| config.groups.is_empty())
-        })
+        Box::pin(async move { self.procedures().has_no_groups().await })
     }
 
     /// Sets the value of a key. Returns the new version.
@@ -445,7 +425,7 @@ impl Client {
     /// # Errors
     /// [`ClientError::ReadTimeout`].
     pub async fn configuration(&self) -> Result<ShardConfig, ClientError> {
-        self.controller().query(None).await.map_err(|_| ClientError::ReadTimeout)
+        Ok(self.procedures().configuration().await?)
     }
 
     /// Adds a group to the configuration as soon as a majority of its servers replies. Without a
@@ -455,8 +435,7 @@ impl Client {
     /// [`ClientError::NoMajority`] if too few servers reply in time. Otherwise as for
     /// [`Client::join_all`].
     pub async fn join(&self, group: GroupId) -> Result<ConfigNum, ClientError> {
-        self.wait_for_majority(group).await?;
-        self.join_all(&[group]).await
+        Ok(self.procedures().join(group).await?)
     }
 
     /// Adds several groups in one change, so that either all of them join or none. Does not check
@@ -467,18 +446,7 @@ impl Client {
     /// [`ClientError::Refused`], for example if a group has already joined, or if the registry has
     /// no server of the group. [`ClientError::Write`] if the controller does not reply in time.
     pub async fn join_all(&self, groups: &[GroupId]) -> Result<ConfigNum, ClientError> {
-        // The registry can contain servers that are not members yet, or no longer are. The leaders
-        // know the members.
-        let leaders = self.leaders().await;
-        let servers = |group: GroupId| match leaders.get(&NodeRole::Group(group)) {
-            Some(leader) => leader.members.voters.clone(),
-            None => self.registry.servers_of(group),
-        };
-        let groups: BTreeMap<GroupId, Vec<NodeId>> =
-            groups.iter().map(|&group| (group, servers(group))).collect();
-        // A cluster can get its incarnation only before its first join.
-        self.read_incarnation().await?;
-        self.configure(shardmaster::MasterCommand::Join { groups }).await
+        Ok(self.procedures().join_all(groups).await?)
     }
 
     /// Removes a group from the configuration. The remaining groups get its shards.
@@ -486,7 +454,7 @@ impl Client {
     /// # Errors
     /// [`ClientError::Write`] or [`ClientError::Refused`].
     pub async fn leave(&self, group: GroupId) -> Result<ConfigNum, ClientError> {
-        self.configure(shardmaster::MasterCommand::Leave { groups: [group].into() }).await
+        Ok(self.procedures().leave(group).await?)
     }
 
     /// Moves a shard to a group.
@@ -494,7 +462,7 @@ impl Client {
     /// # Errors
     /// [`ClientError::Write`] or [`ClientError::Refused`].
     pub async fn move_shard(&self, shard: ShardId, to: GroupId) -> Result<ConfigNum, ClientError> {
-        self.configure(shardmaster::MasterCommand::Move { shard, to }).await
+        Ok(self.procedures().move_shard(shard, to).await?)
     }
 
     /// Sets the servers of a group in the configuration. Clients and other groups contact these
@@ -507,26 +475,11 @@ impl Client {
         group: GroupId,
         servers: &[NodeId],
     ) -> Result<ConfigNum, ClientError> {
-        self.configure(shardmaster::MasterCommand::SetServers { group, servers: servers.to_vec() })
-            .await
-    }
-
-    #[inline(never)]
-    fn configure(
-        &self,
-        command: shardmaster::MasterCommand,
-    ) -> BoxFuture<'_, Result<ConfigNum, ClientError>> {
-        Box::pin(async move {
-            match self.controller().command(command).await?.1 {
-                shardmaster::MasterReply::Configured(num) => Ok(num),
-                shardmaster::MasterReply::Refused(refusal) => Err(refusal.into()),
-            }
-        })
+        Ok(self.procedures().set_group_servers(group, servers).await?)
     }
 
     fn controller(&self) -> shardmaster::MasterClerk {
-        self.masters.set(&self.registry.with_role(NodeRole::Controller));
-        shardmaster::MasterClerk::new(self.host.env(), self.masters.clone(), self.retry_policy)
+        self.procedures().controller()
     }
 }
 

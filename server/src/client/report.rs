@@ -2,11 +2,11 @@
 
 use super::Client;
 use crate::cluster::features::PeerFeatures;
-use crate::cluster::handover::DrainStates;
 use crate::cluster::registry::NodeInfo;
 use crate::cluster::status::{Status, status_to_json_with, table_with_versions};
 use futures::future::{join, join_all};
 use labrpc::NodeId;
+use shardlab::operations::DrainStates;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -7,11 +7,7 @@ use kvapi::{OpKind, OpResult, OpStatus, Ttl, Txn, TxnOp, TxnReply};
 use shardlab::rsm::Failure;
 use shardlab::shardkv::Clerk;
 use shardlab::shardmaster::GroupId;
-use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// The pause before keys are counted again, because a shard was moving.
-const RECOUNT_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Client {
     /// Executes operations on the keys of one shard at one instant. Keys with the same hash tag,
@@ -97,26 +93,6 @@ impl Client {
     /// # Errors
     /// [`ClientError::ReadTimeout`] or [`ClientError::NoOwner`].
     pub async fn count(&self) -> Result<u64, ClientError> {
-        let env = self.host.env();
-        let deadline = env.now() + self.retry_policy.deadline;
-        let mut counts = BTreeMap::new();
-        while env.now() < deadline {
-            let config = self.configuration().await?;
-            if config.groups.is_empty() {
-                return Err(ClientError::NoOwner);
-            }
-            let statuses = config.groups.values().map(|servers| async {
-                self.take_clerk(Purpose::Read).status(servers.clone()).await
-            });
-            for status in futures::future::join_all(statuses).await.into_iter().flatten() {
-                counts.extend(status.owned.into_iter().zip(status.keys));
-            }
-            // No group reports a shard while it moves.
-            if counts.len() == config.shards.len() {
-                return Ok(counts.values().sum());
-            }
-            env.sleep(RECOUNT_INTERVAL).await;
-        }
-        Err(ClientError::ReadTimeout)
+        Ok(self.procedures().count().await?)
     }
 }

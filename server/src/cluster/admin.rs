@@ -1,7 +1,6 @@
 //! The admin API of a node: requests about the node itself, such as its status. They never reach
 //! the service that the node runs.
 
-use super::data_dir::RolloutStage;
 use super::features::PeerFeatures;
 use super::load::LoadReport;
 use super::registry::NodeInfo;
@@ -10,8 +9,8 @@ use super::status::Status;
 use futures::future::BoxFuture;
 use labrpc::{Env, Kind, NodeId, Time};
 use serde::{Deserialize, Serialize};
-use shardlab::rsm::{Request, Response, StateMachine};
-use std::time::Duration;
+use shardlab::internal::cluster::RolloutStage;
+pub(crate) use shardlab::internal::cluster::query_server as query;
 
 /// The message kind of admin requests. It is part of the wire format.
 pub(crate) const KIND: Kind = Kind::new("admin");
@@ -45,21 +44,7 @@ pub(crate) enum AdminRequest {
     Features,
 }
 
-/// The reply to a request to change the voters of a group. The group changes one server at a time,
-/// so the client repeats the request until the reply is `Done` or `Invalid`.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum MembershipChangeReply {
-    /// The group has the requested voters, and that configuration is committed.
-    Done,
-    /// The leader has started a change, or the last change is not committed yet.
-    Started,
-    /// The leader cannot start the next change yet, for this reason.
-    Blocked(String),
-    /// The node is not the leader. Contains the leader, if the node knows it.
-    NotLeader(Option<NodeId>),
-    /// The request is invalid, for this reason.
-    Invalid(String),
-}
+pub use shardlab::operations::MembershipChangeReply;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum AdminReply {
@@ -92,20 +77,4 @@ pub(crate) fn call<'a>(
         let reply = env.call(node, KIND, body, deadline).await.ok()?;
         labgob::decode(&reply).ok()
     })
-}
-
-/// Sends one query to the service of a node, for a report. Returns `None` without an answer.
-pub(crate) async fn query<M: StateMachine>(
-    env: &Env,
-    node: NodeId,
-    kind: Kind,
-    request: Request<M::Command, M::Query>,
-    timeout: Duration,
-) -> Option<M::Answer> {
-    let body = labgob::encode(&request).expect("a query is far below the size limit");
-    let reply = env.call(node, kind, body, env.now() + timeout).await.ok()?;
-    match labgob::decode::<Response<M::Reply, M::Answer>>(&reply).ok()? {
-        Response::Read { answer, .. } => Some(answer),
-        _ => None,
-    }
 }

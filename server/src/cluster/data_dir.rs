@@ -18,6 +18,7 @@ use crate::files::{DISK, DataDirError, PID, PidLock, lock_pid, write_atomically}
 use labrpc::NodeId;
 use labrpc::net::create_dir_durably;
 use serde::{Deserialize, Serialize};
+use shardlab::internal::cluster::RolloutStage;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -279,18 +280,6 @@ pub(crate) fn read_identity_file(path: &Path) -> Result<Option<NodeIdentity>, Da
 pub(crate) fn write_identity(path: &Path, identity: &NodeIdentity) -> io::Result<()> {
     let text = toml::to_string(identity).expect("an identity is valid TOML");
     write_atomically(&path.join(IDENTITY), &text)
-}
-
-/// How far the [rollout](super::rollout) of this release has come. It is a key of `owner`.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum RolloutStage {
-    /// Some nodes may run the earlier release, and a directory of format 2 may return to it.
-    Mixed,
-    /// The directory has format 3, and the node refuses peers of the earlier release.
-    Fenced,
-    /// All nodes are fenced, so the gateways may send extended operations.
-    Complete,
 }
 
 #[derive(Serialize, Deserialize)]

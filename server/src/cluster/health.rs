@@ -3,8 +3,9 @@
 
 use super::config::NodeRole;
 use super::registry::NodeInfo;
-use super::status::Status;
+use super::status::{Status, reports_of};
 use labrpc::NodeId;
+use shardlab::internal::cluster::GroupView;
 use std::collections::BTreeMap;
 
 /// Nodes report at slightly different times, so a smaller difference means little under load.
@@ -25,23 +26,23 @@ impl GroupHealth {
         roles.into_iter().map(|(role, nodes)| GroupHealth { role, nodes }).collect()
     }
 
+    fn view(&self) -> GroupView {
+        GroupView { role: self.role, servers: reports_of(&self.nodes) }
+    }
+
     pub(crate) fn statuses(&self) -> impl Iterator<Item = &Status> {
         self.nodes.iter().filter_map(|(_, status)| status.as_ref())
     }
 
     /// The node that claims to lead, unless another one knows a leader of a later term.
     pub fn leader(&self) -> Option<&Status> {
-        let led = self.statuses().filter(|status| status.is_leader || status.leader.is_some());
-        led.max_by_key(|status| (status.term, status.is_leader)).filter(|status| status.is_leader)
+        let leader = self.view().leader()?.id;
+        self.statuses().find(|status| status.id == leader)
     }
 
     /// The voters according to the leader or, without a leader, the node with the latest log.
     pub(crate) fn voters(&self) -> Vec<NodeId> {
-        let latest = || self.statuses().max_by_key(|status| (status.term, status.log.last));
-        match self.leader().or_else(latest) {
-            Some(status) => status.members.voters.clone(),
-            None => self.nodes.iter().map(|(info, _)| info.id).collect(),
-        }
+        self.view().voters()
     }
 
     pub(crate) fn commit(&self) -> u64 {
@@ -51,12 +52,7 @@ impl GroupHealth {
     /// Whether the group has no leader, and too few voters reply to elect one. A leader shows that
     /// there is a majority, even if the caller cannot reach it: a leader without one steps down.
     pub fn lacks_majority(&self) -> bool {
-        self.leader().is_none() && 2 * self.replying_voters() <= self.voters().len()
-    }
-
-    fn replying_voters(&self) -> usize {
-        let voters = self.voters();
-        self.statuses().filter(|status| voters.contains(&status.id)).count()
+        self.view().lacks_majority()
     }
 
     /// Whether the group has a leader that this voter does not follow.
@@ -69,11 +65,7 @@ impl GroupHealth {
 
     /// Why the group serves no requests, as text that follows its name.
     pub fn outage(&self) -> Option<String> {
-        if self.lacks_majority() {
-            let (replying, voters) = (self.replying_voters(), self.voters().len());
-            return Some(format!("has no majority: {replying} of {voters} servers reply"));
-        }
-        self.leader().is_none().then(|| "has no leader".into())
+        self.view().outage()
     }
 
     /// What is wrong with the group and with its nodes, one line for each.

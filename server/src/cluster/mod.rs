@@ -2,7 +2,7 @@
 //!
 //! * `config`, `protocol_config` and `storage_config`: the configuration; `file`: its TOML form;
 //! * `certificate_authority`: the certificates; `data_dir`: the directory of a node;
-//! * `handover`: whether shards have moved; `names`: the names of nodes in messages;
+//! * `names`: the names of nodes in messages;
 //! * `pings` and `survey`: which nodes are down; `health`: what that means for a group;
 //! * `admin`: requests about a node itself; `rollout`: the end of a rolling upgrade;
 //! * `registry`, `status`, `load`, `top_keys` and `scrub`: what the replies contain.
@@ -14,7 +14,6 @@ pub(crate) mod data_dir;
 pub(crate) mod features;
 pub(crate) mod file;
 pub(crate) mod grpc_config;
-pub(crate) mod handover;
 pub(crate) mod health;
 pub mod load;
 pub mod names;

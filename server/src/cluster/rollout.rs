@@ -1,17 +1,12 @@
 //! How the nodes agree that none of them runs release 6f36aba7, which would misread extended
 //! operations. `docs/internals/decisions/0020-extended-operations.md` gives the reasons.
-//!
-//! A stage begins when all nodes have reached the one before. It is a fact about the cluster, so
-//! any node or client that has learned of it may tell the others.
 
 use super::admin::{self, AdminReply, AdminRequest};
-use super::data_dir::RolloutStage;
 use super::registry::Registry;
 use crate::files::format::UPGRADE_PAGE;
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
+use labrpc::NodeId;
 use labrpc::net::Host;
-use std::collections::BTreeSet;
+use shardlab::internal::cluster::{RolloutPeers, RolloutStage, advance_rollout};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -54,29 +49,28 @@ impl RolloutGate {
 /// Takes all nodes to the latest possible stage. Returns the names of those that have not confirmed
 /// it within `timeout`. An earlier release never replies.
 pub(crate) async fn advance(host: &Host, registry: &Registry, timeout: Duration) -> Vec<String> {
-    let (env, mut stage) = (&host.env(), RolloutStage::Mixed);
-    'stages: loop {
-        let (request, deadline) = (&AdminRequest::Rollout(stage), env.now() + timeout);
-        let ask = |id| async move { (id, admin::call(env, id, request, deadline).await) };
-        let mut replies: FuturesUnordered<_> =
-            registry.nodes().iter().map(|it| ask(it.id)).collect();
-        let mut confirmed = BTreeSet::new();
-        while let Some((id, reply)) = replies.next().await {
-            let Some(AdminReply::Rollout(reached, nodes)) = reply else { continue };
-            // The configuration of this node may lack groups that have joined later.
-            registry.learn(host, nodes);
-            if reached > stage {
-                stage = reached;
-                continue 'stages;
-            }
-            confirmed.extend((reached == stage).then_some(id));
-        }
-        let missing = registry.nodes().into_iter().filter(|node| !confirmed.contains(&node.id));
-        let missing: Vec<String> = missing.map(|node| node.name).collect();
-        stage = match stage {
-            RolloutStage::Mixed if missing.is_empty() => RolloutStage::Fenced,
-            RolloutStage::Fenced if missing.is_empty() => RolloutStage::Complete,
-            _ => return missing,
-        };
+    let missing = advance_rollout(&RegisteredPeers { host, registry, timeout }).await;
+    let nodes = registry.nodes().into_iter().filter(|node| missing.contains(&node.id));
+    nodes.map(|node| node.name).collect()
+}
+
+struct RegisteredPeers<'a> {
+    host: &'a Host,
+    registry: &'a Registry,
+    timeout: Duration,
+}
+
+impl RolloutPeers for RegisteredPeers<'_> {
+    fn nodes(&self) -> Vec<NodeId> {
+        self.registry.nodes().iter().map(|node| node.id).collect()
+    }
+
+    async fn tell(&self, node: NodeId, stage: RolloutStage) -> Option<RolloutStage> {
+        let (env, request) = (self.host.env(), AdminRequest::Rollout(stage));
+        let reply = admin::call(&env, node, &request, env.now() + self.timeout).await?;
+        let AdminReply::Rollout(reached, nodes) = reply else { return None };
+        // The configuration of this node may lack groups that have joined later.
+        self.registry.learn(self.host, nodes);
+        Some(reached)
     }
 }

@@ -2,7 +2,6 @@
 //! outdated.
 
 use super::config::NodeRole;
-use super::handover::{DrainState, DrainStates};
 use super::registry::NodeInfo;
 use comfy_table::{Table, presets::NOTHING};
 use labrpc::NodeId;
@@ -10,11 +9,11 @@ use labrpc::net::{Counters, DiskCounters, DiskLatencies, MessageCounters, QueueL
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use shardlab::engine::CacheStats;
-use shardlab::raft::{Membership, Node, Role, Totals, View};
-use shardlab::shardkv::GroupStatus;
-use shardlab::shardmaster::{ConfigNum, ShardConfig, ShardId};
+use shardlab::internal::cluster::{ServerReport, ServerState};
+use shardlab::operations::{DrainState, DrainStates};
+use shardlab::raft::{Role, Totals};
+use shardlab::shardkv::MIGRATION_KINDS;
 use std::collections::BTreeMap;
-use std::fmt;
 use std::path::Path;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -62,90 +61,28 @@ impl DiskSpace {
     }
 }
 
-/// The members of a replica group or of the controller.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct GroupMembers {
-    pub voters: Vec<NodeId>,
-    /// Servers that receive the log but do not vote yet.
-    pub learners: Vec<NodeId>,
-    /// Whether the node knows that this configuration is committed.
-    pub committed: bool,
-}
+pub use shardlab::operations::{GroupMembers, LogStatus, ServiceStatus};
 
-impl GroupMembers {
-    pub(crate) fn of(node: &Node) -> GroupMembers {
-        let (since, membership) = &*node.membership();
-        let Membership { voters, learners } = membership.clone();
-        GroupMembers { voters, learners, committed: *since <= node.view().commit }
-    }
-
-    /// Lists the members by the names that `name` returns.
-    pub fn describe(&self, name: impl Fn(NodeId) -> String) -> String {
-        let names =
-            |nodes: &[NodeId]| nodes.iter().map(|node| name(*node)).collect::<Vec<_>>().join(" ");
-        let learners = match &*self.learners {
-            [] => String::new(),
-            learners => format!(", learners: {}", names(learners)),
-        };
-        let pending = if self.committed { "" } else { ", not committed yet" };
-        format!("{}{learners}{pending}", names(&self.voters))
-    }
-}
-
-/// Indexes in the log of the node.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct LogStatus {
-    /// The index after the snapshot, where the log begins.
-    pub first: u64,
-    pub last: u64,
-    /// The log is durable up to this index.
-    pub durable: u64,
-    pub commit: u64,
-    /// The service has applied the log up to this index.
-    pub applied: u64,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum ServiceStatus {
-    Controller {
-        /// The latest configuration that the server has applied.
-        config: ConfigNum,
-        /// The number of groups in that configuration.
-        groups: usize,
-    },
-    Group {
-        /// The configuration that the group has adopted.
-        config: ConfigNum,
-        /// The shards that the group serves.
-        owned: Vec<ShardId>,
-        /// The number of shards that the group still has to fetch.
-        incoming: usize,
-        /// The number of shards that the group no longer owns, but keeps until the new owners have
-        /// copies.
-        outgoing: usize,
-        /// The number of keys in each shard of `owned`, in the same order.
-        keys: Vec<u64>,
-    },
-}
-
-impl From<&ShardConfig> for ServiceStatus {
-    fn from(latest: &ShardConfig) -> ServiceStatus {
-        ServiceStatus::Controller { config: latest.num, groups: latest.groups.len() }
-    }
-}
-
-impl From<GroupStatus> for ServiceStatus {
-    fn from(status: GroupStatus) -> ServiceStatus {
-        let (incoming, outgoing) = (status.incoming.len(), status.frozen.len());
-        ServiceStatus::Group {
-            config: status.config,
-            owned: status.owned,
-            incoming,
-            outgoing,
-            keys: status.keys,
+/// What the procedures need from the status of a node.
+pub(crate) fn report_of((node, status): &(NodeInfo, Option<Status>)) -> ServerReport {
+    let state = status.as_ref().map(|status| {
+        let pulls = status.counters.messages.get(MIGRATION_KINDS.query.name());
+        ServerState {
+            id: status.id,
+            is_leader: status.is_leader,
+            term: status.term,
+            leader: status.leader,
+            log: status.log,
+            members: status.members.clone(),
+            service: status.service.clone(),
+            pulled: pulls.map_or((0, 0), |it| (it.received, it.received_bytes)),
         }
-    }
+    });
+    ServerReport { id: node.id, name: node.name.clone(), role: node.role, state }
+}
+
+pub(crate) fn reports_of(nodes: &[(NodeInfo, Option<Status>)]) -> Vec<ServerReport> {
+    nodes.iter().map(report_of).collect()
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -204,54 +141,12 @@ impl NodeCounters {
     }
 }
 
-pub(crate) fn log_status(view: &View) -> LogStatus {
-    LogStatus {
-        first: view.snapshot.index.0 + 1,
-        last: view.last.index.0,
-        durable: view.durable.0,
-        commit: view.commit.0,
-        applied: view.applied.0,
-    }
-}
-
 pub(crate) const fn state_name(role: Role) -> &'static str {
     match role {
         Role::Leader => "leader",
         Role::Follower => "follower",
         Role::PreCandidate | Role::Candidate => "candidate",
     }
-}
-
-impl fmt::Display for ServiceStatus {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ServiceStatus::Controller { config, groups: 1 } => write!(f, "1 group in {config}"),
-            ServiceStatus::Controller { config, groups } => {
-                write!(f, "{groups} groups in {config}")
-            }
-            ServiceStatus::Group { config, owned, incoming, outgoing, .. } => {
-                write!(f, "{} in {config}", ranges(owned))?;
-                if *incoming > 0 {
-                    write!(f, ", {incoming} incoming")?;
-                }
-                if *outgoing > 0 {
-                    write!(f, ", {outgoing} outgoing")?;
-                }
-                Ok(())
-            }
-        }
-    }
-}
-
-/// Formats sorted shard numbers as ranges: `0-3 7`.
-fn ranges(owned: &[ShardId]) -> String {
-    let adjacent = |one: &ShardId, next: &ShardId| one.0 + 1 == next.0;
-    let ranges = owned.chunk_by(adjacent).map(|range| match range {
-        [ShardId(only)] => only.to_string(),
-        range => format!("{}-{}", range[0].0, range[range.len() - 1].0),
-    });
-    let ranges: Vec<String> = ranges.collect();
-    if ranges.is_empty() { "none".into() } else { ranges.join(" ") }
 }
 
 /// Formats a table with one row per node. Unreachable nodes have the state `down`. If a node serves
@@ -388,15 +283,6 @@ pub fn format_details(status: &Status) -> String {
 mod tests {
     use super::*;
     use shardlab::shardmaster::GroupId;
-
-    #[test]
-    fn shard_numbers_are_printed_as_ranges() {
-        let formatted =
-            |numbers: &[u32]| ranges(&numbers.iter().copied().map(ShardId).collect::<Vec<_>>());
-        assert_eq!(formatted(&[]), "none");
-        assert_eq!(formatted(&[3]), "3");
-        assert_eq!(formatted(&[0, 1, 2, 7, 9, 10]), "0-2 7 9-10");
-    }
 
     #[test]
     fn columns_are_aligned_and_lines_have_no_trailing_spaces() {

@@ -2,29 +2,22 @@
 
 use super::event_recorder::EventRecorder;
 use super::rollout::NodeRollout;
-use crate::cluster::admin::{self, AdminReply, AdminRequest, MembershipChangeReply};
-use crate::cluster::config::NodeRole;
+use crate::cluster::admin::{AdminReply, AdminRequest};
 use crate::cluster::features::PeerFeatures;
 use crate::cluster::load::LoadRecorder;
 use crate::cluster::pings::SilentPeers;
 use crate::cluster::registry::{NodeInfo, Registry};
 use crate::cluster::scrub::Scrubber;
-use crate::cluster::status::{self, DiskSpace, GroupMembers, NodeCounters, ServiceStatus, Status};
+use crate::cluster::status::{self, DiskSpace, NodeCounters, Status};
 use crate::metrics::Metrics;
 use futures::FutureExt;
+use labrpc::Env;
 use labrpc::net::{AdminRequests, Counters, Host};
-use labrpc::{Env, NodeId};
-use shardlab::raft::{self, ProposeError};
-use shardlab::rsm::{self, Request};
-use shardlab::shardkv::{self, ShardKv};
-use shardlab::shardmaster::{self, ShardMaster};
+use shardlab::internal::cluster::{ServerState, membership_step, server_state};
+use shardlab::rsm;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
-
-/// Timeout for a query to the node's own service.
-const SERVICE_TIMEOUT: Duration = Duration::from_millis(300);
 
 pub(super) struct Admin {
     pub host: Arc<Host>,
@@ -54,7 +47,7 @@ impl Admin {
                     let (env, raft) = (env.clone(), server.node().clone());
                     let known = registry.with_role(own.role);
                     host.env().spawn(async move {
-                        let step = reconcile_membership(&raft, &voters, &known).await;
+                        let step = membership_step(&raft, &voters, &known).await;
                         reply(&env, &request, &AdminReply::Step(step));
                     });
                 }
@@ -109,30 +102,6 @@ impl Admin {
     }
 }
 
-async fn reconcile_membership(
-    raft: &raft::Node,
-    voters: &[NodeId],
-    known: &[NodeId],
-) -> MembershipChangeReply {
-    if voters.is_empty() {
-        return MembershipChangeReply::Invalid("a group needs at least one voter".into());
-    }
-    if let Some(unknown) = voters.iter().find(|voter| !known.contains(voter)) {
-        return MembershipChangeReply::Invalid(format!(
-            "{unknown} is not configured as a server of this group"
-        ));
-    }
-    match raft.reconcile_membership(voters).await {
-        Ok(true) => MembershipChangeReply::Done,
-        Ok(false) => MembershipChangeReply::Started,
-        Err(ProposeError::NotLeader(leader)) => MembershipChangeReply::NotLeader(leader),
-        Err(ProposeError::Change(refused)) if !refused.is_transient() => {
-            MembershipChangeReply::Invalid(refused.to_string())
-        }
-        Err(other) => MembershipChangeReply::Blocked(other.to_string()),
-    }
-}
-
 fn own_features() -> AdminReply {
     AdminReply::Features(PeerFeatures::own())
 }
@@ -143,7 +112,8 @@ fn reply(env: &Env, request: &labrpc::Request, reply: &AdminReply) {
 
 async fn status_of(env: &Env, own: NodeInfo, server: &rsm::Server, counters: Counters) -> Status {
     let raft = server.node();
-    let service = service_status(env, own.role).await;
+    let ServerState { is_leader, term, leader, log, members, service, .. } =
+        server_state(env, own.role, raft).await;
     let connected = counters.peers.iter().filter(|(_, peer)| peer.connections > 0);
     let NodeInfo { id, name, role, boot, data_dir, .. } = own;
     let view = raft.view();
@@ -154,43 +124,15 @@ async fn status_of(env: &Env, own: NodeInfo, server: &rsm::Server, counters: Cou
         boot,
         pid: std::process::id(),
         state: status::state_name(view.role).into(),
-        is_leader: view.role == raft::Role::Leader,
-        term: view.term.0,
+        is_leader,
+        term,
         vote: view.vote,
-        leader: view.leader,
-        log: status::log_status(&view),
-        members: GroupMembers::of(raft),
+        leader,
+        log,
+        members,
         accepted_by: connected.map(|(peer, _)| *peer).collect(),
         service,
         counters: NodeCounters::new(counters, raft.totals(), server.storage().cache_stats()),
         disk_space: DiskSpace::of(Path::new(&data_dir)),
     }
-}
-
-/// Asks the node's own service for its configuration and shards. Returns `None` after a timeout.
-async fn service_status(env: &Env, role: NodeRole) -> Option<ServiceStatus> {
-    match role {
-        NodeRole::Controller => {
-            let query = shardmaster::MasterQuery(None);
-            let config = query_service::<ShardMaster>(env, shardmaster::KINDS.query, query).await?;
-            Some(ServiceStatus::from(&config))
-        }
-        NodeRole::Group(_) => {
-            match query_service::<ShardKv>(env, shardkv::KINDS.query, shardkv::GroupQuery::Status)
-                .await?
-            {
-                shardkv::GroupAnswer::Status(status) => Some(status.into()),
-                _ => None,
-            }
-        }
-    }
-}
-
-/// Queries the service of this node. The reply comes from the local state, not through the log.
-async fn query_service<M: rsm::StateMachine>(
-    env: &Env,
-    kind: labrpc::Kind,
-    query: M::Query,
-) -> Option<M::Answer> {
-    admin::query::<M>(env, env.id(), kind, Request::LocalRead(query), SERVICE_TIMEOUT).await
 }

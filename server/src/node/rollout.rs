@@ -1,10 +1,11 @@
 //! The part of one node in the [rollout](crate::cluster::rollout) of this release.
 
-use crate::cluster::data_dir::{self, RolloutStage};
+use crate::cluster::data_dir;
 use crate::cluster::registry::Registry;
 use crate::cluster::rollout::{RolloutGate, advance};
 use futures::lock::Mutex;
 use labrpc::net::Host;
+use shardlab::internal::cluster::RolloutStage;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;

@@ -277,6 +277,7 @@ const AREAS: &[Area] = &[
             "src/*/clerk.rs",
             "src/*/clerk/",
             "src/*/operations/",
+            "src/operations/",
             "src/*/reconciler.rs",
             "src/*/migration.rs",
             "src/*/migration/",

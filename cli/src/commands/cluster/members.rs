@@ -4,7 +4,7 @@
 use super::requests::{STATUS_TIMEOUT, require_reachable, stop_by_request, sync_registries};
 use crate::commands::local::{LocalCluster, add_nodes};
 use crate::commands::progress::note;
-use crate::commands::target::{ClusterArgs, parse_group, wait_for_leader};
+use crate::commands::target::{ClusterArgs, parse_group};
 use crate::commands::{CliError, CliResult, print};
 use clap::Parser;
 use labrpc::NodeId;
@@ -12,8 +12,10 @@ use rustix::process::Signal;
 use serde_json::json;
 use server::client::Client;
 use server::{GroupMembers, NodeConfig, NodeRole};
+use shardlab::internal::ProcedureError;
+use shardlab::internal::cluster::{ClusterProcedures, ReplacementSite};
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Show or change the members of a group or of the controller.
 #[derive(Parser)]
@@ -74,8 +76,7 @@ pub async fn members(args: MembersArgs) -> CliResult {
             return Err(CliError::usage(format!("{name} has the role `{other}`, not `{role}`")));
         }
         let voters: Vec<NodeId> = nodes.iter().map(|node| node.id).collect();
-        check_voters(&client, role, &voters).await?;
-        reconfigure(&client, role, &voters).await?;
+        ClusterProcedures(&client).set_members(role, &voters, show_wait).await?;
     }
     let members = super::health::current_members(&client, role, cluster.timeout).await?;
     print(format_members(&client, role, &members, json))
@@ -88,17 +89,48 @@ pub async fn replace(args: ReplaceArgs) -> CliResult {
     let old = local.find(&node, cluster.timeout).await?.clone();
     let client = local.connect(cluster.timeout).await?;
     client.add_to_registry(&local.document.config);
-    let deadline = Instant::now() + cluster.timeout;
-    let before = wait_for_leader(&client, old.role, cluster.timeout).await?.members;
-    if !before.voters.contains(&old.id) {
-        // An earlier command removed the server from its group, but perhaps did not update the
-        // configuration.
-        reconfigure(&client, old.role, &before.voters).await?;
-        let message = format!("{} is no longer a member of {}\n", old.name, old.role);
-        return remove_node(&mut local, &client, &old, message, deadline).await;
+    let mut site = LocalReplacement { local, client: &client, old: &old, timeout: cluster.timeout };
+    let new = ClusterProcedures(&client).replace(old.role, old.id, &mut site).await?;
+    print(match new.and_then(|new| site.local.document.config.nodes.get(&new)) {
+        Some(new) => format!("{} has replaced {}\n", new.name, old.name),
+        None => format!("{} is no longer a member of {}\n", old.name, old.role),
+    })
+}
+
+/// The processes and the configuration file of a replacement.
+struct LocalReplacement<'a> {
+    local: LocalCluster,
+    client: &'a Client,
+    old: &'a NodeConfig,
+    timeout: Duration,
+}
+
+impl ReplacementSite for LocalReplacement<'_> {
+    async fn start_successor(&mut self) -> Result<NodeId, ProcedureError> {
+        let deadline = Instant::now() + self.timeout;
+        Ok(start_successor(&mut self.local, self.client, self.old, deadline).await?)
     }
-    let others = before.voters.iter().copied().filter(|voter| *voter != old.id);
-    check_voters(&client, old.role, &Vec::from_iter(others.clone())).await?;
+
+    async fn retire(&mut self) -> Result<(), ProcedureError> {
+        let deadline = Instant::now() + self.timeout;
+        Ok(remove_node(&mut self.local, self.client, self.old, deadline).await?)
+    }
+
+    fn show_wait(&mut self, reason: &str) {
+        show_wait(reason);
+    }
+}
+
+fn show_wait(reason: &str) {
+    note(&format!("waiting: {reason}"));
+}
+
+async fn start_successor(
+    local: &mut LocalCluster,
+    client: &Client,
+    old: &NodeConfig,
+    deadline: Instant,
+) -> Result<NodeId, CliError> {
     // An interrupted command may have created the new server.
     let existing = local
         .document
@@ -107,32 +139,27 @@ pub async fn replace(args: ReplaceArgs) -> CliResult {
         .find(|node| node.replaces.as_ref() == Some(&old.name));
     let name = match existing.map(|node| node.name.clone()) {
         Some(name) => name,
-        None => create_replacement(&mut local, &client, &old)?,
+        None => create_replacement(local, client, old)?,
     };
     let new =
         local.document.config.find(&name).expect("the configuration contains the new node").clone();
     client.add_to_registry(&local.document.config);
-    require_reachable(&client, |node| node.id == new.id)?;
+    require_reachable(client, |node| node.id == new.id)?;
     if !new.is_elsewhere() || client.status(new.id, 3 * STATUS_TIMEOUT).await.is_none() {
         let mut supervisor = LocalCluster::supervisor();
         local.start(&mut supervisor, &new)?;
         local.wait_until_started(&mut supervisor, &new, deadline).await?;
     }
-    sync_registries(&client, deadline).await?;
+    sync_registries(client, deadline).await?;
     print(format!("{} is running\n", new.name))?;
-    let voters: Vec<NodeId> = others.filter(|voter| *voter != new.id).chain([new.id]).collect();
-    reconfigure(&client, old.role, &voters).await?;
-    let message = format!("{} has replaced {}\n", new.name, old.name);
-    remove_node(&mut local, &client, &old, message, deadline).await
+    Ok(new.id)
 }
 
-/// Stops a node and removes it from the configuration and from all registries. Then prints
-/// `message`.
+/// Stops a node and removes it from the configuration and from all registries.
 async fn remove_node(
     local: &mut LocalCluster,
     client: &Client,
     node: &NodeConfig,
-    message: String,
     deadline: Instant,
 ) -> CliResult {
     let stopped =
@@ -147,7 +174,7 @@ async fn remove_node(
     if local.common_host(client).is_none() {
         note(&format!("`{}` has changed: copy it to the other machines", local.file.display()));
     }
-    print(message)
+    Ok(())
 }
 
 /// Adds a server on a free port of this machine to the configuration. Returns the server's name.
@@ -175,45 +202,6 @@ fn create_replacement(
         .for_each(|node| node.replaces = Some(old.name.clone()));
     local.save()?;
     Ok(name)
-}
-
-/// Changes the members of a group or of the controller. For a group, also updates its servers in
-/// the controller's configuration.
-async fn reconfigure(client: &Client, role: NodeRole, voters: &[NodeId]) -> CliResult {
-    client.reconfigure(role, voters, |reason| note(&format!("waiting: {reason}"))).await?;
-    if let NodeRole::Group(group) = role {
-        let config = client.configuration().await?;
-        let configured = config.groups.get(&group);
-        if configured.is_some_and(|configured| !same_nodes(configured, voters)) {
-            client.set_group_servers(group, voters).await?;
-        }
-    } else {
-        // The groups must know the new servers before the operator stops the old ones.
-        client.publish_registry(STATUS_TIMEOUT).await;
-    }
-    Ok(())
-}
-
-/// Refuses voters with which other groups could not get at the data.
-async fn check_voters(client: &Client, role: NodeRole, voters: &[NodeId]) -> CliResult {
-    let members = client.leader_status(role).await.map(|it| it.members.voters);
-    let is_new = |id| voters.contains(&id) && members.as_ref().is_none_or(|it| !it.contains(&id));
-    require_reachable(client, |node| is_new(node.id))?;
-    // The controller cannot record new servers for a group that has left.
-    if let NodeRole::Group(group) = role
-        && let Some(known) = client.draining_servers(group).await?
-        && !known.iter().any(|server| voters.contains(server))
-    {
-        return Err(CliError::failed(format!(
-            "{group} has left, and the others would not find its shards on the new servers: keep \
-             one of the old servers, or let the group join first"
-        )));
-    }
-    Ok(())
-}
-
-fn same_nodes(one: &[NodeId], other: &[NodeId]) -> bool {
-    one.len() == other.len() && one.iter().all(|node| other.contains(node))
 }
 
 fn format_members(client: &Client, role: NodeRole, members: &GroupMembers, json: bool) -> String {

@@ -1,7 +1,7 @@
 //! `shardlab cluster join`, `leave` and `move`: change the owners of shards, and wait until the
 //! shards have moved. If a command is interrupted, the groups continue.
 
-use super::requests::{require_reachable, sync_registries};
+use super::requests::sync_registries;
 use crate::commands::local::{LocalCluster, add_nodes, group_node_names};
 use crate::commands::progress::{WaitLines, note};
 use crate::commands::target::{ClusterArgs, parse_group};
@@ -9,8 +9,9 @@ use crate::commands::{CliError, CliResult, print};
 use clap::{Args, Parser};
 use serde_json::json;
 use server::NodeRole;
-use server::client::{Client, ClientError, HandoverGoal, PendingHandover};
-use shardlab::shardmaster::{ConfigNum, GroupId, Refusal, ShardId};
+use server::client::{Client, HandoverGoal};
+use shardlab::internal::cluster::ClusterProcedures;
+use shardlab::shardmaster::{ConfigNum, GroupId, ShardId};
 use std::path::Path;
 use std::time::Instant;
 
@@ -70,14 +71,8 @@ pub async fn join(args: &JoinArgs) -> CliResult {
         None if !is_known(&client, group) => return Err(unknown_group(group)),
         None => {}
     }
-    require_reachable(&client, |node| node.role == NodeRole::Group(group))?;
-    let config = client.join_or_resume(group).await.map_err(|error| match error {
-        ClientError::Refused(Refusal::AlreadyJoined(_)) => {
-            CliError::failed(format!("{error}, and has all its shards"))
-        }
-        _ => CliError::from(error),
-    })?;
-    change.wait(&client, goal, config, &format!("{group} does not have its shards yet")).await?;
+    let config = ClusterProcedures(&client).begin_join(group).await?;
+    change.wait(&client, (goal, group), config).await?;
     let state = if change.no_wait { "is joining" } else { "has joined" };
     change.report(&format!("{group} {state}"), config)
 }
@@ -122,18 +117,9 @@ fn unknown_group(group: GroupId) -> CliError {
 
 pub async fn leave(LeaveArgs { group, force, change }: &LeaveArgs) -> CliResult {
     let (client, _) = change.cluster.connect().await?;
-    let before = client.configuration().await?;
-    if !force && before.groups.keys().eq([group]) {
-        return Err(CliError::failed(format!(
-            "{group} is the last group: without it, no key can be read or written until a group \
-             joins; use --force to remove it anyway"
-        )));
-    }
-    let config = client.leave_or_resume(*group).await?;
-    let has_successor = before.groups.keys().any(|other| other != group);
+    let (config, has_successor) = ClusterProcedures(&client).begin_leave(*group, *force).await?;
     if has_successor {
-        let problem = format!("keep the nodes of {group}, which may have the only copy of a shard");
-        change.wait(&client, HandoverGoal::Left(*group), config, &problem).await?;
+        change.wait(&client, (HandoverGoal::Left(*group), *group), config).await?;
     } else {
         note(&format!("warning: keep the nodes of {group} until another group has its shards"));
     }
@@ -151,39 +137,23 @@ pub async fn leave(LeaveArgs { group, force, change }: &LeaveArgs) -> CliResult 
 
 pub async fn move_shard(MoveArgs { shard, group, change }: &MoveArgs) -> CliResult {
     let ((client, _), shard) = (change.cluster.connect().await?, ShardId(*shard));
-    let config = client.move_shard(shard, *group).await?;
-    let problem = format!("the move to {group} has not finished");
-    change.wait(&client, HandoverGoal::Moved(shard), config, &problem).await?;
+    let config = ClusterProcedures(&client).begin_move(shard, *group).await?;
+    change.wait(&client, (HandoverGoal::Moved(shard), *group), config).await?;
     change.report(&format!("{shard} is assigned to {group}"), config)
 }
 
 impl HandoverArgs {
-    /// Waits as long as data moves: the timeout limits only the time without progress.
     async fn wait(
         &self,
         client: &Client,
-        goal: HandoverGoal,
+        goal: (HandoverGoal, GroupId),
         config: ConfigNum,
-        problem: &str,
     ) -> CliResult {
         if self.no_wait {
             return Ok(());
         }
         let mut lines = WaitLines::start();
-        let keeps_waiting = |pending: &PendingHandover| {
-            lines.show(pending);
-            pending.stalled_for < self.cluster.timeout
-        };
-        client.wait_for_handover(goal, config, keeps_waiting).await.map_err(|pending| {
-            let advice = match pending.obstacles.is_empty() {
-                true => "check the network and the logs",
-                false => "start the nodes",
-            };
-            CliError::unknown(format!(
-                "{problem}: {pending}; {config} stays in effect, so {advice}, and repeat the \
-                 command to wait again"
-            ))
-        })
+        Ok(ClusterProcedures(client).finish_handover(goal, config, |it| lines.show(it)).await?)
     }
 
     fn report(&self, change: &str, config: ConfigNum) -> CliResult {

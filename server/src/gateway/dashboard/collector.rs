@@ -8,13 +8,13 @@ use super::overview::{
 use super::warnings::{describe_drains, overall_health, summarize, warnings};
 use crate::client::Client;
 use crate::cluster::config::NodeRole;
-use crate::cluster::handover::{DrainState, DrainStates};
 use crate::cluster::health::GroupHealth;
 use crate::cluster::load::{HISTORY, Latencies, LoadReport, RECENT, SLICE};
 use crate::cluster::registry::NodeInfo;
 use crate::cluster::status::{ServiceStatus, Status};
 use futures::future::join3;
 use labrpc::NodeId;
+use shardlab::operations::{DrainState, DrainStates};
 use shardlab::shardmaster::{GroupId, ShardConfig, ShardId, shard_of};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};

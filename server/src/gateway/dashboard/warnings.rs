@@ -2,8 +2,8 @@
 
 use super::overview::{GroupOverview, Health, NodeCondition, ShardOverview, ShardState, Warning};
 use crate::cluster::config::NodeRole;
-use crate::cluster::handover::{DrainState, DrainStates};
 use crate::cluster::health::GroupHealth;
+use shardlab::operations::{DrainState, DrainStates};
 use std::cmp::Reverse;
 
 /// The share of all requests that makes a shard hot, in percent.
@@ -98,7 +98,7 @@ pub(super) fn summarize(
 pub(super) fn describe_drains(drains: &DrainStates) -> String {
     let sentences = drains.iter().map(|(group, state)| match state {
         DrainState::Drained => format!(" The nodes of {group} are safe to switch off."),
-        DrainState::Draining => format!(" The nodes of {group} may still have outgoing shards."),
+        _ => format!(" The nodes of {group} may still have outgoing shards."),
     });
     sentences.collect()
 }

@@ -8,12 +8,12 @@ use super::messages::{
 use crate::client::{WatchCursor, WatchEvent};
 use crate::gateway::Context;
 use crate::gateway::http::operations::{self, GatewayInterface};
-use crate::gateway::http::{PROGRESS_INTERVAL, Problem, WatchSeats, read_page, tag_condition};
+use crate::gateway::http::{Problem, WATCH_PACE, WatchSeats, read_page, tag_condition};
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
 use kvapi::{ChangeKind, MAX_TTL_MILLIS, OpKind, Precondition, Ttl, TxnOp};
+use shardlab::internal::cluster::FeedItem;
 use shardlab::shardkv::MAX_TOKEN;
-use tokio::time::timeout;
 use tonic::Status;
 
 /// By default, libraries refuse a message of more than 4 MiB.
@@ -105,9 +105,9 @@ pub async fn watch(
     let (watch, seat) = seats.open(context, prefix, from).await?;
     let first = progress(watch.cursor());
     let later = stream::try_unfold((watch, seat), |(mut watch, seat)| async move {
-        let response = match timeout(PROGRESS_INTERVAL, watch.next()).await {
-            Ok(event) => change(event.map_err(Problem::from)?),
-            Err(_) => progress(watch.cursor()),
+        let response = match watch.next_item(WATCH_PACE).await.map_err(Problem::from)? {
+            FeedItem::Change(event) => change(event),
+            FeedItem::Progress => progress(watch.cursor()),
         };
         Ok(Some((response, (watch, seat))))
     });

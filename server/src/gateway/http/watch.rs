@@ -20,11 +20,11 @@ use futures::future::ready;
 use futures::stream::{self, StreamExt};
 use serde::Serialize;
 use serde_json::json;
+use shardlab::internal::cluster::{FeedItem, WatchPace};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
-use tokio::time::timeout;
 
 /// The first two paths watch all keys.
 pub const PATHS: [&str; 3] = ["/v1/watch", "/v1/watch/", "/v1/watch/{*prefix}"];
@@ -32,7 +32,7 @@ pub const PATHS: [&str; 3] = ["/v1/watch", "/v1/watch/", "/v1/watch/{*prefix}"];
 const MAX_WATCHERS: usize = 32;
 /// Without changes, a watcher gets its cursor this often. An old cursor would soon be compacted,
 /// because other keys change, too.
-pub const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+pub const WATCH_PACE: WatchPace = WatchPace { progress: Duration::from_secs(5) };
 
 /// One permit for each watcher of a node, over HTTP or gRPC.
 #[derive(Clone)]
@@ -106,18 +106,18 @@ impl HttpWatcher {
         if self.remaining == 0 {
             return None;
         }
-        let event = match timeout(PROGRESS_INTERVAL, self.watch.next()).await {
-            Ok(Ok(event)) => {
+        let event = match self.watch.next_item(WATCH_PACE).await {
+            Ok(FeedItem::Change(event)) => {
                 self.remaining -= 1;
                 change(&event)
             }
-            Ok(Err(error)) => {
+            Err(error) => {
                 self.remaining = 0;
                 let is_compacted = matches!(error, WatchError::Compacted { .. });
                 let name = if is_compacted { "compacted" } else { "failed" };
                 event_text(self.watch.cursor(), name, &json!({ "detail": error.to_string() }))
             }
-            Err(_) => progress(self.watch.cursor()),
+            Ok(FeedItem::Progress) => progress(self.watch.cursor()),
         };
         Some((event, self))
     }

@@ -5,14 +5,15 @@
 
 use crate::client::Client;
 use crate::cluster::config::NodeRole;
-use crate::cluster::handover::Holdings;
 use crate::cluster::health::GroupHealth;
 use crate::cluster::registry::NodeInfo;
+use crate::cluster::status::reports_of;
 use crate::cluster::status::{ServiceStatus, Status};
 use crate::gateway::Context;
 use futures::future::{join, join_all};
 use labrpc::NodeId;
 use protocols::{Availability, ClusterHealth, Endpoint, ShardOwner};
+use shardlab::internal::cluster::Holdings;
 use shardlab::shardmaster::{ConfigNum, GroupId, ShardConfig, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -50,7 +51,7 @@ impl TopologyFacts {
         let (config, (nodes, down)) =
             join(client.applied_configuration(None, timeout), statuses).await;
         self.config = self.config.take().into_iter().chain(config).max_by_key(|config| config.num);
-        let unfinished = Holdings::of(&nodes).unfinished().min();
+        let unfinished = Holdings::of(&reports_of(&nodes)).unfinished().min();
         if let Some(oldest) = unfinished
             && !down.is_empty()
         {
@@ -163,7 +164,7 @@ impl TopologyFacts {
                 view.groups.insert(id, ShardOwner { group: id.0, nodes });
             }
         }
-        self.attribute_stuck_shards(&Holdings::of(&nodes), &mut view);
+        self.attribute_stuck_shards(&Holdings::of(&reports_of(&nodes)), &mut view);
         view
     }
 }

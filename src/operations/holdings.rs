@@ -4,10 +4,9 @@
 //! A server reports only what its group has committed. So one status proves that a step is done,
 //! even if it comes from a follower. A missing status proves nothing.
 
-use super::config::NodeRole;
-use super::registry::NodeInfo;
-use super::status::{ServiceStatus, Status};
-use shardlab::shardmaster::{ConfigNum, GroupId, ShardConfig, ShardId};
+use super::role::NodeRole;
+use super::status::{ServerReport, ServerState, ServiceStatus};
+use crate::shardmaster::{ConfigNum, GroupId, ShardConfig, ShardId};
 use std::collections::BTreeMap;
 
 /// The state of a group that is not in the latest configuration.
@@ -31,13 +30,15 @@ struct Holding<'a> {
 }
 
 /// What each group holds, according to the server that has applied the most.
-pub(crate) struct Holdings<'a>(BTreeMap<GroupId, Holding<'a>>);
+pub struct Holdings<'a>(BTreeMap<GroupId, Holding<'a>>);
 
 impl<'a> Holdings<'a> {
-    pub fn of(nodes: &'a [(NodeInfo, Option<Status>)]) -> Holdings<'a> {
-        let mut statuses = Vec::from_iter(nodes.iter().flat_map(|(_, status)| status));
-        statuses.sort_by_key(|status| status.log.applied);
-        let holding = |status: &'a Status| match (status.role, status.service.as_ref()?) {
+    pub fn of(nodes: &'a [ServerReport]) -> Holdings<'a> {
+        let mut statuses =
+            Vec::from_iter(nodes.iter().filter_map(|it| Some((it.role, it.state.as_ref()?))));
+        statuses.sort_by_key(|(_, status)| status.log.applied);
+        let holding = |(role, status): (_, &'a ServerState)| match (role, status.service.as_ref()?)
+        {
             (
                 NodeRole::Group(group),
                 &ServiceStatus::Group { config, ref owned, incoming, outgoing, .. },

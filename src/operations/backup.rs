@@ -1,0 +1,273 @@
+//! Downloads the state of each group, and passes the keys of its shards to a backup.
+
+use super::access::{ClusterError, ClusterProcedures};
+use super::role::NodeRole;
+use crate::engine::stream::{Decoder, Item};
+use crate::engine::{Checkpoint, Malformed, TableId};
+use crate::kvraft::StoredKey;
+use crate::rsm::download::Download;
+use crate::rsm::{Replica, ServiceClerk};
+use crate::shardkv::{self, GroupQuery, GroupSettings, ShardKv};
+use crate::shardmaster::{GroupId, ShardConfig, ShardId, shard_of};
+use bytes::Bytes;
+use labrpc::NodeId;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The time for a node to say whether it leads its group.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+/// The pause before another attempt at shards that are moving.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A key in a backup. The fields are part of the format of its file.
+#[derive(Serialize, Deserialize)]
+pub struct SavedKey {
+    pub key: Bytes,
+    pub value: Bytes,
+    pub flags: u32,
+    /// The time to live that was left.
+    pub ttl_millis: Option<u64>,
+}
+
+impl SavedKey {
+    pub fn size(&self) -> usize {
+        self.key.len() + self.value.len()
+    }
+}
+
+/// Where the keys of a backup go.
+pub trait BackupSink {
+    type Position: Copy;
+    type Error;
+
+    fn position(&self) -> Self::Position;
+    fn append(&mut self, keys: Vec<SavedKey>) -> Result<(), Self::Error>;
+    fn discard_after(&mut self, position: Self::Position) -> Result<(), Self::Error>;
+}
+
+/// Why a backup has failed.
+#[derive(Debug, thiserror::Error)]
+pub enum SaveError<E> {
+    #[error(transparent)]
+    Sink(E),
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
+    #[error("{0} is unavailable")]
+    Unavailable(GroupId),
+    #[error("the state of {0} is unreadable")]
+    Unreadable(GroupId),
+    #[error("no group serves shard {0}")]
+    NotServed(u32),
+}
+
+impl ClusterProcedures<'_> {
+    /// `cluster backup`. `patience` limits each wait for a group. Returns the number of shards, and
+    /// those that a partial backup lacks.
+    pub async fn back_up<S: BackupSink>(
+        self,
+        sink: &mut S,
+        patience: Duration,
+        may_be_partial: bool,
+    ) -> Result<(u32, BTreeSet<ShardId>), SaveError<S::Error>> {
+        ShardCollector { client: self, patience, may_be_partial }.save_shards(sink).await
+    }
+}
+
+#[derive(Clone, Copy)]
+struct ShardCollector<'a> {
+    client: ClusterProcedures<'a>,
+    patience: Duration,
+    may_be_partial: bool,
+}
+
+impl ShardCollector<'_> {
+    async fn save_shards<S: BackupSink>(
+        self,
+        writer: &mut S,
+    ) -> Result<(u32, BTreeSet<ShardId>), SaveError<S::Error>> {
+        let ShardCollector { client, patience, may_be_partial } = self;
+        let (env, mut config) = (client.env(), self.configuration().await?);
+        let shards = config.shards.len() as u32;
+        let mut missing: BTreeSet<ShardId> = (0..shards).map(ShardId).collect();
+        let (mut progress_at, mut failed) = (env.now(), BTreeSet::new());
+        loop {
+            for (group, servers) in self.sources(&config, &missing).await {
+                if missing.is_empty() || failed.contains(&group) {
+                    continue;
+                }
+                let source = SavedGroup { client, group, servers, shards, patience };
+                let start = writer.position();
+                match source.save(writer, &missing).await {
+                    Ok(saved) if saved.is_empty() => continue,
+                    Ok(saved) => saved.iter().for_each(|shard| _ = missing.remove(shard)),
+                    Err(SaveError::Unavailable(..)) if may_be_partial => {
+                        writer.discard_after(start).map_err(SaveError::Sink)?;
+                        failed.insert(group);
+                    }
+                    Err(error) => return Err(error),
+                }
+                progress_at = env.now();
+            }
+            let is_lost =
+                |shard: &ShardId| config.owner(*shard).is_some_and(|it| failed.contains(&it));
+            if missing.iter().all(is_lost) || env.now().since(progress_at) > patience {
+                break;
+            }
+            env.sleep(RETRY_INTERVAL).await;
+            config = self.configuration().await?;
+        }
+        match missing.first() {
+            Some(first) if !may_be_partial || missing.len() == shards as usize => {
+                Err(match failed.first() {
+                    Some(group) => SaveError::Unavailable(*group),
+                    None => SaveError::NotServed(first.0),
+                })
+            }
+            _ => Ok((shards, missing)),
+        }
+    }
+
+    /// The groups that may serve the missing shards, with their servers.
+    async fn sources(
+        self,
+        config: &ShardConfig,
+        missing: &BTreeSet<ShardId>,
+    ) -> BTreeMap<GroupId, Vec<NodeId>> {
+        // While a move is stuck, a group can serve shards of an earlier configuration.
+        let mut groups =
+            if self.may_be_partial { self.led_groups().await } else { BTreeMap::new() };
+        for owner in missing.iter().filter_map(|shard| config.owner(*shard)) {
+            groups.insert(owner, config.groups.get(&owner).cloned().unwrap_or_default());
+        }
+        groups
+    }
+
+    /// The groups that have a leader, with their servers.
+    async fn led_groups(self) -> BTreeMap<GroupId, Vec<NodeId>> {
+        let nodes = self.client.statuses(STATUS_TIMEOUT).await.into_iter();
+        let groups = nodes.filter_map(|node| match (node.role, node.state?) {
+            (NodeRole::Group(group), it) if it.is_leader => Some((group, it.members.voters)),
+            _ => None,
+        });
+        groups.collect()
+    }
+
+    /// The latest configuration. Without the controller, only its number of shards is known.
+    async fn configuration(self) -> Result<ShardConfig, ClusterError> {
+        let latest = self.client.configuration().await;
+        if latest.is_ok() || !self.may_be_partial {
+            return latest;
+        }
+        for servers in self.led_groups().await.into_values() {
+            let (env, policy) = (self.client.env(), self.client.retry_policy());
+            let mut clerk = ServiceClerk::<ShardKv>::new(env, servers, shardkv::KINDS, policy);
+            // A group tells the number when it refuses a shard.
+            let query =
+                GroupQuery::Scan { shard: ShardId(u32::MAX), prefix: Bytes::new(), limit: 0 };
+            if let Ok((_, shardkv::GroupAnswer::WrongGroup { shards, .. })) =
+                clerk.query(query).await
+            {
+                return Ok(ShardConfig::first(shards));
+            }
+        }
+        latest
+    }
+}
+
+/// A group whose shards are saved.
+struct SavedGroup<'a> {
+    client: ClusterProcedures<'a>,
+    group: GroupId,
+    servers: Vec<NodeId>,
+    shards: u32,
+    patience: Duration,
+}
+
+impl SavedGroup<'_> {
+    /// Saves those of the wanted shards that the group serves now, and returns them.
+    async fn save<S: BackupSink>(
+        self,
+        writer: &mut S,
+        wanted: &BTreeSet<ShardId>,
+    ) -> Result<Vec<ShardId>, SaveError<S::Error>> {
+        let SavedGroup { client, group, servers, shards, patience } = self;
+        let (env, policy) = (client.env(), client.retry_policy());
+        let mut clerk = ServiceClerk::<ShardKv>::new(env, servers.clone(), shardkv::KINDS, policy);
+        // This read is linearizable: its index covers every write that was acknowledged before.
+        let status = clerk.query(GroupQuery::Status).await;
+        let (index, answer) = status.map_err(|_| SaveError::Unavailable(group))?;
+        let shardkv::GroupAnswer::Status(status) = answer else { return Ok(Vec::new()) };
+        if !status.owned.iter().any(|shard| wanted.contains(shard)) {
+            return Ok(Vec::new());
+        }
+        let mut download = Download::new(client.env(), servers, index, patience);
+        let (start, mut decoder, mut state) = (writer.position(), Decoder::default(), None);
+        loop {
+            let chunk = download.next_chunk().await;
+            let chunk = chunk.map_err(|_| SaveError::Unavailable(group))?;
+            if chunk.offset == 0 {
+                writer.discard_after(start).map_err(SaveError::Sink)?;
+                decoder = Decoder::default();
+            }
+            let mut keys = Vec::new();
+            let decoded = decoder.push(&chunk.data, |item| {
+                match item {
+                    Item::Head(head) => state = Some(GroupState::new(group, shards, head, wanted)?),
+                    Item::Row(table, key, row) => {
+                        keys.extend(state.as_ref().ok_or(Malformed)?.decode(table, key, row)?);
+                    }
+                }
+                Ok(())
+            });
+            let complete =
+                decoded.and_then(|()| if chunk.done { decoder.check_end() } else { Ok(()) });
+            complete.map_err(|_| SaveError::Unreadable(group))?;
+            writer.append(keys).map_err(SaveError::Sink)?;
+            if chunk.done {
+                return Ok(state.into_iter().flat_map(|state| state.shards).collect());
+            }
+        }
+    }
+}
+
+/// The head of a group's checkpoint. It tells which tables belong to which shards.
+struct GroupState {
+    replica: Replica<ShardKv>,
+    /// The wanted shards that the group serves.
+    shards: BTreeSet<ShardId>,
+}
+
+impl GroupState {
+    fn new(
+        group: GroupId,
+        count: u32,
+        head: &[u8],
+        wanted: &BTreeSet<ShardId>,
+    ) -> Result<GroupState, Malformed> {
+        let checkpoint = Checkpoint { head: Bytes::copy_from_slice(head), ..Checkpoint::default() };
+        let settings = GroupSettings { group, shards: count, ..Default::default() };
+        let replica = Replica::<ShardKv>::open(Default::default(), settings, &checkpoint)?;
+        let owned = replica.machine().owned().map(|(shard, _)| shard);
+        let shards = owned.filter(|shard| wanted.contains(shard)).collect();
+        Ok(GroupState { replica, shards })
+    }
+
+    /// `None` for a row that is no key of a wanted shard: it belongs to an index, for example, or
+    /// to a copy that is moving.
+    fn decode(
+        &self,
+        table: TableId,
+        key: &[u8],
+        row: &[u8],
+    ) -> Result<Option<SavedKey>, Malformed> {
+        let group = self.replica.machine();
+        let shard = shard_of(key, group.current().shards.len() as u32);
+        let Some(owned) = group.shard(shard).filter(|_| self.shards.contains(&shard)) else {
+            return Ok(None);
+        };
+        Ok(owned.kv.decode_row(table, row)?.map(|StoredKey { value, flags, ttl_millis }| {
+            SavedKey { key: Bytes::copy_from_slice(key), value, flags, ttl_millis }
+        }))
+    }
+}

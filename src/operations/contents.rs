@@ -1,0 +1,93 @@
+//! Counts the keys of a cluster, and restores those of a backup.
+
+use super::access::{ClusterError, ClusterProcedures};
+use super::backup::SavedKey;
+use crate::shardkv::Clerk;
+use crate::shardmaster::{ShardId, shard_of};
+use futures::{StreamExt, TryStreamExt, stream};
+use kvapi::{OpKind, Ttl, Txn, TxnOp};
+use labrpc::lock;
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+/// The number of parts that are restored at the same time.
+const CONCURRENCY: usize = 4;
+
+/// The pause before keys are counted again, because a shard was moving.
+const RECOUNT_INTERVAL: Duration = Duration::from_millis(50);
+
+impl ClusterProcedures<'_> {
+    pub(super) fn clerk(&self) -> Clerk {
+        let mut clerk = Clerk::new(self.env(), self.0.controller_servers(), self.retry_policy());
+        clerk.avoid(&self.0.silent_servers());
+        clerk
+    }
+
+    /// Returns the number of keys. Each shard counts once, at some instant during the call.
+    pub async fn count(&self) -> Result<u64, ClusterError> {
+        let env = self.env();
+        let deadline = env.now() + self.retry_policy().deadline;
+        let mut counts = BTreeMap::new();
+        while env.now() < deadline {
+            let config = self.configuration().await?;
+            if config.groups.is_empty() {
+                return Err(ClusterError::NoOwner);
+            }
+            let statuses = config
+                .groups
+                .values()
+                .map(|servers| async { self.clerk().status(servers.clone()).await });
+            for status in futures::future::join_all(statuses).await.into_iter().flatten() {
+                counts.extend(status.owned.into_iter().zip(status.keys));
+            }
+            // No group reports a shard while it moves.
+            if counts.len() == config.shards.len() {
+                return Ok(counts.values().sum());
+            }
+            env.sleep(RECOUNT_INTERVAL).await;
+        }
+        Err(ClusterError::ReadTimeout)
+    }
+
+    /// `cluster restore`. Each part fits into one transaction. The cluster may have another number
+    /// of shards than the backup.
+    pub async fn restore<E>(
+        &self,
+        parts: impl Iterator<Item = Result<Vec<SavedKey>, E>>,
+        to_error: fn(ClusterError) -> E,
+    ) -> Result<(), E> {
+        let config = self.configuration().await.map_err(to_error)?;
+        // Each clerk has a session, so the parts take turns with a few clerks.
+        let (config, idle) = (&config, &Mutex::new(Vec::new()));
+        let writes = stream::iter(parts).map(|keys| async move {
+            let keys = keys?;
+            if config.groups.is_empty() {
+                return Err(to_error(ClusterError::NoOwner));
+            }
+            let mut clerk = lock(idle).pop().unwrap_or_else(|| self.clerk());
+            write_keys(&mut clerk, config.shards.len() as u32, keys).await.map_err(to_error)?;
+            lock(idle).push(clerk);
+            Ok(())
+        });
+        writes.buffer_unordered(CONCURRENCY).try_collect().await
+    }
+}
+
+async fn write_keys(
+    clerk: &mut Clerk,
+    shards: u32,
+    keys: Vec<SavedKey>,
+) -> Result<(), ClusterError> {
+    let mut by_shard = BTreeMap::<ShardId, Vec<TxnOp>>::new();
+    for SavedKey { key, value, flags, ttl_millis } in keys {
+        // A time to live of 0 would delete the key at once.
+        let ttl = ttl_millis.map_or(Ttl::Never, |millis| Ttl::Millis(millis.max(1)));
+        let ops = by_shard.entry(shard_of(&key, shards)).or_default();
+        ops.push(TxnOp::new(key, OpKind::Set { value, flags, ttl }));
+    }
+    for ops in by_shard.into_values() {
+        clerk.transact(vec![Txn { guards: Vec::new(), ops }]).await?;
+    }
+    Ok(())
+}

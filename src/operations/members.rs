@@ -1,0 +1,134 @@
+//! Changes the members of a group or of the controller.
+
+use super::access::{ADMIN_TIMEOUT, ClusterError, ClusterProcedures, STEP_INTERVAL};
+use super::node::MembershipChangeReply;
+use super::role::NodeRole;
+use super::status::ServerState;
+use crate::procedure::ProcedureError;
+use crate::raft;
+use labrpc::NodeId;
+
+impl ClusterProcedures<'_> {
+    /// `cluster members --set`.
+    pub async fn set_members(
+        &self,
+        role: NodeRole,
+        voters: &[NodeId],
+        on_wait: impl FnMut(&str),
+    ) -> Result<(), ProcedureError> {
+        self.check_voters(role, voters).await?;
+        Ok(self.change_and_announce(role, voters, on_wait).await?)
+    }
+
+    /// Refuses voters with which other groups could not get at the data.
+    pub(super) async fn check_voters(
+        &self,
+        role: NodeRole,
+        voters: &[NodeId],
+    ) -> Result<(), ProcedureError> {
+        let members = self.view(role).await.leader().map(|it| it.members.voters.clone());
+        let is_new = |id: &NodeId| members.as_ref().is_none_or(|it| !it.contains(id));
+        self.require_addresses(&Vec::from_iter(voters.iter().copied().filter(is_new)))?;
+        // The controller cannot record new servers for a group that has left.
+        if let NodeRole::Group(group) = role
+            && let Some(known) = self.draining_servers(group).await?
+            && !known.iter().any(|server| voters.contains(server))
+        {
+            return Err(ProcedureError::Refused(format!(
+                "{group} has left, and the others would not find its shards on the new servers: \
+                 keep one of the old servers, or let the group join first"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Changes the members. For a group, also updates its servers in the controller's
+    /// configuration.
+    pub(super) async fn change_and_announce(
+        &self,
+        role: NodeRole,
+        voters: &[NodeId],
+        on_wait: impl FnMut(&str),
+    ) -> Result<(), ClusterError> {
+        self.reconfigure(role, voters, on_wait).await?;
+        if let NodeRole::Group(group) = role {
+            let config = self.configuration().await?;
+            let configured = config.groups.get(&group);
+            if configured.is_some_and(|configured| !same_nodes(configured, voters)) {
+                self.set_group_servers(group, voters).await?;
+            }
+        } else {
+            // The groups must know the new servers before the operator stops the old ones.
+            self.0.publish().await;
+        }
+        Ok(())
+    }
+
+    /// Changes the members of a group or of the controller to exactly these voters. The leader
+    /// changes the servers one by one. `on_wait` gets each new reason for waiting.
+    pub async fn reconfigure(
+        &self,
+        role: NodeRole,
+        voters: &[NodeId],
+        mut on_wait: impl FnMut(&str),
+    ) -> Result<(), ClusterError> {
+        let env = self.env();
+        let deadline = env.now() + self.retry_policy().deadline;
+        let (mut last, mut leader) = (String::from("there is no leader"), None);
+        let (mut informed, mut settled) = (None, None);
+        loop {
+            let mut wait_for = |reason: String| {
+                if reason != last {
+                    on_wait(&reason);
+                    last = reason;
+                }
+            };
+            // A learner has no vote, so it can catch up during the wait below.
+            let mut adds_learner = false;
+            if leader.is_none() {
+                let status = self.view(role).await.leader().cloned();
+                adds_learner = status.as_ref().is_some_and(|ServerState { members, .. }| {
+                    members.learners.is_empty()
+                        && voters.iter().any(|voter| !members.voters.contains(voter))
+                });
+                (leader, settled) = (status.map(|status| status.id), None);
+            }
+            if let Some(current) = leader.filter(|_| leader != informed) {
+                let introduction = self.0.introduce(voters, current).await;
+                informed = introduction.map(|()| current).map_err(&mut wait_for).ok();
+                leader = informed;
+            }
+            if let Some(current) = leader {
+                // A leader counts a server as reachable for an election timeout after its last
+                // reply, and after the election. Before that, it could accept dead voters.
+                if !adds_learner && settled.replace(current) != Some(current) {
+                    env.sleep(raft::Config::new(current, []).election_timeout.0).await;
+                }
+                match self.0.request_step(current, voters, ADMIN_TIMEOUT).await {
+                    Some(MembershipChangeReply::Done) => return Ok(()),
+                    Some(MembershipChangeReply::Started) => {}
+                    Some(MembershipChangeReply::Blocked(reason)) => {
+                        wait_for(reason);
+                    }
+                    Some(MembershipChangeReply::Invalid(reason)) => {
+                        return Err(ClusterError::Membership(reason));
+                    }
+                    Some(MembershipChangeReply::NotLeader(other)) => {
+                        leader = other.filter(|other| *other != current);
+                    }
+                    None => leader = None,
+                }
+            }
+            if env.now() >= deadline {
+                return Err(ClusterError::Membership(format!(
+                    "timed out: {last}: start the servers, then repeat the command"
+                )));
+            }
+            env.sleep(STEP_INTERVAL).await;
+        }
+    }
+}
+
+fn same_nodes(one: &[NodeId], other: &[NodeId]) -> bool {
+    one.len() == other.len() && one.iter().all(|node| other.contains(node))
+}

@@ -1,0 +1,40 @@
+//! The procedures behind the commands for a sharded cluster, and what its servers report to them.
+//!
+//! A procedure touches only an [`Env`](labrpc::Env) and a few small traits, so the commands and the
+//! simulator call the same code. Programs reach the procedures through the client in the package
+//! `server`, which also re-exports the types of this module.
+
+mod access;
+mod backup;
+mod contents;
+mod handover;
+mod holdings;
+mod incarnation;
+mod members;
+mod node;
+mod replacement;
+mod role;
+mod rollout;
+mod shards;
+mod status;
+mod watch;
+
+pub use handover::{HandoverGoal, PendingHandover};
+pub use holdings::{DrainState, DrainStates};
+pub use node::MembershipChangeReply;
+pub use role::NodeRole;
+pub use status::{GroupMembers, LogStatus, ServiceStatus};
+pub use watch::{InvalidCursor, WatchCursor, WatchEvent};
+
+/// The contents of `internal::cluster`.
+pub(crate) mod shared {
+    pub use super::access::{ClusterAccess, ClusterError, ClusterProcedures};
+    pub use super::backup::{BackupSink, SaveError, SavedKey};
+    pub use super::holdings::Holdings;
+    pub use super::incarnation::Incarnation;
+    pub use super::node::{membership_step, query_server, server_state};
+    pub use super::replacement::ReplacementSite;
+    pub use super::rollout::{RolloutPeers, RolloutStage, advance_rollout};
+    pub use super::status::{GroupView, ServerReport, ServerState};
+    pub use super::watch::{ChangeFeed, FeedError, FeedItem, WatchPace, WatchedCluster};
+}

@@ -1,0 +1,115 @@
+//! What a server does for the procedures.
+
+use super::role::NodeRole;
+use super::status::{GroupMembers, ServerState, ServiceStatus, log_status};
+use crate::raft::{self, ProposeError};
+use crate::rsm::{Request, Response, StateMachine};
+use crate::shardkv::{self, ShardKv};
+use crate::shardmaster::{self, ShardMaster};
+use labrpc::{Env, Kind, NodeId};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// Timeout for a query to the node's own service.
+const SERVICE_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// The reply to a request to change the voters of a group. The group changes one server at a time,
+/// so the client repeats the request until the reply is `Done` or `Invalid`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum MembershipChangeReply {
+    /// The group has the requested voters, and that configuration is committed.
+    Done,
+    /// The leader has started a change, or the last change is not committed yet.
+    Started,
+    /// The leader cannot start the next change yet, for this reason.
+    Blocked(String),
+    /// The node is not the leader. Contains the leader, if the node knows it.
+    NotLeader(Option<NodeId>),
+    /// The request is invalid, for this reason.
+    Invalid(String),
+}
+
+/// Starts the next change towards these voters. `known` are the registered servers of the group.
+pub async fn membership_step(
+    raft: &raft::Node,
+    voters: &[NodeId],
+    known: &[NodeId],
+) -> MembershipChangeReply {
+    if voters.is_empty() {
+        return MembershipChangeReply::Invalid("a group needs at least one voter".into());
+    }
+    if let Some(unknown) = voters.iter().find(|voter| !known.contains(voter)) {
+        return MembershipChangeReply::Invalid(format!(
+            "{unknown} is not configured as a server of this group"
+        ));
+    }
+    match raft.reconcile_membership(voters).await {
+        Ok(true) => MembershipChangeReply::Done,
+        Ok(false) => MembershipChangeReply::Started,
+        Err(ProposeError::NotLeader(leader)) => MembershipChangeReply::NotLeader(leader),
+        Err(ProposeError::Change(refused)) if !refused.is_transient() => {
+            MembershipChangeReply::Invalid(refused.to_string())
+        }
+        Err(other) => MembershipChangeReply::Blocked(other.to_string()),
+    }
+}
+
+/// The state of this server, without the counters of its network.
+pub async fn server_state(env: &Env, role: NodeRole, raft: &raft::Node) -> ServerState {
+    let service = service_status(env, role).await;
+    let view = raft.view();
+    ServerState {
+        id: env.id(),
+        is_leader: view.role == raft::Role::Leader,
+        term: view.term.0,
+        leader: view.leader,
+        log: log_status(&view),
+        members: GroupMembers::of(raft),
+        service,
+        pulled: (0, 0),
+    }
+}
+
+/// Asks the node's own service for its configuration and shards. Returns `None` after a timeout.
+async fn service_status(env: &Env, role: NodeRole) -> Option<ServiceStatus> {
+    match role {
+        NodeRole::Controller => {
+            let query = shardmaster::MasterQuery(None);
+            let config = query_service::<ShardMaster>(env, shardmaster::KINDS.query, query).await?;
+            Some(ServiceStatus::from(&config))
+        }
+        NodeRole::Group(_) => {
+            match query_service::<ShardKv>(env, shardkv::KINDS.query, shardkv::GroupQuery::Status)
+                .await?
+            {
+                shardkv::GroupAnswer::Status(status) => Some(status.into()),
+                _ => None,
+            }
+        }
+    }
+}
+
+/// Queries the service of this node. The reply comes from the local state, not through the log.
+async fn query_service<M: StateMachine>(
+    env: &Env,
+    kind: Kind,
+    query: M::Query,
+) -> Option<M::Answer> {
+    query_server::<M>(env, env.id(), kind, Request::LocalRead(query), SERVICE_TIMEOUT).await
+}
+
+/// Sends one query to the service of a node, for a report. Returns `None` without an answer.
+pub async fn query_server<M: StateMachine>(
+    env: &Env,
+    node: NodeId,
+    kind: Kind,
+    request: Request<M::Command, M::Query>,
+    timeout: Duration,
+) -> Option<M::Answer> {
+    let body = labgob::encode(&request).expect("a query is far below the size limit");
+    let reply = env.call(node, kind, body, env.now() + timeout).await.ok()?;
+    match labgob::decode::<Response<M::Reply, M::Answer>>(&reply).ok()? {
+        Response::Read { answer, .. } => Some(answer),
+        _ => None,
+    }
+}
