@@ -224,12 +224,20 @@ pub(crate) async fn boot(
     config: impl ServerConfig,
     observer: Observer,
 ) -> Result<Node, BootError> {
+    Ok(boot_server(env, config, observer).await?.node().clone())
+}
+
+pub(crate) async fn boot_server(
+    env: Env,
+    config: impl ServerConfig,
+    observer: Observer,
+) -> Result<Server, BootError> {
     let server = Server::boot(env.clone(), config, Some(observer)).await?;
     if let Some(pause) = settings::SCRUB_PAUSE_MILLIS.get(&env.tuning()).map(Duration::from_millis)
     {
         env.spawn(scrub_intact_files(env.clone(), server.clone(), pause));
     }
-    Ok(server.node().clone())
+    Ok(server)
 }
 
 async fn scrub_intact_files(env: Env, server: Server, pause: Duration) {

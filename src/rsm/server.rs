@@ -39,6 +39,7 @@ use labrpc::{Env, NodeId};
 use std::collections::{BTreeMap, VecDeque};
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
 /// The bytes of entries that a server applies in far less than a heartbeat.
@@ -66,9 +67,24 @@ pub struct ServerParts<M: StateMachine> {
 pub struct Server {
     node: Node,
     storage: Storage,
+    #[cfg_attr(not(feature = "sim"), expect(dead_code))]
+    diverted: Diverted,
 }
 
+/// A kind of requests that are not for the service, and their handler.
+type Diverted = Arc<OnceLock<(labrpc::Kind, Box<dyn Fn(labrpc::Request) + Send + Sync>)>>;
+
 impl Server {
+    /// Passes the requests of one kind to `handler`. A real host separates such requests itself.
+    #[cfg(feature = "sim")]
+    pub(crate) fn divert(
+        &self,
+        kind: labrpc::Kind,
+        handler: impl Fn(labrpc::Request) + Send + Sync + 'static,
+    ) {
+        _ = self.diverted.set((kind, Box::new(handler)));
+    }
+
     /// Starts Raft with the state on the disk, and serves requests until the node stops. `observer`
     /// receives each [`Observation`].
     ///
@@ -85,7 +101,9 @@ impl Server {
         let has_lease = raft.lease.is_some();
         let (knows_members, chunk) = (!raft.membership.voters.is_empty(), raft.chunk);
         let (node, storage, initial) = Storage::boot(&env, (raft, options), config).await?;
+        let diverted = Diverted::default();
         let driver: Driver<C::Machine> = Driver {
+            diverted: diverted.clone(),
             env: env.clone(),
             node: node.clone(),
             config,
@@ -106,7 +124,7 @@ impl Server {
             reconciling: Reconciling::default(),
         };
         Box::new(driver).spawn(&env);
-        Ok(Server { node, storage })
+        Ok(Server { node, storage, diverted })
     }
 
     /// The Raft node, for its status, leadership transfers and membership changes. Do not call
@@ -165,6 +183,7 @@ struct Driver<M: StateMachine> {
     leader_term: Option<Term>,
     reconciler: Option<Box<dyn Reconciler<M>>>,
     reconciling: Reconciling,
+    diverted: Diverted,
 }
 
 impl<M: StateMachine> Driver<M> {
@@ -212,6 +231,12 @@ impl<M: StateMachine> Driver<M> {
         let mut progress = false;
         while let Poll::Ready(request) = self.env.poll_accept(context) {
             progress = true;
+            if let Some((_, handler)) =
+                self.diverted.get().filter(|(kind, _)| *kind == request.kind)
+            {
+                handler(request);
+                continue;
+            }
             match labgob::decode(&request.body) {
                 Ok(Request::Register { .. }) if M::MANAGES_SESSIONS => {
                     self.respond(&request, Response::Malformed)
