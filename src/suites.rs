@@ -49,11 +49,12 @@ pub(crate) mod operated {
     //! which cannot hold operators. So only these suites have the scenarios with operators.
 
     use sim_scenarios::Suite;
-    use sim_scenarios::internal::RING_OPERATIONS;
+    use sim_scenarios::internal::{CLUSTER_OPERATIONS, RING_OPERATIONS};
 
     /// [`all`](super::all), with the scenarios that have operators.
     pub fn suites_with_operators() -> [Suite; 5] {
-        let [raft, kvraft, shardmaster, shardkv, mut ring] = super::all();
+        let [raft, kvraft, shardmaster, mut shardkv, mut ring] = super::all();
+        shardkv.scenarios.extend(CLUSTER_OPERATIONS);
         ring.scenarios.extend(RING_OPERATIONS);
         [raft, kvraft, shardmaster, shardkv, ring]
     }

@@ -67,6 +67,7 @@ impl BugId {
             commands::ROWS,
             space::ROWS,
             operations::ROWS,
+            cluster::ROWS,
         ];
         (raft::Bug::all().map(BugId::Raft))
             .chain(rsm::Bug::OF_REQUESTS.iter().copied().map(BugId::Service))
@@ -95,6 +96,7 @@ impl BugId {
     }
 }
 
+pub(crate) mod cluster;
 pub(crate) mod commands;
 pub(crate) mod damage;
 pub(crate) mod limits;

@@ -2,6 +2,7 @@
 
 use super::access::{ClusterError, ClusterProcedures};
 use super::role::NodeRole;
+use crate::bugs::bug;
 use crate::engine::stream::{Decoder, Item};
 use crate::engine::{Checkpoint, Malformed, TableId};
 use crate::kvraft::StoredKey;
@@ -10,7 +11,7 @@ use crate::rsm::{Replica, ServiceClerk};
 use crate::shardkv::{self, GroupQuery, GroupSettings, ShardKv};
 use crate::shardmaster::{GroupId, ShardConfig, ShardId, shard_of};
 use bytes::Bytes;
-use labrpc::NodeId;
+use labrpc::{Index, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -201,6 +202,11 @@ impl SavedGroup<'_> {
         if !status.owned.iter().any(|shard| wanted.contains(shard)) {
             return Ok(Vec::new());
         }
+        let index = if bug!(client.env().tuning(), cluster::BACKUP_FROM_ANY_CHECKPOINT) {
+            Index(0)
+        } else {
+            index
+        };
         let mut download = Download::new(client.env(), servers, index, patience);
         let (start, mut decoder, mut state) = (writer.position(), Decoder::default(), None);
         loop {

@@ -2,11 +2,12 @@
 
 use super::access::{ClusterError, ClusterProcedures};
 use super::backup::SavedKey;
+use crate::bugs::bug;
 use crate::shardkv::Clerk;
 use crate::shardmaster::{ShardId, shard_of};
 use futures::{StreamExt, TryStreamExt, stream};
 use kvapi::{OpKind, Ttl, Txn, TxnOp};
-use labrpc::lock;
+use labrpc::{Env, lock};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -66,7 +67,9 @@ impl ClusterProcedures<'_> {
                 return Err(to_error(ClusterError::NoOwner));
             }
             let mut clerk = lock(idle).pop().unwrap_or_else(|| self.clerk());
-            write_keys(&mut clerk, config.shards.len() as u32, keys).await.map_err(to_error)?;
+            write_keys(&self.env(), &mut clerk, config.shards.len() as u32, keys)
+                .await
+                .map_err(to_error)?;
             lock(idle).push(clerk);
             Ok(())
         });
@@ -75,6 +78,7 @@ impl ClusterProcedures<'_> {
 }
 
 async fn write_keys(
+    env: &Env,
     clerk: &mut Clerk,
     shards: u32,
     keys: Vec<SavedKey>,
@@ -86,7 +90,8 @@ async fn write_keys(
         let ops = by_shard.entry(shard_of(&key, shards)).or_default();
         ops.push(TxnOp::new(key, OpKind::Set { value, flags, ttl }));
     }
-    for ops in by_shard.into_values() {
+    let count = by_shard.len() - usize::from(bug!(env.tuning(), cluster::RESTORE_SKIPS_LAST_SHARD));
+    for ops in by_shard.into_values().take(count) {
         clerk.transact(vec![Txn { guards: Vec::new(), ops }]).await?;
     }
     Ok(())

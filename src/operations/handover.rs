@@ -5,6 +5,7 @@ use super::access::{ClusterError, ClusterProcedures};
 use super::holdings::{DrainState, DrainStates, Holdings};
 use super::role::NodeRole;
 use super::status::{GroupView, ServerReport};
+use crate::bugs::bug;
 use crate::rsm::{RetryPolicy, ServiceClerk};
 use crate::shardmaster::{
     self, ConfigNum, GroupId, MasterQuery, Refusal, ShardConfig, ShardId, ShardMaster,
@@ -228,7 +229,10 @@ impl ClusterProcedures<'_> {
                 None => return Some((format!("{group} has joined again"), Vec::new())),
             },
         }
-        if missing.is_empty() {
+        let has_adopted = || holdings.steps().all(|(_, (adopted, _))| adopted >= num);
+        if missing.is_empty()
+            || bug!(self.env().tuning(), cluster::SHARD_ARRIVES_WITH_CONFIG) && has_adopted()
+        {
             return None;
         }
         needed.extend(missing.iter().filter_map(|shard| config.owner(*shard)));

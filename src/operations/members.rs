@@ -4,6 +4,7 @@ use super::access::{ADMIN_TIMEOUT, ClusterError, ClusterProcedures, STEP_INTERVA
 use super::node::MembershipChangeReply;
 use super::role::NodeRole;
 use super::status::ServerState;
+use crate::bugs::bug;
 use crate::procedure::ProcedureError;
 use crate::raft;
 use labrpc::NodeId;
@@ -106,6 +107,11 @@ impl ClusterProcedures<'_> {
                 }
                 match self.0.request_step(current, voters, ADMIN_TIMEOUT).await {
                     Some(MembershipChangeReply::Done) => return Ok(()),
+                    Some(MembershipChangeReply::Started)
+                        if bug!(env.tuning(), cluster::MEMBERS_DONE_WHEN_STARTED) =>
+                    {
+                        return Ok(());
+                    }
                     Some(MembershipChangeReply::Started) => {}
                     Some(MembershipChangeReply::Blocked(reason)) => {
                         wait_for(reason);

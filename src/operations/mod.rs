@@ -10,6 +10,8 @@ mod contents;
 mod handover;
 mod holdings;
 mod incarnation;
+#[cfg(feature = "sim")]
+pub(crate) mod lab;
 mod members;
 mod node;
 mod replacement;

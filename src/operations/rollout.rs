@@ -3,9 +3,10 @@
 //! A stage begins when all nodes have reached the one before. It is a fact about the cluster, so
 //! any node or client that has learned of it may tell the others.
 
+use crate::bugs::bug;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use labrpc::NodeId;
+use labrpc::{Env, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -32,7 +33,7 @@ pub trait RolloutPeers {
 }
 
 /// Takes all nodes to the latest possible stage. Returns those that have not confirmed it.
-pub async fn advance_rollout(peers: &impl RolloutPeers) -> Vec<NodeId> {
+pub async fn advance_rollout(env: &Env, peers: &impl RolloutPeers) -> Vec<NodeId> {
     let mut stage = RolloutStage::Mixed;
     'stages: loop {
         let ask = |id| async move { (id, peers.tell(id, stage).await) };
@@ -50,7 +51,11 @@ pub async fn advance_rollout(peers: &impl RolloutPeers) -> Vec<NodeId> {
         missing.retain(|node| !confirmed.contains(node));
         stage = match stage {
             RolloutStage::Mixed if missing.is_empty() => RolloutStage::Fenced,
-            RolloutStage::Fenced if missing.is_empty() => RolloutStage::Complete,
+            RolloutStage::Fenced
+                if missing.is_empty() || bug!(env.tuning(), cluster::ROLLOUT_SKIPS_SILENT_NODE) =>
+            {
+                RolloutStage::Complete
+            }
             _ => return missing,
         };
     }

@@ -6,6 +6,7 @@
 
 use super::access::{ClusterError, ClusterProcedures};
 use super::incarnation::Incarnation;
+use crate::bugs::bug;
 use crate::rsm::Failure;
 use crate::shardkv::Clerk;
 use crate::shardmaster::{MAX_SHARDS, ShardId, shard_of};
@@ -243,7 +244,8 @@ impl ShardPoller {
             };
             // Changes of other keys count as well: they displace the watched ones from the shard.
             if page.until > *after {
-                (*after, self.pause) = (page.until, MIN_PAUSE);
+                let skips = bug!(self.env.tuning(), cluster::WATCH_SKIPS_TO_LATEST);
+                (*after, self.pause) = (if skips { page.latest } else { page.until }, MIN_PAUSE);
                 if page.until < page.latest {
                     self.requests = 0;
                 }

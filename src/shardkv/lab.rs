@@ -9,11 +9,12 @@ use super::server_config::{GroupConfig, KINDS, MIGRATION_KINDS, digest_of_snapsh
 use super::settings::GroupSettings;
 use crate::kvraft::lab::{only, to_call, to_command, txn_reply, write_reply};
 use crate::kvraft::operation::KvCommand;
+use crate::operations;
 use crate::raft::{BootError, Node};
 use crate::rsm::digest;
 use crate::rsm::lab::{self as adapter, LabService};
 use crate::rsm::{Failure, LogCommand, Malformed, Observer, RetryPolicy};
-use crate::shardmaster::lab::{ControllerClerk, ShardlabMaster};
+use crate::shardmaster::lab::ControllerClerk;
 use crate::shardmaster::{self, GroupId, ShardId, shard_of};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -21,6 +22,7 @@ use kvapi::ClockTick;
 use labrpc::settings;
 use labrpc::{Env, Kind, NodeId, Time};
 use sim_model::history::{Call, Reply};
+use sim_model::internal::OperatedCluster;
 use sim_model::plan::Knobs;
 use sim_model::system::controller::{Controller, ControllerSystem};
 use sim_model::system::kv::{
@@ -75,14 +77,20 @@ impl LabService for ShardlabShards {
         setup: PeerSetup,
         observer: Observer,
     ) -> BoxFuture<'static, Result<Node, BootError>> {
-        if setup.group == MASTER {
-            // Every client of the store registers with the controller. With the limit of the plan,
-            // these registrations would keep evicting the session of the administrator.
-            let knobs = Knobs { max_sessions: Knobs::default().max_sessions, ..setup.knobs };
-            return ShardlabMaster::boot(env, PeerSetup { knobs, ..setup }, observer);
-        }
-        let config = config(&env, &setup);
-        Box::pin(adapter::boot(env, config, observer))
+        Box::pin(async move {
+            let (group, servers) = (setup.group, setup.servers.clone());
+            let server = if group == MASTER {
+                // Every client of the store registers with the controller. With the limit of the
+                // plan, these registrations would keep evicting the session of the administrator.
+                let knobs = Knobs { max_sessions: Knobs::default().max_sessions, ..setup.knobs };
+                let config = shardmaster::lab::config(&env, &PeerSetup { knobs, ..setup });
+                adapter::boot_server(env.clone(), config, observer).await?
+            } else {
+                adapter::boot_server(env.clone(), config(&env, &setup), observer).await?
+            };
+            operations::lab::serve(env, &server, group, servers);
+            Ok(server.node().clone())
+        })
     }
 
     /// The tag of a snapshot tells whether it belongs to a group or to the controller.
@@ -113,6 +121,10 @@ impl ControllerSystem for ShardlabShards {
 impl KvSystem for ShardlabShards {
     fn has_extended_ops(&self) -> bool {
         true
+    }
+
+    fn operated(&self) -> Option<&dyn OperatedCluster> {
+        Some(&operations::lab::LabOperator)
     }
 
     fn clerk(&self, env: Env, setup: ClerkSetup) -> Box<dyn KvClerk> {

@@ -21,6 +21,14 @@ use sim_model::system::{BugInfo, PeerSetup};
 /// This repository's shard controller, for [`adapter::SimAdapter`].
 pub struct ShardlabMaster;
 
+pub(crate) fn config(env: &Env, setup: &PeerSetup) -> MasterConfig {
+    let (raft, options, service) = adapter::config(env, setup);
+    let settings = MasterSettings { shards: setup.knobs.shards, ..MasterSettings::default() };
+    let mut config = MasterConfig { raft, options, service, settings };
+    config.plant(setup.bug.as_deref().and_then(Bug::of_name));
+    config
+}
+
 impl LabService for ShardlabMaster {
     const NAME: &'static str = "shardmaster";
     const CLIENT_KINDS: &'static [Kind] = &adapter::kinds(KINDS);
@@ -30,10 +38,7 @@ impl LabService for ShardlabMaster {
         setup: PeerSetup,
         observer: Observer,
     ) -> BoxFuture<'static, Result<Node, BootError>> {
-        let (raft, options, service) = adapter::config(&env, &setup);
-        let settings = MasterSettings { shards: setup.knobs.shards, ..MasterSettings::default() };
-        let mut config = MasterConfig { raft, options, service, settings };
-        config.plant(setup.bug.as_deref().and_then(Bug::of_name));
+        let config = config(&env, &setup);
         Box::pin(adapter::boot(env, config, observer))
     }
 

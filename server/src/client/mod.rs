@@ -290,10 +290,6 @@ impl Client {
         self.host.env()
     }
 
-    pub(super) fn retry_policy(&self) -> RetryPolicy {
-        self.retry_policy
-    }
-
     /// Closes the connections and waits until they are closed.
     pub async fn close(self) {
         self.host.stop().await;

@@ -49,7 +49,7 @@ impl RolloutGate {
 /// Takes all nodes to the latest possible stage. Returns the names of those that have not confirmed
 /// it within `timeout`. An earlier release never replies.
 pub(crate) async fn advance(host: &Host, registry: &Registry, timeout: Duration) -> Vec<String> {
-    let missing = advance_rollout(&RegisteredPeers { host, registry, timeout }).await;
+    let missing = advance_rollout(&host.env(), &RegisteredPeers { host, registry, timeout }).await;
     let nodes = registry.nodes().into_iter().filter(|node| missing.contains(&node.id));
     nodes.map(|node| node.name).collect()
 }

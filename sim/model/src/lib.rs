@@ -18,11 +18,16 @@ pub use history;
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::plan::cluster_procedure::ClusterProcedure;
     pub use crate::plan::operator::{
         MoveFailure, Operator, OperatorCommand, Procedure, RingProcedure,
     };
     pub use crate::plan::spec::NEWEST_FORMAT;
     pub use crate::plan::spec::RunSpec;
+    pub use crate::system::operated_cluster::{
+        ClusterCall, ClusterFiles, ClusterListing, ClusterResult, ClusterStep, OperatedCluster,
+        WATCH_BOUND, WATCH_PROGRESS, WatcherStep,
+    };
     pub use crate::system::operated_ring::{
         CopyRequest, OperatedRing, RingCall, RingClaim, RingInspector, RingListing, RingResult,
         RingRow, RingRows, RingSnapshot, RingVector,

@@ -38,4 +38,5 @@ pub mod internal {
     pub use crate::ring::facts::{RingFact, RingSnapshots};
     pub use crate::ring::losses::LossKind;
     pub use crate::ring::waivers::waiver_scopes;
+    pub use crate::shard::operations::{ClusterOracle, OperationFinding};
 }

@@ -29,4 +29,5 @@ pub mod dsl {
 #[doc(hidden)]
 pub mod internal {
     pub use crate::ring::operations::SCENARIOS as RING_OPERATIONS;
+    pub use crate::shard::operations::SCENARIOS as CLUSTER_OPERATIONS;
 }

@@ -70,6 +70,8 @@ pub const CHECK_NAMES: &[&str] = &[
     "acked-copy-retained",
     "backup-complete",
     "procedure-outcome",
+    "watch-timely",
+    "change-keeps-majority",
 ];
 
 /// The checks that need the log or the vote of a server, which begin with those on its disk.

@@ -5,6 +5,7 @@
 //! replayed.
 
 pub(crate) mod check;
+pub(crate) mod cluster_procedure;
 mod dsl;
 mod extended;
 mod keys;

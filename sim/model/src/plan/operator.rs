@@ -1,5 +1,6 @@
 //! The operators of a run, as data. An operator runs the procedures behind the commands of a store.
 
+use super::cluster_procedure::ClusterProcedure;
 use labrpc::NodeId;
 use labrpc::sim::SimDuration;
 use serde::{Deserialize, Serialize};
@@ -62,6 +63,8 @@ impl OperatorCommand {
 pub enum Procedure {
     /// `shardlab ring`.
     Ring(RingProcedure),
+    /// `shardlab cluster` and `shardlab kv`.
+    Cluster(ClusterProcedure),
 }
 
 /// A command of `shardlab ring`. The fields are its options.
@@ -141,6 +144,7 @@ impl fmt::Display for Procedure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Procedure::Ring(procedure) => procedure.fmt(f),
+            Procedure::Cluster(procedure) => procedure.fmt(f),
         }
     }
 }

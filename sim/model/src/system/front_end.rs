@@ -100,6 +100,11 @@ impl<'a> FrontEnd<'a> for RaftFront<'a> {
         };
         check_built_in(self.0, name, plan, missing)
     }
+
+    fn has_procedure(&self, procedure: &Procedure) -> bool {
+        let is_operated = self.0.as_kv().is_some_and(|kv| kv.operated().is_some());
+        matches!(procedure, Procedure::Cluster(_)) && is_operated
+    }
 }
 
 struct RingFront<'a>(&'a dyn SystemUnderTest, Arc<dyn RingSystem>);

@@ -62,6 +62,12 @@ pub trait KvSystem: Send + Sync {
     fn has_extended_ops(&self) -> bool {
         false
     }
+
+    /// The procedures of an operator, if the store has them.
+    #[doc(hidden)]
+    fn operated(&self) -> Option<&dyn super::operated_cluster::OperatedCluster> {
+        None
+    }
 }
 
 /// A position in the log of a group.

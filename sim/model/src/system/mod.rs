@@ -16,6 +16,7 @@ mod disk;
 pub mod front_end;
 pub mod kv;
 mod message;
+pub(crate) mod operated_cluster;
 pub(crate) mod operated_ring;
 pub(crate) mod operations;
 mod raft_peer;

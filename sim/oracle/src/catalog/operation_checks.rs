@@ -22,4 +22,20 @@ pub const OPERATION_CHECKS: &[CheckInfo] = &[
         "A procedure must check all that it can before its first effect, and wait for the last \
          server that matters. Find the replies on which it has based its decision.",
     ),
+    CheckInfo::external(
+        "watch-timely",
+        "A watcher learns of each change once and in bounded time, or gets an error. It gets \
+         `progress` only if it has each change that was acknowledged before its previous event",
+        "this program",
+        "Silence is no evidence. Find the last answer that the watch has got from the shard of the \
+         key, and what it has told the watcher since then.",
+    ),
+    CheckInfo::external(
+        "change-keeps-majority",
+        "A leader starts no change of the voters that needs a server which was already down when \
+         the operator asked for the change",
+        "thesis 4.2.1",
+        "A change is in force before it is committed, so a group cannot undo one that lacks a \
+         majority. An earlier reply does not show that a server still runs.",
+    ),
 ];

@@ -294,7 +294,7 @@ impl<'a> TimelineBuilder<'a> {
     fn operator(&mut self, OperatorReport { operator, step }: &OperatorReport) -> TimelineEvent {
         let kind = match step {
             OperatorStep::Began(_) => EventKind::Invoke,
-            OperatorStep::Changes(..) => EventKind::Step,
+            OperatorStep::Changes(..) | OperatorStep::Cluster(_) => EventKind::Step,
             OperatorStep::Ended(_) => EventKind::Return,
         };
         self.of_caller(operator.slot(), kind, step.to_string())

@@ -1,7 +1,7 @@
 //! The steps of operators, and their texts in traces.
 
 use labrpc::NodeId;
-use sim_model::internal::{MachineChange, Procedure, ProcedureFailure};
+use sim_model::internal::{ClusterStep, MachineChange, Procedure, ProcedureFailure};
 use std::fmt;
 
 /// A step of the operator on this node.
@@ -17,6 +17,8 @@ pub(crate) enum OperatorStep {
     Began(Procedure),
     /// The procedure is about to change a machine.
     Changes(MachineChange, NodeId),
+    /// Something happens during a procedure of a cluster.
+    Cluster(ClusterStep),
     Ended(Result<(), ProcedureFailure>),
 }
 
@@ -30,6 +32,7 @@ impl fmt::Display for OperatorStep {
             OperatorStep::Changes(MachineChange::Wipe, server) => {
                 write!(f, "gives {server} an empty disk")
             }
+            OperatorStep::Cluster(step) => step.fmt(f),
             OperatorStep::Ended(Ok(())) => f.write_str("succeeds"),
             OperatorStep::Ended(Err(Refused(why))) => write!(f, "refuses: {why}"),
             OperatorStep::Ended(Err(Unfinished(why))) => write!(f, "ends unfinished: {why}"),

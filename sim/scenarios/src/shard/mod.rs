@@ -7,6 +7,7 @@ pub(crate) mod limits;
 pub(crate) mod master;
 pub(crate) mod master_targeted;
 pub(crate) mod migration;
+pub(crate) mod operations;
 pub(crate) mod scale;
 pub(crate) mod store;
 pub(crate) mod store_targeted;

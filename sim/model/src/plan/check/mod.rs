@@ -1,6 +1,7 @@
 //! Validation: a plan that cannot be run is rejected before the run starts.
 
 mod bounds;
+mod cluster;
 mod names;
 mod operators;
 mod ring;

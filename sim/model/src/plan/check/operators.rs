@@ -1,7 +1,7 @@
 //! Validates the operators of a run.
 
 use super::bounds::within;
-use super::{MAX_NODES, PlanError, check_printable, reject, ring};
+use super::{MAX_NODES, PlanError, check_printable, cluster, reject, ring};
 use crate::plan::Plan;
 use crate::plan::operator::{OperatorCommand, Procedure};
 use crate::plan::spec::RunSpec;
@@ -48,6 +48,7 @@ fn check_command(plan: &Plan, place: &str, command: &OperatorCommand) -> Result<
     check_printable(&command.run.to_string()).or_else(|why| reject(&place, why))?;
     match &command.run {
         Procedure::Ring(procedure) => ring::procedure(plan, &place, procedure),
+        Procedure::Cluster(procedure) => cluster::procedure(plan, &place, procedure),
     }
 }
 

@@ -7,9 +7,12 @@ mod final_phase;
 mod kv_client;
 mod monitor;
 mod narrator;
+mod operator;
 mod truncation;
 
-use crate::execution::{PlanRunner, Protocol, ProtocolRun, Shared, Started, Stop, with_deadline};
+use crate::execution::{
+    OperatorNode, PlanRunner, Protocol, ProtocolRun, Shared, Started, Stop, with_deadline,
+};
 use crate::monitor::{Monitored, ProtocolMonitor, RunLedger};
 use crate::recording::Narrator;
 use bytes::Bytes;
@@ -18,11 +21,12 @@ use futures::future::{BoxFuture, LocalBoxFuture};
 use labrpc::sim::{Activity, NodeSet, SimHandle, within};
 use labrpc::{Env, Index, NodeId, Term, Time};
 use monitor::RaftMonitor;
+use sim_model::internal::{ClusterFiles, OperatorCommand, ProcedureFailure};
 use sim_model::plan::Client;
 use sim_model::system::RaftPeer;
 use sim_oracle::GhostState;
 use std::future::poll_fn;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 pub struct RaftProtocol;
 
@@ -37,7 +41,10 @@ impl Protocol for RaftProtocol {
 
     fn begin(&self, lab: SimHandle, shared: Arc<Shared>) -> Arc<dyn ProtocolRun> {
         let is_recorded = lab.with_ledger(|ledger| ledger.recording.is_some());
+        let listed =
+            (1..=shared.plan.groups).flat_map(|group| shared.plan.voter_ids(group)).collect();
         Arc::new(RaftRun {
+            files: Arc::new(Mutex::new(ClusterFiles { listed, ..ClusterFiles::default() })),
             is_recorded,
             peers: Started::new(shared.plan.server_count()),
             lab,
@@ -50,6 +57,8 @@ struct RaftRun {
     lab: SimHandle,
     shared: Arc<Shared>,
     peers: Started<Arc<dyn RaftPeer>>,
+    /// For operators.
+    files: Arc<Mutex<ClusterFiles>>,
     /// The runner calls a server from its own tasks. If the call hangs or prints, a recording must
     /// name the server. Other runs do not pay for that.
     is_recorded: bool,
@@ -109,6 +118,14 @@ impl ProtocolRun for RaftRun {
         runner: &mut PlanRunner,
     ) -> LocalBoxFuture<'_, Result<(), Stop>> {
         Box::pin(runner.final_phase_of_raft())
+    }
+
+    fn operate(
+        self: Arc<Self>,
+        operator: OperatorNode,
+        command: OperatorCommand,
+    ) -> BoxFuture<'static, Result<(), ProcedureFailure>> {
+        Box::pin(self.run_procedure(operator, command))
     }
 
     fn propose(

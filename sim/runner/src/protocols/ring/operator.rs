@@ -13,7 +13,9 @@ impl RingRun {
         node: OperatorNode,
         command: OperatorCommand,
     ) -> Result<(), ProcedureFailure> {
-        let Procedure::Ring(procedure) = command.run;
+        let Procedure::Ring(procedure) = command.run else {
+            unreachable!("the plan fits the system")
+        };
         let (plan, operator) = (&self.shared.plan, node.env.id());
         let (backup, saved) = lock(&self.backup).clone().unzip();
         let began = RingFact::Began {

@@ -33,6 +33,9 @@ impl ProtocolMonitor for RaftMonitor {
             _ => {
                 self.check_old_copies(stamp, world);
                 self.dispatch(stamp, seen, world);
+                if self.operations.is_some() {
+                    self.show_to_operations(stamp, seen);
+                }
             }
         }
     }

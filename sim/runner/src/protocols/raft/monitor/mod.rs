@@ -6,6 +6,7 @@ mod controller;
 mod disks;
 mod disturbances;
 mod interface;
+mod operations;
 mod read_ages;
 mod shards;
 mod stores;
@@ -23,6 +24,7 @@ use labrpc::{EntryPayload, Event, Index, Members, NodeId, Role, Term};
 use read_ages::ReadAges;
 use shards::ShardTracker;
 use sim_model::system::{DiskPart, DurableChange, MessageClass};
+use sim_oracle::internal::ClusterOracle;
 use sim_oracle::{
     Fact, GroupIndex, Oracles, ServiceMarks, Violation, hash_of_command, hash_of_payload,
     recovery_violation, runner_violation,
@@ -42,12 +44,14 @@ pub struct RaftMonitor {
     pub controller: ControllerHistory,
     marks: ServiceMarks,
     ages: Option<ReadAges>,
+    /// `None` without operators.
+    operations: Option<ClusterOracle>,
 }
 
 impl RaftMonitor {
     pub fn new(ledger: RunLedger) -> RaftMonitor {
         let RunLedger { system, plan, .. } = &ledger;
-        let servers = plan.server_count();
+        let (servers, operators) = (plan.server_count(), ledger.spec.operators.len());
         RaftMonitor {
             oracles: Oracles::of(&ledger.spec, system),
             early_failure: None,
@@ -57,7 +61,8 @@ impl RaftMonitor {
             disturbances: Disturbances::new(system.kinds(MessageClass::ServiceRequest).to_vec()),
             controller: ControllerHistory::default(),
             marks: ServiceMarks::default(),
-            ages: ReadAges::of(plan).filter(|_| ledger.decodes_messages),
+            ages: ReadAges::of(plan, operators).filter(|_| ledger.decodes_messages),
+            operations: (operators > 0).then(|| ClusterOracle::new(plan.clone())),
             ledger,
         }
     }
@@ -370,6 +375,7 @@ impl RaftMonitor {
                 if let Event::Shard { shard, config, change, .. } = &event {
                     self.oracles.shard_changed(group, index, (*shard, *config), change);
                 }
+                self.show_shard_event(stamp, &event);
                 self.shards.log.push((stamp.at, event));
             }
             if let Some((command, executed)) = command {

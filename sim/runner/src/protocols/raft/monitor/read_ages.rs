@@ -38,9 +38,9 @@ struct Heard {
 
 impl ReadAges {
     /// `None` if the plan has no stale reads.
-    pub fn of(plan: &Plan) -> Option<ReadAges> {
+    pub fn of(plan: &Plan, operators: usize) -> Option<ReadAges> {
         let is_stale = |op: &&KvOp| matches!(op, KvOp::GetAnywhere { stale: true, .. });
-        let nodes = plan.spare_node().slot() + 2;
+        let nodes = plan.spare_node().slot() + 2 + operators;
         plan.service_ops().iter().any(is_stale).then(|| ReadAges {
             nodes: vec![Heard { replies: vec![Time::ZERO; nodes], ..Heard::default() }; nodes],
             applied: vec![Vec::new(); plan.groups as usize + 1],

@@ -1,0 +1,259 @@
+//! The checks of the procedures of a sharded cluster. They compare what a procedure reports with
+//! what the clients have seen and what the groups have committed.
+
+mod handovers;
+mod watchers;
+mod writes;
+
+use handovers::Handovers;
+use history::Call;
+use labrpc::sim::NodeSet;
+use labrpc::{Event, NodeId, Time};
+use sim_model::internal::{ClusterListing, ClusterProcedure, ClusterResult, ClusterStep};
+use sim_model::plan::Plan;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use watchers::WatcherRecord;
+use writes::{ClientWrites, may_find, quoted};
+
+/// The name of a violated check, and what was observed.
+pub type OperationFinding = (&'static str, String);
+type Judged = Result<(), OperationFinding>;
+
+const OUTCOME: &str = "procedure-outcome";
+const COMPLETE: &str = "backup-complete";
+/// A leader may still work on a request this long after the end of its attempt.
+const LATE_REQUEST: Duration = Duration::from_secs(1);
+
+struct ClusterAttempt {
+    procedure: ClusterProcedure,
+    began: Time,
+    /// The committed voters of all groups since then.
+    voters: Vec<NodeSet>,
+    watchers: BTreeMap<u32, WatcherRecord>,
+}
+
+/// Judges the operators of a run.
+pub struct ClusterOracle {
+    plan: Arc<Plan>,
+    writes: ClientWrites,
+    handovers: Handovers,
+    /// By operator.
+    attempts: BTreeMap<NodeId, ClusterAttempt>,
+    /// The group, the beginning and the end of each finished attempt to change members.
+    past_changes: Vec<(u32, Time, Time)>,
+    /// The committed voters of each group.
+    voters: BTreeMap<u32, NodeSet>,
+    down_since: BTreeMap<NodeId, Time>,
+    stages: BTreeMap<NodeId, u8>,
+}
+
+impl ClusterOracle {
+    /// No operator has begun.
+    pub fn new(plan: Arc<Plan>) -> ClusterOracle {
+        let initial = |group| (group, plan.voter_ids(group).into_iter().collect());
+        ClusterOracle {
+            voters: (1..=plan.groups).map(initial).collect(),
+            plan,
+            writes: ClientWrites::default(),
+            handovers: Handovers::default(),
+            attempts: BTreeMap::new(),
+            past_changes: Vec::new(),
+            down_since: BTreeMap::new(),
+            stages: BTreeMap::new(),
+        }
+    }
+
+    /// A client begins an operation.
+    pub fn invoked(&mut self, now: Time, process: u32, call: &Call) {
+        self.writes.invoked(now, process, call);
+    }
+
+    /// A client gets a reply.
+    pub fn acknowledged(&mut self, now: Time, process: u32) {
+        self.writes.acknowledged(now, process);
+    }
+
+    /// A server stops at this time, or starts.
+    pub fn set_down(&mut self, server: NodeId, since: Option<Time>) {
+        self.down_since.remove(&server);
+        self.down_since.extend(since.map(|since| (server, since)));
+    }
+
+    /// The first server of a group has applied an entry with this effect on shards.
+    pub fn shard_event(&mut self, event: &Event) -> Judged {
+        self.handovers.event(event).map_err(|detail| (OUTCOME, detail))
+    }
+
+    /// These are the committed voters of a group.
+    pub fn committed(&mut self, group: u32, voters: NodeSet) {
+        if self.voters.insert(group, voters) != Some(voters) {
+            self.attempts.values_mut().for_each(|attempt| attempt.voters.push(voters));
+        }
+    }
+
+    /// A leader appends a membership with other voters than the committed ones.
+    pub fn voters_proposed(&self, now: Time, leader: NodeId, voters: NodeSet) -> Judged {
+        let group = self.plan.group_of(leader);
+        let open = self.attempts.values().filter(|it| self.changed_group(&it.procedure) == group);
+        let past = self.past_changes.iter();
+        let past = past.filter(|(of, _, end)| Some(*of) == group && now.since(*end) < LATE_REQUEST);
+        let Some(asked) = open.map(|it| it.began).chain(past.map(|it| it.1)).min() else {
+            return Ok(());
+        };
+        let was_down = |node: &NodeId| self.down_since.get(node).is_some_and(|at| *at < asked);
+        let dead = NodeSet::from_iter(voters.iter().filter(was_down));
+        if 2 * dead.iter().count() < voters.iter().count() {
+            return Ok(());
+        }
+        let detail = format!(
+            "{leader} changes the voters to {voters}, which have no majority: {dead} has been down \
+             since before the command"
+        );
+        Err(("change-keeps-majority", detail))
+    }
+
+    fn changed_group(&self, procedure: &ClusterProcedure) -> Option<u32> {
+        match *procedure {
+            ClusterProcedure::Members { group, .. } => Some(group),
+            ClusterProcedure::Replace { server, .. } => self.plan.group_of(server),
+            _ => None,
+        }
+    }
+
+    /// An attempt begins.
+    pub fn began(&mut self, now: Time, operator: NodeId, procedure: ClusterProcedure) {
+        let (voters, watchers) = (self.voters.values().copied().collect(), BTreeMap::new());
+        self.attempts.insert(operator, ClusterAttempt { procedure, began: now, voters, watchers });
+    }
+
+    /// An attempt ends, in any way.
+    pub fn ended(&mut self, now: Time, operator: NodeId) {
+        if let Some(attempt) = self.attempts.remove(&operator)
+            && let Some(group) = self.changed_group(&attempt.procedure)
+        {
+            self.past_changes.push((group, attempt.began, now));
+        }
+    }
+
+    /// A procedure stops a server.
+    pub fn stops(&self, server: NodeId) -> Judged {
+        if self.voters.values().any(|voters| voters.contains(server)) {
+            return Err((OUTCOME, format!("an operator stops {server}, which is still a voter")));
+        }
+        Ok(())
+    }
+
+    /// Something happens during an attempt.
+    pub fn step(&mut self, now: Time, operator: NodeId, step: &ClusterStep) -> Judged {
+        let Some(attempt) = self.attempts.get_mut(&operator) else { return Ok(()) };
+        match (step, &attempt.procedure) {
+            (ClusterStep::Watcher(nth, step), ClusterProcedure::Watch { prefix, .. }) => {
+                let watcher =
+                    attempt.watchers.entry(*nth).or_insert_with(|| WatcherRecord::new(now));
+                let judged = watcher.step(now, (prefix, &self.writes), step);
+                judged.map_err(|what| ("watch-timely", format!("watcher {nth} {what}")))
+            }
+            (&ClusterStep::Stage(server, stage), _) => {
+                self.stages.insert(server, stage);
+                self.require_stage(
+                    stage.saturating_sub(1),
+                    &format!("{server} records stage {stage}"),
+                )
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Servers that join during a rollout begin at the first stage, so only the others count.
+    fn require_stage(&self, least: u8, event: &str) -> Judged {
+        let initial = (1..=self.plan.groups).flat_map(|group| self.plan.voter_ids(group));
+        let mut voters = initial.filter(|it| self.voters.values().any(|now| now.contains(*it)));
+        match voters.find(|server| self.stages.get(server).copied().unwrap_or(0) < least) {
+            Some(server) => Err((OUTCOME, format!("{event}, but {server} lacks stage {least}"))),
+            None => Ok(()),
+        }
+    }
+
+    /// An attempt reports success.
+    pub fn succeeded(
+        &mut self,
+        operator: NodeId,
+        result: &ClusterResult,
+        shard_of: &dyn Fn(&[u8]) -> Option<u32>,
+    ) -> Judged {
+        let Some(attempt) = self.attempts.get(&operator) else { return Ok(()) };
+        let success = format!("`{}` reports success", attempt.procedure);
+        match (&attempt.procedure, result) {
+            (procedure, ClusterResult::HandedOver(config)) => {
+                self.handovers.claim(procedure.clone(), *config).map_err(|detail| (OUTCOME, detail))
+            }
+            (_, ClusterResult::Listed { keys, missing }) => {
+                let judged = self.check_listing(attempt, keys, (missing, shard_of));
+                judged.map_err(|what| (COMPLETE, format!("{success}, but {what}")))
+            }
+            (_, ClusterResult::Restored { saved, found }) if saved != found => {
+                let (saved, found) = (saved.len(), found.len());
+                let what =
+                    format!("the {found} keys in the store differ from the {saved} saved ones");
+                Err((COMPLETE, format!("{success}, but {what}")))
+            }
+            (ClusterProcedure::Members { voters, .. }, _)
+                if !attempt.voters.contains(&voters.iter().copied().collect()) =>
+            {
+                Err((OUTCOME, format!("{success}, but these voters were never committed")))
+            }
+            (&ClusterProcedure::Replace { server, by }, _) => {
+                let first = self.plan.group_of(server).map(|it| attempt.voters[it as usize - 1]);
+                let is_replaced = |it: &NodeSet| it.contains(by) && !it.contains(server);
+                if first.is_some_and(|it| it.contains(server))
+                    && !attempt.voters.iter().any(is_replaced)
+                {
+                    return Err((
+                        OUTCOME,
+                        format!("{success}, but that change was never committed"),
+                    ));
+                }
+                Ok(())
+            }
+            (ClusterProcedure::Rollout, _) => self.require_stage(2, &success),
+            _ => Ok(()),
+        }
+    }
+
+    fn check_listing(
+        &self,
+        attempt: &ClusterAttempt,
+        keys: &ClusterListing,
+        (missing, shard_of): (&BTreeSet<u32>, &dyn Fn(&[u8]) -> Option<u32>),
+    ) -> Result<(), String> {
+        let prefix = match &attempt.procedure {
+            ClusterProcedure::Scan { prefix, .. } => prefix,
+            ClusterProcedure::Backup { partial: false } if !missing.is_empty() => {
+                return Err(format!("it lacks {} shards", missing.len()));
+            }
+            _ => "",
+        };
+        let found = BTreeMap::from_iter(keys.iter().cloned());
+        if found.len() < keys.len() {
+            return Err("it has a key twice".into());
+        }
+        for (key, writes) in self.writes.with_prefix(prefix) {
+            let (value, is_left_out) =
+                (found.get(key), shard_of(key).is_some_and(|it| missing.contains(&it)));
+            match value {
+                None if is_left_out => {}
+                _ if may_find(writes, attempt.began, value) => {}
+                None => {
+                    return Err(format!("it lacks {}, which was acknowledged before", quoted(key)));
+                }
+                Some(value) => {
+                    let (key, value) = (quoted(key), quoted(value));
+                    return Err(format!("{key} has {value}, which was no longer its value"));
+                }
+            }
+        }
+        Ok(())
+    }
+}

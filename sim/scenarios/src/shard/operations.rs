@@ -1,0 +1,268 @@
+//! The swarm in which operators run the procedures of a sharded cluster: under faults, two at once,
+//! interrupted and repeated. Each seed tells one story.
+
+use crate::kv::load::{Load, Mix};
+use crate::raft::membership::enable_requirements;
+use labrpc::sim::SimDuration;
+use labrpc::{NodeId, Rng, settings};
+use sim_kit::builder::PlanBuilder;
+use sim_kit::dsl::{idle_client, s};
+use sim_kit::small_limits::size_between;
+use sim_kit::{Scenario, faults};
+use sim_model::internal::{ClusterProcedure, Operator, OperatorCommand, Procedure};
+use sim_model::plan::{Action, Client, Engines, Fault, KvOp, Op, Plan, Selector};
+
+/// For a store that has the procedures. A `Plan` cannot hold these runs.
+pub const SCENARIOS: &[Scenario] = &[Scenario::swarm(
+    "operations-swarm",
+    "Operators move shards, change members, back up and watch under faults; each command does what it says.",
+    swarm,
+)];
+
+const DURATION: SimDuration = SimDuration::secs(14);
+/// Each group has three voters and one spare.
+const SERVERS: u32 = 4;
+/// The groups join first, and the faults begin after this many milliseconds.
+const CALM: u64 = 2_500;
+/// The keys that a client writes once, and how many of them another one deletes.
+const LASTING_KEYS: u64 = 50;
+const DELETED_KEYS: u64 = 10;
+
+/// What a story is about, and the function that adds it to a plan.
+type ClusterStory = (&'static str, fn(&mut ClusterStage<'_>));
+
+const STORIES: [ClusterStory; 5] = [
+    ("backups, scans and restores while shards move", backups),
+    ("watchers while shards move", watchers),
+    ("members change", members),
+    ("groups join and leave, and a format rolls out", handovers),
+    ("members change right after a crash", change_after_crash),
+];
+
+fn swarm(builder: &mut PlanBuilder) -> Plan {
+    let (about, tell) = STORIES[builder.seed as usize % STORIES.len()];
+    let mut plan = builder.plan_with_knobs(SERVERS);
+    let rng = &mut builder.rng;
+    (plan.groups, plan.voters) = (*rng.pick(&[3, 3, 4]), Some(SERVERS - 1));
+    plan.knobs.shards = *rng.pick(&[4, 4, 10, 20]);
+    plan.knobs.shard_chunk = *rng.pick(&[50, 200, 2_000]);
+    plan.knobs.snapshot_every = None;
+    plan.knobs.snapshot_bytes = *rng.pick(&[None, Some(1_000), Some(4_000)]);
+    plan.knobs.chunk = *rng.pick(&[128, 512, 4 << 10]);
+    plan.knobs.change_log_bytes = *rng.pick(&[2_000, 1 << 20, 1 << 20]);
+    plan.knobs.engines = if rng.chance(150_000) { Engines::Disk } else { Engines::Memory };
+    if rng.chance(600_000) {
+        plan.set(settings::PAGE_ITEMS.name, size_between(rng, 1, 8));
+    }
+    enable_requirements(&mut plan);
+    plan.final_phase.core = plan.default_core_servers();
+    plan.sampled.push(format!("operators: {about}"));
+    add_clients(builder, &mut plan);
+    let mut stage = ClusterStage { builder, plan: &mut plan };
+    let joins = [2, 3].map(|group| OperatorCommand {
+        retries: 2,
+        ..stage.plain(200, ClusterProcedure::Join { group })
+    });
+    stage.add_operator(joins.into());
+    stage.add_faults();
+    tell(&mut stage);
+    plan.sleep(DURATION);
+    plan
+}
+
+/// Only puts and deletes, so that the oracle can tell each possible value of a key.
+fn add_clients(builder: &mut PlanBuilder, plan: &mut Plan) {
+    let mix = Mix { append: 0, put: 600, cas: 0, delete: 200, scan: 0 };
+    let (pause, wave) = *builder.rng.pick(&[(500, 1), (2_500, 5)]);
+    let load = Load { keys: 8, mix, pause: SimDuration::millis(pause), wave, ..Load::of(2, 50) };
+    plan.clients = load.clients(builder, 1);
+    let op = |millis, op| Op::Kv { after: SimDuration::millis(millis), op };
+    let key = |nth| format!("once{nth}");
+    let puts = (0..LASTING_KEYS).map(|nth| op(250, KvOp::Put { key: key(nth), value: "v".into() }));
+    let deletes = (0..DELETED_KEYS).map(|nth| op(900, KvOp::Delete { key: key(nth) }));
+    let client = |ops| Client { ops, ..idle_client(Selector::All) };
+    plan.clients.extend([client(puts.collect()), client(deletes.collect())]);
+}
+
+fn backups(stage: &mut ClusterStage<'_>) {
+    let mut commands = Vec::new();
+    for _ in 0..3 {
+        let (partial, page) = (stage.rng().chance(300_000), stage.rng().in_range(1..=30) as u32);
+        let prefix = stage.rng().pick(&["", "once", "once1"]).to_string();
+        let next = [ClusterProcedure::Restore, ClusterProcedure::Scan { prefix, page }];
+        let next = stage.rng().pick(&next).clone();
+        commands.extend([
+            stage.rough(2_500, ClusterProcedure::Backup { partial }),
+            stage.rough(500, next),
+        ]);
+    }
+    stage.add_later(commands);
+    stage.add_background();
+}
+
+fn watchers(stage: &mut ClusterStage<'_>) {
+    let (rng, lasting) = (stage.rng(), SimDuration::secs(11));
+    let (prefix, watchers) = (rng.pick(&["", "", "once"]).to_string(), *rng.pick(&[1, 1, 4]));
+    let command = stage.plain(500, ClusterProcedure::Watch { prefix, watchers, lasting });
+    stage.add_later(vec![command]);
+    stage.add_background();
+}
+
+fn members(stage: &mut ClusterStage<'_>) {
+    let groups = stage.plan.groups;
+    let first = stage.rng().below(groups.into()) as u32;
+    // Two operators work on different groups, because the commands lock the list of servers.
+    for group in [first + 1, (first + 1) % groups + 1] {
+        let commands = stage.change_members(group);
+        stage.add_later(commands);
+    }
+    let commands = (0..2).map(|_| stage.handover(3_000)).collect();
+    stage.add_later(commands);
+}
+
+fn handovers(stage: &mut ClusterStage<'_>) {
+    for _ in 0..2 {
+        let commands = (0..4).map(|_| stage.handover(2_000)).collect();
+        stage.add_later(commands);
+    }
+    // A server crashes at one of its next messages, which may be between two stages.
+    let (at, server) = (CALM + stage.rng().below(5_000), stage.voter_of(2));
+    let crash = Action::Crash { who: s(server.0), power: false };
+    let delay = stage.rng().below(40);
+    stage.at(at + delay, crash);
+    stage.at(at + 1_000, Action::Restart(s(server.0)));
+    let rollout = OperatorCommand::new(
+        SimDuration::millis(at),
+        Procedure::Cluster(ClusterProcedure::Rollout),
+    );
+    stage.add_operator(vec![OperatorCommand { retries: 8, ..rollout }]);
+}
+
+/// The operator keeps a server that has just crashed, and removes a running one.
+fn change_after_crash(stage: &mut ClusterStage<'_>) {
+    let groups = stage.plan.groups;
+    let group = stage.rng().in_range(1..=groups.into()) as u32;
+    let mut voters = stage.plan.voter_ids(group);
+    stage.rng().shuffle(&mut voters);
+    voters.pop();
+    let (at, dead) = (CALM + stage.rng().below(5_000), s(voters[0].0));
+    stage.at(at, Action::Crash { who: dead.clone(), power: false });
+    stage.at(at + 3_000, Action::Restart(dead));
+    let after = SimDuration::millis(at + size_between(stage.rng(), 1, 400));
+    let command = stage.rough(0, ClusterProcedure::Members { group, voters });
+    stage.add_operator(vec![OperatorCommand { after, ..command }]);
+    let backup = stage.rough(6_000, ClusterProcedure::Backup { partial: true });
+    stage.add_later(vec![backup]);
+}
+
+/// What a story adds its operators and faults to.
+struct ClusterStage<'a> {
+    builder: &'a mut PlanBuilder,
+    plan: &'a mut Plan,
+}
+
+impl ClusterStage<'_> {
+    fn rng(&mut self) -> &mut Rng {
+        &mut self.builder.rng
+    }
+
+    fn at(&mut self, millis: u64, action: Action) {
+        self.plan.faults.push(Fault { at: SimDuration::millis(millis), action });
+    }
+
+    fn voter_of(&mut self, group: u32) -> NodeId {
+        *self.builder.rng.pick(&self.plan.voter_ids(group))
+    }
+
+    /// One undisturbed attempt, after a pause of up to this many milliseconds.
+    fn plain(&mut self, pause: u64, run: ClusterProcedure) -> OperatorCommand {
+        let after = SimDuration::millis(self.rng().in_range(0..=pause));
+        OperatorCommand {
+            timeout: SimDuration::secs(3),
+            ..OperatorCommand::new(after, Procedure::Cluster(run))
+        }
+    }
+
+    /// A command that may time out, be interrupted, miss a server, and be repeated.
+    fn rough(&mut self, pause: u64, run: ClusterProcedure) -> OperatorCommand {
+        let (command, servers) = (self.plain(pause, run), self.plan.server_count());
+        let rng = self.rng();
+        let interruption = SimDuration::millis(size_between(rng, 2, 1_000));
+        let unreachable = NodeId(rng.in_range(1..=servers.into()) as u32);
+        OperatorCommand {
+            timeout: SimDuration::millis(*rng.pick(&[300, 2_000, 3_000, 3_000])),
+            interrupt_after: rng.chance(300_000).then_some(interruption),
+            retries: *rng.pick(&[0, 1, 1]),
+            cut_from: Vec::from_iter(rng.chance(200_000).then_some(unreachable)),
+            ..command
+        }
+    }
+
+    fn add_operator(&mut self, commands: Vec<OperatorCommand>) {
+        self.builder.spec.operators.push(Operator { commands });
+    }
+
+    /// Adds an operator that begins when the groups have probably joined.
+    fn add_later(&mut self, mut commands: Vec<OperatorCommand>) {
+        commands[0].after.0 += SimDuration::millis(CALM).0;
+        self.add_operator(commands);
+    }
+
+    fn handover(&mut self, pause: u64) -> OperatorCommand {
+        let (groups, shards) = (self.plan.groups, self.plan.knobs.shards);
+        let rng = self.rng();
+        let (group, shard) =
+            (rng.in_range(2..=groups.into()) as u32, rng.below(shards.into()) as u32);
+        let run = match rng.below(3) {
+            0 => ClusterProcedure::Join { group },
+            1 => ClusterProcedure::Leave { group },
+            _ => ClusterProcedure::Move { shard, group },
+        };
+        self.rough(pause, run)
+    }
+
+    /// Replaces a server, or changes the voters twice. Two of them always stay or return, so the
+    /// group keeps a server that the controller knows.
+    fn change_members(&mut self, group: u32) -> Vec<OperatorCommand> {
+        let mut servers = self.plan.group_servers(group);
+        if self.rng().chance(500_000) {
+            let run = ClusterProcedure::Replace { server: self.voter_of(group), by: servers[3] };
+            return vec![self.rough(4_000, run.clone()), self.rough(2_000, run)];
+        }
+        let change = |_| {
+            self.rng().shuffle(&mut servers);
+            let voters = servers[..self.rng().in_range(3..=4) as usize].into();
+            self.rough(4_000, ClusterProcedure::Members { group, voters })
+        };
+        (0..2).map(change).collect()
+    }
+
+    /// A second operator moves shards or changes members.
+    fn add_background(&mut self) {
+        let group = self.builder.rng.in_range(1..=self.plan.groups.into()) as u32;
+        let commands = match self.rng().chance(700_000) {
+            true => (0..5).map(|_| self.handover(2_500)).collect(),
+            false => self.change_members(group),
+        };
+        self.add_later(commands);
+    }
+
+    fn add_faults(&mut self) {
+        let (builder, plan) = (&mut *self.builder, &mut *self.plan);
+        if builder.rng.chance(300_000) {
+            plan.net = faults::network(builder);
+            plan.sampled.push("an unreliable network".into());
+        }
+        if builder.rng.chance(400_000) {
+            plan.disk = faults::disk(builder);
+            plan.sampled.push(format!("disks that sync in at most {}", plan.disk.sync.max));
+        }
+        for (name, family) in faults::FAMILIES {
+            if builder.rng.chance(200_000) {
+                faults::add_family(builder, plan, *family, SimDuration::secs(10));
+                plan.sampled.push(format!("faults: {name}"));
+            }
+        }
+        plan.faults.iter_mut().for_each(|fault| fault.at.0 += SimDuration::millis(CALM).0);
+    }
+}

@@ -1,0 +1,46 @@
+//! Bugs in the procedures of a sharded cluster.
+
+named_bugs! {
+    /// A backup accepts a checkpoint that is older than the start of the backup.
+    BACKUP_FROM_ANY_CHECKPOINT = "backup-from-any-checkpoint" {
+        suite: "shardkv",
+        layer: Shards,
+        difficulty: (Easy, because "a server only needs an earlier checkpoint"),
+        rule: "this program: a backup has each acknowledged write",
+    }
+    /// A restore omits the last shard of each part of the backup.
+    RESTORE_SKIPS_LAST_SHARD = "restore-skips-last-shard" {
+        suite: "shardkv",
+        layer: Shards,
+        difficulty: (Easy, because "each restore shows it"),
+        rule: "this program: a command that succeeds has done what it says",
+    }
+    /// A change of members reports success as soon as the leader has started a step.
+    MEMBERS_DONE_WHEN_STARTED = "members-done-when-started" {
+        suite: "shardkv",
+        layer: Shards,
+        difficulty: (Easy, because "most changes have several steps"),
+        rule: "this program: a command that succeeds has done what it says",
+    }
+    /// A shard counts as moved as soon as its new owner has adopted the configuration.
+    SHARD_ARRIVES_WITH_CONFIG = "shard-arrives-with-config" {
+        suite: "shardkv",
+        layer: Shards,
+        difficulty: (Medium, because "the command must look during the transfer"),
+        rule: "this program: a command that succeeds has done what it says",
+    }
+    /// A rollout begins the last stage although a node has not confirmed the one before.
+    ROLLOUT_SKIPS_SILENT_NODE = "rollout-skips-silent-node" {
+        suite: "shardkv",
+        layer: Shards,
+        difficulty: (Medium, because "a node must fail between two stages"),
+        rule: "this program: a command that succeeds has done what it says",
+    }
+    /// A watch continues at the latest revision of a shard, even after a short page.
+    WATCH_SKIPS_TO_LATEST = "watch-skips-to-latest" {
+        suite: "shardkv",
+        layer: Shards,
+        difficulty: (Medium, because "the changes of a shard must fill a page"),
+        rule: "this program: a watcher gets each change",
+    }
+}

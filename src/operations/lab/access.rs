@@ -1,0 +1,154 @@
+//! A simulated cluster, as the procedures reach it. Requests and replies cross the simulated
+//! network. All operators share one registry.
+
+use crate::operations::access::ClusterAccess;
+use crate::operations::node::{MembershipChangeReply, membership_step, server_state};
+use crate::operations::role::NodeRole;
+use crate::operations::rollout::{RolloutPeers, RolloutStage};
+use crate::operations::status::{ServerReport, ServerState};
+use crate::rsm::{self, RetryPolicy, SharedServers};
+use crate::shardmaster::GroupId;
+use futures::FutureExt;
+use futures::future::{BoxFuture, join_all};
+use labrpc::{Env, Kind, NodeId, lock};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use sim_model::internal::{ClusterCall, ClusterStep};
+use std::time::Duration;
+
+const ADMIN: Kind = Kind::new("admin");
+
+#[derive(Serialize, Deserialize)]
+enum LabRequest {
+    State,
+    Step(Vec<NodeId>),
+    Ping,
+}
+
+/// Group 1 of a plan is the controller.
+pub(super) fn role_of(group: u32) -> NodeRole {
+    if group == 1 { NodeRole::Controller } else { NodeRole::Group(GroupId(group.into())) }
+}
+
+/// Lets a server answer the requests of operators. `servers` are those of its group.
+pub(crate) fn serve(env: Env, server: &rsm::Server, group: u32, servers: Vec<NodeId>) {
+    let raft = server.node().clone();
+    server.divert(ADMIN, move |request| {
+        let (own, raft, known) = (env.clone(), raft.clone(), servers.clone());
+        env.spawn(async move {
+            let reply = match labgob::decode(&request.body) {
+                Ok(LabRequest::State) => {
+                    labgob::encode(&server_state(&own, role_of(group), &raft).await)
+                }
+                Ok(LabRequest::Step(voters)) => {
+                    labgob::encode(&membership_step(&raft, &voters, &known).await)
+                }
+                Ok(LabRequest::Ping) => labgob::encode(&()),
+                Err(_) => return,
+            };
+            own.reply(&request, reply.expect("a reply is small"));
+        });
+    });
+}
+
+pub(super) struct LabCluster(pub ClusterCall);
+
+impl LabCluster {
+    async fn ask<T: DeserializeOwned>(
+        &self,
+        server: NodeId,
+        request: LabRequest,
+        timeout: Duration,
+    ) -> Option<T> {
+        let ClusterCall { env, is_stopped, .. } = &self.0;
+        if is_stopped(server) {
+            return None;
+        }
+        let body = labgob::encode(&request).expect("a request is small");
+        labgob::decode(&env.call(server, ADMIN, body, env.now() + timeout).await.ok()?).ok()
+    }
+
+    pub(super) fn role_of_server(&self, server: NodeId) -> NodeRole {
+        let nth = self.0.groups.iter().position(|servers| servers.contains(&server));
+        role_of(nth.expect("the plan has the server") as u32 + 1)
+    }
+}
+
+impl ClusterAccess for LabCluster {
+    fn env(&self) -> Env {
+        self.0.env.clone()
+    }
+
+    fn retry_policy(&self) -> RetryPolicy {
+        RetryPolicy { deadline: self.0.timeout, ..rsm::lab::retry_policy(&self.0.knobs) }
+    }
+
+    fn servers(&self, role: NodeRole) -> Vec<NodeId> {
+        self.nodes().into_iter().filter(|server| self.role_of_server(*server) == role).collect()
+    }
+
+    fn controller_servers(&self) -> SharedServers {
+        self.0.groups[0].clone().into()
+    }
+
+    fn reports(
+        &self,
+        role: Option<NodeRole>,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Vec<ServerReport>> {
+        let servers = role.map_or_else(|| self.nodes(), |role| self.servers(role));
+        let report = move |id| async move {
+            let state = self.ask::<ServerState>(id, LabRequest::State, timeout).await;
+            ServerReport { id, name: id.to_string(), role: self.role_of_server(id), state }
+        };
+        join_all(servers.into_iter().map(report)).boxed()
+    }
+
+    fn request_step<'a>(
+        &'a self,
+        leader: NodeId,
+        voters: &'a [NodeId],
+        timeout: Duration,
+    ) -> BoxFuture<'a, Option<MembershipChangeReply>> {
+        self.ask(leader, LabRequest::Step(voters.into()), timeout).boxed()
+    }
+
+    // A simulated server needs no address to reach another one.
+
+    fn introduce<'a>(&'a self, _: &'a [NodeId], _: NodeId) -> BoxFuture<'a, Result<(), String>> {
+        async { Ok(()) }.boxed()
+    }
+
+    fn publish(&self) -> BoxFuture<'_, ()> {
+        async {}.boxed()
+    }
+
+    fn address_problem(&self, _: &[NodeId]) -> Option<String> {
+        None
+    }
+
+    fn silent_servers(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
+
+    fn random(&self) -> u64 {
+        self.0.env.rng("incarnation").below(u64::MAX).wrapping_add(self.0.env.next_id_in_boot())
+    }
+}
+
+impl RolloutPeers for LabCluster {
+    fn nodes(&self) -> Vec<NodeId> {
+        lock(&self.0.files).listed.iter().copied().collect()
+    }
+
+    async fn tell(&self, node: NodeId, stage: RolloutStage) -> Option<RolloutStage> {
+        use RolloutStage::{Complete, Fenced, Mixed};
+        self.ask::<()>(node, LabRequest::Ping, self.0.timeout).await?;
+        let recorded = lock(&self.0.files).stages.get(&node).copied().unwrap_or(0);
+        if stage as u8 > recorded {
+            lock(&self.0.files).stages.insert(node, stage as u8);
+            (self.0.report)(ClusterStep::Stage(node, stage as u8));
+        }
+        Some([Mixed, Fenced, Complete][usize::from(recorded)].max(stage))
+    }
+}

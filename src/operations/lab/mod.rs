@@ -1,0 +1,185 @@
+//! Runs the procedures for a simulated operator, as the commands do for a real one.
+
+mod access;
+mod watchers;
+
+pub(crate) use access::serve;
+
+use super::access::{ClusterError, ClusterProcedures};
+use super::backup::{BackupSink, SavedKey};
+use super::handover::HandoverGoal;
+use super::replacement::ReplacementSite;
+use super::rollout::advance_rollout;
+use crate::procedure::ProcedureError;
+use crate::shardkv::ScanCursor;
+use crate::shardmaster::{ConfigNum, GroupId, ShardId};
+use access::{LabCluster, role_of};
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use labrpc::{NodeId, lock};
+use sim_model::internal::{
+    ClusterCall, ClusterListing, ClusterProcedure, ClusterResult, OperatedCluster, ProcedureFailure,
+};
+use std::convert::Infallible;
+
+/// The keys in one part of a backup.
+const PART_KEYS: usize = 8;
+/// A restored key begins with this text and the number of its backup. No client uses such keys.
+const RESTORED: &str = "restored/";
+
+pub(crate) struct LabOperator;
+
+impl OperatedCluster for LabOperator {
+    fn run(
+        &self,
+        call: ClusterCall,
+    ) -> BoxFuture<'static, Result<ClusterResult, ProcedureFailure>> {
+        Box::pin(async move {
+            LabCluster(call).run().await.map_err(|error| match error {
+                ProcedureError::Refused(why) | ProcedureError::Invalid(why) => {
+                    ProcedureFailure::Refused(why)
+                }
+                ProcedureError::Unfinished(why) => ProcedureFailure::Unfinished(why),
+            })
+        })
+    }
+}
+
+impl LabCluster {
+    async fn run(&self) -> Result<ClusterResult, ProcedureError> {
+        let (cluster, id) = (ClusterProcedures(self), |group: u32| GroupId(group.into()));
+        match self.0.procedure.clone() {
+            ClusterProcedure::Join { group } => {
+                let config = cluster.begin_join(id(group)).await?;
+                return self.finish((HandoverGoal::Joined(id(group)), id(group)), config).await;
+            }
+            ClusterProcedure::Leave { group } => {
+                let (config, _) = cluster.begin_leave(id(group), false).await?;
+                return self.finish((HandoverGoal::Left(id(group)), id(group)), config).await;
+            }
+            ClusterProcedure::Move { shard, group } => {
+                let config = cluster.begin_move(ShardId(shard), id(group)).await?;
+                return self.finish((HandoverGoal::Moved(ShardId(shard)), id(group)), config).await;
+            }
+            ClusterProcedure::Members { group, voters } => {
+                lock(&self.0.files).listed.extend(&voters);
+                cluster.set_members(role_of(group), &voters, |_| {}).await?;
+            }
+            ClusterProcedure::Replace { server, by } => {
+                let mut site = SpareServer { call: &self.0, old: server, new: by };
+                cluster.replace(self.role_of_server(server), server, &mut site).await?;
+            }
+            ClusterProcedure::Backup { partial } => return self.back_up(partial).await,
+            ClusterProcedure::Restore => return self.restore().await,
+            ClusterProcedure::Scan { prefix, page } => {
+                let keys = self.scan(prefix, page.into()).await?;
+                return Ok(ClusterResult::Listed { keys, missing: Default::default() });
+            }
+            ClusterProcedure::Watch { prefix, watchers, lasting } => {
+                self.watch(&prefix, watchers, lasting.0).await
+            }
+            ClusterProcedure::Rollout => {
+                if let Some(server) = advance_rollout(&self.0.env, self).await.first() {
+                    return Err(ProcedureError::Unfinished(format!("{server} does not reply")));
+                }
+            }
+        }
+        Ok(ClusterResult::Done)
+    }
+
+    async fn finish(
+        &self,
+        goal: (HandoverGoal, GroupId),
+        config: ConfigNum,
+    ) -> Result<ClusterResult, ProcedureError> {
+        ClusterProcedures(self).finish_handover(goal, config, |_| {}).await?;
+        Ok(ClusterResult::HandedOver(config.0))
+    }
+
+    async fn back_up(&self, partial: bool) -> Result<ClusterResult, ProcedureError> {
+        let mut file = MemoryBackup(Vec::new());
+        let saved = ClusterProcedures(self).back_up(&mut file, self.0.timeout, partial).await;
+        let (_, missing) = saved.map_err(|error| ProcedureError::Unfinished(error.to_string()))?;
+        let bytes = labgob::encode(&file.0).expect("a simulated store is small");
+        lock(&self.0.files).backups.push(bytes.into());
+        let missing = missing.into_iter().map(|shard| shard.0).collect();
+        Ok(ClusterResult::Listed { keys: listing(&file.0), missing })
+    }
+
+    async fn restore(&self) -> Result<ClusterResult, ProcedureError> {
+        let backups = lock(&self.0.files).backups.clone();
+        let keys = backups.last().and_then(|file| labgob::decode::<Vec<SavedKey>>(file).ok());
+        let mut keys = keys.ok_or_else(|| ProcedureError::Refused("there is no backup".into()))?;
+        let prefix = format!("{RESTORED}{}/", backups.len());
+        keys.retain(|saved| {
+            saved.ttl_millis.is_none() && !saved.key.starts_with(RESTORED.as_bytes())
+        });
+        keys.iter_mut().for_each(|it| it.key = [prefix.as_bytes(), &it.key].concat().into());
+        let (mut saved, mut keys) = (listing(&keys), keys.into_iter().peekable());
+        let parts = std::iter::from_fn(|| {
+            keys.peek().is_some().then(|| Ok(keys.by_ref().take(PART_KEYS).collect()))
+        });
+        ClusterProcedures(self).restore(parts, ProcedureError::from).await?;
+        saved.sort();
+        Ok(ClusterResult::Restored { saved, found: self.scan(prefix, u64::MAX).await? })
+    }
+
+    async fn scan(&self, prefix: String, page: u64) -> Result<ClusterListing, ClusterError> {
+        let (mut clerk, mut keys) = (ClusterProcedures(self).clerk(), Vec::new());
+        let mut cursor = ScanCursor::new(Bytes::from(prefix), None);
+        loop {
+            let found = clerk.scan_next(&mut cursor, page).await?;
+            keys.extend(found.items);
+            if !found.more {
+                return Ok(keys);
+            }
+        }
+    }
+}
+
+fn listing(keys: &[SavedKey]) -> ClusterListing {
+    keys.iter().map(|saved| (saved.key.clone(), saved.value.clone())).collect()
+}
+
+struct MemoryBackup(Vec<SavedKey>);
+
+impl BackupSink for MemoryBackup {
+    type Position = usize;
+    type Error = Infallible;
+
+    fn position(&self) -> usize {
+        self.0.len()
+    }
+
+    fn append(&mut self, keys: Vec<SavedKey>) -> Result<(), Infallible> {
+        self.0.extend(keys);
+        Ok(())
+    }
+
+    fn discard_after(&mut self, position: usize) -> Result<(), Infallible> {
+        self.0.truncate(position);
+        Ok(())
+    }
+}
+
+struct SpareServer<'a> {
+    call: &'a ClusterCall,
+    old: NodeId,
+    new: NodeId,
+}
+
+impl ReplacementSite for SpareServer<'_> {
+    async fn start_successor(&mut self) -> Result<NodeId, ProcedureError> {
+        lock(&self.call.files).listed.insert(self.new);
+        self.call.machines.start(self.new).await;
+        Ok(self.new)
+    }
+
+    async fn retire(&mut self) -> Result<(), ProcedureError> {
+        self.call.machines.stop(self.old).await;
+        lock(&self.call.files).listed.remove(&self.old);
+        Ok(())
+    }
+
+    fn show_wait(&mut self, _: &str) {}
+}

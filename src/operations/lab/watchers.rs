@@ -1,0 +1,80 @@
+//! The watchers of a simulated gateway.
+
+use super::access::LabCluster;
+use crate::operations::access::ClusterProcedures;
+use crate::operations::incarnation::Incarnation;
+use crate::operations::watch::{FeedError, FeedItem, WatchCursor, WatchPace, WatchedCluster};
+use futures::FutureExt;
+use futures::future::{BoxFuture, Either, join_all, select};
+use kvapi::ChangeKind;
+use labrpc::Time;
+use sim_model::internal::{ClusterStep, WATCH_PROGRESS, WatcherStep};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+const PACE: WatchPace = WatchPace { progress: WATCH_PROGRESS };
+/// The time for a client to fail over.
+const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
+
+/// The clerks of a run know all servers of the controller, and no cluster follows.
+struct OnlyCluster;
+
+impl WatchedCluster for OnlyCluster {
+    fn refresh_controller(&self) {}
+
+    fn has_successor(&self, _: Incarnation) -> BoxFuture<'_, bool> {
+        async { false }.boxed()
+    }
+}
+
+impl LabCluster {
+    pub(super) async fn watch(&self, prefix: &str, watchers: u32, lasting: Duration) {
+        let cluster = Arc::new(OnlyCluster);
+        let end = self.0.env.now() + lasting;
+        join_all((1..=watchers).map(|nth| self.follow(&cluster, prefix, nth, end))).await;
+    }
+
+    async fn follow(&self, cluster: &Arc<OnlyCluster>, prefix: &str, nth: u32, end: Time) {
+        let report = |step| (self.0.report)(ClusterStep::Watcher(nth, step));
+        let mut cursor: Option<WatchCursor> = None;
+        while self.0.env.now() < end {
+            let procedures = ClusterProcedures(self);
+            let opened =
+                procedures.watch(cluster.clone(), prefix.to_string().into(), cursor.clone());
+            match opened.await {
+                Ok(mut feed) => {
+                    report(WatcherStep::Opened);
+                    loop {
+                        let timer = pin!(self.0.env.sleep_until(end));
+                        let Either::Left((item, _)) =
+                            select(pin!(feed.next_item(PACE)), timer).await
+                        else {
+                            return report(WatcherStep::Closed);
+                        };
+                        let has_failed = item.is_err();
+                        report(step_of(item));
+                        if has_failed {
+                            break;
+                        }
+                    }
+                    cursor = Some(feed.cursor().clone());
+                }
+                Err(FeedError::Compacted { .. }) => return,
+                Err(_) => {}
+            }
+            self.0.env.sleep(RECONNECT_PAUSE).await;
+        }
+    }
+}
+
+fn step_of(item: Result<FeedItem, FeedError>) -> WatcherStep {
+    match item {
+        Ok(FeedItem::Change(event)) => match event.change.kind {
+            ChangeKind::Put(value) => WatcherStep::Changed(event.change.key, Some(value)),
+            _ => WatcherStep::Changed(event.change.key, None),
+        },
+        Ok(FeedItem::Progress) => WatcherStep::Progress,
+        Err(error) => WatcherStep::Failed(error.to_string()),
+    }
+}
