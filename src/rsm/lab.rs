@@ -73,6 +73,9 @@ pub trait LabService: Send + Sync + 'static {
     }
 }
 
+/// The kind of the requests of a simulated operator.
+pub(crate) const ADMIN: Kind = Kind::new("admin");
+
 /// The message kinds as a list.
 pub const fn kinds(of: Kinds) -> [Kind; 3] {
     [of.register, of.operate, of.query]
@@ -116,13 +119,13 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
     }
 
     fn decode(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
-        let others = [S::CLIENT_KINDS, S::GROUP_KINDS, &[EXPORT]];
+        let others = [S::CLIENT_KINDS, S::GROUP_KINDS, &[EXPORT, ADMIN]];
         let is_raft = !others.iter().any(|kinds| kinds.contains(&kind));
         if is_raft { ShardlabRaft.decode(kind, direction, body) } else { None }
     }
 
-    fn describe(&self, _: Kind, direction: Direction, body: &[u8]) -> Option<String> {
-        message_text::describe(direction, body)
+    fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        message_text::describe(direction, body).filter(|_| kind != ADMIN)
     }
 
     fn handlers(&self) -> Vec<(Kind, Option<String>)> {

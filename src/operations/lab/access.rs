@@ -6,17 +6,16 @@ use crate::operations::node::{MembershipChangeReply, membership_step, server_sta
 use crate::operations::role::NodeRole;
 use crate::operations::rollout::{RolloutPeers, RolloutStage};
 use crate::operations::status::{ServerReport, ServerState};
+use crate::rsm::lab::ADMIN;
 use crate::rsm::{self, RetryPolicy, SharedServers};
 use crate::shardmaster::GroupId;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
-use labrpc::{Env, Kind, NodeId, lock};
+use labrpc::{Env, NodeId, lock};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sim_model::internal::{ClusterCall, ClusterStep};
 use std::time::Duration;
-
-const ADMIN: Kind = Kind::new("admin");
 
 #[derive(Serialize, Deserialize)]
 enum LabRequest {
