@@ -43,4 +43,18 @@ named_bugs! {
         difficulty: (Medium, because "the changes of a shard must fill a page"),
         rule: "this program: a watcher gets each change",
     }
+    /// A stream reports progress after some time without a change, even if no shard answers.
+    PROGRESS_WITHOUT_ANSWER = "progress-without-answer" {
+        suite: "shardkv",
+        layer: Shards,
+        difficulty: (Medium, because "a gateway must lose a group that clients reach"),
+        rule: "this program: a client is told only what is true",
+    }
+    /// A watch continues with the changes that its client has kept, even if they begin later.
+    SHARED_WATCH_IGNORES_GAP = "shared-watch-ignores-gap" {
+        suite: "shardkv",
+        layer: Shards,
+        difficulty: (Medium, because "a watcher must fall behind the others"),
+        rule: "this program: a watcher gets each change",
+    }
 }

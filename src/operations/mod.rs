@@ -7,6 +7,7 @@
 mod access;
 mod backup;
 mod contents;
+mod cursor;
 mod handover;
 mod holdings;
 mod incarnation;
@@ -18,15 +19,16 @@ mod replacement;
 mod role;
 mod rollout;
 mod shards;
+mod shared_changes;
 mod status;
 mod watch;
 
+pub use cursor::{InvalidCursor, WatchCursor, WatchEvent};
 pub use handover::{HandoverGoal, PendingHandover};
 pub use holdings::{DrainState, DrainStates};
 pub use node::MembershipChangeReply;
 pub use role::NodeRole;
 pub use status::{GroupMembers, LogStatus, ServiceStatus};
-pub use watch::{InvalidCursor, WatchCursor, WatchEvent};
 
 /// The contents of `internal::cluster`.
 pub(crate) mod shared {
@@ -37,6 +39,7 @@ pub(crate) mod shared {
     pub use super::node::{membership_step, query_server, server_state};
     pub use super::replacement::ReplacementSite;
     pub use super::rollout::{RolloutPeers, RolloutStage, advance_rollout};
+    pub use super::shared_changes::SharedChanges;
     pub use super::status::{GroupView, ServerReport, ServerState};
     pub use super::watch::{ChangeFeed, FeedError, FeedItem, WatchPace, WatchedCluster};
 }

@@ -5,20 +5,20 @@
 //! a repeated request neither loses nor doubles a change.
 
 use super::access::{ClusterError, ClusterProcedures};
+use super::cursor::{WatchCursor, WatchEvent};
 use super::incarnation::Incarnation;
+use super::shared_changes::{SharedChanges, WatcherSeat};
 use crate::bugs::bug;
 use crate::rsm::Failure;
 use crate::shardkv::Clerk;
-use crate::shardmaster::{MAX_SHARDS, ShardId, shard_of};
+use crate::shardmaster::{ShardId, shard_of};
 use bytes::Bytes;
 use futures::future::{BoxFuture, Either, select, try_join_all};
 use futures::stream::{self, BoxStream, SelectAll, StreamExt};
-use kvapi::{ChangeKind, ChangePage, KeyChange};
+use kvapi::{ChangePage, KeyChange};
 use labrpc::{Env, Time};
-use std::collections::VecDeque;
-use std::fmt;
+use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
-use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,74 +28,10 @@ const MAX_POLLERS: usize = 16;
 const MIN_PAUSE: Duration = Duration::from_millis(10);
 /// While a shard does not change, the pause doubles up to this limit.
 const MAX_PAUSE: Duration = Duration::from_millis(200);
+/// A shard may be silent this much longer for each other shard of its poller.
+const TURN: Duration = Duration::from_millis(250);
 /// After this time without an answer, the next one may come from a successor of the cluster.
 const SILENCE: Duration = Duration::from_secs(2);
-
-/// The position of a watch: for each shard, the revision up to which it has reported all changes.
-///
-/// The text form names the incarnation of the cluster and the revisions. `0` means the beginning of
-/// all shards, in any cluster.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct WatchCursor {
-    incarnation: Incarnation,
-    revisions: Vec<u64>,
-}
-
-/// A text is not the text form of a [`WatchCursor`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("invalid cursor: use the cursor of an event, or `0` for the beginning")]
-pub struct InvalidCursor;
-
-impl WatchCursor {
-    /// The position before the first change of every shard.
-    pub fn beginning() -> WatchCursor {
-        WatchCursor { incarnation: Incarnation::default(), revisions: vec![0] }
-    }
-}
-
-impl fmt::Display for WatchCursor {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.incarnation.cursor_prefix())?;
-        self.revisions.iter().enumerate().try_for_each(|(shard, revision)| {
-            write!(f, "{}{revision}", if shard == 0 { "" } else { "." })
-        })
-    }
-}
-
-impl FromStr for WatchCursor {
-    type Err = InvalidCursor;
-
-    fn from_str(text: &str) -> Result<WatchCursor, InvalidCursor> {
-        let (incarnation, position) = Incarnation::split_cursor(text).ok_or(InvalidCursor)?;
-        let revisions = position.split('.').take(MAX_SHARDS as usize).map(str::parse);
-        let revisions = revisions.collect::<Result<_, _>>().or(Err(InvalidCursor))?;
-        let cursor = WatchCursor { incarnation, revisions };
-        // The comparison rejects signs, leading zeros and too many shards.
-        if cursor.to_string() == text { Ok(cursor) } else { Err(InvalidCursor) }
-    }
-}
-
-/// One change that a watch reports.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct WatchEvent {
-    pub change: KeyChange,
-    /// A watch from this cursor continues with the next change.
-    pub cursor: WatchCursor,
-}
-
-impl WatchEvent {
-    /// The name of the kind of change, and the bytes that were written, if any.
-    pub fn kind_and_value(&self) -> (&'static str, Option<&Bytes>) {
-        match &self.change.kind {
-            ChangeKind::Put(value) => ("put", Some(value)),
-            ChangeKind::Append(value) => ("append", Some(value)),
-            ChangeKind::Prepend(value) => ("prepend", Some(value)),
-            ChangeKind::Touch => ("touch", None),
-            ChangeKind::Delete => ("delete", None),
-            ChangeKind::Expire => ("expire", None),
-        }
-    }
-}
 
 /// Why a watch cannot start or continue.
 #[derive(Debug, thiserror::Error)]
@@ -113,6 +49,9 @@ pub trait WatchedCluster: Send + Sync {
     /// Updates the servers of the controller that the clerks use. They can change during a watch.
     fn refresh_controller(&self);
 
+    /// The same value for all watches of a client.
+    fn shared_changes(&self) -> &SharedChanges;
+
     /// Whether another cluster answers at the addresses of this one.
     fn has_successor(&self, own: Incarnation) -> BoxFuture<'_, bool>;
 }
@@ -122,12 +61,14 @@ pub trait WatchedCluster: Send + Sync {
 pub struct WatchPace {
     /// Without changes, a watcher gets its cursor this often.
     pub progress: Duration,
+    /// The stream fails when it has waited this long for an answer from a shard.
+    pub silence: Duration,
 }
 
 /// What a stream tells a watcher.
 pub enum FeedItem {
     Change(WatchEvent),
-    /// There is no change up to the cursor.
+    /// The watcher has all changes that were acknowledged before its previous item.
     Progress,
 }
 
@@ -137,7 +78,20 @@ pub struct ChangeFeed {
     cursor: WatchCursor,
     /// The page whose changes are being reported.
     page: Option<ShardChanges>,
+    /// For each watched shard.
+    contacts: BTreeMap<ShardId, ShardContact>,
+    /// The total time spent waiting for shards. A slow watcher does not make a shard look silent.
+    waited: Duration,
     pollers: SelectAll<BoxStream<'static, Result<ShardChanges, FeedError>>>,
+}
+
+/// What a watch has last heard from a shard.
+#[derive(Default)]
+struct ShardContact {
+    /// The watcher has all changes that were acknowledged before this time.
+    complete_at: Time,
+    /// [`ChangeFeed::waited`] at the last answer.
+    heard_after: Duration,
 }
 
 /// The matching changes of a shard up to a revision.
@@ -147,30 +101,59 @@ struct ShardChanges {
     until: u64,
     /// The current revision of the shard.
     latest: u64,
+    /// When the request began.
+    asked_at: Time,
 }
 
 impl ShardChanges {
     /// Checks the answer to a request for the changes after a revision; `None`: after the latest.
-    fn new(shard: ShardId, after: Option<u64>, page: ChangePage) -> Result<Self, FeedError> {
+    fn new(
+        shard: ShardId,
+        after: Option<u64>,
+        (asked_at, page): (Time, ChangePage),
+    ) -> Result<Self, FeedError> {
         match page {
             ChangePage::Compacted { oldest } => Err(FeedError::Compacted { shard, oldest }),
             ChangePage::Changes { latest, .. } if Some(latest) < after => {
                 Err(FeedError::ForeignCursor)
             }
             ChangePage::Changes { changes, until, latest } => {
-                Ok(ShardChanges { shard, changes: changes.into_iter(), until, latest })
+                Ok(ShardChanges { shard, changes: changes.into_iter(), until, latest, asked_at })
             }
         }
     }
 }
 
 impl ChangeFeed {
-    /// The next change, or else the progress of the watch.
+    /// The next item of a stream. It is progress only if every shard has shown since the start of
+    /// this call that it has no further change. If a shard does not answer, the call fails, so that
+    /// the watcher can continue at another node.
     pub async fn next_item(&mut self, pace: WatchPace) -> Result<FeedItem, FeedError> {
-        let timer = self.env.sleep(pace.progress);
-        match select(pin!(self.next()), pin!(timer)).await {
-            Either::Left((event, _)) => event.map(FeedItem::Change),
-            Either::Right(_) => Ok(FeedItem::Progress),
+        let (start, shards) = (self.env.now(), self.contacts.len());
+        let turns = shards.div_ceil(MAX_POLLERS) as u32 - 1;
+        let (due, silence) = (start + pace.progress, pace.silence + TURN * turns);
+        let is_trusting = bug!(self.env.tuning(), cluster::PROGRESS_WITHOUT_ANSWER);
+        loop {
+            if let Some(event) = self.next_in_page() {
+                return Ok(FeedItem::Change(event));
+            }
+            let (now, contacts) = (self.env.now(), || self.contacts.values());
+            if now >= due && (is_trusting || contacts().all(|it| it.complete_at >= start)) {
+                return Ok(FeedItem::Progress);
+            }
+            let heard = contacts().map(|it| it.heard_after).min().unwrap_or(self.waited);
+            let left = (heard + silence).saturating_sub(self.waited);
+            if left.is_zero() && !is_trusting {
+                return Err(ClusterError::ReadTimeout.into());
+            }
+            let wake =
+                if now < due && (is_trusting || due < now + left) { due } else { now + left };
+            let timer = pin!(self.env.sleep_until(wake));
+            let page = select(self.pollers.next(), timer).await;
+            self.waited += self.env.now().since(now);
+            if let Either::Left((page, _)) = page {
+                self.page = Some(page.expect("pollers never end")?);
+            }
         }
     }
 
@@ -183,17 +166,28 @@ impl ChangeFeed {
     /// shard come in the order of its log. No change is lost if the caller cancels this call.
     pub async fn next(&mut self) -> Result<WatchEvent, FeedError> {
         loop {
-            if let Some(page) = &mut self.page {
-                let revision = &mut self.cursor.revisions[page.shard.0 as usize];
-                if let Some(change) = page.changes.next() {
-                    *revision = change.revision;
-                    return Ok(WatchEvent { change, cursor: self.cursor.clone() });
-                }
-                *revision = page.until;
-                self.page = None;
+            if let Some(event) = self.next_in_page() {
+                return Ok(event);
             }
             self.page = Some(self.pollers.next().await.expect("pollers never end")?);
         }
+    }
+
+    fn next_in_page(&mut self) -> Option<WatchEvent> {
+        let page = self.page.as_mut()?;
+        let contact = self.contacts.entry(page.shard).or_default();
+        contact.heard_after = self.waited;
+        let revision = &mut self.cursor.revisions[page.shard.0 as usize];
+        if let Some(change) = page.changes.next() {
+            *revision = change.revision;
+            return Some(WatchEvent { change, cursor: self.cursor.clone() });
+        }
+        *revision = page.until;
+        if page.until >= page.latest {
+            contact.complete_at = page.asked_at;
+        }
+        self.page = None;
+        None
     }
 }
 
@@ -202,6 +196,7 @@ struct ShardPoller {
     env: Env,
     clerk: Clerk,
     cluster: Arc<dyn WatchedCluster>,
+    seat: Arc<WatcherSeat>,
     prefix: Bytes,
     /// Each shard with the revision up to which it is read. The first shard is asked next.
     positions: VecDeque<(ShardId, u64)>,
@@ -223,7 +218,15 @@ impl ShardPoller {
             self.requests += 1;
             self.positions.rotate_left(1);
             let (shard, after) = self.positions.back_mut().expect("a poller has a shard");
-            let answer = self.clerk.changes(*shard, self.prefix.clone(), *after).await;
+            let shared = self.seat.changes((*shard, *after), &self.prefix, self.pause / 2).await;
+            let (is_shared, asked_at) = (shared.is_some(), self.env.now());
+            let answer = match shared {
+                Some(answer) => answer,
+                None => {
+                    let answer = self.clerk.changes(*shard, self.prefix.clone(), *after).await;
+                    answer.map(|(_, page)| (asked_at, page))
+                }
+            };
             if self.env.now().since(self.confirmed_at) > SILENCE {
                 if self.cluster.has_successor(self.incarnation).await {
                     return Err(FeedError::ForeignCursor);
@@ -233,7 +236,7 @@ impl ShardPoller {
                 self.confirmed_at = self.env.now();
             }
             let page = match answer {
-                Ok((_, page)) => ShardChanges::new(*shard, Some(*after), page)?,
+                Ok(page) => ShardChanges::new(*shard, Some(*after), page)?,
                 Err(failure @ Failure::ShardCountMismatch { .. }) => {
                     return Err(ClusterError::from(failure).into());
                 }
@@ -243,14 +246,16 @@ impl ShardPoller {
                 }
             };
             // Changes of other keys count as well: they displace the watched ones from the shard.
-            if page.until > *after {
-                let skips = bug!(self.env.tuning(), cluster::WATCH_SKIPS_TO_LATEST);
-                (*after, self.pause) = (if skips { page.latest } else { page.until }, MIN_PAUSE);
-                if page.until < page.latest {
-                    self.requests = 0;
-                }
-                return Ok(page);
+            // Shared changes are fetched for the most eager watcher, and stay for the others.
+            if page.changes.len() > 0 || page.until > *after && !is_shared {
+                self.pause = MIN_PAUSE;
             }
+            if page.until > *after && page.until < page.latest {
+                self.requests = 0;
+            }
+            let skips = bug!(self.env.tuning(), cluster::WATCH_SKIPS_TO_LATEST);
+            *after = if skips { page.latest } else { page.until };
+            return Ok(page);
         }
     }
 
@@ -283,9 +288,12 @@ impl ClusterProcedures<'_> {
             Some(_) => vec![shard_of(&prefix, count as u32)],
             None => (0..count as u32).map(ShardId).collect(),
         };
+        let contacts = shards.iter().map(|shard| (*shard, ShardContact::default())).collect();
+        let (env, masters, policy) = (self.env(), self.0.controller_servers(), self.retry_policy());
+        let seat = Arc::new(cluster.shared_changes().seat((env, masters, policy), count));
         let parts = shards.chunks(shards.len().div_ceil(MAX_POLLERS));
         let pollers = parts.map(|shards| {
-            self.start_poller((&cluster, incarnation), &prefix, shards, from.as_deref())
+            self.start_poller((&cluster, &seat, incarnation), &prefix, shards, from.as_deref())
         });
         let pollers = try_join_all(pollers).await?;
         let mut revisions = from.unwrap_or_else(|| vec![0; count]);
@@ -297,6 +305,8 @@ impl ClusterProcedures<'_> {
             env: self.env(),
             cursor: WatchCursor { incarnation, revisions },
             page: None,
+            contacts,
+            waited: Duration::ZERO,
             pollers,
         })
     }
@@ -304,7 +314,7 @@ impl ClusterProcedures<'_> {
     /// Asks each shard once, to learn its revision or to check the revision in `from`.
     async fn start_poller(
         &self,
-        (cluster, incarnation): (&Arc<dyn WatchedCluster>, Incarnation),
+        (cluster, seat, incarnation): (&Arc<dyn WatchedCluster>, &Arc<WatcherSeat>, Incarnation),
         prefix: &Bytes,
         shards: &[ShardId],
         from: Option<&[u64]>,
@@ -313,7 +323,7 @@ impl ClusterProcedures<'_> {
         for &shard in shards {
             let after = from.map(|from| from[shard.0 as usize]);
             let page = match clerk.changes(shard, prefix.clone(), after.unwrap_or(u64::MAX)).await {
-                Ok((_, page)) => ShardChanges::new(shard, after, page)?,
+                Ok((_, page)) => ShardChanges::new(shard, after, (Time::ZERO, page))?,
                 Err(failure) => return Err(self.read_error(failure).await.into()),
             };
             positions.push_back((shard, after.unwrap_or(page.latest)));
@@ -322,6 +332,7 @@ impl ClusterProcedures<'_> {
             env: self.env(),
             clerk,
             cluster: cluster.clone(),
+            seat: seat.clone(),
             prefix: prefix.clone(),
             positions,
             requests: 0,

@@ -51,7 +51,7 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use labrpc::net::{FIRST_CLIENT, Host, HostConfig, Secret, StartError, Tls, TlsFiles, probe};
 use labrpc::{Env, NodeId};
-use shardlab::internal::cluster::ClusterError;
+use shardlab::internal::cluster::{ClusterError, SharedChanges};
 use shardlab::kvraft;
 use shardlab::rsm::{Failure, RetryPolicy, SharedServers, TooLarge};
 use shardlab::shardmaster::{self, ConfigNum, GroupId, Refusal, ShardConfig, ShardId};
@@ -168,6 +168,7 @@ pub struct Client {
     cluster: u64,
     retry_policy: RetryPolicy,
     clerks: Clerks,
+    changes: SharedChanges,
     /// For the client of a node's gateways: the peers that do not answer the pings of that node.
     silent: Arc<Mutex<Vec<NodeId>>>,
     incarnation: OnceLock<Incarnation>,
@@ -267,6 +268,7 @@ impl Client {
             cluster,
             retry_policy: RetryPolicy { deadline: options.timeout, ..RetryPolicy::default() },
             clerks: Clerks::default(),
+            changes: SharedChanges::default(),
             silent: Arc::default(),
             incarnation: OnceLock::new(),
             options: Some(options.clone()),

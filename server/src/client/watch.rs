@@ -6,7 +6,9 @@ use crate::cluster::config::NodeRole;
 use crate::cluster::registry::Registry;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use shardlab::internal::cluster::{ChangeFeed, FeedError, FeedItem, WatchPace, WatchedCluster};
+use shardlab::internal::cluster::{
+    ChangeFeed, FeedError, FeedItem, SharedChanges, WatchPace, WatchedCluster,
+};
 pub use shardlab::operations::{InvalidCursor, WatchCursor, WatchEvent};
 use shardlab::rsm::SharedServers;
 use shardlab::shardmaster::ShardId;
@@ -71,6 +73,7 @@ impl From<FeedError> for WatchError {
 struct RegisteredCluster {
     registry: Registry,
     masters: SharedServers,
+    changes: SharedChanges,
     /// `None` in a gateway, which ends with its cluster.
     options: Option<ClientOptions>,
 }
@@ -78,6 +81,10 @@ struct RegisteredCluster {
 impl WatchedCluster for RegisteredCluster {
     fn refresh_controller(&self) {
         self.masters.set(&self.registry.with_role(NodeRole::Controller));
+    }
+
+    fn shared_changes(&self) -> &SharedChanges {
+        &self.changes
     }
 
     fn has_successor(&self, own: Incarnation) -> BoxFuture<'_, bool> {
@@ -103,8 +110,12 @@ impl Client {
         from: Option<WatchCursor>,
     ) -> Result<Watch, WatchError> {
         let (registry, masters) = (self.registry.clone(), self.masters.clone());
-        let cluster =
-            Arc::new(RegisteredCluster { registry, masters, options: self.options.clone() });
+        let cluster = Arc::new(RegisteredCluster {
+            registry,
+            masters,
+            changes: self.changes.clone(),
+            options: self.options.clone(),
+        });
         Ok(Watch(self.procedures().watch(cluster, prefix.into(), from).await?))
     }
 }

@@ -2,8 +2,10 @@
 
 use super::access::LabCluster;
 use crate::operations::access::ClusterProcedures;
+use crate::operations::cursor::WatchCursor;
 use crate::operations::incarnation::Incarnation;
-use crate::operations::watch::{FeedError, FeedItem, WatchCursor, WatchPace, WatchedCluster};
+use crate::operations::shared_changes::SharedChanges;
+use crate::operations::watch::{FeedError, FeedItem, WatchPace, WatchedCluster};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Either, join_all, select};
 use kvapi::ChangeKind;
@@ -13,15 +15,20 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-const PACE: WatchPace = WatchPace { progress: WATCH_PROGRESS };
+const PACE: WatchPace = WatchPace { progress: WATCH_PROGRESS, silence: Duration::from_secs(3) };
 /// The time for a client to fail over.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 
 /// The clerks of a run know all servers of the controller, and no cluster follows.
-struct OnlyCluster;
+#[derive(Default)]
+struct OnlyCluster(SharedChanges);
 
 impl WatchedCluster for OnlyCluster {
     fn refresh_controller(&self) {}
+
+    fn shared_changes(&self) -> &SharedChanges {
+        &self.0
+    }
 
     fn has_successor(&self, _: Incarnation) -> BoxFuture<'_, bool> {
         async { false }.boxed()
@@ -30,7 +37,7 @@ impl WatchedCluster for OnlyCluster {
 
 impl LabCluster {
     pub(super) async fn watch(&self, prefix: &str, watchers: u32, lasting: Duration) {
-        let cluster = Arc::new(OnlyCluster);
+        let cluster = Arc::new(OnlyCluster::default());
         let end = self.0.env.now() + lasting;
         join_all((1..=watchers).map(|nth| self.follow(&cluster, prefix, nth, end))).await;
     }

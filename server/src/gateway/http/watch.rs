@@ -31,8 +31,10 @@ pub const PATHS: [&str; 3] = ["/v1/watch", "/v1/watch/", "/v1/watch/{*prefix}"];
 /// Each watcher asks the shards several times per second, and holds pages of their changes.
 const MAX_WATCHERS: usize = 32;
 /// Without changes, a watcher gets its cursor this often. An old cursor would soon be compacted,
-/// because other keys change, too.
-pub const WATCH_PACE: WatchPace = WatchPace { progress: Duration::from_secs(5) };
+/// because other keys change, too. A node that cannot reach a shard ends the stream, but an
+/// election or a short move does not.
+pub const WATCH_PACE: WatchPace =
+    WatchPace { progress: Duration::from_secs(5), silence: Duration::from_secs(10) };
 
 /// One permit for each watcher of a node, over HTTP or gRPC.
 #[derive(Clone)]

@@ -102,7 +102,7 @@ fn backups(stage: &mut ClusterStage<'_>) {
 
 fn watchers(stage: &mut ClusterStage<'_>) {
     let (rng, lasting) = (stage.rng(), SimDuration::secs(11));
-    let (prefix, watchers) = (rng.pick(&["", "", "once"]).to_string(), *rng.pick(&[1, 1, 4]));
+    let (prefix, watchers) = (rng.pick(&["", "", "once"]).to_string(), *rng.pick(&[1, 4, 5]));
     let command = stage.plain(500, ClusterProcedure::Watch { prefix, watchers, lasting });
     stage.add_later(vec![command]);
     stage.add_background();
