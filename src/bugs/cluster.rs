@@ -57,4 +57,11 @@ named_bugs! {
         difficulty: (Medium, because "a watcher must fall behind the others"),
         rule: "this program: a watcher gets each change",
     }
+    /// A leader changes the voters if they have replied within an election timeout.
+    EARLIER_REPLY_COUNTS_AS_ALIVE = "earlier-reply-counts-as-alive" {
+        suite: "shardkv",
+        layer: Shards,
+        difficulty: (Hard, because "a server must stop just before the change"),
+        rule: "thesis 4.2.1",
+    }
 }

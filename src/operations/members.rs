@@ -100,9 +100,12 @@ impl ClusterProcedures<'_> {
                 leader = informed;
             }
             if let Some(current) = leader {
-                // A leader counts a server as reachable for an election timeout after its last
-                // reply, and after the election. Before that, it could accept dead voters.
-                if !adds_learner && settled.replace(current) != Some(current) {
+                // A leader of an earlier release counts a server as reachable for an election
+                // timeout after its last reply. Before that, it could accept dead voters.
+                if !adds_learner
+                    && settled.replace(current) != Some(current)
+                    && !self.0.confirms_voters(current).await
+                {
                     env.sleep(raft::Config::new(current, []).election_timeout.0).await;
                 }
                 match self.0.request_step(current, voters, ADMIN_TIMEOUT).await {

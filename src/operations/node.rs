@@ -2,7 +2,7 @@
 
 use super::role::NodeRole;
 use super::status::{GroupMembers, ServerState, ServiceStatus, log_status};
-use crate::raft::{self, ProposeError};
+use crate::raft::{self, ChangeError, ProposeError};
 use crate::rsm::{Request, Response, StateMachine};
 use crate::shardkv::{self, ShardKv};
 use crate::shardmaster::{self, ShardMaster};
@@ -12,6 +12,10 @@ use std::time::Duration;
 
 /// Timeout for a query to the node's own service.
 const SERVICE_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// The time for the new voters to answer the leader, and between two looks at their answers.
+const ROLL_CALL_TIMEOUT: Duration = Duration::from_millis(300);
+const ROLL_CALL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The reply to a request to change the voters of a group. The group changes one server at a time,
 /// so the client repeats the request until the reply is `Done` or `Invalid`.
@@ -31,6 +35,7 @@ pub enum MembershipChangeReply {
 
 /// Starts the next change towards these voters. `known` are the registered servers of the group.
 pub async fn membership_step(
+    env: &Env,
     raft: &raft::Node,
     voters: &[NodeId],
     known: &[NodeId],
@@ -43,7 +48,17 @@ pub async fn membership_step(
             "{unknown} is not configured as a server of this group"
         ));
     }
-    match raft.reconcile_membership(voters).await {
+    let asked_at = env.now();
+    let outcome = loop {
+        let outcome = raft.reconcile_since(voters, Some(asked_at)).await;
+        let is_unconfirmed =
+            matches!(outcome, Err(ProposeError::Change(ChangeError::TooFewReachable)));
+        if !is_unconfirmed || env.now().since(asked_at) >= ROLL_CALL_TIMEOUT {
+            break outcome;
+        }
+        env.sleep(ROLL_CALL_INTERVAL).await;
+    };
+    match outcome {
         Ok(true) => MembershipChangeReply::Done,
         Ok(false) => MembershipChangeReply::Started,
         Err(ProposeError::NotLeader(leader)) => MembershipChangeReply::NotLeader(leader),

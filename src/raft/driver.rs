@@ -367,7 +367,14 @@ impl Driver {
                 self.snapshots.offer(index, content);
                 Input::Compact { index }
             }
-            Call::ChangeMembership(change, caller) => {
+            Call::ChangeMembership(change, asked_at, caller) => {
+                let now = self.env.now();
+                if let Some(Err(error)) =
+                    asked_at.map(|at| self.raft.confirm_voters(change, at, now))
+                {
+                    _ = caller.send(Err(error));
+                    return true;
+                }
                 self.calls.proposals.insert(id, caller);
                 Input::ChangeMembership { id, change }
             }

@@ -9,6 +9,9 @@
 //! * when it has committed an entry of its term. Before that, another log may still contain an
 //!   earlier leader's change that this leader never saw (Ongaro's correction of 2015 to 4.1).
 //!
+//! A change that lacks a majority can be neither committed nor undone. So for an operator, the
+//! leader first sends a round of heartbeats, which a majority of the new voters must answer.
+//!
 //! A new server starts as a *learner*: it receives the log, but has no vote. It can become a voter
 //! when it has caught up (4.2.1). A leader that removes itself continues, without counting itself,
 //! until the removal is committed. Then it steps down (4.2.2). A removed server that does not know
@@ -23,7 +26,7 @@ use super::progress::{CatchUpRound, Progress};
 use super::quorum::Quorum;
 use super::ready::ProposeError;
 use super::types::{Entry, EntryId, Index, Membership, Payload, Role, SnapshotMeta};
-use labrpc::NodeId;
+use labrpc::{NodeId, Time};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::fmt;
@@ -194,6 +197,37 @@ impl Raft {
     pub(super) fn on_change_membership(&mut self, id: u64, change: MembershipChange) {
         let result = self.change_membership(change);
         self.output.proposals.push((id, result));
+    }
+
+    /// Checks that a majority of the voters after a change has answered a heartbeat that was sent
+    /// after `asked_at`. An earlier reply may come from a server that has stopped since. The first
+    /// call starts these heartbeats, so the caller must ask again.
+    pub(super) fn confirm_voters(
+        &mut self,
+        change: MembershipChange,
+        asked_at: Time,
+        now: Time,
+    ) -> Result<(), ProposeError> {
+        if self.volatile.role != Role::Leader {
+            return Err(ProposeError::NotLeader(self.volatile.leader));
+        }
+        self.may_change(change)?;
+        let changed = self.membership().with(change)?;
+        if changed.voters == self.membership().voters
+            || bug!(self.tuning, cluster::EARLIER_REPLY_COUNTS_AS_ALIVE)
+        {
+            return Ok(());
+        }
+        let round = self.leader.reads.round_since(asked_at, now);
+        let has_answered = |node: NodeId| {
+            node == self.config.me
+                || self.leader.progress.get(&node).is_some_and(|it| it.round >= round)
+        };
+        if Quorum::of(&changed).reached(has_answered) {
+            Ok(())
+        } else {
+            Err(ChangeError::TooFewReachable.into())
+        }
     }
 
     fn change_membership(&mut self, change: MembershipChange) -> Result<EntryId, ProposeError> {

@@ -19,7 +19,7 @@ use super::types::{Entry, EntryId, Index, Membership, Role, SnapshotMeta, Term};
 use bytes::Bytes;
 use futures::channel::oneshot;
 use labrpc::persister::RecoveryError;
-use labrpc::{Env, NodeId};
+use labrpc::{Env, NodeId, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -128,7 +128,12 @@ pub(super) enum Call {
     Read(oneshot::Sender<Result<Index, ProposeError>>),
     FollowerRead(oneshot::Sender<Result<Index, ProposeError>>),
     Snapshot(Index, Bytes),
-    ChangeMembership(MembershipChange, oneshot::Sender<Result<EntryId, ProposeError>>),
+    /// With a time, the new voters must have answered since then.
+    ChangeMembership(
+        MembershipChange,
+        Option<Time>,
+        oneshot::Sender<Result<EntryId, ProposeError>>,
+    ),
     Transfer(NodeId),
     /// From the task that reads the archive.
     SegmentLoaded(EntryId, Option<Vec<Entry>>),
@@ -294,8 +299,16 @@ impl Node {
         &self,
         change: MembershipChange,
     ) -> Result<EntryId, ProposeError> {
+        self.change_membership(change, None).await
+    }
+
+    async fn change_membership(
+        &self,
+        change: MembershipChange,
+        asked_at: Option<Time>,
+    ) -> Result<EntryId, ProposeError> {
         let (sender, reply) = oneshot::channel();
-        self.call(Call::ChangeMembership(change, sender));
+        self.call(Call::ChangeMembership(change, asked_at, sender));
         ReplyFuture(reply).await
     }
 
@@ -312,12 +325,22 @@ impl Node {
     /// # Errors
     /// [`ProposeError`]: this call has changed nothing.
     pub async fn reconcile_membership(&self, voters: &[NodeId]) -> Result<bool, ProposeError> {
+        self.reconcile_since(voters, None).await
+    }
+
+    /// Like [`Node::reconcile_membership`]. With `asked_at`, only servers that have answered a later
+    /// heartbeat count as reachable, so a change of the voters succeeds only when it is repeated.
+    pub(crate) async fn reconcile_since(
+        &self,
+        voters: &[NodeId],
+        asked_at: Option<Time>,
+    ) -> Result<bool, ProposeError> {
         let view = self.view();
         if view.role != Role::Leader {
             return Err(ProposeError::NotLeader(view.leader));
         }
         if let Some(change) = self.membership().1.next_change(voters, self.me) {
-            return self.propose_membership_change(change).await.map(|_| false);
+            return self.change_membership(change, asked_at).await.map(|_| false);
         }
         // The read confirms that this server still leads.
         let index = self.read().await?;

@@ -62,6 +62,8 @@ pub struct PendingReads {
     /// Whether this leader has started a transfer in this term. Servers vote for the successor
     /// without waiting, so there is no lease until the term ends.
     is_lease_invalid: bool,
+    /// The latest round for a membership change, and when the leader asked for it.
+    roll_call: Option<(Time, u64)>,
 }
 
 impl PendingReads {
@@ -74,6 +76,13 @@ impl PendingReads {
         let is_needed = std::mem::take(&mut self.needs_round);
         self.round += u64::from(is_needed);
         is_needed
+    }
+
+    /// A round that is not sent before `asked_at`. Starts one if there is none.
+    pub(super) fn round_since(&mut self, asked_at: Time, now: Time) -> u64 {
+        let started = self.roll_call.filter(|(at, _)| *at >= asked_at);
+        self.needs_round |= started.is_none();
+        self.roll_call.insert(started.unwrap_or((now, self.round + 1))).1
     }
 
     /// Starts a round that is sent now and can extend the lease. Forgets the rounds that are too
@@ -89,6 +98,7 @@ impl PendingReads {
     /// A new leadership starts without a lease.
     pub fn begin_term(&mut self) {
         self.lease_rounds.clear();
+        self.roll_call = None;
         (self.lease_end, self.is_lease_invalid) = (Time::ZERO, false);
     }
 

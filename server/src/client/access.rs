@@ -3,6 +3,7 @@
 use super::{Client, ClientError};
 use crate::cluster::admin::{self, AdminReply, AdminRequest, MembershipChangeReply};
 use crate::cluster::config::NodeRole;
+use crate::cluster::features::{CONFIRMED_VOTERS, PeerFeatures};
 use crate::cluster::status::reports_of;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -11,8 +12,8 @@ use shardlab::internal::cluster::{ClusterAccess, ClusterError, ClusterProcedures
 use shardlab::rsm::{Failure, RetryPolicy, SharedServers};
 use std::time::Duration;
 
-/// The time for a node to accept the registry.
-const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time for a node to accept the registry, or to name its features.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Client {
     pub(crate) fn procedures(&self) -> ClusterProcedures<'_> {
@@ -64,6 +65,13 @@ impl ClusterAccess for Client {
         })
     }
 
+    fn confirms_voters(&self, leader: NodeId) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let peer = PeerFeatures::ask(&self.env(), leader, REPLY_TIMEOUT).await;
+            peer.is_some_and(|peer| peer.features.iter().any(|it| it == CONFIRMED_VOTERS))
+        })
+    }
+
     fn introduce<'a>(
         &'a self,
         voters: &'a [NodeId],
@@ -73,7 +81,7 @@ impl ClusterAccess for Client {
     }
 
     fn publish(&self) -> BoxFuture<'_, ()> {
-        self.publish_registry(PUBLISH_TIMEOUT).map(drop).boxed()
+        self.publish_registry(REPLY_TIMEOUT).map(drop).boxed()
     }
 
     fn address_problem(&self, servers: &[NodeId]) -> Option<String> {

@@ -12,7 +12,9 @@ use std::pin::Pin;
 use std::time::Duration;
 
 /// Messages contain these names, so they never change.
-const OWN: [&str; 3] = ["extended-operations", "incarnations", "ring-packets"];
+const OWN: [&str; 4] = ["extended-operations", "incarnations", "ring-packets", CONFIRMED_VOTERS];
+/// A leader asks the new voters before it changes the members.
+pub(crate) const CONFIRMED_VOTERS: &str = "confirmed-voters";
 
 /// The program that a node runs.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -47,7 +47,7 @@ impl Admin {
                     let (env, raft) = (env.clone(), server.node().clone());
                     let known = registry.with_role(own.role);
                     host.env().spawn(async move {
-                        let step = membership_step(&raft, &voters, &known).await;
+                        let step = membership_step(&env, &raft, &voters, &known).await;
                         reply(&env, &request, &AdminReply::Step(step));
                     });
                 }

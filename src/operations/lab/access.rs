@@ -40,7 +40,7 @@ pub(crate) fn serve(env: Env, server: &rsm::Server, group: u32, servers: Vec<Nod
                     labgob::encode(&server_state(&own, role_of(group), &raft).await)
                 }
                 Ok(LabRequest::Step(voters)) => {
-                    labgob::encode(&membership_step(&raft, &voters, &known).await)
+                    labgob::encode(&membership_step(&own, &raft, &voters, &known).await)
                 }
                 Ok(LabRequest::Ping) => labgob::encode(&()),
                 Err(_) => return,
@@ -110,6 +110,10 @@ impl ClusterAccess for LabCluster {
         timeout: Duration,
     ) -> BoxFuture<'a, Option<MembershipChangeReply>> {
         self.ask(leader, LabRequest::Step(voters.into()), timeout).boxed()
+    }
+
+    fn confirms_voters(&self, _: NodeId) -> BoxFuture<'_, bool> {
+        async { true }.boxed()
     }
 
     // A simulated server needs no address to reach another one.
