@@ -57,6 +57,7 @@ mod stop;
 /// What only the packages of this workspace share. It can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::backup::recovering::save_survivors;
     pub use crate::client::report::ClusterReport;
     pub use crate::cluster::file::ClusterDocument;
     pub use crate::ring::connection::{ring_access, with_ring_access};

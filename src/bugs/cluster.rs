@@ -64,4 +64,11 @@ named_bugs! {
         difficulty: (Hard, because "a server must stop just before the change"),
         rule: "thesis 4.2.1",
     }
+    /// A recovery saves the snapshot of a survivor, without the entries after it.
+    RECOVERY_IGNORES_LOG = "recovery-ignores-log" {
+        suite: "shardkv",
+        layer: Shards,
+        difficulty: (Easy, because "a snapshot is seldom current"),
+        rule: "this program: a recovery saves all that a survivor has",
+    }
 }

@@ -1,10 +1,12 @@
 //! What the procedures need from the client that runs them.
 
-use super::node::MembershipChangeReply;
+use super::node::{LogPage, MembershipChangeReply};
 use super::role::NodeRole;
 use super::status::{GroupView, ServerReport};
 use crate::procedure::ProcedureError;
+use crate::raft::EntryId;
 use crate::rsm::{Failure, RetryPolicy, SharedServers};
+use crate::shardkv::GroupSettings;
 use crate::shardmaster::{GroupId, MasterClerk, Refusal, ShardConfig};
 use futures::future::BoxFuture;
 use labrpc::{Env, NodeId};
@@ -55,6 +57,17 @@ pub trait ClusterAccess: Sync {
         voters: &'a [NodeId],
         leader: NodeId,
     ) -> BoxFuture<'a, Result<(), String>>;
+
+    /// Lets a server run [`log_page`](super::node::log_page).
+    fn request_log(
+        &self,
+        server: NodeId,
+        prev: Option<EntryId>,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Option<LogPage>>;
+
+    /// The settings with which the servers of a group apply their log.
+    fn group_settings(&self, group: GroupId, shards: u32) -> GroupSettings;
 
     /// Sends the registry to all nodes.
     fn publish(&self) -> BoxFuture<'_, ()>;

@@ -71,27 +71,40 @@ impl ClusterProcedures<'_> {
         patience: Duration,
         may_be_partial: bool,
     ) -> Result<(u32, BTreeSet<ShardId>), SaveError<S::Error>> {
-        ShardCollector { client: self, patience, may_be_partial }.save_shards(sink).await
+        let collector = ShardCollector { client: self, patience, may_be_partial };
+        let config = collector.configuration().await?;
+        let shards = config.shards.len() as u32;
+        let (missing, failed) = collector.save_shards(sink, config, &BTreeSet::new()).await?;
+        match missing.first() {
+            Some(first) if !may_be_partial || missing.len() == shards as usize => {
+                Err(failed.map_or(SaveError::NotServed(first.0), SaveError::Unavailable))
+            }
+            _ => Ok((shards, missing)),
+        }
     }
 }
 
 #[derive(Clone, Copy)]
-struct ShardCollector<'a> {
-    client: ClusterProcedures<'a>,
-    patience: Duration,
-    may_be_partial: bool,
+pub(super) struct ShardCollector<'a> {
+    pub client: ClusterProcedures<'a>,
+    pub patience: Duration,
+    pub may_be_partial: bool,
 }
 
 impl ShardCollector<'_> {
-    async fn save_shards<S: BackupSink>(
+    /// Asks nothing of the `lost` groups, or of a lost controller. Returns the shards that no group
+    /// has delivered, and a group that has failed.
+    pub(super) async fn save_shards<S: BackupSink>(
         self,
         writer: &mut S,
-    ) -> Result<(u32, BTreeSet<ShardId>), SaveError<S::Error>> {
+        mut config: ShardConfig,
+        lost: &BTreeSet<NodeRole>,
+    ) -> Result<(BTreeSet<ShardId>, Option<GroupId>), SaveError<S::Error>> {
         let ShardCollector { client, patience, may_be_partial } = self;
-        let (env, mut config) = (client.env(), self.configuration().await?);
-        let shards = config.shards.len() as u32;
+        let (env, shards) = (client.env(), config.shards.len() as u32);
         let mut missing: BTreeSet<ShardId> = (0..shards).map(ShardId).collect();
-        let (mut progress_at, mut failed) = (env.now(), BTreeSet::new());
+        let mut progress_at = env.now();
+        let mut failed = BTreeSet::from_iter(lost.iter().filter_map(|role| role.group()));
         loop {
             for (group, servers) in self.sources(&config, &missing).await {
                 if missing.is_empty() || failed.contains(&group) {
@@ -116,17 +129,11 @@ impl ShardCollector<'_> {
                 break;
             }
             env.sleep(RETRY_INTERVAL).await;
-            config = self.configuration().await?;
-        }
-        match missing.first() {
-            Some(first) if !may_be_partial || missing.len() == shards as usize => {
-                Err(match failed.first() {
-                    Some(group) => SaveError::Unavailable(*group),
-                    None => SaveError::NotServed(first.0),
-                })
+            if !lost.contains(&NodeRole::Controller) {
+                config = self.configuration().await?;
             }
-            _ => Ok((shards, missing)),
         }
+        Ok((missing, failed.first().copied()))
     }
 
     /// The groups that may serve the missing shards, with their servers.
@@ -219,7 +226,13 @@ impl SavedGroup<'_> {
             let mut keys = Vec::new();
             let decoded = decoder.push(&chunk.data, |item| {
                 match item {
-                    Item::Head(head) => state = Some(GroupState::new(group, shards, head, wanted)?),
+                    Item::Head(head) => {
+                        state = Some(GroupState::new(
+                            client.0.group_settings(group, shards),
+                            head,
+                            wanted,
+                        )?)
+                    }
                     Item::Row(table, key, row) => {
                         keys.extend(state.as_ref().ok_or(Malformed)?.decode(table, key, row)?);
                     }
@@ -246,13 +259,11 @@ struct GroupState {
 
 impl GroupState {
     fn new(
-        group: GroupId,
-        count: u32,
+        settings: GroupSettings,
         head: &[u8],
         wanted: &BTreeSet<ShardId>,
     ) -> Result<GroupState, Malformed> {
         let checkpoint = Checkpoint { head: Bytes::copy_from_slice(head), ..Checkpoint::default() };
-        let settings = GroupSettings { group, shards: count, ..Default::default() };
         let replica = Replica::<ShardKv>::open(Default::default(), settings, &checkpoint)?;
         let owned = replica.machine().owned().map(|(shard, _)| shard);
         let shards = owned.filter(|shard| wanted.contains(shard)).collect();

@@ -65,6 +65,16 @@ impl ClusterProcedures<'_> {
         Ok(())
     }
 
+    async fn timed_out(&self, role: NodeRole, reason: &str) -> ClusterError {
+        let way_out = match self.view(role).await.lacks_majority() {
+            true => "; if they are lost for good, use `cluster recover`",
+            false => "",
+        };
+        ClusterError::Membership(format!(
+            "timed out: {reason}: start the servers, then repeat the command{way_out}"
+        ))
+    }
+
     /// Changes the members of a group or of the controller to exactly these voters. The leader
     /// changes the servers one by one. `on_wait` gets each new reason for waiting.
     pub async fn reconfigure(
@@ -129,9 +139,7 @@ impl ClusterProcedures<'_> {
                 }
             }
             if env.now() >= deadline {
-                return Err(ClusterError::Membership(format!(
-                    "timed out: {last}: start the servers, then repeat the command"
-                )));
+                return Err(self.timed_out(role, &last).await);
             }
             env.sleep(STEP_INTERVAL).await;
         }

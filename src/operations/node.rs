@@ -2,7 +2,7 @@
 
 use super::role::NodeRole;
 use super::status::{GroupMembers, ServerState, ServiceStatus, log_status};
-use crate::raft::{self, ChangeError, ProposeError};
+use crate::raft::{self, ChangeError, Entry, EntryId, ProposeError};
 use crate::rsm::{Request, Response, StateMachine};
 use crate::shardkv::{self, ShardKv};
 use crate::shardmaster::{self, ShardMaster};
@@ -67,6 +67,25 @@ pub async fn membership_step(
         }
         Err(other) => MembershipChangeReply::Blocked(other.to_string()),
     }
+}
+
+/// A part of the log of a server.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct LogPage {
+    /// The last entry that the snapshot covers.
+    pub(super) snapshot: EntryId,
+    pub(super) last: EntryId,
+    pub(super) entries: Vec<Entry>,
+}
+
+/// The ends of this server's log, and the first entries after `prev`.
+pub async fn log_page(raft: &raft::Node, prev: Option<EntryId>) -> LogPage {
+    let entries = match prev {
+        Some(prev) => raft.entries_after(prev).await,
+        None => Vec::new(),
+    };
+    let view = raft.view();
+    LogPage { snapshot: view.snapshot, last: view.last, entries }
 }
 
 /// The state of this server, without the counters of its network.

@@ -50,7 +50,7 @@ impl ClusterProcedures<'_> {
                 return Ok(leader.members.clone());
             }
             if self.env().now() >= deadline {
-                let problem = format!("{role} has no leader: check `cluster status`");
+                let problem = format!("{role} has no leader: {}", view.advice());
                 return Err(ProcedureError::Unfinished(problem));
             }
             self.env().sleep(STEP_INTERVAL).await;

@@ -13,6 +13,15 @@ pub enum NodeRole {
     Group(GroupId),
 }
 
+impl NodeRole {
+    pub(super) fn group(self) -> Option<GroupId> {
+        match self {
+            NodeRole::Controller => None,
+            NodeRole::Group(group) => Some(group),
+        }
+    }
+}
+
 impl fmt::Display for NodeRole {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

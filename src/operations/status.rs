@@ -202,6 +202,16 @@ impl GroupView {
         self.statuses().filter(|status| voters.contains(&status.id)).count()
     }
 
+    /// What an operator can do about a group without a majority, as the end of an error.
+    pub fn advice(&self) -> &'static str {
+        match self.lacks_majority() {
+            true => {
+                "start the servers that are down, or use `cluster recover` if they are lost for good"
+            }
+            false => "check `cluster status`",
+        }
+    }
+
     /// Why the group serves no requests, as text that follows its name.
     pub fn outage(&self) -> Option<String> {
         if self.lacks_majority() {

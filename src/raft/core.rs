@@ -275,6 +275,16 @@ impl Raft {
         }
     }
 
+    /// As many entries after `prev` as one message may have. None if the log lacks `prev`.
+    pub(super) fn entries_after(&self, prev: EntryId) -> Vec<Entry> {
+        const BYTES: usize = 256 << 10;
+        let log = &self.persistent.log;
+        if !log.contains(prev) {
+            return Vec::new();
+        }
+        log.slice(prev.index.next(), self.config.max_entries, BYTES)
+    }
+
     /// The state that observers see.
     pub fn view(&self) -> View {
         let HardState { term, vote } = self.persistent.hard_state;

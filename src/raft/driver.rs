@@ -378,6 +378,10 @@ impl Driver {
                 self.calls.proposals.insert(id, caller);
                 Input::ChangeMembership { id, change }
             }
+            Call::Entries(prev, caller) => {
+                _ = caller.send(self.raft.entries_after(prev));
+                return true;
+            }
             Call::Transfer(to) => Input::Transfer { to },
             Call::SegmentLoaded(prev, entries) => {
                 self.raft.on_segment_loaded(prev, entries);

@@ -135,6 +135,8 @@ pub(super) enum Call {
         oneshot::Sender<Result<EntryId, ProposeError>>,
     ),
     Transfer(NodeId),
+    /// See [`Node::entries_after`].
+    Entries(EntryId, oneshot::Sender<Vec<Entry>>),
     /// From the task that reads the archive.
     SegmentLoaded(EntryId, Option<Vec<Entry>>),
 }
@@ -346,6 +348,13 @@ impl Node {
         let index = self.read().await?;
         let (since, membership) = &*self.membership();
         Ok(*since <= index && membership.next_change(voters, self.me).is_none())
+    }
+
+    /// The first entries after `prev`, committed or not. None if the log lacks `prev`.
+    pub(crate) async fn entries_after(&self, prev: EntryId) -> Vec<Entry> {
+        let (sender, reply) = oneshot::channel();
+        self.call(Call::Entries(prev, sender));
+        reply.await.unwrap_or_default()
     }
 
     /// Starts to transfer leadership to `to`, if this server leads. The transfer may fail.

@@ -38,16 +38,20 @@ pub struct ShardlabShards;
 /// The number of the shard controller's group in a plan.
 const MASTER: u32 = 1;
 
+pub(crate) fn group_settings(group: GroupId, knobs: &Knobs) -> GroupSettings {
+    GroupSettings {
+        group,
+        shards: knobs.shards,
+        sessions: knobs.max_sessions.into(),
+        piece: knobs.shard_chunk.into(),
+        change_log_bytes: knobs.change_log_bytes.into(),
+        bug: None,
+    }
+}
+
 fn config(env: &Env, setup: &PeerSetup) -> GroupConfig {
     let (raft, options, service) = adapter::config(env, setup);
-    let settings = GroupSettings {
-        group: GroupId(setup.group.into()),
-        shards: setup.knobs.shards,
-        sessions: setup.knobs.max_sessions.into(),
-        piece: setup.knobs.shard_chunk.into(),
-        change_log_bytes: setup.knobs.change_log_bytes.into(),
-        bug: None,
-    };
+    let settings = group_settings(GroupId(setup.group.into()), &setup.knobs);
     let masters = setup.groups[MASTER as usize - 1].clone();
     let retry_policy =
         RetryPolicy { deadline: Duration::from_secs(1), ..adapter::retry_policy(&setup.knobs) };

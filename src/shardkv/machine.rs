@@ -101,6 +101,11 @@ impl ShardKv {
         self.frozen.rows().iter().map(|((shard, config), frozen)| (*shard, *config, frozen.to))
     }
 
+    /// The shards that the group serves, and its frozen copies.
+    pub(crate) fn copies(&self) -> impl Iterator<Item = (ShardId, &Shard)> {
+        self.owned().chain(self.frozen.rows().iter().map(|((shard, _), it)| (*shard, &it.content)))
+    }
+
     /// A shard that the group serves.
     pub fn shard(&self, shard: ShardId) -> Option<&Shard> {
         self.owned.rows().get(&shard)

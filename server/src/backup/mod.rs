@@ -5,6 +5,7 @@
 //! and times to live. Versions, revisions and sessions start again in the restored cluster.
 
 mod file;
+pub(crate) mod recovering;
 mod restoring;
 pub mod ring;
 mod saving;

@@ -8,8 +8,13 @@ use crate::cluster::status::reports_of;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use labrpc::{Env, NodeId};
-use shardlab::internal::cluster::{ClusterAccess, ClusterError, ClusterProcedures, ServerReport};
+use shardlab::internal::cluster::{
+    ClusterAccess, ClusterError, ClusterProcedures, LogPage, ServerReport,
+};
+use shardlab::raft::EntryId;
 use shardlab::rsm::{Failure, RetryPolicy, SharedServers};
+use shardlab::shardkv::GroupSettings;
+use shardlab::shardmaster::GroupId;
 use std::time::Duration;
 
 /// The time for a node to accept the registry, or to name its features.
@@ -78,6 +83,25 @@ impl ClusterAccess for Client {
         leader: NodeId,
     ) -> BoxFuture<'a, Result<(), String>> {
         self.introduce_voters(voters, leader).boxed()
+    }
+
+    fn request_log(
+        &self,
+        server: NodeId,
+        prev: Option<EntryId>,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Option<LogPage>> {
+        Box::pin(async move {
+            let env = self.env();
+            match admin::call(&env, server, &AdminRequest::Log(prev), env.now() + timeout).await? {
+                AdminReply::Log(page) => Some(page),
+                _ => None,
+            }
+        })
+    }
+
+    fn group_settings(&self, group: GroupId, shards: u32) -> GroupSettings {
+        crate::cluster::group_settings(group, shards)
     }
 
     fn publish(&self) -> BoxFuture<'_, ()> {

@@ -9,8 +9,9 @@ use super::status::Status;
 use futures::future::BoxFuture;
 use labrpc::{Env, Kind, NodeId, Time};
 use serde::{Deserialize, Serialize};
-use shardlab::internal::cluster::RolloutStage;
 pub(crate) use shardlab::internal::cluster::query_server as query;
+use shardlab::internal::cluster::{LogPage, RolloutStage};
+use shardlab::raft::EntryId;
 
 /// The message kind of admin requests. It is part of the wire format.
 pub(crate) const KIND: Kind = Kind::new("admin");
@@ -42,6 +43,8 @@ pub(crate) enum AdminRequest {
     Rollout(RolloutStage),
     /// Requests the version and the features of the program.
     Features,
+    /// Requests the ends of the log, and the first entries after this one.
+    Log(Option<EntryId>),
 }
 
 pub use shardlab::operations::MembershipChangeReply;
@@ -62,6 +65,7 @@ pub(crate) enum AdminReply {
     /// The stage that the node has recorded, and its registry.
     Rollout(RolloutStage, Vec<NodeInfo>),
     Features(PeerFeatures),
+    Log(LogPage),
 }
 
 /// Sends a request to a node. Returns `None` if no valid reply arrives before the deadline.

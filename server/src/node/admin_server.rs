@@ -13,7 +13,8 @@ use crate::metrics::Metrics;
 use futures::FutureExt;
 use labrpc::Env;
 use labrpc::net::{AdminRequests, Counters, Host};
-use shardlab::internal::cluster::{ServerState, membership_step, server_state};
+use shardlab::internal::cluster::{ServerState, log_page, membership_step, server_state};
+use shardlab::raft::EntryId;
 use shardlab::rsm;
 use std::path::Path;
 use std::sync::Arc;
@@ -68,6 +69,9 @@ impl Admin {
                         reply(&env, &request, &AdminReply::Status(Box::new(status)));
                     });
                 }
+                Ok(AdminRequest::Log(prev)) => {
+                    env.spawn(send_log(env.clone(), server.clone(), prev, request))
+                }
                 Ok(AdminRequest::Ping) => reply(&env, &request, &AdminReply::Pong),
                 Ok(AdminRequest::Features) => reply(&env, &request, &own_features()),
                 Ok(AdminRequest::SilentPeers) => {
@@ -100,6 +104,10 @@ impl Admin {
             }
         }
     }
+}
+
+async fn send_log(env: Env, server: rsm::Server, prev: Option<EntryId>, request: labrpc::Request) {
+    reply(&env, &request, &AdminReply::Log(log_page(server.node(), prev).await));
 }
 
 fn own_features() -> AdminReply {

@@ -2,12 +2,16 @@
 //! network. All operators share one registry.
 
 use crate::operations::access::ClusterAccess;
-use crate::operations::node::{MembershipChangeReply, membership_step, server_state};
+use crate::operations::node::{
+    LogPage, MembershipChangeReply, log_page, membership_step, server_state,
+};
 use crate::operations::role::NodeRole;
 use crate::operations::rollout::{RolloutPeers, RolloutStage};
 use crate::operations::status::{ServerReport, ServerState};
+use crate::raft::EntryId;
 use crate::rsm::lab::ADMIN;
 use crate::rsm::{self, RetryPolicy, SharedServers};
+use crate::shardkv::{self, GroupSettings};
 use crate::shardmaster::GroupId;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
@@ -22,6 +26,7 @@ enum LabRequest {
     State,
     Step(Vec<NodeId>),
     Ping,
+    Log(Option<EntryId>),
 }
 
 /// Group 1 of a plan is the controller.
@@ -42,6 +47,7 @@ pub(crate) fn serve(env: Env, server: &rsm::Server, group: u32, servers: Vec<Nod
                 Ok(LabRequest::Step(voters)) => {
                     labgob::encode(&membership_step(&own, &raft, &voters, &known).await)
                 }
+                Ok(LabRequest::Log(prev)) => labgob::encode(&log_page(&raft, prev).await),
                 Ok(LabRequest::Ping) => labgob::encode(&()),
                 Err(_) => return,
             };
@@ -110,6 +116,19 @@ impl ClusterAccess for LabCluster {
         timeout: Duration,
     ) -> BoxFuture<'a, Option<MembershipChangeReply>> {
         self.ask(leader, LabRequest::Step(voters.into()), timeout).boxed()
+    }
+
+    fn request_log(
+        &self,
+        server: NodeId,
+        prev: Option<EntryId>,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Option<LogPage>> {
+        self.ask(server, LabRequest::Log(prev), timeout).boxed()
+    }
+
+    fn group_settings(&self, group: GroupId, _: u32) -> GroupSettings {
+        shardkv::lab::group_settings(group, &self.0.knobs)
     }
 
     fn confirms_voters(&self, _: NodeId) -> BoxFuture<'_, bool> {

@@ -20,6 +20,7 @@ use labrpc::{NodeId, lock};
 use sim_model::internal::{
     ClusterCall, ClusterListing, ClusterProcedure, ClusterResult, OperatedCluster, ProcedureFailure,
 };
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 
 /// The keys in one part of a backup.
@@ -70,6 +71,7 @@ impl LabCluster {
                 cluster.replace(self.role_of_server(server), server, &mut site).await?;
             }
             ClusterProcedure::Backup { partial } => return self.back_up(partial).await,
+            ClusterProcedure::Recover => return self.recover().await,
             ClusterProcedure::Restore => return self.restore().await,
             ClusterProcedure::Scan { prefix, page } => {
                 let keys = self.scan(prefix, page.into()).await?;
@@ -100,10 +102,27 @@ impl LabCluster {
         let mut file = MemoryBackup(Vec::new());
         let saved = ClusterProcedures(self).back_up(&mut file, self.0.timeout, partial).await;
         let (_, missing) = saved.map_err(|error| ProcedureError::Unfinished(error.to_string()))?;
+        Ok(ClusterResult::Listed { keys: self.keep(&file), missing: numbers(missing) })
+    }
+
+    async fn recover(&self) -> Result<ClusterResult, ProcedureError> {
+        let mut file = MemoryBackup(Vec::new());
+        let report = ClusterProcedures(self).recover(&mut file).await;
+        let report = report.map_err(|error| ProcedureError::Unfinished(error.to_string()))?;
+        let report = report.ok_or_else(|| ProcedureError::Refused("no majority is lost".into()))?;
+        let groups = report.lost.into_iter().filter(|lost| lost.role.group().is_some());
+        Ok(ClusterResult::Recovered {
+            keys: self.keep(&file),
+            missing: numbers(report.missing),
+            doubtful: numbers(report.doubtful),
+            survivors: groups.map(|lost| lost.survivor.map(|(server, ..)| server)).collect(),
+        })
+    }
+
+    fn keep(&self, file: &MemoryBackup) -> ClusterListing {
         let bytes = labgob::encode(&file.0).expect("a simulated store is small");
         lock(&self.0.files).backups.push(bytes.into());
-        let missing = missing.into_iter().map(|shard| shard.0).collect();
-        Ok(ClusterResult::Listed { keys: listing(&file.0), missing })
+        listing(&file.0)
     }
 
     async fn restore(&self) -> Result<ClusterResult, ProcedureError> {
@@ -135,6 +154,10 @@ impl LabCluster {
             }
         }
     }
+}
+
+fn numbers(shards: BTreeSet<ShardId>) -> BTreeSet<u32> {
+    shards.into_iter().map(|shard| shard.0).collect()
 }
 
 fn listing(keys: &[SavedKey]) -> ClusterListing {

@@ -131,9 +131,10 @@ pub async fn backup(BackupArgs { file, verify, partial, cluster }: &BackupArgs) 
         return print_gap(&coverage);
     }
     match backup::save(&client, file, cluster.timeout).await.map_err(CliError::from) {
-        Err(CliError::Unknown(error)) => {
-            Err(CliError::unknown(format!("{error}, or save the healthy groups with --partial")))
-        }
+        Err(CliError::Unknown(error)) => Err(CliError::unknown(format!(
+            "{error}, or save the healthy groups with --partial; after the loss of a majority, use \
+                 `cluster recover`"
+        ))),
         result => saved(result?),
     }
 }

@@ -4,6 +4,7 @@ mod backup;
 mod health;
 mod members;
 mod protocol_args;
+mod recover;
 mod requests;
 mod shards;
 mod top;
@@ -79,6 +80,7 @@ enum ClusterCommand {
     /// start a new cluster there, let its groups join, and use --endpoint. Versions start again,
     /// and each time to live continues where it was.
     Restore(backup::RestoreArgs),
+    Recover(recover::RecoverArgs),
     Upgrade(UpgradeArgs),
 }
 
@@ -140,6 +142,7 @@ pub fn cluster(args: ClusterCommandArgs) -> CliResult {
             ClusterCommand::Replace(args) => replace(args).await,
             ClusterCommand::Backup(args) => backup::backup(&args).await,
             ClusterCommand::Restore(args) => backup::restore(args).await,
+            ClusterCommand::Recover(args) => recover::recover(&args).await,
             ClusterCommand::Upgrade(args) => upgrade(&args).await,
         }
     })

@@ -35,6 +35,8 @@ pub enum ClusterProcedure {
     /// Restores the latest backup that any operator has completed, under a prefix of its own, and
     /// then reads those keys.
     Restore,
+    /// Saves a backup after the loss of a majority.
+    Recover,
     /// Reads all pages, each of at most `page` keys.
     Scan {
         prefix: String,
@@ -65,6 +67,7 @@ impl fmt::Display for ClusterProcedure {
             Replace { server, by } => write!(f, "cluster replace {server} (by {by})"),
             Backup { partial: false } => f.write_str("cluster backup"),
             Backup { partial: true } => f.write_str("cluster backup --partial"),
+            Recover => f.write_str("cluster recover"),
             Restore => f.write_str("cluster restore"),
             Scan { prefix, .. } => f.write_str(format!("kv scan {prefix}").trim_end()),
             Watch { prefix, .. } => f.write_str(format!("kv watch {prefix}").trim_end()),

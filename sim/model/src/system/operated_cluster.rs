@@ -68,6 +68,14 @@ pub enum ClusterResult {
     HandedOver(u64),
     /// The keys of a backup or of a scan, except those of the `missing` shards.
     Listed { keys: ClusterListing, missing: BTreeSet<u32> },
+    /// Like `Listed`. The `doubtful` shards may lack what the `survivors` have not received: one
+    /// for each group without a majority, if it has one.
+    Recovered {
+        keys: ClusterListing,
+        missing: BTreeSet<u32>,
+        doubtful: BTreeSet<u32>,
+        survivors: Vec<Option<NodeId>>,
+    },
     /// The keys of a backup, and what a scan has found after their restoration.
     Restored { saved: ClusterListing, found: ClusterListing },
 }

@@ -31,12 +31,13 @@ const DELETED_KEYS: u64 = 10;
 /// What a story is about, and the function that adds it to a plan.
 type ClusterStory = (&'static str, fn(&mut ClusterStage<'_>));
 
-const STORIES: [ClusterStory; 5] = [
+const STORIES: [ClusterStory; 6] = [
     ("backups, scans and restores while shards move", backups),
     ("watchers while shards move", watchers),
     ("members change", members),
     ("groups join and leave, and a format rolls out", handovers),
     ("members change right after a crash", change_after_crash),
+    ("a majority is lost", lost_majority),
 ];
 
 fn swarm(builder: &mut PlanBuilder) -> Plan {
@@ -153,6 +154,34 @@ fn change_after_crash(stage: &mut ClusterStage<'_>) {
     stage.add_operator(vec![OperatorCommand { after, ..command }]);
     let backup = stage.rough(6_000, ClusterProcedure::Backup { partial: true });
     stage.add_later(vec![backup]);
+}
+
+/// Two of three voters stay down for the rest of the story. The third may restart, and then does not
+/// know which of its entries are committed.
+fn lost_majority(stage: &mut ClusterStage<'_>) {
+    let (at, groups) = (CALM + stage.rng().in_range(1_000..=5_000), stage.plan.groups);
+    let first = stage.rng().in_range(1..=groups.into()) as u32;
+    for group in 1..=groups {
+        if group != first && !stage.rng().chance(200_000) {
+            continue;
+        }
+        let mut voters = stage.plan.voter_ids(group);
+        stage.rng().shuffle(&mut voters);
+        let (survivor, lost) = (s(voters[0].0), s(voters[1].0).or(s(voters[2].0)));
+        if stage.rng().chance(500_000) {
+            let early = size_between(stage.rng(), 1, 1_000);
+            stage.at(at - early, Action::Crash { who: survivor.clone(), power: true });
+            stage.at(at + 100, Action::Restart(survivor));
+        }
+        stage.at(at, Action::Crash { who: lost.clone(), power: true });
+        stage.at(at + 7_000, Action::Restart(lost));
+    }
+    let recovery = stage.rough(0, ClusterProcedure::Recover);
+    let recovery = OperatorCommand { after: SimDuration::millis(at + 1_000), ..recovery };
+    let restore = stage.rough(7_000, ClusterProcedure::Restore);
+    stage.add_operator(vec![recovery, restore]);
+    let commands = (0..4).map(|_| stage.handover(2_500)).collect();
+    stage.add_later(commands);
 }
 
 /// What a story adds its operators and faults to.

@@ -29,6 +29,8 @@ const LATE_REQUEST: Duration = Duration::from_secs(1);
 struct ClusterAttempt {
     procedure: ClusterProcedure,
     began: Time,
+    /// The servers that had all committed entries of their groups then.
+    complete: NodeSet,
     /// The committed voters of all groups since then.
     voters: Vec<NodeSet>,
     watchers: BTreeMap<u32, WatcherRecord>,
@@ -122,10 +124,17 @@ impl ClusterOracle {
         }
     }
 
-    /// An attempt begins.
-    pub fn began(&mut self, now: Time, operator: NodeId, procedure: ClusterProcedure) {
+    /// An attempt begins. The `complete` servers have all committed entries on their disks.
+    pub fn began(
+        &mut self,
+        now: Time,
+        operator: NodeId,
+        procedure: ClusterProcedure,
+        complete: NodeSet,
+    ) {
         let (voters, watchers) = (self.voters.values().copied().collect(), BTreeMap::new());
-        self.attempts.insert(operator, ClusterAttempt { procedure, began: now, voters, watchers });
+        self.attempts
+            .insert(operator, ClusterAttempt { procedure, began: now, complete, voters, watchers });
     }
 
     /// An attempt ends, in any way.
@@ -190,7 +199,16 @@ impl ClusterOracle {
                 self.handovers.claim(procedure.clone(), *config).map_err(|detail| (OUTCOME, detail))
             }
             (_, ClusterResult::Listed { keys, missing }) => {
-                let judged = self.check_listing(attempt, keys, (missing, shard_of));
+                let judged =
+                    self.check_listing(attempt, keys, [missing, &BTreeSet::new()], shard_of);
+                judged.map_err(|what| (COMPLETE, format!("{success}, but {what}")))
+            }
+            (_, ClusterResult::Recovered { keys, missing, doubtful, survivors }) => {
+                let is_complete =
+                    |it: &Option<NodeId>| it.is_some_and(|it| attempt.complete.contains(it));
+                let none = BTreeSet::new();
+                let doubtful = if survivors.iter().all(is_complete) { &none } else { doubtful };
+                let judged = self.check_listing(attempt, keys, [missing, doubtful], shard_of);
                 judged.map_err(|what| (COMPLETE, format!("{success}, but {what}")))
             }
             (_, ClusterResult::Restored { saved, found }) if saved != found => {
@@ -226,7 +244,8 @@ impl ClusterOracle {
         &self,
         attempt: &ClusterAttempt,
         keys: &ClusterListing,
-        (missing, shard_of): (&BTreeSet<u32>, &dyn Fn(&[u8]) -> Option<u32>),
+        [missing, doubtful]: [&BTreeSet<u32>; 2],
+        shard_of: &dyn Fn(&[u8]) -> Option<u32>,
     ) -> Result<(), String> {
         let prefix = match &attempt.procedure {
             ClusterProcedure::Scan { prefix, .. } => prefix,
@@ -242,9 +261,12 @@ impl ClusterOracle {
         for (key, writes) in self.writes.with_prefix(prefix) {
             let (value, is_left_out) =
                 (found.get(key), shard_of(key).is_some_and(|it| missing.contains(&it)));
+            // A doubtful shard may have any value that the key has had.
+            let is_doubtful = shard_of(key).is_some_and(|it| doubtful.contains(&it));
+            let since = if is_doubtful { Time::ZERO } else { attempt.began };
             match value {
                 None if is_left_out => {}
-                _ if may_find(writes, attempt.began, value) => {}
+                _ if may_find(writes, since, value) => {}
                 None => {
                     return Err(format!("it lacks {}, which was acknowledged before", quoted(key)));
                 }

@@ -6,7 +6,14 @@ use labrpc::sim::{EventTime, NodeSet, Observed};
 use labrpc::{EntryPayload, Event, NodeId, Role};
 use sim_model::internal::{ClusterResult, MachineChange, Procedure};
 use sim_oracle::internal::OperationFinding;
-use sim_oracle::runner_violation;
+use sim_oracle::{Oracles, runner_violation};
+
+fn has_all_committed(oracles: &Oracles, server: NodeId) -> bool {
+    let known = oracles.ghost_state_of_server(server);
+    let (log, commit) = (&known.server(server).durable.log, known.commit_index());
+    log.base >= commit
+        || log.get(commit).map(|it| it.hash) == known.committed(commit).map(|it| it.hash)
+}
 
 impl RaftMonitor {
     /// Call this after the other oracles have seen the event.
@@ -74,7 +81,9 @@ impl RaftMonitor {
                 };
                 match step {
                     OperatorStep::Began(Procedure::Cluster(it)) => {
-                        oracle.began(now, operator, it.clone())
+                        let servers = self.ledger.plan.all_servers().into_iter();
+                        let complete = servers.filter(|it| has_all_committed(&self.oracles, *it));
+                        oracle.began(now, operator, it.clone(), complete.collect())
                     }
                     OperatorStep::Changes(MachineChange::Stop, server) => {
                         return oracle.stops(*server);

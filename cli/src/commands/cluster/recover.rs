@@ -1,0 +1,62 @@
+//! `shardlab cluster recover`: the way back from a lost majority.
+
+use crate::commands::target::ClusterArgs;
+use crate::commands::{CliError, CliResult, print};
+use clap::Parser;
+use server::internal::save_survivors;
+use shardlab::shardmaster::ShardId;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+/// Save all keys after a group or the controller has lost its majority for good.
+///
+/// Takes each shard from its group if that works, and otherwise from the most up-to-date survivor.
+/// Says which writes may be lost, and changes nothing in the cluster. First stop the clients and
+/// start all servers that still have their data. Then continue with `cluster restore FILE`: old
+/// servers, cursors and ETags do not fit the restored cluster.
+#[derive(Parser)]
+pub struct RecoverArgs {
+    /// Write the backup to this file, which must not exist.
+    #[arg(required_unless_present = "dry_run")]
+    file: Option<PathBuf>,
+    /// Say what can be saved and what may be lost, and write nothing.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+}
+
+pub async fn recover(RecoverArgs { file, dry_run, cluster }: &RecoverArgs) -> CliResult {
+    // An earlier backup may have more than the survivors.
+    if let Some(file) = file.as_ref().filter(|file| file.is_file()) {
+        return Err(CliError::usage(format!("`{}` exists: use a new file", file.display())));
+    }
+    let (client, _) = cluster.connect().await?;
+    let file = file.as_deref().filter(|_| !dry_run);
+    let Some((report, keys)) = save_survivors(&client, file).await? else {
+        return Err(CliError::failed(
+            "nothing to recover: the controller and all groups have a majority; use `cluster backup`",
+        ));
+    };
+    let mut lines = Vec::from_iter(report.lost.iter().map(ToString::to_string));
+    lines.extend(describe(&report.doubtful, "may lack the latest writes, and have deleted keys"));
+    lines.extend(describe(&report.missing, "have no copy on any running server"));
+    let keys = format!("{keys} {}", if keys == 1 { "key" } else { "keys" });
+    match file.map(userio::path::quoted) {
+        None => lines.push(format!("would save {keys}; nothing has changed")),
+        Some(file) => {
+            let rest = if report.missing.is_empty() { "" } else { " --rest-from OLDER_BACKUP" };
+            lines.push(format!("saved {keys} to {file}"));
+            lines.push(format!(
+                "stop this cluster but keep its files, and continue with `cluster restore {file}{rest} \
+                 --dir NEW_DIR`"
+            ));
+        }
+    }
+    print(lines.join("\n") + "\n")
+}
+
+fn describe(shards: &BTreeSet<ShardId>, state: &str) -> Option<String> {
+    let numbers = Vec::from_iter(shards.iter().map(|shard| shard.0.to_string())).join(", ");
+    (!shards.is_empty()).then(|| format!("these shards {state}: {numbers}"))
+}
