@@ -30,6 +30,18 @@ impl ClusterProcedures<'_> {
         let members = self.view(role).await.leader().map(|it| it.members.voters.clone());
         let is_new = |id: &NodeId| members.as_ref().is_none_or(|it| !it.contains(id));
         self.require_addresses(&Vec::from_iter(voters.iter().copied().filter(is_new)))?;
+        // Until the controller records the new servers, the others find the group only at old ones.
+        if role != NodeRole::Controller
+            && !voters.is_empty()
+            && voters.iter().all(is_new)
+            && members.is_some()
+            && self.configuration().await.is_err()
+        {
+            return Err(ProcedureError::Refused(format!(
+                "nothing has changed: the controller does not reply, so no client would find the new \
+                 servers of {role}; start the controller, or keep one of the old servers"
+            )));
+        }
         // The controller cannot record new servers for a group that has left.
         if let NodeRole::Group(group) = role
             && let Some(known) = self.draining_servers(group).await?

@@ -39,6 +39,12 @@ impl ClusterProcedures<'_> {
                  group joins; use --force to remove it anyway"
             )));
         }
+        // A repetition only waits, so it needs no check.
+        if !force && before.groups.contains_key(&group) {
+            for other in before.groups.keys().filter(|other| **other != group) {
+                self.require_recipient(*other, ", or use --force").await?;
+            }
+        }
         let config = self.leave_or_resume(group).await?;
         Ok((config, before.groups.keys().any(|other| *other != group)))
     }
@@ -48,7 +54,29 @@ impl ClusterProcedures<'_> {
         shard: ShardId,
         to: GroupId,
     ) -> Result<ConfigNum, ProcedureError> {
+        let before = self.configuration().await?;
+        let is_owner = before.shards.get(shard.0 as usize) == Some(&Some(to));
+        if before.groups.contains_key(&to) && !is_owner {
+            self.require_recipient(to, "").await?;
+        }
         Ok(self.move_shard(shard, to).await?)
+    }
+
+    /// No group serves a shard from the change until its new owner has it.
+    async fn require_recipient(
+        &self,
+        group: GroupId,
+        other_way: &str,
+    ) -> Result<(), ProcedureError> {
+        match self.wait_for_majority(group).await {
+            Err(ClusterError::NoMajority { running, servers, .. }) => {
+                Err(ProcedureError::Refused(format!(
+                    "nothing has changed: only {running} of the {servers} servers of {group} reply, so \
+                 the shards that it gets would be unavailable; start the servers first{other_way}"
+                )))
+            }
+            result => Ok(result?),
+        }
     }
 
     /// Waits as long as data moves to or from `group`: the timeout limits only the time without

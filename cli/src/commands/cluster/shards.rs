@@ -33,7 +33,7 @@ pub struct LeaveArgs {
     #[arg(value_parser = parse_group)]
     group: GroupId,
     /// Remove the group even if it is the last one. Then no key can be read or written until a
-    /// group joins.
+    /// group joins. Also remove it if a group that would get its shards is down.
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -84,6 +84,8 @@ async fn start_group(client: &Client, mut local: LocalCluster, args: &JoinArgs) 
     let _lock = local.lock()?;
     client.add_to_registry(&local.document.config);
     if !is_known(client, args.group) {
+        // Without the controller, the new servers would stay behind unused.
+        client.configuration().await?;
         let host = local.common_host(client).ok_or_else(|| unknown_group(args.group))?;
         let dir = local.file.parent().unwrap_or(Path::new("")).to_path_buf();
         let default = local.document.config.with_role(NodeRole::Controller).count() as u32;
