@@ -58,6 +58,7 @@ mod stop;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::backup::file::measure_rest;
+    pub use crate::backup::recovering::save_survivors;
     pub use crate::client::report::ClusterReport;
     pub use crate::cluster::file::ClusterDocument;
     pub use crate::node::exposure::PortExposure;
@@ -75,7 +76,6 @@ pub use cluster::certificate_authority::{CertificateAuthority, CertificateError}
 pub use cluster::config::{ClusterConfig, HttpConfig, NodeConfig, NodeRole, RemovedNode};
 pub use cluster::data_dir::{DataDir, NodeIdentity};
 pub use cluster::grpc_config::GrpcConfig;
-pub use cluster::handover::{DrainState, DrainStates};
 pub use cluster::health::GroupHealth;
 pub use cluster::names;
 pub use cluster::protocol_config::{MemcachedConfig, ProtocolAddresses, RedisConfig};
@@ -90,3 +90,4 @@ pub use files::{ConfigError, DataDirError};
 pub use history::json_text;
 pub use labrpc::net::TlsFiles;
 pub use node::planted_bug::PlantedBug;
+pub use shardlab::operations::{DrainState, DrainStates};

@@ -69,6 +69,7 @@ impl BugId {
             operations::ROWS,
             pipelines::ROWS,
             room::ROWS,
+            cluster::ROWS,
         ];
         (raft::Bug::all().map(BugId::Raft))
             .chain(rsm::Bug::OF_REQUESTS.iter().copied().map(BugId::Service))
@@ -104,6 +105,7 @@ impl BugId {
     }
 }
 
+pub(crate) mod cluster;
 pub(crate) mod commands;
 pub(crate) mod damage;
 pub(crate) mod limits;

@@ -31,4 +31,5 @@ pub mod dsl {
 pub mod internal {
     pub use crate::disks::{OF_KV as KV_DISKS, OF_RING as RING_DISKS, OF_SHARDS as SHARD_DISKS};
     pub use crate::ring::operations::SCENARIOS as RING_OPERATIONS;
+    pub use crate::shard::operations::SCENARIOS as CLUSTER_OPERATIONS;
 }

@@ -134,9 +134,10 @@ pub async fn backup(BackupArgs { file, verify, partial, cluster }: &BackupArgs) 
         return describe_gap(&coverage).map_or(Ok(()), |gap| output.report(&gap));
     }
     match backup::save(&client, file, cluster.timeout).await.map_err(CliError::from) {
-        Err(CliError::Unknown(error)) => {
-            Err(CliError::unknown(format!("{error}, or save the healthy groups with --partial")))
-        }
+        Err(CliError::Unknown(error)) => Err(CliError::unknown(format!(
+            "{error}, or save the healthy groups with --partial; after the loss of a majority, use \
+                 `cluster recover`"
+        ))),
         result => saved(result?),
     }
 }

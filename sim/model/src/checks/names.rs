@@ -71,6 +71,8 @@ pub const CHECK_NAMES: &[&str] = &[
     "backup-complete",
     "procedure-outcome",
     "room-kept",
+    "watch-timely",
+    "change-keeps-majority",
 ];
 
 /// The checks that need the log or the vote of a server, which begin with those on its disk.

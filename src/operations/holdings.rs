@@ -4,11 +4,10 @@
 //! A server reports only what its group has committed. So one status proves that a step is done,
 //! even if it comes from a follower. A missing status proves nothing.
 
-use super::config::NodeRole;
-use super::registry::NodeInfo;
-use super::status::{ServiceStatus, Status};
-use shardlab::shardmaster::{ConfigNum, GroupId, ShardConfig, ShardId};
-use std::collections::BTreeMap;
+use super::role::NodeRole;
+use super::status::{ServerReport, ServerState, ServiceStatus};
+use crate::shardmaster::{ConfigNum, GroupId, ShardConfig, ShardId};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of a group that is not in the latest configuration.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -31,13 +30,15 @@ struct Holding<'a> {
 }
 
 /// What each group holds, according to the server that has applied the most.
-pub(crate) struct Holdings<'a>(BTreeMap<GroupId, Holding<'a>>);
+pub struct Holdings<'a>(BTreeMap<GroupId, Holding<'a>>);
 
 impl<'a> Holdings<'a> {
-    pub fn of(nodes: &'a [(NodeInfo, Option<Status>)]) -> Holdings<'a> {
-        let mut statuses = Vec::from_iter(nodes.iter().flat_map(|(_, status)| status));
-        statuses.sort_by_key(|status| status.log.applied);
-        let holding = |status: &'a Status| match (status.role, status.service.as_ref()?) {
+    pub fn of(nodes: &'a [ServerReport]) -> Holdings<'a> {
+        let mut statuses =
+            Vec::from_iter(nodes.iter().filter_map(|it| Some((it.role, it.state.as_ref()?))));
+        statuses.sort_by_key(|(_, status)| status.log.applied);
+        let holding = |(role, status): (_, &'a ServerState)| match (role, status.service.as_ref()?)
+        {
             (
                 NodeRole::Group(group),
                 &ServiceStatus::Group { config, ref owned, incoming, outgoing, .. },
@@ -61,6 +62,13 @@ impl<'a> Holdings<'a> {
     /// Whether a group serves a shard, in whichever configuration.
     pub fn serves(&self, group: GroupId, shard: ShardId) -> bool {
         self.0.get(&group).is_some_and(|it| it.owned.contains(&shard))
+    }
+
+    /// Whether a group may have a copy of one of these shards.
+    pub(super) fn may_keep(&self, group: GroupId, shards: &BTreeSet<ShardId>) -> bool {
+        let has_copy =
+            |it: &Holding<'_>| it.outgoing > 0 || it.owned.iter().any(|it| shards.contains(it));
+        self.0.get(&group).is_none_or(has_copy)
     }
 
     /// The number of shards that a group serves, fetches or keeps for others.
