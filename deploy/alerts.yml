@@ -73,14 +73,17 @@ groups:
             move the data directory to a faster one. Above the election timeout, leaders change.
 
       - alert: ShardlabDiskNearlyFull
-        expr: shardlab_disk_available_bytes / shardlab_disk_size_bytes < 0.1
+        # Nodes of earlier releases report only the free space.
+        expr: >-
+          (shardlab_disk_room_bytes or shardlab_disk_available_bytes) / shardlab_disk_size_bytes < 0.1
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.node }} has only {{ $value | humanizePercentage }} free"
+          summary: "The disk of {{ $labels.node }} has only {{ $value | humanizePercentage }} left"
           description: >-
-            A node with a full disk stops. Free some space, but delete nothing in the data
-            directory. If the data has grown, add a group with `shardlab cluster join`, and it takes
+            A store with a full disk refuses writes. Delete keys or free some space, but delete
+            nothing in the data directory.
+            If the data has grown, add a group with `shardlab cluster join`, and it takes
             over shards. In a ring, use `shardlab ring join`.
 
       - alert: ShardlabRequestsFail

@@ -75,11 +75,15 @@ tests:
       - {series: 'shardlab_disk_wal_fsync_duration_seconds_bucket{node="g1-1", role="group 1", le="+Inf"}', values: 0+100x80}
       - {series: 'shardlab_disk_available_bytes{node="g1-1", role="group 1"}', values: 9x80}
       - {series: 'shardlab_disk_size_bytes{node="g1-1", role="group 1"}', values: 100x80}
+      - {series: 'shardlab_disk_available_bytes{node="g1-2", role="group 1"}', values: 50x80}
+      - {series: 'shardlab_disk_room_bytes{node="g1-2", role="group 1"}', values: 2x80}
+      - {series: 'shardlab_disk_size_bytes{node="g1-2", role="group 1"}', values: 100x80}
     promql_expr_test:
       - expr: count by (alertname, node) (ALERTS{alertstate="firing"})
         eval_time: 18m
         exp_samples:
           - {labels: '{alertname="ShardlabSlowDisk", node="g1-1"}', value: 1}
+          - {labels: '{alertname="ShardlabDiskNearlyFull", node="g1-2"}', value: 1}
           - {labels: '{alertname="ShardlabDiskNearlyFull", node="g1-1"}', value: 1}
 
   - name: requests that fail, writes that are refused, shards that do not arrive, no descriptors left

@@ -49,7 +49,9 @@ pub(crate) mod operated {
     //! which cannot hold operators. So only these suites have the scenarios with operators.
 
     use sim_scenarios::Suite;
-    use sim_scenarios::internal::{CLUSTER_OPERATIONS, KV_DISKS, RING_DISKS, RING_OPERATIONS, SHARD_DISKS};
+    use sim_scenarios::internal::{
+        CLUSTER_OPERATIONS, KV_DISKS, RING_DISKS, RING_OPERATIONS, SHARD_DISKS,
+    };
 
     /// [`all`](super::all), with the scenarios that have operators.
     pub fn suites_with_operators() -> [Suite; 5] {

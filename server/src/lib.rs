@@ -61,13 +61,14 @@ pub mod internal {
     pub use crate::backup::recovering::save_survivors;
     pub use crate::client::report::ClusterReport;
     pub use crate::cluster::file::ClusterDocument;
+    pub use crate::cluster::room::{NodeRooms, ask_for_rooms};
     pub use crate::node::exposure::PortExposure;
     pub use crate::node::listeners::cluster_exposure;
     pub use crate::ring::connection::{ring_access, with_ring_access};
     pub use crate::ring::file::RingDocument;
+    pub use crate::ring::old_files::RingDataDir;
     pub use crate::ring::service::ring_exposure;
     pub use crate::ring::settings::enable_https;
-    pub use crate::ring::old_files::RingDataDir;
     pub use kvapi::internal::NO_ROOM;
 }
 

@@ -9,7 +9,7 @@ use super::message::{Envelope, RingMessage, RingReply, RingRequest};
 use super::packet::{ClerkAnswer, ClerkRequest};
 use super::proxy::Requester;
 use super::{Object, RingError, WriteRequest};
-use crate::rsm::storage::{Room, cost};
+use crate::rsm::storage::{Room, cost, data_bytes};
 use labrpc::NodeId;
 
 /// What a node does with a write.
@@ -19,6 +19,15 @@ enum RoomVerdict {
     /// A checkpoint is about to return room.
     Later,
     Full,
+}
+
+/// The spare room that a coordinator leaves to the copies from other coordinators.
+fn coordinator_reserve(room: &Room) -> u64 {
+    room.margin / 2
+}
+
+pub(super) fn room_for_data(room: &Room) -> Option<u64> {
+    Some(data_bytes(room.report()?.saturating_sub(coordinator_reserve(room))))
 }
 
 /// Judges the inputs of one batch.
@@ -45,7 +54,7 @@ impl Doorkeeper<'_> {
     /// The replicas store the whole object, with the siblings that it already has.
     fn judge_write(&self, node: &RingNode, write: &WriteRequest) -> RoomVerdict {
         let bytes = (write.key.len() + write.value.as_ref().map_or(0, |it| it.len())) as u64;
-        let reserve = write.value.as_ref().map(|_| self.room.margin / 2);
+        let reserve = write.value.as_ref().map(|_| coordinator_reserve(self.room));
         self.judge(node, bytes + write.context.size(), reserve)
     }
 
@@ -63,7 +72,7 @@ impl Doorkeeper<'_> {
             }
             ClerkRequest::Restore(ticket, key, object) => {
                 let bytes = key.len() as u64 + object.size();
-                (*ticket, self.judge(node, bytes, Some(self.room.margin / 2)))
+                (*ticket, self.judge(node, bytes, Some(coordinator_reserve(self.room))))
             }
             _ => return None,
         };

@@ -137,6 +137,13 @@ impl RingServer {
         lock(&self.files).as_ref().map(|files| files.checkpoints.clone())
     }
 
+    /// About how many bytes of new keys and values the node still coordinates. `None` if its disk
+    /// tells no size, or while it repairs its files.
+    #[doc(hidden)]
+    pub fn room_for_data(&self) -> Option<u64> {
+        super::room::room_for_data(&self.storage()?.room)
+    }
+
     /// Verifies all files, as [`Storage::scrub`] does. The node then repairs the damaged ones.
     pub async fn scrub(&self, rate: u64, progress: impl FnMut(&ScrubReport)) -> ScrubReport {
         let files = lock(&self.files).clone();

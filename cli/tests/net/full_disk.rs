@@ -66,9 +66,11 @@ impl Store {
     }
 
     fn survive_a_full_disk(&mut self) {
+        assert!((2 << 20..DISK / 2).contains(&self.least_room()));
         let stored = (0..DISK as usize / VALUE).take_while(|key| self.put(*key)).count();
         assert!((8..DISK as usize / VALUE).contains(&stored), "it took {stored} values");
         self.expect_refusal_by_http();
+        assert!(self.least_room() < 2 * VALUE as u64);
         self.expect_no_stop();
         self.sandbox.stop(self.up, "-TERM");
         self.up = self.sandbox.start_cluster(&[self.commands[0], "up", "--dir", "d"], "up-full");
@@ -92,6 +94,12 @@ impl Store {
         );
         let reply = first_line(self.http + 1, &(head + &value(0).repeat(2)));
         assert!(reply.starts_with("HTTP/1.1 507"), "{reply}");
+    }
+
+    fn least_room(&self) -> u64 {
+        let status: serde_json::Value = self.run(0, "status --json").parse().unwrap();
+        let nodes = status.get("nodes").unwrap_or(&status["members"]).as_array().unwrap();
+        nodes.iter().map(|node| node["room"].as_u64().expect("each node tells")).min().unwrap()
     }
 
     fn expect_no_stop(&self) {

@@ -45,6 +45,8 @@ pub(crate) enum AdminRequest {
     Features,
     /// Requests the ends of the log, and the first entries after this one.
     Log(Option<EntryId>),
+    /// Requests the bytes of keys and values that still fit on the disk.
+    Room,
 }
 
 pub use shardlab::operations::MembershipChangeReply;
@@ -66,6 +68,8 @@ pub(crate) enum AdminReply {
     Rollout(RolloutStage, Vec<NodeInfo>),
     Features(PeerFeatures),
     Log(LogPage),
+    /// `None` if the disk tells no size.
+    Room(Option<u64>),
 }
 
 /// Sends a request to a node. Returns `None` if no valid reply arrives before the deadline.

@@ -12,7 +12,10 @@ use std::pin::Pin;
 use std::time::Duration;
 
 /// Messages contain these names, so they never change.
-const OWN: [&str; 4] = ["extended-operations", "incarnations", "ring-packets", CONFIRMED_VOTERS];
+const OWN: [&str; 5] =
+    ["extended-operations", "incarnations", "ring-packets", CONFIRMED_VOTERS, ROOM_REPORTS];
+/// A node tells how much more data it can take.
+pub(crate) const ROOM_REPORTS: &str = "room-reports";
 /// A leader asks the new voters before it changes the members.
 pub(crate) const CONFIRMED_VOTERS: &str = "confirmed-voters";
 

@@ -21,6 +21,7 @@ pub(crate) mod pings;
 pub(crate) mod protocol_config;
 pub(crate) mod registry;
 pub(crate) mod rollout;
+pub(crate) mod room;
 pub(crate) mod scrub;
 pub(crate) mod status;
 pub(crate) mod storage_config;

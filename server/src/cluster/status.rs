@@ -3,6 +3,7 @@
 
 use super::config::NodeRole;
 use super::registry::NodeInfo;
+use super::room::{NodeRooms, room_cell};
 use comfy_table::{Table, presets::NOTHING};
 use labrpc::NodeId;
 use labrpc::net::{Counters, DiskCounters, DiskLatencies, MessageCounters, QueueLengths};
@@ -164,19 +165,24 @@ pub fn table_with(nodes: &[(NodeInfo, Option<Status>)], states: &DrainStates) ->
 pub(crate) fn table_with_versions(
     nodes: &[(NodeInfo, Option<Status>)],
     states: &DrainStates,
-    versions: Option<&BTreeMap<NodeId, String>>,
+    reports: Option<(&NodeRooms, &BTreeMap<NodeId, String>)>,
 ) -> String {
     let has_http = nodes.iter().any(|(node, _)| !node.http.is_empty());
-    let row = |node: [String; 3], http: &str, columns: [String; 6], version: &str| {
+    let row = |node: [String; 3], http: &str, columns: [String; 6], reported: [&str; 2]| {
         let http = has_http.then(|| String::from(if http.is_empty() { "-" } else { http }));
-        let ([raft @ .., shards], version) = (columns, versions.map(|_| version.to_owned()));
-        node.into_iter().chain(http).chain(raft).chain(version).chain([shards])
+        let ([raft @ .., shards], reported) =
+            (columns, reports.map(|_| reported.map(String::from)));
+        node.into_iter()
+            .chain(http)
+            .chain(raft)
+            .chain(reported.into_iter().flatten())
+            .chain([shards])
     };
     let mut table = Table::new();
     table.load_style(NOTHING);
     let names = ["NODE", "GROUP", "ADDRESS"].map(String::from);
     let columns = ["STATE", "TERM", "LOG", "COMMIT", "APPLIED", "SHARDS"].map(String::from);
-    table.set_header(row(names, "HTTP", columns, "VERSION"));
+    table.set_header(row(names, "HTTP", columns, ["ROOM", "VERSION"]));
     for (node, status) in nodes {
         let service = status.as_ref().and_then(|status| status.service.clone());
         let shards = shards_cell(service, states.get(&node.role));
@@ -192,8 +198,9 @@ pub(crate) fn table_with_versions(
             ],
         };
         let names = [node.name.clone(), node.role.to_string(), node.address.clone()];
-        let version = versions.and_then(|all| all.get(&node.id)).map_or("-", String::as_str);
-        table.add_row(row(names, &node.http, columns, version));
+        let version = reports.and_then(|(_, all)| all.get(&node.id)).map_or("-", String::as_str);
+        let room = reports.map(|(rooms, _)| room_cell(rooms, node.id)).unwrap_or_default();
+        table.add_row(row(names, &node.http, columns, [&room, version]));
     }
     table.column_iter_mut().for_each(|column| _ = column.set_padding((0, 2)));
     table.trim_fmt() + "\n"

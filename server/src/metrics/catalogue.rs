@@ -21,6 +21,7 @@ pub(super) struct Sources<'a> {
     pub requests: &'a Requests,
     pub system: SystemUsage,
     pub engine_live_bytes: u64,
+    pub room_for_data: Option<u64>,
     pub certificates: &'a [CertificateExpiry],
     /// The start of the process.
     pub start: SystemTime,
@@ -288,6 +289,11 @@ pub(super) const METRICS: &[Metric] = &[
     gauge("shardlab_disk_available_bytes", "Free space for the data directory.", |from| {
         optional(from.disk_space.map(|space| space.free))
     }),
+    gauge(
+        "shardlab_disk_room_bytes",
+        "Keys and values that fit before writes are refused.",
+        |from| optional(from.room_for_data),
+    ),
     gauge("shardlab_disk_size_bytes", "Size of the disk with the data directory.", |from| {
         optional(from.disk_space.map(|space| space.total))
     }),

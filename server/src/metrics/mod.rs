@@ -29,7 +29,7 @@ use labrpc::Request;
 use labrpc::net::{FIRST_CLIENT, ReplyObserver, TlsFiles};
 use requests::Requests;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 use system::SystemUsage;
 use text::Families;
@@ -44,8 +44,8 @@ pub struct Metrics {
     start: SystemTime,
     requests: Requests,
     certificates: Vec<CertificateExpiry>,
-    /// [`Status`] is a message between releases, so it cannot carry this.
-    pub(crate) engine_live_bytes: AtomicU64,
+    /// The live bytes of the engine and the room for data, at the last status.
+    storage: Mutex<(u64, Option<u64>)>,
 }
 
 impl Metrics {
@@ -65,13 +65,17 @@ impl Metrics {
             start: SystemTime::now(),
             requests: Requests::default(),
             certificates: Vec::new(),
-            engine_live_bytes: AtomicU64::new(0),
+            storage: Mutex::default(),
         }
     }
 
     /// Also reports when the certificates expire that these files contain now.
     pub(crate) fn with_certificates(self, files: Option<&TlsFiles>) -> Metrics {
         Metrics { certificates: files.map(certificates::read).unwrap_or_default(), ..self }
+    }
+
+    pub(crate) fn set_storage(&self, live_bytes: u64, room_for_data: Option<u64>) {
+        *labrpc::lock(&self.storage) = (live_bytes, room_for_data);
     }
 
     /// Counts a request of a client. `interface` is `http`, `grpc`, `redis`, `memcached` or
@@ -108,6 +112,7 @@ impl Metrics {
         boot: u32,
         raft: Option<&Status>,
     ) -> String {
+        let (engine_live_bytes, room_for_data) = *labrpc::lock(&self.storage);
         let sources = Sources {
             counters,
             disk_space: raft.map_or_else(|| DiskSpace::of(&self.data_dir), |it| it.disk_space),
@@ -117,7 +122,8 @@ impl Metrics {
             system: SystemUsage::measure(&self.data_dir),
             certificates: &self.certificates,
             start: self.start,
-            engine_live_bytes: self.engine_live_bytes.load(Ordering::Relaxed),
+            engine_live_bytes,
+            room_for_data,
         };
         let metrics = METRICS.iter().filter(|metric| raft.is_some() || metric.is_of_any_store());
         let families = metrics.map(|metric| (metric, (metric.read)(&sources))).collect();

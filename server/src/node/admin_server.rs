@@ -61,9 +61,10 @@ impl Admin {
                 Ok(AdminRequest::Status) => {
                     let (env, own, server) = (env.clone(), own.clone(), server.clone());
                     let counters = host.counters();
-                    metrics
-                        .engine_live_bytes
-                        .store(server.storage().live_bytes(), Ordering::Relaxed);
+                    metrics.set_storage(
+                        server.storage().live_bytes(),
+                        server.storage().room_for_data(),
+                    );
                     host.env().spawn(async move {
                         let status = status_of(&env, own, &server, counters).await;
                         reply(&env, &request, &AdminReply::Status(Box::new(status)));
@@ -71,6 +72,9 @@ impl Admin {
                 }
                 Ok(AdminRequest::Log(prev)) => {
                     env.spawn(send_log(env.clone(), server.clone(), prev, request))
+                }
+                Ok(AdminRequest::Room) => {
+                    reply(&env, &request, &AdminReply::Room(server.storage().room_for_data()));
                 }
                 Ok(AdminRequest::Ping) => reply(&env, &request, &AdminReply::Pong),
                 Ok(AdminRequest::Features) => reply(&env, &request, &own_features()),

@@ -4,6 +4,7 @@
 //! that node's side of a partition.
 
 use super::report;
+use crate::cluster::room::ask_for_rooms;
 use crate::cluster::status::NodeCounters;
 use crate::gateway::dashboard;
 use crate::gateway::http::problem::{HandlerResult, Problem, json_line};
@@ -27,7 +28,6 @@ use shardlab::ring::{
     WriteRequest,
 };
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 const PREFIX: &str = "/v1/ring/";
@@ -47,6 +47,9 @@ pub(super) struct RingContext {
     /// Contacts only this node. The requests share its tickets.
     pub clerk: RingClerk,
 }
+
+/// The status must not wait long for a member that has just failed.
+const ROOM_TIMEOUT: Duration = Duration::from_millis(250);
 
 type NodeState = State<Arc<RingContext>>;
 
@@ -141,7 +144,13 @@ async fn write(
 }
 
 async fn status(State(node): NodeState) -> Response {
-    let status = report::to_json(&node.config, &node.server.inspect(RingNode::status));
+    let own = node.server.inspect(RingNode::status);
+    let others =
+        own.members.iter().filter(|(id, it)| **id != own.node && !it.is_dead && !it.row.has_left);
+    let others = Vec::from_iter(others.map(|(id, _)| *id));
+    let mut rooms = ask_for_rooms(&node.env, others, ROOM_TIMEOUT).await;
+    rooms.extend(node.server.room_for_data().map(|bytes| (own.node, bytes)));
+    let status = report::with_rooms(report::to_json(&node.config, &own), &rooms);
     ([(CONTENT_TYPE, JSON)], json_line(&status)).into_response()
 }
 
@@ -166,7 +175,7 @@ async fn readiness(State(node): NodeState) -> Result<&'static str, Problem> {
 async fn metrics(State(node): NodeState) -> Response {
     let storage = node.server.storage();
     let (cache, live) = storage.map(|it| (it.cache_stats(), it.live_bytes())).unwrap_or_default();
-    node.metrics.engine_live_bytes.store(live, Ordering::Relaxed);
+    node.metrics.set_storage(live, node.server.room_for_data());
     let counters = NodeCounters::new(node.host.counters(), Default::default(), cache);
     let text = report::metrics(&node.server.inspect(RingNode::status))
         + &node.metrics.render_from(&counters, node.env.boot().0, None);

@@ -2,6 +2,7 @@
 
 use super::connection::{RingStatuses, dead_members};
 use super::file::RingFile;
+use crate::cluster::room::{NodeRooms, room_cell};
 use bytesize::ByteSize;
 use comfy_table::{Table, presets::NOTHING};
 use labrpc::NodeId;
@@ -19,6 +20,7 @@ pub struct RingReport<'a> {
     file: &'a RingFile,
     replies: &'a RingStatuses,
     status: RingStatus,
+    rooms: Option<NodeRooms>,
 }
 
 impl<'a> RingReport<'a> {
@@ -32,18 +34,26 @@ impl<'a> RingReport<'a> {
             let own = replies.get(id).and_then(|own| own.members.get(id)?.load.clone());
             member.load = own.or(member.load.take());
         }
-        Some(RingReport { file, replies, status })
+        Some(RingReport { file, replies, status, rooms: None })
+    }
+
+    /// Adds the column `ROOM` to the table, and the key `room` to each member.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_rooms(self, rooms: NodeRooms) -> RingReport<'a> {
+        RingReport { rooms: Some(rooms), ..self }
     }
 
     /// See [`table`].
     pub fn table(&self) -> String {
-        table_with(self.file, &self.status, &|id| self.has_replied(id))
+        table_with(self.file, &self.status, &|id| self.has_replied(id), self.rooms.as_ref())
     }
 
     /// See [`to_json`].
     pub fn to_json(&self) -> Value {
         let config = self.file.ring_config(self.status.node).into();
-        json_with(&config, &self.status, &|id| self.has_replied(id))
+        let json = json_with(&config, &self.status, &|id| self.has_replied(id));
+        self.rooms.iter().fold(json, with_rooms)
     }
 
     fn has_replied(&self, id: NodeId) -> Option<bool> {
@@ -65,14 +75,24 @@ fn state(member: &MemberStatus, has_replied: Option<bool>) -> &'static str {
 /// A line for each member, and one for each hot range. `is_silent` tells which nodes have not
 /// replied to the caller: gossip needs some seconds to notice that.
 pub fn table(file: &RingFile, status: &RingStatus, is_silent: impl Fn(NodeId) -> bool) -> String {
-    table_with(file, status, &|id| is_silent(id).then_some(false))
+    table_with(file, status, &|id| is_silent(id).then_some(false), None)
 }
 
-fn table_with(file: &RingFile, status: &RingStatus, has_replied: HasReplied<'_>) -> String {
+fn table_with(
+    file: &RingFile,
+    status: &RingStatus,
+    has_replied: HasReplied<'_>,
+    rooms: Option<&NodeRooms>,
+) -> String {
     let mut table = Table::new();
     table.load_style(NOTHING);
     let loads = ["KEYS", "SIZE", "REQUESTS/S", "HINTS", "TOMBSTONES"];
-    table.set_header(["NODE", "ZONE", "HTTP", "STATE", "VNODES"].into_iter().chain(loads));
+    table.set_header(
+        ["NODE", "ZONE", "HTTP", "STATE", "VNODES"]
+            .into_iter()
+            .chain(loads)
+            .chain(rooms.map(|_| "ROOM")),
+    );
     for (&id, member) in status.members.iter().filter(|(_, member)| !member.row.has_left) {
         let (row, is_up) = (&member.row, has_replied(id).unwrap_or(!member.is_dead));
         let http = file.find(id).and_then(|node| node.http.as_deref()).unwrap_or("-");
@@ -86,7 +106,11 @@ fn table_with(file: &RingFile, status: &RingStatus, has_replied: HasReplied<'_>)
             [keys, ByteSize(bytes).to_string(), requests, hints, tombstones]
         });
         let node = [id.to_string(), row.zone.to_string(), http.into(), state.into(), weight];
-        table.add_row(node.into_iter().chain(load.unwrap_or(loads.map(|_| "-".into()))));
+        table.add_row(
+            node.into_iter()
+                .chain(load.unwrap_or(loads.map(|_| "-".into())))
+                .chain(rooms.map(|rooms| room_cell(rooms, id))),
+        );
     }
     table.column_iter_mut().for_each(|column| _ = column.set_padding((0, 2)));
     let all = status.ranges().into_iter().sum::<RangeLoad>().requests;
@@ -104,6 +128,15 @@ fn table_with(file: &RingFile, status: &RingStatus, has_replied: HasReplied<'_>)
 /// The status for programs and for the dashboard, as the node with these settings computes it.
 pub fn to_json(config: &Arc<RingConfig>, status: &RingStatus) -> Value {
     json_with(config, status, &|_| None)
+}
+
+/// Adds the key `room` to each member. It is `null` for a node that has not told.
+pub(super) fn with_rooms(mut status: Value, rooms: &NodeRooms) -> Value {
+    for member in status["members"].as_array_mut().into_iter().flatten() {
+        let own = rooms.iter().find(|(id, _)| member["name"] == id.to_string());
+        member["room"] = own.map(|(_, bytes)| *bytes).into();
+    }
+    status
 }
 
 fn json_with(config: &Arc<RingConfig>, status: &RingStatus, has_replied: HasReplied<'_>) -> Value {

@@ -231,6 +231,7 @@ async fn serve_admin_requests(env: Env, requests: AdminRequests, server: RingSer
                 let scrub = |report| async move { server.scrub(rate, report).await }.boxed();
                 AdminReply::Scrub(scrubber.request(&env, id, scrub))
             }
+            Ok(AdminRequest::Room) => AdminReply::Room(server.room_for_data()),
             Ok(AdminRequest::Features) => AdminReply::Features(PeerFeatures::own()),
             _ => continue,
         };

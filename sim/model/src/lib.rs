@@ -18,11 +18,11 @@ pub use history;
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::plan::pipeline::{Pipeline, PipelineStep};
     pub use crate::plan::cluster_procedure::ClusterProcedure;
     pub use crate::plan::operator::{
         MoveFailure, Operator, OperatorCommand, Procedure, RingProcedure,
     };
+    pub use crate::plan::pipeline::{Pipeline, PipelineStep};
     pub use crate::plan::spec::NEWEST_FORMAT;
     pub use crate::plan::spec::RunSpec;
     pub use crate::system::operated_cluster::{

@@ -13,6 +13,7 @@ use sim_kit::bounds::BoundSteps;
 use sim_kit::builder::PlanBuilder;
 use sim_kit::dsl::idle_client;
 use sim_kit::small_limits::size_between;
+use sim_model::internal::{ClusterProcedure, Operator, OperatorCommand, Procedure};
 use sim_model::plan::{Action, Condition, Engines, KvOp, OnTimeout, Plan, Selector, Step};
 use sim_model::system::ring::RingKnobs;
 
@@ -61,6 +62,12 @@ fn shard_swarm(builder: &mut PlanBuilder) -> Plan {
     let mut plan = two_groups(builder, 3);
     let mut filling = Filling::new(builder, &mut plan, Selector::Group(G2));
     filling.fill(&mut plan, &format!("{{{}}}", key_of(0)));
+    let mut backup = OperatorCommand::new(
+        SimDuration::millis(filling.rng.in_range(3_000..=12_000)),
+        Procedure::Cluster(ClusterProcedure::Backup { partial: false }),
+    );
+    backup.retries = 2;
+    builder.spec.operators.push(Operator { commands: vec![backup] });
     match filling.rng.below(3) {
         0 => filling.make_room(&mut plan),
         1 => {

@@ -20,7 +20,7 @@ mod stored;
 
 pub(crate) use files::Files;
 pub use files::engine_file;
-pub(crate) use room::{Room, cost};
+pub(crate) use room::{Room, cost, data_bytes};
 pub(crate) use scrub::REPAIR_ADVICE;
 pub use scrub::ScrubReport;
 pub(crate) use stored::Stored;
@@ -161,7 +161,7 @@ impl Storage {
     /// for its own work. `None` if the disk tells no size.
     #[doc(hidden)]
     pub fn room_for_data(&self) -> Option<u64> {
-        self.room.report().map(room::data_bytes)
+        self.room.report().map(data_bytes)
     }
 
     /// Whether the disk had no room to convert the engine of an earlier release.

@@ -154,6 +154,9 @@ impl LocalRing {
         let (file, statuses) = (&self.document.file, connection.survey().await);
         let all =
             report::RingReport::new(file, &statuses).ok_or_else(|| connection.unreachable())?;
+        let (env, running) = (connection.env(), statuses.keys().copied());
+        let all =
+            all.with_rooms(server::internal::ask_for_rooms(&env, running, self.timeout).await);
         let one = via.and_then(|via| statuses.get(&via));
         if as_json {
             let json = one.map(|it| report::to_json(&file.ring_config(it.node).into(), it));

@@ -11,6 +11,7 @@ use crate::cluster::config::NodeRole;
 use crate::cluster::health::GroupHealth;
 use crate::cluster::load::{HISTORY, Latencies, LoadReport, RECENT, SLICE};
 use crate::cluster::registry::NodeInfo;
+use crate::cluster::room::{NodeRooms, ask_for_rooms};
 use crate::cluster::status::{ServiceStatus, Status};
 use futures::future::join3;
 use labrpc::NodeId;
@@ -46,6 +47,7 @@ pub(super) struct Replies {
 /// Collects overviews and remembers what the next ones need.
 #[derive(Debug, Default)]
 pub struct Collector {
+    rooms: NodeRooms,
     /// The last status of each node, and the number of rounds that the node has missed since then.
     statuses: BTreeMap<NodeId, (u32, Status)>,
     /// The last configuration. The controller may be down.
@@ -73,8 +75,22 @@ impl Collector {
             true => client.drain_states(&nodes).await,
             false => DrainStates::new(),
         };
+        let running = Vec::from_iter(nodes.iter().filter(|it| it.1.is_some()).map(|it| it.0.id));
+        self.rooms = ask_for_rooms(&client.env(), running, REPLY_TIMEOUT).await;
         let cluster = client.cluster_id();
         self.update(start, Replies { cluster, nodes, down, loads, config, drains })
+    }
+
+    /// The latest overview for the page. `NodeOverview` cannot grow, so this adds each node's room.
+    pub(super) fn to_json(&self, overview: &Overview) -> serde_json::Value {
+        let mut json = serde_json::json!(overview);
+        let groups = json["groups"].as_array_mut().into_iter().flatten();
+        for node in groups.filter_map(|group| group["nodes"].as_array_mut()).flatten() {
+            let own = self.statuses.iter().find(|(_, (_, status))| node["name"] == status.name);
+            let room = own.and_then(|(id, _)| self.rooms.get(id));
+            node["room"] = room.map(|bytes| bytesize::ByteSize(*bytes).to_string()).into();
+        }
+        json
     }
 
     pub(super) fn update(&mut self, now: Instant, replies: Replies) -> Overview {
@@ -91,7 +107,7 @@ impl Collector {
         for group in &replies {
             let commits = self.commits.entry(group.role).or_default();
             commits.record(now, group.commit());
-            groups.push(group.overview(commits, now, &load));
+            groups.push(group.overview((commits, now), &load, &self.rooms));
         }
         let shards = self.shards(&replies, &load);
         // The cluster is healthy without the groups that are safe to switch off.
@@ -188,7 +204,12 @@ impl Collector {
 }
 
 impl GroupHealth {
-    fn overview(&self, commits: &CommitHistory, now: Instant, load: &LoadReport) -> GroupOverview {
+    fn overview(
+        &self,
+        (commits, now): (&CommitHistory, Instant),
+        load: &LoadReport,
+        rooms: &NodeRooms,
+    ) -> GroupOverview {
         let (leader, voters) = (self.leader(), self.voters());
         let due = commits.before(now, LAG_TIME);
         let nodes = self.nodes.iter().map(|(info, status)| NodeOverview {
@@ -208,7 +229,7 @@ impl GroupHealth {
                 Some(status) if status.log.applied < due || self.is_cut_off(status) => {
                     NodeCondition::Lagging
                 }
-                Some(status) if has_full_disk(status) => NodeCondition::DiskNearlyFull,
+                Some(status) if has_full_disk(status, rooms) => NodeCondition::DiskNearlyFull,
                 Some(_) => NodeCondition::Good,
             },
             log: status.as_ref().map(|status| LogProgress {
@@ -244,9 +265,10 @@ impl GroupHealth {
     }
 }
 
-/// Whether less than a twentieth of the disk is free.
-fn has_full_disk(status: &Status) -> bool {
-    status.disk_space.is_some_and(|space| space.free < space.total / 20)
+/// Whether less than a twentieth of the disk is left for data.
+fn has_full_disk(status: &Status, rooms: &NodeRooms) -> bool {
+    let room = rooms.get(&status.id).copied();
+    status.disk_space.is_some_and(|space| room.unwrap_or(space.free) < space.total / 20)
 }
 
 /// Converts a count in some slices to a rate with one decimal place.

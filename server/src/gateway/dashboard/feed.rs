@@ -5,7 +5,6 @@
 //! skips overviews, and takes the same memory as a fast one.
 
 use super::collector::Collector;
-use super::overview::Overview;
 use crate::gateway::Context;
 use axum::body::{Body, Bytes};
 use axum::http::header;
@@ -35,11 +34,11 @@ pub(super) struct Feed {
 }
 
 #[derive(Serialize)]
-struct Event<'a> {
+struct Event<'a, T> {
     /// The name of the node that has collected the overview.
     from: &'a str,
     #[serde(flatten)]
-    overview: &'a Overview,
+    overview: &'a T,
 }
 
 impl Feed {
@@ -75,7 +74,7 @@ impl Feed {
             ticks.tick().await;
             let Some(context) = context.upgrade() else { return };
             let overview = collector.collect(&context.client).await;
-            self.latest.send_replace(encode(&context.own.name, &overview));
+            self.latest.send_replace(encode(&context.own.name, &collector.to_json(&overview)));
             if self.latest.receiver_count() == 0 {
                 self.is_collecting.store(false, Ordering::SeqCst);
                 // A viewer that subscribed before the last line has not started another task.
@@ -90,7 +89,7 @@ impl Feed {
 }
 
 /// Encodes an event. JSON contains no line breaks, which would end the event.
-fn encode(from: &str, overview: &Overview) -> Bytes {
+fn encode(from: &str, overview: &impl Serialize) -> Bytes {
     let json = serde_json::to_string(&Event { from, overview }).expect("an overview is valid JSON");
     format!("data: {json}\n\n").into()
 }

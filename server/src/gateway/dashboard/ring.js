@@ -53,13 +53,14 @@ function drawCircle({ circle, ranges, hot_ranges }, classes) {
   byId("unit").textContent = UNITS[measure];
 }
 
-function row({ name, state, zone, virtual_nodes, target, load }, className) {
+function row({ name, state, zone, virtual_nodes, target, load, room }, className) {
   const weight = target === virtual_nodes ? target : `${virtual_nodes} → ${target}`;
   const figures = load && state !== "dead"
     ? [count(load.keys), size(load.bytes), ...[load.requests, load.hints, load.tombstones].map(count)]
     : Array(5).fill("–");
   const line = document.createElement("tr");
-  [` ${name}`, state, zone, weight, ...figures].forEach((text) => line.insertCell().append(text));
+  [` ${name}`, state, zone, weight, ...figures, room == null ? "–" : size(room)]
+    .forEach((text) => line.insertCell().append(text));
   line.cells[0].prepend(Object.assign(document.createElement("span"), { className: `swatch ${className}` }));
   line.cells[1].className = { up: "good", dead: "critical" }[state] ?? "warning";
   return line;

@@ -191,7 +191,7 @@ function createNode(node) {
   return row;
 }
 
-function showNode(row, { state, condition, log }) {
+function showNode(row, { state, condition, log, room }) {
   const format = (value) => (value === undefined ? "–" : numbers.format(value));
   fill(row, {
     role: state === "-" ? "–" : state,
@@ -199,6 +199,7 @@ function showNode(row, { state, condition, log }) {
     commit: format(log?.commit),
     applied: format(log?.applied),
     lag: format(log?.lag),
+    room: room ?? "–",
     condition,
   });
   const health = { ok: "good", "no reply": "critical" }[condition] ?? "warning";
