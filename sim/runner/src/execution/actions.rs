@@ -270,11 +270,13 @@ impl PlanRunner {
         let (from, to) = (self.resolve_and_log(from), self.resolve_and_log(to));
         let mut rule = Rule::new(name.clone(), message_action);
         rule.chance = chance.unwrap_or(rule.chance);
-        // Selectors name only servers, but clients send the requests and receive the replies.
-        let from =
-            if classes.contains(&MessageClass::ClientRequest) { self.client_nodes() } else { from };
-        let to =
-            if classes.contains(&MessageClass::ClientReply) { self.client_nodes() } else { to };
+        // Selectors name only servers, but clients and operators send the requests and receive the
+        // replies.
+        let spec = &self.shared.spec;
+        let operators = (1..=spec.operators.len() as u32).map(|number| spec.operator_node(number));
+        let callers = NodeSet::from_iter(self.client_nodes().iter().chain(operators));
+        let from = if classes.contains(&MessageClass::ClientRequest) { callers } else { from };
+        let to = if classes.contains(&MessageClass::ClientReply) { callers } else { to };
         let directions = classes.iter().flat_map(|part| part.directions()).collect();
         let rule = Rule { from, to, kinds, directions, skip: *skip, take: *take, ..rule };
         self.lab.execute(SimCommand::AddRule(rule));
