@@ -62,7 +62,12 @@ pub async fn prepare_restore(
     name: &str,
     force: bool,
 ) -> Result<bool, ProcedureError> {
-    let first = ring.page(Bytes::new(), None).await?;
+    let first = match ring.page(Bytes::new(), None).await {
+        Err(RingError::Unavailable) => {
+            return refuse(format!("too few nodes of {name} reply: start or upgrade them"));
+        }
+        first => first?,
+    };
     let has_keys = first.objects.len() + first.tombstones > 0;
     if has_keys && !force {
         return refuse(format!(

@@ -126,8 +126,8 @@ pub async fn save(ring: LocalRing, RingBackupArgs { file, r, .. }: RingBackupArg
             if r.is_none() && ring.document.file.sloppy =>
         {
             Err(CliError::failed(format!(
-                "at least W = {} members do not reply, and may hold all copies of a write: start or \
-                 upgrade them, or accept with --r that writes can be missed",
+                "at least W = {} members do not reply, and may hold all copies of a write: start \
+                 or upgrade them, or accept with --r that writes can be missed",
                 ring.document.file.w
             )))
         }

@@ -88,7 +88,7 @@ impl RingSite for LocalSite {
     async fn set_files_aside(&mut self, node: NodeId) -> Result<(), ProcedureError> {
         let dir = self.data_dir(node);
         if let Some(old) = dir.set_aside().map_err(|why| cannot_move(&dir, &why))? {
-            // The node must start again, even if nobody reads the output.
+            // The node must start again, even if the output is closed.
             _ = print(format!("the old files are in `{}`\n", old.display()));
         }
         Ok(())
