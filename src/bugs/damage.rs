@@ -28,7 +28,7 @@ named_bugs! {
     REJOIN_KEEPS_STAMP = "rejoin-keeps-stamp" {
         suite: "ring",
         layer: Ring,
-        difficulty: (Hard, because "a key must be collected while the node is away, and an old disk must return"),
+        difficulty: (Hard, because "a key must be collected while the node is away"),
         rule: "this program: no replaced value outlives its tombstone",
     }
 }

@@ -71,4 +71,11 @@ named_bugs! {
         difficulty: (Easy, because "it needs only files that cannot move"),
         rule: "this program: a command checks all that it can before its first effect",
     }
+    /// A procedure of a ring takes a write for safe unless it gives up all N homes.
+    N_COPIES_ASSUMED = "n-copies-assumed" {
+        suite: "ring",
+        layer: Ring,
+        difficulty: (Medium, because "exactly the lost nodes must have a write"),
+        rule: "Dynamo §4.5: W durable copies",
+    }
 }

@@ -19,7 +19,9 @@ fn plan(format: u32, run: Value) -> String {
             at(json!({"wipe": {"who": "all"}})),
             at(json!({"restart": "all"})),
         ],
-        "operators": [{"commands": [{"after": "5s", "run": {"ring": run}, "expect_success": true}]}],
+        "operators": [{"commands": [
+            {"after": "5s", "run": {"ring": run}, "expect_success": true},
+        ]}],
         "script": [{"sleep": "6s"}],
     })
     .to_string()

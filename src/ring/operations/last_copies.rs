@@ -4,6 +4,7 @@
 //! risk if W such nodes are given up, or cannot show that they still have it.
 
 use super::{RingAccess, RingStatuses, list, members_of};
+use crate::bugs::bug;
 use crate::ring::packet::BootReport;
 use crate::ring::{MemberTable, RingView};
 use futures::future::join_all;
@@ -68,7 +69,10 @@ impl RingSurvey {
             false => !self.replies(**node) || is_refilling(node),
         });
         let all = BTreeSet::from_iter(unreliable.map(|it| *it.0).chain(lost.iter().copied()));
-        let quorums = ring.config.quorums;
+        let mut quorums = ring.config.quorums;
+        if bug!(ring.env.tuning(), operations::N_COPIES_ASSUMED) {
+            quorums.w = ring.config.n;
+        }
         let [certain, possible] =
             [ring.config.n, quorums.w].map(|it| view.share_with_homes(&all, it));
         let what = if certain > 0.0 && certain < possible {

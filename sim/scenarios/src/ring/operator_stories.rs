@@ -3,11 +3,12 @@
 use super::load::{DURATION, partition, stale_replicas};
 use super::operations::OperatorStage;
 use labrpc::NodeId;
-use labrpc::sim::SimDuration;
+use labrpc::sim::{DurationRange, SimDuration};
 use sim_kit::faults::{add_family, in_sequence};
 use sim_model::internal::RingProcedure::{Backup, Join, Leave, Remove, Replace, Restore, Spread};
-use sim_model::internal::{OperatorCommand, Procedure};
-use sim_model::plan::{Action, KvOp, Op, Selector};
+use sim_model::internal::{OperatorCommand, Procedure, RingProcedure};
+use sim_model::plan::{Action, Client, KvOp, Op, RuleAction, Selector};
+use sim_model::system::MessageClass;
 use sim_model::system::ring::RingQuorums;
 
 type TellStory = fn(&mut OperatorStage<'_>);
@@ -23,6 +24,7 @@ pub(super) const STORIES: &[(&str, TellStory)] = &[
     ("backups while replicas differ", backups),
     ("all disks are lost, and a backup is restored", disaster),
     ("several operators replace disks at the same moment", replacements_at_once),
+    ("a member is lost while another one is removed", second_loss),
     ("a zone is cut off, and takes writes that a backup cannot see", isolated_zone),
 ];
 
@@ -36,6 +38,15 @@ fn isolate_before(stage: &mut OperatorStage<'_>, servers: &[NodeId], until: u64)
     let mut then = in_sequence(&mut stage.plan.faults);
     then((until - span) * 1_000, Action::Partition(vec![selector(servers)]));
     then((span + 1) * 1_000, Action::Heal);
+}
+
+/// With W = 1, a procedure refuses to give up any server.
+fn need_two_copies(stage: &mut OperatorStage<'_>) {
+    let quorums = &mut stage.plan.knobs.ring.quorums;
+    if quorums.w == 1 {
+        quorums.w = 2;
+        stage.plan.sampled.push(format!("instead: {quorums}"));
+    }
 }
 
 fn calm_day(stage: &mut OperatorStage<'_>) {
@@ -168,8 +179,74 @@ fn lost_members(stage: &mut OperatorStage<'_>) {
     stage.add_faults(60_000);
 }
 
+/// Two servers alone have a write. Both are given up: together, or one before the other has passed
+/// the write on.
+fn second_loss(stage: &mut OperatorStage<'_>) {
+    need_two_copies(stage);
+    let (key, [one, other]) = choose_holders(stage);
+    let at = stage.rng().in_range(2_000..=5_000);
+    let put = Op::Kv { after: SimDuration::ZERO, op: KvOp::Put { key, value: "v".into() } };
+    let (talks_to, from) = (Selector::Server(one), SimDuration::millis(at - 480));
+    stage.plan.clients.push(Client { talks_to, from, ops: vec![put] });
+    let mut then = in_sequence(&mut stage.plan.faults);
+    then(300_000, withhold_objects(&[one, other]));
+    then((at - 300) * 1_000, Action::Crash { who: Selector::Server(other), power: true });
+    drop(then);
+    isolate_before(stage, &[one, other], at);
+    let remove = |servers: &[NodeId]| Remove { servers: servers.into(), accept_loss: false };
+    let runs = match stage.rng().below(6) {
+        0..3 => vec![remove(&[one, other])],
+        3 | 4 => vec![remove(&[other]), remove(&[one])],
+        _ => vec![stage.replace(other), stage.replace(one)],
+    };
+    let command = |(run, after): (RingProcedure, u64)| {
+        let is_removed = matches!(&run, Remove { servers, .. } if servers.contains(&one));
+        OperatorCommand {
+            cut_from: Vec::from_iter(is_removed.then_some(one)),
+            timeout: SimDuration::secs(2),
+            ..OperatorCommand::new(SimDuration::millis(after), Procedure::Ring(run))
+        }
+    };
+    stage.add_operator(runs.into_iter().zip([at + 10, 50]).map(command).collect());
+    stage.add_faults(30_000);
+}
+
+/// A key, and two servers that can be a quorum for it: two homes, or two servers of one zone. The
+/// ring grows until N members remain without them.
+fn choose_holders(stage: &mut OperatorStage<'_>) -> (String, [NodeId; 2]) {
+    let (key, is_sloppy) = (format!("held{}", stage.rng().below(100)), stage.rng().chance(400_000));
+    let (plan, n) = (&mut *stage.plan, 3);
+    let knobs = &mut plan.knobs.ring;
+    (knobs.n, knobs.zones, knobs.quorums) =
+        (n, n, RingQuorums { r: n - 1, w: 2, sloppy: is_sloppy });
+    plan.servers = plan.servers.max(n + 2 + knobs.spares);
+    let members = plan.servers - knobs.spares;
+    plan.sampled.push(format!("instead: {members} members, {n} zones, N = {n}, {}", knobs.quorums));
+    let ring = stage.builder.ring.as_ref().expect("the system is a ring");
+    let homes = ring.preference_list(knobs, plan.servers, key.as_bytes());
+    (key, if is_sloppy { [NodeId(1), NodeId(1 + n)] } else { [homes[0], homes[1]] })
+}
+
+/// These servers take part in writes, but no background work brings their objects to others.
+fn withhold_objects(servers: &[NodeId]) -> Action {
+    use MessageClass::{AntiEntropy, Handoff, ReadRepair};
+    Action::Rule {
+        name: "withheld".into(),
+        from: selector(servers),
+        to: Selector::All,
+        classes: vec![ReadRepair, Handoff, AntiEntropy],
+        chance: None,
+        skip: 0,
+        take: None,
+        action: RuleAction::Drop,
+    }
+}
+
 fn replacements(stage: &mut OperatorStage<'_>) {
     let (one, other) = (stage.servers[0], stage.servers[1]);
+    if stage.rng().chance(700_000) {
+        need_two_copies(stage);
+    }
     if stage.rng().chance(500_000) {
         stale_replicas(&mut stage.builder.rng, stage.plan);
     }
@@ -203,17 +280,15 @@ fn replacements(stage: &mut OperatorStage<'_>) {
 
 /// Each operator finds all servers up. Between them, they may empty every copy of a key.
 fn replacements_at_once(stage: &mut OperatorStage<'_>) {
-    let (at, count) = (stage.rng().in_range(2_000..=8_000), stage.plan.knobs.ring.n as usize);
-    let spread = *stage.rng().pick(&[0, 30, 60, 600]);
+    need_two_copies(stage);
+    let (at, n) = (stage.rng().in_range(2_000..=8_000), stage.plan.knobs.ring.n as usize);
+    let count = if stage.rng().chance(600_000) { stage.servers.len() } else { n };
+    let spread = *stage.rng().pick(&[0, 0, 5, 40, 600]);
     for server in stage.servers[..count].to_vec() {
-        let command = stage.plain(0, Replace { server, accept_loss: false, unmovable_files: None });
+        let run = Replace { server, accept_loss: false, unmovable_files: None };
         let after = SimDuration::millis(at + stage.rng().in_range(0..=spread));
-        stage.add_operator(vec![OperatorCommand { after, retries: 1, ..command }]);
-    }
-    if stage.rng().chance(300_000) {
-        // One operator learns late what the servers do.
-        let cut_from = vec![stage.servers[count]];
-        stage.builder.spec.operators[0].commands[0].cut_from = cut_from;
+        let command = OperatorCommand { after, retries: 1, ..stage.plain(0, run) };
+        stage.add_operator(vec![command]);
     }
     stage.add_faults(40_000);
 }
@@ -236,8 +311,27 @@ fn isolated_zone(stage: &mut OperatorStage<'_>) {
         let timeout = SimDuration::millis(1_500);
         OperatorCommand { timeout, ..OperatorCommand::new(SimDuration::millis(after), run) }
     };
-    stage.add_operator(vec![OperatorCommand { cut_from: zone, ..backup(from + span - 1_500) }]);
-    stage.add_operator([from + span].into_iter().chain([40; 12]).map(backup).collect());
+    stage.add_operator(vec![OperatorCommand {
+        cut_from: zone.clone(),
+        ..backup(from + span - 1_500)
+    }]);
+    for first in [0, 300, 600].map(|delay| from + span - 600 + delay) {
+        stage.add_operator([first, 40, 40, 40].map(backup).into());
+    }
+    if stage.rng().chance(600_000) {
+        // The fallbacks get the request for a page long after the homes have answered it.
+        let action = Action::Rule {
+            name: "slow requests".into(),
+            from: Selector::All,
+            to: selector(&zone),
+            classes: vec![MessageClass::ClientRequest],
+            chance: None,
+            skip: 0,
+            take: None,
+            action: RuleAction::Delay(DurationRange::millis(700, 1_000)),
+        };
+        in_sequence(&mut stage.plan.faults)((from + span - 1_000) * 1_000, action);
+    }
     stage.add_faults(60_000);
 }
 
