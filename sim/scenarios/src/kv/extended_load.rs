@@ -53,7 +53,7 @@ fn at_an_edge(rng: &mut Rng, key: &str) -> Option<ExtendedCall> {
             let key = "z".repeat(MAX_KEY + beyond);
             ExtendedCall::Redis(vec![PlannedCommand::Delex { key, equal: true }])
         }
-        // Each copy counts as 64 KiB, so 64 of them and their keys exceed the size of a transaction.
+        // Each copy counts as 64 KiB, so 64 copies with their keys are too large.
         4 => {
             let (from, to) = (format!("{{{key}}}.none"), key.into());
             ExtendedCall::Redis(vec![PlannedCommand::Rename { from, to, nx: false }; 63 + beyond])

@@ -16,7 +16,7 @@ use sim_model::plan::{ClientProtocol, PlannedOp};
 const MAX_PAGES: usize = 40;
 
 /// A command with its bytes.
-type Written = (Vec<u8>, SentCommand);
+type Encoded = (Vec<u8>, SentCommand);
 
 impl Worker {
     pub(super) async fn send_pipeline(&mut self, Pipeline { via, steps }: Pipeline) {
@@ -43,7 +43,7 @@ impl Worker {
         &mut self,
         link: &mut ClientLink,
         model: &mut ConnectionModel,
-        commands: Vec<Written>,
+        commands: Vec<Encoded>,
     ) -> bool {
         let (requests, commands): (Vec<_>, Vec<_>) = commands.into_iter().unzip();
         let request = requests.concat();
@@ -61,7 +61,7 @@ impl Worker {
         continues && !self.client.shared.clients_must_stop()
     }
 
-    fn write(&self, via: ClientProtocol, step: &PipelineStep) -> Vec<Written> {
+    fn write(&self, via: ClientProtocol, step: &PipelineStep) -> Vec<Encoded> {
         let resolve = |op: &PlannedOp| self.last_seen.in_transactions.resolve_op(op);
         let all = |keys: &[String]| Vec::from_iter(keys.iter().map(|key| bytes(key)));
         let multi = |ops: &[PlannedOp], end: &[u8], command| {
@@ -117,7 +117,7 @@ fn command(name: &str, arguments: Vec<Bytes>) -> Vec<u8> {
     array(&Vec::from_iter([name.as_bytes()].into_iter().chain(arguments.iter().map(|it| &it[..]))))
 }
 
-fn scan(page: ScanPage) -> Written {
+fn scan(page: ScanPage) -> Encoded {
     let escape = |text: &Bytes| -> Vec<u8> {
         let slash = |byte: &u8| b"*?[\\".contains(byte).then_some(b'\\');
         text.iter().flat_map(|byte| slash(byte).into_iter().chain([*byte])).collect()
