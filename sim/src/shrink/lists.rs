@@ -1,9 +1,7 @@
 //! The lists in a plan from which shrinking removes elements.
 
 use super::fairness::FairnessGuard;
-use crate::plan::{Action, Condition, KvOp, Op, Plan, PlannedTxn, Step, Trigger};
-use sim_model::internal::Pipeline;
-use sim_model::plan::ExtendedCall;
+use crate::plan::{Action, Condition, ExtendedCall, KvOp, Op, Plan, PlannedTxn, Step, Trigger};
 use std::ops::Range;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -56,8 +54,7 @@ impl List {
                 plan.service_ops().into_iter().map(parts).sum()
             }
             List::PipelineSteps => {
-                let pipelines = plan.clients.iter().flat_map(|it| &it.ops).filter_map(pipeline_of);
-                pipelines.map(|pipeline| pipeline.steps.len()).sum()
+                plan.clients.iter().flat_map(|client| &client.ops).map(pipeline_steps).sum()
             }
             List::Steps => size.steps,
             List::Clocks => plan.clocks.len(),
@@ -159,17 +156,19 @@ fn keep_clients(plan: &mut Plan, kept: &[bool]) {
 }
 
 /// Calls a function with each transaction of a plan.
-fn pipeline_of(op: &Op) -> Option<Pipeline> {
-    let Op::Kv { op: KvOp::Custom(custom), .. } = op else { return None };
-    let Ok(ExtendedCall::Pipeline(pipeline)) = ExtendedCall::parse(custom) else { return None };
-    Some(pipeline)
+fn pipeline_steps(op: &Op) -> usize {
+    let Op::Kv { op: KvOp::Custom(custom), .. } = op else { return 0 };
+    let Ok(ExtendedCall::Pipeline(pipeline)) = ExtendedCall::parse(custom) else { return 0 };
+    pipeline.steps.len()
 }
 
 /// Also removes the pipelines that have no step left.
 fn keep_pipeline_steps(plan: &mut Plan, stays: &mut impl FnMut() -> bool) {
     for client in &mut plan.clients {
         client.ops.retain_mut(|op| {
-            let (Some(mut pipeline), Op::Kv { op, .. }) = (pipeline_of(op), op) else {
+            let Op::Kv { op, .. } = op else { return true };
+            let KvOp::Custom(custom) = op else { return true };
+            let Ok(ExtendedCall::Pipeline(mut pipeline)) = ExtendedCall::parse(custom) else {
                 return true;
             };
             pipeline.steps.retain(|_| stays());
