@@ -87,6 +87,7 @@ const KEPT: &[(&str, Proof)] = &[
         "committed-entries-lost-to-an-empty-disk",
         Proof::Bug("outdated-peers-heard", "leader-completeness"),
     ),
+    ("progress-without-an-answer", Proof::Bug("progress-without-answer", "watch-timely")),
     ("old-copy-after-rejoin", Proof::Bug("rejoin-keeps-stamp", "no-resurrection")),
     ("removal-drops-last-copies", Proof::Bug("removal-drops-last-copies", "procedure-outcome")),
     ("replacements-overlap", Proof::Bug("replace-before-peers-equal", "procedure-outcome")),
