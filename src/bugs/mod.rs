@@ -67,7 +67,7 @@ impl BugId {
             commands::ROWS,
             space::ROWS,
             operations::ROWS,
-            cluster::ROWS,
+            procedures::ROWS,
         ];
         (raft::Bug::all().map(BugId::Raft))
             .chain(rsm::Bug::OF_REQUESTS.iter().copied().map(BugId::Service))
@@ -96,13 +96,13 @@ impl BugId {
     }
 }
 
-pub(crate) mod cluster;
 pub(crate) mod commands;
 pub(crate) mod damage;
 pub(crate) mod limits;
 pub(crate) mod links;
 pub(crate) mod operations;
 pub(crate) mod pairs;
+pub(crate) mod procedures;
 pub(crate) mod space;
 pub(crate) mod stale;
 pub(crate) mod syncs;

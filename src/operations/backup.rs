@@ -209,7 +209,7 @@ impl SavedGroup<'_> {
         if !status.owned.iter().any(|shard| wanted.contains(shard)) {
             return Ok(Vec::new());
         }
-        let index = if bug!(client.env().tuning(), cluster::BACKUP_FROM_ANY_CHECKPOINT) {
+        let index = if bug!(client.env().tuning(), procedures::BACKUP_FROM_ANY_CHECKPOINT) {
             Index(0)
         } else {
             index

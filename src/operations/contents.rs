@@ -90,7 +90,8 @@ async fn write_keys(
         let ops = by_shard.entry(shard_of(&key, shards)).or_default();
         ops.push(TxnOp::new(key, OpKind::Set { value, flags, ttl }));
     }
-    let count = by_shard.len() - usize::from(bug!(env.tuning(), cluster::RESTORE_SKIPS_LAST_SHARD));
+    let count = by_shard.len()
+        - if bug!(env.tuning(), procedures::RESTORE_SKIPS_LAST_SHARD) { 1 } else { 0 };
     for ops in by_shard.into_values().take(count) {
         clerk.transact(vec![Txn { guards: Vec::new(), ops }]).await?;
     }

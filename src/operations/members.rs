@@ -133,7 +133,7 @@ impl ClusterProcedures<'_> {
                 match self.0.request_step(current, voters, ADMIN_TIMEOUT).await {
                     Some(MembershipChangeReply::Done) => return Ok(()),
                     Some(MembershipChangeReply::Started)
-                        if bug!(env.tuning(), cluster::MEMBERS_DONE_WHEN_STARTED) =>
+                        if bug!(env.tuning(), procedures::MEMBERS_DONE_WHEN_STARTED) =>
                     {
                         return Ok(());
                     }

@@ -188,7 +188,7 @@ impl ClusterProcedures<'_> {
             (Replica::open(Default::default(), settings, &checkpoint).ok()?, last)
         };
         while prev.index < ends.last.index
-            && !bug!(self.env().tuning(), cluster::RECOVERY_IGNORES_LOG)
+            && !bug!(self.env().tuning(), procedures::RECOVERY_IGNORES_LOG)
         {
             let entries = self.read_log(server, Some(prev)).await?.entries;
             prev = entries.last()?.id;

@@ -132,7 +132,7 @@ impl ChangeFeed {
         let (start, shards) = (self.env.now(), self.contacts.len());
         let turns = shards.div_ceil(MAX_POLLERS) as u32 - 1;
         let (due, silence) = (start + pace.progress, pace.silence + TURN * turns);
-        let is_trusting = bug!(self.env.tuning(), cluster::PROGRESS_WITHOUT_ANSWER);
+        let is_trusting = bug!(self.env.tuning(), procedures::PROGRESS_WITHOUT_ANSWER);
         loop {
             if let Some(event) = self.next_in_page() {
                 return Ok(FeedItem::Change(event));
@@ -253,7 +253,7 @@ impl ShardPoller {
             if page.until > *after && page.until < page.latest {
                 self.requests = 0;
             }
-            let skips = bug!(self.env.tuning(), cluster::WATCH_SKIPS_TO_LATEST);
+            let skips = bug!(self.env.tuning(), procedures::WATCH_SKIPS_TO_LATEST);
             *after = if skips { page.latest } else { page.until };
             return Ok(page);
         }

@@ -12,14 +12,13 @@ use super::errand_runner::ErrandRunner;
 use super::keepalive::Keepalive;
 use super::mailbox::lock;
 use super::message::{InstallSnapshot, Message};
-use super::node::{Call, Delivery, DriverOptions, Shared};
+use super::node::{Call, Delivery, DriverOptions, PendingCalls, Shared};
 use super::ready::{Apply, Outgoing, ProposeError, Ready, Write};
 use super::snapshot_store::{PersistSteps, SnapshotStore};
 use super::storage;
 use super::types::{EntryId, Index, Role};
 use bytes::Bytes;
 use futures::FutureExt;
-use futures::channel::oneshot;
 use futures::future::BoxFuture;
 use labrpc::persister::Persister;
 use labrpc::settings;
@@ -37,14 +36,6 @@ use std::task::{Context, Poll};
 /// when it writes a snapshot, which makes the state smaller.
 const REWRITE_FACTOR: u64 = 4;
 const REWRITE_ABOVE: u64 = 8 << 10;
-
-/// The calls that the core has not answered yet, by the id that the driver gave them.
-#[derive(Default)]
-struct PendingCalls {
-    last_id: u64,
-    proposals: BTreeMap<u64, oneshot::Sender<Result<EntryId, ProposeError>>>,
-    reads: BTreeMap<u64, oneshot::Sender<Result<Index, ProposeError>>>,
-}
 
 /// What a write returns: the persister, for the next write, and the result.
 type Written = (Box<Persister>, Result<(), DiskError>);

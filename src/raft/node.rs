@@ -141,6 +141,14 @@ pub(super) enum Call {
     SegmentLoaded(EntryId, Option<Vec<Entry>>),
 }
 
+/// The calls that the core has not answered yet, by the id that the driver gave them.
+#[derive(Default)]
+pub(super) struct PendingCalls {
+    pub last_id: u64,
+    pub proposals: BTreeMap<u64, oneshot::Sender<Result<EntryId, ProposeError>>>,
+    pub reads: BTreeMap<u64, oneshot::Sender<Result<Index, ProposeError>>>,
+}
+
 impl Node {
     /// Reads the disk and starts the server. The server runs until its process or its simulated
     /// boot ends. It stops itself if a write to the disk fails.
@@ -330,8 +338,8 @@ impl Node {
         self.reconcile_since(voters, None).await
     }
 
-    /// Like [`Node::reconcile_membership`]. With `asked_at`, only servers that have answered a later
-    /// heartbeat count as reachable, so a change of the voters succeeds only when it is repeated.
+    /// Like [`Node::reconcile_membership`]. With `asked_at`, only servers that have answered a
+    /// later heartbeat count as reachable. So the caller must repeat a change of the voters.
     pub(crate) async fn reconcile_since(
         &self,
         voters: &[NodeId],

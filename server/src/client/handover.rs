@@ -9,8 +9,6 @@ use shardlab::shardmaster::{ConfigNum, GroupId};
 
 pub use shardlab::operations::{HandoverGoal, PendingHandover};
 
-type Nodes = [(NodeInfo, Option<Status>)];
-
 impl Client {
     /// Like [`Client::join`], but returns the latest configuration if the group has joined and may
     /// still lack shards. So a caller that has stopped waiting for them can begin again.
@@ -33,7 +31,7 @@ impl Client {
 
     /// Tells which groups are not in the configuration, and whether they are safe to switch off.
     /// `nodes` is the result of [`Client::statuses`]. Empty if the controller has no leader.
-    pub async fn drain_states(&self, nodes: &Nodes) -> DrainStates {
+    pub async fn drain_states(&self, nodes: &[(NodeInfo, Option<Status>)]) -> DrainStates {
         self.procedures().drain_states(&reports_of(nodes)).await
     }
 

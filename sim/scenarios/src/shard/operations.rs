@@ -156,8 +156,8 @@ fn change_after_crash(stage: &mut ClusterStage<'_>) {
     stage.add_later(vec![backup]);
 }
 
-/// Two of three voters stay down for the rest of the story. The third may restart, and then does not
-/// know which of its entries are committed.
+/// Two of three voters stay down for the rest of the story. The third may restart, and then does
+/// not know which of its entries are committed.
 fn lost_majority(stage: &mut ClusterStage<'_>) {
     let (at, groups) = (CALM + stage.rng().in_range(1_000..=5_000), stage.plan.groups);
     let first = stage.rng().in_range(1..=groups.into()) as u32;
