@@ -71,4 +71,11 @@ named_bugs! {
         difficulty: (Easy, because "a snapshot is seldom current"),
         rule: "this program: a recovery saves all that a survivor has",
     }
+    /// A stream waits for a shard that does not answer, and tells its watcher nothing.
+    SILENT_SHARD_AWAITED = "silent-shard-awaited" {
+        suite: "shardkv",
+        layer: Shards,
+        difficulty: (Medium, because "a gateway must lose a leader that clients reach"),
+        rule: "this program: a watcher gets each change or an error",
+    }
 }

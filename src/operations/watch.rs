@@ -131,23 +131,31 @@ impl ChangeFeed {
     pub async fn next_item(&mut self, pace: WatchPace) -> Result<FeedItem, FeedError> {
         let (start, shards) = (self.env.now(), self.contacts.len());
         let turns = shards.div_ceil(MAX_POLLERS) as u32 - 1;
-        let (due, silence) = (start + pace.progress, pace.silence + TURN * turns);
-        let is_trusting = bug!(self.env.tuning(), procedures::PROGRESS_WITHOUT_ANSWER);
+        let (due, tuning) = (start + pace.progress, self.env.tuning());
+        let silence = if bug!(tuning, procedures::SILENT_SHARD_AWAITED)
+            || bug!(tuning, procedures::PROGRESS_WITHOUT_ANSWER)
+        {
+            Duration::from_secs(3_600)
+        } else {
+            pace.silence + TURN * turns
+        };
         loop {
             if let Some(event) = self.next_in_page() {
                 return Ok(FeedItem::Change(event));
             }
             let (now, contacts) = (self.env.now(), || self.contacts.values());
-            if now >= due && (is_trusting || contacts().all(|it| it.complete_at >= start)) {
+            if now >= due
+                && (contacts().all(|it| it.complete_at >= start)
+                    || bug!(tuning, procedures::PROGRESS_WITHOUT_ANSWER))
+            {
                 return Ok(FeedItem::Progress);
             }
             let heard = contacts().map(|it| it.heard_after).min().unwrap_or(self.waited);
             let left = (heard + silence).saturating_sub(self.waited);
-            if left.is_zero() && !is_trusting {
+            if left.is_zero() {
                 return Err(ClusterError::ReadTimeout.into());
             }
-            let wake =
-                if now < due && (is_trusting || due < now + left) { due } else { now + left };
+            let wake = if now < due && due < now + left { due } else { now + left };
             let timer = pin!(self.env.sleep_until(wake));
             let page = select(self.pollers.next(), timer).await;
             self.waited += self.env.now().since(now);

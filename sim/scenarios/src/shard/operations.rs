@@ -104,7 +104,13 @@ fn backups(stage: &mut ClusterStage<'_>) {
 fn watchers(stage: &mut ClusterStage<'_>) {
     let (rng, lasting) = (stage.rng(), SimDuration::secs(11));
     let (prefix, watchers) = (rng.pick(&["", "", "once"]).to_string(), *rng.pick(&[1, 4, 5]));
-    let command = stage.plain(500, ClusterProcedure::Watch { prefix, watchers, lasting });
+    let mut command = stage.plain(500, ClusterProcedure::Watch { prefix, watchers, lasting });
+    // A server that the gateway cannot reach becomes a leader, and serves the clients.
+    if stage.rng().chance(500_000) {
+        let (server, at) = (stage.voter_of(2), CALM + stage.rng().in_range(1_000..=3_000));
+        command.cut_from.push(server);
+        stage.at(at, Action::Transfer { to: s(server.0) });
+    }
     stage.add_later(vec![command]);
     stage.add_background();
 }
