@@ -48,6 +48,8 @@ pub struct LostMajority {
     pub role: NodeRole,
     /// How many servers reply, as text that follows the role.
     outage: String,
+    /// Whether any shard is missing after the working groups have delivered theirs.
+    is_needed: bool,
     /// The server of a group with the most up-to-date log, its name, and its last entry.
     pub survivor: Option<(NodeId, String, Index)>,
 }
@@ -57,6 +59,7 @@ impl fmt::Display for LostMajority {
         write!(f, "{} {}", self.role, self.outage)?;
         match (&self.survivor, self.role) {
             (_, NodeRole::Controller) => f.write_str("; it has no keys, so none are lost with it"),
+            _ if !self.is_needed => f.write_str("; the other groups have all shards"),
             (None, _) => f.write_str("; no survivor sends its log"),
             (Some((_, name, last)), _) => write!(
                 f,
@@ -111,6 +114,7 @@ impl ClusterProcedures<'_> {
             majorities.extend(outage.map(|outage| LostMajority {
                 role: view.role,
                 outage,
+                is_needed: !missing.is_empty(),
                 survivor,
             }));
         }

@@ -5,6 +5,10 @@ use super::role::NodeRole;
 use super::status::GroupMembers;
 use crate::procedure::ProcedureError;
 use labrpc::NodeId;
+use std::time::Duration;
+
+/// A leader that has lost its majority steps down within this time.
+const STEP_DOWN_TIME: Duration = Duration::from_secs(1);
 
 /// The machines of a replacement, and the operator's list of servers.
 pub trait ReplacementSite {
@@ -41,16 +45,21 @@ impl ClusterProcedures<'_> {
         site.retire().await.map(|()| successor)
     }
 
-    /// Waits until a group or the controller has a leader, and returns the members in its log.
-    pub async fn members_at_leader(&self, role: NodeRole) -> Result<GroupMembers, ProcedureError> {
+    /// Waits until a group or the controller has a leader with a majority, and returns its members.
+    async fn members_at_leader(&self, role: NodeRole) -> Result<GroupMembers, ProcedureError> {
         let deadline = self.env().now() + self.retry_policy().deadline;
+        let mut claimed_since = None;
         loop {
-            let view = self.view(role).await;
-            if let Some(leader) = view.leader() {
+            let (asked_at, view) = (self.env().now(), self.view(role).await);
+            claimed_since = view.leader().map(|_| claimed_since.unwrap_or(asked_at));
+            let has_lasted = claimed_since.is_some_and(|at| asked_at.since(at) >= STEP_DOWN_TIME);
+            if let Some(leader) = view.leader()
+                && (has_lasted || 2 * view.replying_voters() > leader.members.voters.len())
+            {
                 return Ok(leader.members.clone());
             }
             if self.env().now() >= deadline {
-                let problem = format!("{role} has no leader: {}", view.advice());
+                let problem = format!("{role} has no leader with a majority: {}", view.advice());
                 return Err(ProcedureError::Unfinished(problem));
             }
             self.env().sleep(STEP_INTERVAL).await;

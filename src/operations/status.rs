@@ -197,14 +197,14 @@ impl GroupView {
         self.leader().is_none() && 2 * self.replying_voters() <= self.voters().len()
     }
 
-    fn replying_voters(&self) -> usize {
+    pub(super) fn replying_voters(&self) -> usize {
         let voters = self.voters();
         self.statuses().filter(|status| voters.contains(&status.id)).count()
     }
 
     /// What an operator can do about a group without a majority, as the end of an error.
-    pub fn advice(&self) -> &'static str {
-        match self.lacks_majority() {
+    pub(super) fn advice(&self) -> &'static str {
+        match 2 * self.replying_voters() <= self.voters().len() {
             true => {
                 "start the servers that are down, or use `cluster recover` if they are lost for good"
             }
