@@ -69,7 +69,7 @@ impl BugId {
             operations::ROWS,
             pipelines::ROWS,
             room::ROWS,
-            cluster::ROWS,
+            procedures::ROWS,
         ];
         (raft::Bug::all().map(BugId::Raft))
             .chain(rsm::Bug::OF_REQUESTS.iter().copied().map(BugId::Service))
@@ -105,7 +105,6 @@ impl BugId {
     }
 }
 
-pub(crate) mod cluster;
 pub(crate) mod commands;
 pub(crate) mod damage;
 pub(crate) mod limits;
@@ -114,6 +113,7 @@ pub(crate) mod operations;
 pub(crate) mod pairs;
 pub(crate) mod pipelines;
 pub(crate) mod room;
+pub(crate) mod procedures;
 pub(crate) mod space;
 pub(crate) mod stale;
 pub(crate) mod syncs;
