@@ -32,7 +32,6 @@ impl ClusterProcedures<'_> {
         self.require_addresses(&Vec::from_iter(voters.iter().copied().filter(is_new)))?;
         // Until the controller records the new servers, the others find the group only at old ones.
         if role != NodeRole::Controller
-            && !voters.is_empty()
             && voters.iter().all(is_new)
             && members.is_some()
             && self.configuration().await.is_err()

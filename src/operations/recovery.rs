@@ -100,7 +100,7 @@ impl ClusterProcedures<'_> {
             // A working group may keep the only copy of a shard for one that is lost.
             if let Some(group) = view.role.group().filter(|_| !missing.is_empty())
                 && (is_lost || self.may_have_copies(group, &missing).await)
-                && let Some((server, page)) = self.most_up_to_date(&view).await
+                && let Some((server, page)) = self.most_up_to_date(&view, group).await?
             {
                 survivor = Some((server.id, server.name.clone(), page.last.index));
                 let state = self.state_at_end_of_log((group, shards), server.id, page).await;
@@ -156,11 +156,18 @@ impl ClusterProcedures<'_> {
     }
 
     /// The server that would win an election (§5.4.1).
-    async fn most_up_to_date(self, view: &GroupView) -> Option<(&ServerReport, LogPage)> {
+    ///
+    /// A server that runs may have the newest data, so its silence is an error.
+    async fn most_up_to_date<E>(
+        self,
+        view: &GroupView,
+        group: GroupId,
+    ) -> Result<Option<(&ServerReport, LogPage)>, SaveError<E>> {
         let running = view.servers.iter().filter(|server| server.state.is_some());
         let pages = running.map(|it| async move { Some((it, self.read_log(it.id, None).await?)) });
-        let pages = join_all(pages).await.into_iter().flatten();
-        pages.max_by_key(|(_, page)| (page.last.term, page.last.index))
+        let pages: Option<Vec<_>> = join_all(pages).await.into_iter().collect();
+        let pages = pages.ok_or(SaveError::Unavailable(group))?.into_iter();
+        Ok(pages.max_by_key(|(_, page)| (page.last.term, page.last.index)))
     }
 
     async fn read_log(self, server: NodeId, prev: Option<EntryId>) -> Option<LogPage> {

@@ -226,8 +226,10 @@ impl ShardPoller {
             self.requests += 1;
             self.positions.rotate_left(1);
             let (shard, after) = self.positions.back_mut().expect("a poller has a shard");
+            let began = self.env.now();
             let shared = self.seat.changes((*shard, *after), &self.prefix, self.pause / 2).await;
-            let (is_shared, asked_at) = (shared.is_some(), self.env.now());
+            let is_shared = matches!(&shared, Some(Ok((fetched_at, _))) if *fetched_at < began);
+            let asked_at = self.env.now();
             let answer = match shared {
                 Some(answer) => answer,
                 None => {
@@ -254,7 +256,7 @@ impl ShardPoller {
                 }
             };
             // Changes of other keys count as well: they displace the watched ones from the shard.
-            // Shared changes are fetched for the most eager watcher, and stay for the others.
+            // The watcher that has fetched them hurries, and they stay for the others.
             if page.changes.len() > 0 || page.until > *after && !is_shared {
                 self.pause = MIN_PAUSE;
             }

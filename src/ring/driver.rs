@@ -179,8 +179,11 @@ impl RingDriver {
 
     fn step(&mut self, node: &mut RingNode, now: Time, input: DriverInput) {
         let room = &self.storage.checkpoints.room;
-        let door =
-            room.is_known().then(|| Doorkeeper { room, may_grow: self.storage.may_grow(node) });
+        let door = room.is_known().then(|| Doorkeeper {
+            room,
+            may_grow: self.storage.may_grow(node),
+            copies: self.storage.copies_of_records(),
+        });
         match input {
             DriverInput::Alarm => node.step(now, RingInput::Alarm),
             DriverInput::Durable => node.step(now, RingInput::Durable),

@@ -34,6 +34,8 @@ pub(super) fn room_for_data(room: &Room) -> Option<u64> {
 pub(super) struct Doorkeeper<'a> {
     pub(super) room: &'a Room,
     pub(super) may_grow: bool,
+    /// How often a record is written: during a checkpoint, the next log gets it too.
+    pub(super) copies: u64,
 }
 
 impl Doorkeeper<'_> {
@@ -44,7 +46,7 @@ impl Doorkeeper<'_> {
             let wanted = cost(bytes as usize) + reserve;
             self.room.spare(wanted) >= wanted
         };
-        match reserve.is_none_or(fits) && self.room.take(bytes) {
+        match reserve.is_none_or(fits) && self.room.take(self.copies * bytes) {
             true => RoomVerdict::Fits,
             false if self.may_grow => RoomVerdict::Later,
             false => RoomVerdict::Full,
@@ -98,7 +100,7 @@ impl Doorkeeper<'_> {
             }
             RingMessage::Store { key, object, .. } => {
                 let (bytes, stored) = (key.len() as u64 + object.size(), node.store.summary(key));
-                let grows = !object.is_tombstone() && stored.is_none_or(|it| it.size < bytes);
+                let grows = !object.is_tombstone() && stored.is_none_or(|it| it.size <= bytes);
                 self.judge(node, bytes, grows.then_some(0))
             }
             RingMessage::Pin { tombstones, .. } => {

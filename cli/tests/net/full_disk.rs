@@ -173,3 +173,22 @@ fn a_cluster_without_room_for_a_snapshot_is_saved_and_starts_despite_a_leftover(
     store.expect_no_stop();
     store.sandbox.stop(store.up, "-TERM");
 }
+
+#[test]
+fn a_leader_without_room_for_its_log_hands_over_to_a_server_that_has_room() {
+    let nodes = ["g1-1", "g1-2", "g1-3"];
+    let Some(mut store) = Store::start("cluster", "--groups 1 --shards 1", nodes) else { return };
+    assert!(store.put(0));
+    let rows = store.sandbox.status_rows("d");
+    let leads =
+        |name: &&str| rows.iter().any(|row| row[0] == *name && row.contains(&"leader".into()));
+    store.disks[nodes.iter().position(leads).expect("it has a leader")].fill_except(900 << 10);
+    // The leader can accept one value before it looks at its disk again.
+    for _ in 0..3 {
+        let put = || store.sandbox.run(&args("kv put k1 @value --timeout 3s --dir d"));
+        wait_until("the others go on", || put().status.success().then_some(()));
+    }
+    store.run(1, "delete k0");
+    store.expect_no_stop();
+    store.sandbox.stop(store.up, "-TERM");
+}

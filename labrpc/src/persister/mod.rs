@@ -32,6 +32,8 @@ pub use error::{MissingPart, RecoveryError};
 pub use snapshots::{SnapshotId, Snapshots};
 pub use verify::verify_file;
 
+use verify::has_bad_sector;
+
 use crate::disk::Disk;
 use crate::disk_op::DiskError;
 use crate::wal::{self, Corruption, Records, Scan, Tail};
@@ -529,9 +531,10 @@ async fn load(disk: &Disk) -> Result<BTreeMap<String, Vec<u8>>, RecoveryError> {
     for name in names {
         let is_read = name == IDENTITY || Some(&name) == log.as_ref();
         let content = match if is_read { disk.read(&name).await } else { Ok(Vec::new()) } {
+            Err(error) if !has_bad_sector(disk, &name) => return Err(error.into()),
             // The log names its owner too, and the start writes this file again.
-            Err(DiskError::Failed(_)) if name == IDENTITY && log.is_some() => continue,
-            Err(DiskError::Failed(_)) => {
+            Err(_) if name == IDENTITY && log.is_some() => continue,
+            Err(_) => {
                 return Err(RecoveryError::unreadable(MissingPart::Log, &name));
             }
             content => content?,

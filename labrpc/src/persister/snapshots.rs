@@ -113,7 +113,7 @@ impl Snapshots {
         let image = match self.disk.read(&name).await {
             Ok(content) => BTreeMap::from([(name, content)]),
             Err(DiskError::NotFound(_)) => BTreeMap::new(),
-            Err(DiskError::Failed(_)) => {
+            Err(DiskError::Failed(_)) if super::has_bad_sector(&self.disk, &name) => {
                 return Err(RecoveryError::unreadable(MissingPart::Snapshot(id), &name));
             }
             Err(error) => return Err(error.into()),

@@ -1,6 +1,7 @@
 //! Verifies the files of a node one by one, for programs that inspect a disk.
 
 use super::{IDENTITY, IDENTITY_SALT, RecoveryError, Seal, SnapshotId, read_sealed};
+use crate::disk::Disk;
 use crate::wal::{self, Scan};
 
 /// Verifies all checksums of a file, and that the file belongs to `identity`. Returns the length of
@@ -36,4 +37,14 @@ pub(super) fn scan_log(
         .map_err(|damage| RecoveryError::Damaged { file: file.into(), damage })?;
     Seal::check(file, bytes, &scan)?.belongs_to(file, identity)?;
     Ok(scan)
+}
+
+/// Whether a file that could not be read opens, and fails at a certain place. A lack of permission
+/// or of descriptors is no damage, so nothing may replace the file.
+pub(super) fn has_bad_sector(disk: &Disk, name: &str) -> bool {
+    const PIECE: u64 = 64 << 10;
+    let Ok(file) = disk.env.blocking_disk().open(name) else { return false };
+    let (size, mut buffer) = (file.size().unwrap_or(0), vec![0; PIECE as usize]);
+    let mut read = |at: u64| file.read_at(at, &mut buffer[..(size - at).min(PIECE) as usize]);
+    (0..size).step_by(PIECE as usize).any(|at| read(at).is_err())
 }

@@ -113,7 +113,9 @@ fn http_access(
 ) -> Result<Option<(std::net::SocketAddr, Access)>, NodeError> {
     let Some(address) = node.http.as_deref().map(resolve).transpose()? else { return Ok(None) };
     let token_file = file.token_file.as_ref().map(|token| userio::path::resolve(&file.dir, token));
-    Ok(Some((address, Access::for_ring(token_file.as_deref(), settings.has_https(), address)?)))
+    // If a ring has a token, a certificate does not replace it.
+    let admits_certificates = settings.has_https() && token_file.is_none();
+    Ok(Some((address, Access::for_ring(token_file.as_deref(), admits_certificates, address)?)))
 }
 
 /// How each port of a node of a ring is protected.

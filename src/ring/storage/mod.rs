@@ -134,6 +134,10 @@ impl RingStorage {
         }
     }
 
+    pub fn copies_of_records(&self) -> u64 {
+        if matches!(self.phase, CheckpointPhase::Idle | CheckpointPhase::Recording) { 1 } else { 2 }
+    }
+
     /// Requests a checkpoint if room is short, and anything has changed or can now be saved.
     fn poll_room(&mut self, context: &mut Context<'_>, node: &Mutex<RingNode>) -> bool {
         let room = &self.checkpoints.room;

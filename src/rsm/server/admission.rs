@@ -21,6 +21,8 @@ use std::time::Duration;
 /// How often a server checks whether a checkpoint would return room. A refusal needs a report that
 /// is younger than this.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// If a checkpoint takes longer to return room, a refusal is better than an unknown outcome.
+const PATIENCE: Duration = Duration::from_secs(2);
 /// How often a leader asks a member that has too little room.
 const ASK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -34,6 +36,8 @@ pub(super) struct Admission {
     peers: BTreeMap<NodeId, PeerRoom>,
     questions: FuturesUnordered<BoxFuture<'static, (NodeId, PeerRoom)>>,
     next_check: Option<Sleep>,
+    /// When the first and the last command had to wait, since the leader last accepted one.
+    waiting: Option<(Time, Time)>,
 }
 
 /// What the leader knows about the room of another member.
@@ -62,7 +66,24 @@ impl CostLimits {
 impl Admission {
     pub(super) fn new(room: Room) -> Admission {
         let (unapplied, unapplied_cost, accepted, peers, questions) = Default::default();
-        Admission { room, unapplied, unapplied_cost, accepted, peers, questions, next_check: None }
+        Admission {
+            room,
+            unapplied,
+            unapplied_cost,
+            accepted,
+            peers,
+            questions,
+            next_check: None,
+            waiting: None,
+        }
+    }
+
+    /// Notes that a command must wait, and returns whether commands have done so for too long.
+    fn has_waited_long(&mut self, now: Time) -> bool {
+        let recent = self.waiting.filter(|(_, last)| now.since(*last) < CHECK_INTERVAL);
+        let first = recent.map_or(now, |(first, _)| first);
+        self.waiting = Some((first, now));
+        now.since(first) > PATIENCE
     }
 
     /// The command is applied, or no longer concerns this server.
@@ -87,12 +108,14 @@ impl<M: StateMachine> Driver<M> {
         }
         let cost = cost(request.body.len() + M::generated_bytes(command) as usize);
         let limits = self.cost_limits(cost);
-        if cost > limits.ever {
+        if cost > limits.ever || cost > limits.now && self.admission.has_waited_long(self.env.now())
+        {
             self.env.reply(request, NO_ROOM);
         } else if cost > limits.now {
             self.respond(request, Response::Busy);
         } else {
             let it = &mut self.admission;
+            it.waiting = None;
             it.unapplied.insert(key, cost);
             (it.unapplied_cost, it.accepted) = (it.unapplied_cost + cost, it.accepted + cost);
             return true;
@@ -167,9 +190,28 @@ impl<M: StateMachine> Driver<M> {
         } else {
             u64::MAX
         };
-        let report =
-            RoomReport { spare, may_grow, is_exhausted: room.is_exhausted(), refuses_above };
+        let report = RoomReport {
+            spare,
+            may_grow,
+            is_exhausted: room.is_exhausted() || !room.can_log(),
+            refuses_above,
+        };
         self.env.reply(request, labgob::encode(&report).expect("a report is small"));
+    }
+
+    /// A leader that cannot even log a delete would block its group, so another member takes over.
+    fn yield_if_exhausted(&mut self) {
+        if !self.node.state().1 || self.admission.room.can_log() {
+            return;
+        }
+        self.cost_limits(self.admission.room.margin);
+        let membership = self.node.membership();
+        let voters = self.admission.peers.iter().filter(|(id, _)| membership.1.voters.contains(id));
+        let able = voters
+            .filter_map(|(id, it)| Some((it.report.filter(|it| !it.is_exhausted)?.spare, *id)));
+        if let Some((_, successor)) = able.max() {
+            self.node.transfer(successor);
+        }
     }
 
     /// Receives the reports of the other members, and makes room from time to time.
@@ -191,6 +233,7 @@ impl<M: StateMachine> Driver<M> {
             self.begin_to_make_room();
         }
         self.checkpoint_if_idle();
+        self.yield_if_exhausted();
         true
     }
 }

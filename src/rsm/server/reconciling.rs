@@ -13,6 +13,10 @@ use bytes::Bytes;
 use futures::FutureExt;
 use labrpc::Sleep;
 use std::task::Context;
+use std::time::Duration;
+
+/// The pause of the reconciler after a command for which the disk had no room.
+const NO_ROOM_BACKOFF: Duration = Duration::from_millis(500);
 
 /// An encoded command of the reconciler.
 pub(super) struct BackgroundCommand {
@@ -65,7 +69,7 @@ impl<M: StateMachine> Driver<M> {
             let open = self.reconciling.in_log + self.reconciling.waiting.len();
             if !self.admit_background(&command, bytes.len(), open) {
                 // The reconciler repeats what is lost.
-                self.reconciling.backoff = Some(self.env.sleep(ERROR_BACKOFF));
+                self.reconciling.backoff = Some(self.env.sleep(NO_ROOM_BACKOFF));
                 continue;
             }
             if bug!(self, ReconcilerNotInLog) || bug!(self, LocalClockExpiry) {

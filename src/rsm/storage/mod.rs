@@ -47,6 +47,8 @@ const READ_AHEAD_FROM: u64 = 1 << 20;
 
 /// The pause before another attempt at a commit for which the disk had no room.
 const ROOM_PAUSE: Duration = Duration::from_millis(500);
+/// The most pauses between two attempts, if the disk shows no more room.
+const IDLE_PAUSES: u32 = 20;
 
 /// A snapshot, an offset and a length.
 type ChunkPlace = (EntryId, u64, u64);
@@ -237,13 +239,20 @@ impl Storage {
                 Ok(stored.map(|it| if it.is_saved { keep(&shared, it) } else { Arc::new(it) }))
             })
         };
-        let (mut job, env) = (attempt(), self.env.clone());
+        let (mut job, env, room) = (attempt(), self.env.clone(), self.room.clone());
         Box::pin(async move {
             loop {
                 if let Some(stored) = job.await {
                     return stored;
                 }
-                env.sleep(ROOM_PAUSE).await;
+                // Each attempt writes much. Only a sweep makes room that the disk does not show.
+                let before = room.for_files();
+                for _ in 0..IDLE_PAUSES {
+                    env.sleep(ROOM_PAUSE).await;
+                    if room.for_files() > before {
+                        break;
+                    }
+                }
                 job = attempt();
             }
         })

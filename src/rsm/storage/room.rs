@@ -176,6 +176,13 @@ impl Room {
         })
     }
 
+    /// Whether small entries still fit, and their changes too.
+    pub(crate) fn can_log(&self) -> bool {
+        self.with(true, |it| {
+            !it.is_blocked && it.measure(self.step(), Gauge::for_log) >= self.step()
+        })
+    }
+
     /// Whether the node has turned away the last entries, or the last chunk of a snapshot.
     pub(crate) fn is_exhausted(&self) -> bool {
         self.with(false, |it| it.is_exhausted)

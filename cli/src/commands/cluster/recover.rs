@@ -1,8 +1,10 @@
 //! `shardlab cluster recover`: the way back from a lost majority.
 
+use crate::commands::backup_file::BackupOutput;
 use crate::commands::target::ClusterArgs;
 use crate::commands::{CliError, CliResult, print};
 use clap::Parser;
+use server::backup::BackupError;
 use server::internal::save_survivors;
 use shardlab::shardmaster::ShardId;
 use std::collections::BTreeSet;
@@ -31,9 +33,18 @@ pub async fn recover(RecoverArgs { file, dry_run, cluster }: &RecoverArgs) -> Cl
     if let Some(file) = file.as_ref().filter(|file| file.is_file()) {
         return Err(CliError::usage(format!("`{}` exists: use a new file", file.display())));
     }
-    let (client, _) = cluster.connect().await?;
     let file = file.as_deref().filter(|_| !dry_run);
-    let Some((report, keys)) = save_survivors(&client, file).await? else {
+    let output = file.map(BackupOutput::new).transpose()?;
+    let (client, _) = cluster.connect().await?;
+    let saved = save_survivors(&client, output.as_ref().map(|it| &*it.path)).await;
+    let saved = saved.map_err(|error| match error {
+        BackupError::Unavailable(group, _) => CliError::unknown(format!(
+            "a server of {group} runs, but does not send its data: repeat the command; if the \
+             server runs an earlier release, first restart it with this one"
+        )),
+        other => other.into(),
+    });
+    let Some((report, keys)) = saved? else {
         return Err(CliError::failed(
             "nothing to recover: the controller and all groups have a majority; use `cluster backup`",
         ));
@@ -53,7 +64,8 @@ pub async fn recover(RecoverArgs { file, dry_run, cluster }: &RecoverArgs) -> Cl
             ));
         }
     }
-    print(lines.join("\n") + "\n")
+    let report = lines.join("\n");
+    output.map_or_else(|| print(format!("{report}\n")), |output| output.report(&report))
 }
 
 fn describe(shards: &BTreeSet<ShardId>, state: &str) -> Option<String> {

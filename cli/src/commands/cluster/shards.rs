@@ -119,6 +119,10 @@ fn unknown_group(group: GroupId) -> CliError {
 
 pub async fn leave(LeaveArgs { group, force, change }: &LeaveArgs) -> CliResult {
     let (client, _) = change.cluster.connect().await?;
+    let members = client.configuration().await?.groups;
+    if members.contains_key(group) {
+        require_room(&client, |to| to != *group && members.contains_key(&to)).await?;
+    }
     let (config, has_successor) = ClusterProcedures(&client).begin_leave(*group, *force).await?;
     if has_successor {
         change.wait(&client, (HandoverGoal::Left(*group), *group), config).await?;
@@ -137,8 +141,25 @@ pub async fn leave(LeaveArgs { group, force, change }: &LeaveArgs) -> CliResult 
     })
 }
 
+/// A shard that moves to a full group is unavailable until that group has room.
+async fn require_room(client: &Client, receives: impl Fn(GroupId) -> bool) -> CliResult {
+    /// A group with less cannot even take one value of the largest size.
+    const LEAST_ROOM: u64 = 1 << 20;
+    let mut nodes = client.nodes();
+    nodes.retain(|node| matches!(node.role, NodeRole::Group(group) if receives(group)));
+    let rooms = client.rooms(&nodes, super::requests::STATUS_TIMEOUT).await;
+    match nodes.iter().find(|node| rooms.get(&node.id).is_some_and(|room| *room < LEAST_ROOM)) {
+        Some(full) => Err(CliError::failed(format!(
+            "nothing has changed: {} has no room for more shards; free room on its disk first",
+            full.name
+        ))),
+        None => Ok(()),
+    }
+}
+
 pub async fn move_shard(MoveArgs { shard, group, change }: &MoveArgs) -> CliResult {
     let ((client, _), shard) = (change.cluster.connect().await?, ShardId(*shard));
+    require_room(&client, |to| to == *group).await?;
     let config = ClusterProcedures(&client).begin_move(shard, *group).await?;
     change.wait(&client, (HandoverGoal::Moved(shard), *group), config).await?;
     change.report(&format!("{shard} is assigned to {group}"), config)

@@ -7,6 +7,7 @@ use super::limits::MAX_WATCHERS;
 use super::problem::{HandlerResult, Problem, json_line};
 use super::request::{optional_key, single};
 use super::rest_kv::to_base64;
+use crate::client::ClientError;
 use crate::client::{InvalidCursor, Watch, WatchCursor, WatchError, WatchEvent};
 use crate::gateway::Context;
 use crate::key_text::encode;
@@ -114,8 +115,12 @@ impl HttpWatcher {
             }
             Err(error) => {
                 self.remaining = 0;
-                let is_compacted = matches!(error, WatchError::Compacted { .. });
-                let name = if is_compacted { "compacted" } else { "failed" };
+                let name = match error {
+                    WatchError::Compacted { .. } => "compacted",
+                    // After `failed`, programs give up their cursor, but this one is still valid.
+                    WatchError::Client(ClientError::ReadTimeout) => "unavailable",
+                    _ => "failed",
+                };
                 event_text(self.watch.cursor(), name, &json!({ "detail": error.to_string() }))
             }
             Ok(FeedItem::Progress) => progress(self.watch.cursor()),
