@@ -1,7 +1,7 @@
 //! The swarms in which clients fill the disks of a store, and other programs take room too.
 //!
 //! Meanwhile servers crash and fall behind. Then all restart, and a steady client reads, deletes
-//! half of the keys and writes again. At last it deletes everything, and the files must shrink.
+//! most keys and writes again. At last it deletes everything, and the files must shrink.
 
 use crate::kv::{get, put};
 use crate::ring::story::ring_plan;
@@ -43,7 +43,8 @@ struct Filling {
     keys: Vec<String>,
     /// The operations that each client has been given so far.
     invoked: [u32; 4],
-    is_ring: bool,
+    /// A client of a ring deletes only what it has read.
+    reads_before_deletes: bool,
 }
 
 fn kv_swarm(builder: &mut PlanBuilder) -> Plan {
@@ -107,9 +108,9 @@ impl Filling {
     fn new(builder: &mut PlanBuilder, plan: &mut Plan, servers: Selector) -> Filling {
         // A lost disk would stop its server for another reason.
         builder.is_focused = true;
-        let (mut rng, is_ring) = (builder.separate_rng("filling"), builder.ring.is_some());
+        let mut rng = builder.separate_rng("filling");
         let is_on_disk = rng.chance(500_000);
-        if is_ring {
+        if builder.ring.is_some() {
             plan.set(settings::RING_ENGINES.name, is_on_disk.into());
             plan.set(settings::RING_BUFFER_BYTES.name, size_between(&mut rng, 8_000, 200_000));
         } else {
@@ -127,7 +128,14 @@ impl Filling {
         plan.set(settings::STEADY_CLIENT.name, READER.into());
         let capacity = rng.in_range(8 * MARGIN..=14 * MARGIN);
         plan.sampled.push(format!("disks of {capacity} bytes"));
-        Filling { rng, servers, capacity, keys: Vec::new(), invoked: [0; 4], is_ring }
+        Filling {
+            rng,
+            servers,
+            capacity,
+            keys: Vec::new(),
+            invoked: [0; 4],
+            reads_before_deletes: builder.ring.is_some(),
+        }
     }
 
     fn resize(&self, plan: &mut Plan, who: Selector, capacity: u64) {
@@ -190,10 +198,10 @@ impl Filling {
         }
     }
 
-    /// Reads and deletes the first keys. A client of a ring deletes only what it has read.
+    /// Reads and deletes the first keys.
     fn delete(&mut self, plan: &mut Plan, count: usize) {
         for (nth, key) in Vec::from_iter(self.keys.drain(..count)).into_iter().enumerate() {
-            if self.is_ring || nth < 3 {
+            if self.reads_before_deletes || nth < 3 {
                 self.run(plan, READER, get(&key));
             }
             self.run(plan, READER, KvOp::Delete { key });
@@ -202,8 +210,7 @@ impl Filling {
         plan.sleep_millis(QUIET_MILLIS);
     }
 
-    /// The store has accepted the first keys, unless others had taken its room at that time. So at
-    /// least half of its data goes.
+    /// The store has accepted mostly the first keys, so this deletes most of its data.
     fn make_room(&mut self, plan: &mut Plan) {
         let key = self.keys.last().cloned().unwrap_or_default();
         self.delete(plan, self.keys.len() * 4 / 5);
