@@ -9,6 +9,11 @@ use server::ring::RingFile;
 fn a_removal_of_all_homes_of_some_keys_needs_an_option() {
     let mut sandbox = Sandbox::for_ring("ring-last-homes");
     start(&mut sandbox, "--nodes 4 --n 2 --strict");
+    // A tombstone goes only after all members have heard each other.
+    ring(&sandbox, "put k v");
+    await_copies(&sandbox, 2);
+    ring(&sandbox, "delete k");
+    await_copies(&sandbox, 0);
     for command in ["put k v", "kill S3", "kill S4"] {
         ring(&sandbox, command);
     }
