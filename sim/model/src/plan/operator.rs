@@ -5,6 +5,7 @@ use labrpc::NodeId;
 use labrpc::sim::SimDuration;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::hash::{Hash, Hasher};
 
 /// An operator. It has a machine of its own, and runs its commands one after another.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -58,13 +59,23 @@ impl OperatorCommand {
 }
 
 /// A procedure, under the name of its store's command.
-#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Procedure {
     /// `shardlab ring`.
     Ring(RingProcedure),
     /// `shardlab cluster` and `shardlab kv`.
     Cluster(ClusterProcedure),
+}
+
+/// Without the store, so that the digest of a run does not depend on the list of stores.
+impl Hash for Procedure {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        match self {
+            Procedure::Ring(procedure) => procedure.hash(state),
+            Procedure::Cluster(procedure) => procedure.hash(state),
+        }
+    }
 }
 
 /// A command of `shardlab ring`. The fields are its options.

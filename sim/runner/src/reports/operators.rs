@@ -17,9 +17,9 @@ pub(crate) enum OperatorStep {
     Began(Procedure),
     /// The procedure is about to change a machine.
     Changes(MachineChange, NodeId),
+    Ended(Result<(), ProcedureFailure>),
     /// Something happens during a procedure of a cluster.
     Cluster(ClusterStep),
-    Ended(Result<(), ProcedureFailure>),
 }
 
 impl fmt::Display for OperatorStep {

@@ -71,7 +71,7 @@ const PRIMITIVES: &[&str] = &[
 
 /// The files of `src/bugs`. In `bug!`, they look like crates too.
 const KINDS_OF_BUGS: &[&str] =
-    &["commands", "damage", "limits", "links", "pairs", "stale", "syncs", "work"];
+    &["commands", "damage", "limits", "links", "pairs", "procedures", "stale", "syncs", "work"];
 
 /// Checks a file.
 pub fn check(source: &Source, code: &Code, report: Report<'_>) {
