@@ -112,6 +112,13 @@ fn watchers(stage: &mut ClusterStage<'_>) {
         stage.at(at, Action::Transfer { to: s(server.0) });
     }
     stage.add_later(vec![command]);
+    // Bursts of writes to one shard fill more than a page.
+    let put = |nth: u64| Op::Kv {
+        after: SimDuration::millis(if nth.is_multiple_of(10) { 2_500 } else { 0 }),
+        op: KvOp::Put { key: format!("once{{burst}}{nth}"), value: "v".into() },
+    };
+    let ops = (0..40).map(put).collect();
+    stage.plan.clients.push(Client { ops, ..idle_client(Selector::All) });
     stage.add_background();
 }
 
