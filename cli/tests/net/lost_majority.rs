@@ -65,3 +65,16 @@ fn no_shard_is_sent_to_a_group_that_is_down() {
     let (_, error) = sandbox.run_err(&args("cluster backup --verify half"));
     assert!(error.contains("the backup is partial"), "{error}");
 }
+
+#[test]
+fn a_recovery_takes_the_survivor_with_the_latest_log() {
+    let sandbox = cluster_with_keys("recover-latest", "--groups 1 --replicas 4");
+    run(&sandbox, "cluster stop g1-4");
+    run(&sandbox, "kv put late v");
+    (1..=3).for_each(|nth| _ = run(&sandbox, &format!("cluster kill g1-{nth}")));
+    run(&sandbox, "cluster restart g1-4");
+    assert!(run(&sandbox, "cluster recover --dry-run").contains("is g1-4"));
+    run(&sandbox, "cluster restart g1-2");
+    let report = run(&sandbox, "cluster recover --dry-run");
+    assert!(report.contains("is g1-2") && report.contains("would save 13 keys"), "{report}");
+}
