@@ -70,8 +70,18 @@ const PRIMITIVES: &[&str] = &[
 ];
 
 /// The files of `src/bugs`. In `bug!`, they look like crates too.
-const KINDS_OF_BUGS: &[&str] =
-    &["commands", "damage", "limits", "links", "pairs", "pipelines", "stale", "syncs", "work"];
+const KINDS_OF_BUGS: &[&str] = &[
+    "commands",
+    "damage",
+    "limits",
+    "links",
+    "pairs",
+    "pipelines",
+    "procedures",
+    "stale",
+    "syncs",
+    "work",
+];
 
 /// Checks a file.
 pub fn check(source: &Source, code: &Code, report: Report<'_>) {
