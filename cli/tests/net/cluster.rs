@@ -183,8 +183,9 @@ fn the_commands_in_the_guide_for_operators_succeed() {
         ("shardlab bench ", "shardlab bench --warm-up 0s --for 1s --timeout 60s "),
     ];
     for script in shell_scripts(&read_page("docs/how-to/operate-a-cluster.md")) {
-        // Other tests start single nodes and run the torture tests.
-        if script.contains("shardlab node start") || script.contains("cargo test") {
+        // Other tests start single nodes, lose a majority, and run the torture tests.
+        let others = ["shardlab node start", "cluster recover", "cargo test"];
+        if others.iter().any(|command| script.contains(command)) {
             continue;
         }
         let script =

@@ -414,7 +414,11 @@ impl SimDisk {
     /// Makes the sector of this byte unreadable. A second call for the byte undoes that, as a second
     /// flip of its bit does.
     pub fn toggle_unreadable(&mut self, file: &str, offset: u64) {
-        let Ok(Inode { unreadable, .. }) = self.inode_mut(file) else { return };
+        let Ok(Inode { unreadable, durable, .. }) = self.inode_mut(file) else { return };
+        // Observers read past the device, and must see that the whole sector is lost.
+        let sector =
+            Arc::make_mut(durable).chunks_mut(SECTOR as usize).nth((offset / SECTOR) as usize);
+        sector.into_iter().flatten().for_each(|byte| *byte ^= (offset % 251) as u8 + 1);
         match unreadable.iter().position(|at| *at == offset) {
             Some(nth) => _ = unreadable.remove(nth),
             None => unreadable.push(offset),

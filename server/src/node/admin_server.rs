@@ -61,10 +61,7 @@ impl Admin {
                 Ok(AdminRequest::Status) => {
                     let (env, own, server) = (env.clone(), own.clone(), server.clone());
                     let counters = host.counters();
-                    metrics.set_storage(
-                        server.storage().live_bytes(),
-                        server.storage().room_for_data(),
-                    );
+                    record_storage(&metrics, &server);
                     host.env().spawn(async move {
                         let status = status_of(&env, own, &server, counters).await;
                         reply(&env, &request, &AdminReply::Status(Box::new(status)));
@@ -73,9 +70,7 @@ impl Admin {
                 Ok(AdminRequest::Log(prev)) => {
                     env.spawn(send_log(env.clone(), server.clone(), prev, request))
                 }
-                Ok(AdminRequest::Room) => {
-                    reply(&env, &request, &AdminReply::Room(server.storage().room_for_data()));
-                }
+                Ok(AdminRequest::Room) => reply(&env, &request, &own_room(&server)),
                 Ok(AdminRequest::Ping) => reply(&env, &request, &AdminReply::Pong),
                 Ok(AdminRequest::Features) => reply(&env, &request, &own_features()),
                 Ok(AdminRequest::SilentPeers) => {
@@ -112,6 +107,14 @@ impl Admin {
 
 async fn send_log(env: Env, server: rsm::Server, prev: Option<EntryId>, request: labrpc::Request) {
     reply(&env, &request, &AdminReply::Log(log_page(server.node(), prev).await));
+}
+
+fn record_storage(metrics: &Metrics, server: &rsm::Server) {
+    metrics.set_storage(server.storage().live_bytes(), server.storage().room_for_data());
+}
+
+fn own_room(server: &rsm::Server) -> AdminReply {
+    AdminReply::Room(server.storage().room_for_data())
 }
 
 fn own_features() -> AdminReply {

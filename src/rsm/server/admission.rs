@@ -229,7 +229,7 @@ impl<M: StateMachine> Driver<M> {
         }
         it.next_check = None;
         it.room.settle();
-        if it.room.spare(it.room.margin) < it.room.margin || !self.checkpoints.is_saved() {
+        if it.room.spare(4 * it.room.margin) < 4 * it.room.margin || !self.checkpoints.is_saved() {
             self.begin_to_make_room();
         }
         self.checkpoint_if_idle();

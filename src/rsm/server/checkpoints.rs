@@ -30,6 +30,8 @@ const MAX_EXPORTS: usize = 4;
 const MAX_EXPORT_CHUNK: u64 = 256 << 10;
 /// How long an exported checkpoint stays after the last request for it.
 const EXPORT_LEASE_MILLIS: u64 = 30_000;
+/// The same, while the disk is nearly full.
+const SHORT_EXPORT_LEASE: Duration = Duration::from_secs(5);
 /// The pause between two steps in which an idle engine reclaims space, and between two checks.
 const RECLAIM_PAUSE: Duration = Duration::from_millis(20);
 const UPKEEP_PAUSE: Duration = Duration::from_secs(1);
@@ -147,6 +149,8 @@ impl<M: StateMachine> Driver<M> {
     /// Begins a checkpoint if one would return room. Returns whether one is under way.
     pub(super) fn begin_to_make_room(&mut self) -> bool {
         let (it, room) = (&mut self.checkpoints, &self.admission.room);
+        // An export keeps old rows in the file, also after its backup has ended.
+        it.exports.retain(|_, (_, _, used)| self.env.now().since(*used) < SHORT_EXPORT_LEASE);
         if it.committing.is_none() && !room.has_claim() {
             it.is_requested |= it.buffered_bytes > room.margin / 16
                 || it.log_bytes > 0 && !self.replica.dropped_tables().is_empty()

@@ -120,7 +120,7 @@ fn uses(source: &Source, shared: &[SharedItem]) -> Vec<String> {
     found.iter().map(|(line, name)| format!("{}:{line}: `{name}`", source.path)).collect()
 }
 
-pub fn assert_no_shared_logic(tree: &[Source]) {
+pub(super) fn assert_no_shared_logic(tree: &[Source]) {
     let shared = shared_items(tree);
     assert!(shared.iter().any(|it| it.name == "slot_of"), "the walk missed kvapi");
     let found = Vec::from_iter(tree.iter().flat_map(|source| uses(source, &shared))).join("\n");

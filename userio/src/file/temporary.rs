@@ -10,7 +10,7 @@ use super::OWNER_ONLY;
 use super::place::directory_of;
 use std::ffi::{CString, OsStr, c_char, c_int};
 use std::fs::{self, File, OpenOptions};
-use std::hash::{BuildHasher, RandomState};
+use std::hash::BuildHasher;
 use std::io::{self, Seek};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -55,7 +55,8 @@ impl TemporaryFile {
         let stem = name.char_indices().take_while(|(at, _)| *at < MAX_STEM).map(|(_, it)| it);
         let (stem, directory) = (String::from_iter(stem), directory_of(target));
         remove_abandoned(directory, &stem);
-        let random = RandomState::new().hash_one(std::process::id());
+        #[expect(clippy::disallowed_types, reason = "the name must differ in each process")]
+        let random = std::hash::RandomState::new().hash_one(std::process::id());
         let path = directory.join(format!(".{stem}.{random:0RANDOM_DIGITS$x}{SUFFIX}"));
         let removal = RemovalOnSignal::of(&path)?;
         let file =

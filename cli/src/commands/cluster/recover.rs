@@ -17,7 +17,7 @@ use std::path::PathBuf;
 /// start all servers that still have their data. Then continue with `cluster restore FILE`: old
 /// servers, cursors and ETags do not fit the restored cluster.
 #[derive(Parser)]
-pub struct RecoverArgs {
+pub(super) struct RecoverArgs {
     /// Write the backup to this file, which must not exist.
     #[arg(required_unless_present = "dry_run")]
     file: Option<PathBuf>,
@@ -28,7 +28,7 @@ pub struct RecoverArgs {
     cluster: ClusterArgs,
 }
 
-pub async fn recover(RecoverArgs { file, dry_run, cluster }: &RecoverArgs) -> CliResult {
+pub(super) async fn recover(RecoverArgs { file, dry_run, cluster }: &RecoverArgs) -> CliResult {
     // An earlier backup may have more than the survivors.
     if let Some(file) = file.as_ref().filter(|file| file.is_file()) {
         return Err(CliError::usage(format!("`{}` exists: use a new file", file.display())));

@@ -191,6 +191,22 @@ fn tail(path: &Path) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
+/// Refuses an option that running nodes would ignore, because they read their file only once.
+pub fn require_stopped(
+    nodes: impl IntoIterator<Item = LocalNode>,
+    option: &str,
+) -> Result<(), CliError> {
+    for node in nodes {
+        if node.is_running()? {
+            let name = node.name;
+            return Err(CliError::failed(format!(
+                "{name} is running and would ignore {option}: first stop all nodes"
+            )));
+        }
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -212,20 +228,4 @@ mod tests {
         assert_eq!(result.as_ref().map_err(CliError::message), Ok(&()));
         assert!(nodes.children.is_empty());
     }
-}
-
-/// Refuses an option that running nodes would ignore, because they read their file only once.
-pub fn require_stopped(
-    nodes: impl IntoIterator<Item = LocalNode>,
-    option: &str,
-) -> Result<(), CliError> {
-    for node in nodes {
-        if node.is_running()? {
-            let name = node.name;
-            return Err(CliError::failed(format!(
-                "{name} is running and would ignore {option}: first stop all nodes"
-            )));
-        }
-    }
-    Ok(())
 }

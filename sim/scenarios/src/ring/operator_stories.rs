@@ -284,7 +284,8 @@ fn replacements_at_once(stage: &mut OperatorStage<'_>) {
     let (at, n) = (stage.rng().in_range(2_000..=8_000), stage.plan.knobs.ring.n as usize);
     let count = if stage.rng().chance(600_000) { stage.servers.len() } else { n };
     let spread = *stage.rng().pick(&[0, 0, 5, 40, 600]);
-    for server in stage.servers[..count].to_vec() {
+    let chosen = stage.servers[..count].to_vec();
+    for server in chosen {
         let run = Replace { server, accept_loss: false, unmovable_files: None };
         let after = SimDuration::millis(at + stage.rng().in_range(0..=spread));
         let command = OperatorCommand { after, retries: 1, ..stage.plain(0, run) };
