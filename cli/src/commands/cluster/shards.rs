@@ -120,7 +120,7 @@ fn unknown_group(group: GroupId) -> CliError {
 pub async fn leave(LeaveArgs { group, force, change }: &LeaveArgs) -> CliResult {
     let (client, _) = change.cluster.connect().await?;
     let members = client.configuration().await?.groups;
-    if members.contains_key(group) {
+    if !force && members.contains_key(group) {
         require_room(&client, |to| to != *group && members.contains_key(&to)).await?;
     }
     let (config, has_successor) = ClusterProcedures(&client).begin_leave(*group, *force).await?;
