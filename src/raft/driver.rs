@@ -14,7 +14,7 @@ use super::mailbox::lock;
 use super::message::{InstallSnapshot, Message};
 use super::node::{Call, Delivery, DriverOptions, PendingCalls, Shared};
 use super::ready::{Apply, Outgoing, ProposeError, Ready, Write};
-use super::snapshot_store::{PersistSteps, SnapshotStore, lacks_room};
+use super::snapshot_store::{SnapshotStore, lacks_room, store};
 use super::storage;
 use super::types::{EntryId, Index, Role};
 use bytes::Bytes;
@@ -551,33 +551,6 @@ fn needs_clock(config: &Config, input: &Input) -> bool {
     let is_timed = matches!(input, Input::Read { .. } | Input::FollowerRead { .. })
         || matches!(input, Input::Message { .. } | Input::LeaderIsAlive { .. });
     config.lease.is_some() && is_timed
-}
-
-/// Makes a write durable. The order matters: first the snapshot, then the records that compact the
-/// log (§7). The old snapshot is deleted last.
-async fn store(
-    mut persister: Box<Persister>,
-    snapshot: Option<PersistSteps>,
-    records: Records,
-    rewrites: bool,
-) -> Written {
-    let result = async {
-        let (before, after) = snapshot.map(|steps| (steps.before, steps.after)).unzip();
-        if let Some(before) = before {
-            before.await?;
-        }
-        if rewrites {
-            persister.rewrite(records.iter()).await?;
-        } else {
-            persister.append_and_sync(records.iter()).await?;
-        }
-        if let Some(after) = after {
-            after.await?;
-        }
-        Ok(())
-    };
-    let result = result.await;
-    (persister, result)
 }
 
 #[cfg(test)]

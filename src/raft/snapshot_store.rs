@@ -13,7 +13,9 @@ use super::types::{EntryId, Index};
 use bytes::Bytes;
 use futures::future::{self, BoxFuture};
 use labrpc::DiskError;
+use labrpc::persister::Persister;
 use labrpc::persister::Snapshots;
+use labrpc::wal::Records;
 use std::collections::BTreeMap;
 
 /// Keeps the content of a server's snapshots, each under the id of its last entry. No method may
@@ -56,6 +58,33 @@ pub trait SnapshotStore: Send {
     /// The service must restore this snapshot. Returns the content of its
     /// [`super::Delivery::Snapshot`].
     fn deliver(&mut self, last: EntryId) -> Bytes;
+}
+
+/// Makes a write durable. The order matters: first the snapshot, then the records that compact the
+/// log (§7). The old snapshot is deleted last.
+pub(super) async fn store(
+    mut persister: Box<Persister>,
+    snapshot: Option<PersistSteps>,
+    records: Records,
+    rewrites: bool,
+) -> (Box<Persister>, Result<(), DiskError>) {
+    let result = async {
+        let (before, after) = snapshot.map(|steps| (steps.before, steps.after)).unzip();
+        if let Some(before) = before {
+            before.await?;
+        }
+        if rewrites {
+            persister.rewrite(records.iter()).await?;
+        } else {
+            persister.append_and_sync(records.iter()).await?;
+        }
+        if let Some(after) = after {
+            after.await?;
+        }
+        Ok(())
+    };
+    let result = result.await;
+    (persister, result)
 }
 
 /// The term of a leader's message of this size, if the disk has no room for its content.

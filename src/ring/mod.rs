@@ -51,7 +51,6 @@ mod placement;
 mod placement_tests;
 mod proxy;
 mod repair;
-mod room;
 mod server;
 mod stamps;
 mod status;

@@ -141,7 +141,7 @@ impl RingServer {
     /// tells no size, or while it repairs its files.
     #[doc(hidden)]
     pub fn room_for_data(&self) -> Option<u64> {
-        super::room::room_for_data(&self.storage()?.room)
+        super::storage::room_for_data(&self.storage()?.room)
     }
 
     /// Verifies all files, as [`Storage::scrub`] does. The node then repairs the damaged ones.

@@ -4,7 +4,7 @@ use super::machine::TooLarge;
 use super::sessions::SessionId;
 use crate::raft::types::SnapshotMeta;
 use bytes::Bytes;
-use labrpc::{Env, Index, Kind, NodeId, Time};
+use labrpc::{Index, Kind, NodeId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -33,12 +33,6 @@ pub(crate) struct RoomReport {
     pub is_exhausted: bool,
     /// As the leader, it refuses a command of a higher cost.
     pub refuses_above: u64,
-}
-
-impl RoomReport {
-    pub(crate) async fn ask(env: &Env, server: NodeId, deadline: Time) -> Option<RoomReport> {
-        labgob::decode(&env.call(server, ROOM, Bytes::new(), deadline).await.ok()?).ok()
-    }
 }
 
 /// Decodes the reply to a request of this size.

@@ -14,11 +14,13 @@
 
 mod admission;
 mod checkpoints;
+mod encoding;
 mod reads;
 mod reconciling;
 
 use self::admission::Admission;
 use self::checkpoints::Checkpoints;
+use self::encoding::{encoded, is_sessionless};
 use self::reads::{IndexedReads, Readers};
 use self::reconciling::{BackgroundCommand, Reconciling};
 use super::bugs::bug;
@@ -29,7 +31,7 @@ use super::message::{ROOM, Request, Response};
 use super::observation::{Observation, Observer};
 use super::pending_replies::{OperationKey, PendingReplies};
 use super::reconciler::Reconciler;
-use super::replica::{LogCommand, Replica, SESSIONLESS};
+use super::replica::{LogCommand, Replica};
 use super::sessions::ApplyOutcome;
 use super::storage::Storage;
 use crate::engine::EngineError;
@@ -579,23 +581,4 @@ fn rejection<R, A>(error: ProposeError) -> Response<R, A> {
             Response::Busy
         }
     }
-}
-
-fn is_sessionless(payload: &Payload) -> bool {
-    let Payload::Command(command) = payload else { return false };
-    command.first() == Some(&SESSIONLESS)
-}
-
-/// The log keeps the result, so it has no spare capacity.
-fn encoded(command: &LogCommand<impl serde::Serialize>) -> Bytes {
-    Bytes::copy_from_slice(&labgob::encode(command).expect("its size was checked"))
-}
-
-#[cfg(test)]
-#[test]
-fn the_driver_can_rely_on_the_encodings_of_commands() {
-    let (session, seq, command) = (super::sessions::SessionId(300), 7, "put");
-    let request = labgob::encode(&Request::<_, ()>::Operate { session, seq, command }).unwrap();
-    assert_eq!(encoded(&LogCommand::Operate { session, seq, command }), request);
-    assert!(is_sessionless(&Payload::Command(encoded(&LogCommand::Sessionless(command)))));
 }

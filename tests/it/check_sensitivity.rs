@@ -127,6 +127,11 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
               to start from it",
     },
     SecondaryCheck {
+        check: "room-kept",
+        detects: None,
+        reason: "the bugs of full disks have no scenario; the swarms of disks detect them",
+    },
+    SecondaryCheck {
         check: "no-phantom",
         detects: None,
         reason: "no planted bug invents a value or refuses a stored write; a unit test violates it",

@@ -11,7 +11,7 @@ use testkit::tool::skip;
 const DISK: u64 = 24 << 20;
 const VALUE: usize = 400_000;
 
-struct Store {
+struct SmallStore {
     /// Unmounted after the nodes have stopped.
     sandbox: Sandbox,
     disks: Vec<SmallDisk>,
@@ -25,9 +25,9 @@ fn value(key: usize) -> String {
     format!("{key:07},").repeat(VALUE / 8)
 }
 
-impl Store {
+impl SmallStore {
     /// `None` if this machine cannot mount a file system.
-    fn start(store: &'static str, options: &str, nodes: [&str; 3]) -> Option<Store> {
+    fn start(store: &'static str, options: &str, nodes: [&str; 3]) -> Option<SmallStore> {
         let name = format!("full-{store}-{}", options.rsplit(' ').next().unwrap());
         let mut sandbox =
             if store == "ring" { Sandbox::for_ring(&name) } else { Sandbox::new(&name) };
@@ -46,7 +46,7 @@ impl Store {
         }
         let up = sandbox.start_cluster(&[store, "up", "--dir", "d"], "up-again");
         let commands = [store, if store == "ring" { "ring" } else { "kv" }];
-        Some(Store { sandbox, disks, commands, up, http })
+        Some(SmallStore { sandbox, disks, commands, up, http })
     }
 
     fn run(&self, nth: usize, command: &str) -> String {
@@ -117,12 +117,13 @@ fn first_line(port: u16, request: &str) -> String {
 
 fn fill_cluster(engine: &str) {
     let options = format!("--groups 1 --shards 1 --engine {engine}");
-    let store = Store::start("cluster", &options, ["g1-1", "g1-2", "g1-3"]);
+    let store = SmallStore::start("cluster", &options, ["g1-1", "g1-2", "g1-3"]);
     store.into_iter().for_each(|mut store| store.survive_a_full_disk());
 }
 
 fn fill_ring(engine: &str) {
-    let store = Store::start("ring", &format!("--nodes 3 --engine {engine}"), ["S1", "S2", "S3"]);
+    let store =
+        SmallStore::start("ring", &format!("--nodes 3 --engine {engine}"), ["S1", "S2", "S3"]);
     store.into_iter().for_each(|mut store| store.survive_a_full_disk());
 }
 
@@ -151,7 +152,7 @@ fn a_full_ring_on_disk_restarts_backs_up_and_resumes_after_deletes() {
 fn a_cluster_without_room_for_a_snapshot_is_saved_and_starts_despite_a_leftover() {
     let [redis, memcached] = [(); 2].map(|()| free_http_ports());
     let options = format!("--groups 1 --shards 1 --redis {redis} --memcached {memcached}");
-    let Some(mut store) = Store::start("cluster", &options, ["g1-1", "g1-2", "g1-3"]) else {
+    let Some(mut store) = SmallStore::start("cluster", &options, ["g1-1", "g1-2", "g1-3"]) else {
         return;
     };
     assert!((0..10).all(|key| store.put(key)));
@@ -177,7 +178,9 @@ fn a_cluster_without_room_for_a_snapshot_is_saved_and_starts_despite_a_leftover(
 #[test]
 fn a_leader_without_room_for_its_log_hands_over_to_a_server_that_has_room() {
     let nodes = ["g1-1", "g1-2", "g1-3"];
-    let Some(mut store) = Store::start("cluster", "--groups 1 --shards 1", nodes) else { return };
+    let Some(mut store) = SmallStore::start("cluster", "--groups 1 --shards 1", nodes) else {
+        return;
+    };
     assert!(store.put(0));
     let rows = store.sandbox.status_rows("d");
     let leads =

@@ -411,8 +411,8 @@ impl SimDisk {
         Some(name.to_string())
     }
 
-    /// Makes the sector of this byte unreadable. A second call for the byte undoes that, as a second
-    /// flip of its bit does.
+    /// Makes the sector of this byte unreadable. A second call for the byte undoes that, as a
+    /// second flip of its bit does.
     pub fn toggle_unreadable(&mut self, file: &str, offset: u64) {
         let Ok(Inode { unreadable, durable, .. }) = self.inode_mut(file) else { return };
         // Observers read past the device, and must see that the whole sector is lost.

@@ -47,7 +47,8 @@ impl Usage {
 /// The length up to which a file may grow.
 pub struct GrowthLimit {
     pub len: u64,
-    /// Whether the limit or the disk had no room for a write. Unlike a failed sync, that is harmless.
+    /// Whether the limit or the disk had no room for a write. Unlike a failed sync, that is
+    /// harmless.
     pub was_hit: AtomicBool,
 }
 

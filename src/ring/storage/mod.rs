@@ -8,9 +8,11 @@
 
 mod boot;
 mod log;
+mod room;
 
 pub(super) use boot::RingStart;
 pub use log::RingLog;
+pub(super) use room::{Doorkeeper, room_for_data};
 
 use super::message::encode;
 use super::{RingNode, StoreRecord};

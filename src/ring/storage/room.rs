@@ -4,11 +4,11 @@
 //! has no room drops the copy, as the network might. So replicas keep a smaller reserve than
 //! coordinators: among equal disks, writes are refused before their outcome becomes unknown.
 
-use super::RingNode;
-use super::message::{Envelope, RingMessage, RingReply, RingRequest};
-use super::packet::{ClerkAnswer, ClerkRequest};
-use super::proxy::Requester;
-use super::{Object, RingError, WriteRequest};
+use crate::ring::RingNode;
+use crate::ring::message::{Envelope, RingMessage, RingReply, RingRequest};
+use crate::ring::packet::{ClerkAnswer, ClerkRequest};
+use crate::ring::proxy::Requester;
+use crate::ring::{Object, RingError, WriteRequest};
 use crate::rsm::storage::{Room, cost, data_bytes};
 use labrpc::NodeId;
 
@@ -26,16 +26,16 @@ fn coordinator_reserve(room: &Room) -> u64 {
     room.margin / 2
 }
 
-pub(super) fn room_for_data(room: &Room) -> Option<u64> {
+pub(in crate::ring) fn room_for_data(room: &Room) -> Option<u64> {
     Some(data_bytes(room.report()?.saturating_sub(coordinator_reserve(room))))
 }
 
 /// Judges the inputs of one batch.
-pub(super) struct Doorkeeper<'a> {
-    pub(super) room: &'a Room,
-    pub(super) may_grow: bool,
+pub(in crate::ring) struct Doorkeeper<'a> {
+    pub(in crate::ring) room: &'a Room,
+    pub(in crate::ring) may_grow: bool,
     /// How often a record is written: during a checkpoint, the next log gets it too.
-    pub(super) copies: u64,
+    pub(in crate::ring) copies: u64,
 }
 
 impl Doorkeeper<'_> {
@@ -62,7 +62,7 @@ impl Doorkeeper<'_> {
 
     /// The answer to a request for which the node has no room. `Some(None)`: the request is a
     /// repetition, and its first copy gets the reply.
-    pub(super) fn turn_away(
+    pub(in crate::ring) fn turn_away(
         &self,
         node: &mut RingNode,
         request: &ClerkRequest,
@@ -88,7 +88,12 @@ impl Doorkeeper<'_> {
     }
 
     /// Whether the node takes a message. If not, it has answered the message or dropped it.
-    pub(super) fn admits(&self, node: &mut RingNode, from: NodeId, envelope: &Envelope) -> bool {
+    pub(in crate::ring) fn admits(
+        &self,
+        node: &mut RingNode,
+        from: NodeId,
+        envelope: &Envelope,
+    ) -> bool {
         let verdict = match &envelope.message {
             RingMessage::Forward { id, ticket, write } => {
                 let verdict = self.judge_write(node, write);

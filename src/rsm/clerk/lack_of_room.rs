@@ -8,15 +8,22 @@
 
 use super::{Failure, FinalResponse, ServiceClerk};
 use crate::rsm::machine::{StateMachine, TooLarge};
-use crate::rsm::message::{Request, Response, RoomReport};
+use crate::rsm::message::{ROOM, Request, Response, RoomReport};
 use crate::rsm::storage::cost;
-use labrpc::Time;
+use bytes::Bytes;
+use labrpc::{Env, NodeId, Time};
 use std::time::Duration;
 
 /// After this time, a clerk sends a command without asking. It may belong to another group by now.
 const CAUTION: Duration = Duration::from_secs(2);
 
 type ServiceRequest<M> = Request<<M as StateMachine>::Command, <M as StateMachine>::Query>;
+
+impl RoomReport {
+    pub(crate) async fn ask(env: &Env, server: NodeId, deadline: Time) -> Option<RoomReport> {
+        labgob::decode(&env.call(server, ROOM, Bytes::new(), deadline).await.ok()?).ok()
+    }
+}
 
 /// The cancellation of a request, if this response refuses it for lack of room.
 pub(crate) fn cancellation<M: StateMachine>(

@@ -38,11 +38,11 @@ pub(crate) fn data_bytes(spare: u64) -> u64 {
 /// The account of a node. Clones share it. If the disk tells no size, everything fits.
 #[derive(Clone)]
 pub(crate) struct Room {
-    gauge: Option<Arc<Mutex<Gauge>>>,
+    gauge: Option<Arc<Mutex<RoomGauge>>>,
     pub margin: u64,
 }
 
-struct Gauge {
+struct RoomGauge {
     disk: BlockingDisk,
     tuning: Tuning,
     margin: u64,
@@ -72,7 +72,7 @@ struct CheckpointClaim {
     free: u64,
 }
 
-impl Gauge {
+impl RoomGauge {
     fn look(&mut self) {
         let spent = std::mem::take(&mut self.spent);
         self.claim.iter_mut().for_each(|claim| claim.free = claim.free.saturating_sub(spent));
@@ -80,7 +80,7 @@ impl Gauge {
     }
 
     /// An amount of room. The last look counts if it is recent and shows the `wanted` bytes.
-    fn measure(&mut self, wanted: u64, amount: fn(&Gauge) -> u64) -> u64 {
+    fn measure(&mut self, wanted: u64, amount: fn(&RoomGauge) -> u64) -> u64 {
         if self.spent > self.margin / LOOKS_PER_MARGIN || amount(self) < wanted {
             self.look();
         }
@@ -110,7 +110,7 @@ impl Room {
         let (disk, tuning) = (env.blocking_disk(), env.tuning());
         let margin = settings::ROOM_MARGIN_BYTES.limit(&tuning, MARGIN);
         let free = disk.free_bytes().filter(|_| !bug!(tuning, room::FREE_ROOM_IGNORED));
-        let gauge = free.map(|free| Gauge {
+        let gauge = free.map(|free| RoomGauge {
             disk,
             tuning,
             margin,
@@ -132,7 +132,7 @@ impl Room {
         self.gauge.is_some()
     }
 
-    fn with<T>(&self, unknown: T, use_gauge: impl FnOnce(&mut Gauge) -> T) -> T {
+    fn with<T>(&self, unknown: T, use_gauge: impl FnOnce(&mut RoomGauge) -> T) -> T {
         self.gauge.as_ref().map_or(unknown, |gauge| use_gauge(&mut lock(gauge)))
     }
 
@@ -152,7 +152,7 @@ impl Room {
 
     /// The room for new data, in the unit of [`cost`]. It is exact if it is below `wanted`.
     pub(crate) fn spare(&self, wanted: u64) -> u64 {
-        self.with(u64::MAX, |it| it.measure(wanted, Gauge::spare))
+        self.with(u64::MAX, |it| it.measure(wanted, RoomGauge::spare))
     }
 
     /// The spare room now, for a report.
@@ -170,7 +170,7 @@ impl Room {
     pub(crate) fn take(&self, bytes: u64) -> bool {
         self.with(true, |it| {
             let bytes = bytes + COMMAND_OVERHEAD;
-            it.is_exhausted = it.measure(bytes, Gauge::for_log) < bytes;
+            it.is_exhausted = it.measure(bytes, RoomGauge::for_log) < bytes;
             it.spent += if it.is_exhausted { 0 } else { bytes };
             !it.is_exhausted
         })
@@ -179,7 +179,7 @@ impl Room {
     /// Whether small entries still fit, and their changes too.
     pub(crate) fn can_log(&self) -> bool {
         self.with(true, |it| {
-            !it.is_blocked && it.measure(self.step(), Gauge::for_log) >= self.step()
+            !it.is_blocked && it.measure(self.step(), RoomGauge::for_log) >= self.step()
         })
     }
 
@@ -215,13 +215,13 @@ impl Room {
         changes > self.margin / 4
             && self.with(false, |it| {
                 let index = latest.engine.live_bytes().min(INDEX_FACTOR * changes);
-                changes > it.measure(0, Gauge::spare) || index > it.for_files()
+                changes > it.measure(0, RoomGauge::spare) || index > it.for_files()
             })
     }
 
     /// The bytes that a checkpoint or a sweep may write now.
     pub(crate) fn for_files(&self) -> u64 {
-        self.with(u64::MAX, |it| it.measure(u64::MAX, Gauge::for_files))
+        self.with(u64::MAX, |it| it.measure(u64::MAX, RoomGauge::for_files))
     }
 
     /// Keeps room for the checkpoint with this index, until the log has recorded it.
@@ -280,7 +280,7 @@ impl Room {
             // Rows take more room in a file than in a stream.
             let bytes = unwritten + unwritten / 4 + 2 * HEADERS_END as u64;
             it.is_exhausted =
-                it.measure(u64::MAX, Gauge::for_log) < bytes && (start > 0 || is_last);
+                it.measure(u64::MAX, RoomGauge::for_log) < bytes && (start > 0 || is_last);
             it.incoming = if it.is_exhausted { before } else { bytes };
             !it.is_exhausted
         })
