@@ -131,6 +131,9 @@ fn first_detection(suite: &Suite, bug: &str, seeds: u64) -> Option<u64> {
     let needs_command = ["rename-", "flush-"].iter().any(|command| bug.starts_with(command));
     let needed = if needs_command { "commands of Redis" } else { "focus " };
     let is_likely = |spec: &RunSpec| {
+        if spec.settings.contains_key("disk_room_left") {
+            return ["room", "full-store"].iter().any(|word| bug.contains(word));
+        }
         !spec.operators.is_empty() || spec.plan.sampled.iter().any(|choice| choice.contains(needed))
     };
     let swarms = suite.scenarios.iter().filter(|scenario| scenario.origin == Origin::Swarm);
