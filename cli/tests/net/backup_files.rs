@@ -74,8 +74,9 @@ fn overlapping_interrupted_and_partial_backups_leave_whole_files_and_no_draft() 
     let backup = args("cluster backup nightly --dir data");
     let runs = ["first", "second", "third", "fourth"].map(|name| sandbox.spawn(&backup, name));
     wait_until("each backup has its draft", || (drafts(&sandbox) == 4).then_some(()));
-    for (run, signal, left) in [(runs[3], "-INT", 3), (runs[2], "-TERM", 2)] {
-        assert!(!sandbox.stop(run, signal).success());
+    // Not SIGINT, which a command ignores if a script has started the tests in the background.
+    for (run, left) in [(runs[3], 3), (runs[2], 2)] {
+        assert!(!sandbox.stop(run, "-TERM").success());
         assert_eq!(drafts(&sandbox), left);
     }
     sandbox.run_script(

@@ -307,7 +307,7 @@ fn https_needs_a_certificate_of_the_cluster() {
     // The command in the reference, for this node.
     let reference = read_page("docs/reference/http.md");
     for script in shell_scripts(&reference) {
-        let script = script.replace("node-101.cluster-7.shardlab", &name);
+        let script = script.replace("node-1.cluster-7.shardlab", &name);
         let script = script.replace("10.0.0.1", "127.0.0.1").replace("8001", &port.to_string());
         let script = script.replace(" tls/", " data/tls/").replace("curl ", "curl -fsS ");
         sandbox.run_script(&script);

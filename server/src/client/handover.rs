@@ -14,7 +14,7 @@ impl Client {
     /// still lack shards. So a caller that has stopped waiting for them can begin again.
     ///
     /// # Errors
-    /// As for [`Client::join`] and [`Client::configuration`]. [`Refusal::AlreadyJoined`] means that
+    /// As for [`Client::join`] and [`Client::configuration`]. `AlreadyJoined` means that
     /// the group has all its shards.
     pub async fn join_or_resume(&self, group: GroupId) -> Result<ConfigNum, ClientError> {
         Ok(self.procedures().join_or_resume(group).await?)

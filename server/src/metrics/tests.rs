@@ -113,6 +113,7 @@ fn the_text_contains_each_metric_with_its_type_and_labels() {
     let dir = TestDir::new("complete");
     let metrics = dir.metrics("g1-1");
     metrics.record_request("http", "get", "ok", Duration::from_millis(5));
+    metrics.set_storage(0, Some(10));
     let controller = ServiceStatus::Controller { config: ConfigNum(5), groups: 2 };
     let text = [group(), controller].map(|service| metrics.render(&status(service))).concat();
     for metric in METRICS {

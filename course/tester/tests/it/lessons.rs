@@ -38,7 +38,8 @@ const UNREACHABLE: &str = "replication-match membership-change members-in-use st
     stale-read expiry watch protocol limits read-age complete-digest configurations \
     shard-ownership shard-storage shard-available recovery-refused no-lost-write \
     no-false-domination no-false-conflict no-phantom unique-dots regular-register no-resurrection \
-    placement replica-convergence";
+    placement replica-convergence room-kept acked-copy-retained backup-complete procedure-outcome \
+    watch-timely change-keeps-majority";
 
 /// By part and unknown term: a line with this term.
 #[derive(Default)]

@@ -58,6 +58,7 @@ pub const CHECK_NAMES: &[&str] = &[
     "not-written",
     "budget-exceeded",
     "recovery-refused",
+    "room-kept",
     "no-lost-write",
     "no-false-domination",
     "no-false-conflict",
@@ -70,7 +71,6 @@ pub const CHECK_NAMES: &[&str] = &[
     "acked-copy-retained",
     "backup-complete",
     "procedure-outcome",
-    "room-kept",
     "watch-timely",
     "change-keeps-majority",
 ];
