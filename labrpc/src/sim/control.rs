@@ -1,8 +1,9 @@
 //! Executes the commands of the simulation's driver and observer.
 
+use super::disk::SimDisk;
 use super::identity::SecondProcess;
 use super::limits::Ending;
-use super::node::{NodeState, ServiceTime};
+use super::node::{Node, NodeState, ServiceTime};
 use super::observe::{Observed, SimCommand};
 use super::world::{BootId, Deferred, Scheduled, World};
 use crate::id::NodeId;
@@ -49,8 +50,12 @@ impl World {
                 *stalled = until.max(*stalled);
             }
             SimCommand::Corrupt { node, ref file, offset } => {
-                let disk = &mut self.nodes[node.slot()].disk;
-                if let Some(file) = disk.corrupt(file, offset)
+                let Node { disk, state, .. } = &mut self.nodes[node.slot()];
+                // The writes of a running node stay pending until it syncs them.
+                let is_serving = *state != NodeState::Down
+                    && crate::settings::DAMAGE_WHILE_SERVING.get(&self.tuning) == Some(1);
+                let damage = if is_serving { SimDisk::flip } else { SimDisk::corrupt };
+                if let Some(file) = damage(disk, file, offset)
                     && crate::settings::DAMAGE_IS_UNREADABLE.get(&self.tuning) == Some(1)
                 {
                     disk.toggle_unreadable(&file, offset);

@@ -401,10 +401,15 @@ impl SimDisk {
         }
     }
 
-    /// Makes all pending changes durable, and then flips a bit in the first file whose name starts
-    /// with `prefix`. Returns the name of this file, or `None` if there is no such file or byte.
+    /// Makes all pending changes durable, and then calls [`SimDisk::flip`].
     pub fn corrupt(&mut self, prefix: &str, offset: u64) -> Option<String> {
         self.write_back();
+        self.flip(prefix, offset)
+    }
+
+    /// Flips a durable bit in the first file whose name starts with `prefix`. Returns the name of
+    /// this file, or `None` if there is no such file or byte.
+    pub fn flip(&mut self, prefix: &str, offset: u64) -> Option<String> {
         let (name, id) = self.durable.0.iter().find(|(name, _)| name.starts_with(prefix))?;
         let byte = Arc::make_mut(&mut self.inodes.get_mut(id)?.durable).get_mut(offset as usize)?;
         *byte ^= 0x10;
