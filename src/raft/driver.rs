@@ -14,7 +14,7 @@ use super::mailbox::lock;
 use super::message::{InstallSnapshot, Message};
 use super::node::{Call, Delivery, DriverOptions, PendingCalls, Shared};
 use super::ready::{Apply, Outgoing, ProposeError, Ready, Write};
-use super::snapshot_store::{SnapshotStore, lacks_room, store};
+use super::snapshot_store::{Backlog, SnapshotStore, store};
 use super::storage;
 use super::types::{EntryId, Index, Role};
 use bytes::Bytes;
@@ -56,6 +56,7 @@ pub(super) struct Driver {
     shared: Arc<Shared>,
     disk: DiskState,
     snapshots: Box<dyn SnapshotStore>,
+    backlog: Backlog,
     /// Whether the store still has snapshots before the latest one.
     has_old_snapshots: bool,
     /// For each follower, the chunk that the store is reading, with its request.
@@ -104,6 +105,7 @@ impl Driver {
             options,
             disk: DiskState::Idle(Box::new(persister)),
             snapshots,
+            backlog: Backlog::default(),
             has_old_snapshots: false,
             reading: BTreeMap::new(),
             receiving: None,
@@ -298,7 +300,7 @@ impl Driver {
         // Ignore a message that does not decode: its sender runs another version.
         let Ok(message) = labgob::decode(body) else { return };
         Keepalive::observe(&mut self.keepalive, (from, &message), &self.env, self.config.heartbeat);
-        if let Some(term) = lacks_room(&mut *self.snapshots, &message, body.len()) {
+        if let Some(term) = self.backlog.lacks_room(&mut *self.snapshots, &message, body.len()) {
             // As if the network had lost the message, except that no election follows.
             if term == self.raft.term() {
                 self.step(Input::LeaderIsAlive { leader: from });
@@ -402,6 +404,8 @@ impl Driver {
         ready.send.iter().for_each(|outgoing| self.send(outgoing));
         if let Some(write) = &ready.write {
             self.begin_write(write);
+        } else if matches!(self.disk, DiskState::Idle(_)) {
+            self.backlog = Backlog::default();
         }
         self.deliver(&mut ready.apply);
         drain(&mut ready.proposals, |(id, result)| {
@@ -502,9 +506,10 @@ impl Driver {
             self.snapshots.persist(snapshot, &needed)
         });
         let state = snapshot.as_ref().and_then(|_| self.shorter_log(persister.log_size()));
-        let state = state.filter(|records| self.snapshots.takes_entries(records.size() as u64));
+        let state = state.filter(|it| self.snapshots.takes_entries(it.size() as u64, 0));
         let rewrites = state.is_some();
         let records = state.unwrap_or_else(|| storage::records(write));
+        self.backlog = Backlog(records.size() as u64);
         let job: BoxFuture<'static, Written> = if bug!(self, SnapLogNotAtomic) {
             Box::pin(async move {
                 let (persister, result) = store(persister, None, records, rewrites).await;

@@ -36,8 +36,9 @@ pub trait SnapshotStore: Send {
     fn release_before(&mut self, _last: EntryId) {}
 
     /// Whether the disk has room for this many more bytes of log. The driver then writes them.
+    /// The disk may not show the `unwritten` bytes yet, which it has taken before.
     #[doc(hidden)]
-    fn takes_entries(&mut self, _bytes: u64) -> bool {
+    fn takes_entries(&mut self, _bytes: u64, _unwritten: u64) -> bool {
         true
     }
 
@@ -87,20 +88,29 @@ pub(super) async fn store(
     (persister, result)
 }
 
-/// The term of a leader's message of this size, if the disk has no room for its content.
-pub(super) fn lacks_room(
-    store: &mut dyn SnapshotStore,
-    message: &Message,
-    size: usize,
-) -> Option<Term> {
-    match message {
-        Message::AppendEntries(it) if !it.entries.is_empty() => {
-            (!store.takes_entries(size as u64)).then_some(it.term)
+/// The bytes of the write in progress, and of the leader's entries that wait for the next one.
+#[derive(Default)]
+pub(super) struct Backlog(pub u64);
+
+impl Backlog {
+    /// The term of a leader's message of this size, if the disk has no room for its content.
+    pub fn lacks_room(
+        &mut self,
+        store: &mut dyn SnapshotStore,
+        message: &Message,
+        size: usize,
+    ) -> Option<Term> {
+        match message {
+            Message::AppendEntries(it) if !it.entries.is_empty() => {
+                let is_taken = store.takes_entries(size as u64, self.0);
+                self.0 += if is_taken { size as u64 } else { 0 };
+                (!is_taken).then_some(it.term)
+            }
+            Message::InstallSnapshot(it) => {
+                (!store.takes_chunk(it.offset, it.data.len() as u64, it.done)).then_some(it.term)
+            }
+            _ => None,
         }
-        Message::InstallSnapshot(it) => {
-            (!store.takes_chunk(it.offset, it.data.len() as u64, it.done)).then_some(it.term)
-        }
-        _ => None,
     }
 }
 

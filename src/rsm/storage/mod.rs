@@ -362,9 +362,9 @@ impl SnapshotStore for Storage {
     /// The storage has kept the checkpoint when it committed it.
     fn offer(&mut self, _: Index, _: Bytes) {}
 
-    fn takes_entries(&mut self, bytes: u64) -> bool {
+    fn takes_entries(&mut self, bytes: u64, unwritten: u64) -> bool {
         self.room.forget_snapshot();
-        self.room.take(bytes)
+        self.room.take_after(unwritten, bytes)
     }
 
     fn takes_chunk(&mut self, offset: u64, bytes: u64, is_last: bool) -> bool {

@@ -168,9 +168,15 @@ impl Room {
 
     /// Counts entries of this size, unless they would take the floor.
     pub(crate) fn take(&self, bytes: u64) -> bool {
+        self.take_after(0, bytes)
+    }
+
+    /// Like [`Room::take`], behind bytes that a look at the disk does not show yet.
+    pub(super) fn take_after(&self, unwritten: u64, bytes: u64) -> bool {
         self.with(true, |it| {
             let bytes = bytes + COMMAND_OVERHEAD;
-            it.is_exhausted = it.measure(bytes, RoomGauge::for_log) < bytes;
+            let wanted = unwritten + bytes;
+            it.is_exhausted = it.measure(wanted, RoomGauge::for_log) < wanted;
             it.spent += if it.is_exhausted { 0 } else { bytes };
             !it.is_exhausted
         })
