@@ -6,7 +6,8 @@
 //! * A leader begins to measure when it sees a new value of the store's clock. The tick that set
 //!   this value was proposed before, and covers only earlier time.
 //! * After its own tick, the leader continues from the moment of the proposal. Otherwise each tick
-//!   would lose the time that its commit takes.
+//!   would lose the time that its commit takes. If the tick must wait for room in the log, that
+//!   moment is the end of the wait: a key that is written meanwhile can get its deadline from it.
 //! * A tick names the value of the clock that it continues, and has no effect on any other value.
 //!
 //! The clocks of two servers are never compared.
@@ -55,6 +56,11 @@ impl<S: Ord + Copy> Ticker<S> {
         }
         self.stopwatches.tick(self.env.now())
     }
+
+    /// See [`Reconciler::on_delay`].
+    pub fn skip_delay(&mut self) {
+        self.stopwatches.skip_until(self.env.now());
+    }
 }
 
 /// Decides when to tick, and by how much. It reads no clock itself.
@@ -74,6 +80,8 @@ struct Stopwatch {
     clock: u64,
     /// By the clock of this server.
     since: Time,
+    /// Whether the tick to `clock` is neither applied nor lost yet.
+    is_proposed: bool,
 }
 
 impl<S: Ord + Copy> Stopwatches<S> {
@@ -107,16 +115,22 @@ impl<S: Ord + Copy> Stopwatches<S> {
         }
         let now = now();
         let due = stores.iter().map(|&(store, ClockStatus { clock, due })| {
-            let started = Stopwatch { clock, since: now };
+            let started = Stopwatch { clock, since: now, is_proposed: false };
             let stopwatch = self.running.entry(store).or_insert(started);
             // The proposed tick was lost, or a tick of an earlier leader came first.
             if stopwatch.clock != clock {
                 *stopwatch = started;
             }
+            stopwatch.is_proposed = false;
             let wait = Duration::from_micros(due.saturating_sub(clock));
             stopwatch.since + wait.clamp(MIN_TICK, TICK_INTERVAL)
         });
         due.min()
+    }
+
+    /// The tick after a proposed one will not cover the time until now.
+    fn skip_until(&mut self, now: Time) {
+        self.running.values_mut().filter(|it| it.is_proposed).for_each(|it| it.since = now);
     }
 
     /// The ticks for the time that has passed. All stores tick together, so that one log entry
@@ -128,7 +142,7 @@ impl<S: Ord + Copy> Stopwatches<S> {
             let from = stopwatch.clock;
             let to = from + now.since(stopwatch.since).min(longest).as_micros() as u64;
             (to > from).then(|| {
-                *stopwatch = Stopwatch { clock: to, since: now };
+                *stopwatch = Stopwatch { clock: to, since: now, is_proposed: true };
                 (*store, ClockTick { from, to })
             })
         };
@@ -147,6 +161,10 @@ impl Reconciler<Kv> for Ticker<()> {
         let store = machine.clock_status().map(|status| ((), status));
         let ticks = self.poll_ticks(context, store.as_slice(), leader_term, in_log);
         ticks.into_iter().map(|((), tick)| KvCommand::Tick(tick)).collect()
+    }
+
+    fn on_delay(&mut self) {
+        self.skip_delay();
     }
 }
 
@@ -185,6 +203,16 @@ mod tests {
         assert_eq!(stopwatches.tick(at(50)), [('a', ClockTick { from: 0, to: 50_000 })]);
         assert_eq!(stopwatches.align(&[('a', STATUS)], LEADS, 1, || at(60)), None);
         assert_eq!(stopwatches.align(&[('a', STATUS)], LEADS, 0, || at(70)), Some(at(120)));
+    }
+
+    #[test]
+    fn the_time_in_which_a_tick_waits_for_the_log_does_not_count() {
+        let mut stopwatches = started();
+        stopwatches.skip_until(at(20));
+        assert_eq!(stopwatches.tick(at(50)), [('a', ClockTick { from: 0, to: 50_000 })]);
+        stopwatches.skip_until(at(200));
+        stopwatches.align(&[('a', ClockStatus { clock: 50_000, due: 0 })], LEADS, 0, || at(205));
+        assert_eq!(stopwatches.tick(at(210)), [('a', ClockTick { from: 50_000, to: 60_000 })]);
     }
 
     #[test]

@@ -33,4 +33,9 @@ pub trait Reconciler<M: StateMachine>: Send {
         leader_term: Option<Term>,
         in_log: usize,
     ) -> Vec<M::Command>;
+
+    /// Returned commands still wait for room in the log. So the command of a client that has
+    /// arrived until now may get an earlier entry.
+    #[doc(hidden)]
+    fn on_delay(&mut self) {}
 }

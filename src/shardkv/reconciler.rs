@@ -30,4 +30,8 @@ impl Reconciler<ShardKv> for GroupReconciler {
         }
         commands
     }
+
+    fn on_delay(&mut self) {
+        self.ticker.skip_delay();
+    }
 }

@@ -55,6 +55,9 @@ impl<M: StateMachine> Driver<M> {
         let (it, leader_term) = (&mut self.reconciling, self.leader_term);
         it.waiting.retain(|command| command.leader_term == leader_term);
         it.backoff.take_if(|backoff| backoff.poll_unpin(context).is_ready());
+        if !it.waiting.is_empty() {
+            reconciler.on_delay();
+        }
         // A new command must not enter the queue before one that Raft may still reject.
         let must_pause =
             if it.waiting.is_empty() { it.backoff.is_some() } else { it.unanswered > 0 };
