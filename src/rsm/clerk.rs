@@ -111,6 +111,8 @@ pub struct ServiceClerk<M: StateMachine> {
     pub(crate) config: RetryPolicy,
     /// The presumed leader, as an index into `servers`.
     leader: usize,
+    /// The last leader that a server has named, but that the list lacks.
+    pub(crate) unlisted_leader: Option<NodeId>,
     /// The server that answered the last attempt, and when that attempt began.
     last_answered: Option<(NodeId, Time)>,
     /// The server that answered the last [`Request::ReplicaQuery`].
@@ -155,6 +157,7 @@ impl<M: StateMachine> ServiceClerk<M> {
             kinds,
             config,
             leader: 0,
+            unlisted_leader: None,
             last_answered: None,
             session: None,
             seq: 0,
@@ -436,6 +439,7 @@ impl<M: StateMachine> ServiceClerk<M> {
     /// next server in the list.
     fn select_server(&mut self, hint: Option<NodeId>) {
         let named = hint.and_then(|hint| self.servers.iter().position(|&server| server == hint));
+        self.unlisted_leader = hint.filter(|_| named.is_none()).or(self.unlisted_leader);
         self.leader = named.unwrap_or((self.leader + 1) % self.servers.len());
     }
 }

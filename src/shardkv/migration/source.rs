@@ -97,6 +97,9 @@ impl SourceClient {
 
     /// Adds the servers that the source group has in the latest configuration. They may be new: the
     /// members of the group may have changed, or the group may have left and joined again.
+    ///
+    /// No configuration has the new members of a group that has left. So if there is no new server,
+    /// this adds the leader that the old ones name.
     async fn refresh_servers(&mut self) {
         let Ok((_, latest)) = self.master.query(shardmaster::MasterQuery(None)).await else {
             return;
@@ -106,6 +109,9 @@ impl SourceClient {
         let added: Vec<NodeId> =
             current.copied().filter(|server| !self.source.servers.contains(server)).collect();
         self.source.servers.extend(added);
+        if self.source.servers.len() == known {
+            self.source.servers.extend(self.clerk.unlisted_leader);
+        }
         if let Some(&server) = self.source.servers.get(known) {
             let (env, servers) = (self.env.clone(), self.source.servers.clone());
             self.clerk = ServiceClerk::new(env, servers, MIGRATION_KINDS, self.timing.retry_policy);
