@@ -7,7 +7,7 @@ use crate::plan::{Action, OnTimeout, Plan, Step};
 /// if its network partition never heals. A correct system passes all other checks, unless the plan
 /// breaks an assumption of the system. Leases, for example, need clocks that do not jump, and every
 /// system needs its durable data: see [`loses_data`].
-const LIVENESS_CHECKS: [&str; 12] = [
+const LIVENESS_CHECKS: [&str; 14] = [
     "agreement",
     "availability",
     "convergence",
@@ -17,7 +17,9 @@ const LIVENESS_CHECKS: [&str; 12] = [
     "read-age",
     "replica-convergence",
     "resources",
+    "room-kept",
     "shard-storage",
+    "watch-timely",
     "budget-exceeded",
     "checker-inconclusive",
 ];
