@@ -24,4 +24,18 @@ named_bugs! {
         difficulty: (Medium, because "a value with its own record must be deleted"),
         rule: "the space of deleted data returns",
     }
+    /// The disk engine cuts its file after the latest commit, although an earlier view reads on.
+    FILE_CUT_UNDER_VIEW = "file-cut-under-view" {
+        suite: "kvraft",
+        layer: Snapshot,
+        difficulty: (Hard, because "the state must shrink during the transfer of a snapshot"),
+        rule: "the records of a checkpoint stay while it has readers",
+    }
+    /// A node of a ring keeps the tickets that no client has used.
+    EXPIRED_TICKETS_STAY = "expired-tickets-stay" {
+        suite: "ring",
+        layer: Ring,
+        difficulty: (Medium, because "no client notices it"),
+        rule: "this program: a server without work has empty queues",
+    }
 }

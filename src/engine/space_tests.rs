@@ -83,6 +83,24 @@ fn the_file_shrinks_after_deletes_whether_the_engine_is_idle_or_busy() {
 }
 
 #[test]
+fn the_file_shrinks_when_a_view_ends_that_has_made_all_sweeps_useless() {
+    let ((engine, file), value) = (small_parts(), Some(Bytes::from(vec![7; 300])));
+    let rows = |keys: std::ops::Range<u64>, value: &Option<Bytes>| {
+        engine.commit(&changes(keys.map(|nth| (nth, value.clone())))).unwrap()
+    };
+    drop(rows(0..100, &value));
+    let reader = rows(100..3_000, &value);
+    drop(rows(0..3_000, &None));
+    for nth in 0..30 {
+        drop(rows(10 * nth..10 * nth + 10, &value));
+    }
+    let full = settle(&engine, &file);
+    drop(reader);
+    let left = settle(&engine, &file);
+    assert!(left < full / 4, "{left} of {full} bytes");
+}
+
+#[test]
 fn sweeps_keep_up_with_random_overwrites() {
     let ((engine, file), mut rng) = (small_parts(), Rng::new(1, "overwrites"));
     let value = Some(Bytes::from(vec![7; 300]));

@@ -24,7 +24,7 @@ use std::sync::{Arc, Mutex, Weak};
 const SYNC_AFTER: u64 = 1 << 20;
 /// A step of a sweep reads at least the size of this many segments.
 const STEP_SEGMENTS: u64 = 8;
-/// The most sweeps between two batches. A sweep leaves some waste itself.
+/// The most sweeps until the next batch, or the end of a view. A sweep leaves some waste itself.
 const MAX_SWEEPS: u32 = 8;
 
 /// The rows after one batch. A sweep replaces the manifest, so that its readers keep no old places.
@@ -96,7 +96,9 @@ pub struct Committer {
     /// The manifests before the latest one.
     earlier: Vec<Weak<Manifest>>,
     sweep: Option<Sweep>,
-    sweeps_since_batch: u32,
+    sweeps: u32,
+    /// The number of segments that only earlier views read, at the last step.
+    viewed_segments: usize,
     /// The bytes that the last batch has written.
     batch_bytes: u64,
     /// Whether there was a batch since the last [`Committer::reclaim_if_idle`].
@@ -114,13 +116,14 @@ impl Committer {
     ) -> Result<Self, EngineError> {
         let head = index.records.read(&manifest.head_places())?.into();
         let latest = StoredRows { index, manifest: Arc::new(Mutex::new(Arc::new(manifest))) };
-        let (earlier, sweep, sweeps_since_batch, batch_bytes) = Default::default();
+        let (earlier, sweep, sweeps, batch_bytes) = Default::default();
         Ok(Committer {
             latest,
             head,
             earlier,
             sweep,
-            sweeps_since_batch,
+            sweeps,
+            viewed_segments: 0,
             batch_bytes,
             is_busy: false,
             limit: None,
@@ -189,7 +192,7 @@ impl Committer {
         manifest.label = batch.label;
         self.latest.manifest = Arc::new(Mutex::new(self.finish(&mut writer, manifest)?));
         self.head = batch.head.clone().unwrap_or_else(|| self.head.clone());
-        (self.batch_bytes, self.sweeps_since_batch, self.is_busy) = (writer.out.written, 0, true);
+        (self.batch_bytes, self.sweeps, self.is_busy) = (writer.out.written, 0, true);
         Ok(self.checkpoint())
     }
 
@@ -203,13 +206,20 @@ impl Committer {
     fn reclaim(&mut self, batch_bytes: u64) -> Result<bool, EngineError> {
         let (index, latest, is_taken) = (self.latest.index.clone(), self.manifest(), self.taken());
         let (size, reserve) = (latest.usage.segment_bytes, 2 * batch_bytes);
-        let end = BODY + (is_taken.len() as u64 + reserve.div_ceil(size)) * size;
+        let cuts_views = bug!(self.tuning, space::FILE_CUT_UNDER_VIEW);
+        let segments = if cuts_views { latest.usage.live.len() } else { is_taken.len() };
+        let end = BODY + (segments as u64 + reserve.div_ceil(size)) * size;
         if index.records.file.size()? > end + reserve {
             index.records.file.truncate(end)?;
         }
-        if self.sweep.is_none() && self.sweeps_since_batch < MAX_SWEEPS {
+        let viewed = is_taken.iter().filter(|it| **it).count()
+            - latest.usage.live.iter().filter(|bytes| **bytes > 0).count();
+        if viewed < std::mem::replace(&mut self.viewed_segments, viewed) {
+            self.sweeps = 0;
+        }
+        if self.sweep.is_none() && self.sweeps < MAX_SWEEPS {
             self.sweep = Sweep::if_due(&latest.usage, &is_taken, reserve);
-            self.sweeps_since_batch += u32::from(self.sweep.is_some());
+            self.sweeps += u32::from(self.sweep.is_some());
         }
         let Some(mut sweep) = self.sweep.take() else { return Ok(false) };
         let mut manifest = Manifest::clone(&latest);
