@@ -135,6 +135,7 @@ if has --partial cluster backup; then
 fi
 no_wait=()
 ! has --no-wait cluster move || no_wait=(--no-wait)
+! has --force cluster move || no_wait+=(--force)
 on cluster move 0 3 "${no_wait[@]}" > /dev/null
 on cluster move 2 2 "${no_wait[@]}" > /dev/null
 owns() { on cluster status "$1" | grep -E "$2"; }

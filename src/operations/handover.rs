@@ -20,6 +20,8 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// On a slow link, a status waits behind the pieces of shards.
 const SLOW_REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How often a wait asks the groups that fetch shards for their room.
+const ROOM_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a drained group gets to delete its spare copies. The new owners ask until it has.
 const DELETION_TIME: Duration = Duration::from_secs(3);
 /// A request for a piece of a shard, and a reply without one, have fewer bytes.
@@ -70,7 +72,8 @@ struct HandoverMeter {
 }
 
 impl HandoverMeter {
-    fn has_advanced(&mut self, nodes: &Nodes) -> bool {
+    /// A group without room fetches the same pieces again and again, so its bytes do not count.
+    fn has_advanced(&mut self, nodes: &Nodes, lacks_room: bool) -> bool {
         let before = (self.steps.clone(), self.bytes);
         for (group, step) in Holdings::of(nodes).steps() {
             let highest = self.steps.entry(group).or_default();
@@ -80,7 +83,8 @@ impl HandoverMeter {
             let now = status.pulled;
             let last = self.received.insert(status.id, now).unwrap_or(now);
             let (messages, bytes) = (now.0.saturating_sub(last.0), now.1.saturating_sub(last.1));
-            self.bytes += bytes.saturating_sub(messages * EMPTY_MESSAGE);
+            self.bytes +=
+                if lacks_room { 0 } else { bytes.saturating_sub(messages * EMPTY_MESSAGE) };
         }
         before.0 != self.steps || before.1 != self.bytes
     }
@@ -175,19 +179,23 @@ impl ClusterProcedures<'_> {
         mut keeps_waiting: impl FnMut(&PendingHandover) -> bool,
     ) -> Result<(), PendingHandover> {
         let (mut meter, mut advanced_at) = (HandoverMeter::default(), self.env().now());
-        let mut is_slow = false;
+        let (mut is_slow, mut full, mut asked_at) = (false, None, advanced_at);
         loop {
             let timeout = if is_slow { SLOW_REPLY_TIMEOUT } else { REPLY_TIMEOUT };
             let nodes = self.statuses(timeout).await;
-            if meter.has_advanced(&nodes) {
+            if self.env().now().since(asked_at) >= ROOM_INTERVAL {
+                (full, asked_at) = (self.full_recipient(&nodes).await, self.env().now());
+            }
+            if meter.has_advanced(&nodes, full.is_some()) {
                 advanced_at = self.env().now();
             }
             let stalled_for = self.env().now().since(advanced_at);
             match (self.remaining(goal, num, &nodes).await, goal) {
                 // A needed group gets more time before it counts as an obstacle.
                 (Some((_, obstacles)), _) if !is_slow && !obstacles.is_empty() => is_slow = true,
-                (Some((mut work, obstacles)), _) => {
+                (Some((mut work, mut obstacles)), _) => {
                     is_slow = !obstacles.is_empty();
+                    obstacles.extend(full.clone());
                     if meter.bytes > 0 {
                         work += &format!(" ({} copied)", ByteSize(meter.bytes));
                     }
@@ -242,6 +250,16 @@ impl ClusterProcedures<'_> {
             [shard] => format!("{shard} has not reached its owner"),
             shards => format!("{} shards have not reached their owners", shards.len()),
         };
+        Some((work, self.outages_of_sources(nodes, needed).await))
+    }
+
+    /// The outages of the groups from which others wait for shards, and of the `needed` ones.
+    pub(super) async fn outages_of_sources(
+        &self,
+        nodes: &Nodes,
+        mut needed: BTreeSet<GroupId>,
+    ) -> Vec<String> {
+        let holdings = Holdings::of(nodes);
         // An earlier change can hold up this one, and its source may have left long ago.
         for num in BTreeSet::from_iter(holdings.unfinished()) {
             let before = self.ask_leader(nodes, Some(ConfigNum(num.0.saturating_sub(1)))).await;
@@ -251,8 +269,7 @@ impl ClusterProcedures<'_> {
                 needed.extend(moving.filter_map(|shard| before.owner(shard)));
             }
         }
-        let outages = needed.into_iter().filter_map(|group| outage(nodes, NodeRole::Group(group)));
-        Some((work, outages.collect()))
+        needed.into_iter().filter_map(|group| outage(nodes, NodeRole::Group(group))).collect()
     }
 
     /// Reads a configuration, or the latest one, without waiting for a server that is down.

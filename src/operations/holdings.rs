@@ -94,6 +94,11 @@ impl<'a> Holdings<'a> {
         self.0.values().filter(|it| it.incoming > 0).map(|it| it.config)
     }
 
+    /// The groups that wait for shards.
+    pub(super) fn receiving(&self) -> impl Iterator<Item = GroupId> {
+        self.0.iter().filter(|(_, it)| it.incoming > 0).map(|(group, _)| *group)
+    }
+
     /// Grows whenever a group adopts a configuration or receives a shard.
     pub fn steps(&self) -> impl Iterator<Item = (GroupId, (ConfigNum, usize))> {
         self.0.iter().map(|(group, it)| (*group, (it.config, it.owned.len())))

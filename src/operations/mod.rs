@@ -15,6 +15,7 @@ mod incarnation;
 pub(crate) mod lab;
 mod members;
 mod node;
+mod readiness;
 mod recovery;
 mod replacement;
 mod role;
@@ -38,6 +39,7 @@ pub(crate) mod shared {
     pub use super::holdings::Holdings;
     pub use super::incarnation::Incarnation;
     pub use super::node::{LogPage, log_page, membership_step, query_server, server_state};
+    pub use super::readiness::OwnerChange;
     pub use super::recovery::{LostMajority, RecoveryReport};
     pub use super::replacement::ReplacementSite;
     pub use super::rollout::{RolloutPeers, RolloutStage, advance_rollout};

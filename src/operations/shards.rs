@@ -2,10 +2,11 @@
 
 use super::access::{ADMIN_TIMEOUT, ClusterError, ClusterProcedures, STEP_INTERVAL};
 use super::handover::{HandoverGoal, PendingHandover};
+use super::readiness::OwnerChange;
 use super::role::NodeRole;
 use super::status::GroupView;
 use crate::procedure::ProcedureError;
-use crate::shardmaster::{self, ConfigNum, GroupId, Refusal, ShardId};
+use crate::shardmaster::{self, ConfigNum, GroupId, Refusal, ShardConfig, ShardId};
 use futures::future::BoxFuture;
 use labrpc::NodeId;
 use std::collections::BTreeMap;
@@ -16,8 +17,13 @@ const MAJORITY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The commands. Each begins a change, and [`ClusterProcedures::finish_handover`] waits for it.
 impl ClusterProcedures<'_> {
-    pub async fn begin_join(&self, group: GroupId) -> Result<ConfigNum, ProcedureError> {
+    pub async fn begin_join(
+        &self,
+        group: GroupId,
+        force: bool,
+    ) -> Result<ConfigNum, ProcedureError> {
         self.require_addresses(&self.0.servers(NodeRole::Group(group)))?;
+        self.check_unless_forced(OwnerChange::Join(group), force).await?;
         self.join_or_resume(group).await.map_err(|error| match error {
             ClusterError::Refused(Refusal::AlreadyJoined(_)) => {
                 ProcedureError::Refused(format!("{error}, and has all its shards"))
@@ -32,19 +38,14 @@ impl ClusterProcedures<'_> {
         group: GroupId,
         force: bool,
     ) -> Result<(ConfigNum, bool), ProcedureError> {
-        let before = self.configuration().await?;
+        let before = self.configuration_for_change().await?;
         if !force && before.groups.keys().eq([&group]) {
             return Err(ProcedureError::Refused(format!(
                 "{group} is the last group: without it, no key can be read or written until a \
                  group joins; use --force to remove it anyway"
             )));
         }
-        // A repetition only waits, so it needs no check.
-        if !force && before.groups.contains_key(&group) {
-            for other in before.groups.keys().filter(|other| **other != group) {
-                self.require_recipient(*other, ", or use --force").await?;
-            }
-        }
+        self.check_unless_forced(OwnerChange::Leave(group), force).await?;
         let config = self.leave_or_resume(group).await?;
         Ok((config, before.groups.keys().any(|other| *other != group)))
     }
@@ -53,30 +54,30 @@ impl ClusterProcedures<'_> {
         &self,
         shard: ShardId,
         to: GroupId,
+        force: bool,
     ) -> Result<ConfigNum, ProcedureError> {
-        let before = self.configuration().await?;
-        let is_owner = before.shards.get(shard.0 as usize) == Some(&Some(to));
-        if before.groups.contains_key(&to) && !is_owner {
-            self.require_recipient(to, "").await?;
-        }
+        self.check_unless_forced(OwnerChange::Move(shard, to), force).await?;
         Ok(self.move_shard(shard, to).await?)
     }
 
-    /// No group serves a shard from the change until its new owner has it.
-    async fn require_recipient(
+    async fn check_unless_forced(
         &self,
-        group: GroupId,
-        other_way: &str,
+        change: OwnerChange,
+        force: bool,
     ) -> Result<(), ProcedureError> {
-        match self.wait_for_majority(group).await {
-            Err(ClusterError::NoMajority { running, servers, .. }) => {
-                Err(ProcedureError::Refused(format!(
-                    "nothing has changed: only {running} of the {servers} servers of {group} reply, so \
-                 the shards that it gets would be unavailable; start the servers first{other_way}"
-                )))
-            }
-            result => Ok(result?),
-        }
+        if force { Ok(()) } else { self.check_readiness(change, ", or use --force").await }
+    }
+
+    /// The latest configuration. The error says what to do without the controller.
+    pub async fn configuration_for_change(&self) -> Result<ShardConfig, ProcedureError> {
+        let error = match self.configuration().await {
+            Ok(config) => return Ok(config),
+            Err(error) => error,
+        };
+        let view = self.view(NodeRole::Controller).await;
+        Err(view.outage().map_or(error.into(), |outage| {
+            ProcedureError::Unfinished(format!("the controller {outage}: {}", view.advice()))
+        }))
     }
 
     /// Waits as long as data moves to or from `group`: the timeout limits only the time without
@@ -91,7 +92,7 @@ impl ClusterProcedures<'_> {
             show(pending);
             pending.stalled_for < self.retry_policy().deadline
         };
-        self.wait_for_handover(goal, config, keeps_waiting).await.map_err(|pending| {
+        let result = self.wait_for_handover(goal, config, keeps_waiting).await.map_err(|pending| {
             let problem = match goal {
                 HandoverGoal::Joined(_) => format!("{group} does not have its shards yet"),
                 HandoverGoal::Left(_) => {
@@ -99,15 +100,18 @@ impl ClusterProcedures<'_> {
                 }
                 HandoverGoal::Moved(_) => format!("the move to {group} has not finished"),
             };
-            let advice = match pending.obstacles.is_empty() {
-                true => "check the network and the logs",
-                false => "start the nodes",
-            };
-            ProcedureError::Unfinished(format!(
-                "{problem}: {pending}; {config} stays in effect, so {advice}, and repeat the \
-                 command to wait again"
-            ))
-        })
+            format!("{problem}: {pending}; {config} stays in effect")
+        });
+        let Err(problem) = result else { return Ok(()) };
+        let nodes = self.statuses(ADMIN_TIMEOUT).await;
+        let mut groups = nodes.iter().map(|node| GroupView::among(&nodes, node.role));
+        let advice = match groups.find(GroupView::lacks_majority) {
+            Some(down) => down.advice(),
+            None => "check the disks, the network and the logs",
+        };
+        Err(ProcedureError::Unfinished(format!(
+            "{problem}, so {advice}; repeat the command to wait again"
+        )))
     }
 }
 
@@ -121,7 +125,7 @@ impl ClusterProcedures<'_> {
     }
 
     /// Waits until a majority of the servers of a group replies.
-    async fn wait_for_majority(&self, group: GroupId) -> Result<(), ClusterError> {
+    pub(super) async fn wait_for_majority(&self, group: GroupId) -> Result<(), ClusterError> {
         let env = self.env();
         let deadline = env.now() + MAJORITY_TIMEOUT.min(self.retry_policy().deadline);
         loop {

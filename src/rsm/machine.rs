@@ -157,6 +157,12 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
         false
     }
 
+    /// The number and the bytes of each part of the state that can move to another group.
+    #[doc(hidden)]
+    fn part_sizes(&self) -> Vec<(u32, u64)> {
+        Vec::new()
+    }
+
     /// A small command without an effect, for the same session table as `command`. A clerk sends it
     /// under the serial number of a refused command, so that no late copy of that one is executed.
     #[doc(hidden)]

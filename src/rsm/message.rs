@@ -23,7 +23,7 @@ pub const ROOM: Kind = Kind::new("room");
 pub(crate) const NO_ROOM: &[u8] = b"\xffno room";
 
 /// How much room a server has.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RoomReport {
     /// The cost of the commands that still fit on its own disk.
     pub spare: u64,
@@ -33,6 +33,8 @@ pub(crate) struct RoomReport {
     pub is_exhausted: bool,
     /// As the leader, it refuses a command of a higher cost.
     pub refuses_above: u64,
+    /// See [`StateMachine::part_sizes`](super::StateMachine::part_sizes).
+    pub part_sizes: Vec<(u32, u64)>,
 }
 
 /// Decodes the reply to a request of this size.

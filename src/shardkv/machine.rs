@@ -578,6 +578,10 @@ impl StateMachine for ShardKv {
             || command.of_client().is_some_and(|(command, _)| command.adds_data())
     }
 
+    fn part_sizes(&self) -> Vec<(u32, u64)> {
+        self.owned().map(|(shard, it)| (shard.0, it.kv.size_of_rows())).collect()
+    }
+
     fn cancellation(command: &GroupCommand) -> Option<GroupCommand> {
         command.of_client().map(|(command, _)| GroupCommand::Client(command.cancellation()))
     }

@@ -21,10 +21,18 @@ fn a_group_is_safe_to_switch_off_only_when_the_others_have_its_shards() {
     let keys = run("kv scan");
     run("cluster kill g3-1");
     let outage = "group 3 is down (no reply from g3-1)";
-    for change in ["leave 3", "leave 2", "move 2 1", "join 4"] {
+    let fails = |change: &str, expected: i32, advice: &str| {
         let line = format!("cluster {change} --timeout 2s --dir data");
         let (code, error) = sandbox.run_err(&args(&line));
-        assert!(code == 3 && error.contains(outage), "{change}: {code} {error}");
+        assert!(code == expected, "{change}: {code} {error}");
+        assert!(error.contains(outage) && error.contains(advice), "{change}: {error}");
+    };
+    fails("leave 3", 3, "`cluster recover`");
+    // The shards of these changes are still available.
+    fails("leave 2", 1, "nothing has changed");
+    fails("join 4", 1, "nothing has changed");
+    for change in ["leave 2 --force", "move 2 1 --force", "join 4 --force"] {
+        fails(change, 3, "`cluster recover`");
     }
     assert!(shards_of(2).ends_with("3 outgoing, keep running"), "{}", shards_of(2));
     assert_eq!(is_safe(), [false; 3]);

@@ -42,6 +42,9 @@ fn a_recovery_saves_the_log_of_a_restarted_survivor_without_the_controller() {
 
     run(&sandbox, "cluster kill m1");
     run(&sandbox, "cluster kill m2");
+    for command in ["move 0 2", "leave 1", "join 3"] {
+        fails(&sandbox, &format!("cluster {command} --timeout 300ms"), (3, "`cluster recover`"));
+    }
     let report = run(&sandbox, "cluster recover saved --timeout 1s");
     assert!(report.contains("controller has no majority"), "{report}");
     fails(&sandbox, "cluster recover saved", (2, "exists"));
@@ -77,4 +80,16 @@ fn a_recovery_takes_the_survivor_with_the_latest_log() {
     run(&sandbox, "cluster restart g1-2");
     let report = run(&sandbox, "cluster recover --dry-run");
     assert!(report.contains("is g1-2") && report.contains("would save 13 keys"), "{report}");
+}
+
+#[test]
+fn a_stopped_cluster_with_a_lost_majority_names_the_way_to_its_recovery() {
+    let mut sandbox = Sandbox::new("recover-stopped");
+    let up = sandbox.start_cluster(&args("cluster up --groups 1 --replicas 2 --dir data"), "up");
+    run(&sandbox, "kv put k v");
+    sandbox.stop(up, "-TERM");
+    sandbox.run_script("rm -r data/g1-1");
+    fails(&sandbox, "cluster up", (1, "`cluster restart NODE`, and use `cluster recover`"));
+    ["m1", "m2", "g1-2"].iter().for_each(|it| _ = run(&sandbox, &format!("cluster restart {it}")));
+    assert!(run(&sandbox, "cluster recover --dry-run").contains("would save 1 key"));
 }

@@ -56,11 +56,3 @@ impl ClusterReport {
         json
     }
 }
-
-impl Client {
-    /// The bytes of data that still fit on those of these nodes that tell in time.
-    #[doc(hidden)]
-    pub async fn rooms(&self, nodes: &[NodeInfo], timeout: Duration) -> NodeRooms {
-        ask_for_rooms(&self.env(), nodes.iter().map(|node| node.id), timeout).await
-    }
-}

@@ -51,7 +51,7 @@ impl LabCluster {
         let (cluster, id) = (ClusterProcedures(self), |group: u32| GroupId(group.into()));
         match self.0.procedure.clone() {
             ClusterProcedure::Join { group } => {
-                let config = cluster.begin_join(id(group)).await?;
+                let config = cluster.begin_join(id(group), false).await?;
                 return self.finish((HandoverGoal::Joined(id(group)), id(group)), config).await;
             }
             ClusterProcedure::Leave { group } => {
@@ -59,7 +59,7 @@ impl LabCluster {
                 return self.finish((HandoverGoal::Left(id(group)), id(group)), config).await;
             }
             ClusterProcedure::Move { shard, group } => {
-                let config = cluster.begin_move(ShardId(shard), id(group)).await?;
+                let config = cluster.begin_move(ShardId(shard), id(group), false).await?;
                 return self.finish((HandoverGoal::Moved(ShardId(shard)), id(group)), config).await;
             }
             ClusterProcedure::Members { group, voters } => {

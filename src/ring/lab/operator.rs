@@ -9,6 +9,7 @@ use labrpc::{NodeId, lock};
 use sim_model::internal::{
     MoveFailure, ProcedureFailure, RingCall, RingListing, RingProcedure, RingResult,
 };
+use std::collections::BTreeMap;
 
 /// The objects of each page.
 type BackupParts = Vec<Vec<(Bytes, Object)>>;
@@ -36,11 +37,11 @@ impl SimulatedSite {
                     lock(&site.0.listed).insert(server);
                     Ok(server)
                 };
-                operations::join(&mut self, virtual_nodes, list).await?;
+                operations::join(&mut self, (virtual_nodes, false), list).await?;
             }
             RingProcedure::Leave { server } => {
                 self.require_listed(server)?;
-                operations::leave(&mut self, server).await?;
+                operations::leave(&mut self, server, false).await?;
             }
             RingProcedure::Spread { range, to, virtual_nodes } => {
                 let request = SpreadRequest { range, to, virtual_nodes };
@@ -152,6 +153,11 @@ impl RingSite for SimulatedSite {
 
     async fn stop(&mut self, node: NodeId) -> Result<bool, ProcedureError> {
         Ok(self.0.machines.stop(node).await)
+    }
+
+    /// No plan with these procedures limits the disks.
+    async fn rooms(&self, _: Vec<NodeId>) -> BTreeMap<NodeId, u64> {
+        BTreeMap::new()
     }
 
     fn has_files(&self, node: NodeId) -> bool {

@@ -3,36 +3,51 @@
 use super::site::wait_until;
 use super::{RingSite, RingStatuses, list, members_of, refuse, unfinished};
 use crate::procedure::ProcedureError;
-use crate::ring::{MemberStatus, MoveTarget, RingError, RingStatus};
+use crate::ring::{Member, MemberStatus, MoveTarget, RingError, RingStatus, RingView};
+use bytesize::ByteSize;
 use labrpc::NodeId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The positions on the circle from which the sizes of a move are estimated.
+const SAMPLES: u64 = 512;
 
 /// Adds a node, and waits until it has its keys. `choose` returns the node, and may add it to the
-/// file, so it is called only if the ring is ready.
+/// file, so it is called only if the ring is ready. With `force`, the node may lack room for them.
 ///
 /// # Errors
 /// [`ProcedureError`].
 pub async fn join<S: RingSite>(
     site: &mut S,
-    virtual_nodes: u32,
+    (virtual_nodes, force): (u32, bool),
     choose: impl FnOnce(&mut S) -> Result<NodeId, ProcedureError>,
 ) -> Result<NodeId, ProcedureError> {
-    require_all_up(site).await?;
+    let status = require_all_up(site).await?;
     let id = choose(site)?;
     let clerk = site.connect()?.clerk();
     if clerk.status(id).await.is_none() {
         site.start(id).await?;
     }
+    if !force {
+        require_room(site, &status, (id, virtual_nodes)).await?;
+    }
     move_to(site, id, MoveTarget { virtual_nodes, range: None }).await.map(|()| id)
 }
 
 /// Waits until a node has handed off its keys, and stops it. Returns false if it runs elsewhere.
+/// With `force`, the others may lack room for the keys.
 ///
 /// # Errors
 /// [`ProcedureError`].
-pub async fn leave(site: &mut impl RingSite, id: NodeId) -> Result<bool, ProcedureError> {
+pub async fn leave(
+    site: &mut impl RingSite,
+    id: NodeId,
+    force: bool,
+) -> Result<bool, ProcedureError> {
     site.check_file_can_change()?;
-    require_all_up(site).await?;
+    let status = require_all_up(site).await?;
+    if !force {
+        require_room(site, &status, (id, 0)).await?;
+    }
     move_to(site, id, MoveTarget { virtual_nodes: 0, range: None }).await?;
     site.mark_as_left(&[id]).map_err(unfinished)?;
     site.stop(id).await.map_err(unfinished)
@@ -92,6 +107,44 @@ async fn require_all_up(site: &mut impl RingSite) -> Result<RingStatus, Procedur
         )),
         None => Ok(status.clone()),
     }
+}
+
+/// A move that fills a node cannot end, and holds up all later ones. So this estimates what each
+/// node gets if one has this many virtual nodes, assuming that the data is spread evenly.
+async fn require_room(
+    site: &mut impl RingSite,
+    status: &RingStatus,
+    (id, count): (NodeId, u32),
+) -> Result<(), ProcedureError> {
+    let (config, mut table) = (site.connect()?.config, status.table());
+    let before = RingView::new(&config, table.clone());
+    let row = table.entry(id).or_insert_with(|| Member::seed(u32::MAX, 0));
+    // A repetition only waits.
+    if row.target == count {
+        return Ok(());
+    }
+    (row.virtual_nodes, row.target, row.has_left) = (count, count, count == 0);
+    let after = RingView::new(&config, table);
+    let loads = status.members.values().filter_map(|member| member.load.as_ref());
+    let data = loads.map(|load| load.total().bytes).sum::<u64>() / config.n as u64;
+    let mut added = BTreeMap::<NodeId, u64>::new();
+    for position in (0..SAMPLES).map(|nth| nth * (u64::MAX / SAMPLES)) {
+        let (old, new) = (before.homes_at(position), after.homes_at(position));
+        for home in new.all().iter().filter(|home| !old.contains(**home)) {
+            *added.entry(*home).or_default() += 1;
+        }
+    }
+    for (node, room) in site.rooms(added.keys().copied().collect()).await {
+        let bytes = data * added[&node] / SAMPLES;
+        if bytes > room {
+            let [bytes, room] = [bytes, room].map(ByteSize);
+            return refuse(format!(
+                "no key has moved: {node} would get about {bytes} of data, but has room for \
+                 {room}; delete keys or add room first, or use --force"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Begins a move, and waits until all members know that it has ended.

@@ -3,7 +3,7 @@
 use super::{RingAccess, RingStatuses, list, members_of};
 use crate::procedure::ProcedureError;
 use labrpc::NodeId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -22,6 +22,9 @@ pub trait RingSite {
 
     /// Notes in the file that these nodes are no longer members.
     fn mark_as_left(&mut self, nodes: &[NodeId]) -> Result<(), ProcedureError>;
+
+    /// The bytes of data that still fit on those of these nodes that tell.
+    fn rooms(&self, nodes: Vec<NodeId>) -> impl Future<Output = BTreeMap<NodeId, u64>>;
 
     /// Tells the operator what the procedure waits for.
     fn show_wait(&mut self, state: &str);
@@ -62,6 +65,12 @@ pub(super) async fn wait_until(
         }
         site.show_wait(&state);
         if first.env.now() >= deadline {
+            let rooms = site.rooms(statuses.into_keys().collect()).await;
+            let full = BTreeSet::from_iter(rooms.into_iter().filter(|it| it.1 == 0).map(|it| it.0));
+            if !full.is_empty() {
+                state +=
+                    &format!("; no room is left on {}: delete keys, or free room", list(&full));
+            }
             return Err(ProcedureError::Unfinished(format!(
                 "timed out waiting until {what}: {state}; the nodes continue, so keep them all \
                  running (see `ring status`)"

@@ -33,7 +33,7 @@ pub struct LeaveArgs {
     #[arg(value_parser = parse_group)]
     group: GroupId,
     /// Remove the group even if it is the last one. Then no key can be read or written until a
-    /// group joins. Also remove it if a group that would get its shards is down.
+    /// group joins. Also remove it if a group that would get its shards is down, full or held up.
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -48,6 +48,9 @@ pub struct JoinArgs {
     /// Create this many servers in a new group [default: as many as the controller has]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=9))]
     replicas: Option<u32>,
+    /// Join even if the group lacks room for its shards, or if an earlier change is held up.
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     change: HandoverArgs,
 }
@@ -59,6 +62,9 @@ pub struct MoveArgs {
     /// Group number.
     #[arg(value_parser = parse_group)]
     group: GroupId,
+    /// Move the shard even if the group is down or full, or if an earlier change is held up.
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     change: HandoverArgs,
 }
@@ -71,7 +77,7 @@ pub async fn join(args: &JoinArgs) -> CliResult {
         None if !is_known(&client, group) => return Err(unknown_group(group)),
         None => {}
     }
-    let config = ClusterProcedures(&client).begin_join(group).await?;
+    let config = ClusterProcedures(&client).begin_join(group, args.force).await?;
     change.wait(&client, (goal, group), config).await?;
     let state = if change.no_wait { "is joining" } else { "has joined" };
     change.report(&format!("{group} {state}"), config)
@@ -85,7 +91,7 @@ async fn start_group(client: &Client, mut local: LocalCluster, args: &JoinArgs) 
     client.add_to_registry(&local.document.config);
     if !is_known(client, args.group) {
         // Without the controller, the new servers would stay behind unused.
-        client.configuration().await?;
+        ClusterProcedures(client).configuration_for_change().await?;
         let host = local.common_host(client).ok_or_else(|| unknown_group(args.group))?;
         let dir = local.file.parent().unwrap_or(Path::new("")).to_path_buf();
         let default = local.document.config.with_role(NodeRole::Controller).count() as u32;
@@ -119,10 +125,6 @@ fn unknown_group(group: GroupId) -> CliError {
 
 pub async fn leave(LeaveArgs { group, force, change }: &LeaveArgs) -> CliResult {
     let (client, _) = change.cluster.connect().await?;
-    let members = client.configuration().await?.groups;
-    if !force && members.contains_key(group) {
-        require_room(&client, |to| to != *group && members.contains_key(&to)).await?;
-    }
     let (config, has_successor) = ClusterProcedures(&client).begin_leave(*group, *force).await?;
     if has_successor {
         change.wait(&client, (HandoverGoal::Left(*group), *group), config).await?;
@@ -141,26 +143,9 @@ pub async fn leave(LeaveArgs { group, force, change }: &LeaveArgs) -> CliResult 
     })
 }
 
-/// A shard that moves to a full group is unavailable until that group has room.
-async fn require_room(client: &Client, receives: impl Fn(GroupId) -> bool) -> CliResult {
-    /// A group with less cannot even take one value of the largest size.
-    const LEAST_ROOM: u64 = 1 << 20;
-    let mut nodes = client.nodes();
-    nodes.retain(|node| matches!(node.role, NodeRole::Group(group) if receives(group)));
-    let rooms = client.rooms(&nodes, super::requests::STATUS_TIMEOUT).await;
-    match nodes.iter().find(|node| rooms.get(&node.id).is_some_and(|room| *room < LEAST_ROOM)) {
-        Some(full) => Err(CliError::failed(format!(
-            "nothing has changed: {} has no room for more shards; free room on its disk first",
-            full.name
-        ))),
-        None => Ok(()),
-    }
-}
-
-pub async fn move_shard(MoveArgs { shard, group, change }: &MoveArgs) -> CliResult {
+pub async fn move_shard(MoveArgs { shard, group, force, change }: &MoveArgs) -> CliResult {
     let ((client, _), shard) = (change.cluster.connect().await?, ShardId(*shard));
-    require_room(&client, |to| to == *group).await?;
-    let config = ClusterProcedures(&client).begin_move(shard, *group).await?;
+    let config = ClusterProcedures(&client).begin_move(shard, *group, *force).await?;
     change.wait(&client, (HandoverGoal::Moved(shard), *group), config).await?;
     change.report(&format!("{shard} is assigned to {group}"), config)
 }

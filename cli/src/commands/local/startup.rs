@@ -172,7 +172,8 @@ pub fn check_data_dir(config_file: &Path, cluster: u64, node: &NodeConfig) -> Cl
     Err(CliError::failed(format!(
         "{name} has run before, but its data directory `{}` is missing or has no `owner`; a server \
          that forgets its vote and its log can lose acknowledged writes, so run \
-         `cluster replace {name}`",
+         `cluster replace {name}`; if most servers of its group are lost, start the other nodes with \
+         `cluster restart NODE`, and use `cluster recover`",
         dir.display()
     )))
 }

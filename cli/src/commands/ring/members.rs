@@ -28,6 +28,9 @@ pub struct JoinArgs {
     /// Give the node this many virtual nodes. Its share of the keys is proportional to them.
     #[arg(long, value_name = "COUNT", default_value_t = DEFAULT_VIRTUAL_NODES, value_parser = virtual_nodes())]
     virtual_nodes: u32,
+    /// Join even if the disk of the node seems too small for its keys.
+    #[arg(long)]
+    force: bool,
 }
 
 #[derive(Args)]
@@ -45,7 +48,8 @@ pub struct SpreadArgs {
 
 pub async fn join(ring: LocalRing, args: &JoinArgs) -> CliResult {
     let choose = |site: &mut LocalSite| Ok(choose_node(&mut site.ring, args)?);
-    let id = procedures::join(&mut LocalSite::new(ring), args.virtual_nodes, choose).await?;
+    let id = procedures::join(&mut LocalSite::new(ring), (args.virtual_nodes, args.force), choose)
+        .await?;
     print(format!("{id} has joined\n"))
 }
 
@@ -93,9 +97,9 @@ fn add_node(
     Ok(id)
 }
 
-pub async fn leave(ring: LocalRing, id: NodeId) -> CliResult {
+pub async fn leave(ring: LocalRing, id: NodeId, force: bool) -> CliResult {
     ring.require_member(id)?;
-    let has_stopped = procedures::leave(&mut LocalSite::new(ring), id).await?;
+    let has_stopped = procedures::leave(&mut LocalSite::new(ring), id, force).await?;
     let advice = if has_stopped { "" } else { "it still runs, and is safe to switch off\n" };
     print(format!("{id} has left\n{advice}"))
 }

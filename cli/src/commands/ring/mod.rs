@@ -62,7 +62,13 @@ enum RingCommand {
     /// Creates a new node only if the whole ring is on this machine.
     Join(members::JoinArgs),
     /// Wait until a node has handed off its keys. Stop it, if it runs on this machine.
-    Leave(OneNode),
+    Leave {
+        #[command(flatten)]
+        node: OneNode,
+        /// Begin even if the other nodes seem to lack room for its keys.
+        #[arg(long)]
+        force: bool,
+    },
     /// Remove members that are lost for good, and wait until their keys have N copies again.
     ///
     /// All other members must be up. Refuses if the lost ones may have the last copy of a write.
@@ -195,7 +201,7 @@ pub fn ring(RingArgs { command, dir, timeout }: RingArgs) -> CliResult {
         Delete(args) => block_on(keys::write(&ring?, args, None)),
         Status { via, json } => block_on(ring?.status(via, json)),
         Join(args) => block_on(members::join(ring?, &args)),
-        Leave(OneNode { node }) => block_on(members::leave(ring?, node)),
+        Leave { node: OneNode { node }, force } => block_on(members::leave(ring?, node, force)),
         Replace { node: OneNode { node }, accept_loss } => {
             block_on(members::replace(ring?, node, accept_loss))
         }

@@ -6,10 +6,13 @@ use crate::commands::{CliError, print};
 use labrpc::NodeId;
 use rustix::fs::{Access, access};
 use rustix::process::Signal;
-use server::internal::{RingDataDir, ring_access};
+use server::internal::{NodeRooms, RingDataDir, ask_for_rooms, ring_access};
 use server::ring::{RING_FILE, RingConnection, RingFile};
 use shardlab::internal::ProcedureError;
 use shardlab::internal::ring::{RingAccess, RingSite};
+use std::time::Duration;
+
+const ROOM_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct LocalSite {
     pub ring: LocalRing,
@@ -60,6 +63,10 @@ impl RingSite for LocalSite {
 
     fn mark_as_left(&mut self, nodes: &[NodeId]) -> Result<(), ProcedureError> {
         Ok(self.ring.mark_as_left(nodes)?)
+    }
+
+    async fn rooms(&self, nodes: Vec<NodeId>) -> NodeRooms {
+        ask_for_rooms(&self.latest().env(), nodes, ROOM_TIMEOUT).await
     }
 
     fn show_wait(&mut self, state: &str) {

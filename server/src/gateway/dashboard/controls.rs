@@ -16,6 +16,8 @@ use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::{HeaderMap, StatusCode};
 use serde::Deserialize;
+use shardlab::internal::ProcedureError;
+use shardlab::internal::cluster::OwnerChange;
 use shardlab::shardmaster::{ConfigNum, GroupId, ShardId};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -88,6 +90,7 @@ async fn execute(context: &Context, control: Control) -> Result<(StatusCode, Str
         }
         Control::Move { shard, group } => {
             let group = GroupId(group);
+            check(client, OwnerChange::Move(ShardId(shard), group)).await?;
             let config = client.move_shard(ShardId(shard), group).await?;
             let done = format!("shard {shard} is assigned to {group} ({config})");
             follow(client, HandoverGoal::Moved(ShardId(shard)), config, done).await
@@ -98,6 +101,7 @@ async fn execute(context: &Context, control: Control) -> Result<(StatusCode, Str
             if let Some(problem) = unreachable {
                 return Err(Problem::refused(StatusCode::CONFLICT, problem));
             }
+            check(client, OwnerChange::Join(group)).await?;
             let config = client.join_or_resume(group).await?;
             let done = format!("{group} has joined ({config})");
             follow(client, HandoverGoal::Joined(group), config, done).await
@@ -108,11 +112,19 @@ async fn execute(context: &Context, control: Control) -> Result<(StatusCode, Str
                 let problem = "is the last group: without it, no key can be read or written";
                 return Err(Problem::refused(StatusCode::CONFLICT, format!("{group} {problem}")));
             }
+            check(client, OwnerChange::Leave(group)).await?;
             let config = client.leave_or_resume(group).await?;
             let done = format!("{group} has left ({config}); its nodes are safe to switch off");
             follow(client, HandoverGoal::Left(group), config, done).await
         }
     }
+}
+
+async fn check(client: &Client, change: OwnerChange) -> Result<(), Problem> {
+    client.procedures().check_readiness(change, "").await.map_err(|error| match error {
+        ProcedureError::Unfinished(why) => Problem::unknown(why),
+        _ => Problem::refused(StatusCode::CONFLICT, error.to_string()),
+    })
 }
 
 /// Replies with `done` only if the shards have moved.

@@ -1,0 +1,144 @@
+//! Checks that shards can move, before the controller records a change. No group serves a shard
+//! from the change until its new owner has it.
+
+use super::access::{ADMIN_TIMEOUT, ClusterError, ClusterProcedures};
+use super::holdings::Holdings;
+use super::role::NodeRole;
+use super::status::ServerReport;
+use crate::procedure::ProcedureError;
+use crate::rsm::message::RoomReport;
+use crate::rsm::storage::{cost, data_bytes};
+
+use crate::shardmaster::{GroupId, ShardConfig, ShardId, rebalance};
+use bytesize::ByteSize;
+use futures::future::join_all;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A command that gives shards other owners.
+#[derive(Clone, Copy)]
+pub enum OwnerChange {
+    Join(GroupId),
+    Leave(GroupId),
+    Move(ShardId, GroupId),
+}
+
+impl OwnerChange {
+    /// The shards that get another owner, each with that owner.
+    fn moves(self, before: &ShardConfig) -> BTreeMap<ShardId, GroupId> {
+        let groups = before.groups.keys().copied();
+        let is_member = |group| before.groups.contains_key(&group);
+        let mut owners = before.shards.clone();
+        match self {
+            Self::Join(new) if !is_member(new) => owners = rebalance(&owners, groups.chain([new])),
+            Self::Leave(old) if is_member(old) => {
+                owners = rebalance(&owners, groups.filter(|group| *group != old));
+            }
+            Self::Move(shard, to) if is_member(to) => {
+                owners.get_mut(shard.0 as usize).into_iter().for_each(|owner| *owner = Some(to));
+            }
+            // The controller refuses the change, or the command only waits for an earlier one.
+            _ => {}
+        }
+        let changed = (0..).map(ShardId).zip(owners).filter(|(it, to)| before.owner(*it) != *to);
+        changed.filter_map(|(shard, to)| Some((shard, to?))).collect()
+    }
+}
+
+type RoomReports<'a> = Vec<(&'a ServerReport, RoomReport)>;
+
+impl ClusterProcedures<'_> {
+    /// Refuses a change after which shards would stay unavailable. `other_way` ends the error.
+    pub async fn check_readiness(
+        &self,
+        change: OwnerChange,
+        other_way: &str,
+    ) -> Result<(), ProcedureError> {
+        let before = self.configuration_for_change().await?;
+        let moves = change.moves(&before);
+        let refuse = |why: String| {
+            Err(ProcedureError::Refused(format!("nothing has changed: {why}{other_way}")))
+        };
+        let recipients = BTreeSet::from_iter(moves.values().copied());
+        // A join waits for the majority of its group itself.
+        for &group in recipients.iter().filter(|group| before.groups.contains_key(group)) {
+            if let Err(ClusterError::NoMajority { running, servers, .. }) =
+                self.wait_for_majority(group).await
+            {
+                return refuse(format!(
+                    "only {running} of the {servers} servers of {group} reply, so the shards that \
+                     it gets would be unavailable; start the servers first"
+                ));
+            }
+        }
+        if moves.is_empty() {
+            return Ok(());
+        }
+        let nodes = self.statuses(ADMIN_TIMEOUT).await;
+        let mut involved = recipients;
+        involved.extend(moves.keys().filter_map(|shard| before.owner(*shard)));
+        let holdings = Holdings::of(&nodes);
+        if let Some(waiting) = holdings.receiving().find(|group| involved.contains(group)) {
+            let mut obstacles = self.outages_of_sources(&nodes, BTreeSet::new()).await;
+            obstacles.extend(self.full_recipient(&nodes).await);
+            if let Some(obstacle) = obstacles.first() {
+                return refuse(format!(
+                    "{waiting} still waits for shards of an earlier change, so further shards \
+                     would become unavailable: {obstacle}; mend that first"
+                ));
+            }
+        }
+        lack_of_room(&moves, &self.room_reports(&nodes, &involved).await).map_or(Ok(()), refuse)
+    }
+
+    /// Names a server that has no room for the shards that its group is fetching, if there is one.
+    pub(super) async fn full_recipient(&self, nodes: &[ServerReport]) -> Option<String> {
+        let reports = self.room_reports(nodes, &Holdings::of(nodes).receiving().collect()).await;
+        let is_full = |(node, report): &&(&ServerReport, RoomReport)| {
+            let piece = node.role.group().map_or(0, |it| self.0.group_settings(it, 1).piece);
+            report.spare < 2 * cost(piece as usize) && !report.may_grow
+        };
+        let describe = |(node, _): &(&ServerReport, _)| {
+            format!(
+                "{} has no room (delete keys of {}, or enlarge its disks)",
+                node.name, node.role
+            )
+        };
+        reports.iter().find(is_full).map(describe)
+    }
+
+    /// A server of an earlier release sends no report.
+    async fn room_reports<'a>(
+        &self,
+        nodes: &'a [ServerReport],
+        groups: &BTreeSet<GroupId>,
+    ) -> RoomReports<'a> {
+        let (env, is_wanted) = (&self.env(), |group| groups.contains(&group));
+        let running = nodes.iter().filter(|it| it.state.is_some());
+        let asked =
+            running.filter(|it| it.role.group().is_some_and(is_wanted)).map(|node| async move {
+                Some((node, RoomReport::ask(env, node.id, env.now() + ADMIN_TIMEOUT).await?))
+            });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+}
+
+/// Describes a server that has less room than the shards that it would get.
+fn lack_of_room(moves: &BTreeMap<ShardId, GroupId>, reports: &RoomReports<'_>) -> Option<String> {
+    let size = |shard: &ShardId| {
+        let sizes = reports.iter().flat_map(|(_, report)| &report.part_sizes);
+        sizes.filter(|(part, _)| *part == shard.0).map(|(_, bytes)| *bytes).max().unwrap_or(0)
+    };
+    reports.iter().find_map(|(node, report)| {
+        let incoming = moves.iter().filter(|(_, to)| NodeRole::Group(**to) == node.role);
+        let (bytes, room) = (incoming.map(|(it, _)| size(it)).reduce(|a, b| a + b)?, report.spare);
+        // The sessions of a shard move too, and its last piece is in the log and in the state.
+        (data_bytes(room) <= bytes + bytes / 8).then(|| {
+            let [bytes, room] = [bytes, data_bytes(room)].map(ByteSize);
+            format!(
+                "{} would get {bytes} of data, but {} has room for {room}; delete keys or enlarge \
+                 the disk first",
+                node.role, node.name
+            )
+        })
+    })
+}
