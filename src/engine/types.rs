@@ -6,6 +6,7 @@ use bytes::Bytes;
 use labrpc::{DiskError, Index, Term};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::Arc;
 
 /// Names a table. A state machine chooses the numbers, equally on all servers.
@@ -32,6 +33,27 @@ pub struct Batch {
     /// These tables are removed before `rows` are written.
     pub dropped: Vec<TableId>,
     pub rows: BTreeMap<TableId, Arc<dyn Changes>>,
+}
+
+impl Batch {
+    /// One batch with the effect of this one and a later one.
+    pub(crate) fn followed_by(&self, later: &Batch) -> Batch {
+        let mut merged = later.clone();
+        merged.head = later.head.clone().or_else(|| self.head.clone());
+        merged.dropped.extend(self.dropped.iter().filter(|table| !later.dropped.contains(table)));
+        for (table, rows) in self.rows.iter().filter(|(table, _)| !later.dropped.contains(table)) {
+            let mut all = BTreeMap::from_iter(rows.range(Bound::Unbounded));
+            all.extend(later.rows.get(table).into_iter().flat_map(|it| it.range(Bound::Unbounded)));
+            merged.rows.insert(*table, Arc::new(all));
+        }
+        merged
+    }
+
+    /// The size of its keys and values.
+    pub(crate) fn row_bytes(&self) -> u64 {
+        let rows = self.rows.values().flat_map(|rows| rows.range(Bound::Unbounded));
+        rows.map(|(key, value)| (key.len() + value.map_or(0, |it| it.len())) as u64).sum()
+    }
 }
 
 /// The whole state of a service after one log entry.

@@ -27,8 +27,12 @@ fn value(key: usize) -> String {
 
 impl SmallStore {
     /// `None` if this machine cannot mount a file system.
-    fn start(store: &'static str, options: &str, nodes: [&str; 3]) -> Option<SmallStore> {
-        let name = format!("full-{store}-{}", options.rsplit(' ').next().unwrap());
+    fn start(store: &'static str, options: &str, nodes: &[&str]) -> Option<SmallStore> {
+        SmallStore::with_size(DISK, store, options, nodes)
+    }
+
+    fn with_size(size: u64, store: &'static str, options: &str, nodes: &[&str]) -> Option<Self> {
+        let name = format!("full-{store}{}", options.replace([' ', '-'], ""));
         let mut sandbox =
             if store == "ring" { Sandbox::for_ring(&name) } else { Sandbox::new(&name) };
         let http = free_http_ports();
@@ -38,7 +42,7 @@ impl SmallStore {
         let mut disks = Vec::new();
         for node in nodes {
             let dir = sandbox.root.join("d").join(node);
-            let mounted = SmallDisk::mount_with_size(&dir, DISK);
+            let mounted = SmallDisk::mount_with_size(&dir, size);
             disks.push(mounted.inspect_err(|why| skip(&format!("no loop mount: {why}"))).ok()?);
             let moved = Command::new("mv").current_dir(&dir).args(["disk", "data"]).status();
             assert!(moved.unwrap().success());
@@ -117,13 +121,13 @@ fn first_line(port: u16, request: &str) -> String {
 
 fn fill_cluster(engine: &str) {
     let options = format!("--groups 1 --shards 1 --engine {engine}");
-    let store = SmallStore::start("cluster", &options, ["g1-1", "g1-2", "g1-3"]);
+    let store = SmallStore::start("cluster", &options, &["g1-1", "g1-2", "g1-3"]);
     store.into_iter().for_each(|mut store| store.survive_a_full_disk());
 }
 
 fn fill_ring(engine: &str) {
     let store =
-        SmallStore::start("ring", &format!("--nodes 3 --engine {engine}"), ["S1", "S2", "S3"]);
+        SmallStore::start("ring", &format!("--nodes 3 --engine {engine}"), &["S1", "S2", "S3"]);
     store.into_iter().for_each(|mut store| store.survive_a_full_disk());
 }
 
@@ -152,7 +156,7 @@ fn a_full_ring_on_disk_restarts_backs_up_and_resumes_after_deletes() {
 fn a_cluster_without_room_for_a_snapshot_is_saved_and_starts_despite_a_leftover() {
     let [redis, memcached] = [(); 2].map(|()| free_http_ports());
     let options = format!("--groups 1 --shards 1 --redis {redis} --memcached {memcached}");
-    let Some(mut store) = SmallStore::start("cluster", &options, ["g1-1", "g1-2", "g1-3"]) else {
+    let Some(mut store) = SmallStore::start("cluster", &options, &["g1-1", "g1-2", "g1-3"]) else {
         return;
     };
     assert!((0..10).all(|key| store.put(key)));
@@ -178,7 +182,7 @@ fn a_cluster_without_room_for_a_snapshot_is_saved_and_starts_despite_a_leftover(
 #[test]
 fn a_leader_without_room_for_its_log_hands_over_to_a_server_that_has_room() {
     let nodes = ["g1-1", "g1-2", "g1-3"];
-    let Some(mut store) = SmallStore::start("cluster", "--groups 1 --shards 1", nodes) else {
+    let Some(mut store) = SmallStore::start("cluster", "--groups 1 --shards 1", &nodes) else {
         return;
     };
     assert!(store.put(0));
@@ -193,5 +197,69 @@ fn a_leader_without_room_for_its_log_hands_over_to_a_server_that_has_room() {
     }
     store.run(1, "delete k0");
     store.expect_no_stop();
+    store.sandbox.stop(store.up, "-TERM");
+}
+
+/// The changes in the write buffer fit into the log, but not into the file of the engine.
+fn delete_unsaved_changes(mut store: SmallStore) {
+    assert!((0..20).all(|key| store.put(key)));
+    store.disks.iter().for_each(|disk| disk.fill_except(3_500 << 10));
+    let stored = (20..22).find(|key| !store.put(*key)).expect("a write is refused");
+    assert!(store.run(0, "backup saved").contains(&format!("saved {stored} keys")));
+    (1..stored).for_each(|key| _ = store.run(1, &format!("delete k{key}")));
+    wait_until("writes resume", || store.put(1).then_some(()));
+    store.expect_no_stop();
+    store.sandbox.stop(store.up, "-TERM");
+    store.up = store.sandbox.start_cluster(&[store.commands[0], "up", "--dir", "d"], "up-full");
+    assert!(store.run(1, "get k0").contains(&value(0)));
+    assert!(store.run(0, "backup saved").contains("saved 2 keys"));
+    store.sandbox.stop(store.up, "-TERM");
+}
+
+#[test]
+fn a_cluster_on_disk_without_room_for_a_checkpoint_is_saved_and_resumes_after_deletes() {
+    let options = "--groups 1 --replicas 1 --engine disk";
+    let store = SmallStore::with_size(3 * DISK, "cluster", options, &["g1-1"]);
+    store.into_iter().for_each(delete_unsaved_changes);
+}
+
+#[test]
+fn a_ring_on_disk_without_room_for_a_checkpoint_is_saved_and_resumes_after_deletes() {
+    let store =
+        SmallStore::with_size(3 * DISK, "ring", "--engine disk --nodes 3", &["S1", "S2", "S3"]);
+    store.into_iter().for_each(delete_unsaved_changes);
+}
+
+#[test]
+fn no_shard_is_sent_to_a_group_without_room_for_it_and_a_forced_move_names_the_cause() {
+    let options = "--groups 2 --replicas 1 --shards 2";
+    let Some(mut store) = SmallStore::start("cluster", options, &["g1-1", "g2-1"]) else { return };
+    assert!((0..DISK as usize / VALUE).any(|key| !store.put(key)));
+    (100..112).for_each(|key| _ = store.put(key));
+    let fails = |command: &str| store.sandbox.run_err(&args(&format!("cluster {command} --dir d")));
+    for command in ["leave 1", "move 1 1"] {
+        let (code, error) = fails(command);
+        assert!(code == 1 && error.contains("nothing has changed"), "{error}");
+        assert!(error.contains("MiB of data, but g") && error.contains("--force"), "{error}");
+    }
+    let (code, error) = fails("leave 1 --force --timeout 2s");
+    assert!(code == 3 && error.contains("g2-1 has no room"), "{error}");
+    store.sandbox.stop(store.up, "-TERM");
+}
+
+#[test]
+fn no_node_leaves_a_ring_that_lacks_room_for_its_keys() {
+    let nodes = ["S1", "S2", "S3", "S4"];
+    let Some(mut store) = SmallStore::start("ring", "--nodes 4", &nodes) else { return };
+    assert!((0..DISK as usize / VALUE).any(|key| !store.put(key)));
+    let has_size = |line: &str| !line.starts_with('S') || line.contains("MiB");
+    wait_until("the sizes are known", || {
+        store.run(0, "status").lines().all(has_size).then_some(())
+    });
+    let fails = |command: &str| store.sandbox.run_err(&args(&format!("ring {command} --dir d")));
+    let (code, error) = fails("leave S4");
+    assert!(code == 1 && error.contains("no key has moved"), "{error}");
+    let (code, error) = fails("leave S4 --force --timeout 3s");
+    assert!(code == 3 && error.contains("no room is left on S"), "{error}");
     store.sandbox.stop(store.up, "-TERM");
 }

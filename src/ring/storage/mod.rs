@@ -152,7 +152,7 @@ impl RingStorage {
             room.set_changes(changes);
             room.settle();
             if changes > 0 && room.spare(short) < short
-                || !self.latest.is_saved && self.latest.snapshot_bytes() <= room.for_files()
+                || self.latest.is_worth_retrying(|| room.for_files(), self.env.now())
             {
                 self.is_requested |= matches!(self.phase, CheckpointPhase::Idle);
                 return true;

@@ -62,7 +62,7 @@ pub(super) struct Checkpoints {
     /// An export or a follower waits for the next checkpoint.
     is_requested: bool,
     /// The checkpoints that are being exported, with the time of the last request.
-    exports: BTreeMap<Index, (SnapshotMeta, Arc<Stored>, Time)>,
+    pub exports: BTreeMap<Index, (SnapshotMeta, Arc<Stored>, Time)>,
     /// The size of an exported chunk, in bytes.
     chunk: u64,
 }
@@ -154,7 +154,7 @@ impl<M: StateMachine> Driver<M> {
         if it.committing.is_none() && !room.has_claim() {
             it.is_requested |= it.buffered_bytes > room.margin / 16
                 || it.log_bytes > 0 && !self.replica.dropped_tables().is_empty()
-                || !it.latest.is_saved && it.latest.snapshot_bytes() <= room.for_files();
+                || it.latest.is_worth_retrying(|| room.for_files(), self.env.now());
             self.checkpoint_if_due();
         }
         let room = &self.admission.room;
@@ -165,6 +165,8 @@ impl<M: StateMachine> Driver<M> {
     /// idle server takes a checkpoint if a good part of its state has changed. Call this regularly.
     pub(super) fn checkpoint_if_idle(&mut self) {
         let it = &mut self.checkpoints;
+        // The memory engine has no upkeep, and an export keeps a whole earlier state.
+        it.expire_exports(&self.env);
         it.idle_checks = it.idle_checks.saturating_add(1);
         let worthwhile = (it.latest.snapshot_bytes() / 4).max(self.admission.room.margin / 4);
         if it.idle_checks > PATIENT_UPKEEPS && it.committing.is_none() {

@@ -8,7 +8,7 @@
 //! ```
 
 use super::room::Room;
-use super::stored::Stored;
+use super::stored::{Stored, UnsavedChanges};
 use crate::compat::redb_engine::RedbEngine;
 use crate::engine::stream::{self, Encoder, Loader};
 use crate::engine::{
@@ -19,11 +19,13 @@ use crate::rsm::bugs::bug;
 use crate::rsm::config::{EngineConfig, EngineKind, ServiceConfig};
 use labrpc::persister::{SnapshotId, Snapshots};
 use labrpc::settings;
-use labrpc::{BlockingDisk, DiskError, Env, Tuning};
+use labrpc::{BlockingDisk, DiskError, Env, Time, Tuning};
 use std::sync::Arc;
 
 const INCOMING: &str = "state.incoming";
 const DAMAGED: &str = ".damaged";
+/// The changes that the disk engine has no room for may be this many times its write buffer.
+const UNSAVED_BUFFERS: u64 = 2;
 
 fn engine_name(first: Index) -> String {
     format!("state-{:08x}", first.0)
@@ -120,22 +122,37 @@ impl Files {
     }
 
     /// Commits a batch to the engine of `previous`, and makes the result durable if there is room.
-    /// `None`: the disk engine has no room, and has not changed.
-    pub fn commit(&self, previous: &Stored, batch: &Batch) -> Result<Option<Stored>, EngineError> {
-        let Stored { engine, file, .. } = previous;
+    /// Otherwise the next attempt is due at `retry_at`. `None`: the disk engine has no room, and
+    /// the memory has none for further changes.
+    pub fn commit(
+        &self,
+        previous: &Stored,
+        batch: &Arc<Batch>,
+        retry_at: Time,
+    ) -> Result<Option<Stored>, EngineError> {
+        let Stored { engine, file, unsaved, .. } = previous;
+        let merged = unsaved.as_ref().map(|earlier| Arc::new(earlier.batch.followed_by(batch)));
+        let batch = merged.as_ref().unwrap_or(batch);
         if bug!(self, AppliedIndexOutsideBatch) {
-            engine.commit(&Batch { label: previous.label, ..batch.clone() })?;
+            engine.commit(&Batch { label: previous.label, ..Batch::clone(batch) })?;
         } else if bug!(self, SessionsOutsideBatch) {
             let head = Some(previous.checkpoint().head);
-            engine.commit(&Batch { head, ..batch.clone() })?;
+            engine.commit(&Batch { head, ..Batch::clone(batch) })?;
         }
         let (index, room) = (batch.label.index, self.room.for_files());
         if file.is_some() {
             self.room.claim_for_changes(index);
         }
         let Some(checkpoint) = engine.commit_within(batch, room)? else {
-            self.room.block();
-            return Ok(None);
+            let bytes = batch.row_bytes();
+            if bytes > UNSAVED_BUFFERS * self.config.engine.buffer_bytes {
+                self.room.block();
+                return Ok(None);
+            }
+            self.room.drop_claim();
+            let base = unsaved.as_ref().map_or(&previous.view, |it| &it.base).clone();
+            let (batch, retry) = (batch.clone(), (self.room.for_files(), retry_at));
+            return Ok(Some(previous.with_unsaved(UnsavedChanges { base, batch, bytes, retry })));
         };
         let mut stored = Stored::new(checkpoint, engine.clone(), file.clone());
         stored.is_saved = file.is_some() || stored.snapshot_bytes() <= self.room.for_files();

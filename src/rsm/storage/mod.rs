@@ -166,6 +166,12 @@ impl Storage {
         self.room.report().map(data_bytes)
     }
 
+    /// The number of checkpoints that are kept besides the newest one.
+    pub(crate) fn earlier_checkpoints(&self) -> usize {
+        let shared = lock(&self.shared);
+        shared.stored.len().saturating_sub(1) + shared.delivered.len()
+    }
+
     /// Whether the disk had no room to convert the engine of an earlier release.
     pub fn has_earlier_format(&self) -> bool {
         self.newest().engine.has_earlier_format()
@@ -224,7 +230,8 @@ impl Storage {
     }
 
     /// Commits a batch to the engine of `previous`. Completes when the result is durable, unless
-    /// the memory engine has no room to [save](Stored::is_saved) it. The disk engine waits for room.
+    /// there is no room to [save](Stored::is_saved) it. If the disk engine then has too many changes
+    /// to keep them in memory, it waits for room.
     pub(crate) fn commit(
         &self,
         previous: &Arc<Stored>,
@@ -234,8 +241,11 @@ impl Storage {
         let attempt = move || {
             let (previous, batch, shared) =
                 (previous.clone(), batch.clone(), storage.shared.clone());
+            let is_limited = storage.room.is_known();
+            let retry_at =
+                if is_limited { storage.env.now() + IDLE_PAUSES * ROOM_PAUSE } else { Time::NEVER };
             storage.run(move |files| {
-                let stored = files.commit(&previous, &batch)?;
+                let stored = files.commit(&previous, &batch, retry_at)?;
                 Ok(stored.map(|it| if it.is_saved { keep(&shared, it) } else { Arc::new(it) }))
             })
         };

@@ -202,7 +202,8 @@ impl Room {
             // A sweep copies a quarter of the rows, and a commit can rewrite the whole index.
             let live = stored.engine.live_bytes();
             let copies = (live / 4).max(live.min(INDEX_FACTOR * it.margin / 4));
-            it.for_state = stored.fixed_cost + stored.fixed_cost / 16 + copies;
+            let unsaved = stored.unsaved.as_ref().map_or(0, |changes| 2 * changes.bytes);
+            it.for_state = stored.fixed_cost + stored.fixed_cost / 16 + copies + unsaved;
         });
     }
 

@@ -1,10 +1,10 @@
 //! A checkpoint that is durable, and its stream.
 
 use crate::engine::stream::{self, Encoder};
-use crate::engine::{Checkpoint, Engine, EngineError, Label, ReadView};
+use crate::engine::{Batch, Checkpoint, Engine, EngineError, Label, ReadView};
 use crate::raft::EntryId;
 use bytes::Bytes;
-use labrpc::{Tuning, lock};
+use labrpc::{Time, Tuning, lock};
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
@@ -24,9 +24,22 @@ pub(crate) struct Stored {
     /// The bytes that the next checkpoint encodes even if nothing has changed.
     pub(super) fixed_cost: u64,
     encoder: Mutex<Encoder>,
-    /// False for a checkpoint of the memory engine whose file would not fit on the disk. It serves
-    /// for backups, but the log must keep its entries.
+    /// False for a checkpoint that would not fit on the disk. It serves for backups, but the log
+    /// must keep its entries.
     pub is_saved: bool,
+    pub(super) unsaved: Option<UnsavedChanges>,
+}
+
+/// What the file of the disk engine lacks of a checkpoint. The next commit includes it, so that
+/// deletes can make it smaller.
+pub(super) struct UnsavedChanges {
+    /// The rows in the file.
+    pub base: ReadView,
+    pub batch: Arc<Batch>,
+    pub bytes: u64,
+    /// Another attempt is due when the disk has more than this room, or at this time: a sweep makes
+    /// room that the disk does not show.
+    pub retry: (u64, Time),
 }
 
 impl Stored {
@@ -36,7 +49,25 @@ impl Stored {
         let Checkpoint { label, head, view } = checkpoint;
         let (head_len, head) = (head.len(), Mutex::new(Some(head)));
         let encoder = Mutex::new(Encoder::without_head(head_len as u64));
-        Stored { label, view, head, head_len, engine, file, fixed_cost, encoder, is_saved: true }
+        let (is_saved, unsaved) = (true, None);
+        Stored { label, view, head, head_len, engine, file, fixed_cost, encoder, is_saved, unsaved }
+    }
+
+    /// The next checkpoint of the disk engine, with these changes only in memory.
+    pub(super) fn with_unsaved(&self, changes: UnsavedChanges) -> Stored {
+        let UnsavedChanges { base, batch, .. } = &changes;
+        let head = batch.head.clone().unwrap_or_else(|| self.checkpoint().head);
+        let checkpoint = Checkpoint { label: batch.label, head, view: base.with(batch.clone()) };
+        let stored = Stored::new(checkpoint, self.engine.clone(), self.file.clone());
+        Stored { is_saved: false, unsaved: Some(changes), ..stored }
+    }
+
+    /// Whether this checkpoint is not saved, and another one might be with this room.
+    pub fn is_worth_retrying(&self, room: impl FnOnce() -> u64, now: Time) -> bool {
+        match self.unsaved.as_ref().map(|it| it.retry) {
+            Some((before, at)) => now >= at || room() > before,
+            None => !self.is_saved && self.snapshot_bytes() <= room(),
+        }
     }
 
     pub fn checkpoint(&self) -> Checkpoint {
@@ -47,7 +78,7 @@ impl Stored {
     /// Hands over the memory of a large head that the file also has. A transfer can keep an old
     /// checkpoint for hours.
     pub fn release_head(&self, tuning: &Tuning) -> Option<Bytes> {
-        let is_in_file = self.file.is_some() && !self.engine.has_earlier_format();
+        let is_in_file = self.is_saved && self.file.is_some() && !self.engine.has_earlier_format();
         lock(&self.head).take_if(|head| is_in_file && head.len() > stream::copy_chunk_size(tuning))
     }
 
