@@ -133,6 +133,10 @@ settings! {
         "free bytes that a server keeps for deletes and for its next start";
     STEADY_CLIENT = "steady_client", 1..=64,
         "each operation of this client must succeed";
+    EXPECT_REST = "expect_rest", 0..=1,
+        "1: `expect-disk-usage` also demands empty queues, and only one file of each kind";
+    REPAIR_NEEDS_DAMAGE = "repair_needs_damage", 0..=1,
+        "1: a server may repair its files only if a fault has damaged its disk";
     DAMAGE_IS_UNREADABLE = "damage_is_unreadable", 0..=1,
         "1: a read of a sector with a flipped bit fails, until the whole sector is written";
     DAMAGE_WHILE_SERVING = "damage_while_serving", 0..=1,

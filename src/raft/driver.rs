@@ -129,10 +129,14 @@ impl Driver {
 
     /// Runs the server until its process or its simulated boot ends.
     pub async fn run(mut self: Box<Self>) {
+        let shows_queues = settings::EXPECT_REST.get(&self.raft.tuning).is_some();
         loop {
             let ready = self.raft.ready();
             self.publish_view();
             self.carry_out(ready);
+            if shows_queues {
+                self.show_queues();
+            }
             if let Err(error) = poll_fn(|context| self.poll_inputs(context)).await {
                 // After a failed write or sync, the content of the disk is unknown. If the server
                 // continued, it could send promises that the disk does not hold. A restart reads
@@ -163,6 +167,14 @@ impl Driver {
         if led_term(&before) != led_term(&view) {
             self.shared.deliveries.wake();
         }
+    }
+
+    #[cold]
+    fn show_queues(&self) {
+        lock(&self.shared.queue_lengths).extend([
+            ("calls of Raft", self.calls.proposals.len() + self.calls.reads.len()),
+            ("chunks", self.reading.len() + self.waiting_chunk.iter().len()),
+        ]);
     }
 
     // --- inputs

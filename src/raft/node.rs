@@ -120,6 +120,8 @@ pub(super) struct Shared {
     pub refused: AtomicU64,
     /// [`Totals::leader_changes`].
     pub leader_changes: AtomicU64,
+    /// The lengths of the queues of the driver and of the service, if a simulation checks them.
+    pub queue_lengths: Mutex<BTreeMap<&'static str, usize>>,
 }
 
 /// A call from the service.
@@ -198,6 +200,7 @@ impl Node {
             first_commit: raft.view().commit,
             refused: AtomicU64::new(0),
             leader_changes: AtomicU64::new(0),
+            queue_lengths: Mutex::default(),
         });
         let driver =
             Driver::new(raft, shared.clone(), persister, store, config, options, env.clone());
@@ -368,6 +371,10 @@ impl Node {
     /// Starts to transfer leadership to `to`, if this server leads. The transfer may fail.
     pub fn transfer(&self, to: NodeId) {
         self.call(Call::Transfer(to));
+    }
+
+    pub(crate) fn queue_lengths(&self) -> &Mutex<BTreeMap<&'static str, usize>> {
+        &self.shared.queue_lengths
     }
 
     /// Waits for the next entry or snapshot to apply. Only one task may call this function.

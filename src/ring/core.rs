@@ -256,7 +256,9 @@ impl RingNode {
             self.next_round = self.now + self.config.round;
             // A write that is still arriving needs its ticket.
             let overtime = LONGEST_DELAY * u32::from(!self.receiving_from.is_empty());
-            self.tickets.retain(|_, expires| *expires + overtime > self.now);
+            if !bug!(self.tuning, space::EXPIRED_TICKETS_STAY) {
+                self.tickets.retain(|_, expires| *expires + overtime > self.now);
+            }
             self.watch_links();
             self.begin_transfer_round();
             let others = Vec::from_iter(self.view.members().filter(|node| *node != self.config.me));

@@ -350,4 +350,8 @@ impl RaftPeer for ServicePeer {
     fn read(&self) -> BoxFuture<'_, Option<Index>> {
         RaftPeer::read(&self.0)
     }
+
+    fn queue_lengths(&self) -> Vec<(&'static str, usize)> {
+        labrpc::lock(self.0.queue_lengths()).clone().into_iter().collect()
+    }
 }

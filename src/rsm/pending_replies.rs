@@ -38,6 +38,10 @@ impl<T> PendingReplies<T> {
         PendingReplies { waiting: BTreeMap::new(), max_requests }
     }
 
+    pub(super) fn operation_count(&self) -> usize {
+        self.waiting.len()
+    }
+
     /// Adds a request. Returns true if it is the first for this operation.
     pub fn add(&mut self, key: OperationKey, request: T) -> bool {
         let requests = self.waiting.entry(key).or_default();

@@ -15,6 +15,7 @@
 mod admission;
 mod checkpoints;
 mod encoding;
+mod queues;
 mod reads;
 mod reconciling;
 
@@ -108,6 +109,7 @@ impl Server {
         let diverted = Diverted::default();
         let driver: Driver<C::Machine> = Driver {
             diverted: diverted.clone(),
+            next_showing: queues::first_showing(&env),
             env: env.clone(),
             node: node.clone(),
             config,
@@ -190,6 +192,8 @@ struct Driver<M: StateMachine> {
     reconciler: Option<Box<dyn Reconciler<M>>>,
     reconciling: Reconciling,
     diverted: Diverted,
+    /// Only in a simulation that checks the queues.
+    next_showing: Option<labrpc::Sleep>,
 }
 
 impl<M: StateMachine> Driver<M> {
@@ -227,6 +231,9 @@ impl<M: StateMachine> Driver<M> {
                 return Poll::Ready(error);
             }
             if !progress {
+                if self.next_showing.is_some() {
+                    self.show_queues(context);
+                }
                 return Poll::Pending;
             }
         }

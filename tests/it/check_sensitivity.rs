@@ -132,6 +132,16 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
         reason: "the bugs of full disks have no scenario; the swarms of disks detect them",
     },
     SecondaryCheck {
+        check: "leftovers",
+        detects: None,
+        reason: "`expired-tickets-stay` has no scenario; the swarms of replicas detect it",
+    },
+    SecondaryCheck {
+        check: "needless-repair",
+        detects: None,
+        reason: "`file-cut-under-view` has no scenario; the swarms of replicas detect it",
+    },
+    SecondaryCheck {
         check: "no-phantom",
         detects: None,
         reason: "no planted bug invents a value or refuses a stored write; a unit test violates it",

@@ -89,7 +89,12 @@ pub fn lower(builder: &PlanBuilder, plan: &mut Plan) {
 }
 
 /// Most disk engines get a deep index and many segments. Some must first convert their files.
+/// None may damage its file.
 pub fn vary_engine(builder: &PlanBuilder, plan: &mut Plan) {
+    let has_engines = plan.knobs.engines != Engines::Memory || builder.ring.is_some();
+    if has_engines && builder.supports(settings::REPAIR_NEEDS_DAMAGE.name) {
+        plan.set(settings::REPAIR_NEEDS_DAMAGE.name, 1);
+    }
     let mut rng = builder.separate_rng("layout of the engine");
     for (name, least, most, chance) in [
         (settings::ENGINE_SEGMENT_BYTES.name, 256, 4_000, 850_000),

@@ -53,6 +53,9 @@ fn kv_swarm(builder: &mut PlanBuilder) -> Plan {
     plan.clients = vec![idle_client(Selector::All); 3];
     plan.check_one_leader();
     let mut filling = Filling::new(builder, &mut plan, Selector::All);
+    if filling.rng.chance(400_000) {
+        filling.churn(&mut plan);
+    }
     filling.fill(&mut plan, "");
     filling.make_room(&mut plan);
     filling.empty(&mut plan);
@@ -89,6 +92,9 @@ fn shard_swarm(builder: &mut PlanBuilder) -> Plan {
         }
     }
     filling.wait(&mut plan, READER);
+    // The export for a backup lasts half a minute.
+    let (on, within) = (Selector::All, SimDuration::secs(60));
+    plan.then(Step::ExpectDiskUsage { on, at_most: filling.capacity, within });
     plan
 }
 
@@ -98,6 +104,9 @@ fn ring_swarm(builder: &mut PlanBuilder) -> Plan {
     plan.clients = vec![idle_client(Selector::All); 3];
     plan.sleep_millis(1_000);
     let mut filling = Filling::new(builder, &mut plan, Selector::All);
+    if filling.rng.chance(400_000) {
+        filling.churn(&mut plan);
+    }
     filling.fill(&mut plan, "");
     filling.make_room(&mut plan);
     filling.empty(&mut plan);
@@ -116,7 +125,9 @@ impl Filling {
         } else {
             let knobs = &mut plan.knobs;
             knobs.engines = if is_on_disk { Engines::Disk } else { Engines::Memory };
-            knobs.snapshot_bytes = Some(size_between(&mut rng, 2_000, 8_000) as u32);
+            // As on a real node, the log may be allowed to outgrow the disk.
+            let most = *rng.pick(&[8_000, 8_000, 1 << 20]);
+            knobs.snapshot_bytes = Some(size_between(&mut rng, most / 4, most) as u32);
             knobs.buffer_bytes = size_between(&mut rng, 8_000, 200_000) as u32;
             (knobs.snapshot_every, knobs.pre_vote, knobs.change_log_bytes) = (None, true, 0);
             knobs.operation_timeout = SimDuration::secs(8);
@@ -126,6 +137,7 @@ impl Filling {
         plan.set(settings::ROOM_MARGIN_BYTES.name, MARGIN);
         plan.set(settings::DISK_ROOM_LEFT.name, rng.in_range(MARGIN / 2..=2 * MARGIN));
         plan.set(settings::STEADY_CLIENT.name, READER.into());
+        plan.set(settings::REPAIR_NEEDS_DAMAGE.name, 1).set(settings::EXPECT_REST.name, 1);
         let capacity = rng.in_range(8 * MARGIN..=14 * MARGIN);
         plan.sampled.push(format!("disks of {capacity} bytes"));
         Filling {
@@ -178,6 +190,36 @@ impl Filling {
             self.wait(plan, WRITER);
         }
         plan.power_off(self.servers.clone()).restart(self.servers.clone()).sleep_millis(3_000);
+    }
+
+    /// Clients write and delete a few keys, while other programs take the room for checkpoints
+    /// again and again. Servers then start from files that such times have left.
+    fn churn(&mut self, plan: &mut Plan) {
+        plan.sampled.push("other programs take room and return it many times".into());
+        plan.disk.sync.max = SimDuration::millis(*self.rng.pick(&[1, 10]));
+        for _ in 0..6 {
+            let key = self.new_key("");
+            self.run(plan, WRITER, put(&key, &"v".repeat(LARGEST_VALUE as usize)));
+        }
+        self.wait(plan, WRITER);
+        let keys = [(); 4].map(|()| self.new_key(""));
+        for _ in 0..8 {
+            for capacity in [self.capacity, 0] {
+                for (key, client) in keys.iter().zip([1, WRITER].into_iter().cycle()) {
+                    let value = "v".repeat(self.rng.in_range(20..=1_500) as usize);
+                    let delete = KvOp::Delete { key: key.clone() };
+                    self.run(plan, client, get(key));
+                    self.run(plan, client, if capacity == 0 { delete } else { put(key, &value) });
+                }
+                self.resize(plan, self.servers.clone(), capacity);
+                plan.sleep_millis(self.rng.in_range(5..=700));
+                if self.rng.chance(500_000) {
+                    plan.power_off(self.servers.clone().any(1)).restart(self.servers.clone());
+                }
+            }
+        }
+        self.resize(plan, self.servers.clone(), self.capacity);
+        self.wait(plan, 1);
     }
 
     /// The keys are in no order, so that deletes hit all parts of a file.

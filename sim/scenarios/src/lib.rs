@@ -12,6 +12,7 @@ pub mod kv;
 mod nemesis;
 mod older_parts;
 mod raft;
+mod replicas;
 pub mod ring;
 pub mod shard;
 pub mod suites;
@@ -30,6 +31,7 @@ pub mod dsl {
 #[doc(hidden)]
 pub mod internal {
     pub use crate::disks::{OF_KV as KV_DISKS, OF_RING as RING_DISKS, OF_SHARDS as SHARD_DISKS};
+    pub use crate::replicas::{OF_KV as KV_REPLICAS, OF_RING as RING_REPLICAS};
     pub use crate::ring::operations::SCENARIOS as RING_OPERATIONS;
     pub use crate::shard::operations::SCENARIOS as CLUSTER_OPERATIONS;
 }

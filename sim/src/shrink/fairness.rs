@@ -7,11 +7,12 @@ use crate::plan::{Action, OnTimeout, Plan, Step};
 /// if its network partition never heals. A correct system passes all other checks, unless the plan
 /// breaks an assumption of the system. Leases, for example, need clocks that do not jump, and every
 /// system needs its durable data: see [`loses_data`].
-const LIVENESS_CHECKS: [&str; 14] = [
+const LIVENESS_CHECKS: [&str; 15] = [
     "agreement",
     "availability",
     "convergence",
     "disk-size",
+    "leftovers",
     "message-count",
     "progress",
     "read-age",

@@ -52,7 +52,9 @@ impl LabCluster {
             match opened.await {
                 Ok(mut feed) => {
                     report(WatcherStep::Opened);
-                    loop {
+                    // A client that loses its connection continues after its last event.
+                    let (mut events, mut last_event) = (0, None);
+                    while last_event.is_none() {
                         let timer = pin!(self.0.env.sleep_until(end));
                         let Either::Left((item, _)) =
                             select(pin!(feed.next_item(PACE)), timer).await
@@ -60,12 +62,20 @@ impl LabCluster {
                             return report(WatcherStep::Closed);
                         };
                         let has_failed = item.is_err();
+                        if let Ok(FeedItem::Change(event)) = &item {
+                            events += 1;
+                            let is_lost = nth.is_multiple_of(2) && events == 3 * nth;
+                            last_event = is_lost.then(|| event.cursor.clone());
+                        }
                         report(step_of(item));
                         if has_failed {
                             break;
                         }
                     }
-                    cursor = Some(feed.cursor().clone());
+                    if last_event.is_some() {
+                        report(WatcherStep::Failed("the connection is lost".into()));
+                    }
+                    cursor = last_event.or(Some(feed.cursor().clone()));
                 }
                 Err(FeedError::Compacted { .. }) => return,
                 Err(_) => {}

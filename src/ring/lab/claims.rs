@@ -34,7 +34,19 @@ fn rows(table: &MemberTable) -> RingRows {
 
 pub(super) fn snapshot(node: &RingNode) -> RingSnapshot {
     let vectors = node.objects().map(|(key, object)| (key.clone(), vector(object))).collect();
-    RingSnapshot { state: super::state(node), vectors, rows: rows(node.view().table()) }
+    let queue_lengths = vec![
+        ("calls", node.calls.len()),
+        ("forwarded writes", node.forwarded.len()),
+        ("tickets", node.tickets.len()),
+        ("handoffs", node.handoffs.waiting.len()),
+        ("pins", node.pins.len()),
+        ("collections", node.collection.iter().len()),
+        ("transfers", node.transfers.len()),
+        ("expected transfers", node.expected.len()),
+        ("tombstones", node.objects().filter(|(_, object)| object.is_tombstone()).count()),
+    ];
+    let (state, rows) = (super::state(node), rows(node.view().table()));
+    RingSnapshot { state, vectors, rows, queue_lengths }
 }
 
 pub(super) fn of_packet(kind: Kind, body: &[u8]) -> Vec<RingClaim> {

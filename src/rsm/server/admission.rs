@@ -29,7 +29,7 @@ const ASK_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) struct Admission {
     pub(super) room: Room,
     /// The cost of each accepted command that adds data and is not applied yet, and their sum.
-    unapplied: BTreeMap<OperationKey, u64>,
+    pub(super) unapplied: BTreeMap<OperationKey, u64>,
     unapplied_cost: u64,
     /// The cost of all accepted commands that add data.
     accepted: u64,
@@ -147,7 +147,8 @@ impl<M: StateMachine> Driver<M> {
         limits.lower(own, own < wanted && unapplied == 0 && !self.begin_to_make_room());
         let members = Vec::from_iter(self.node.membership().1.members());
         self.admission.peers.retain(|peer, _| members.contains(peer));
-        let is_exhausted = |peer: &&PeerRoom| peer.report.is_some_and(|it| it.is_exhausted);
+        let is_exhausted =
+            |peer: &&PeerRoom| peer.report.as_ref().is_some_and(|it| it.is_exhausted);
         // A member without room for entries is as good as down, and a minority may be down.
         let is_minority =
             2 * self.admission.peers.values().filter(is_exhausted).count() < members.len();
@@ -156,8 +157,10 @@ impl<M: StateMachine> Driver<M> {
             let (accepted, step) = (self.admission.accepted, self.admission.room.step());
             let peer = self.admission.peers.entry(member).or_default();
             let (since, age) = (accepted.saturating_sub(peer.applied), now.since(peer.asked_at));
-            let spare = peer.report.map_or(u64::MAX, |it| it.spare.saturating_sub(since));
-            if let Some(report) = peer.report.filter(|it| !(it.is_exhausted && is_minority)) {
+            let spare = peer.report.as_ref().map_or(u64::MAX, |it| it.spare.saturating_sub(since));
+            if let Some(report) =
+                peer.report.as_ref().filter(|it| !(it.is_exhausted && is_minority))
+            {
                 limits.lower(spare, since == 0 && age < CHECK_INTERVAL && !report.may_grow);
             }
             let is_outdated = since > step.max(spare / 8)
@@ -195,6 +198,7 @@ impl<M: StateMachine> Driver<M> {
             may_grow,
             is_exhausted: room.is_exhausted() || !room.can_log(),
             refuses_above,
+            part_sizes: self.replica.machine().part_sizes(),
         };
         self.env.reply(request, labgob::encode(&report).expect("a report is small"));
     }
@@ -207,8 +211,9 @@ impl<M: StateMachine> Driver<M> {
         self.cost_limits(self.admission.room.margin);
         let membership = self.node.membership();
         let voters = self.admission.peers.iter().filter(|(id, _)| membership.1.voters.contains(id));
-        let able = voters
-            .filter_map(|(id, it)| Some((it.report.filter(|it| !it.is_exhausted)?.spare, *id)));
+        let able = voters.filter_map(|(id, it)| {
+            Some((it.report.as_ref().filter(|it| !it.is_exhausted)?.spare, *id))
+        });
         if let Some((_, successor)) = able.max() {
             self.node.transfer(successor);
         }

@@ -23,7 +23,7 @@ pub(super) struct IndexedReads<M: StateMachine> {
     queued: Readers<M>,
     requested: Vec<RequestedIndex<M>>,
     /// The number of queries in both lists.
-    count: usize,
+    pub(super) count: usize,
 }
 
 /// An index that Raft has been asked for, and the queries that wait for it.

@@ -32,7 +32,7 @@ pub(super) struct Reconciling {
     /// How many of them Raft has not answered.
     unanswered: usize,
     /// The commands that wait for room in the log, in order.
-    waiting: Vec<BackgroundCommand>,
+    pub waiting: Vec<BackgroundCommand>,
     /// The last applied entry at the last proposal. Each later one makes room.
     applied: Index,
     /// Set after Raft has rejected a command.

@@ -59,6 +59,8 @@ pub const CHECK_NAMES: &[&str] = &[
     "budget-exceeded",
     "recovery-refused",
     "room-kept",
+    "leftovers",
+    "needless-repair",
     "no-lost-write",
     "no-false-domination",
     "no-false-conflict",

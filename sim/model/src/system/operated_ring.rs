@@ -47,6 +47,8 @@ pub struct RingSnapshot {
     pub vectors: BTreeMap<Bytes, RingVector>,
     /// The members that it knows.
     pub rows: RingRows,
+    /// The queues that are empty when it has no work, with their lengths.
+    pub queue_lengths: Vec<(&'static str, usize)>,
 }
 
 /// What a table says about one node.

@@ -46,6 +46,12 @@ pub trait RaftPeer: Send + Sync {
     fn read(&self) -> BoxFuture<'_, Option<Index>> {
         Box::pin(std::future::ready(None))
     }
+
+    /// The queues that are empty when the server has no work, with their lengths.
+    #[doc(hidden)]
+    fn queue_lengths(&self) -> Vec<(&'static str, usize)> {
+        Vec::new()
+    }
 }
 
 /// What a server delivers to its service.

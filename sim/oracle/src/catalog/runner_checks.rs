@@ -246,4 +246,19 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
         "Add up what the server still had to write when it accepted the last command: its log, its \
          next checkpoint beside the old one, and any snapshot or shard that it was receiving.",
     ),
+    CheckInfo::external(
+        "leftovers",
+        "After a quiet period, the queues of a server are empty, and it has only one file of each \
+         kind",
+        "this program",
+        "Whatever a server adds for a request, a transfer or a checkpoint, it must also remove if \
+         that fails, times out or is overtaken. Find the end that skips the removal.",
+    ),
+    CheckInfo::external(
+        "needless-repair",
+        "A server finds its files damaged only if a fault has damaged them",
+        "this program",
+        "A repair hides a mistake in the storage, until it strikes all replicas at once. Look for \
+         a write over data that is still in use, or for a missing sync before the last crash.",
+    ),
 ];

@@ -7,6 +7,7 @@ mod clients;
 mod complete_digest;
 mod disk_images;
 mod final_phase;
+mod leftovers;
 mod log_truncation;
 mod operators;
 mod plan_runner;

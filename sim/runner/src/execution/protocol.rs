@@ -75,6 +75,11 @@ pub trait ProtocolRun: Send + Sync {
         Box::pin(ready(false))
     }
 
+    /// The queues of a running server that are empty when it has no work, with their lengths.
+    fn queue_lengths(&self, _node: NodeId) -> Vec<(&'static str, usize)> {
+        Vec::new()
+    }
+
     /// What the state of the servers adds to the message of a timeout.
     fn stalemate(&self, _: &PlanRunner) -> Option<String> {
         None

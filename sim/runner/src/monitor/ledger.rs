@@ -18,6 +18,7 @@ use sim_model::internal::RunSpec;
 use sim_model::plan::Plan;
 use sim_model::system::{CheckFailures, MessageSummary, RunChecker, SystemUnderTest};
 use sim_oracle::{Violation, runner_violation};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 const RECENT: usize = 256;
@@ -44,6 +45,8 @@ pub struct RunLedger {
     pub sample_one_in: Option<u64>,
     /// See [`SystemUnderTest::decodes_messages`].
     pub decodes_messages: bool,
+    /// The servers whose durable data a fault has changed at any time.
+    ever_damaged: BTreeSet<NodeId>,
     /// The system's own checks.
     checkers: Vec<Box<dyn RunChecker>>,
     /// The numbers and summaries of recent messages, so that most are decoded only once.
@@ -75,6 +78,7 @@ impl RunLedger {
                 .then(|| Recording::new(system.clone(), plan.clone(), narrator)),
             sample_one_in: if let Record::WithSamples(n) = record { Some(n) } else { None },
             decodes_messages: system.decodes_messages(),
+            ever_damaged: BTreeSet::new(),
             checkers: system.checkers(&spec.to_plan()),
             recently_sent: [(0, None); RECENT],
             second_process: plan.spare_node(),
@@ -95,8 +99,13 @@ impl RunLedger {
             return false;
         }
         self.coverage.observe(stamp.at, seen);
-        if let Observed::Emitted { node, event: Event::Halted { why } } = seen {
-            self.check_halt(*node, why);
+        match seen {
+            Observed::Emitted { node, event: Event::Halted { why } } => self.check_halt(*node, why),
+            Observed::Emitted { node, event: Event::RepairStarted { why } } => {
+                self.check_repair(*node, why);
+            }
+            Observed::Executed { command } => self.ever_damaged.extend(command.node_losing_data()),
+            _ => {}
         }
         if !self.triggers.is_empty() {
             self.triggers.observe(stamp, seen);
@@ -216,6 +225,16 @@ impl RunLedger {
         if self.spec.settings.contains_key(settings::DISK_ROOM_LEFT.name) && !faulty.contains(node)
         {
             self.violate(runner_violation("room-kept", format!("{node} stops: {why}"), self.stamp));
+        }
+    }
+
+    #[cold]
+    fn check_repair(&mut self, node: NodeId, why: &str) {
+        if self.spec.settings.get(settings::REPAIR_NEEDS_DAMAGE.name) == Some(&1)
+            && !self.ever_damaged.contains(&node)
+        {
+            let detail = format!("{node} repairs itself, but no fault has damaged its disk: {why}");
+            self.violate(runner_violation("needless-repair", detail, self.stamp));
         }
     }
 

@@ -2,13 +2,13 @@
 
 use super::load::{DURATION, partition, stale_replicas};
 use super::operations::OperatorStage;
-use labrpc::NodeId;
 use labrpc::sim::{DurationRange, SimDuration};
+use labrpc::{NodeId, settings};
 use sim_kit::faults::{add_family, in_sequence};
 use sim_model::internal::RingProcedure::{Backup, Join, Leave, Remove, Replace, Restore, Spread};
 use sim_model::internal::{OperatorCommand, Procedure, RingProcedure};
 use sim_model::plan::{Action, Client, KvOp, Op, RuleAction, Selector};
-use sim_model::system::MessageClass;
+use sim_model::system::MessageClass::{self, AntiEntropy, Handoff, ReadRepair, Replicate};
 use sim_model::system::ring::RingQuorums;
 
 type TellStory = fn(&mut OperatorStage<'_>);
@@ -26,6 +26,8 @@ pub(super) const STORIES: &[(&str, TellStory)] = &[
     ("several operators replace disks at the same moment", replacements_at_once),
     ("a member is lost while another one is removed", second_loss),
     ("a zone is cut off, and takes writes that a backup cannot see", isolated_zone),
+    ("a move is slow, a member is away, and another change follows", slow_move),
+    ("a move is slow, a member is away, and another change follows", slow_move),
 ];
 
 fn selector(servers: &[NodeId]) -> Selector {
@@ -229,16 +231,47 @@ fn choose_holders(stage: &mut OperatorStage<'_>) -> (String, [NodeId; 2]) {
 
 /// These servers take part in writes, but no background work brings their objects to others.
 fn withhold_objects(servers: &[NodeId]) -> Action {
-    use MessageClass::{AntiEntropy, Handoff, ReadRepair};
+    lose_all("withheld", selector(servers), &[ReadRepair, Handoff, AntiEntropy])
+}
+
+fn lose_all(name: &str, from: Selector, classes: &[MessageClass]) -> Action {
     Action::Rule {
-        name: "withheld".into(),
-        from: selector(servers),
+        name: name.into(),
+        from,
         to: Selector::All,
-        classes: vec![ReadRepair, Handoff, AntiEntropy],
+        classes: classes.into(),
         chance: None,
         skip: 0,
         take: None,
         action: RuleAction::Drop,
+    }
+}
+
+/// Few keys fit into a handoff, and nothing else brings a key to its new home.
+fn slow_move(stage: &mut OperatorStage<'_>) {
+    let (window, at) = (stage.rng().in_range(160..=600), stage.rng().in_range(2_000..=4_000));
+    stage.plan.set(settings::RING_HANDOFF_BYTES.name, window);
+    stage.plan.unset(settings::RING_OFFERED_KEYS.name);
+    let (spare, leaving) = (stage.spare(), stage.dispensable()[0]);
+    let join = |server, virtual_nodes| Join { server, virtual_nodes };
+    let (first, second) = match stage.rng().below(4) {
+        0 => (Leave { server: leaving }, join(spare, 16)),
+        1 => (join(spare, 16), Remove { servers: vec![leaving], accept_loss: true }),
+        _ => (join(spare, 2), join(spare, 32)),
+    };
+    let (away, delay) = (*stage.rng().pick(&[true, false]), stage.rng().below(1_500));
+    let absent = Selector::Server(if away { spare } else { stage.servers[0] });
+    let (soon, span) = (stage.rng().below(400), stage.rng().in_range(500..=5_000));
+    let mut then = in_sequence(&mut stage.plan.faults);
+    then(at * 1_000, lose_all("no repairs", Selector::All, &[ReadRepair, AntiEntropy]));
+    then(soon * 1_000, Action::DisconnectFromServers(absent));
+    then(span * 1_000, Action::Heal);
+    drop(then);
+    for (millis, run) in [(at, first), (at + delay + if away { 0 } else { span }, second)] {
+        let cut_from = Vec::from_iter(matches!(run, Remove { .. }).then_some(leaving));
+        let command = OperatorCommand::new(SimDuration::millis(millis), Procedure::Ring(run));
+        let timeout = SimDuration::secs(6);
+        stage.add_operator(vec![OperatorCommand { cut_from, timeout, retries: 1, ..command }]);
     }
 }
 
@@ -371,5 +404,12 @@ fn disaster(stage: &mut OperatorStage<'_>) {
     let first = OperatorCommand { after: SimDuration::millis(at + 150), ..first };
     let rest = [stage.rough(300, Restore { force: true }), stage.rough(300, Backup { r: None })];
     stage.add_operator([first].into_iter().chain(rest).collect());
+    if stage.rng().chance(600_000) {
+        // The restore has seen that the ring is empty, but its writes find no quorum.
+        let (rule, span) = ("no copies", stage.rng().in_range(1_200..=3_000));
+        let mut then = in_sequence(&mut stage.plan.faults);
+        then(at * 1_000, lose_all(rule, Selector::All, &[Replicate, Handoff, AntiEntropy]));
+        then(span * 1_000, Action::RemoveRule(rule.into()));
+    }
     stage.add_faults(120_000);
 }

@@ -3,14 +3,17 @@
 
 use crate::kv::load::{Load, Mix};
 use crate::raft::membership::enable_requirements;
-use labrpc::sim::SimDuration;
+use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{NodeId, Rng, settings};
 use sim_kit::builder::PlanBuilder;
 use sim_kit::dsl::{idle_client, s};
 use sim_kit::small_limits::size_between;
 use sim_kit::{Scenario, faults};
 use sim_model::internal::{ClusterProcedure, Operator, OperatorCommand, Procedure};
-use sim_model::plan::{Action, Client, Engines, Fault, KvOp, Op, Plan, Selector};
+use sim_model::plan::{
+    Action, Client, Engines, Fault, KvOp, MessageClass, Op, Plan, RuleAction, Selector, Trigger,
+    TriggerEvent,
+};
 
 /// For a store that has the procedures. A `Plan` cannot hold these runs.
 pub const SCENARIOS: &[Scenario] = &[Scenario::swarm(
@@ -189,12 +192,35 @@ fn lost_majority(stage: &mut ClusterStage<'_>) {
         stage.at(at, Action::Crash { who: lost.clone(), power: true });
         stage.at(at + 7_000, Action::Restart(lost));
     }
+    if first > 1 && stage.rng().chance(600_000) {
+        keep_old_copies(stage, first);
+    }
     let recovery = stage.rough(0, ClusterProcedure::Recover);
     let recovery = OperatorCommand { after: SimDuration::millis(at + 1_000), ..recovery };
     let restore = stage.rough(7_000, ClusterProcedure::Restore);
     stage.add_operator(vec![recovery, restore]);
     let commands = (0..4).map(|_| stage.handover(2_500)).collect();
     stage.add_later(commands);
+}
+
+/// Shards move to a group, and their earlier owners are never told to delete them.
+fn keep_old_copies(stage: &mut ClusterStage<'_>, group: u32) {
+    let leave = ClusterProcedure::Leave { group: if group == 2 { 3 } else { 2 } };
+    let command = OperatorCommand { after: SimDuration::millis(1_500), ..stage.plain(0, leave) };
+    stage.add_operator(vec![command]);
+    let (from, to) = (Selector::Group(group), Selector::All.and(Selector::Group(1).not()));
+    let rule = Action::Rule {
+        name: "no deletions".into(),
+        from,
+        to,
+        classes: vec![MessageClass::ServiceRequest],
+        chance: None,
+        skip: 0,
+        take: None,
+        action: RuleAction::Drop,
+    };
+    let trigger = Trigger::on(TriggerEvent::ShardInstalled, [(DurationRange::ZERO, rule)]);
+    stage.plan.triggers.push(Trigger { take: Some(1), ..trigger });
 }
 
 /// What a story adds its operators and faults to.

@@ -146,6 +146,10 @@ impl ProtocolRun for RaftRun {
         Box::pin(read_index(self, node, deadline))
     }
 
+    fn queue_lengths(&self, node: NodeId) -> Vec<(&'static str, usize)> {
+        self.peer(node).map(|peer| peer.queue_lengths()).unwrap_or_default()
+    }
+
     fn transfer(&self, leader: NodeId, to: NodeId) {
         if let Some(peer) = self.peer(leader) {
             peer.transfer(to);

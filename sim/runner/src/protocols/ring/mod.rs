@@ -132,6 +132,10 @@ impl ProtocolRun for RingRun {
         Box::pin(self.run_procedure(operator, command))
     }
 
+    fn queue_lengths(&self, node: NodeId) -> Vec<(&'static str, usize)> {
+        self.inspectors.get(&self.lab, node).map(|it| it().queue_lengths).unwrap_or_default()
+    }
+
     fn final_phase(
         self: Arc<Self>,
         runner: &mut PlanRunner,

@@ -1,0 +1,211 @@
+//! The swarms that strain one mechanism of a replica for a whole run. The general swarms reach these
+//! situations too seldom, and the other replicas then hide the mistake.
+//!
+//! Each run ends with a quiet period, after which nothing may be left over.
+
+use crate::kv::{get, put};
+use crate::nemesis::NemesisSteps;
+use crate::ring::story::ring_plan;
+use labrpc::sim::{CrashTiming, DurationRange, Effect, SimDuration};
+use labrpc::{Rng, settings};
+use sim_kit::Scenario;
+use sim_kit::bounds::BoundSteps;
+use sim_kit::builder::PlanBuilder;
+use sim_kit::small_limits::{lower, size_between};
+use sim_model::plan::{Action, Client, Engines, KvOp, Op, Plan, RuleAction, Selector, Step};
+use sim_model::system::MessageClass;
+use sim_model::system::ring::RingKnobs;
+
+const ABOUT: &str =
+    "Each seed strains one mechanism of a replica; it needs no repair, and nothing is left over.";
+
+/// For a key/value store with the state engines.
+pub const OF_KV: &[Scenario] = &[Scenario::swarm("kv-replica-swarm", ABOUT, kv_swarm)];
+/// For such a ring.
+pub const OF_RING: &[Scenario] = &[Scenario::swarm("ring-replica-swarm", ABOUT, ring_swarm)];
+
+/// What a story is about, and the function that adds it to a plan.
+type ReplicaStory = (&'static str, fn(&mut Rng, &mut Plan));
+
+const CRASHES: ReplicaStory = ("the power fails at the steps of checkpoints", crash_at_steps);
+const KV_STORIES: &[ReplicaStory] =
+    &[CRASHES, ("the state grows and shrinks during slow transfers", shrink_during_transfers)];
+const RING_STORIES: &[ReplicaStory] = &[
+    CRASHES,
+    ("the engine of a node is damaged, often while it serves", damage_engine),
+    ("reads take longer than the collection of a tombstone", delay_reads),
+];
+
+/// The clients and the faults are active for this many milliseconds.
+const MILLIS: u64 = 8_000;
+/// The records of a disk engine begin after its two headers.
+const HEADERS: u64 = 8 << 10;
+
+fn kv_swarm(builder: &mut PlanBuilder) -> Plan {
+    let mut plan = builder.plan(3);
+    let (rng, knobs) = (&mut builder.rng, &mut plan.knobs);
+    knobs.engines = *rng.pick(&[Engines::Disk, Engines::Disk, Engines::Disk, Engines::Alternating]);
+    (knobs.snapshot_every, knobs.snapshot_bytes) = (None, Some(*rng.pick(&[500, 2_000])));
+    (knobs.buffer_bytes, knobs.cache_bytes) = (3_000, *rng.pick(&[0, 4 << 10, 1 << 20]));
+    (knobs.pre_vote, knobs.chunk, knobs.change_log_bytes) = (true, 512, 0);
+    tell(builder, plan, KV_STORIES)
+}
+
+fn ring_swarm(builder: &mut PlanBuilder) -> Plan {
+    let rewrite_bytes = *builder.rng.pick(&[500, 2_000]);
+    let servers = *builder.rng.pick(&[3, 3, 4]);
+    let mut plan = ring_plan(builder, servers, RingKnobs { rewrite_bytes, ..RingKnobs::default() });
+    plan.set(settings::RING_ENGINES.name, *builder.rng.pick(&[0, 1, 1, 2]));
+    plan.set(settings::RING_BUFFER_BYTES.name, size_between(&mut builder.rng, 2_000, 16_000));
+    tell(builder, plan, RING_STORIES)
+}
+
+fn tell(builder: &mut PlanBuilder, mut plan: Plan, stories: &[ReplicaStory]) -> Plan {
+    let (about, story) = stories[builder.seed as usize % stories.len()];
+    builder.is_focused = true;
+    plan.sampled.push(about.into());
+    if builder.rng.chance(500_000) {
+        lower(builder, &mut plan);
+    }
+    // These would refuse the values, or replace a snapshot before its transfer ends.
+    plan.unset(settings::RING_OBJECT_BYTES.name);
+    plan.unset(settings::STALE_SNAPSHOT_BYTES.name);
+    let rng = &mut builder.rng;
+    plan.set(settings::ENGINE_SEGMENT_BYTES.name, size_between(rng, 256, 2_000));
+    plan.set(settings::ENGINE_NODE_BYTES.name, size_between(rng, 32, 400));
+    plan.set(settings::REPAIR_NEEDS_DAMAGE.name, 1).set(settings::EXPECT_REST.name, 1);
+    plan.sleep_millis(MILLIS + 500);
+    story(rng, &mut plan);
+    plan.act(Action::Heal).restart(Selector::All).await_clients();
+    let (on, within) = (Selector::All, SimDuration::secs(40));
+    plan.then(Step::ExpectDiskUsage { on, at_most: 1 << 20, within });
+    plan
+}
+
+/// Adds a client whose operations are spread over the run.
+fn add_client(plan: &mut Plan, talks_to: Selector, ops: Vec<KvOp>) {
+    let after = SimDuration::micros(1_000 * MILLIS / ops.len() as u64);
+    let ops = ops.into_iter().map(|op| Op::Kv { after, op }).collect();
+    plan.clients.push(Client { talks_to, from: SimDuration::ZERO, ops });
+}
+
+/// Adds clients that each fill their own keys and delete them again, in waves of different lengths.
+fn add_waves(rng: &mut Rng, plan: &mut Plan) {
+    for client in ["a", "b"] {
+        let (keys, size) = (rng.in_range(8..=45), size_between(rng, 40, 400) as usize);
+        let step = |nth: u64| {
+            let key = format!("{client}{:02}", nth % keys);
+            match (nth / keys).is_multiple_of(2) {
+                true => vec![put(&key, &"v".repeat(size))],
+                // A client of a ring deletes only what it has read.
+                false => vec![get(&key), KvOp::Delete { key }],
+            }
+        };
+        add_client(plan, Selector::All, (0..110).flat_map(step).collect());
+    }
+}
+
+/// Most writes that are not synced are torn.
+fn crash_at_steps(rng: &mut Rng, plan: &mut Plan) {
+    use Effect::{Rename, Sync, SyncDir, Truncate, Write};
+    add_waves(rng, plan);
+    (plan.disk.keep, plan.disk.tear) = *rng.pick(&[(0, 1_000_000), (300_000, 600_000)]);
+    let is_ring = plan.settings().contains_key(settings::RING_ENGINES.name);
+    for at in (600..MILLIS).step_by(rng.in_range(80..=250) as usize) {
+        let (effect, on, most) = *rng.pick(&[
+            (Sync, "state", 3),
+            (Sync, "state", 3),
+            (Sync, "state", 3),
+            (Write, "state", 6),
+            (Truncate, "", 1),
+            (Rename, "", 2),
+            (SyncDir, "", 2),
+            (Sync, "", 6),
+        ]);
+        let role = if is_ring || rng.chance(80_000) { Selector::Up } else { Selector::Followers };
+        let crash = Action::CrashAt {
+            who: role.any(rng.in_range(1..=2) as u32),
+            effect,
+            on: on.into(),
+            nth: rng.in_range(1..=most) as u32,
+            edge: *rng.pick(&[CrashTiming::Before, CrashTiming::Before, CrashTiming::After]),
+            power: rng.chance(850_000),
+            back_after: Some(SimDuration::millis(rng.below(30))),
+        };
+        plan.at(SimDuration::millis(at), crash);
+    }
+}
+
+/// A follower is away several times. The transfer after its return outlasts many checkpoints.
+fn shrink_during_transfers(rng: &mut Rng, plan: &mut Plan) {
+    add_waves(rng, plan);
+    plan.knobs.transfer_rate = Some(*rng.pick(&[2_000, 4_000, 8_000]));
+    let (absent, mut at) = (|| Selector::bound("absent"), rng.in_range(700..=2_000));
+    while at < MILLIS {
+        let who = Selector::Followers.any(1);
+        plan.at(SimDuration::millis(at), Action::Bind { name: "absent".into(), who });
+        let (leave, back) = match rng.chance(700_000) {
+            true => (Action::DisconnectFromServers(absent()), Action::Heal),
+            false => (Action::Crash { who: absent(), power: true }, Action::Restart(absent())),
+        };
+        plan.at(SimDuration::millis(at + 1), leave);
+        at += rng.in_range(400..=1_500);
+        plan.at(SimDuration::millis(at), back);
+        at += rng.in_range(500..=3_000);
+    }
+}
+
+/// The node keeps what it can still read. It restarts in the end, and then scrubs its file.
+fn damage_engine(rng: &mut Rng, plan: &mut Plan) {
+    add_waves(rng, plan);
+    let lasting = |nth: u64| format!("once{nth}");
+    let ops = (0..20).map(|nth| put(&lasting(nth), &"v".repeat(200)));
+    add_client(
+        plan,
+        Selector::All,
+        ops.chain((0..60).map(|nth| get(&lasting(nth % 20)))).collect(),
+    );
+    plan.set(settings::RING_ENGINES.name, 1).set(settings::DAMAGE_WHILE_SERVING.name, 1);
+    plan.set(settings::DAMAGE_IS_UNREADABLE.name, rng.below(2));
+    // A file that the node cannot open at all stays for the operator.
+    plan.unset(settings::EXPECT_REST.name);
+    let (who, at) = (Selector::s(1), SimDuration::millis(rng.in_range(2_500..=6_000)));
+    let is_serving = rng.chance(600_000);
+    if !is_serving {
+        plan.at(at, Action::Crash { who: who.clone(), power: true });
+    }
+    for _ in 0..rng.in_range(1..=6) {
+        let (file, offset) = ("state-".into(), HEADERS + rng.below(12_000));
+        plan.at(at, Action::Corrupt { who: who.clone(), file, offset, safely: false });
+    }
+    plan.at(at, Action::Restart(who.clone()));
+    plan.power_off(who.clone()).restart(who).sleep_millis(5_000);
+}
+
+/// One node misses most writes, and its requests for the other copies are late.
+fn delay_reads(rng: &mut Rng, plan: &mut Plan) {
+    use MessageClass::{AntiEntropy, Collection, ReadRepair, Replicate};
+    let (stale, others) = (|| Selector::s(1), || Selector::s(1).not());
+    let turn = |nth: u64| {
+        let key = format!("k{}", nth % 2);
+        [put(&key, "v"), get(&key), KvOp::Delete { key }]
+    };
+    add_client(plan, Selector::s(2), (0..rng.in_range(6..=16)).flat_map(turn).collect());
+    for client in 0..6 {
+        add_client(plan, stale(), vec![get(&format!("k{}", client % 2)); 12]);
+    }
+    let late = DurationRange::millis(*rng.pick(&[300, 600]), 900);
+    let quickly = RuleAction::Delay(DurationRange::millis(1, 2));
+    for (name, from, to, classes, chance, action) in [
+        ("collections", stale(), others(), vec![Collection], 1_000_000, quickly),
+        ("late", stale(), others(), Vec::new(), 1_000_000, RuleAction::Delay(late)),
+        ("missed", others(), stale(), vec![Replicate], 500_000, RuleAction::Drop),
+        ("unrepaired", others(), stale(), vec![ReadRepair, AntiEntropy], 900_000, RuleAction::Drop),
+    ] {
+        let (chance, skip, take) = (Some(chance), 0, None);
+        let rule =
+            Action::Rule { name: name.into(), from, to, classes, chance, skip, take, action };
+        plan.at(SimDuration::millis(500), rule);
+        plan.act(Action::RemoveRule(name.into()));
+    }
+}
