@@ -176,6 +176,10 @@ impl Room {
         self.with(true, |it| {
             let bytes = bytes + COMMAND_OVERHEAD;
             let wanted = unwritten + bytes;
+            // Another program may have taken the room since the last look.
+            if it.spent + bytes > self.step() {
+                it.look();
+            }
             it.is_exhausted = it.measure(wanted, RoomGauge::for_log) < wanted;
             it.spent += if it.is_exhausted { 0 } else { bytes };
             !it.is_exhausted
