@@ -247,31 +247,46 @@ fn lose_all(name: &str, from: Selector, classes: &[MessageClass]) -> Action {
     }
 }
 
-/// Few keys fit into a handoff, and nothing else brings a key to its new home.
+/// Few keys fit into a handoff, and nothing else brings a key to its new home. Each read asks only
+/// one home, so it shows if that one lacks the key.
 fn slow_move(stage: &mut OperatorStage<'_>) {
-    let (window, at) = (stage.rng().in_range(160..=600), stage.rng().in_range(2_000..=4_000));
+    let (window, at) = (stage.rng().in_range(160..=600), stage.rng().in_range(2_000..=3_000));
     stage.plan.set(settings::RING_HANDOFF_BYTES.name, window);
-    stage.plan.unset(settings::RING_OFFERED_KEYS.name);
-    let (spare, leaving) = (stage.spare(), stage.dispensable()[0]);
-    let join = |server, virtual_nodes| Join { server, virtual_nodes };
-    let (first, second) = match stage.rng().below(4) {
-        0 => (Leave { server: leaving }, join(spare, 16)),
-        1 => (join(spare, 16), Remove { servers: vec![leaving], accept_loss: true }),
-        _ => (join(spare, 2), join(spare, 32)),
-    };
-    let (away, delay) = (*stage.rng().pick(&[true, false]), stage.rng().below(1_500));
-    let absent = Selector::Server(if away { spare } else { stage.servers[0] });
-    let (soon, span) = (stage.rng().below(400), stage.rng().in_range(500..=5_000));
+    let knobs = &mut stage.plan.knobs.ring;
+    knobs.quorums = RingQuorums { r: 1, w: knobs.n, sloppy: false };
+    stage.plan.sampled.push(format!("instead: {}", knobs.quorums));
+    let (spare, leaving, late) = (stage.spare(), stage.dispensable()[0], stage.servers[0]);
+    let get = |nth| KvOp::Get { key: format!("once{}", nth % 24) };
+    let ops = (0..72).map(|nth| Op::Kv { after: SimDuration::millis(60), op: get(nth) }).collect();
+    let from = SimDuration::millis(at + 4_500);
+    stage.plan.clients.push(Client { talks_to: Selector::Server(spare), from, ops });
+    let join = |virtual_nodes| Join { server: spare, virtual_nodes };
+    let (kind, span) = (stage.rng().below(5), stage.rng().in_range(2_500..=4_500));
+    let (one, others) = (Selector::Server(late), Selector::Server(late).not());
     let mut then = in_sequence(&mut stage.plan.faults);
     then(at * 1_000, lose_all("no repairs", Selector::All, &[ReadRepair, AntiEntropy]));
-    then(soon * 1_000, Action::DisconnectFromServers(absent));
-    then(span * 1_000, Action::Heal);
+    let runs = if kind < 2 {
+        // The new home is away so long that it counts as dead.
+        then(0, lose_all("held", Selector::All, &[Handoff]));
+        then(900_000, Action::DisconnectFromServers(Selector::Server(spare)));
+        then(0, Action::RemoveRule("held".into()));
+        then(span * 1_000, Action::Heal);
+        vec![join(16)]
+    } else {
+        // All members but one have sent their keys when the move changes. Then they are slow.
+        then(0, lose_all("held", one, &[Handoff]));
+        then(2_000_000, lose_all("slow", others, &[Handoff]));
+        then(500_000, Action::RemoveRule("held".into()));
+        then(span * 1_000, Action::RemoveRule("slow".into()));
+        let removal = Remove { servers: vec![leaving], accept_loss: true };
+        vec![join(2), if kind == 2 { removal } else { join(32) }]
+    };
     drop(then);
-    for (millis, run) in [(at, first), (at + delay + if away { 0 } else { span }, second)] {
+    for (run, millis) in runs.into_iter().zip([at, at + 2_100]) {
         let cut_from = Vec::from_iter(matches!(run, Remove { .. }).then_some(leaving));
         let command = OperatorCommand::new(SimDuration::millis(millis), Procedure::Ring(run));
-        let timeout = SimDuration::secs(6);
-        stage.add_operator(vec![OperatorCommand { cut_from, timeout, retries: 1, ..command }]);
+        let timeout = SimDuration::secs(9);
+        stage.add_operator(vec![OperatorCommand { cut_from, timeout, ..command }]);
     }
 }
 
