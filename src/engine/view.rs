@@ -167,6 +167,7 @@ impl RowSource for Uncommitted {
 
     fn tables(&self) -> Vec<TableId> {
         let mut tables = self.base.tables();
+        tables.retain(|table| !self.batch.dropped.contains(table));
         tables.extend(self.batch.rows.keys());
         tables.sort_unstable();
         tables.dedup();
