@@ -73,13 +73,14 @@ struct HandoverMeter {
 
 impl HandoverMeter {
     /// A group without room fetches the same pieces again and again, so its bytes do not count.
-    fn has_advanced(&mut self, nodes: &Nodes, lacks_room: bool) -> bool {
+    fn has_advanced(&mut self, nodes: &Nodes, full: &BTreeMap<GroupId, String>) -> bool {
         let before = (self.steps.clone(), self.bytes);
         for (group, step) in Holdings::of(nodes).steps() {
             let highest = self.steps.entry(group).or_default();
             *highest = step.max(*highest);
         }
-        for status in nodes.iter().flat_map(|node| &node.state) {
+        for (role, status) in nodes.iter().filter_map(|it| Some((it.role, it.state.as_ref()?))) {
+            let lacks_room = role.group().is_some_and(|group| full.contains_key(&group));
             let now = status.pulled;
             let last = self.received.insert(status.id, now).unwrap_or(now);
             let (messages, bytes) = (now.0.saturating_sub(last.0), now.1.saturating_sub(last.1));
@@ -179,14 +180,14 @@ impl ClusterProcedures<'_> {
         mut keeps_waiting: impl FnMut(&PendingHandover) -> bool,
     ) -> Result<(), PendingHandover> {
         let (mut meter, mut advanced_at) = (HandoverMeter::default(), self.env().now());
-        let (mut is_slow, mut full, mut asked_at) = (false, None, advanced_at);
+        let (mut is_slow, mut full, mut asked_at) = (false, BTreeMap::new(), advanced_at);
         loop {
             let timeout = if is_slow { SLOW_REPLY_TIMEOUT } else { REPLY_TIMEOUT };
             let nodes = self.statuses(timeout).await;
             if self.env().now().since(asked_at) >= ROOM_INTERVAL {
-                (full, asked_at) = (self.full_recipient(&nodes).await, self.env().now());
+                (full, asked_at) = (self.full_recipients(&nodes).await, self.env().now());
             }
-            if meter.has_advanced(&nodes, full.is_some()) {
+            if meter.has_advanced(&nodes, &full) {
                 advanced_at = self.env().now();
             }
             let stalled_for = self.env().now().since(advanced_at);
@@ -195,7 +196,10 @@ impl ClusterProcedures<'_> {
                 (Some((_, obstacles)), _) if !is_slow && !obstacles.is_empty() => is_slow = true,
                 (Some((mut work, mut obstacles)), _) => {
                     is_slow = !obstacles.is_empty();
-                    obstacles.extend(full.clone());
+                    // A full group is no obstacle while the shards of another one move.
+                    if stalled_for >= ROOM_INTERVAL {
+                        obstacles.extend(full.values().cloned());
+                    }
                     if meter.bytes > 0 {
                         work += &format!(" ({} copied)", ByteSize(meter.bytes));
                     }

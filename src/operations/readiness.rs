@@ -55,9 +55,13 @@ impl ClusterProcedures<'_> {
     ) -> Result<(), ProcedureError> {
         let before = self.configuration_for_change().await?;
         let moves = change.moves(&before);
-        let refuse = |why: String| {
-            Err(ProcedureError::Refused(format!("nothing has changed: {why}{other_way}")))
+        // A join may have created its servers.
+        let unchanged = match change {
+            OwnerChange::Join(_) => "no shard has moved",
+            _ => "nothing has changed",
         };
+        let refuse =
+            |why: String| Err(ProcedureError::Refused(format!("{unchanged}: {why}{other_way}")));
         let recipients = BTreeSet::from_iter(moves.values().copied());
         // A join waits for the majority of its group itself.
         for &group in recipients.iter().filter(|group| before.groups.contains_key(group)) {
@@ -79,7 +83,7 @@ impl ClusterProcedures<'_> {
         let holdings = Holdings::of(&nodes);
         if let Some(waiting) = holdings.receiving().find(|group| involved.contains(group)) {
             let mut obstacles = self.outages_of_sources(&nodes, BTreeSet::new()).await;
-            obstacles.extend(self.full_recipient(&nodes).await);
+            obstacles.extend(self.full_recipients(&nodes).await.remove(&waiting));
             if let Some(obstacle) = obstacles.first() {
                 return refuse(format!(
                     "{waiting} still waits for shards of an earlier change, so further shards \
@@ -90,20 +94,28 @@ impl ClusterProcedures<'_> {
         lack_of_room(&moves, &self.room_reports(&nodes, &involved).await).map_or(Ok(()), refuse)
     }
 
-    /// Names a server that has no room for the shards that its group is fetching, if there is one.
-    pub(super) async fn full_recipient(&self, nodes: &[ServerReport]) -> Option<String> {
+    /// The groups that take no further piece of a shard, each with a description of the cause.
+    pub(super) async fn full_recipients(
+        &self,
+        nodes: &[ServerReport],
+    ) -> BTreeMap<GroupId, String> {
         let reports = self.room_reports(nodes, &Holdings::of(nodes).receiving().collect()).await;
-        let is_full = |(node, report): &&(&ServerReport, RoomReport)| {
-            let piece = node.role.group().map_or(0, |it| self.0.group_settings(it, 1).piece);
-            report.spare < 2 * cost(piece as usize) && !report.may_grow
+        let of = |role| reports.iter().filter(move |(node, _)| node.role == role);
+        let describe = |(node, report): &(&ServerReport, RoomReport)| {
+            let (group, servers) = (node.role.group()?, of(node.role).count());
+            let piece = self.0.group_settings(group, 1).piece as usize;
+            // A leader goes on without a minority that has no room even for its log.
+            let exhausted = of(node.role).filter(|(_, it)| it.is_exhausted).count();
+            let is_ignored = report.is_exhausted && 2 * exhausted < servers;
+            let name = &node.name;
+            (report.spare < 2 * cost(piece) && !report.may_grow && !is_ignored).then(|| {
+                (
+                    group,
+                    format!("{name} has no room (delete keys of {group}, or enlarge its disks)"),
+                )
+            })
         };
-        let describe = |(node, _): &(&ServerReport, _)| {
-            format!(
-                "{} has no room (delete keys of {}, or enlarge its disks)",
-                node.name, node.role
-            )
-        };
-        reports.iter().find(is_full).map(describe)
+        reports.iter().filter_map(describe).collect()
     }
 
     /// A server of an earlier release sends no report.

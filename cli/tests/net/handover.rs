@@ -30,7 +30,7 @@ fn a_group_is_safe_to_switch_off_only_when_the_others_have_its_shards() {
     fails("leave 3", 3, "`cluster recover`");
     // The shards of these changes are still available.
     fails("leave 2", 1, "nothing has changed");
-    fails("join 4", 1, "nothing has changed");
+    fails("join 4", 1, "no shard has moved");
     for change in ["leave 2 --force", "move 2 1 --force", "join 4 --force"] {
         fails(change, 3, "`cluster recover`");
     }

@@ -155,6 +155,10 @@ impl RingSite for SimulatedSite {
         Ok(self.0.machines.stop(node).await)
     }
 
+    fn zone_of(&self, node: NodeId) -> u32 {
+        self.0.knobs.zone_of(node)
+    }
+
     /// No plan with these procedures limits the disks.
     async fn rooms(&self, _: Vec<NodeId>) -> BTreeMap<NodeId, u64> {
         BTreeMap::new()

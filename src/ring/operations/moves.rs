@@ -3,10 +3,13 @@
 use super::site::wait_until;
 use super::{RingSite, RingStatuses, list, members_of, refuse, unfinished};
 use crate::procedure::ProcedureError;
-use crate::ring::{Member, MemberStatus, MoveTarget, RingError, RingStatus, RingView};
+use crate::ring::{
+    Member, MemberStatus, MemberTable, MoveTarget, RingConfig, RingError, RingStatus, RingView,
+};
 use bytesize::ByteSize;
 use labrpc::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The positions on the circle from which the sizes of a move are estimated.
 const SAMPLES: u64 = 512;
@@ -109,42 +112,51 @@ async fn require_all_up(site: &mut impl RingSite) -> Result<RingStatus, Procedur
     }
 }
 
-/// A move that fills a node cannot end, and holds up all later ones. So this estimates what each
-/// node gets if one has this many virtual nodes, assuming that the data is spread evenly.
+/// A move that fills a node cannot end, and holds up all later ones.
 async fn require_room(
     site: &mut impl RingSite,
     status: &RingStatus,
     (id, count): (NodeId, u32),
 ) -> Result<(), ProcedureError> {
-    let (config, mut table) = (site.connect()?.config, status.table());
-    let before = RingView::new(&config, table.clone());
-    let row = table.entry(id).or_insert_with(|| Member::seed(u32::MAX, 0));
-    // A repetition only waits.
-    if row.target == count {
-        return Ok(());
-    }
-    (row.virtual_nodes, row.target, row.has_left) = (count, count, count == 0);
-    let after = RingView::new(&config, table);
     let loads = status.members.values().filter_map(|member| member.load.as_ref());
-    let data = loads.map(|load| load.total().bytes).sum::<u64>() / config.n as u64;
-    let mut added = BTreeMap::<NodeId, u64>::new();
-    for position in (0..SAMPLES).map(|nth| nth * (u64::MAX / SAMPLES)) {
-        let (old, new) = (before.homes_at(position), after.homes_at(position));
-        for home in new.all().iter().filter(|home| !old.contains(**home)) {
-            *added.entry(*home).or_default() += 1;
-        }
-    }
+    let (config, stored) = (site.connect()?.config, loads.map(|load| load.total().bytes).sum());
+    let added = added_bytes(&config, status.table(), (id, site.zone_of(id), count), stored);
     for (node, room) in site.rooms(added.keys().copied().collect()).await {
-        let bytes = data * added[&node] / SAMPLES;
-        if bytes > room {
-            let [bytes, room] = [bytes, room].map(ByteSize);
+        if added[&node] > room {
+            let [bytes, room] = [added[&node], room].map(ByteSize);
+            let command = if count == 0 { "leave" } else { "join" };
             return refuse(format!(
                 "no key has moved: {node} would get about {bytes} of data, but has room for \
-                 {room}; delete keys or add room first, or use --force"
+                 {room}; make room and run `ring {command} {id}`, or add --force to that"
             ));
         }
     }
     Ok(())
+}
+
+/// Estimates what each node gets if one has `count` virtual nodes. `stored` is the size of all
+/// copies, which are taken to be spread evenly.
+fn added_bytes(
+    config: &Arc<RingConfig>,
+    mut table: MemberTable,
+    (id, zone, count): (NodeId, u32, u32),
+    stored: u64,
+) -> BTreeMap<NodeId, u64> {
+    let (before, mut added) = (RingView::new(config, table.clone()), BTreeMap::new());
+    let row = table.entry(id).or_insert_with(|| Member::seed(zone, 0));
+    // A repetition only waits.
+    if row.target == count {
+        return added;
+    }
+    (row.virtual_nodes, row.target, row.has_left) = (count, count, count == 0);
+    let after = RingView::new(config, table);
+    for position in (0..SAMPLES).map(|nth| nth * (u64::MAX / SAMPLES)) {
+        let (old, new) = (before.homes_at(position), after.homes_at(position));
+        for home in new.all().iter().filter(|home| !old.contains(**home)) {
+            *added.entry(*home).or_default() += stored / config.n as u64 / SAMPLES;
+        }
+    }
+    added
 }
 
 /// Begins a move, and waits until all members know that it has ended.
@@ -196,4 +208,26 @@ fn remaining_move(statuses: &RingStatuses, id: NodeId, count: u32) -> Option<Str
 pub fn is_drained(statuses: &RingStatuses, id: NodeId) -> bool {
     statuses.get(&id).is_some_and(|own| own.members.contains_key(&id))
         && remaining_move(statuses, id, 0).is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_gets_or_gives_its_share_of_all_copies() {
+        for zones in [1, 3] {
+            let table = MemberTable::from_iter(
+                (1..=9).map(|id| (NodeId(id), Member::seed(id % zones, 64))),
+            );
+            let config = Arc::new(RingConfig::new(NodeId(1), table.clone()));
+            let megabytes = |mover| added_bytes(&config, table.clone(), mover, 900 << 20);
+            let joined = megabytes((NodeId(10), 0, 64));
+            assert_eq!(Vec::from_iter(joined.keys()), [&NodeId(10)]);
+            assert!((60..120).contains(&(joined[&NodeId(10)] >> 20)), "{joined:?}");
+            let left = megabytes((NodeId(9), 0, 0));
+            assert!((70..130).contains(&(left.values().sum::<u64>() >> 20)), "{left:?}");
+            assert!(megabytes((NodeId(9), 0, 64)).is_empty());
+        }
+    }
 }

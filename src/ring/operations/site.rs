@@ -23,6 +23,9 @@ pub trait RingSite {
     /// Notes in the file that these nodes are no longer members.
     fn mark_as_left(&mut self, nodes: &[NodeId]) -> Result<(), ProcedureError>;
 
+    /// The zone of a node that the file lists.
+    fn zone_of(&self, node: NodeId) -> u32;
+
     /// The bytes of data that still fit on those of these nodes that tell.
     fn rooms(&self, nodes: Vec<NodeId>) -> impl Future<Output = BTreeMap<NodeId, u64>>;
 

@@ -65,6 +65,10 @@ impl RingSite for LocalSite {
         Ok(self.ring.mark_as_left(nodes)?)
     }
 
+    fn zone_of(&self, node: NodeId) -> u32 {
+        self.ring.document.file.find(node).map_or(0, |entry| entry.zone)
+    }
+
     async fn rooms(&self, nodes: Vec<NodeId>) -> NodeRooms {
         ask_for_rooms(&self.latest().env(), nodes, ROOM_TIMEOUT).await
     }
