@@ -134,7 +134,7 @@ settings! {
     STEADY_CLIENT = "steady_client", 1..=64,
         "each operation of this client must succeed";
     EXPECT_REST = "expect_rest", 0..=1,
-        "1: `expect-disk-usage` also demands empty queues, and only one file of each kind";
+        "1: after the final phase, each server must empty its queues and keep one file of each kind";
     REPAIR_NEEDS_DAMAGE = "repair_needs_damage", 0..=1,
         "1: a server may repair its files only if a fault has damaged its disk";
     DAMAGE_IS_UNREADABLE = "damage_is_unreadable", 0..=1,

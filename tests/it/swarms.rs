@@ -131,8 +131,10 @@ fn first_detection(suite: &Suite, bug: &str, seeds: u64) -> Option<u64> {
     let needs_command = ["rename-", "flush-"].iter().any(|command| bug.starts_with(command));
     let needed = if needs_command { "commands of Redis" } else { "focus " };
     let is_likely = |spec: &RunSpec| {
-        if spec.settings.contains_key("disk_room_left") {
-            return ["room", "full-store"].iter().any(|word| bug.contains(word));
+        for (swarm, words) in [("disk", ["room", "full-store"]), ("replica", ["cut-", "tickets"])] {
+            if spec.plan.scenario.ends_with(&format!("{swarm}-swarm")) {
+                return words.iter().any(|word| bug.contains(word));
+            }
         }
         !spec.operators.is_empty() || spec.plan.sampled.iter().any(|choice| choice.contains(needed))
     };

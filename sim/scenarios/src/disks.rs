@@ -72,8 +72,9 @@ fn shard_swarm(builder: &mut PlanBuilder) -> Plan {
     );
     backup.retries = 2;
     builder.spec.operators.push(Operator { commands: vec![backup] });
-    match filling.rng.below(3) {
+    match filling.rng.below(4) {
         0 => filling.make_room(&mut plan),
+        3 => builder.spec.operators.push(filling.offer_a_shard(&mut plan)),
         1 => {
             plan.assign(0, G3).sleep_millis(2 * QUIET_MILLIS);
             filling.run(&mut plan, READER, put(&key_of(1), "again"));
@@ -92,9 +93,6 @@ fn shard_swarm(builder: &mut PlanBuilder) -> Plan {
         }
     }
     filling.wait(&mut plan, READER);
-    // The export for a backup lasts half a minute.
-    let (on, within) = (Selector::All, SimDuration::secs(60));
-    plan.then(Step::ExpectDiskUsage { on, at_most: filling.capacity, within });
     plan
 }
 
@@ -250,6 +248,23 @@ impl Filling {
         }
         self.wait(plan, READER);
         plan.sleep_millis(QUIET_MILLIS);
+    }
+
+    /// An operator moves a shard to the group, which may or may not have room for it. Whatever the
+    /// command decides, the shard must be available afterwards.
+    fn offer_a_shard(&mut self, plan: &mut Plan) -> Operator {
+        // The clients have finished by then.
+        const AT: SimDuration = SimDuration::secs(45);
+        let deleted = self.rng.below(self.keys.len() as u64 / 2);
+        self.delete(plan, deleted as usize);
+        let (prefix, value) = (format!("{{{}}}", key_of(2)), "v".repeat(LARGEST_VALUE as usize));
+        for nth in 0..self.rng.in_range(1..=10) {
+            self.run(plan, READER, put(&format!("{prefix}{nth}"), &value));
+        }
+        plan.sleep(AT);
+        self.run(plan, READER, get(&format!("{prefix}0")));
+        let run = ClusterProcedure::Move { shard: 2, group: G2, force: false };
+        Operator { commands: vec![OperatorCommand::new(AT, Procedure::Cluster(run))] }
     }
 
     /// The store has accepted mostly the first keys, so this deletes most of its data.

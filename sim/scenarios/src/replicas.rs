@@ -12,7 +12,7 @@ use sim_kit::Scenario;
 use sim_kit::bounds::BoundSteps;
 use sim_kit::builder::PlanBuilder;
 use sim_kit::small_limits::{lower, size_between};
-use sim_model::plan::{Action, Client, Engines, KvOp, Op, Plan, RuleAction, Selector, Step};
+use sim_model::plan::{Action, Client, Engines, KvOp, Op, Plan, RuleAction, Selector};
 use sim_model::system::MessageClass;
 use sim_model::system::ring::RingKnobs;
 
@@ -77,8 +77,6 @@ fn tell(builder: &mut PlanBuilder, mut plan: Plan, stories: &[ReplicaStory]) -> 
     plan.sleep_millis(MILLIS + 500);
     story(rng, &mut plan);
     plan.act(Action::Heal).restart(Selector::All).await_clients();
-    let (on, within) = (Selector::All, SimDuration::secs(40));
-    plan.then(Step::ExpectDiskUsage { on, at_most: 1 << 20, within });
     plan
 }
 

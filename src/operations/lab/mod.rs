@@ -50,16 +50,16 @@ impl LabCluster {
     async fn run(&self) -> Result<ClusterResult, ProcedureError> {
         let (cluster, id) = (ClusterProcedures(self), |group: u32| GroupId(group.into()));
         match self.0.procedure.clone() {
-            ClusterProcedure::Join { group } => {
-                let config = cluster.begin_join(id(group), false).await?;
+            ClusterProcedure::Join { group, force } => {
+                let config = cluster.begin_join(id(group), force).await?;
                 return self.finish((HandoverGoal::Joined(id(group)), id(group)), config).await;
             }
-            ClusterProcedure::Leave { group } => {
-                let (config, _) = cluster.begin_leave(id(group), false).await?;
+            ClusterProcedure::Leave { group, force } => {
+                let (config, _) = cluster.begin_leave(id(group), force).await?;
                 return self.finish((HandoverGoal::Left(id(group)), id(group)), config).await;
             }
-            ClusterProcedure::Move { shard, group } => {
-                let config = cluster.begin_move(ShardId(shard), id(group), false).await?;
+            ClusterProcedure::Move { shard, group, force } => {
+                let config = cluster.begin_move(ShardId(shard), id(group), force).await?;
                 return self.finish((HandoverGoal::Moved(ShardId(shard)), id(group)), config).await;
             }
             ClusterProcedure::Members { group, voters } => {

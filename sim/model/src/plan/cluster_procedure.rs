@@ -12,13 +12,19 @@ use std::fmt;
 pub enum ClusterProcedure {
     Join {
         group: u32,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        force: bool,
     },
     Leave {
         group: u32,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        force: bool,
     },
     Move {
         shard: u32,
         group: u32,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        force: bool,
     },
     Members {
         group: u32,
@@ -56,10 +62,13 @@ pub enum ClusterProcedure {
 impl fmt::Display for ClusterProcedure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         use ClusterProcedure::*;
+        let option = |force: &bool| if *force { " --force" } else { "" };
         match self {
-            Join { group } => write!(f, "cluster join {group}"),
-            Leave { group } => write!(f, "cluster leave {group}"),
-            Move { shard, group } => write!(f, "cluster move {shard} {group}"),
+            Join { group, force } => write!(f, "cluster join {group}{}", option(force)),
+            Leave { group, force } => write!(f, "cluster leave {group}{}", option(force)),
+            Move { shard, group, force } => {
+                write!(f, "cluster move {shard} {group}{}", option(force))
+            }
             Members { group, voters } => {
                 let names = Vec::from_iter(voters.iter().map(NodeId::to_string));
                 write!(f, "cluster members {group} --set {}", names.join(","))

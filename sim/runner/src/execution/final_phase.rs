@@ -16,7 +16,8 @@ impl PlanRunner {
         self.report_idle_crash_points();
         self.lab.execute(SimCommand::DisarmCrashes);
         self.end_second_process();
-        self.protocol.clone().final_phase(self).await
+        self.protocol.clone().final_phase(self).await?;
+        self.expect_rest().await
     }
 
     /// Resets the network conditions, ends the disk faults, delays and pauses of these servers, and

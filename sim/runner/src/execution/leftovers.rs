@@ -4,24 +4,23 @@ use super::plan_runner::{PlanRunner, Stop};
 use labrpc::NodeId;
 use labrpc::settings::EXPECT_REST;
 use labrpc::sim::{DiskVersion, SimDuration};
-use sim_model::plan::Selector;
+
+/// Longer than the time for which a server keeps an export.
+const QUIET: SimDuration = SimDuration::secs(40);
 
 impl PlanRunner {
-    /// Waits until these servers have nothing left over, if the plan asks for that.
-    pub(super) async fn expect_rest(
-        &mut self,
-        on: &Selector,
-        within: SimDuration,
-    ) -> Result<(), Stop> {
+    /// Waits until the running servers have nothing left over, if the plan asks for that.
+    pub(super) async fn expect_rest(&mut self) -> Result<(), Stop> {
         if self.shared.spec.settings.get(EXPECT_REST.name) != Some(&1) {
             return Ok(());
         }
-        let (on, deadline) = (self.resolve_and_log(on), self.lab.now() + within.0);
-        let find =
-            |runner: &PlanRunner| on.iter().find_map(|node| Some((node, runner.leftover(node)?)));
+        let find = |runner: &PlanRunner| {
+            runner.up().iter().find_map(|node| Some((node, runner.leftover(node)?)))
+        };
+        let deadline = self.lab.now() + QUIET.0;
         self.wait_until(deadline, |runner| find(runner).is_none().then_some(())).await;
         let Some((node, what)) = find(self) else { return Ok(()) };
-        self.violate("leftovers", format!("{node} still has {what} after {within} without work"))
+        self.violate("leftovers", format!("{node} still has {what} after {QUIET} without work"))
     }
 
     fn leftover(&self, node: NodeId) -> Option<String> {

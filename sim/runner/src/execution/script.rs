@@ -65,8 +65,7 @@ impl PlanRunner {
             Step::ExpectCompleteDigest(who) => self.expect_complete_digest(who),
             Step::ExpectRecoveryRefused(who) => self.expect_refused(who).await,
             Step::ExpectDiskUsage { on, at_most, within } => {
-                self.expect_disk(on, *at_most, *within).await?;
-                self.expect_rest(on, *within).await
+                self.expect_disk(on, *at_most, *within).await
             }
             Step::Repeat { times, steps } => {
                 for _ in 0..*times {

@@ -33,6 +33,7 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
     sample_clients(&mut builder.rng, &mut plan, builder.ring_abilities);
     add_lasting_keys(&mut plan);
     sample_storage(builder, &mut plan);
+    plan.set(settings::EXPECT_REST.name, 1);
     if builder.rng.chance(700_000) {
         plan.set(settings::PAGE_ITEMS.name, size_between(&mut builder.rng, 2, 16));
     }

@@ -58,6 +58,8 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
     if rng.chance(600_000) {
         plan.set(settings::PAGE_ITEMS.name, size_between(rng, 1, 8));
     }
+    // As real nodes do, the servers see how much room they have.
+    plan.set(settings::DISK_ROOM_LEFT.name, 0).set(settings::EXPECT_REST.name, 1);
     enable_requirements(&mut plan);
     plan.final_phase.core = plan.default_core_servers();
     plan.sampled.push(format!("operators: {about}"));
@@ -65,7 +67,7 @@ fn swarm(builder: &mut PlanBuilder) -> Plan {
     let mut stage = ClusterStage { builder, plan: &mut plan };
     let joins = [2, 3].map(|group| OperatorCommand {
         retries: 2,
-        ..stage.plain(200, ClusterProcedure::Join { group })
+        ..stage.plain(200, ClusterProcedure::Join { group, force: false })
     });
     stage.add_operator(joins.into());
     stage.add_faults();
@@ -205,7 +207,7 @@ fn lost_majority(stage: &mut ClusterStage<'_>) {
 
 /// Shards move to a group, and their earlier owners are never told to delete them.
 fn keep_old_copies(stage: &mut ClusterStage<'_>, group: u32) {
-    let leave = ClusterProcedure::Leave { group: if group == 2 { 3 } else { 2 } };
+    let leave = ClusterProcedure::Leave { group: if group == 2 { 3 } else { 2 }, force: false };
     let command = OperatorCommand { after: SimDuration::millis(1_500), ..stage.plain(0, leave) };
     stage.add_operator(vec![command]);
     let (from, to) = (Selector::Group(group), Selector::All.and(Selector::Group(1).not()));
@@ -281,10 +283,12 @@ impl ClusterStage<'_> {
         let rng = self.rng();
         let (group, shard) =
             (rng.in_range(2..=groups.into()) as u32, rng.below(shards.into()) as u32);
+        let force = rng.chance(300_000);
         let run = match rng.below(3) {
-            0 => ClusterProcedure::Join { group },
-            1 => ClusterProcedure::Leave { group },
-            _ => ClusterProcedure::Move { shard, group },
+            0 => ClusterProcedure::Join { group, force },
+            // Without any group, the clients could make no progress in the end.
+            1 => ClusterProcedure::Leave { group, force: false },
+            _ => ClusterProcedure::Move { shard, group, force },
         };
         self.rough(pause, run)
     }

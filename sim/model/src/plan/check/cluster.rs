@@ -16,8 +16,8 @@ pub(super) fn procedure(plan: &Plan, place: &str, run: &ClusterProcedure) -> Res
     }
     let field = |name| format!("{place}.{name}");
     match run {
-        Join { group } | Leave { group } => within(&field("group"), *group, 2, plan.groups),
-        Move { shard, group } => {
+        Join { group, .. } | Leave { group, .. } => within(&field("group"), *group, 2, plan.groups),
+        Move { shard, group, .. } => {
             within(&field("shard"), *shard, 0, plan.knobs.shards.saturating_sub(1))?;
             within(&field("group"), *group, 2, plan.groups)
         }

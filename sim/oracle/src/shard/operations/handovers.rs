@@ -64,9 +64,9 @@ impl Handovers {
             |group: u32, owners: &[Option<u64>]| owners[shard as usize] == Some(group.into());
         let since = |group| history().take_while(|(_, it)| owns(group, it)).last().map(|it| *it.0);
         match *procedure {
-            ClusterProcedure::Join { group } => since(group),
-            ClusterProcedure::Move { shard: moved, group } if moved == shard => since(group),
-            ClusterProcedure::Leave { group } => {
+            ClusterProcedure::Join { group, .. } => since(group),
+            ClusterProcedure::Move { shard: moved, group, .. } if moved == shard => since(group),
+            ClusterProcedure::Leave { group, .. } => {
                 history().find(|(_, it)| owns(group, it)).map(|(last, _)| last + 1)
             }
             _ => None,
