@@ -131,6 +131,10 @@ settings! {
          this many bytes free";
     ROOM_MARGIN_BYTES = "room_margin_bytes", 4 << 10..=4 << 20,
         "free bytes that a server keeps for deletes and for its next start";
+    ROOM_RACES = "room_races", 0..=1_000_000,
+        "share of the writes that grow a checkpoint and find the disk full for a moment, in ppm";
+    WRITES_TEAR_EARLY = "writes_tear_early", 0..=1,
+        "1: a torn write keeps less than 48 bytes, and so ends within a header";
     STEADY_CLIENT = "steady_client", 1..=64,
         "each operation of this client must succeed";
     EXPECT_REST = "expect_rest", 0..=1,

@@ -137,7 +137,7 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
         reason: "`expired-tickets-stay` has no scenario; the swarms of replicas detect it",
     },
     SecondaryCheck {
-        check: "needless-repair",
+        check: "healthy-disk",
         detects: None,
         reason: "`file-cut-under-view` has no scenario; the swarms of replicas detect it",
     },

@@ -18,6 +18,8 @@ use std::sync::Arc;
 
 /// Unit in which a write is torn.
 const SECTOR: u64 = 512;
+/// A write that tears early keeps fewer bytes.
+const EARLY_TEAR: u64 = 48;
 
 type Name = Arc<str>;
 
@@ -218,6 +220,8 @@ pub(crate) struct SimDisk {
     pending: Vec<NameChange>,
     inodes: BTreeMap<u32, Inode>,
     next_inode: u32,
+    /// See [`crate::settings::WRITES_TEAR_EARLY`].
+    pub tears_early: bool,
 }
 
 impl SimDisk {
@@ -383,7 +387,13 @@ impl SimDisk {
                 } else if rng.chance(share_of_rest(tear, keep))
                     && let Patch::Write { offset, bytes } = patch
                 {
-                    tear_write(Arc::make_mut(&mut inode.durable), offset, &bytes, &mut rng);
+                    let content = Arc::make_mut(&mut inode.durable);
+                    if self.tears_early {
+                        let bytes = bytes.slice(..bytes.len().min(rng.below(EARLY_TEAR) as usize));
+                        Patch::Write { offset, bytes }.apply(content);
+                    } else {
+                        tear_write(content, offset, &bytes, &mut rng);
+                    }
                 }
             }
             inode.drop_cache();

@@ -196,7 +196,14 @@ impl World {
                     };
                     disk.used_bytes() + (bytes.len() as u64).saturating_sub(kept) > capacity
                 };
-                if conditions.capacity.is_some_and(is_full) {
+                let loses_race = |ppm| {
+                    let is_checkpoint = file.starts_with("state-") || file.starts_with("snap-");
+                    let grows = is_full(disk.used_bytes());
+                    is_checkpoint && grows && rng.chance(ppm as u32)
+                };
+                if conditions.capacity.is_some_and(is_full)
+                    || settings::ROOM_RACES.get(&self.tuning).is_some_and(loses_race)
+                {
                     Err(DiskError::Full(file.to_string()))
                 } else if rng.chance(conditions.write_error) {
                     Err(DiskError::Failed(file.to_string()))
@@ -265,6 +272,7 @@ impl World {
         let seed = self.outcome_seed;
         let node = &mut self.nodes[boot_id.node.slot()];
         let Node { disk, disk_conditions, disk_ops, .. } = node;
+        disk.tears_early = settings::WRITES_TEAR_EARLY.get(&self.tuning) == Some(1);
         disk.fail_power(disk_conditions.keep, disk_conditions.tear, || {
             *disk_ops += 1;
             HashRng::new(seed ^ 0xd15c, [boot_id.node.0.into(), *disk_ops, 3])

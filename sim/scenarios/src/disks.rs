@@ -136,6 +136,10 @@ impl Filling {
         plan.set(settings::DISK_ROOM_LEFT.name, rng.in_range(MARGIN / 2..=2 * MARGIN));
         plan.set(settings::STEADY_CLIENT.name, READER.into());
         plan.set(settings::REPAIR_NEEDS_DAMAGE.name, 1).set(settings::EXPECT_REST.name, 1);
+        // A follower that runs out of room in the middle of a snapshot stops.
+        if (plan.servers == 1 || builder.ring.is_some()) && rng.chance(500_000) {
+            plan.set(settings::ROOM_RACES.name, rng.in_range(5_000..=50_000));
+        }
         let capacity = rng.in_range(8 * MARGIN..=14 * MARGIN);
         plan.sampled.push(format!("disks of {capacity} bytes"));
         Filling {

@@ -12,8 +12,10 @@ use sim_kit::Scenario;
 use sim_kit::bounds::BoundSteps;
 use sim_kit::builder::PlanBuilder;
 use sim_kit::small_limits::{lower, size_between};
-use sim_model::plan::{Action, Client, Engines, KvOp, Op, Plan, RuleAction, Selector};
-use sim_model::system::MessageClass;
+use sim_model::plan::{
+    Action, Client, Engines, KvOp, Op, Plan, RuleAction, Selector, Step, TriggerEvent,
+};
+use sim_model::system::MessageClass::{self, AntiEntropy, Collection, ReadRepair, Replicate};
 use sim_model::system::ring::RingKnobs;
 
 const ABOUT: &str =
@@ -28,12 +30,16 @@ pub const OF_RING: &[Scenario] = &[Scenario::swarm("ring-replica-swarm", ABOUT, 
 type ReplicaStory = (&'static str, fn(&mut Rng, &mut Plan));
 
 const CRASHES: ReplicaStory = ("the power fails at the steps of checkpoints", crash_at_steps);
-const KV_STORIES: &[ReplicaStory] =
-    &[CRASHES, ("the state grows and shrinks during slow transfers", shrink_during_transfers)];
+const KV_STORIES: &[ReplicaStory] = &[
+    CRASHES,
+    ("the state grows and shrinks during slow transfers", shrink_during_transfers),
+    ("the engine of a server is damaged, and it is restarted whenever it stops", repair_engine),
+];
 const RING_STORIES: &[ReplicaStory] = &[
     CRASHES,
     ("the engine of a node is damaged, often while it serves", damage_engine),
     ("reads take longer than the collection of a tombstone", delay_reads),
+    ("fetched objects arrive after their keys are deleted and forgotten", delay_objects),
 ];
 
 /// The clients and the faults are active for this many milliseconds.
@@ -74,6 +80,8 @@ fn tell(builder: &mut PlanBuilder, mut plan: Plan, stories: &[ReplicaStory]) -> 
     plan.set(settings::ENGINE_SEGMENT_BYTES.name, size_between(rng, 256, 2_000));
     plan.set(settings::ENGINE_NODE_BYTES.name, size_between(rng, 32, 400));
     plan.set(settings::REPAIR_NEEDS_DAMAGE.name, 1).set(settings::EXPECT_REST.name, 1);
+    // As on a real node, a server also takes a checkpoint when it is idle, and must not stop.
+    plan.set(settings::DISK_ROOM_LEFT.name, 0).set(settings::ROOM_MARGIN_BYTES.name, 4 << 10);
     plan.sleep_millis(MILLIS + 500);
     story(rng, &mut plan);
     plan.act(Action::Heal).restart(Selector::All).await_clients();
@@ -108,6 +116,7 @@ fn crash_at_steps(rng: &mut Rng, plan: &mut Plan) {
     use Effect::{Rename, Sync, SyncDir, Truncate, Write};
     add_waves(rng, plan);
     (plan.disk.keep, plan.disk.tear) = *rng.pick(&[(0, 1_000_000), (300_000, 600_000)]);
+    plan.set(settings::WRITES_TEAR_EARLY.name, rng.below(2));
     let is_ring = plan.settings().contains_key(settings::RING_ENGINES.name);
     for at in (600..MILLIS).step_by(rng.in_range(80..=250) as usize) {
         let (effect, on, most) = *rng.pick(&[
@@ -138,6 +147,7 @@ fn crash_at_steps(rng: &mut Rng, plan: &mut Plan) {
 fn shrink_during_transfers(rng: &mut Rng, plan: &mut Plan) {
     add_waves(rng, plan);
     plan.knobs.transfer_rate = Some(*rng.pick(&[2_000, 4_000, 8_000]));
+    plan.knobs.snapshot_bytes = Some(*rng.pick(&[500, 2_000, 4_000]));
     let (absent, mut at) = (|| Selector::bound("absent"), rng.in_range(700..=2_000));
     while at < MILLIS {
         let who = Selector::Followers.any(1);
@@ -153,6 +163,28 @@ fn shrink_during_transfers(rng: &mut Rng, plan: &mut Plan) {
     }
 }
 
+/// Damages the records of the first server, whether or not it runs.
+fn flip_bits(rng: &mut Rng, plan: &mut Plan, at: SimDuration) {
+    plan.set(settings::DAMAGE_WHILE_SERVING.name, 1);
+    plan.set(settings::DAMAGE_IS_UNREADABLE.name, rng.below(2));
+    for _ in 0..rng.in_range(1..=6) {
+        let (file, offset) = ("state-".into(), HEADERS + rng.below(12_000));
+        plan.at(at, Action::Corrupt { who: Selector::s(1), file, offset, safely: false });
+    }
+}
+
+/// The server must get a copy from the others, and apply commands again.
+fn repair_engine(rng: &mut Rng, plan: &mut Plan) {
+    add_waves(rng, plan);
+    (plan.knobs.engines, plan.knobs.cache_bytes) = (Engines::Disk, 0);
+    let at = SimDuration::millis(rng.in_range(2_000..=5_000));
+    flip_bits(rng, plan, at);
+    let restart = [(DurationRange::millis(100, 400), Action::Restart(Selector::s(1)))];
+    plan.whenever(TriggerEvent::Crashed, SimDuration::ZERO, 1_000_000, restart);
+    let (via, on, within) = (Selector::All, Selector::All, SimDuration::secs(30));
+    plan.await_clients().then(Step::Agree { count: 1, size: 16, via, on, within });
+}
+
 /// The node keeps what it can still read. It restarts in the end, and then scrubs its file.
 fn damage_engine(rng: &mut Rng, plan: &mut Plan) {
     add_waves(rng, plan);
@@ -163,8 +195,7 @@ fn damage_engine(rng: &mut Rng, plan: &mut Plan) {
         Selector::All,
         ops.chain((0..60).map(|nth| get(&lasting(nth % 20)))).collect(),
     );
-    plan.set(settings::RING_ENGINES.name, 1).set(settings::DAMAGE_WHILE_SERVING.name, 1);
-    plan.set(settings::DAMAGE_IS_UNREADABLE.name, rng.below(2));
+    plan.set(settings::RING_ENGINES.name, 1);
     // A file that the node cannot open at all stays for the operator.
     plan.unset(settings::EXPECT_REST.name);
     let (who, at) = (Selector::s(1), SimDuration::millis(rng.in_range(2_500..=6_000)));
@@ -172,38 +203,61 @@ fn damage_engine(rng: &mut Rng, plan: &mut Plan) {
     if !is_serving {
         plan.at(at, Action::Crash { who: who.clone(), power: true });
     }
-    for _ in 0..rng.in_range(1..=6) {
-        let (file, offset) = ("state-".into(), HEADERS + rng.below(12_000));
-        plan.at(at, Action::Corrupt { who: who.clone(), file, offset, safely: false });
-    }
+    flip_bits(rng, plan, at);
     plan.at(at, Action::Restart(who.clone()));
     plan.power_off(who.clone()).restart(who).sleep_millis(5_000);
 }
 
 /// One node misses most writes, and its requests for the other copies are late.
 fn delay_reads(rng: &mut Rng, plan: &mut Plan) {
-    use MessageClass::{AntiEntropy, Collection, ReadRepair, Replicate};
-    let (stale, others) = (|| Selector::s(1), || Selector::s(1).not());
-    let turn = |nth: u64| {
-        let key = format!("k{}", nth % 2);
-        [put(&key, "v"), get(&key), KvOp::Delete { key }]
-    };
-    add_client(plan, Selector::s(2), (0..rng.in_range(6..=16)).flat_map(turn).collect());
+    add_turns(rng, plan);
     for client in 0..6 {
         add_client(plan, stale(), vec![get(&format!("k{}", client % 2)); 12]);
     }
     let late = DurationRange::millis(*rng.pick(&[300, 600]), 900);
     let quickly = RuleAction::Delay(DurationRange::millis(1, 2));
-    for (name, from, to, classes, chance, action) in [
-        ("collections", stale(), others(), vec![Collection], 1_000_000, quickly),
-        ("late", stale(), others(), Vec::new(), 1_000_000, RuleAction::Delay(late)),
-        ("missed", others(), stale(), vec![Replicate], 500_000, RuleAction::Drop),
-        ("unrepaired", others(), stale(), vec![ReadRepair, AntiEntropy], 900_000, RuleAction::Drop),
-    ] {
-        let (chance, skip, take) = (Some(chance), 0, None);
-        let rule =
-            Action::Rule { name: name.into(), from, to, classes, chance, skip, take, action };
-        plan.at(SimDuration::millis(500), rule);
-        plan.act(Action::RemoveRule(name.into()));
-    }
+    add_rule(plan, (stale(), others()), &[Collection], (1_000_000, quickly));
+    add_rule(plan, (stale(), others()), &[], (1_000_000, RuleAction::Delay(late)));
+    add_rule(plan, (others(), stale()), &[Replicate], (500_000, RuleAction::Drop));
+    add_rule(plan, (others(), stale()), &[ReadRepair, AntiEntropy], (900_000, RuleAction::Drop));
+}
+
+/// One node misses all writes and fetches them. Some of these objects are late.
+fn delay_objects(rng: &mut Rng, plan: &mut Plan) {
+    add_turns(rng, plan);
+    plan.set(settings::RING_OFFERED_KEYS.name, 1);
+    let late = RuleAction::Delay(DurationRange::millis(500, 2_500));
+    add_rule(plan, (others(), stale()), &[Replicate], (1_000_000, RuleAction::Drop));
+    add_rule(plan, (others(), stale()), &[AntiEntropy], (*rng.pick(&[200_000, 400_000]), late));
+}
+
+fn stale() -> Selector {
+    Selector::s(1)
+}
+
+fn others() -> Selector {
+    stale().not()
+}
+
+/// A client of another node writes and deletes two keys in turns.
+fn add_turns(rng: &mut Rng, plan: &mut Plan) {
+    let turn = |nth: u64| {
+        let key = format!("k{}", nth % 2);
+        [put(&key, "v"), get(&key), KvOp::Delete { key }]
+    };
+    add_client(plan, Selector::s(2), (0..rng.in_range(6..=16)).flat_map(turn).collect());
+}
+
+/// A rule for a share of these messages, in parts per million. It lasts as long as the clients.
+fn add_rule(
+    plan: &mut Plan,
+    (from, to): (Selector, Selector),
+    classes: &[MessageClass],
+    (share, action): (u32, RuleAction),
+) {
+    let (name, classes) = (format!("rule {}", plan.faults.len()), classes.into());
+    plan.act(Action::RemoveRule(name.clone()));
+    let rule =
+        Action::Rule { name, from, to, classes, chance: Some(share), skip: 0, take: None, action };
+    plan.at(SimDuration::millis(500), rule);
 }

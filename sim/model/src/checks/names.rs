@@ -60,7 +60,7 @@ pub const CHECK_NAMES: &[&str] = &[
     "recovery-refused",
     "room-kept",
     "leftovers",
-    "needless-repair",
+    "healthy-disk",
     "no-lost-write",
     "no-false-domination",
     "no-false-conflict",

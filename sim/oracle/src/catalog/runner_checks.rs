@@ -255,8 +255,8 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
          that fails, times out or is overtaken. Find the end that skips the removal.",
     ),
     CheckInfo::external(
-        "needless-repair",
-        "A server finds its files damaged only if a fault has damaged them",
+        "healthy-disk",
+        "On a healthy disk, a server neither stops nor finds its files damaged",
         "this program",
         "A repair hides a mistake in the storage, until it strikes all replicas at once. Look for \
          a write over data that is still in use, or for a missing sync before the last crash.",

@@ -221,10 +221,11 @@ impl RunLedger {
     /// Only a fault of its disk excuses a server that can see how much room it has.
     #[cold]
     fn check_halt(&mut self, node: NodeId, why: &str) {
-        let faulty = self.disk_faults.corrupted().or(self.disk_faults.failed_since_boot());
-        if self.spec.settings.contains_key(settings::DISK_ROOM_LEFT.name) && !faulty.contains(node)
-        {
-            self.violate(runner_violation("room-kept", format!("{node} stops: {why}"), self.stamp));
+        let is_excused = self.ever_damaged.contains(&node)
+            || self.disk_faults.failed_since_boot().contains(node);
+        if self.spec.settings.contains_key(settings::DISK_ROOM_LEFT.name) && !is_excused {
+            let check = if why.contains("the disk is full") { "room-kept" } else { "healthy-disk" };
+            self.violate(runner_violation(check, format!("{node} stops: {why}"), self.stamp));
         }
     }
 
@@ -234,7 +235,7 @@ impl RunLedger {
             && !self.ever_damaged.contains(&node)
         {
             let detail = format!("{node} repairs itself, but no fault has damaged its disk: {why}");
-            self.violate(runner_violation("needless-repair", detail, self.stamp));
+            self.violate(runner_violation("healthy-disk", detail, self.stamp));
         }
     }
 

@@ -34,13 +34,15 @@ const DELETED_KEYS: u64 = 10;
 /// What a story is about, and the function that adds it to a plan.
 type ClusterStory = (&'static str, fn(&mut ClusterStage<'_>));
 
-const STORIES: [ClusterStory; 6] = [
+const STORIES: [ClusterStory; 8] = [
     ("backups, scans and restores while shards move", backups),
     ("watchers while shards move", watchers),
     ("members change", members),
     ("groups join and leave, and a format rolls out", handovers),
     ("members change right after a crash", change_after_crash),
     ("a majority is lost", lost_majority),
+    ("backups follow each other on a slow network, while shards move", hurried_backups),
+    ("a group gets a new leader while others wait for its shards", new_source),
 ];
 
 fn swarm(builder: &mut PlanBuilder) -> Plan {
@@ -104,6 +106,43 @@ fn backups(stage: &mut ClusterStage<'_>) {
     }
     stage.add_later(commands);
     stage.add_background();
+}
+
+/// A shard often leaves a group between two requests of a backup.
+fn hurried_backups(stage: &mut ClusterStage<'_>) {
+    stage.plan.net.delay = DurationRange::millis(10, 40);
+    let backups = (0..8).map(|_| stage.plain(100, ClusterProcedure::Backup { partial: false }));
+    let backups = backups.collect();
+    stage.add_later(backups);
+    for _ in 0..2 {
+        let moves = (0..8).map(|_| stage.handover(100)).collect();
+        stage.add_later(moves);
+    }
+}
+
+/// The others know only the servers that the group had when its shards left.
+fn new_source(stage: &mut ClusterStage<'_>) {
+    let (at, old) = (CALM + stage.rng().below(2_000), stage.voter_of(2));
+    let (new, name) = (stage.plan.group_servers(2)[3], "no transfers");
+    stage.at(at, lose_service_requests(name, Selector::Group(3)));
+    let to = |run| OperatorCommand::new(SimDuration::millis(at), Procedure::Cluster(run));
+    let change = match stage.rng().chance(500_000) {
+        true => ClusterProcedure::Leave { group: 2, force: false },
+        false => ClusterProcedure::Move { shard: 0, group: 3, force: false },
+    };
+    stage.add_operator(vec![to(change)]);
+    let replacement = to(ClusterProcedure::Replace { server: old, by: new });
+    let after = SimDuration::millis(at + 500);
+    stage.add_operator(vec![OperatorCommand { after, retries: 1, ..replacement }]);
+    stage.at(at + 4_000, Action::Transfer { to: s(new.0) });
+    stage.at(at + 4_500, Action::RemoveRule(name.into()));
+}
+
+/// The requests of these servers reach the controller, but no other group.
+fn lose_service_requests(name: &str, from: Selector) -> Action {
+    let (name, to) = (name.into(), Selector::All.and(Selector::Group(1).not()));
+    let (classes, action) = (vec![MessageClass::ServiceRequest], RuleAction::Drop);
+    Action::Rule { name, from, to, classes, chance: None, skip: 0, take: None, action }
 }
 
 fn watchers(stage: &mut ClusterStage<'_>) {
@@ -210,17 +249,7 @@ fn keep_old_copies(stage: &mut ClusterStage<'_>, group: u32) {
     let leave = ClusterProcedure::Leave { group: if group == 2 { 3 } else { 2 }, force: false };
     let command = OperatorCommand { after: SimDuration::millis(1_500), ..stage.plain(0, leave) };
     stage.add_operator(vec![command]);
-    let (from, to) = (Selector::Group(group), Selector::All.and(Selector::Group(1).not()));
-    let rule = Action::Rule {
-        name: "no deletions".into(),
-        from,
-        to,
-        classes: vec![MessageClass::ServiceRequest],
-        chance: None,
-        skip: 0,
-        take: None,
-        action: RuleAction::Drop,
-    };
+    let rule = lose_service_requests("no deletions", Selector::Group(group));
     let trigger = Trigger::on(TriggerEvent::ShardInstalled, [(DurationRange::ZERO, rule)]);
     stage.plan.triggers.push(Trigger { take: Some(1), ..trigger });
 }
@@ -299,7 +328,12 @@ impl ClusterStage<'_> {
         let mut servers = self.plan.group_servers(group);
         if self.rng().chance(500_000) {
             let run = ClusterProcedure::Replace { server: self.voter_of(group), by: servers[3] };
-            return vec![self.rough(4_000, run.clone()), self.rough(2_000, run)];
+            let mut first = self.rough(4_000, run.clone());
+            // It changes the members, but cannot tell the controller.
+            if group > 1 && self.rng().chance(400_000) {
+                (first.cut_from, first.retries) = (self.plan.group_servers(1), 0);
+            }
+            return vec![first, self.rough(2_000, run)];
         }
         let change = |_| {
             self.rng().shuffle(&mut servers);
