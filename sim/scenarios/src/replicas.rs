@@ -1,5 +1,5 @@
-//! The swarms that strain one mechanism of a replica for a whole run. The general swarms reach these
-//! situations too seldom, and the other replicas then hide the mistake.
+//! The swarms that strain one mechanism of a replica for a whole run. The general swarms reach
+//! these situations too seldom, and the other replicas then hide the mistake.
 //!
 //! Each run ends with a quiet period, after which nothing may be left over.
 
@@ -117,7 +117,6 @@ fn crash_at_steps(rng: &mut Rng, plan: &mut Plan) {
     add_waves(rng, plan);
     (plan.disk.keep, plan.disk.tear) = *rng.pick(&[(0, 1_000_000), (300_000, 600_000)]);
     plan.set(settings::WRITES_TEAR_EARLY.name, rng.below(2));
-    let is_ring = plan.settings().contains_key(settings::RING_ENGINES.name);
     for at in (600..MILLIS).step_by(rng.in_range(80..=250) as usize) {
         let (effect, on, most) = *rng.pick(&[
             (Sync, "state", 3),
@@ -129,7 +128,11 @@ fn crash_at_steps(rng: &mut Rng, plan: &mut Plan) {
             (SyncDir, "", 2),
             (Sync, "", 6),
         ]);
-        let role = if is_ring || rng.chance(80_000) { Selector::Up } else { Selector::Followers };
+        let role = Selector::Up.and(if rng.chance(80_000) {
+            Selector::All
+        } else {
+            Selector::Leader.not()
+        });
         let crash = Action::CrashAt {
             who: role.any(rng.in_range(1..=2) as u32),
             effect,

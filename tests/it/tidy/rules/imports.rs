@@ -76,6 +76,7 @@ const KINDS_OF_BUGS: &[&str] = &[
     "limits",
     "links",
     "pairs",
+    "space",
     "pipelines",
     "procedures",
     "stale",
