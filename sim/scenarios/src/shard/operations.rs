@@ -3,7 +3,7 @@
 
 use crate::kv::load::{Load, Mix};
 use crate::raft::membership::enable_requirements;
-use labrpc::sim::{DurationRange, SimDuration};
+use labrpc::sim::{CrashTiming, DurationRange, Effect, SimDuration};
 use labrpc::{NodeId, Rng, settings};
 use sim_kit::builder::PlanBuilder;
 use sim_kit::dsl::{idle_client, s};
@@ -183,11 +183,18 @@ fn handovers(stage: &mut ClusterStage<'_>) {
         let commands = (0..4).map(|_| stage.handover(2_000)).collect();
         stage.add_later(commands);
     }
-    // A server crashes at one of its next messages, which may be between two stages.
+    // A server crashes after one of its next replies to operators, often between two stages.
     let (at, server) = (CALM + stage.rng().below(5_000), stage.voter_of(2));
-    let crash = Action::Crash { who: s(server.0), power: false };
-    let delay = stage.rng().below(40);
-    stage.at(at + delay, crash);
+    let crash = Action::CrashAt {
+        who: s(server.0),
+        effect: Effect::Reply,
+        on: "admin".into(),
+        nth: stage.rng().in_range(1..=2) as u32,
+        edge: CrashTiming::After,
+        power: false,
+        back_after: None,
+    };
+    stage.at(at, crash);
     stage.at(at + 1_000, Action::Restart(s(server.0)));
     let rollout = OperatorCommand::new(
         SimDuration::millis(at),
