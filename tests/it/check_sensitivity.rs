@@ -152,6 +152,11 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
         reason: "the bugs of backups have no scenario; the swarms with operators detect them",
     },
     SecondaryCheck {
+        check: "procedure-outcome",
+        detects: None,
+        reason: "the bugs of procedures have no scenario; the swarms with operators detect them",
+    },
+    SecondaryCheck {
         check: "watch-timely",
         detects: None,
         reason: "the bugs of watches have no scenario; `operations-swarm` detects them",
@@ -160,11 +165,6 @@ const SECONDARY_CHECKS: &[SecondaryCheck] = &[
         check: "change-keeps-majority",
         detects: None,
         reason: "its bug has no scenario; `operations-swarm` detects it",
-    },
-    SecondaryCheck {
-        check: "procedure-outcome",
-        detects: None,
-        reason: "the bugs of procedures have no scenario; the swarms with operators detect them",
     },
 ];
 
