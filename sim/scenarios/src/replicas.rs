@@ -6,7 +6,7 @@
 use crate::kv::{get, put};
 use crate::nemesis::NemesisSteps;
 use crate::ring::story::ring_plan;
-use labrpc::sim::{CrashTiming, DurationRange, Effect, SimDuration};
+use labrpc::sim::{CrashTiming, DiskConditions, DurationRange, Effect, SimDuration};
 use labrpc::{Rng, settings};
 use sim_kit::Scenario;
 use sim_kit::bounds::BoundSteps;
@@ -39,7 +39,8 @@ const RING_STORIES: &[ReplicaStory] = &[
     CRASHES,
     ("the engine of a node is damaged, often while it serves", damage_engine),
     ("reads take longer than the collection of a tombstone", delay_reads),
-    ("fetched objects arrive after their keys are deleted and forgotten", delay_objects),
+    ("objects arrive after their keys are deleted and forgotten", delay_objects),
+    ("a node with a slow disk loses its power while hints return", lose_power_in_handoffs),
 ];
 
 /// The clients and the faults are active for this many milliseconds.
@@ -213,7 +214,7 @@ fn damage_engine(rng: &mut Rng, plan: &mut Plan) {
 
 /// One node misses most writes, and its requests for the other copies are late.
 fn delay_reads(rng: &mut Rng, plan: &mut Plan) {
-    add_turns(rng, plan);
+    add_turns(rng, plan, 1);
     for client in 0..6 {
         add_client(plan, stale(), vec![get(&format!("k{}", client % 2)); 12]);
     }
@@ -225,13 +226,38 @@ fn delay_reads(rng: &mut Rng, plan: &mut Plan) {
     add_rule(plan, (others(), stale()), &[ReadRepair, AntiEntropy], (900_000, RuleAction::Drop));
 }
 
-/// One node misses all writes and fetches them. Some of these objects are late.
+/// Some objects for one node are late: large writes, or the small ones that it misses and fetches.
 fn delay_objects(rng: &mut Rng, plan: &mut Plan) {
-    add_turns(rng, plan);
-    plan.set(settings::RING_OFFERED_KEYS.name, 1);
     let late = RuleAction::Delay(DurationRange::millis(500, 2_500));
+    if rng.chance(500_000) {
+        add_turns(rng, plan, 5_000);
+        return add_rule(plan, (others(), stale()), &[Replicate], (400_000, late));
+    }
+    add_turns(rng, plan, 1);
+    plan.set(settings::RING_OFFERED_KEYS.name, 1);
     add_rule(plan, (others(), stale()), &[Replicate], (1_000_000, RuleAction::Drop));
     add_rule(plan, (others(), stale()), &[AntiEntropy], (*rng.pick(&[200_000, 400_000]), late));
+}
+
+/// Two nodes miss large writes, so two fallbacks offer the same objects. The second offer reaches
+/// the first node before its sync has ended.
+fn lose_power_in_handoffs(rng: &mut Rng, plan: &mut Plan) {
+    (plan.servers, plan.knobs.ring.quorums.sloppy, plan.disk.keep) = (5, true, 0);
+    let value = "v".repeat(*rng.pick(&[200, 5_000, 5_000]));
+    add_client(plan, Selector::s(3), (0..16).map(|nth| put(&format!("k{nth}"), &value)).collect());
+    let sync = DurationRange::millis(300, *rng.pick(&[400, 900]));
+    let conditions = DiskConditions { sync, ..plan.disk.clone() };
+    plan.at(SimDuration::millis(300), Action::DisconnectFromServers(stale().or(Selector::s(2))));
+    let mut at = rng.in_range(3_000..=4_500);
+    plan.at(SimDuration::millis(at), Action::Disk { who: stale(), conditions });
+    plan.at(SimDuration::millis(at), Action::Heal);
+    at += rng.in_range(200..=1_200);
+    while at < MILLIS {
+        plan.at(SimDuration::millis(at), Action::Crash { who: stale(), power: true });
+        plan.at(SimDuration::millis(at + 1), Action::Restart(stale()));
+        at += rng.in_range(1_000..=2_500);
+    }
+    plan.act(Action::Disk { who: stale(), conditions: plan.disk.clone() });
 }
 
 fn stale() -> Selector {
@@ -243,10 +269,10 @@ fn others() -> Selector {
 }
 
 /// A client of another node writes and deletes two keys in turns.
-fn add_turns(rng: &mut Rng, plan: &mut Plan) {
+fn add_turns(rng: &mut Rng, plan: &mut Plan, size: usize) {
     let turn = |nth: u64| {
         let key = format!("k{}", nth % 2);
-        [put(&key, "v"), get(&key), KvOp::Delete { key }]
+        [put(&key, &"v".repeat(size)), get(&key), KvOp::Delete { key }]
     };
     add_client(plan, Selector::s(2), (0..rng.in_range(6..=16)).flat_map(turn).collect());
 }

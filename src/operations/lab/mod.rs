@@ -9,6 +9,7 @@ use super::access::{ClusterError, ClusterProcedures};
 use super::backup::{BackupSink, SavedKey};
 use super::handover::HandoverGoal;
 use super::replacement::ReplacementSite;
+use super::role::NodeRole;
 use super::rollout::advance_rollout;
 use crate::procedure::ProcedureError;
 use crate::shardkv::ScanCursor;
@@ -65,10 +66,12 @@ impl LabCluster {
             ClusterProcedure::Members { group, voters } => {
                 lock(&self.0.files).listed.extend(&voters);
                 cluster.set_members(role_of(group), &voters, |_| {}).await?;
+                return Ok(self.announced(role_of(group)).await);
             }
             ClusterProcedure::Replace { server, by } => {
                 let mut site = SpareServer { call: &self.0, old: server, new: by };
                 cluster.replace(self.role_of_server(server), server, &mut site).await?;
+                return Ok(self.announced(self.role_of_server(server)).await);
             }
             ClusterProcedure::Backup { partial } => return self.back_up(partial).await,
             ClusterProcedure::Recover => return self.recover().await,
@@ -96,6 +99,14 @@ impl LabCluster {
     ) -> Result<ClusterResult, ProcedureError> {
         ClusterProcedures(self).finish_handover(goal, config, |_| {}).await?;
         Ok(ClusterResult::HandedOver(config.0))
+    }
+
+    /// Reads what clients now learn about the servers of a group, for the oracle.
+    async fn announced(&self, role: NodeRole) -> ClusterResult {
+        let Some(group) = role.group() else { return ClusterResult::Done };
+        let config = ClusterProcedures(self).configuration().await.ok();
+        let servers = config.and_then(|config| config.groups.get(&group).cloned());
+        servers.map_or(ClusterResult::Done, ClusterResult::Announced)
     }
 
     async fn back_up(&self, partial: bool) -> Result<ClusterResult, ProcedureError> {

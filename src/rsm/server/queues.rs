@@ -29,6 +29,7 @@ impl<M: StateMachine> Driver<M> {
             ("reads", reads + self.queued_barrier_reads.len()),
             ("admitted commands", self.admission.unapplied.len()),
             ("background commands", self.reconciling.in_log + self.reconciling.waiting.len()),
+            ("reservations of room", self.admission.room.has_claim().into()),
             ("exports", self.checkpoints.exports.len()),
             ("earlier checkpoints", self.checkpoints.storage.earlier_checkpoints()),
         ]);

@@ -66,6 +66,8 @@ pub enum ClusterResult {
     Done,
     /// The change that has created this configuration is complete.
     HandedOver(u64),
+    /// The servers that the controller lists for the group after a change of its members.
+    Announced(Vec<NodeId>),
     /// The keys of a backup or of a scan, except those of the `missing` shards.
     Listed { keys: ClusterListing, missing: BTreeSet<u32> },
     /// Like `Listed`. The `doubtful` shards may lack what the `survivors` have not received: one

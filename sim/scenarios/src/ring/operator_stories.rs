@@ -28,6 +28,7 @@ pub(super) const STORIES: &[(&str, TellStory)] = &[
     ("a zone is cut off, and takes writes that a backup cannot see", isolated_zone),
     ("a move is slow, a member is away, and another change follows", slow_move),
     ("a move is slow, a member is away, and another change follows", slow_move),
+    ("a member falls silent just before a move ends", silent_at_the_end),
 ];
 
 fn selector(servers: &[NodeId]) -> Selector {
@@ -288,6 +289,26 @@ fn slow_move(stage: &mut OperatorStage<'_>) {
         let timeout = SimDuration::secs(9);
         stage.add_operator(vec![OperatorCommand { cut_from, timeout, ..command }]);
     }
+}
+
+/// The member has done its part, so the move ends without it. It does not learn that for long.
+fn silent_at_the_end(stage: &mut OperatorStage<'_>) {
+    let (at, silent, slow) =
+        (stage.rng().in_range(2_000..=3_000), stage.servers[0], stage.servers[1]);
+    let (run, sender) = match stage.rng().chance(500_000) {
+        true => (Join { server: stage.spare(), virtual_nodes: 16 }, slow),
+        false => (Leave { server: stage.dispensable()[0] }, stage.dispensable()[0]),
+    };
+    let (who, span) = (Selector::Server(silent), stage.rng().in_range(3_000..=6_000));
+    let mut then = in_sequence(&mut stage.plan.faults);
+    then(at * 1_000, lose_all("held", Selector::Server(sender), &[Handoff]));
+    then(2_500_000, Action::Pause(who.clone()));
+    then(0, Action::RemoveRule("held".into()));
+    then(span * 1_000, Action::Resume(who));
+    drop(then);
+    let command = OperatorCommand::new(SimDuration::millis(at), Procedure::Ring(run));
+    stage.add_operator(vec![OperatorCommand { timeout: SimDuration::secs(11), ..command }]);
+    stage.add_faults(30_000);
 }
 
 fn replacements(stage: &mut OperatorStage<'_>) {

@@ -45,6 +45,8 @@ pub struct ClusterOracle {
     attempts: BTreeMap<NodeId, ClusterAttempt>,
     /// The group, the beginning and the end of each finished attempt to change members.
     past_changes: Vec<(u32, Time, Time)>,
+    /// When the latest attempt to let each group join has ended.
+    joined_at: BTreeMap<u32, Time>,
     /// The committed voters of each group.
     voters: BTreeMap<u32, NodeSet>,
     down_since: BTreeMap<NodeId, Time>,
@@ -62,6 +64,7 @@ impl ClusterOracle {
             handovers: Handovers::default(),
             attempts: BTreeMap::new(),
             past_changes: Vec::new(),
+            joined_at: BTreeMap::new(),
             down_since: BTreeMap::new(),
             stages: BTreeMap::new(),
         }
@@ -139,10 +142,11 @@ impl ClusterOracle {
 
     /// An attempt ends, in any way.
     pub fn ended(&mut self, now: Time, operator: NodeId) {
-        if let Some(attempt) = self.attempts.remove(&operator)
-            && let Some(group) = self.changed_group(&attempt.procedure)
-        {
+        let Some(attempt) = self.attempts.remove(&operator) else { return };
+        if let Some(group) = self.changed_group(&attempt.procedure) {
             self.past_changes.push((group, attempt.began, now));
+        } else if let ClusterProcedure::Join { group, .. } = attempt.procedure {
+            self.joined_at.insert(group, now);
         }
     }
 
@@ -194,6 +198,10 @@ impl ClusterOracle {
     ) -> Judged {
         let Some(attempt) = self.attempts.get(&operator) else { return Ok(()) };
         let success = format!("`{}` reports success", attempt.procedure);
+        if let ClusterResult::Announced(servers) = result {
+            let judged = self.check_announcement(attempt, servers.iter().copied().collect());
+            judged.map_err(|what| (OUTCOME, format!("{success}, but {what}")))?;
+        }
         match (&attempt.procedure, result) {
             (procedure, ClusterResult::HandedOver(config)) => {
                 self.handovers.claim(procedure.clone(), *config).map_err(|detail| (OUTCOME, detail))
@@ -238,6 +246,22 @@ impl ClusterOracle {
             (ClusterProcedure::Rollout, _) => self.require_stage(2, &success),
             _ => Ok(()),
         }
+    }
+
+    /// Clients and other groups find a group only through the servers that the controller lists.
+    fn check_announcement(&self, attempt: &ClusterAttempt, listed: NodeSet) -> Result<(), String> {
+        let Some(group) = self.changed_group(&attempt.procedure) else { return Ok(()) };
+        // A join lists the servers that its operator has seen earlier.
+        let joins = |it: &ClusterAttempt| match it.procedure {
+            ClusterProcedure::Join { group: joining, .. } => joining == group,
+            _ => false,
+        };
+        let is_contested = self.attempts.values().any(joins)
+            || self.joined_at.get(&group).is_some_and(|at| *at + LATE_REQUEST > attempt.began);
+        if is_contested || attempt.voters.contains(&listed) {
+            return Ok(());
+        }
+        Err(format!("the controller lists {listed}, and the voters are {}", self.voters[&group]))
     }
 
     fn check_listing(
