@@ -7,7 +7,7 @@ mod disk;
 mod message_text;
 
 use self::disk::{Comparable, ServiceDisk, SnapshotReader};
-use super::message::EXPORT;
+use super::message::{EXPORT, ROOM};
 use super::{
     Consistency, EngineConfig, EngineKind, Failure, Kinds, Malformed, Observation, Observer, Reads,
     RetryPolicy, Server, ServerConfig, ServiceConfig, Staleness,
@@ -119,13 +119,13 @@ impl<S: LabService> SystemUnderTest for SimAdapter<S> {
     }
 
     fn decode(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
-        let others = [S::CLIENT_KINDS, S::GROUP_KINDS, &[EXPORT, ADMIN]];
+        let others = [S::CLIENT_KINDS, S::GROUP_KINDS, &[EXPORT, ADMIN, ROOM]];
         let is_raft = !others.iter().any(|kinds| kinds.contains(&kind));
         if is_raft { ShardlabRaft.decode(kind, direction, body) } else { None }
     }
 
     fn describe(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
-        message_text::describe(direction, body).filter(|_| kind != ADMIN)
+        message_text::describe(direction, body).filter(|_| ![ADMIN, ROOM].contains(&kind))
     }
 
     fn handlers(&self) -> Vec<(Kind, Option<String>)> {
