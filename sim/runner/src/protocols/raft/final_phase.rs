@@ -18,6 +18,7 @@
 use super::monitor::RaftMonitor;
 use crate::execution::{PlanRunner, Stop};
 use crate::monitor::Monitored;
+use labrpc::settings::DAMAGE_WHILE_SERVING;
 use labrpc::sim::{NodeSet, SimCommand};
 use labrpc::{Index, NodeId, Term, Time};
 use sim_oracle::{ExpiringKey, GhostState};
@@ -164,7 +165,12 @@ impl PlanRunner {
         self.heal();
         // A repair that has waited for its group until now may be about to give up.
         let unrepaired = self.unrepaired_servers();
-        for node in unrepaired.and(self.up()).iter() {
+        // A server that has not noticed its damage could lead, but the others must work without it.
+        let staying = match self.shared.spec.settings.get(DAMAGE_WHILE_SERVING.name) {
+            Some(1) => self.undamaged_servers(),
+            _ => self.all(),
+        };
+        for node in unrepaired.or(self.all().minus(staying)).and(self.up()).iter() {
             self.lab.execute(SimCommand::Crash { node, power: false });
         }
         self.restore_servers(self.undamaged_servers().or(unrepaired));
