@@ -75,6 +75,10 @@ impl ChangeLog {
         self.revision
     }
 
+    pub fn size(&self) -> u64 {
+        self.bytes
+    }
+
     /// Counts a change, and keeps the latest changes that fit into `limit` bytes. Unless the limit
     /// is 0, the last change stays even if it is larger, so that a prompt watcher sees it.
     pub fn record(&mut self, key: &Bytes, version: u64, kind: KindRef<'_>, limit: u64) {

@@ -291,6 +291,11 @@ impl Kv {
         self.totals.bytes
     }
 
+    /// About the size of the changes that it keeps for watchers.
+    pub(crate) fn size_of_changes(&self) -> u64 {
+        self.changes.size()
+    }
+
     /// Prepares a loaded store whose rows are not in this engine, for [`Kv::insert_row`].
     pub(crate) fn forget_rows(&mut self) {
         self.totals = Totals::default();

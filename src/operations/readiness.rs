@@ -7,7 +7,7 @@ use super::role::NodeRole;
 use super::status::ServerReport;
 use crate::procedure::ProcedureError;
 use crate::rsm::message::RoomReport;
-use crate::rsm::storage::{cost, data_bytes};
+use crate::rsm::storage::{cost, data_bytes, unreturned_room};
 
 use crate::shardmaster::{GroupId, ShardConfig, ShardId, rebalance};
 use bytesize::ByteSize;
@@ -91,7 +91,10 @@ impl ClusterProcedures<'_> {
                 ));
             }
         }
-        lack_of_room(&moves, &self.room_reports(&nodes, &involved).await).map_or(Ok(()), refuse)
+        let reports = self.room_reports(&nodes, &involved).await;
+        let (piece, tuning) = (|group| self.0.group_settings(group, 1).piece, self.env().tuning());
+        let reserve = |group| cost(piece(group) as usize) + unreturned_room(&tuning);
+        lack_of_room(&moves, &reports, reserve).map_or(Ok(()), refuse)
     }
 
     /// The groups that take no further piece of a shard, each with a description of the cause.
@@ -134,16 +137,22 @@ impl ClusterProcedures<'_> {
     }
 }
 
-/// Describes a server that has less room than the shards that it would get.
-fn lack_of_room(moves: &BTreeMap<ShardId, GroupId>, reports: &RoomReports<'_>) -> Option<String> {
+/// Describes a server that has less room than the shards that it would get. A group needs the
+/// `reserve` to accept their last piece.
+fn lack_of_room(
+    moves: &BTreeMap<ShardId, GroupId>,
+    reports: &RoomReports<'_>,
+    reserve: impl Fn(GroupId) -> u64,
+) -> Option<String> {
     let size = |shard: &ShardId| {
         let sizes = reports.iter().flat_map(|(_, report)| &report.part_sizes);
         sizes.filter(|(part, _)| *part == shard.0).map(|(_, bytes)| *bytes).max().unwrap_or(0)
     };
     reports.iter().find_map(|(node, report)| {
         let incoming = moves.iter().filter(|(_, to)| NodeRole::Group(**to) == node.role);
-        let (bytes, room) = (incoming.map(|(it, _)| size(it)).reduce(|a, b| a + b)?, report.spare);
-        // The sessions of a shard move too, and its last piece is in the log and in the state.
+        let bytes = incoming.map(|(it, _)| size(it)).reduce(|a, b| a + b)?;
+        let room = report.spare.saturating_sub(reserve(node.role.group()?));
+        // The sessions of a shard move too.
         (data_bytes(room) <= bytes + bytes / 8).then(|| {
             let [bytes, room] = [bytes, data_bytes(room)].map(ByteSize);
             format!(

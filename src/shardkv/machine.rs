@@ -579,7 +579,9 @@ impl StateMachine for ShardKv {
     }
 
     fn part_sizes(&self) -> Vec<(u32, u64)> {
-        self.owned().map(|(shard, it)| (shard.0, it.kv.size_of_rows())).collect()
+        self.owned()
+            .map(|(shard, it)| (shard.0, it.kv.size_of_rows() + it.kv.size_of_changes()))
+            .collect()
     }
 
     fn cancellation(command: &GroupCommand) -> Option<GroupCommand> {

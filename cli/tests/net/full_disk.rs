@@ -120,7 +120,7 @@ fn first_line(port: u16, request: &str) -> String {
 }
 
 fn fill_cluster(engine: &str) {
-    let options = format!("--groups 1 --shards 1 --engine {engine}");
+    let options = format!("--groups 1 --engine {engine}");
     let store = SmallStore::start("cluster", &options, &["g1-1", "g1-2", "g1-3"]);
     store.into_iter().for_each(|mut store| store.survive_a_full_disk());
 }
@@ -200,10 +200,11 @@ fn a_leader_without_room_for_its_log_hands_over_to_a_server_that_has_room() {
     store.sandbox.stop(store.up, "-TERM");
 }
 
-/// The changes in the write buffer fit into the log, but not into the file of the engine.
+/// The changes in the write buffer fit into the log, but not into the file of the engine. One key
+/// and the changes that one shard keeps for watchers fit.
 fn delete_unsaved_changes(mut store: SmallStore) {
     assert!((0..20).all(|key| store.put(key)));
-    store.disks.iter().for_each(|disk| disk.fill_except(3_500 << 10));
+    store.disks.iter().for_each(|disk| disk.fill_except(5 << 20));
     let stored = (20..22).find(|key| !store.put(*key)).expect("a write is refused");
     assert!(store.run(0, "backup saved").contains(&format!("saved {stored} keys")));
     (1..stored).for_each(|key| _ = store.run(1, &format!("delete k{key}")));
@@ -218,7 +219,7 @@ fn delete_unsaved_changes(mut store: SmallStore) {
 
 #[test]
 fn a_cluster_on_disk_without_room_for_a_checkpoint_is_saved_and_resumes_after_deletes() {
-    let options = "--groups 1 --replicas 1 --engine disk";
+    let options = "--groups 1 --replicas 1 --shards 1 --engine disk";
     let store = SmallStore::with_size(3 * DISK, "cluster", options, &["g1-1"]);
     store.into_iter().for_each(delete_unsaved_changes);
 }

@@ -15,7 +15,7 @@ use sim_kit::dsl::idle_client;
 use sim_kit::small_limits::size_between;
 use sim_model::internal::{ClusterProcedure, Operator, OperatorCommand, Procedure};
 use sim_model::plan::{Action, Condition, Engines, KvOp, OnTimeout, Plan, Selector, Step};
-use sim_model::system::ring::RingKnobs;
+use sim_model::system::ring::{RingKnobs, RingQuorums};
 
 const ABOUT: &str =
     "Clients and other programs fill the disks; no server stops, and deletes make room again.";
@@ -53,6 +53,9 @@ fn kv_swarm(builder: &mut PlanBuilder) -> Plan {
     plan.clients = vec![idle_client(Selector::All); 3];
     plan.check_one_leader();
     let mut filling = Filling::new(builder, &mut plan, Selector::All);
+    // The changes for watchers contain values, and deletes do not shrink them. A real node keeps a
+    // quarter of the margin for each shard.
+    plan.knobs.change_log_bytes = *builder.rng.pick(&[0, MARGIN / 4, 4 * MARGIN]) as u32;
     if filling.rng.chance(400_000) {
         filling.churn(&mut plan);
     }
@@ -65,6 +68,7 @@ fn kv_swarm(builder: &mut PlanBuilder) -> Plan {
 fn shard_swarm(builder: &mut PlanBuilder) -> Plan {
     let mut plan = two_groups(builder, 3);
     let mut filling = Filling::new(builder, &mut plan, Selector::Group(G2));
+    plan.knobs.change_log_bytes = *builder.rng.pick(&[0, MARGIN / 4]) as u32;
     filling.fill(&mut plan, &format!("{{{}}}", key_of(0)));
     let mut backup = OperatorCommand::new(
         SimDuration::millis(filling.rng.in_range(3_000..=12_000)),
@@ -98,7 +102,10 @@ fn shard_swarm(builder: &mut PlanBuilder) -> Plan {
 
 fn ring_swarm(builder: &mut PlanBuilder) -> Plan {
     let rewrite_bytes = *builder.rng.pick(&[1_000, 8_000, 64 << 10]);
-    let mut plan = ring_plan(builder, 3, RingKnobs { rewrite_bytes, ..RingKnobs::default() });
+    // A delete adds data to full replicas if its read has missed a value that stays as a sibling.
+    let quorums = RingQuorums { r: 3, w: 2, sloppy: false };
+    let mut plan =
+        ring_plan(builder, 3, RingKnobs { rewrite_bytes, quorums, ..RingKnobs::default() });
     plan.clients = vec![idle_client(Selector::All); 3];
     plan.sleep_millis(1_000);
     let mut filling = Filling::new(builder, &mut plan, Selector::All);
@@ -271,16 +278,23 @@ impl Filling {
         Operator { commands: vec![OperatorCommand::new(AT, Procedure::Cluster(run))] }
     }
 
-    /// The store has accepted mostly the first keys, so this deletes most of its data.
+    /// Deletes every second key, or the first ones. The store has accepted mostly those.
     fn make_room(&mut self, plan: &mut Plan) {
         let key = self.keys.last().cloned().unwrap_or_default();
-        self.delete(plan, self.keys.len() * 4 / 5);
+        let mut count = self.keys.len() * 4 / 5;
+        if self.rng.chance(500_000) {
+            let with_parity = |first| self.keys.iter().skip(first).step_by(2).cloned();
+            self.keys = with_parity(0).chain(with_parity(1)).collect();
+            count = self.keys.len().div_ceil(2);
+        }
+        self.delete(plan, count);
         self.run(plan, READER, put(&key, "again"));
     }
 
     fn empty(&mut self, plan: &mut Plan) {
         self.delete(plan, self.keys.len());
         let (on, within) = (self.servers.clone(), SimDuration::secs(20));
-        plan.then(Step::ExpectDiskUsage { on, at_most: EMPTY_STORE, within });
+        let at_most = EMPTY_STORE + 2 * u64::from(plan.knobs.change_log_bytes);
+        plan.then(Step::ExpectDiskUsage { on, at_most, within });
     }
 }

@@ -130,7 +130,7 @@ impl RingStorage {
         let room = &self.checkpoints.room;
         match self.phase {
             CheckpointPhase::Idle => {
-                room.has_claim() || node.store.changed_bytes > room.margin / 16
+                room.has_claim() || room.is_checkpoint_useful(node.store.changed_bytes)
             }
             _ => !room.is_blocked(),
         }

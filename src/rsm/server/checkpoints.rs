@@ -152,7 +152,7 @@ impl<M: StateMachine> Driver<M> {
         // An export keeps old rows in the file, also after its backup has ended.
         it.exports.retain(|_, (_, _, used)| self.env.now().since(*used) < SHORT_EXPORT_LEASE);
         if it.committing.is_none() && !room.has_claim() {
-            it.is_requested |= it.buffered_bytes > room.margin / 16
+            it.is_requested |= room.is_checkpoint_useful(it.buffered_bytes)
                 || it.log_bytes > 0 && !self.replica.dropped_tables().is_empty()
                 || it.latest.is_worth_retrying(|| room.for_files(), self.env.now());
             self.checkpoint_if_due();

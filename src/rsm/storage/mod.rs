@@ -20,7 +20,7 @@ mod stored;
 
 pub(crate) use files::Files;
 pub use files::engine_file;
-pub(crate) use room::{Room, cost, data_bytes};
+pub(crate) use room::{Room, cost, data_bytes, unreturned_room};
 pub(crate) use scrub::REPAIR_ADVICE;
 pub use scrub::ScrubReport;
 pub(crate) use stored::Stored;

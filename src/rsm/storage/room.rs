@@ -19,20 +19,30 @@ use std::sync::{Arc, Mutex};
 const MARGIN: u64 = 4 << 20;
 /// A node looks at its disk again when it has logged this fraction of the margin.
 const LOOKS_PER_MARGIN: u64 = 64;
+/// A checkpoint that only returns room needs changes of this fraction of the margin.
+const CHECKPOINTS_PER_MARGIN: u64 = 16;
 /// A small change can rewrite a node of the disk engine's index that is this many times as large.
 const INDEX_FACTOR: u64 = 256;
 /// What a command takes in the log and in a row besides its own bytes.
 const COMMAND_OVERHEAD: u64 = 64;
+/// A value becomes a row and a change for watchers. Both take room in the files, and again in the
+/// next checkpoint. Until the first checkpoint, one of these copies is in the log instead.
+const COPIES: u64 = 4;
 
-/// The room that a command of this size takes: once in the log, and at most twice in a checkpoint.
+/// The most room that a command of this size takes.
 pub(crate) fn cost(bytes: usize) -> u64 {
-    3 * bytes as u64 + COMMAND_OVERHEAD
+    COPIES * bytes as u64 + COMMAND_OVERHEAD
 }
 
 /// The bytes of data that fill this spare room in the end: once in the files, and once in the room
 /// for the next checkpoint.
 pub(crate) fn data_bytes(spare: u64) -> u64 {
     spare / 2
+}
+
+/// The room that a node may not get back, because so few changes are not worth a checkpoint.
+pub(crate) fn unreturned_room(tuning: &Tuning) -> u64 {
+    COPIES * settings::ROOM_MARGIN_BYTES.limit(tuning, MARGIN) / CHECKPOINTS_PER_MARGIN
 }
 
 /// The account of a node. Clones share it. If the disk tells no size, everything fits.
@@ -203,9 +213,11 @@ impl Room {
     /// The node has committed, restored or found this checkpoint.
     pub(crate) fn set_state(&self, stored: &Stored) {
         self.with((), |it| {
-            // A sweep copies a quarter of the rows, and a commit can rewrite the whole index.
+            // A sweep copies a quarter of the records, and a commit can rewrite the whole index.
+            // The records include the head, which is the fixed cost.
             let live = stored.engine.live_bytes();
-            let copies = (live / 4).max(live.min(INDEX_FACTOR * it.margin / 4));
+            let rows = live.saturating_sub(stored.fixed_cost);
+            let copies = (live / 4).max(rows.min(INDEX_FACTOR * it.margin / 4));
             let unsaved = stored.unsaved.as_ref().map_or(0, |changes| 2 * changes.bytes);
             it.for_state = stored.fixed_cost + stored.fixed_cost / 16 + copies + unsaved;
         });
@@ -213,12 +225,17 @@ impl Room {
 
     /// The changes since the last checkpoint began take about this many bytes.
     pub(crate) fn set_changes(&self, bytes: u64) {
-        self.with((), |it| it.for_changes = 2 * bytes);
+        self.with((), |it| it.for_changes = (COPIES - 1) * bytes);
     }
 
     /// The changes become part of the state.
     pub(crate) fn begin_checkpoint(&self) {
         self.with((), |it| it.for_state += std::mem::take(&mut it.for_changes));
+    }
+
+    /// Whether a checkpoint of these changes would return enough room to be worth it.
+    pub(crate) fn is_checkpoint_useful(&self, changes: u64) -> bool {
+        changes > self.margin / CHECKPOINTS_PER_MARGIN
     }
 
     /// Whether a checkpoint of these changes must begin now, because a later one might not fit.
