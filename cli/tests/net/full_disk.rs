@@ -15,6 +15,7 @@ struct SmallStore {
     /// Unmounted after the nodes have stopped.
     sandbox: Sandbox,
     disks: Vec<SmallDisk>,
+    size: u64,
     /// The commands for the store as a whole, and for its keys.
     commands: [&'static str; 2],
     up: usize,
@@ -50,7 +51,7 @@ impl SmallStore {
         }
         let up = sandbox.start_cluster(&[store, "up", "--dir", "d"], "up-again");
         let commands = [store, if store == "ring" { "ring" } else { "kv" }];
-        Some(SmallStore { sandbox, disks, commands, up, http })
+        Some(SmallStore { sandbox, disks, size, commands, up, http })
     }
 
     fn run(&self, nth: usize, command: &str) -> String {
@@ -70,7 +71,7 @@ impl SmallStore {
     }
 
     fn survive_a_full_disk(&mut self) {
-        assert!((2 << 20..DISK / 2).contains(&self.least_room()));
+        assert!((2 << 20..self.size / 2).contains(&self.least_room()));
         let stored = (0..DISK as usize / VALUE).take_while(|key| self.put(*key)).count();
         assert!((8..DISK as usize / VALUE).contains(&stored), "it took {stored} values");
         self.expect_refusal_by_http();
@@ -121,7 +122,8 @@ fn first_line(port: u16, request: &str) -> String {
 
 fn fill_cluster(engine: &str) {
     let options = format!("--groups 1 --engine {engine}");
-    let store = SmallStore::start("cluster", &options, &["g1-1", "g1-2", "g1-3"]);
+    // The changes for watchers take as much room as the keys, and deletes leave them.
+    let store = SmallStore::with_size(2 * DISK, "cluster", &options, &["g1-1", "g1-2", "g1-3"]);
     store.into_iter().for_each(|mut store| store.survive_a_full_disk());
 }
 
@@ -189,7 +191,23 @@ fn a_leader_without_room_for_its_log_hands_over_to_a_server_that_has_room() {
     let rows = store.sandbox.status_rows("d");
     let leads =
         |name: &&str| rows.iter().any(|row| row[0] == *name && row.contains(&"leader".into()));
-    store.disks[nodes.iter().position(leads).expect("it has a leader")].fill_except(900 << 10);
+    let leader = nodes.iter().position(leads).expect("it has a leader");
+    go_on_without(&mut store, leader);
+}
+
+/// A new client asks the first server first.
+#[test]
+fn a_follower_without_room_for_its_log_sends_clients_to_the_leader() {
+    let nodes = ["g1-1", "g1-2", "g1-3"];
+    let Some(mut store) = SmallStore::start("cluster", "--groups 1 --shards 2", &nodes) else {
+        return;
+    };
+    assert!(store.put(0));
+    go_on_without(&mut store, 0);
+}
+
+fn go_on_without(store: &mut SmallStore, server: usize) {
+    store.disks[server].fill_except(900 << 10);
     // The leader can accept one value before it looks at its disk again.
     for _ in 0..3 {
         let put = || store.sandbox.run(&args("kv put k1 @value --timeout 3s --dir d"));
