@@ -258,7 +258,14 @@ impl ClusterOracle {
         };
         let is_contested = self.attempts.values().any(joins)
             || self.joined_at.get(&group).is_some_and(|at| *at + LATE_REQUEST > attempt.began);
-        if is_contested || attempt.voters.contains(&listed) {
+        let is_goal = |it: &NodeSet| match &attempt.procedure {
+            ClusterProcedure::Members { voters, .. } => *it == voters.iter().copied().collect(),
+            ClusterProcedure::Replace { server, .. } => !it.contains(*server),
+            _ => false,
+        };
+        let is_own = |it: &&NodeSet| it.iter().all(|node| self.plan.group_of(node) == Some(group));
+        let mut since_goal = attempt.voters.iter().filter(is_own).skip_while(|it| !is_goal(it));
+        if is_contested || since_goal.any(|voters| *voters == listed) {
             return Ok(());
         }
         Err(format!("the controller lists {listed}, and the voters are {}", self.voters[&group]))
