@@ -292,7 +292,12 @@ impl<M: StateMachine> Driver<M> {
                 }
                 Ok(Request::Query(query)) => match self.config.reads {
                     Reads::ReadIndex if self.has_too_many_reads() => {
-                        self.respond(&request, Response::Busy);
+                        // A client stays with a busy server.
+                        let refusal = match self.node.state() {
+                            (_, true) => Response::Busy,
+                            _ => Response::NotLeader(self.node.view().leader),
+                        };
+                        self.respond(&request, refusal);
                     }
                     Reads::ReadIndex => self.reads.push(request, query),
                     Reads::ThroughLog => self.queued_barrier_reads.push((request, query)),
