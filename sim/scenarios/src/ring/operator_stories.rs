@@ -6,7 +6,7 @@ use labrpc::sim::{DurationRange, SimDuration};
 use labrpc::{NodeId, settings};
 use sim_kit::faults::{add_family, in_sequence};
 use sim_model::internal::RingProcedure::{Backup, Join, Leave, Remove, Replace, Restore, Spread};
-use sim_model::internal::{OperatorCommand, Procedure, RingProcedure};
+use sim_model::internal::{MoveFailure, OperatorCommand, Procedure, RingProcedure};
 use sim_model::plan::{Action, Client, KvOp, Op, RuleAction, Selector};
 use sim_model::system::MessageClass::{self, AntiEntropy, Handoff, ReadRepair, Replicate};
 use sim_model::system::ring::RingQuorums;
@@ -334,8 +334,11 @@ fn replacements(stage: &mut OperatorStage<'_>) {
         then(50_000, Action::Restart(who));
     }
     drop(then);
-    let mut commands = Vec::new();
-    for (pause, server) in [(5_000, one), (20, other), (20, stage.servers[2]), (20, one)] {
+    // This one can know that it must fail, so it must stop nothing.
+    let unmovable_files = Some(MoveFailure::Foreseeable);
+    let hopeless = Procedure::Ring(Replace { server: one, accept_loss: true, unmovable_files });
+    let mut commands = vec![OperatorCommand::new(SimDuration::millis(400), hopeless)];
+    for (pause, server) in [(4_600, one), (20, other), (20, stage.servers[2]), (20, one)] {
         let replacement = stage.replace(server);
         commands.push(stage.rough(pause, replacement));
     }
