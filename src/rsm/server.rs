@@ -291,14 +291,7 @@ impl<M: StateMachine> Driver<M> {
                     self.answer_queries(vec![(request, query)]);
                 }
                 Ok(Request::Query(query)) => match self.config.reads {
-                    Reads::ReadIndex if self.has_too_many_reads() => {
-                        // A client stays with a busy server.
-                        let refusal = match self.node.state() {
-                            (_, true) => Response::Busy,
-                            _ => Response::NotLeader(self.node.view().leader),
-                        };
-                        self.respond(&request, refusal);
-                    }
+                    Reads::ReadIndex if self.has_too_many_reads() => self.turn_away(&request),
                     Reads::ReadIndex => self.reads.push(request, query),
                     Reads::ThroughLog => self.queued_barrier_reads.push((request, query)),
                 },
@@ -316,6 +309,15 @@ impl<M: StateMachine> Driver<M> {
         }
         self.confirm_reads();
         progress
+    }
+
+    /// A client stays with a server that is busy, so a follower names the leader instead.
+    fn turn_away(&mut self, request: &labrpc::Request) {
+        let refusal = match self.node.state() {
+            (_, true) => Response::Busy,
+            _ => Response::NotLeader(self.node.view().leader),
+        };
+        self.respond(request, refusal);
     }
 
     fn submit_idempotent(&mut self, request: labrpc::Request, command: M::Command) {
