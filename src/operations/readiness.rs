@@ -7,12 +7,16 @@ use super::role::NodeRole;
 use super::status::ServerReport;
 use crate::procedure::ProcedureError;
 use crate::rsm::message::RoomReport;
-use crate::rsm::storage::{cost, data_bytes, unreturned_room};
+use crate::rsm::storage::{cost, unreturned_room};
 
 use crate::shardmaster::{GroupId, ShardConfig, ShardId, rebalance};
 use bytesize::ByteSize;
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// A shard takes room in the files and in the next checkpoint. Its sessions move too, and a third
+/// of the file of the disk engine can be unused.
+const ROOM_PER_BYTE: u64 = 3;
 
 /// A command that gives shards other owners.
 #[derive(Clone, Copy)]
@@ -151,10 +155,9 @@ fn lack_of_room(
     reports.iter().find_map(|(node, report)| {
         let incoming = moves.iter().filter(|(_, to)| NodeRole::Group(**to) == node.role);
         let bytes = incoming.map(|(it, _)| size(it)).reduce(|a, b| a + b)?;
-        let room = report.spare.saturating_sub(reserve(node.role.group()?));
-        // The sessions of a shard move too.
-        (data_bytes(room) <= bytes + bytes / 8).then(|| {
-            let [bytes, room] = [bytes, data_bytes(room)].map(ByteSize);
+        let room = report.spare.saturating_sub(reserve(node.role.group()?)) / ROOM_PER_BYTE;
+        (room <= bytes).then(|| {
+            let [bytes, room] = [bytes, room].map(ByteSize);
             format!(
                 "{} would get {bytes} of data, but {} has room for {room}; delete keys or enlarge \
                  the disk first",
