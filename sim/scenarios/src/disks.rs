@@ -54,8 +54,8 @@ fn kv_swarm(builder: &mut PlanBuilder) -> Plan {
     plan.check_one_leader();
     let mut filling = Filling::new(builder, &mut plan, Selector::All);
     // The changes for watchers contain values, and deletes do not shrink them. A real node keeps a
-    // quarter of the margin for each shard.
-    plan.knobs.change_log_bytes = *builder.rng.pick(&[0, MARGIN / 4, 4 * MARGIN]) as u32;
+    // quarter of the margin for each shard, and needs three times that besides two margins.
+    plan.knobs.change_log_bytes = *builder.rng.pick(&[0, MARGIN / 4, 2 * MARGIN]) as u32;
     if filling.rng.chance(400_000) {
         filling.churn(&mut plan);
     }
@@ -143,8 +143,7 @@ impl Filling {
         plan.set(settings::DISK_ROOM_LEFT.name, rng.in_range(MARGIN / 2..=2 * MARGIN));
         plan.set(settings::STEADY_CLIENT.name, READER.into());
         plan.set(settings::REPAIR_NEEDS_DAMAGE.name, 1).set(settings::EXPECT_REST.name, 1);
-        // A follower that runs out of room in the middle of a snapshot stops.
-        if (plan.servers == 1 || builder.ring.is_some()) && rng.chance(500_000) {
+        if rng.chance(500_000) {
             plan.set(settings::ROOM_RACES.name, rng.in_range(5_000..=50_000));
         }
         let capacity = rng.in_range(8 * MARGIN..=14 * MARGIN);

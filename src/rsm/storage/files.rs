@@ -50,6 +50,17 @@ struct Receiving {
     loader: Loader,
     /// The engine has the stream up to this offset.
     committed: u64,
+    /// The rest of the loaded stream, while it is being saved.
+    unsaved: Option<Batch>,
+    /// Whether the disk had no room for that, and the engine is as it was.
+    lacks_room: bool,
+}
+
+impl Receiving {
+    fn new(last: EntryId, engine: Arc<dyn Engine>, loader: Loader) -> Receiving {
+        let committed = loader.loaded();
+        Receiving { last, engine, loader, committed, unsaved: None, lacks_room: false }
+    }
 }
 
 pub(crate) struct Files {
@@ -62,6 +73,8 @@ pub(crate) struct Files {
     /// A simulation lets the first boots write the format of an earlier release.
     pub wants_earlier_format: bool,
     receiving: Option<Receiving>,
+    /// A job that runs after a pause, before all others.
+    pub(super) postponed: Option<super::Job>,
 }
 
 impl Files {
@@ -77,6 +90,7 @@ impl Files {
             wants_earlier_format: settings::EARLIER_ENGINE_BOOTS.get(&env.tuning())
                 >= Some(env.boot().0.into()),
             receiving: None,
+            postponed: None,
         }
     }
 
@@ -201,7 +215,7 @@ impl Files {
         let (last, loader) = (draft.last(), Loader::resume(received));
         self.room.set_received(received);
         self.receiving =
-            Some(Receiving { last, engine: draft.engine, loader, committed: received });
+            Some(Receiving { committed: received, ..Receiving::new(last, draft.engine, loader) });
         Ok(Some(Incoming { last, received }))
     }
 
@@ -217,8 +231,7 @@ impl Files {
                     self.new_engine()?
                 }
             };
-            let loader = Loader::default();
-            self.receiving = Some(Receiving { last: chunk.snapshot, engine, loader, committed: 0 });
+            self.receiving = Some(Receiving::new(chunk.snapshot, engine, Loader::default()));
         }
         let receiving = self.receiving.as_mut().ok_or(Malformed)?;
         receiving.loader.push(&chunk.data)?;
@@ -229,14 +242,45 @@ impl Files {
             return Ok(None);
         }
         let label = Label { index, term, received: (!chunk.done).then_some(loaded) };
-        let checkpoint = receiving.engine.commit(&receiving.loader.take_batch(label))?;
-        receiving.committed = loaded;
-        let complete = self.receiving.take_if(|_| chunk.done);
-        let complete = complete.map(|Receiving { engine, .. }| self.finish(checkpoint, engine));
-        if chunk.done || self.config.engine.kind == EngineKind::Disk {
-            self.room.set_received(if chunk.done { 0 } else { loaded });
+        receiving.unsaved = Some(receiving.loader.take_batch(label));
+        self.save_received()
+    }
+
+    /// Whether [`Files::save_received`] has failed only for lack of room, and can be repeated.
+    pub(super) fn can_save_later(&self) -> bool {
+        self.room.is_known() && self.receiving.as_ref().is_some_and(|it| it.lacks_room)
+    }
+
+    /// Commits the loaded chunks. After the last one, returns the durable checkpoint.
+    pub(super) fn save_received(&mut self) -> Result<Option<Stored>, EngineError> {
+        let receiving = self.receiving.as_mut().ok_or(Malformed)?;
+        let (batch, engine) = (receiving.unsaved.as_ref().ok_or(Malformed)?, &receiving.engine);
+        receiving.lacks_room = false;
+        let checkpoint = match self.room.is_known() {
+            // With any limit, the engine undoes a commit for which the disk has no room.
+            true => engine.commit_within(batch, u64::MAX / 2)?,
+            false => Some(engine.commit(batch)?),
+        };
+        receiving.lacks_room = checkpoint.is_none();
+        let checkpoint = checkpoint.ok_or_else(|| DiskError::Full(INCOMING.into()))?;
+        let is_on_disk = self.config.engine.kind == EngineKind::Disk;
+        if let Some(loaded) = batch.label.received {
+            (receiving.committed, receiving.unsaved) = (loaded, None);
+            if is_on_disk {
+                self.room.set_received(loaded);
+            }
+            return Ok(None);
         }
-        complete.transpose()
+        // The disk engine must close its file, which then needs no more room.
+        let engine = engine.clone();
+        let receiving = self.receiving.take().filter(|_| !is_on_disk);
+        let complete = self.finish(checkpoint, engine);
+        if matches!(complete, Err(EngineError::Disk(DiskError::Full(_)))) {
+            self.receiving = receiving.map(|it| Receiving { lacks_room: true, ..it });
+        } else {
+            self.room.set_received(0);
+        }
+        complete.map(Some)
     }
 
     /// Gives up the snapshot that is being received, if it has filled the disk. Otherwise the node

@@ -49,6 +49,8 @@ const READ_AHEAD_FROM: u64 = 1 << 20;
 const ROOM_PAUSE: Duration = Duration::from_millis(500);
 /// The most pauses between two attempts, if the disk shows no more room.
 const IDLE_PAUSES: u32 = 20;
+/// After this many pauses without room for a leader's snapshot, a server gives it up and stops.
+const RECEIVER_PAUSES: u32 = 60;
 
 /// A snapshot, an offset and a length.
 type ChunkPlace = (EntryId, u64, u64);
@@ -368,6 +370,25 @@ fn keep(shared: &Mutex<KeptCheckpoints>, stored: Stored) -> Arc<Stored> {
     stored
 }
 
+/// Keeps a snapshot that is complete. Raft has accepted its chunks, so if another program has taken
+/// their room, all jobs wait for up to this many pauses.
+fn keep_received(
+    files: &mut Files,
+    outcome: Result<Option<Stored>, EngineError>,
+    shared: Arc<Mutex<KeptCheckpoints>>,
+    pauses: u32,
+) -> Result<(), EngineError> {
+    if outcome.is_err() && pauses > 0 && files.can_save_later() {
+        files.postponed = Some(Box::new(move |files| {
+            let outcome = files.save_received();
+            keep_received(files, outcome, shared, pauses - 1)
+        }));
+    } else if let Some(stored) = outcome.inspect_err(|error| files.make_room(error))? {
+        keep(&shared, stored);
+    }
+    Ok(())
+}
+
 impl SnapshotStore for Storage {
     /// The storage has kept the checkpoint when it committed it.
     fn offer(&mut self, _: Index, _: Bytes) {}
@@ -389,9 +410,8 @@ impl SnapshotStore for Storage {
         lock(&self.shared).has_received = true;
         let (shared, bytes) = (self.shared.clone(), chunk.data.len() as u64);
         let job = self.run(move |files| {
-            let complete = files.receive(&chunk).inspect_err(|error| files.make_room(error))?;
-            complete.into_iter().for_each(|stored| drop(keep(&shared, stored)));
-            Ok(())
+            let outcome = files.receive(&chunk);
+            keep_received(files, outcome, shared, RECEIVER_PAUSES)
         });
         lock(&self.shared).arriving.push(job, bytes, self.config.engine.snapshot_batch_bytes())
     }
@@ -491,8 +511,15 @@ async fn first_failure(
     mut queue: mpsc::UnboundedReceiver<Job>,
 ) -> EngineError {
     while let Some(job) = queue.next().await {
-        if let Err(error) = run_job(&env, &files, job).await {
-            return error;
+        let mut next = Some(job);
+        while let Some(job) = next {
+            if let Err(error) = run_job(&env, &files, job).await {
+                return error;
+            }
+            next = lock(&files).postponed.take();
+            if next.is_some() {
+                env.sleep(ROOM_PAUSE).await;
+            }
         }
     }
     drop(files);
