@@ -281,7 +281,10 @@ impl Filling {
     fn make_room(&mut self, plan: &mut Plan) {
         let key = self.keys.last().cloned().unwrap_or_default();
         let mut count = self.keys.len() * 4 / 5;
-        if self.rng.chance(500_000) {
+        // The disk engine needs a third of its file to be unused. Beside many changes for watchers,
+        // half of the keys are less than that.
+        let has_few_changes = u64::from(plan.knobs.change_log_bytes) <= MARGIN / 4;
+        if self.rng.chance(500_000) && has_few_changes {
             let with_parity = |first| self.keys.iter().skip(first).step_by(2).cloned();
             self.keys = with_parity(0).chain(with_parity(1)).collect();
             count = self.keys.len().div_ceil(2);
