@@ -134,6 +134,10 @@ impl Engine for DiskEngine {
         self.0.commit_within(batch, room)
     }
 
+    fn commit_unless_full(&self, batch: &Batch) -> Result<Option<Checkpoint>, EngineError> {
+        self.0.commit_unless_full(batch)
+    }
+
     fn reclaim_within(&self, room: u64) -> Result<bool, EngineError> {
         self.0.reclaim_within(room)
     }
@@ -196,6 +200,10 @@ impl Engine for SegmentEngine {
 
     fn commit_within(&self, batch: &Batch, room: u64) -> Result<Option<Checkpoint>, EngineError> {
         self.run(|committer| committer.within(room, |committer| committer.commit(batch)))
+    }
+
+    fn commit_unless_full(&self, batch: &Batch) -> Result<Option<Checkpoint>, EngineError> {
+        self.run(|committer| committer.up_to(u64::MAX, |committer| committer.commit(batch)))
     }
 
     fn reclaim_within(&self, room: u64) -> Result<bool, EngineError> {

@@ -66,6 +66,12 @@ pub trait Engine: Send + Sync {
         self.commit(batch).map(Some)
     }
 
+    /// Like [`Engine::commit`], but returns `None` and changes nothing if the disk is full.
+    #[doc(hidden)]
+    fn commit_unless_full(&self, batch: &Batch) -> Result<Option<Checkpoint>, EngineError> {
+        self.commit(batch).map(Some)
+    }
+
     /// Like [`Engine::reclaim_space`], but the file grows by at most `room` bytes.
     #[doc(hidden)]
     fn reclaim_within(&self, _room: u64) -> Result<bool, EngineError> {

@@ -147,8 +147,20 @@ impl Committer {
         room: u64,
         job: impl FnOnce(&mut Committer) -> Result<T, EngineError>,
     ) -> Result<Option<T>, EngineError> {
-        let len = self.latest.index.records.file.size()?.saturating_add(room);
-        self.limit = (len < u64::MAX).then(|| Arc::new(GrowthLimit { len, was_hit: false.into() }));
+        match self.latest.index.records.file.size()?.saturating_add(room) {
+            u64::MAX => job(self).map(Some),
+            len => self.up_to(len, job),
+        }
+    }
+
+    /// Runs a job that may grow the file to this length. Returns `None` if it needs more, or if the
+    /// disk is full.
+    pub fn up_to<T>(
+        &mut self,
+        len: u64,
+        job: impl FnOnce(&mut Committer) -> Result<T, EngineError>,
+    ) -> Result<Option<T>, EngineError> {
+        self.limit = Some(Arc::new(GrowthLimit { len, was_hit: false.into() }));
         let outcome = self.unless_too_large(job);
         self.limit = None;
         outcome

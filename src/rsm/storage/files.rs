@@ -73,7 +73,8 @@ pub(crate) struct Files {
     /// A simulation lets the first boots write the format of an earlier release.
     pub wants_earlier_format: bool,
     receiving: Option<Receiving>,
-    /// A job that runs after a pause, before all others.
+    /// A job that runs after a pause, before all others: the chunks of a snapshot must stay in
+    /// order. A commit cannot wait here, because only a later job makes room for it.
     pub(super) postponed: Option<super::Job>,
 }
 
@@ -257,8 +258,7 @@ impl Files {
         let (batch, engine) = (receiving.unsaved.as_ref().ok_or(Malformed)?, &receiving.engine);
         receiving.lacks_room = false;
         let checkpoint = match self.room.is_known() {
-            // With any limit, the engine undoes a commit for which the disk has no room.
-            true => engine.commit_within(batch, u64::MAX / 2)?,
+            true => engine.commit_unless_full(batch)?,
             false => Some(engine.commit(batch)?),
         };
         receiving.lacks_room = checkpoint.is_none();
