@@ -155,12 +155,12 @@ fn lack_of_room(
     reports.iter().find_map(|(node, report)| {
         let incoming = moves.iter().filter(|(_, to)| NodeRole::Group(**to) == node.role);
         let bytes = incoming.map(|(it, _)| size(it)).reduce(|a, b| a + b)?;
-        let room = report.spare.saturating_sub(reserve(node.role.group()?)) / ROOM_PER_BYTE;
-        (room <= bytes).then(|| {
-            let [bytes, room] = [bytes, room].map(ByteSize);
+        let needed = ROOM_PER_BYTE * bytes + reserve(node.role.group()?);
+        (report.spare <= needed).then(|| {
+            let [bytes, lack] = [bytes, needed + 1 - report.spare].map(ByteSize);
             format!(
-                "{} would get {bytes} of data, but {} has room for {room}; delete keys or enlarge \
-                 the disk first",
+                "{} would get {bytes} of data, but {} lacks {lack} of disk space for that; delete \
+                 keys or enlarge the disk first",
                 node.role, node.name
             )
         })
