@@ -15,7 +15,7 @@ use std::time::Duration;
 
 type KvCluster = crate::world::Cluster<KvService>;
 
-struct KvService;
+pub struct KvService;
 
 impl Service for KvService {
     type Clerk = Clerk;

@@ -2,7 +2,7 @@
 //! response of that server, without the retries of a clerk.
 
 use crate::world::{Cluster, Parts, Service, run};
-use labrpc::sim::{MessageAction, NetConditions, NodeSet, Rule, SimCommand};
+use labrpc::sim::{MessageAction, NetConditions, NodeSet, Rule, SimCommand, SimHandle};
 use labrpc::{Env, NodeId};
 use shardlab::kvraft::{
     self, Clerk, Consistency, KINDS, KvAnswer, KvCommand, KvConfig, KvQuery, KvReply,
@@ -50,7 +50,14 @@ async fn read(
     consistency: Consistency,
 ) -> Option<Response<KvReply, KvAnswer>> {
     let query = KvQuery::Get { key: "a".into() };
-    let request: Request<KvCommand, KvQuery> = Request::ReplicaQuery { consistency, query };
+    send(env, server, Request::ReplicaQuery { consistency, query }).await
+}
+
+async fn send(
+    env: &Env,
+    server: NodeId,
+    request: Request<KvCommand, KvQuery>,
+) -> Option<Response<KvReply, KvAnswer>> {
     let body = labgob::encode(&request).unwrap();
     let response = env.call(server, KINDS.query, body, env.now() + ms(2_000)).await.ok()?;
     labgob::decode(&response).ok()
@@ -74,6 +81,14 @@ async fn stale_read(cluster: &Cluster<KvWithoutClerk>, server: NodeId) -> (Strin
 fn follower(cluster: &Cluster<KvWithoutClerk>) -> NodeId {
     let leader = cluster.leader().expect("a leader has just replied");
     cluster.ids().into_iter().find(|&node| node != leader).expect("there are three servers")
+}
+
+fn drop_entries_for(lab: &SimHandle, node: NodeId) {
+    lab.execute(SimCommand::AddRule(Rule {
+        to: node.into(),
+        kinds: vec!["append".into()],
+        ..Rule::new("no entries", MessageAction::Drop)
+    }));
 }
 
 /// After a partition, a follower receives heartbeats. Its own messages are still lost, so the
@@ -116,11 +131,7 @@ fn reads_do_not_wait_forever_for_an_entry_and_their_number_is_limited() {
         cluster.start();
         put(&cluster, "old").await;
         let node = follower(&cluster);
-        lab.execute(SimCommand::AddRule(Rule {
-            to: node.into(),
-            kinds: vec!["append".into()],
-            ..Rule::new("no entries", MessageAction::Drop)
-        }));
+        drop_entries_for(&lab, node);
         put(&cluster, "new").await;
         let responses = cluster.client_with_defaults(move |env| async move {
             let reads = (0..9).map(|_| read(&env, node, Consistency::Linearizable));
@@ -132,5 +143,28 @@ fn reads_do_not_wait_forever_for_an_entry_and_their_number_is_limited() {
         };
         let counts = (count(&Response::NotLeader(None)), count(&Response::Busy));
         assert_eq!(counts, (4, 5), "{responses:?}");
+    });
+}
+
+/// A client that hears `Busy` stays with its server.
+#[test]
+fn a_follower_with_too_many_reads_sends_a_read_for_the_leader_to_the_leader() {
+    run(2, NetConditions::default(), |lab| async move {
+        let mut cluster = Cluster::<KvWithoutClerk>::of(&lab, 3);
+        cluster.service.max_waiting_reads = 1;
+        cluster.start();
+        put(&cluster, "old").await;
+        let node = follower(&cluster);
+        drop_entries_for(&lab, node);
+        put(&cluster, "new").await;
+        let responses = cluster.client_with_defaults(move |env| async move {
+            let later = async {
+                env.sleep(ms(50)).await;
+                send(&env, node, Request::Query(KvQuery::Get { key: "a".into() })).await
+            };
+            futures::join!(read(&env, node, Consistency::Linearizable), later)
+        });
+        let leader = cluster.leader();
+        assert_eq!(responses.await.1, Some(Response::NotLeader(leader)));
     });
 }

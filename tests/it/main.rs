@@ -28,6 +28,7 @@ mod raft_node;
 mod raft_scripts;
 mod raft_wire;
 mod read_scale;
+mod receiver_room;
 mod ring_mechanisms;
 mod ring_scale;
 mod ring_scenarios;
