@@ -347,8 +347,8 @@ impl<M: StateMachine> Driver<M> {
     fn propose_encoded(&mut self, command: Bytes, waiter: Waiter<M>) {
         // A follower without room must still send its clients to the leader.
         if !(matches!(waiter, Waiter::Reconciler(_))
-            || self.admission.room.take(command.len() as u64)
-            || !self.node.state().1)
+            || !self.node.state().1
+            || self.admission.room.take(command.len() as u64))
         {
             return self.reject(waiter, ProposeError::Busy);
         }
