@@ -6,17 +6,25 @@ use labrpc::sim::{
     DiskConditions, DiskVersion, NetConditions, NodeSet, SimCommand, SimDuration, SimHandle,
 };
 use labrpc::{NodeId, Tuning, settings};
-use shardlab::rsm::EngineKind;
+use shardlab::rsm::{EngineConfig, EngineKind};
 use std::time::Duration;
 
 /// What the other program leaves, in bytes. That is enough for headers, but not for the state.
 const ROOM_LEFT: u64 = 64 << 10;
 
+/// With the small buffer, the follower lacks room for a part of the snapshot, and further chunks
+/// wait behind that part.
+fn engines() -> [EngineConfig; 3] {
+    let memory = EngineConfig::default();
+    let disk = EngineConfig { kind: EngineKind::Disk, ..memory };
+    [memory, disk, EngineConfig { buffer_bytes: 400_000, ..disk }]
+}
+
 /// Returns at the moment at which the follower has lost the room.
-async fn lose_the_room(lab: &SimHandle, engine: EngineKind) -> (Cluster<KvService>, NodeId) {
+async fn lose_the_room(lab: &SimHandle, engine: EngineConfig) -> (Cluster<KvService>, NodeId) {
     lab.tune(Tuning::new(vec![(settings::DISK_ROOM_LEFT.name, ROOM_LEFT)], None));
     let mut cluster = Cluster::<KvService>::of(lab, 3);
-    (cluster.service.engine.kind, cluster.service.snapshot_after) = (engine, Some(10_000));
+    (cluster.service.engine, cluster.service.snapshot_after) = (engine, Some(10_000));
     cluster.start();
     lab.sleep(Duration::from_secs(3)).await;
     let node = cluster.ids().into_iter().find(|&node| Some(node) != cluster.leader()).unwrap();
@@ -24,7 +32,7 @@ async fn lose_the_room(lab: &SimHandle, engine: EngineKind) -> (Cluster<KvServic
     lab.execute(SimCommand::Cut { from: others, to: node.into() });
     let writes = cluster.client_with_defaults(|mut clerk| async move {
         for key in 0..20 {
-            clerk.put(format!("k{key}"), "v".repeat(10_000)).await.unwrap();
+            clerk.put(format!("k{key}"), "v".repeat(30_000)).await.unwrap();
         }
     });
     writes.await;
@@ -47,23 +55,27 @@ fn restores(cluster: &Cluster<KvService>, node: NodeId) -> u32 {
 
 #[test]
 fn a_follower_saves_an_accepted_snapshot_when_the_room_returns() {
-    for engine in [EngineKind::Memory, EngineKind::Disk] {
+    for engine in engines() {
         run(1, NetConditions::default(), move |lab| async move {
             let (cluster, node) = lose_the_room(&lab, engine).await;
             let before = restores(&cluster, node);
-            lab.sleep(Duration::from_secs(20)).await;
+            lab.sleep(Duration::from_secs(10)).await;
+            let disk_ops = lab.view(|it| it.counters().disk_ops);
+            lab.sleep(Duration::from_secs(10)).await;
+            assert_eq!(lab.view(|it| it.counters().disk_ops), disk_ops, "{engine:?}");
             assert!(lab.view(|it| it.is_up(node)), "{engine:?}: {node} has stopped");
             assert_eq!(restores(&cluster, node), before, "{engine:?}");
             set_capacity(&lab, node, None);
-            lab.sleep(Duration::from_secs(1)).await;
+            lab.sleep(Duration::from_secs(5)).await;
             assert_eq!(restores(&cluster, node), before + 1, "{engine:?}");
+            assert!(cluster.seen(|all| all.iter().all(|it| it.digest == all[0].digest)));
         });
     }
 }
 
 #[test]
 fn a_follower_deletes_an_accepted_snapshot_and_stops_if_the_room_does_not_return() {
-    for engine in [EngineKind::Memory, EngineKind::Disk] {
+    for engine in engines() {
         run(1, NetConditions::default(), move |lab| async move {
             let (_cluster, node) = lose_the_room(&lab, engine).await;
             lab.sleep(Duration::from_secs(40)).await;

@@ -252,8 +252,18 @@ impl Files {
         self.room.is_known() && self.receiving.as_ref().is_some_and(|it| it.lacks_room)
     }
 
+    /// Repeats [`Files::save_received`] if the disk shows room. A vain attempt would fill the disk.
+    pub(super) fn save_received_again(&mut self) -> Result<Option<Stored>, EngineError> {
+        let Receiving { loader, committed, .. } = self.receiving.as_ref().ok_or(Malformed)?;
+        let written = if self.config.engine.kind == EngineKind::Disk { *committed } else { 0 };
+        if !self.room.fits_above_floor(loader.loaded() - written) {
+            return Err(DiskError::Full(INCOMING.into()).into());
+        }
+        self.save_received()
+    }
+
     /// Commits the loaded chunks. After the last one, returns the durable checkpoint.
-    pub(super) fn save_received(&mut self) -> Result<Option<Stored>, EngineError> {
+    fn save_received(&mut self) -> Result<Option<Stored>, EngineError> {
         let receiving = self.receiving.as_mut().ok_or(Malformed)?;
         let (batch, engine) = (receiving.unsaved.as_ref().ok_or(Malformed)?, &receiving.engine);
         receiving.lacks_room = false;

@@ -380,7 +380,7 @@ fn keep_received(
 ) -> Result<(), EngineError> {
     if outcome.is_err() && pauses > 0 && files.can_save_later() {
         files.postponed = Some(Box::new(move |files| {
-            let outcome = files.save_received();
+            let outcome = files.save_received_again();
             keep_received(files, outcome, shared, pauses - 1)
         }));
     } else if let Some(stored) = outcome.inspect_err(|error| files.make_room(error))? {

@@ -314,6 +314,14 @@ impl Room {
         })
     }
 
+    /// Whether these bytes of an accepted snapshot fit now, without the floor.
+    pub(super) fn fits_above_floor(&self, bytes: u64) -> bool {
+        self.with(true, |it| {
+            it.look();
+            it.free >= bytes + it.margin / 4
+        })
+    }
+
     /// The leader sends entries, so no chunk follows.
     pub(super) fn forget_snapshot(&self) {
         self.with((), |it| it.incoming = 0);
