@@ -7,7 +7,7 @@ use super::role::NodeRole;
 use super::status::ServerReport;
 use crate::procedure::ProcedureError;
 use crate::rsm::message::RoomReport;
-use crate::rsm::storage::{cost, unreturned_room};
+use crate::rsm::storage::room::{cost, unreturned_room};
 
 use crate::shardmaster::{GroupId, ShardConfig, ShardId, rebalance};
 use bytesize::ByteSize;

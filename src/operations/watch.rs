@@ -263,8 +263,11 @@ impl ShardPoller {
             if page.until > *after && page.until < page.latest {
                 self.requests = 0;
             }
-            let skips = bug!(self.env.tuning(), procedures::WATCH_SKIPS_TO_LATEST);
-            *after = if skips { page.latest } else { page.until };
+            *after = if bug!(self.env.tuning(), procedures::WATCH_SKIPS_TO_LATEST) {
+                page.latest
+            } else {
+                page.until
+            };
             return Ok(page);
         }
     }

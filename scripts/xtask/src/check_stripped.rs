@@ -14,6 +14,9 @@ name = "shardlab"
 version = "0.1.0"
 edition = "2024"
 
+[features]
+sim = []
+
 # Nothing that only a planted bug uses may remain.
 [lints.rust]
 unused_imports = "deny"
@@ -23,6 +26,7 @@ unused_variables = "deny"
 
 [dependencies]
 bytes = { version = "1", features = ["serde"] }
+bytesize = "2"
 crc32fast = "1"
 futures = { version = "0.3", default-features = false, features = ["std", "async-await"] }
 kvapi = { path = "../../kvapi" }

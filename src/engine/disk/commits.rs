@@ -218,8 +218,11 @@ impl Committer {
     fn reclaim(&mut self, batch_bytes: u64) -> Result<bool, EngineError> {
         let (index, latest, is_taken) = (self.latest.index.clone(), self.manifest(), self.taken());
         let (size, reserve) = (latest.usage.segment_bytes, 2 * batch_bytes);
-        let cuts_views = bug!(self.tuning, space::FILE_CUT_UNDER_VIEW);
-        let segments = if cuts_views { latest.usage.live.len() } else { is_taken.len() };
+        let segments = if bug!(self.tuning, space::FILE_CUT_UNDER_VIEW) {
+            latest.usage.live.len()
+        } else {
+            is_taken.len()
+        };
         let end = BODY + (segments as u64 + reserve.div_ceil(size)) * size;
         if index.records.file.size()? > end + reserve {
             index.records.file.truncate(end)?;

@@ -21,8 +21,12 @@ impl Kv {
                 it.value()
             });
         }
-        let is_early = bug!(self.tuning, pipelines::BATCH_READS_OLD_STATE);
-        let mut early = if is_early { self.read_batch(batch) } else { Vec::new() }.into_iter();
+        let early = if bug!(self.tuning, pipelines::BATCH_READS_OLD_STATE) {
+            self.read_batch(batch)
+        } else {
+            Vec::new()
+        };
+        let mut early = early.into_iter();
         run_batch(batch, |txn| {
             if let Some(reply) = early.next().filter(|_| txn.is_read_only()) {
                 return reply;

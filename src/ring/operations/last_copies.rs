@@ -69,12 +69,9 @@ impl RingSurvey {
             false => !self.replies(**node) || is_refilling(node),
         });
         let all = BTreeSet::from_iter(unreliable.map(|it| *it.0).chain(lost.iter().copied()));
-        let mut quorums = ring.config.quorums;
-        if bug!(ring.env.tuning(), operations::N_COPIES_ASSUMED) {
-            quorums.w = ring.config.n;
-        }
-        let [certain, possible] =
-            [ring.config.n, quorums.w].map(|it| view.share_with_homes(&all, it));
+        let (n, quorums) = (ring.config.n, ring.config.quorums);
+        let w = if bug!(ring.env.tuning(), operations::N_COPIES_ASSUMED) { n } else { quorums.w };
+        let [certain, possible] = [n, w].map(|it| view.share_with_homes(&all, it));
         let what = if certain > 0.0 && certain < possible {
             let (certain, possible) = (percent(certain), percent(possible));
             format!("all copies of {certain} of the keys, and of recent writes to {possible}")
@@ -82,7 +79,7 @@ impl RingSurvey {
             format!("all copies of {} of the keys", percent(certain))
         } else if possible > 0.0 {
             format!("all copies of recent writes to {} of the keys", percent(possible))
-        } else if quorums.sloppy && all.len() >= quorums.w {
+        } else if quorums.sloppy && all.len() >= w {
             "all copies of writes that have not reached their homes".into()
         } else {
             return None;
@@ -92,7 +89,7 @@ impl RingSurvey {
             true => String::new(),
             false => format!("; {} started without keys", list(&refilling)),
         };
-        Some(format!("{} may hold {what} (W = {}{hint})", list(&all), quorums.w))
+        Some(format!("{} may hold {what} (W = {w}{hint})", list(&all)))
     }
 }
 

@@ -58,11 +58,13 @@ pub async fn replace(
         )));
     }
     wait_until(site, &format!("{id} has its keys"), |statuses| {
-        let (before, remaining) = (peers.len(), remaining_differences(statuses, id, &mut peers));
-        Ok(remaining.filter(|_| {
-            !(bug!(ring.env.tuning(), operations::REPLACE_ENDS_AT_FIRST_PEER)
-                && peers.len() < before)
-        }))
+        let remaining = remaining_differences(statuses, id, &mut peers);
+        if bug!(ring.env.tuning(), operations::REPLACE_ENDS_AT_FIRST_PEER)
+            && peers != peers_of(id, &survey.statuses)
+        {
+            return Ok(None);
+        }
+        Ok(remaining)
     })
     .await
 }
@@ -74,8 +76,11 @@ fn check_other_copies(
     id: NodeId,
     silent: Option<NodeId>,
 ) -> Result<(), ProcedureError> {
-    let risk = (survey.risk_without(ring, &[id].into()))
-        .filter(|_| !bug!(ring.env.tuning(), operations::REPLACE_DROPS_LAST_COPIES));
+    let risk = if bug!(ring.env.tuning(), operations::REPLACE_DROPS_LAST_COPIES) {
+        None
+    } else {
+        survey.risk_without(ring, &[id].into())
+    };
     let (risk, advice) = match (risk, silent) {
         (Some(risk), Some(peer)) => (risk, format!("first start {peer}")),
         (Some(risk), None) if survey.replies(id) => (risk, format!("use `ring leave {id}`")),

@@ -14,13 +14,13 @@
 mod boot;
 mod files;
 mod repair;
-mod room;
+pub(crate) mod room;
 mod scrub;
 mod stored;
 
 pub(crate) use files::Files;
 pub use files::engine_file;
-pub(crate) use room::{Room, cost, data_bytes, unreturned_room};
+pub(crate) use room::{Room, cost, data_bytes};
 pub(crate) use scrub::REPAIR_ADVICE;
 pub use scrub::ScrubReport;
 pub(crate) use stored::Stored;

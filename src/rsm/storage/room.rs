@@ -119,7 +119,7 @@ impl Room {
     pub(super) fn new(env: &Env) -> Room {
         let (disk, tuning) = (env.blocking_disk(), env.tuning());
         let margin = settings::ROOM_MARGIN_BYTES.limit(&tuning, MARGIN);
-        let free = disk.free_bytes().filter(|_| !bug!(tuning, room::FREE_ROOM_IGNORED));
+        let free = if bug!(tuning, room::FREE_ROOM_IGNORED) { None } else { disk.free_bytes() };
         let gauge = free.map(|free| RoomGauge {
             disk,
             tuning,

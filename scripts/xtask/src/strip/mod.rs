@@ -37,7 +37,8 @@ pub fn labs(root: &Path, out: &Path) -> Result<()> {
     // The names of earlier releases are left out, but their formats stay.
     library += "mod compat { pub mod incarnation; pub mod redb_engine; pub mod ring_ids; }\n";
     let formats = ["compat/incarnation.rs", "compat/redb_engine", "compat/ring_ids.rs"];
-    for lab in LABS.into_iter().chain(formats) {
+    library += "mod procedure;\npub use ring::operations::*;\n";
+    for lab in LABS.into_iter().chain(formats).chain(["procedure.rs"]) {
         for file in WalkDir::new(root.join("src").join(lab)) {
             let file = file.map_err(|why| format!("cannot read the source of {lab}: {why}"))?;
             let path = file.path().strip_prefix(root).expect("the file is in the workspace");
