@@ -20,6 +20,7 @@
 mod compat;
 mod describe;
 mod edn;
+mod escape;
 pub mod file;
 mod parse;
 mod recorder;
@@ -38,6 +39,7 @@ pub use write::text as json_text;
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::escape::{escape_where, escaped, is_control};
     pub use crate::rules::{
         ClearedStore, MAX_BATCH_BYTES, MAX_KEY, MAX_TICK, MAX_TTL_MILLIS, MAX_VALUE, action_of,
         add_decimals, charged_bytes, cleared_store, condition_of, extended_op, keys_of, only_reads,
@@ -272,5 +274,5 @@ impl History {
 
 /// Bytes as readable text: quoted, with escapes for unprintable characters.
 pub fn quoted(bytes: &[u8]) -> String {
-    format!("\"{}\"", bytes.escape_ascii())
+    format!("\"{}\"", escape::escaped(bytes))
 }

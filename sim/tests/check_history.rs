@@ -31,6 +31,9 @@ fn main() -> ExitCode {
     violations_of_versions_and_documents_keep_their_verdict();
     comments_and_other_encodings_are_read();
     transactions_of_elle_show_their_cycle();
+    each_level_of_isolation_can_be_checked();
+    the_invocation_of_a_read_needs_no_placeholder();
+    a_report_shows_a_key_in_its_own_letters();
     a_history_beyond_the_memory_is_refused_in_one_line();
     a_long_search_shows_progress_and_ends_at_its_timeout();
     ExitCode::SUCCESS
@@ -143,7 +146,7 @@ fn a_file_without_checkable_operations_does_not_pass() {
     }
     let invoke = r#"{"process":0,"type":"invoke","f":"read"}"#;
     let (code, said) = check_history(&[&file("no-replies", invoke)]);
-    assert!(code == 2 && said.contains("none of the 1 operations has a reply"), "{said}");
+    assert!(code == 2 && said.contains("the only operation has no reply"), "{said}");
 }
 
 fn histories_of_jepsen_are_read() {
@@ -329,6 +332,36 @@ fn transactions_of_elle_show_their_cycle() {
         {"type":"ok","value":[["r","y",null],["w","x",1]]}]"#;
     expect(&[&file("skew.json", skew)], 1, "G2 (write skew)");
     expect(&[&file("skew.json", &skew.replacen("ok", "fail", 1))], 0, "real time is not checked");
+}
+
+fn each_level_of_isolation_can_be_checked() {
+    let pair = |one: &str, other: &str, last: &str| {
+        let steps = [one, other, last].map(|steps| format!(":f :txn :value [{steps}]"));
+        file("levels.edn", &sequence(&steps.each_ref().map(String::as_str)))
+    };
+    let check = |level, path: &str, code, text| expect(&["--consistency", level, path], code, text);
+    let skew = pair("[:r 1 []] [:append 2 7]", "[:r 2 []] [:append 1 8]", "[:r 1 [8]] [:r 2 [7]]");
+    for level in ["read-uncommitted", "read-committed", "read-atomic", "snapshot-isolation"] {
+        check(level, &skew, 0, level);
+    }
+    for level in ["repeatable-read", "serializable", "strict-serializable"] {
+        check(level, &skew, 1, "VIOLATED");
+    }
+    let lost = pair("[:r 1 []] [:append 1 7]", "[:r 1 []] [:append 1 8]", "[:r 1 [7 8]]");
+    check("read-committed", &lost, 0, "read-committed");
+    check("snapshot-isolation", &lost, 1, "G-single");
+    check("read-atomic", &lost, 3, "no checker here decides");
+}
+
+fn the_invocation_of_a_read_needs_no_placeholder() {
+    let whole = sequence(&[":f :txn :value [[:r 5 []] [:append 5 1]]"]);
+    expect(&[&file("short.edn", &whole.replacen("5 []", "5", 1))], 0, ": ok");
+    expect(&[&file("short.edn", &whole.replace("5 []", "5"))], 2, "line 2");
+}
+
+fn a_report_shows_a_key_in_its_own_letters() {
+    let lost = [r#":f :put :key "Zürich" :value "1""#, r#":f :get :key "Zürich" :value nil"#];
+    expect(&[&file("accents.edn", &sequence(&lost))], 1, "Zürich");
 }
 
 fn a_history_beyond_the_memory_is_refused_in_one_line() {

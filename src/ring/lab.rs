@@ -20,7 +20,7 @@ use labrpc::persister::{Persister, read_records};
 use labrpc::settings;
 use labrpc::{Direction, Env, Kind, NodeId, Time};
 use sim_model::internal::{
-    OperatedRing, ProcedureFailure, RingCall, RingClaim, RingInspector, RingResult,
+    OperatedRing, ProcedureFailure, RingCall, RingClaim, RingInspector, RingResult, escaped,
 };
 use sim_model::system::ring::{
     KeyState, LWW_PREFIX, MemberState, RingClient, RingKnobs, RingProbe, RingQuorums, RingSetup,
@@ -163,11 +163,11 @@ impl RingSystem for ShardlabRing {
         let envelopes = packet::decode(body, RingPacket::of)?.into_envelopes();
         let texts = envelopes.map(|envelope| match envelope.message {
             RingMessage::Store { key, object, .. } => {
-                Some(format!("{} = {}", key.escape_ascii(), siblings(object)))
+                Some(format!("{} = {}", escaped(&key), siblings(object)))
             }
             RingMessage::ReadReply { object, .. } => Some(siblings(object)),
             RingMessage::Read { key, .. } | RingMessage::HandedOff { key, .. } => {
-                Some(key.escape_ascii().to_string())
+                Some(escaped(&key))
             }
             _ => None,
         });

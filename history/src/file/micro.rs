@@ -90,7 +90,8 @@ pub struct MicroTxns {
 pub fn workload_of(entry: &Json) -> Option<(TxnWorkload, bool)> {
     let steps = entry["value"].as_array().filter(|_| entry.get("key").is_none())?;
     let has = |names: &[&str]| {
-        steps.iter().any(|step| step.get(2).is_some() && names.contains(&name(&step[0])))
+        let is_whole = |step: &Json| step.get(if is_read(&step[0]) { 1 } else { 2 }).is_some();
+        steps.iter().any(|step| is_whole(step) && names.contains(&name(&step[0])))
     };
     if has(&["append"]) {
         return Some((TxnWorkload::ListAppend, true));
@@ -101,6 +102,11 @@ pub fn workload_of(entry: &Json) -> Option<(TxnWorkload, bool)> {
     }
     let is_txn = has(&["r", "read"]) || (entry["f"] == "txn" && entry["value"][0].is_array());
     (writes || is_txn).then_some((TxnWorkload::RwRegister, writes))
+}
+
+/// An invocation may leave out the result of such a step.
+fn is_read(f: &Json) -> bool {
+    matches!(name(f), "r" | "read")
 }
 
 /// Some converters to JSON keep the colon of a keyword.
@@ -142,8 +148,13 @@ impl MicroTxns {
     fn parse(&mut self, value: &Json, has_results: bool) -> Result<Vec<MicroOp>, String> {
         let (labels, has_lists) = (&mut self.labels, self.workload == TxnWorkload::ListAppend);
         let step = |(step, nth): (&Json, usize)| {
-            let Some([f, key, value]) = step.as_array().map(Vec::as_slice) else {
-                return Err(format!("step {nth} of the transaction must be [f, key, value]"));
+            let (f, key, value) = match step.as_array().map(Vec::as_slice) {
+                Some([f, key, value]) => (f, key, value),
+                Some([f, key]) if is_read(f) && !has_results => (f, key, &Json::Null),
+                Some([f, _]) if is_read(f) => {
+                    return Err(format!("step {nth} is a committed read, but has no result"));
+                }
+                _ => return Err(format!("step {nth} of the transaction must be [f, key, value]")),
             };
             let key = labels.of(key);
             let list = match (name(f), has_lists, value) {

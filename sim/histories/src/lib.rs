@@ -1,5 +1,6 @@
 //! `check-history`: checks the histories of any system for linearizability or serializability.
 
+mod consistency;
 mod evidence;
 mod input;
 mod linearizability;
@@ -12,7 +13,14 @@ mod transactions;
 
 pub use page::to_timeline;
 
+/// For the packages of shardlab. These items may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::consistency::ConsistencyModel;
+}
+
 use clap::ValueEnum;
+use consistency::ConsistencyModel;
 use history::file::{EventOrder, HistoryOptions, TxnWorkload};
 use history::{Key, ObjectModel, Value};
 use meanings::FileCheck;
@@ -63,7 +71,7 @@ pub struct CheckHistoryArgs {
     versions: Option<String>,
     /// Choose what the transactions of Elle must be. The default is strict-serializable.
     #[arg(long, value_enum, value_name = "LEVEL")]
-    consistency: Option<TxnConsistency>,
+    consistency: Option<ConsistencyModel>,
     /// Write an HTML page of the first history that does not pass, or of the last one if all pass.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
@@ -94,14 +102,6 @@ enum ModelKind {
     ListAppend,
     /// Transactions of Elle that read and write registers.
     RwRegister,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum TxnConsistency {
-    /// A serial order explains all reads, and respects real time.
-    StrictSerializable,
-    /// Any serial order explains all reads.
-    Serializable,
 }
 
 fn key_and_value(text: &str) -> Result<(Key, Value), &'static str> {

@@ -1,7 +1,7 @@
 //! Checks a history for linearizability and for weaker levels, and describes the result.
 
 use super::meanings::FileCheck;
-use super::report::HistoryReport;
+use super::report::{HistoryReport, operation_count};
 use crate::output::{INCONCLUSIVE, OK, VIOLATION};
 use crate::to_timeline;
 use history::file::HistoryFile;
@@ -81,11 +81,11 @@ fn details(file: &HistoryFile, window: &Counterexample) -> String {
         format!("  {mark} {}\n", line(file, *id))
     });
     format!(
-        "  Key {} is not linearizable between events {} and {} ({} operations). {}:\n{}",
+        "  Key {} is not linearizable between events {} and {} ({}). {}:\n{}",
         quoted(&window.key),
         file.place_of(window.from.nth),
         file.place_of(window.to.nth),
-        window.operations.len(),
+        operation_count(window.operations.len()),
         reason(&file.history, window),
         lines.collect::<String>()
     )

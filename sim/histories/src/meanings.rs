@@ -132,6 +132,7 @@ impl FileCheck<'_> {
         if !operations.iter().any(|operation| matches!(operation.outcome, Outcome::Ok { .. })) {
             return Err(NoVerdict::Invalid(match operations.len() {
                 0 => "the file has no operations (see docs/reference/history-format.md)".into(),
+                1 => "there is nothing to check: the only operation has no reply".into(),
                 count => {
                     format!("there is nothing to check: none of the {count} operations has a reply")
                 }

@@ -12,6 +12,10 @@ pub fn word(code: u8) -> &'static str {
     }
 }
 
+pub fn operation_count(count: usize) -> String {
+    format!("{count} operation{}", if count == 1 { "" } else { "s" })
+}
+
 #[derive(Default)]
 pub struct HistoryReport {
     pub code: u8,
@@ -31,7 +35,8 @@ pub struct HistoryReport {
 impl HistoryReport {
     pub fn print_headline(&self, name: &str) {
         let HistoryReport { code, operations, millis, .. } = self;
-        show(format_args!("{name}: {}, {operations} operations, {millis:.3} ms\n", word(*code)));
+        let (verdict, operations) = (word(*code), operation_count(*operations));
+        show(format_args!("{name}: {verdict}, {operations}, {millis:.3} ms\n"));
     }
 
     pub fn print(&self, name: &str) {

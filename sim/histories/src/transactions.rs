@@ -1,6 +1,6 @@
-//! Checks the transactions of Elle for serializability, and describes the result.
+//! Checks the transactions of Elle for a level of isolation, and describes the result.
 
-use super::TxnConsistency;
+use super::ConsistencyModel::{self, Serializable, StrictSerializable};
 use super::meanings::{FileCheck, NoVerdict};
 use super::report::HistoryReport;
 use crate::output::{INCONCLUSIVE, OK, VIOLATION};
@@ -16,16 +16,16 @@ pub fn check(
     txns: &MicroTxns,
     report: &mut HistoryReport,
 ) -> Result<(), NoVerdict> {
-    let is_strict = match (check.args.consistency, txns.has_invocations) {
-        (Some(TxnConsistency::StrictSerializable), false) => {
+    let level = match (check.args.consistency, txns.has_invocations) {
+        (Some(StrictSerializable), false) => {
             let why = "strict serializability needs an `invoke` for each transaction";
             return Err(NoVerdict::Invalid(why.into()));
         }
         (None, false) => {
             report.notes.push("the file has no invocations, so real time is not checked".into());
-            false
+            Serializable
         }
-        (level, _) => level != Some(TxnConsistency::Serializable),
+        (level, _) => level.unwrap_or(StrictSerializable),
     };
     let whose = |txn: usize| {
         let operation = &file.history.operations[txn];
@@ -34,31 +34,47 @@ pub fn check(
         format!("client {}, #{start}{}", operation.process, end.unwrap_or_default())
     };
     let (start, checker) = (Instant::now(), TxnCheck::new(&file.history, txns, &whose));
-    let run = |is_strict| checker.run(is_strict, check.limits(file), &check.progress.watch);
-    let verdict = run(is_strict);
+    let judge =
+        |it: ConsistencyModel| it.judge(&checker, check.limits(file), &check.progress.watch);
+    let verdict = judge(level).map_err(NoVerdict::LimitReached)?;
     report.millis = start.elapsed().as_secs_f64() * 1e3;
-    report.consistency = if is_strict { "strict-serializable" } else { "serializable" };
-    report.code = exit_code(&verdict);
-    let level = if is_strict { "strictly serializable" } else { "serializable" };
+    (report.consistency, report.code) = (level.name(), exit_code(&verdict));
     let objects = if txns.workload == TxnWorkload::ListAppend { "lists" } else { "registers" };
-    let subject = format!("  The transactions on {objects} are");
+    let claim = |level, holds: bool| {
+        let (not, do_not) = if holds { ("", "") } else { ("not ", "do not ") };
+        let predicate = match level {
+            StrictSerializable => format!("are {not}strictly serializable"),
+            Serializable => format!("are {not}serializable"),
+            _ => format!("{do_not}meet the level {}", ConsistencyModel::name(level)),
+        };
+        format!("  The transactions on {objects} {predicate}.\n")
+    };
     report.details = match &verdict {
-        TxnVerdict::Ok => format!("{subject} {level}.\n"),
+        TxnVerdict::Ok => claim(level, true),
         TxnVerdict::Invalid(why) => return Err(NoVerdict::Invalid(why.clone())),
         TxnVerdict::Unknown => {
             let memory = check.limits(file).memory >> 20;
-            check.undecided(&format!("found neither an anomaly nor a serial order in {memory} MiB"))
+            check.undecided(&format!("found neither an anomaly nor an order in {memory} MiB"))
         }
         TxnVerdict::Violated(found) => {
             let hint = "if the system does not promise real time, add `--consistency serializable`";
             report.notes.extend(found.needs_real_time.then(|| hint.into()));
-            let level = if found.needs_real_time { level } else { "serializable" };
+            let level = if found.needs_real_time { level } else { level.min(Serializable) };
             let evidence = found.evidence.replace('\n', "\n  ");
-            format!("{subject} not {level}.\n  {}: {evidence}\n", found.title)
+            format!("{}  {}: {evidence}\n", claim(level, false), found.title)
         }
     };
-    if check.args.levels && is_strict {
-        report.levels.push(("serializable", exit_code(&run(false)), String::new()));
+    if verdict == TxnVerdict::Ok
+        && checker.observed_writes().all(|(writer, reader)| writer == reader)
+    {
+        report
+            .notes
+            .push("no read shows a write of another transaction, so this proves little".into());
+    }
+    if check.args.levels && level == StrictSerializable {
+        report
+            .levels
+            .extend(judge(Serializable).map(|it| ("serializable", exit_code(&it), String::new())));
     }
     let timeline = || txn_timeline(check.name, &file.history, &checker, &verdict);
     report.page = check.needs_page.then(|| RunPage::of(&timeline()).to_html());

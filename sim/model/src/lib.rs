@@ -34,4 +34,5 @@ pub mod internal {
         RingRow, RingRows, RingSnapshot, RingVector,
     };
     pub use crate::system::operations::{MachineChange, Machines, ProcedureFailure};
+    pub use history::internal::escaped;
 }

@@ -107,19 +107,33 @@ pub fn infer<'h>(
     is_strict: bool,
     memory: usize,
 ) -> DependencyGraph<'h> {
-    // A transaction with an unknown outcome is committed if a read shows any of its values.
-    // Otherwise it may be aborted, and that choice adds no dependency.
-    let mut is_committed: Vec<bool> =
-        history.iter().map(|txn| matches!(txn.end, TxnEnd::Committed { .. })).collect();
-    for known in keys.values() {
-        known.order.iter().for_each(|value| is_committed[known.origins[value].txn] = true);
-    }
+    let is_committed = committed(history, keys);
     let spans = Vec::from_iter(history.iter().map(|txn| (txn.began, txn.end)));
     let mut graph = DependencyGraph::new(&spans, &|txn| is_strict && is_committed[txn], memory);
     for (key, known) in keys {
         add_key(&mut graph, key, known, &is_committed);
     }
     graph
+}
+
+/// A transaction with an unknown outcome is committed if a read shows any of its values. Otherwise
+/// it may be aborted, and that choice adds no dependency.
+pub fn committed(history: &[ListTxn], keys: &Observations<'_>) -> Vec<bool> {
+    let mut is_committed: Vec<bool> =
+        history.iter().map(|txn| matches!(txn.end, TxnEnd::Committed { .. })).collect();
+    for known in keys.values() {
+        known.order.iter().for_each(|value| is_committed[known.origins[value].txn] = true);
+    }
+    is_committed
+}
+
+/// The committed values of a key that no read shows. They follow all values that were read, so a
+/// lost append forms a cycle with any later read.
+pub fn unread(known: &KeyObservations<'_>, is_committed: &[bool]) -> Vec<u64> {
+    let read: BTreeSet<&u64> = known.order.iter().collect();
+    let origins =
+        known.origins.iter().filter(|(value, it)| is_committed[it.txn] && !read.contains(value));
+    origins.map(|(value, _)| *value).collect()
 }
 
 fn add_key<'h>(
@@ -129,15 +143,11 @@ fn add_key<'h>(
     is_committed: &[bool],
 ) {
     let writer = |value: u64| known.origins[&value].txn;
-    // A committed value that no read shows follows all values that were read. A lost append thus
-    // forms a cycle with any later read.
-    let read: BTreeSet<u64> = known.order.iter().copied().collect();
-    let is_unread = |value: &u64| is_committed[writer(*value)] && !read.contains(value);
-    let unread: Vec<u64> = known.origins.keys().copied().filter(is_unread).collect();
+    let unread = unread(known, is_committed);
     let successors = |length: usize| known.order.get(length..=length).unwrap_or(&unread);
     for (position, &first) in known.order.iter().enumerate() {
         for &second in successors(position + 1) {
-            let is_read = read.contains(&second);
+            let is_read = position + 1 < known.order.len();
             let dependency = Dependency::WriteWrite { key, first, second, is_read };
             graph.add(writer(first), writer(second), dependency);
         }

@@ -109,6 +109,27 @@ impl<'h> TxnCheck<'h> {
         Vec::from_iter(self.txns.steps[txn].iter().map(text)).join(", ")
     }
 
+    /// For each value that a committed read shows: its writer, and that reader.
+    #[doc(hidden)]
+    pub fn observed_writes(&self) -> impl Iterator<Item = (usize, usize)> {
+        let steps = || {
+            self.txns
+                .steps
+                .iter()
+                .enumerate()
+                .flat_map(|(txn, all)| all.iter().map(move |it| (txn, it)))
+        };
+        let writers = BTreeMap::from_iter(steps().filter_map(|(txn, step)| match step {
+            MicroOp::Write(key, value) => Some(((*key, *value), txn)),
+            MicroOp::Read(..) => None,
+        }));
+        let reads = steps().filter(|(txn, _)| self.is_committed(*txn)).flat_map(|(txn, step)| {
+            let values = if let MicroOp::Read(_, values) = step { &values[..] } else { &[] };
+            values.iter().map(move |value| ((step.key(), *value), txn))
+        });
+        reads.filter_map(move |(value, reader)| Some((*writers.get(&value)?, reader)))
+    }
+
     pub(super) fn is_committed(&self, txn: usize) -> bool {
         matches!(self.spans[txn].1, TxnEnd::Committed { .. })
     }

@@ -6,7 +6,7 @@
 //! have no cycle. The names of the anomalies are from Adya's thesis (1999).
 //!
 //! [`TxnCheck`] checks the transactions of a history file, also those on registers, and also for a
-//! [`WeakIsolation`].
+//! [`WeakIsolation`] or for snapshot isolation.
 //!
 //! This module knows nothing of runs, servers and shards.
 
@@ -19,6 +19,9 @@ mod graph;
 mod isolation;
 mod reads;
 mod registers;
+mod snapshots;
+#[cfg(test)]
+mod snapshots_tests;
 #[cfg(test)]
 mod tests;
 

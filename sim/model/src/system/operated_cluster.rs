@@ -5,6 +5,7 @@ use crate::plan::Knobs;
 use crate::plan::cluster_procedure::ClusterProcedure;
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use history::internal::escaped;
 use labrpc::{Env, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -117,7 +118,7 @@ impl std::fmt::Display for ClusterStep {
         match step {
             WatcherStep::Opened => write!(f, "opens watch {nth}"),
             WatcherStep::Changed(key, _) => {
-                write!(f, "gets a change of `{}` in watch {nth}", key.escape_ascii())
+                write!(f, "gets a change of `{}` in watch {nth}", escaped(key))
             }
             WatcherStep::Progress => write!(f, "gets progress in watch {nth}"),
             WatcherStep::Failed(why) => write!(f, "gets an error in watch {nth}: {why}"),

@@ -6,6 +6,7 @@
 use super::losses::LossKind;
 use super::{RingOracle, describe};
 use bytes::Bytes;
+use history::internal::escaped;
 use labrpc::NodeId;
 use sim_model::internal::{CopyRequest, RingClaim, RingRows, RingSnapshot, RingVector};
 use sim_model::system::ring::RingStep;
@@ -69,12 +70,12 @@ impl NodeDisk {
         let lacks = |(key, it): &(&Bytes, &RingVector)| !includes(found.vectors.get(*key), it);
         if let Some((key, _)) = self.acknowledged.iter().find(lacks) {
             let now = found.state.keys.get(key).map_or("nothing".into(), |it| describe(&it.values));
-            let key = key.escape_ascii();
+            let key = escaped(key);
             return Some(format!("{now} for `{key}`, but has acknowledged a later version"));
         }
         for (key, copy) in &found.state.keys {
             if !self.states.contains(&(key.clone(), copy.values.clone())) {
-                let (values, key) = (describe(&copy.values), key.escape_ascii());
+                let (values, key) = (describe(&copy.values), escaped(key));
                 return Some(format!("{values} for `{key}`, which it has never stored"));
             }
         }

@@ -5,6 +5,7 @@ use super::facts::RingSnapshots;
 use super::losses::LossKind;
 use super::{RingOracle, describe};
 use bytes::Bytes;
+use history::internal::escaped;
 use labrpc::NodeId;
 use sim_model::internal::{
     MachineChange, RingListing, RingProcedure, RingResult, RingRow, RingSnapshot,
@@ -139,7 +140,7 @@ impl RingOracle {
                 let homes = after.state.keys.get(key).into_iter().flat_map(|it| &it.homes);
                 let mut added = homes.filter(|home| !copy.homes.contains(home) && is_sound(home));
                 if let Some(home) = added.find(|home| self.lacks_any(**home, &copy.values)) {
-                    let (values, key) = (describe(&copy.values), key.escape_ascii());
+                    let (values, key) = (describe(&copy.values), escaped(key));
                     return Some(format!("{home} lacks `{key}`, for which {old} had {values}"));
                 }
             }
@@ -157,7 +158,7 @@ impl RingOracle {
         let key = self.disks.get(&server)?.held.keys().next()?;
         let has_lost_data = self.losses.all.iter().any(|loss| loss.node == server);
         (!self.is_contested(at, server) && !has_lost_data)
-            .then(|| format!("{server} still has `{}`", key.escape_ascii()))
+            .then(|| format!("{server} still has `{}`", escaped(key)))
     }
 
     fn find_flaw_of_spread(
@@ -192,7 +193,7 @@ impl RingOracle {
             for (key, copy) in &before.state.keys {
                 let is_shared = copy.homes.contains(peer) && copy.homes.contains(&server);
                 if is_shared && self.lacks_any(server, &copy.values) {
-                    let (values, key) = (describe(&copy.values), key.escape_ascii());
+                    let (values, key) = (describe(&copy.values), escaped(key));
                     return Some(format!("{server} lacks `{key}`, for which {peer} has {values}"));
                 }
             }

@@ -1,6 +1,7 @@
 //! Notes which writes each waiver has covered, for the report of a run.
 
 use super::RingOracle;
+use history::internal::escaped;
 use std::collections::BTreeSet;
 
 /// A report names at most this many keys of a waiver.
@@ -18,7 +19,7 @@ pub fn waiver_scopes(oracle: &RingOracle) -> Vec<(String, String)> {
     let scope = |writes: &BTreeSet<usize>| {
         let writes = Vec::from_iter(writes.iter().map(|at| &oracle.writes[*at]));
         let keys = BTreeSet::from_iter(writes.iter().map(|write| &write.key));
-        let names = keys.iter().take(NAMED_KEYS).map(|key| format!("`{}`", key.escape_ascii()));
+        let names = keys.iter().take(NAMED_KEYS).map(|key| format!("`{}`", escaped(key)));
         let mut names = Vec::from_iter(names).join(", ");
         if keys.len() > NAMED_KEYS {
             names += &format!(" and {} more", keys.len() - NAMED_KEYS);

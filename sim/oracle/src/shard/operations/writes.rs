@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use history::Call;
+use history::internal::escaped;
 use labrpc::Time;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -68,5 +69,5 @@ pub(super) fn may_find(writes: &[ClientWrite], began: Time, found: Option<&Bytes
 }
 
 pub(super) fn quoted(bytes: &[u8]) -> String {
-    format!("`{}`", bytes[..bytes.len().min(40)].escape_ascii())
+    format!("`{}`", escaped(&bytes[..bytes.len().min(40)]))
 }
