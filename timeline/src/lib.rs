@@ -15,6 +15,7 @@
 #![warn(missing_docs)]
 
 mod causality;
+mod excerpt;
 mod explanation;
 pub mod export;
 pub mod lines;
@@ -33,3 +34,10 @@ pub use model::{
     TimelineEvent,
 };
 pub use story::story;
+
+/// For the packages of shardlab. These items may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::excerpt::Excerpt;
+    pub use crate::story::{MALFORMED, TESTER, story_within};
+}

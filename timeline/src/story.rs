@@ -12,9 +12,19 @@ use std::collections::BTreeSet;
 const FEWEST: usize = 5;
 const MOST: usize = 12;
 
+/// In the text of a message, this precedes what is wrong with the message.
+pub const MALFORMED: &str = "MALFORMED: ";
+/// A printed line that begins with this says what the laboratory has done to a program.
+pub const TESTER: &str = "tester: ";
+
 /// Returns at most twelve events, in order, and at least five if the run has that many before its
 /// violation. For a run without a violation: its first faults and elections.
 pub fn story(timeline: &Timeline) -> Vec<usize> {
+    story_within(timeline, |_| true)
+}
+
+/// Like [`story`], but leaves out the less telling events as far as `fits` demands.
+pub fn story_within(timeline: &Timeline, fits: impl Fn(&BTreeSet<usize>) -> bool) -> Vec<usize> {
     let events = &timeline.events;
     let Some(violation) = &timeline.violation else {
         // The faults of the first millisecond are settings, such as the rates of clocks.
@@ -26,8 +36,8 @@ pub fn story(timeline: &Timeline) -> Vec<usize> {
     let mut chosen = BTreeSet::from([violation.event]);
     // The threads take turns, so that a long one does not crowd out the others.
     for event in (0..MOST).flat_map(|turn| threads.iter().filter_map(move |it| it.get(turn))) {
-        if chosen.len() < MOST {
-            chosen.insert(*event);
+        if chosen.len() < MOST && chosen.insert(*event) && chosen.len() > FEWEST && !fits(&chosen) {
+            chosen.remove(event);
         }
     }
     let earlier = || (0..violation.event).rev();
@@ -71,12 +81,13 @@ fn threads(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
     };
     let contradicts =
         |it: &TimelineEvent| it.cause.is_some_and(|it| violation.conflict.contains(&it));
-    let mut threads = vec![
+    let mut threads = oddities(timeline, violation);
+    threads.extend([
         causes.iter().copied().filter(is_telling).take(3).collect(),
         latest(4, &|_, it| it.kind == Return && contradicts(it)),
         causes.iter().filter_map(decision).collect(),
         latest(1, &|_, it| it.kind == Step && it.lane == last.lane),
-    ];
+    ]);
     for subject in subjects(&violation.detail).iter().take(3) {
         let is_local = subject.starts_with(['#', 'T']);
         threads.push(about(timeline, end, subject, |lane| !is_local || in_group(lane)));
@@ -95,6 +106,49 @@ fn threads(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
         latest(2, &|_, it| it.kind == Return),
     ]);
     threads
+}
+
+/// The threads that come first: what the laboratory has done, malformed messages, and the last deeds
+/// of the node for which a timeout has waited.
+fn oddities(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
+    let events = &timeline.events[..violation.event];
+    let latest = |count, is: &dyn Fn(&TimelineEvent) -> bool| -> Vec<usize> {
+        (0..events.len()).rev().filter(|at| is(&events[*at])).take(count).collect()
+    };
+    let mut threads = vec![
+        latest(3, &|it| tester_note(it).is_some()),
+        latest(1, &|it| it.kind == EventKind::Receive && it.text.contains(MALFORMED)),
+    ];
+    if let Some(lane) = awaited_lane(timeline, violation) {
+        use EventKind::*;
+        // The requests that a server turns away say little about its stall.
+        let is_with_client = |it: &TimelineEvent| {
+            timeline.lanes.iter().any(|peer| peer.client && it.peer.as_deref() == Some(&*peer.name))
+        };
+        let last_of = |kinds: &[EventKind]| {
+            latest(1, &|it| it.lane == lane && kinds.contains(&it.kind) && !is_with_client(it))
+        };
+        threads.extend([&[Step, Invoke, Return][..], &[Receive], &[Send]].map(last_of));
+    } else if timeline.events[violation.event].lane == 0 && subjects(&violation.detail).is_empty() {
+        threads.push(latest(3, &|it| it.kind == EventKind::Receive));
+    }
+    threads
+}
+
+pub(crate) fn tester_note(event: &TimelineEvent) -> Option<&str> {
+    event.text.strip_prefix(crate::PRINTS).filter(|_| event.is_output())?.strip_prefix(TESTER)
+}
+
+/// If the laboratory has ended the run after a wait: the node that its message blames. That is the
+/// first one after a semicolon, or else the first one outside a set.
+pub(crate) fn awaited_lane(timeline: &Timeline, violation: &FailedCheck) -> Option<usize> {
+    let line =
+        violation.detail.lines().next().filter(|_| timeline.events[violation.event].lane == 0)?;
+    let (claim, evidence) = line.split_once("; ").unwrap_or((line, ""));
+    let texts = std::iter::once(evidence).chain(claim.split(['{', '}']).step_by(2));
+    let mut words = texts.flat_map(|text| text.split(|letter: char| !letter.is_alphanumeric()));
+    words
+        .find_map(|word| timeline.lanes.iter().position(|it| !word.is_empty() && *it.name == *word))
 }
 
 fn is_election(event: &TimelineEvent) -> bool {
@@ -139,7 +193,7 @@ fn about(
     found.into_iter().rev().take(if subject.starts_with('T') { 2 } else { 6 }).collect()
 }
 
-/// The entries (`#54`), terms (`T3`), keys, shards and configurations that a text names.
+/// The entries (`#54`), terms (`T3`), keys, values of a ring, shards and configurations that a text names.
 fn subjects(detail: &str) -> Vec<String> {
     let words: Vec<&str> = detail.lines().next().unwrap_or_default().split(' ').collect();
     let is_number = |text: &str| text.parse::<u64>().is_ok();
@@ -151,6 +205,7 @@ fn subjects(detail: &str) -> Vec<String> {
         let subject = if *before == noun && is_number(bare) {
             format!("{before} {bare}")
         } else if word.starts_with(['`', '"'])
+            || word.ends_with('`') && word.contains('@')
             || bare.strip_prefix(['#', 'T']).is_some_and(is_number)
         {
             bare.to_string()

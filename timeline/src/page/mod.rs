@@ -10,6 +10,7 @@
 
 mod columns;
 
+use crate::excerpt::Excerpt;
 use crate::{Explanation, Timeline, story};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -48,6 +49,12 @@ impl<'a> RunPage<'a> {
 
     /// The file. Equal content gives equal bytes.
     pub fn to_html(&self) -> String {
+        self.to_html_with(Excerpt::of(self.run).as_ref())
+    }
+
+    /// Like [`RunPage::to_html`], with the text of the line at which the run fails.
+    #[doc(hidden)]
+    pub fn to_html_with(&self, excerpt: Option<&Excerpt>) -> String {
         let verdict = self
             .run
             .violation
@@ -60,12 +67,13 @@ impl<'a> RunPage<'a> {
             policy = policy(),
             style = unindented(STYLE),
             script = unindented(SCRIPT),
-            data = BASE64.encode(miniz_oxide::deflate::compress_to_vec_zlib(&self.data(), 6)),
+            data =
+                BASE64.encode(miniz_oxide::deflate::compress_to_vec_zlib(&self.data(excerpt), 6)),
         )
     }
 
     /// A line of JSON, followed by the columns of each run.
-    fn data(&self) -> Vec<u8> {
+    fn data(&self, excerpt: Option<&Excerpt>) -> Vec<u8> {
         let (mut runs, mut bytes) = (Vec::new(), Vec::new());
         for run in std::iter::once(self.run).chain(self.against) {
             let columns = Columns::of(run);
@@ -87,6 +95,7 @@ impl<'a> RunPage<'a> {
             "explanation": self.explanation,
             "noReturn": self.explanation.and_then(Explanation::largest_jump).map(|it| it.after.event),
             "commands": self.commands,
+            "excerpt": excerpt.map(|it| json!({"place": it.place(), "code": it.listing()})),
         });
         [format!("{head}\n").into_bytes(), bytes].concat()
     }

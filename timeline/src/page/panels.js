@@ -31,7 +31,7 @@ function eventRow(run, e, text = run.sentence(e)) {
   return link(run, e, `.row.${run.shape(e).kind}`, make("small", `e${run.number(e)}`), text);
 }
 
-function showStory({ runs, difference, explanation, commands }) {
+function showStory({ runs, difference, explanation, commands, excerpt }) {
   const [run] = runs;
   const { violation, story } = run;
   const verdict = run.checked ? "All checks passed" : "No verdict";
@@ -73,6 +73,7 @@ function showStory({ runs, difference, explanation, commands }) {
       "The property",
       violation?.property && make("p", violation.property, make("small", ` (${violation.source})`)),
     ),
+    excerpt && section("The line", [make("small", excerpt.place), make("code", excerpt.code)]),
     runs[1] &&
       section(
         "First difference",

@@ -100,4 +100,11 @@ impl Violation {
             at: stamp.at.nanos(),
         }
     }
+
+    /// Replaces the lesson of the check with that of one cause, if the cause is known.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_lesson(self, lesson: Option<&str>) -> Violation {
+        Violation { lesson: lesson.map_or(self.lesson, String::from), ..self }
+    }
 }

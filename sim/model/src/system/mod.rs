@@ -103,6 +103,13 @@ pub trait SystemUnderTest: Send + Sync + 'static {
         None
     }
 
+    /// What is wrong with a message in itself, such as entries that do not follow its previous
+    /// index. Recordings mark such a message, and reports show it among their key events.
+    fn flaw(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        let _ = (kind, direction, body);
+        None
+    }
+
     /// The code that handles each kind of one-way message or request, as `file:line`, if known.
     /// Recordings show these places.
     fn handlers(&self) -> Vec<(Kind, Option<String>)> {
@@ -196,6 +203,17 @@ pub trait SystemUnderTest: Send + Sync + 'static {
 
     /// Other words than the laboratory's for the reports, traces and pages of this system.
     fn wording(&self) -> Option<&dyn Wording> {
+        None
+    }
+
+    /// Why a violation in this scenario is only a warning: a clause that follows "but". Campaigns
+    /// then set the run aside.
+    #[doc(hidden)]
+    fn excuse(
+        &self,
+        _scenario: &str,
+        _violation: &crate::checks::Violation,
+    ) -> Option<&'static str> {
         None
     }
 

@@ -47,6 +47,12 @@ pub trait RaftPeer: Send + Sync {
         Box::pin(std::future::ready(None))
     }
 
+    /// For how long `start` may block while the server runs. By default it returns at once.
+    #[doc(hidden)]
+    fn start_may_block_for(&self) -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
+
     /// The queues that are empty when the server has no work, with their lengths.
     #[doc(hidden)]
     fn queue_lengths(&self) -> Vec<(&'static str, usize)> {

@@ -24,6 +24,13 @@ pub trait Invariant: Send {
         Ok(())
     }
 
+    /// The lesson for a fact that has just violated the check, if the evidence shows one of several
+    /// causes. `known` is as the check has seen it. `None`: the lesson of the check.
+    #[doc(hidden)]
+    fn lesson(&self, _known: &GhostState, _fact: &Fact<'_>) -> Option<&'static str> {
+        None
+    }
+
     /// Checks the whole run at its end. `seconds` is its length in virtual time.
     fn at_end(&mut self, known: &GhostState, seconds: f64, load: &GroupLoad) -> CheckResult {
         let _ = (known, seconds, load);

@@ -16,6 +16,7 @@ use crate::store::reference_store::StoreLimits;
 use crate::store::reply_matches_log::{self, ReplyMatchesLog};
 use crate::store::stale_read::{self, StaleReads};
 use crate::store::watch::Watchers;
+use history::internal::escaped;
 use history::{Call, Key};
 use labrpc::sim::{EventTime, NodeSet, Packet, View};
 use labrpc::{Index, NodeId, ShardChange, Time};
@@ -264,7 +265,7 @@ impl Oracles {
                 self.expiry.needs_ticks(store);
             }
         }
-        self.reply_violation(Some(result))
+        Some(self.reply_violation(Some(result))?.with_lesson(Some(reply_matches_log::OF_REPEATS)))
     }
 
     /// The writes that were executed, but whose replies no client has received. `None`: the service
@@ -293,7 +294,7 @@ impl Oracles {
         self.replies.as_ref().filter(|replies| replies.owns_shard_of(place, call))?;
         let detail = format!(
             "the group refuses an operation on \"{}\" at {index}, although it owns the shard",
-            call.key().escape_ascii()
+            escaped(call.key())
         );
         Some(self.with_group(group.0, runner_violation("shard-available", detail, stamp)))
     }
@@ -327,7 +328,8 @@ impl Oracles {
         let applied = |place| is_applied(&self.groups, place);
         let result =
             self.replies.as_mut().map(|replies| replies.completed(client, call, reply, applied));
-        self.reply_violation(result)
+        let lesson = call.is_read().then_some(reply_matches_log::OF_READS);
+        Some(self.reply_violation(result)?.with_lesson(lesson))
     }
 
     /// Checks a value that may be out of date, and counts its mark.

@@ -44,6 +44,16 @@ impl Invariant for FollowerAckRetained {
         &INFO
     }
 
+    fn lesson(&self, known: &GhostState, fact: &Fact<'_>) -> Option<&'static str> {
+        let Fact::Emitted { node, event: Event::Truncated { from } } = fact else { return None };
+        let is_offered = self.offered.get(node).is_some_and(|last| last >= from);
+        (is_offered && known.dialect.has(Difference::TruncatesBeforeSnapshot)).then_some(
+            "Find the message for which the server truncates. It may drop entries only from a \
+             conflict on, and never for a message of an earlier term. Before a snapshot, it must \
+             keep each committed change of the voters.",
+        )
+    }
+
     #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         let Fact::Delivered { packet, wire } = fact else { return self.check(known, fact) };

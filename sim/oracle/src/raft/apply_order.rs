@@ -24,6 +24,17 @@ impl Invariant for ApplyOrder {
         &INFO
     }
 
+    fn lesson(&self, known: &GhostState, fact: &Fact<'_>) -> Option<&'static str> {
+        let Fact::Applied { node, index, .. } = fact else { return None };
+        Some(if *index > known.server(*node).applied {
+            "An entry is missing. Deliver the entries from one place and in order, also after a \
+             restart, and deliver a snapshot before the entries that follow it."
+        } else {
+            "The service already has this entry. Advance the last applied index with each entry, \
+             and drop the waiting entries that a snapshot covers."
+        })
+    }
+
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
             Fact::Applied { node, index, .. } => {

@@ -28,6 +28,21 @@ impl Invariant for CommitQuorum {
         &INFO
     }
 
+    fn lesson(&self, known: &GhostState, fact: &Fact<'_>) -> Option<&'static str> {
+        let Fact::Emitted { node, event: Event::Committed { index } } = fact else { return None };
+        let memory = known.memory(*node)?;
+        Some(if memory.role != Role::Leader {
+            "No leader has committed this entry. A follower may commit only up to the commit index \
+             in a request, and only entries that this request has confirmed."
+        } else if memory.log.get(*index)?.term != memory.term {
+            "Never commit an entry of an older term by counting replicas: another leader can still \
+             overwrite it (Figure 8). It commits together with an entry of the current term."
+        } else {
+            "Count copies on disk, not in memory, also the leader's own. Count each current voter \
+             once, and no learner. A majority is more than half."
+        })
+    }
+
     #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {

@@ -1,7 +1,7 @@
 //! A committed entry never changes, on any server.
 
 use crate::ghost::{CheckResult, Fact, GhostState, Invariant};
-use labrpc::{Event, Index, NodeId};
+use labrpc::{Event, Index, NodeId, Role};
 use sim_model::checks::{CheckInfo, FactKind, Needs, When};
 
 pub(super) static INFO: CheckInfo = CheckInfo {
@@ -21,6 +21,14 @@ pub struct CommittedImmutable;
 impl Invariant for CommittedImmutable {
     fn info(&self) -> &'static CheckInfo {
         &INFO
+    }
+
+    fn lesson(&self, known: &GhostState, fact: &Fact<'_>) -> Option<&'static str> {
+        let Fact::Emitted { node, .. } = fact else { return None };
+        (known.memory(*node)?.role != Role::Leader).then_some(
+            "A follower's log may differ from its leader's after the last entry that a request has \
+             confirmed. Check how it compared that entry, and how far it trusts the commit index.",
+        )
     }
 
     #[inline(always)]

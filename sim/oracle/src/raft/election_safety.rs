@@ -90,6 +90,19 @@ impl Invariant for ElectionSafety {
         &INFO
     }
 
+    fn lesson(&self, _: &GhostState, fact: &Fact<'_>) -> Option<&'static str> {
+        let (Fact::Emitted { node, event: Event::Role { term, .. } }
+        | Fact::AnsweredAsLeader { node, term }) = fact
+        else {
+            return None;
+        };
+        (self.leaders.get(term) == Some(node)).then_some(
+            "Compare the replies that the candidate counted with the durable votes. A vote counts \
+             only in its term, once for each current voter, and after it is on the voter's disk. \
+             That includes the candidate's own vote.",
+        )
+    }
+
     #[inline(always)]
     fn after(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {

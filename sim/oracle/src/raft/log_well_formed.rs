@@ -31,6 +31,28 @@ impl Invariant for LogWellFormed {
         &INFO
     }
 
+    fn lesson(&self, known: &GhostState, fact: &Fact<'_>) -> Option<&'static str> {
+        match fact {
+            Fact::Durable {
+                node,
+                change: DurableChange::Entry { term, .. } | DurableChange::Snapshot { term, .. },
+            } if *term > known.server(*node).durable.term => Some(
+                "A power failure can leave any prefix of the writes. Write a new term before the \
+                 entries and the snapshot of that term.",
+            ),
+            Fact::Emitted { node, event: Event::Appended { term, .. } }
+                if known.memory(*node).is_some_and(|it| *term > it.term) =>
+            {
+                Some(
+                    "The entry is newer than the term of the request that brought it. Check \
+                     whether its sender still replicates as the leader of an earlier term, and \
+                     whether the receiver adopts a later term first.",
+                )
+            }
+            _ => None,
+        }
+    }
+
     #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {

@@ -76,7 +76,7 @@ macro_rules! invariants {
                     && let Err(detail) =
                         if AFTER { it.after(known, fact) } else { it.before(known, fact) }
                 {
-                    return Err(breach(&$module::INFO, detail, known));
+                    return Err(breach(it, detail, known, fact));
                 })+
                 Ok(())
             }
@@ -120,8 +120,9 @@ type Breach = Box<Violation>;
 
 #[cold]
 #[inline(never)]
-fn breach(check: &'static CheckInfo, detail: String, known: &GhostState) -> Breach {
-    Box::new(Violation::of(check, detail, known.stamp))
+fn breach(check: &dyn Invariant, detail: String, known: &GhostState, fact: &Fact<'_>) -> Breach {
+    let found = Violation::of(check.info(), detail, known.stamp);
+    Box::new(found.with_lesson(check.lesson(known, fact)))
 }
 
 /// Whether a check looks at this kind of fact, before or after the ghost state changes.

@@ -32,6 +32,28 @@ impl Invariant for Monotonic {
         &INFO
     }
 
+    fn lesson(&self, known: &GhostState, fact: &Fact<'_>) -> Option<&'static str> {
+        match fact {
+            Fact::Durable { node, change: DurableChange::HardState { term, .. } }
+                if *term == known.server(*node).durable.term =>
+            {
+                Some(
+                    "A vote belongs to its term. Clear it only when the term increases, and not \
+                     when a candidate or a leader becomes a follower in the same term.",
+                )
+            }
+            Fact::Durable { .. } => Some(
+                "An older state has replaced a newer one on the disk. Check what the server writes, \
+                 and whether an earlier write can complete after a later one.",
+            ),
+            Fact::Emitted { event: Event::Compacted { .. } | Event::Installed { .. }, .. } => Some(
+                "A snapshot can arrive late, from the leader or from the service. Ignore one that \
+                 ends before what the server has already compacted or committed.",
+            ),
+            _ => None,
+        }
+    }
+
     #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {

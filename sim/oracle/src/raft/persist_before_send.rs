@@ -36,6 +36,32 @@ impl Invariant for PersistBeforeSend {
         &INFO
     }
 
+    fn lesson(&self, known: &GhostState, fact: &Fact<'_>) -> Option<&'static str> {
+        let Fact::Sent { packet, wire: Some(wire) } = fact else { return None };
+        let memory = known.memory(packet.from)?;
+        let lacks_vote = |term, candidate| memory.term == term && memory.vote != Some(candidate);
+        let is_invented = match **wire {
+            _ if wire.term() > Some(memory.term) => true,
+            MessageSummary::VoteRequest { term, pre: false, .. } => lacks_vote(term, packet.from),
+            MessageSummary::VoteReply { term, granted: true, .. } => lacks_vote(term, packet.to),
+            MessageSummary::AppendReply { term, match_index: Some(matched) }
+            | MessageSummary::InstallReply { term, match_index: Some(matched) }
+                if term == memory.term && memory.log.last() < matched =>
+            {
+                return Some(
+                    "The log in memory lacks these entries too, so a sync would not help. Compare \
+                     the reply with its request: the entries must directly follow the previous \
+                     index, and the reply may name only what the server has stored.",
+                );
+            }
+            _ => false,
+        };
+        is_invented.then_some(
+            "The server does not have this term or vote in memory either, so a sync would not \
+             help. Change the state where the message is made.",
+        )
+    }
+
     #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {

@@ -46,6 +46,25 @@ impl Invariant for ReadIndex {
         &INFO
     }
 
+    fn lesson(&self, _: &GhostState, fact: &Fact<'_>) -> Option<&'static str> {
+        Some(match fact {
+            Fact::ReadIndexReceived { index, floor, .. } if index < floor => {
+                "The commit index of this server was out of date. It must have committed an entry \
+                 of its own term, and must know that it still leads: from a lease, or from a \
+                 majority that answers after the read began."
+            }
+            Fact::ReadIndexReceived { .. } => {
+                "A read index says only what is committed. Wait until the service has applied that \
+                 entry, and answer then."
+            }
+            _ => {
+                "A lease must end before any follower that granted it may vote, even if that \
+                 follower has the fastest clock or restarts. It begins when the heartbeat is sent, \
+                 and a transfer of leadership ends it."
+            }
+        })
+    }
+
     #[inline(always)]
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {

@@ -31,6 +31,14 @@ impl Invariant for Recovery {
         &INFO
     }
 
+    fn lesson(&self, _: &GhostState, fact: &Fact<'_>) -> Option<&'static str> {
+        let Fact::Emitted { .. } = fact else { return None };
+        Some(
+            "The server has read something other than its disk holds. Check the code that loads the \
+             state: it must keep all that is intact, and must refuse damage before the last write.",
+        )
+    }
+
     fn before(&mut self, known: &GhostState, fact: &Fact<'_>) -> CheckResult {
         match fact {
             Fact::Booting { node, expected, was_pending, is_damaged } => {

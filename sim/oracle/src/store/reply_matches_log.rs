@@ -46,6 +46,15 @@ pub(crate) static INFO: CheckInfo = CheckInfo {
     needs: Needs::Log,
 };
 
+/// The lesson if an operation is executed twice.
+pub(crate) const OF_REPEATS: &str = "A client repeats an operation whose reply is lost. Its session \
+    must recognize the copy, also after a snapshot, a restart or the move of a shard.";
+
+/// The lesson if a read has a wrong reply.
+pub(crate) const OF_READS: &str = "Find the server that answered. If its state was too old, it \
+    must first confirm that it leads and apply what is committed. If the value differs from the log, \
+    check how the state is stored, restored and moved.";
+
 /// An operation that was executed.
 struct Executed {
     call: Call,

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 /// How long the runner waits for a server to accept a proposal. A running server answers at once.
 /// The timeout ends the wait if the server crashes or pauses first.
-const PROPOSE_TIMEOUT: Duration = Duration::from_millis(50);
+pub(super) const PROPOSE_TIMEOUT: Duration = Duration::from_millis(50);
 
 impl PlanRunner {
     /// Starts a task that executes each timed fault at its time.

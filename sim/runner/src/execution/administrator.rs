@@ -82,7 +82,9 @@ impl PlanRunner {
                 "a leader confirmed the voters {wanted}, but the committed voters are {voters}, \
                  and the members are {members}"
             );
-            let _ = self.violate("agreement", detail);
+            let lesson = "A leader may confirm a change only when that change is committed, and \
+                          when it knows that no later leader has committed another.";
+            let _ = self.violate_for("agreement", detail, super::Cause::lesson(lesson));
         }
     }
 

@@ -47,7 +47,7 @@ impl ClientNode {
             }
             worker.execute(op).await;
         }
-        self.shared.client_finished();
+        self.shared.client_finished(self.number);
     }
 
     /// Executes the operations that the plan requests with
@@ -69,7 +69,7 @@ impl PlanRunner {
     pub(super) fn start_clients(&mut self) {
         let plan = self.plan.clone();
         for (client, number) in plan.clients.iter().zip(1..) {
-            self.shared.client_started();
+            self.shared.client_started(number);
             self.protocol.clone().start_client(self, client, number);
         }
     }

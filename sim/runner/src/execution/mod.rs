@@ -16,6 +16,7 @@ mod responses;
 mod script;
 mod servers;
 mod shared;
+mod stall;
 mod wait;
 
 pub use clients::{ClientNode, ClientWorker, bytes, command};
@@ -24,4 +25,5 @@ pub use plan_runner::{Notes, PlanRunner, Stop};
 pub use protocol::{Protocol, ProtocolRun};
 pub use servers::{Started, refuse_to_start};
 pub use shared::Shared;
+pub use stall::Cause;
 pub use wait::{monitor_change, with_deadline};

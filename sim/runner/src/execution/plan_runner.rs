@@ -2,6 +2,7 @@
 
 use super::protocol::ProtocolRun;
 use super::shared::Shared;
+use super::stall::Cause;
 use super::wait::monitor_change;
 use crate::monitor::{Interest, LogProgress, Monitored, ProtocolMonitor, TrafficCounter};
 use labrpc::sim::{BootFn, NodeSet, SimCommand, SimHandle, View};
@@ -323,6 +324,16 @@ impl PlanRunner {
     /// # Errors
     /// [`Stop::Violated`] if the run ends.
     pub fn violate(&mut self, check: &'static str, detail: String) -> Result<(), Stop> {
+        self.violate_for(check, detail, Cause::default())
+    }
+
+    /// Like [`violate`](Self::violate), for one of several causes that the check can have.
+    pub fn violate_for(
+        &mut self,
+        check: &'static str,
+        detail: String,
+        cause: Cause,
+    ) -> Result<(), Stop> {
         if self.plan.disables(check) {
             self.lab.note(None, &format!("disabled check {check}: {detail}"));
             return Ok(());
@@ -330,9 +341,10 @@ impl PlanRunner {
         self.lab.note(None, &detail);
         let is_timeout = matches!(check, "progress" | "convergence" | "agreement");
         let why = if is_timeout { self.protocol.stalemate(self) } else { None };
-        let detail = detail + &why.unwrap_or_default();
-        self.lab
-            .with_ledger(|ledger| ledger.violate(runner_violation(check, detail, ledger.stamp)));
+        let detail = cause.complete(detail, why.unwrap_or_default());
+        self.lab.with_ledger(|ledger| {
+            ledger.violate(runner_violation(check, detail, ledger.stamp).with_lesson(cause.lesson));
+        });
         self.lab.execute(SimCommand::End);
         Err(Stop::Violated)
     }

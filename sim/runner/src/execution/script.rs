@@ -1,6 +1,7 @@
 //! Executes the steps of a script: actions, waits and expectations.
 
 use super::plan_runner::{PlanRunner, Proposed, Stop};
+use super::stall::{Attempts, Cause};
 use crate::monitor::{Monitored, Traffic, TrafficCounter};
 use labrpc::sim::{DiskVersion, DurationRange, NodeSet, SimDuration};
 use labrpc::{NodeId, Term, Time};
@@ -80,6 +81,7 @@ impl PlanRunner {
 
     async fn wait_leader(&mut self, of: &Selector, timeout: SimDuration) -> Result<(), Stop> {
         let deadline = self.lab.now() + timeout.0;
+        let terms = Vec::from_iter(self.all().iter().map(|node| self.highest_term(node.into())));
         let lead = |runner: &mut PlanRunner| {
             let nodes = runner.resolve(of);
             runner.leaders_among(nodes)
@@ -95,7 +97,10 @@ impl PlanRunner {
                 let nodes = self.resolve(of);
                 let has_none = |group: &NodeSet| self.leader_of(*group).is_none();
                 let group = self.by_group(nodes).into_iter().find(has_none).unwrap_or(nodes);
-                self.violate("progress", format!("no leader among {group} within {timeout}"))
+                let before = group.iter().map(|node| terms[node.slot() - 1]).max();
+                let cause = self.lack_of_leader(group, before.unwrap_or(Term(0)));
+                let detail = format!("no leader among {group} within {timeout}");
+                self.violate_for("progress", detail, cause)
             }
         }
     }
@@ -117,7 +122,9 @@ impl PlanRunner {
             Some(((node, term), size)) => {
                 let detail =
                     format!("{node} leads {term} among {size} servers, which are not a majority");
-                self.violate("agreement", detail)
+                let lesson = "A candidate needs the votes of more than half of all servers, from \
+                              its current term. Count the replies that this one has received.";
+                self.violate_for("agreement", detail, Cause::lesson(lesson))
             }
         }
     }
@@ -134,7 +141,10 @@ impl PlanRunner {
                 let detail = format!(
                     "the term changed from {before} to {after} within {span} without a fault"
                 );
-                self.violate("message-count", detail)?;
+                let lesson = "A follower has stopped waiting for a leader that works. Check that \
+                              heartbeats are sent often enough and reset the election timer, and \
+                              that no stale message deposes the leader.";
+                self.violate_for("message-count", detail, Cause::lesson(lesson))?;
             }
         }
         Ok(())
@@ -154,7 +164,9 @@ impl PlanRunner {
             (Some(term), 1) => Ok(Some(*term)),
             _ => {
                 let detail = format!("connected servers are in different terms: {terms:?}");
-                self.violate("agreement", detail).map(|()| None)
+                let lesson = "Each server must adopt a later term from any request or reply. If \
+                              the terms keep rising, heartbeats do not prevent elections.";
+                self.violate_for("agreement", detail, Cause::lesson(lesson)).map(|()| None)
             }
         }
     }
@@ -203,33 +215,32 @@ impl PlanRunner {
     ) -> Result<(), Stop> {
         let group: NodeSet = self.plan.group_servers(group).into_iter().collect();
         let command = self.new_command(size);
-        let deadline = self.lab.now() + timeout.0;
+        let mut attempts = self.begin_attempts(hash_of_command(&command), group);
+        let (deadline, mut candidates) = (self.lab.now() + timeout.0, group);
         while self.lab.now() < deadline {
-            let via = self.resolve(via).and(group);
-            let Some((leader, _)) = self.wait_until(deadline, |runner| runner.leader_of(via)).await
-            else {
-                break;
-            };
-            match self.propose_and_wait(leader, &command, on, deadline).await {
+            candidates = self.resolve(via).and(group);
+            let leader = self.wait_until(deadline, |runner| runner.leader_of(candidates)).await;
+            let Some((leader, _)) = leader else { break };
+            match self.propose_and_wait(&mut attempts, (leader, &command), on, deadline).await {
                 Some(true) => return Ok(()),
                 Some(false) => {}
                 None => self.lab.sleep(Duration::from_millis(20)).await,
             }
         }
-        self.violate("progress", format!("a command was not applied on {on} within {timeout}"))
+        let detail = format!("a command was not applied on {on} within {timeout}");
+        self.violate_progress(detail, &attempts, (candidates, on))
     }
 
     /// Proposes a command once. Returns whether all servers of `on` applied it in time, or `None`
     /// if the leader did not accept it.
     async fn propose_and_wait(
         &mut self,
-        leader: NodeId,
-        command: &bytes::Bytes,
+        attempts: &mut Attempts,
+        (leader, command): (NodeId, &bytes::Bytes),
         on: NodeSet,
         deadline: Time,
     ) -> Option<bool> {
-        let index = self.propose_to(leader, command.clone()).await?;
-        let proposed = Proposed { hash: hash_of_command(command), index, at: leader };
+        let proposed = self.attempt(attempts, leader, command).await?;
         let deadline = deadline.min(self.lab.now() + PROPOSE_AGAIN_AFTER);
         Some(self.wait_until_applied(on, proposed, deadline).await)
     }
@@ -243,15 +254,16 @@ impl PlanRunner {
     ) -> Result<(), Stop> {
         let deadline: Time = self.lab.now() + timeout;
         let command = self.new_command(16);
+        let (mut attempts, before) =
+            (self.begin_attempts(hash_of_command(&command), on), self.highest_term(on));
         loop {
             let leader = self.wait_until(deadline, |runner| runner.leader_of(on)).await;
             let Some((leader, term)) = leader else {
-                return self.violate(
-                    "progress",
-                    format!("{phase}: no leader among {on} within {timeout:?}"),
-                );
+                let detail = format!("{phase}: no leader among {on} within {timeout:?}");
+                return self.violate_for("progress", detail, self.lack_of_leader(on, before));
             };
-            if self.propose_and_wait(leader, &command, on, deadline).await == Some(true) {
+            let outcome = self.propose_and_wait(&mut attempts, (leader, &command), on, deadline);
+            if outcome.await == Some(true) {
                 return Ok(());
             }
             if self.lab.now() >= deadline {
@@ -259,7 +271,7 @@ impl PlanRunner {
                     "{phase}: {leader} leads {term}, but no command was applied on {on} within \
                      {timeout:?}"
                 );
-                return self.violate("progress", detail);
+                return self.violate_progress(detail, &attempts, (on, on));
             }
             // A change that the plan has given up may still have removed a server.
             on = on.and(self.configuration(leader).members);
@@ -282,7 +294,7 @@ impl PlanRunner {
                 let detail = format!(
                     "a command with tag `{tag}` ({index}) was not applied on {on} within {timeout}"
                 );
-                self.violate("agreement", detail)?;
+                self.violate_for("agreement", detail, self.lack_of_apply(command, on))?;
             }
         }
         Ok(())
@@ -299,7 +311,10 @@ impl PlanRunner {
             Some(Proposed { index, .. }) => {
                 let detail =
                     format!("a command with tag `{tag}` is committed at {index}, but must not be");
-                self.violate("agreement", detail)
+                let lesson = "No majority could have stored this entry when it was proposed. Check \
+                              how its leader counts copies, and who has voted for a later leader \
+                              with this entry.";
+                self.violate_for("agreement", detail, Cause::lesson(lesson))
             }
         }
     }
@@ -317,13 +332,19 @@ impl PlanRunner {
         let detail = if let Some(most) = exceeds(messages, at_most) {
             format!("{messages} messages since `{since}`; at most {most} are allowed")
         } else if let Some(least) = at_least.filter(|least| messages < *least) {
-            format!("{messages} messages since `{since}`; at least {least} are required")
+            let detail =
+                format!("{messages} messages since `{since}`; at least {least} are required");
+            let lesson = "The servers are silent although they have work. Check the timers that \
+                          start elections and heartbeats.";
+            return self.violate_for("message-count", detail, Cause::lesson(lesson));
         } else if let Some(most) = exceeds(sent, bytes) {
             format!("{sent} bytes since `{since}`; at most {most} are allowed")
         } else {
             return Ok(());
         };
-        self.violate("message-count", detail)
+        let lesson = "Check what triggers a message, and whether data is sent again before its \
+                      receiver can answer, or after it has answered.";
+        self.violate_for("message-count", detail, Cause::lesson(lesson))
     }
 
     /// The traffic of these message classes. An empty list means all messages.
@@ -352,7 +373,10 @@ impl PlanRunner {
         }
         let detail = format!("not reached within {timeout}: {condition:?}");
         match otherwise {
-            OnTimeout::Violation => self.violate("progress", detail),
+            OnTimeout::Violation => {
+                let cause = self.unmet(condition);
+                self.violate_for("progress", detail, cause)
+            }
             OnTimeout::Continue => {
                 self.report_unreached(detail);
                 Ok(())
@@ -395,6 +419,41 @@ impl PlanRunner {
         }
     }
 
+    /// Names the node for which a condition still waits.
+    fn unmet(&mut self, condition: &Condition) -> Cause {
+        let (who, lack, lesson) = match condition {
+            Condition::Completed { client, .. } => return Cause::waiting_client(*client),
+            Condition::Up(who) => (who, "is down", "Find the event at which the server stopped."),
+            Condition::Down(who) => {
+                (who, "still runs", "The server has not reached the step at which it must stop.")
+            }
+            Condition::CaughtUp(who) | Condition::Stored { on: who, .. } => (
+                who,
+                "lacks entries on its disk",
+                "Check whether the leader still sends to this server, and why it refuses.",
+            ),
+            Condition::Snapshot(who) => (
+                who,
+                "has no snapshot on its disk",
+                "Check what should have started a snapshot, and whether it was stored.",
+            ),
+            Condition::Held { .. } | Condition::Reconfigured | Condition::LeaderAmong(_) => {
+                return Cause::default();
+            }
+        };
+        let for_one = |node| match (condition, Selector::Server(node)) {
+            (Condition::Up(_), one) => Condition::Up(one),
+            (Condition::Down(_), one) => Condition::Down(one),
+            (Condition::Stored { tag, .. }, on) => Condition::Stored { tag: tag.clone(), on },
+            (Condition::Snapshot(_), one) => Condition::Snapshot(one),
+            (_, one) => Condition::CaughtUp(one),
+        };
+        // A selector may draw, and the run goes on if the check is disabled.
+        let mut probe = PlanRunner { bound: self.bound.clone(), ..self.fork() };
+        let behind = probe.resolve(who).iter().find(|node| !self.is_met(&for_one(*node)));
+        behind.map_or_else(Cause::default, |node| Cause::of(format!("{node} {lack}"), lesson))
+    }
+
     /// Whether a server's disk holds all of these commands that were proposed to its group. False
     /// if there are none.
     fn is_stored(&self, tagged: &[Proposed], node: NodeId) -> bool {
@@ -413,17 +472,12 @@ impl PlanRunner {
 
     async fn wait_for_clients(&mut self, timeout: SimDuration) -> Result<(), Stop> {
         let deadline = self.lab.now() + timeout.0;
-        let finished = |runner: &mut PlanRunner| (runner.shared.busy_clients() == 0).then_some(());
-        match self.wait_until(deadline, finished).await {
-            Some(()) => Ok(()),
-            None => {
-                let busy = self.shared.busy_clients();
-                self.violate(
-                    "progress",
-                    format!("{busy} clients had not finished within {timeout}"),
-                )
-            }
-        }
+        let finished =
+            |runner: &mut PlanRunner| runner.shared.busy_clients().is_none().then_some(());
+        self.wait_until(deadline, finished).await;
+        let Some((busy, first)) = self.shared.busy_clients() else { return Ok(()) };
+        let detail = format!("{busy} clients had not finished within {timeout}");
+        self.violate_for("progress", detail, Cause::waiting_client(first))
     }
 
     fn expect_failures(&mut self, at_most: u32) -> Result<(), Stop> {
@@ -432,7 +486,9 @@ impl PlanRunner {
             return Ok(());
         }
         let detail = format!("{latest}; failed operations: {count}, expected: at most {at_most}");
-        self.violate("availability", detail)
+        let lesson = "The plan leaves this client servers that could have answered in time. Find \
+                      its requests for this operation, and what each server did with them.";
+        self.violate_for("availability", detail, Cause::lesson(lesson))
     }
 
     fn expect_age(&mut self, DurationRange { min, max }: DurationRange) -> Result<(), Stop> {
@@ -460,7 +516,12 @@ impl PlanRunner {
         };
         match self.wait_until(deadline, refused).await {
             Some(()) => Ok(()),
-            None => self.violate("agreement", format!("{who} started from a corrupted disk")),
+            None => {
+                let lesson = "A server that ignores damage may have forgotten a vote or an entry. \
+                              Check each record that it loads, and refuse to start if one is bad.";
+                let detail = format!("{who} started from a corrupted disk");
+                self.violate_for("agreement", detail, Cause::lesson(lesson))
+            }
         }
     }
 

@@ -10,7 +10,7 @@ use sim_model::internal::RunSpec;
 use sim_model::plan::{KvOp, Plan};
 use sim_model::system::SystemUnderTest;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -43,7 +43,7 @@ pub struct Shared {
     /// No client begins its next operation before this virtual time, in nanoseconds.
     clients_pause_until: AtomicU64,
     /// Clients that have not completed all their operations in the plan.
-    busy_clients: AtomicU32,
+    busy_clients: Mutex<BTreeSet<u32>>,
     busy_operators: AtomicU32,
     triggers_disarmed: AtomicBool,
     /// Timed faults that have not happened yet.
@@ -72,7 +72,7 @@ impl Shared {
             apply_delays: Mutex::new(BTreeMap::new()),
             clients_must_stop: AtomicBool::new(false),
             clients_pause_until: AtomicU64::new(0),
-            busy_clients: AtomicU32::new(0),
+            busy_clients: Mutex::default(),
             triggers_disarmed: AtomicBool::new(false),
             faults_left: AtomicU32::new(0),
             requests: Mutex::new((0..=plan.clients.len()).map(|_| Requests::default()).collect()),
@@ -190,16 +190,18 @@ impl Shared {
 
     // --- clients
 
-    pub fn client_started(&self) {
-        self.busy_clients.fetch_add(1, Ordering::Relaxed);
+    pub fn client_started(&self, client: u32) {
+        lock(&self.busy_clients).insert(client);
     }
 
-    pub fn client_finished(&self) {
-        self.busy_clients.fetch_sub(1, Ordering::Relaxed);
+    pub fn client_finished(&self, client: u32) {
+        lock(&self.busy_clients).remove(&client);
     }
 
-    pub fn busy_clients(&self) -> u32 {
-        self.busy_clients.load(Ordering::Relaxed)
+    /// How many clients are busy, and the first of them. `None` if there is none.
+    pub fn busy_clients(&self) -> Option<(usize, u32)> {
+        let busy = lock(&self.busy_clients);
+        busy.first().map(|first| (busy.len(), *first))
     }
 
     pub fn operation_failed(&self, description: String) {

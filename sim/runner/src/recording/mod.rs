@@ -17,7 +17,7 @@ use sim_model::system::ring::{RingState, RingStep};
 use sim_model::system::{DurableChange, LogStep, MessageSummary, SystemUnderTest};
 use sim_oracle::ring::RingClientStep;
 use sim_oracle::{Configuration, GhostServer, MarkSet};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
@@ -56,6 +56,8 @@ pub struct Recording {
     has_output: bool,
     /// With the numbers of their events, in order.
     insights: VecDeque<(u64, Insight)>,
+    /// What is wrong with each malformed message, by its number.
+    flaws: BTreeMap<u64, String>,
     files: Vec<String>,
     /// By node: the position in `files` of the name that it used last.
     last_files: [usize; LAST_FILES],
@@ -158,6 +160,7 @@ impl Recording {
             skipped: 0,
             has_output: false,
             insights,
+            flaws: BTreeMap::new(),
             files,
             last_files,
             waiver_scopes: Vec::new(),
@@ -181,6 +184,9 @@ impl Recording {
         match *seen {
             Observed::Sent { packet, sending } => {
                 let message = |content| sent(packet, sending, content);
+                if let Some(flaw) = self.system.flaw(packet.kind, packet.direction, &packet.body) {
+                    self.flaws.insert(packet.number, flaw);
+                }
                 match wire {
                     Some(wire) => {
                         self.push(at, packet.from, source, message(MessageContent::Decoded(*wire)))

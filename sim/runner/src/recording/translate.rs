@@ -5,8 +5,9 @@ use super::text::{self, node_name, set_on};
 use super::{Insight, MessageContent, Occurrence, RecordedEvent, Recording, SentMessage};
 use crate::reports::{ClientReport, OperatorReport, OperatorStep, ServiceReport};
 use bytes::Bytes;
+use history::internal::escaped;
 use labrpc::sim::{DiskAct, DropReason};
-use labrpc::{Direction, Index, Kind, NodeId, Term};
+use labrpc::{Direction, Event, Index, Kind, NodeId, Term};
 use sim_model::plan::Plan;
 use sim_model::system::kv::LogPosition;
 use sim_model::system::ring::RingStep;
@@ -14,6 +15,7 @@ use sim_model::system::{DurableChange, Wording};
 use sim_oracle::ring::{RingClientStep, describe};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use timeline::internal::MALFORMED;
 use timeline::protocol::{ShardStates, Translator, vote_text};
 use timeline::{
     DeliveryOutcome, EventKind, LogCopy, NodeLane, StateChange, Timeline, TimelineEvent,
@@ -35,6 +37,8 @@ impl Recording {
             handlers: handlers.filter_map(|(kind, at)| Some((kind, at?.into()))).collect(),
             timeline,
             faults: LastingFaults::default(),
+            has_commits: (self.events())
+                .any(|it| matches!(it.what, Occurrence::Emitted(Event::Committed { .. }))),
             sent: BTreeMap::new(),
             invoked: BTreeMap::new(),
             first_applied: BTreeMap::new(),
@@ -103,6 +107,8 @@ struct TimelineBuilder<'a> {
     /// By lane.
     servers: Vec<Translator>,
     faults: LastingFaults,
+    /// Whether servers report their commits. Otherwise only what they apply shows their progress.
+    has_commits: bool,
     /// By number: the event that sent each message, and the message.
     sent: BTreeMap<u64, (usize, &'a SentMessage)>,
     /// By lane: the invocation of the open operation.
@@ -158,7 +164,8 @@ impl<'a> TimelineBuilder<'a> {
                 self.faults.executed(self.plan, recorded.at, command)
             }
             Occurrence::Applied(index) => {
-                event(Detail, &format!("applies {index}"), self.applied(node, index))
+                let kind = if self.has_commits { Detail } else { Step };
+                event(kind, &format!("applies {index}"), self.applied(node, index))
             }
             Occurrence::Service(ref report) => match **report {
                 ServiceReport::Restored { index, .. } => {
@@ -183,7 +190,7 @@ impl<'a> TimelineBuilder<'a> {
         let SentMessage { kind, direction, .. } = *message;
         // A reply has the kind of its request.
         let name = format!("{kind}{}", if direction == Direction::Reply { " reply" } else { "" });
-        match &message.content {
+        let content = match &message.content {
             MessageContent::Decoded(wire) => {
                 let own = self.recording.system.wording().and_then(|it| it.message(wire));
                 own.unwrap_or_else(|| text::message(&name, wire))
@@ -195,6 +202,10 @@ impl<'a> TimelineBuilder<'a> {
                 }
             }
             MessageContent::Size(bytes) => format!("{name}, {bytes} bytes"),
+        };
+        match self.recording.flaws.get(&message.number) {
+            Some(flaw) => format!("{content}  ({MALFORMED}{flaw})"),
+            None => content,
         }
     }
 
@@ -342,7 +353,7 @@ fn outcome(why: DropReason) -> DeliveryOutcome {
 }
 
 fn key_field(key: &Bytes) -> String {
-    format!("key {}", key.escape_ascii())
+    format!("key {}", escaped(key))
 }
 
 fn siblings(values: &[Bytes], is_hint: bool) -> String {

@@ -1,6 +1,7 @@
 //! Operations of a key/value service as text, for traces and violations.
 
 use bytes::Bytes;
+use history::internal::escaped;
 use history::{Call, Expect, History, OpId, Outcome, Reply, quoted, txn_reply_text, txn_text};
 use kvapi::ChangePage;
 use sim_check::lin::Counterexample;
@@ -18,7 +19,7 @@ impl fmt::Display for Text<'_> {
             Some(from) if from > 0 => ("...", &self.0[from..]),
             _ => ("", &self.0[..]),
         };
-        write!(f, "\"{ellipsis}{}\"", shown.escape_ascii())
+        write!(f, "\"{ellipsis}{}\"", escaped(shown))
     }
 }
 

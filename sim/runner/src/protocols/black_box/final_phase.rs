@@ -5,7 +5,7 @@
 //! 2. **Verify.** The system examines itself through a new client.
 
 use super::HostedRun;
-use crate::execution::{PlanRunner, Stop};
+use crate::execution::{Cause, PlanRunner, Stop};
 use futures::FutureExt;
 use labrpc::{Env, lock};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub(super) async fn run(run: Arc<HostedRun>, runner: &mut PlanRunner) -> Result<
     runner.wait_until(deadline, |_| first_open().is_none().then_some(())).await;
     if let Some(open) = first_open() {
         let detail = format!("{timeout} after all faults ended, {open} has not returned");
-        return runner.violate("availability", detail);
+        return runner.violate_for("availability", detail, Cause::unserved_client());
     }
     let verify = move |env: Env| {
         let (system, number) = (run.system.clone(), env.id().0 - run.shared.plan.server_count());
@@ -33,7 +33,7 @@ pub(super) async fn run(run: Arc<HostedRun>, runner: &mut PlanRunner) -> Result<
     };
     if runner.plan.final_phase.serve && !runner.run_last_client(verify).await {
         let detail = format!("after all faults, a new client is not served within {timeout}");
-        return runner.violate("availability", detail);
+        return runner.violate_for("availability", detail, Cause::unserved_client());
     }
     Ok(())
 }

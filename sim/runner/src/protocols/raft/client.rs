@@ -45,7 +45,7 @@ pub(super) struct RaftClient {
 impl RaftClient {
     pub async fn run(mut self, client: Client) {
         self.run_operations(client).await;
-        self.raft.shared.client_finished();
+        self.raft.shared.client_finished(self.number);
     }
 
     async fn run_operations(&mut self, client: Client) {

@@ -16,12 +16,12 @@
 //! `committed-immutable` do so at every event.
 
 use super::monitor::RaftMonitor;
-use crate::execution::{PlanRunner, Stop};
+use crate::execution::{Cause, PlanRunner, Stop};
 use crate::monitor::Monitored;
 use labrpc::settings::DAMAGE_WHILE_SERVING;
 use labrpc::sim::{NodeSet, SimCommand};
 use labrpc::{Index, NodeId, Term, Time};
-use sim_oracle::{ExpiringKey, GhostState};
+use sim_oracle::{ExpiringKey, GhostServer, GhostState};
 use std::time::Duration;
 
 /// The final phase does not wait for keys that have longer to live.
@@ -142,7 +142,10 @@ impl PlanRunner {
             if voters.minus(self.undamaged_servers()).is_empty() {
                 let detail =
                     format!("{timeout:?} after all faults ended, the voters are not {voters}");
-                self.violate("progress", detail)?;
+                let lesson = "If there is no leader, find out who could win an election under the \
+                              voters that each server knows. Otherwise look for a change that is \
+                              never proposed or committed, or a learner that never catches up.";
+                self.violate_for("progress", detail, Cause::lesson(lesson))?;
             } else {
                 let why = "membership: the disk of a requested voter is corrupted or outdated";
                 self.report_unreached(why.into());
@@ -184,16 +187,14 @@ impl PlanRunner {
         for (healthy, group) in self.healthy_members().into_iter().zip(1..) {
             if !self.is_majority("converge", healthy) {
                 all_groups_work = false;
-            } else if let Some(why) = self.until_equal(healthy, deadline).await {
+            } else if let Some((why, cause)) = self.until_equal(healthy, deadline).await {
                 let of = if self.plan.groups == 1 {
                     String::new()
                 } else {
                     format!("in group {group} ")
                 };
-                self.violate(
-                    "convergence",
-                    format!("{timeout:?} after all faults ended, {of}{why}"),
-                )?;
+                let detail = format!("{timeout:?} after all faults ended, {of}{why}");
+                self.violate_for("convergence", detail, cause)?;
             }
         }
         // A group without a majority cannot adopt configurations, and other groups may wait for its
@@ -223,14 +224,19 @@ impl PlanRunner {
         if self.wait_until(deadline, settled).await.is_none() {
             let why = unsettled(self)
                 .unwrap_or_else(|| "the last shard had only just reached its owner".into());
-            self.violate("convergence", format!("{timeout:?} after all faults ended, {why}"))?;
+            let lesson = "Each step of a move must be repeated until it succeeds, also by a new \
+                          leader and without any client. Find the last step for this shard or \
+                          group, and the request that should have followed.";
+            let detail = format!("{timeout:?} after all faults ended, {why}");
+            self.violate_for("convergence", detail, Cause::lesson(lesson))?;
         }
         Ok(())
     }
 
     /// Waits until these servers of one group have the same state. Returns the difference that is
     /// left at the deadline.
-    async fn until_equal(&mut self, nodes: NodeSet, deadline: Time) -> Option<String> {
+    async fn until_equal(&mut self, nodes: NodeSet, deadline: Time) -> Option<(String, Cause)> {
+        let before = self.highest_term(nodes);
         let differ = |runner: &PlanRunner, (leader, term): (NodeId, Term)| {
             // A membership change may complete or be truncated only now.
             runner.with_ghost_state(leader, |known| {
@@ -245,36 +251,40 @@ impl PlanRunner {
             return None;
         }
         Some(match self.leader_of(nodes) {
-            None => "there is no leader".into(),
-            Some(leader) => differ(self, leader)
-                .unwrap_or_else(|| "the servers had only just become equal".into()),
+            None => ("there is no leader".into(), self.lack_of_leader(nodes, before)),
+            Some(leader) => differ(self, leader).unwrap_or_else(|| {
+                ("the servers had only just become equal".into(), Cause::default())
+            }),
         })
     }
 }
 
 /// The first difference between these servers of one group and the leader of a term.
-fn difference(known: &GhostState, nodes: NodeSet, term: Term) -> Option<String> {
+fn difference(known: &GhostState, nodes: NodeSet, term: Term) -> Option<(String, Cause)> {
     let commit = known.commit_index();
     let mut ends: Vec<(Index, Term)> = Vec::new();
     for node in nodes.iter() {
-        let server = known.server(node);
-        if !server.up {
-            return Some(format!("{node} is down"));
+        let GhostServer { up, applied, durable, .. } = known.server(node);
+        if !up {
+            let lesson = "No fault keeps this server down. Find the event at which it stopped.";
+            return Some((format!("{node} is down"), Cause::lesson(lesson)));
         }
-        if server.applied < commit {
-            return Some(format!(
-                "{node} has applied {}, but the commit index is {commit}",
-                server.applied
-            ));
+        if *applied < commit {
+            let text = format!("{node} has applied {applied}, but the commit index is {commit}");
+            return Some((text, Cause::default()));
         }
-        let durable = &server.durable;
         if durable.term != term {
-            return Some(format!("{node} is in {}, but the leader is in {term}", durable.term));
+            let lesson = "Each server must adopt a later term from any request or reply, and \
+                          must answer an earlier term with its own.";
+            let text = format!("{node} is in {}, but the leader is in {term}", durable.term);
+            return Some((text, Cause::lesson(lesson)));
         }
         ends.push((durable.log.last(), durable.log.last_term()));
     }
-    if ends.iter().any(|end| *end != ends[0]) {
-        return Some(format!("the logs end at {ends:?}"));
-    }
-    None
+    let is_rare = |(_, end): &(NodeId, &(Index, Term))| ends.iter().filter(|it| it == end).count();
+    let (odd, _) = nodes.iter().zip(&ends).min_by_key(is_rare)?;
+    ends.iter().any(|end| *end != ends[0]).then(|| {
+        let evidence = Some(format!("the log of {odd} differs from that of another server"));
+        (format!("the logs end at {ends:?}"), Cause { evidence, lesson: None })
+    })
 }

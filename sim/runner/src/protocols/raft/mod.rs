@@ -136,9 +136,19 @@ impl ProtocolRun for RaftRun {
     ) -> BoxFuture<'_, Option<Index>> {
         Box::pin(async move {
             let peer = self.peer(node).filter(|peer| state_of(node, &**peer).1)?;
-            let (index, _) =
-                with_deadline(&self.lab, deadline, self.start_at(node, &*peer, command)).await??;
-            Some(index)
+            let (step, last) =
+                (deadline.since(self.lab.now()), deadline + peer.start_may_block_for());
+            let (mut started, mut deadline) = (self.start_at(node, &*peer, command), deadline);
+            loop {
+                if let Some(answer) = with_deadline(&self.lab, deadline, &mut started).await {
+                    return answer.map(|(index, _)| index);
+                }
+                let runs = self.peer(node).is_some_and(|now| Arc::ptr_eq(&now, &peer));
+                if deadline >= last || !runs || self.lab.view(|view| view.is_paused(node)) {
+                    return None;
+                }
+                deadline = deadline + step;
+            }
         })
     }
 

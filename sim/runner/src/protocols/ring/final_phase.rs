@@ -7,7 +7,7 @@
 use super::RingRun;
 use super::client::RingWorker;
 use super::monitor::RingMonitor;
-use crate::execution::{ClientNode, PlanRunner, Stop};
+use crate::execution::{Cause, ClientNode, PlanRunner, Stop};
 use crate::monitor::{Monitored, ProtocolMonitor};
 use futures::future::BoxFuture;
 use labrpc::sim::SimCommand;
@@ -38,7 +38,8 @@ impl PlanRunner {
         }
         if self.plan.final_phase.serve && !self.run_last_client(move |env| verify(&ring, env)).await
         {
-            self.violate("availability", "after all faults, a new client is not served".into())?;
+            let detail = "after all faults, a new client is not served".into();
+            self.violate_for("availability", detail, Cause::unserved_client())?;
         }
         Ok(())
     }

@@ -34,7 +34,9 @@ impl RaftMonitor {
             }
             ClientReport::ControllerReturned { process, ref result } => {
                 if let Err(detail) = self.controller.returned(process, result.as_ref()) {
-                    self.ledger.violate(runner_violation("configurations", detail, stamp));
+                    let lesson = lesson_of_configurations(&detail);
+                    let found = runner_violation("configurations", detail, stamp);
+                    self.ledger.violate(found.with_lesson(lesson));
                 }
             }
             ClientReport::Acknowledged { node, index, hash } => {
@@ -86,5 +88,22 @@ impl RaftMonitor {
         let nodes = (NodeId(plan.server_count() + client), server);
         let detail = ages.check(nodes, place, age, quorums).err()?;
         Some(runner_violation("read-age", detail, stamp))
+    }
+}
+
+/// `None` if two replies differ for one configuration: the lesson of the check is about that.
+fn lesson_of_configurations(detail: &str) -> Option<&'static str> {
+    if detail.contains("changed from") {
+        None
+    } else if detail.contains("existed before") || detail.starts_with("both") {
+        Some(
+            "A reply is out of date. A query must see each change that was acknowledged before it, \
+             and each change must get the number of its own configuration.",
+        )
+    } else {
+        Some(
+            "Compare this configuration with the one before it. The request must have its effect \
+             once, also if it is repeated, and no more shards may move than the balance needs.",
+        )
     }
 }
