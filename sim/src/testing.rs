@@ -3,9 +3,7 @@
 //!
 //! `SHARDLAB_SEEDS=1000` selects the seeds 0 to 999, and `SHARDLAB_SEEDS=17..18` only seed 17.
 
-use crate::campaign::{
-    Finding, Job, RunCommands, Seeds, cargo_run, failure_report, run_spec_or_stop,
-};
+use crate::campaign::{Finding, Job, ReportStyle, RunCommands, Seeds, cargo_run, run_spec_or_stop};
 use crate::internal::RunSpec;
 use crate::plan::Plan;
 use crate::runner::{Record, RunReport};
@@ -147,10 +145,9 @@ fn failure_text(suite: &Suite, seed: u64, scenario: &str, bug: Option<&str>) -> 
             let found = Finding::Violation(Box::new(violation.clone()));
             format!(
                 "\n{}",
-                failure_report(
+                ReportStyle::BRIEF.report(
                     &RunCommands::of_job(&program(), &job),
-                    &job,
-                    &found,
+                    (&job, &found),
                     Some(&report),
                     timeline::text::Screen::PLAIN
                 )

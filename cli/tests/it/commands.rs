@@ -62,8 +62,8 @@ fn a_hunt_runs_the_swarm_and_stops_at_the_first_failure() {
     assert!(in_no_time.out.contains("0 runs in"), "{}", in_no_time.out);
     assert!(in_no_time.code == 3 && in_no_time.out.contains("nothing was tested"));
     if cfg!(feature = "zoo") {
-        let found =
-            shardlab(&["hunt", "raft", "--bug", "vote-not-durable", "--seeds", "50", "--quiet"]);
+        let hunt = "hunt raft --bug vote-not-durable --seeds 50 --quiet --last-events";
+        let found = shardlab(&Vec::from_iter(hunt.split(' ')));
         assert_eq!(found.code, 1, "{}", found.err);
         assert!(
             found.out.contains("Sampled from the seed:") && found.out.contains("--max-failures"),

@@ -76,7 +76,7 @@ fn the_guide_leads_from_a_failure_to_its_cause() {
         if let Some(command) = line.strip_prefix("$ shardlab ") {
             let ended = shardlab_in(dir, &Vec::from_iter(command.split_whitespace()));
             (printed, commands) = (ended.out.lines().map(words).collect(), commands + 1);
-        } else if let Some(page) = line.trim().strip_prefix("xdg-open ") {
+        } else if let Some(page) = line.split_once("xdg-open ").map(|it| it.1) {
             // The program that opens a page depends on the machine.
             assert!(printed.iter().any(|it| it.ends_with(page)), "`{page}` is not in {printed:#?}");
         } else if line.trim() != "..." {
@@ -87,6 +87,26 @@ fn the_guide_leads_from_a_failure_to_its_cause() {
         }
     }
     assert_eq!(commands, 3);
+}
+
+#[test]
+fn a_report_fits_a_screen_and_quotes_its_line_of_source() {
+    let dir = &directory("short-reports");
+    let source = include_str!("../../../src/raft/replication.rs");
+    for campaign in [BACKUP, "kv-read-at-a-deposed-leader --bug local-read"] {
+        let report = run(dir, &format!("run {campaign} --seeds 1 --quiet"), 1);
+        // A command is never broken, and begins with the path of the program.
+        let mut text = report.lines().filter(|line| !line.contains("Replay:"));
+        assert!(report.lines().count() <= 40, "{report}");
+        assert!(text.all(|it| it.chars().count() <= 100 || it.contains("Ignore:")), "{report}");
+        assert!(!report.contains("Last 40 events"), "{report}");
+    }
+    let report = run(dir, &format!("replay {BACKUP}"), 1);
+    let (_, place) = report.split_once("--> src/raft/replication.rs:").expect(&report);
+    let number: usize = place.split(',').next().unwrap().parse().unwrap();
+    let line = source.lines().nth(number - 1).unwrap().trim();
+    assert!(line.contains("commit(") && report.contains(&format!("{number} | {line}")), "{report}");
+    assert!(run(dir, &format!("replay {BACKUP} --last-events"), 1).contains("Last 40 events"));
 }
 
 #[test]

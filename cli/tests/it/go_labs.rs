@@ -70,9 +70,10 @@ fn a_student_gets_from_an_unchanged_checkout_to_the_line_of_a_mistake() {
     let report = lab("run 3b-fail-agree --go 'my labs' --bug index-beyond-log --seeds 1", 1);
     assert!(report.contains("  my labs/src/raft/replication.go:116  "), "{report}");
     let pasted = |label| report.lines().find_map(|line| line.trim().strip_prefix(label)).unwrap();
-    let trace = shell(home, pasted("Full trace:"), 1);
+    let trace = shell(home, &format!("{} --trace", pasted("Replay:")), 1);
     assert!(trace.contains("my vote") && trace.contains("Term:1 VoteGranted:true"), "{trace}");
-    shell(home, pasted("View:"), 0);
+    assert!(trace.contains("applies #1"), "{trace}");
+    shell(home, &pasted("Replay:").replace(" replay ", " view "), 0);
     assert_eq!(files(home.join("my labs")), before);
 
     // The original prints nothing, and has the same run.
@@ -82,6 +83,29 @@ fn a_student_gets_from_an_unchanged_checkout_to_the_line_of_a_mistake() {
     assert_eq!(digest(&original), digest(&trace));
     assert!(original.contains("note: the plan is for the module"), "{original}");
     assert!(lab(saved, 2).contains("name the program with --go"));
+}
+
+#[test]
+fn a_demand_for_speed_beyond_the_tests_of_the_checkout_is_a_warning() {
+    let Some(home) = old_checkout() else { return };
+    let lab = |line: &str, code| {
+        shell(home.path(), &format!("\"$0\" {line} --go 'my labs' --seeds 1 --no-save"), code)
+    };
+    let has_test = |name: &str| {
+        let file = home.path().join("my labs/src/raft/test_test.go");
+        std::fs::write(file, format!("package raft\r\nfunc {name}(t *testing.T) {{}}\r\n"))
+            .unwrap();
+    };
+    let restless = "run 3a-initial-election --bug heartbeat-keeps-timer --json results.json";
+    has_test("TestInitialElection2A");
+    assert!(lab(restless, 1).contains("VIOLATED  message-count"));
+    has_test("TestReElection2A");
+    let warning = "warning: `message-count` fails in 1 run, but the tests of your course lack";
+    assert!(lab(restless, 0).contains(warning));
+    assert!(shell(home.path(), "\"$0\" report results.json", 0).contains(warning));
+    // Safety is always demanded.
+    let unsafe_log = lab("run 3b-rejoin --bug longest-log-wins", 1);
+    assert!(unsafe_log.contains("VIOLATED  committed-immutable"), "{unsafe_log}");
 }
 
 #[test]

@@ -299,3 +299,67 @@ fn the_seeds_that_a_fix_needs_are_known_in_advance() {
         assert!(page.contains(told), "the page does not say `{told}`");
     }
 }
+
+#[test]
+fn a_partition_resumes_from_half_a_line() {
+    let file = directory("resumed").join("part.json");
+    let resume = || {
+        let options = ["run", "--quiet", "--jobs", "1", "--resume", "--json", text(&file)];
+        shardlab(&[&options[..], &CAMPAIGN].concat())
+    };
+    assert_prints(&resume(), 0, &["0 of 14 runs failed"]);
+    let whole = std::fs::read_to_string(&file).unwrap();
+    let five: usize = whole.split_inclusive('\n').take(5).map(str::len).sum();
+    std::fs::write(&file, &whole[..five + 30]).unwrap();
+    assert_prints(&resume(), 0, &["the file already had 5 of them", "0 of 14 runs failed"]);
+    assert_eq!(std::fs::read_to_string(&file).unwrap(), whole);
+
+    for (content, why) in [
+        ("my notes\n".to_owned(), "line 1: "),
+        (whole.replace(r#""build":""#, r#""build":"0"#), "have different builds"),
+    ] {
+        std::fs::write(&file, &content).unwrap();
+        let refused = resume();
+        assert!(refused.code == 2 && refused.err.contains(why), "{}", refused.err);
+        assert_eq!(std::fs::read_to_string(&file).unwrap(), content);
+    }
+}
+
+#[test]
+fn results_of_two_builds_are_merged_only_on_request() {
+    let parts = run_partitions(&directory("builds"), &CAMPAIGN, 2);
+    assert_prints(&report(&parts, &[]), 0, &["tested: shardlab (shardlab 0."]);
+    let lines = std::fs::read_to_string(&parts[1]).unwrap();
+    std::fs::write(&parts[1], lines.replace(r#""build":""#, r#""build":"0"#)).unwrap();
+    let refused = report(&parts, &[]);
+    assert!(refused.code == 2 && refused.err.contains("different builds"), "{}", refused.err);
+    assert_prints(&report(&parts, &["--any-build"]), 0, &["0 of 14 runs failed"]);
+}
+
+#[test]
+#[cfg(feature = "wasm")]
+fn results_name_their_module_and_their_options() {
+    // `_start` returns at once. A further section makes it another module.
+    let module = b"\0asm\x01\0\0\0\x01\x04\x01\x60\0\0\x03\x02\x01\0\x05\x03\x01\0\x01\x07\x13\x02\x06_start\
+                   \0\0\x06memory\x02\0\x0a\x04\x01\x02\0\x0b";
+    let directory = directory("modules");
+    let run = |name: &str, section: &str, nodes| {
+        let (node, results) = (directory.join("a node.wasm"), directory.join(name));
+        std::fs::write(&node, [module, section.as_bytes()].concat()).unwrap();
+        let options = ["--nodes", nodes, "--bin", text(&node), "--json", text(&results)];
+        let ran =
+            shardlab(&[&["run", "-w", "echo", "--jobs", "1", "--no-save"][..], &options].concat());
+        assert_prints(&ran, 1, &["VIOLATED"]);
+        results
+    };
+    let (first, edited, wider) =
+        (run("a", "", "1"), run("b", "\0\x02\x01x", "1"), run("c", "", "2"));
+    for (other, why) in [(&edited, "different modules"), (&wider, "different options")] {
+        let refused = report(&[first.clone(), other.clone()], &[]);
+        assert!(refused.code == 2 && refused.err.contains(why), "{}", refused.err);
+    }
+    let merged = report(&[wider], &[]);
+    let replay = merged.out.split("Replay:").nth(1).unwrap().lines().next().unwrap();
+    let replay = shlex::split(replay).unwrap();
+    assert_prints(&shardlab(&Vec::from_iter(replay[1..].iter().map(|it| &**it))), 1, &["VIOLATED"]);
+}

@@ -2,6 +2,7 @@
 
 use crate::browser::Browser;
 use crate::sandbox::{Sandbox, args, wait_until};
+use history::internal::escaped;
 use labrpc::{Members, NodeId};
 use serde_json::{Value, json};
 use sim::oracle::LogView;
@@ -46,7 +47,7 @@ fn expected(node: NodeId, sample: &StateSample) -> BTreeMap<String, Option<Strin
             let keys = state.keys.iter().map(|(key, it)| {
                 let hint = if it.homes.contains(&node) { "" } else { " (hint)" };
                 (
-                    format!("key {}", key.escape_ascii()),
+                    format!("key {}", escaped(key)),
                     Some(sim::oracle::ring::describe(&it.values) + hint),
                 )
             });
@@ -156,6 +157,9 @@ fn a_reader_follows_causes_searches_and_uses_links() {
     let shows =
         |text: &str| browser.wait_for(&format!("find('current').textContent.startsWith('{text}')"));
     shows("S4: commits up to #103");
+    let code = value(&browser, "document.querySelector('#story code').textContent");
+    let line = code.as_str().unwrap().lines().find(|line| line.starts_with('>'));
+    assert!(line.is_some_and(|line| line.contains("self.commit(")), "{code}");
     assert_eq!(value(&browser, "document.querySelector('.changed').textContent"), "#103");
     for (keys, text) in [
         ("cc", "S2 sends to S4"),

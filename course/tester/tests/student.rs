@@ -74,9 +74,11 @@ impl StudentDirectory {
             let mut lines = report.lines().filter_map(|it| it.split_once(label));
             lines.next_back().unwrap_or_else(|| panic!("no {label} in {report}")).1
         };
-        for (label, code) in [("Replay:", 1), ("Full trace:", 1), ("View:", 0)] {
-            let ended = self.paste(after(label));
-            assert!(ended.0 == code && ended.1.contains("VIOLATED"), "{}: {ended:?}", after(label));
+        let replay = after("Replay:");
+        let (trace, view) = (format!("{replay} --trace"), replay.replace(" replay ", " view "));
+        for (line, code) in [(replay, 1), (&trace, 1), (&view, 0)] {
+            let ended = self.paste(line);
+            assert!(ended.0 == code && ended.1.contains("VIOLATED"), "{line}: {ended:?}");
         }
     }
 }
@@ -133,6 +135,7 @@ fn commands_can_be_pasted_from_a_path_with_quotes() {
     dir.paste_commands_of(&dir.paste("cat ./-a*/*/story.txt").1);
     dir.paste_commands_of(&dir.paste("\"$PWD/labs\" shrink ./-a*/* --jobs 1").1);
     let open = report.lines().find(|line| line.contains("run.html")).unwrap();
+    let open = open.trim().strip_prefix("Page:").unwrap();
     let (_, page) = open.trim().trim_start_matches("in a browser, ").split_once(' ').unwrap();
     assert_eq!(dir.paste(&format!("ls {page}")).0, 0, "{open}");
 }

@@ -48,9 +48,14 @@ impl RunCommands {
     /// The command that prints the report of a finding again. One run cannot show a divergence.
     pub(crate) fn for_report(&self, job: &Job, found: &Finding) -> String {
         let Finding::Diverged(_) = found else { return self.of("replay") };
+        self.campaign_of_one(job) + " --check-determinism"
+    }
+
+    /// The command `run` for only this job.
+    pub(super) fn campaign_of_one(&self, job: &Job) -> String {
         let run = RunCommands::new(&self.program, &job.scenario);
         let run = run.with_options(None, job.bug.as_deref(), &job.disabled_checks).of("run");
-        format!("{run} --seeds {}..{} --check-determinism", job.seed, job.seed.saturating_add(1))
+        format!("{run} --seeds {}..{}", job.seed, job.seed.saturating_add(1))
     }
 
     /// The commands on the page of the run.

@@ -1,13 +1,16 @@
-//! The report of a failed run: which check failed, how to replay the run, and the last events with
-//! one column for each server.
+//! The long report of a failed run: which check failed, how to replay the run, and the last events
+//! with one column for each server.
 
+use super::brief_report::excerpt_lines;
 use super::finding::Finding;
+use super::layout::{joined, labelled};
 use super::statistics::format_count;
 use super::{Divergence, Job, RunCommands, StuckRun};
 use crate::oracle::Violation;
 use crate::runner::RunReport;
 use std::fmt::Write as _;
 use std::time::Duration;
+use timeline::internal::Excerpt;
 use timeline::text::{Screen, TraceLevel, columns, sentences};
 use timeline::{Timeline, story};
 
@@ -24,12 +27,24 @@ pub fn failure_report(
     report: Option<&RunReport>,
     screen: Screen,
 ) -> String {
-    finding_text(job, found, report, screen) + &commands_text(commands, job, found)
+    long_report(commands, (job, found), report, screen, Excerpt::of)
+}
+
+/// Like [`failure_report`]. `excerpt` finds the line of source, and may read its text.
+pub(super) fn long_report(
+    commands: &RunCommands,
+    (job, found): (&Job, &Finding),
+    report: Option<&RunReport>,
+    screen: Screen,
+    excerpt: fn(&Timeline) -> Option<Excerpt>,
+) -> String {
+    finding_text((job, found), report, screen, excerpt) + &commands_text(commands, job, found)
 }
 
 /// The report of a run that diverged, with the text of its diagnosis.
 pub fn divergence_report(commands: &RunCommands, job: &Job, found: &Finding, text: &str) -> String {
-    finding_text(job, found, None, Screen::PLAIN) + text + &commands_text(commands, job, found)
+    let finding = finding_text((job, found), None, Screen::PLAIN, Excerpt::of);
+    finding + text + &commands_text(commands, job, found)
 }
 
 fn commands_text(commands: &RunCommands, job: &Job, found: &Finding) -> String {
@@ -51,10 +66,10 @@ fn commands_text(commands: &RunCommands, job: &Job, found: &Finding) -> String {
 
 /// The report of a finding, without the commands that repeat the run.
 pub fn finding_text(
-    job: &Job,
-    found: &Finding,
+    (job, found): (&Job, &Finding),
     report: Option<&RunReport>,
     screen: Screen,
+    excerpt: fn(&Timeline) -> Option<Excerpt>,
 ) -> String {
     let mut text = String::new();
     let _ = writeln!(text, "{}", heading(job, found));
@@ -75,7 +90,9 @@ pub fn finding_text(
             let _ = writeln!(text, "  Sampled from the seed:");
             report.sampled.iter().for_each(|drawn| _ = writeln!(text, "      {drawn}"));
         }
-        text += &events_text(&report.timeline(), report.trace_level(), screen);
+        let timeline = report.timeline();
+        text += &events_text(&timeline, report.trace_level(), screen);
+        text.extend(excerpt(&timeline).map(|it| format!("\n{}", joined(excerpt_lines(&it)))));
     }
     text
 }
@@ -156,9 +173,10 @@ fn stderr_text(stderr: &str) -> String {
 fn violation_text(violation: &Violation) -> String {
     let mut text = String::new();
     let _ = writeln!(text, "  {}", violation.detail);
-    let _ = writeln!(text, "  Property: {}", violation.property);
-    let _ = writeln!(text, "  Source:   {}", violation.source);
-    let _ = writeln!(text, "  Lesson:   {}", violation.lesson);
+    let Violation { property, source, lesson, .. } = violation;
+    for (label, part) in [("Property", property), ("Source", source), ("Lesson", lesson)] {
+        text += &joined(labelled(label, part));
+    }
     text
 }
 

@@ -10,8 +10,9 @@ const VARIABLE: &str = "SHARDLAB_GUEST";
 /// The options for people, and the text for workers.
 static SELECTED: OnceLock<(String, String)> = OnceLock::new();
 
-/// Appends `options`, which are quoted for a shell, to each printed command. Workers get `handover`
-/// from [`guest_of_worker`] with the same `kind`, so they need not build the guest again.
+/// Appends `options`, which are quoted for a shell, to each printed command. The first option and
+/// its value name the guest. Workers get `handover` from [`guest_of_worker`] with the same `kind`, so
+/// they need not build the guest again.
 ///
 /// # Panics
 /// At the second call.

@@ -5,6 +5,7 @@
 //!
 //! Runs of real processes need no such guard, and execute in the process of the campaign.
 
+mod brief_report;
 mod commands;
 mod determinism;
 mod diagnosis;
@@ -15,15 +16,19 @@ pub(crate) mod hang;
 mod interrupt;
 mod isolated;
 mod known;
+pub(crate) mod layout;
 mod merge;
 mod parallel;
 mod pool;
 mod process;
 mod progress;
+mod result_file;
 mod result_line;
 mod seeds;
+mod source_text;
 mod statistics;
 mod summary;
+mod tested;
 mod worker;
 
 pub use commands::RunCommands;
@@ -34,8 +39,8 @@ pub use hang::{StuckRun, run_or_stop, run_with_timeout};
 pub use interrupt::handle_interrupts;
 pub use pool::{Options, run};
 pub use seeds::{Partition, Seeds};
-pub(crate) use summary::idle_note;
 pub use summary::{CampaignSummary, CutShort};
+pub(crate) use summary::{idle_note, waivers_text};
 pub use worker::{WORKER, run_worker};
 
 #[doc(hidden)]
@@ -49,14 +54,17 @@ pub use {
 };
 
 pub(crate) use crate::signature::{ANY_CHECK, Signature};
+pub(crate) use brief_report::{ReportStyle, brief_text, detail_lines};
 pub(crate) use commands::{cargo_run, program_command};
 pub(crate) use failure_report::{divergence_report, finding_text, stuck_report};
 pub(crate) use hang::{HangLimits, record_last_run, run_spec_or_stop, run_watched};
 pub(crate) use interrupt::is_interrupted;
 pub(crate) use isolated::IsolatedRuns;
-pub(crate) use known::{KnownRuns, conclusion_with_known};
-pub(crate) use pool::{HangPolicy, RunPlace, describe_crash, run_in};
+pub(crate) use known::{AsideCounts, KnownRuns, SetAside, conclusion_with_known};
+pub(crate) use pool::{CampaignRules, HangPolicy, RunPlace, describe_crash, run_in};
+pub(crate) use source_text::excerpt_of;
 pub(crate) use statistics::failure_bound;
+pub(crate) use tested::{Tested, name_version};
 
 use crate::internal::RunSpec;
 use crate::scenario::{Scenario, Suite};

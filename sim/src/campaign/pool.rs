@@ -4,13 +4,15 @@ use super::determinism::DeterminismCheck;
 use super::finding::Finding;
 use super::hang::HangCause;
 use super::interrupt::is_interrupted;
-use super::known::KnownFailures;
+use super::known::{KnownFailures, SetAside};
 use super::process::Process;
 use super::progress::CampaignProgress;
+use super::result_file::ResultFile;
 use super::summary::{CampaignSummary, CutShort};
 use super::worker::{Task, TaskWatch, WorkerMessage};
-use super::{Job, Signature};
+use super::{Job, Signature, Tested};
 use crate::runner::RunSummary;
+use crate::scenario::Suite;
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
@@ -99,28 +101,43 @@ pub fn run(
     mut on_finding: impl FnMut(&Job, &Finding),
 ) -> std::io::Result<CampaignSummary> {
     let place = RunPlace::Workers(HangPolicy::CONTINUES);
-    run_in(&place, &mut jobs, total, 0, (&[], &[]), options, &mut on_finding)
+    run_in(&place, &mut jobs, total, &CampaignRules::default(), options, &mut on_finding)
 }
 
-/// Like [`run`], in any place. Checks the determinism of at least the first `repeated` jobs.
-/// A violation that matches one of the `known` signatures is no finding.
+/// What the commands add to [`Options`].
+#[derive(Default)]
+pub struct CampaignRules<'a> {
+    /// The campaign checks the determinism of at least this many first jobs.
+    pub repeated: u64,
+    /// A violation that matches one of these is no finding.
+    pub known: &'a [Signature],
+    pub suites: &'a [Suite],
+    /// The hash of the user's program.
+    pub module: Option<&'a str>,
+    /// Whether the runs in the JSON file count, and are not executed again.
+    pub resumes: bool,
+}
+
+/// Like [`run`], in any place.
 pub fn run_in(
     place: &RunPlace<'_>,
     jobs: &mut dyn Iterator<Item = Job>,
     total: u64,
-    repeated: u64,
-    known: (&[Signature], &[crate::scenario::Suite]),
+    rules: &CampaignRules<'_>,
     options: &Options,
     on_finding: &mut OnFinding<'_>,
 ) -> std::io::Result<CampaignSummary> {
-    let (sender, events) = channel();
+    let ((sender, events), repeated) = (channel(), rules.repeated);
+    let open = if rules.resumes { ResultFile::resume } else { ResultFile::create };
+    let tested = || Tested::of(rules.module, matches!(place, RunPlace::Here(_)));
+    let json = options.json.as_deref().map(|path| open(path, tested()?)).transpose()?;
     let mut pool = Pool {
         jobs,
         next_id: 0,
         workers: Vec::new(),
         generation: 0,
         sender,
-        results: CampaignSummary::new(total, options.json.as_deref())?,
+        results: CampaignSummary::new(total, json),
         options: options.clone(),
         repeated: if options.check_determinism { u64::MAX } else { repeated },
         determinism: (options.check_determinism || repeated > 0)
@@ -131,7 +148,7 @@ pub fn run_in(
         stuck_job: None,
         on_finding,
     };
-    pool.results.known = KnownFailures::new(known);
+    pool.results.known = KnownFailures::new(rules.known, rules.suites);
     if let RunPlace::Workers(hangs) = place {
         pool.hangs = *hangs;
         for slot in 0..options.jobs.max(1) {
@@ -237,14 +254,28 @@ impl Pool<'_> {
         self.workers.iter().all(|worker| worker.tasks.is_empty())
     }
 
-    /// Sends tasks to a worker until it has enough.
-    fn send_tasks(&mut self, slot: usize) {
-        while !self.is_paused()
-            && self.workers[slot].tasks.len() < IN_HAND
-            && self.workers[slot].runs < RUNS_PER_WORKER
-        {
-            let Some(job) = self.jobs.next() else { return };
+    /// The next job that must be executed, unless the campaign pauses or ends before that. The jobs
+    /// before it have their results from an earlier campaign.
+    fn next_job(&mut self) -> std::io::Result<Option<Job>> {
+        while !self.is_paused() && !is_interrupted() {
+            let Some(job) = self.jobs.next() else { break };
             self.next_id += 1;
+            let earlier = self.results.json.as_mut().map(|file| file.take_earlier(&job));
+            let Some((summary, divergence)) = earlier.transpose()?.flatten() else {
+                return Ok(Some(job));
+            };
+            self.results.resumed += 1;
+            self.count_run(self.next_id, job.clone(), &summary);
+            divergence.into_iter().for_each(|it| self.await_turn(self.next_id, job.clone(), it));
+        }
+        Ok(None)
+    }
+
+    /// Sends tasks to a worker until it has enough.
+    fn send_tasks(&mut self, slot: usize) -> std::io::Result<()> {
+        while self.workers[slot].tasks.len() < IN_HAND && self.workers[slot].runs < RUNS_PER_WORKER
+        {
+            let Some(job) = self.next_job()? else { break };
             let task =
                 Task { id: self.next_id, job, spec: None, trace_file: None, watch: self.watch() };
             let worker = &mut self.workers[slot];
@@ -255,9 +286,10 @@ impl Pool<'_> {
             let sent = worker.process.send(&task);
             worker.tasks.push_back((task.id, task.job));
             if sent.is_err() {
-                return; // The worker died. Its reader will report that.
+                break; // The worker died. Its reader will report that.
             }
         }
+        Ok(())
     }
 
     /// Runs until all jobs are done, there are enough failures, or Ctrl-C arrives. Returns why the
@@ -278,21 +310,22 @@ impl Pool<'_> {
             if self.is_over() {
                 return Ok(Some(CutShort::Failures(self.results.failures.len())));
             }
+            let jobs_before = self.next_id;
             match place {
                 RunPlace::Workers(_) => {
-                    (0..self.workers.len()).for_each(|slot| self.send_tasks(slot));
-                    if self.is_idle() {
+                    (0..self.workers.len()).try_for_each(|slot| self.send_tasks(slot))?;
+                    if !self.is_idle() {
+                        self.receive(events)?;
+                        self.kill_silent()?;
+                    } else if self.next_id == jobs_before && !is_interrupted() {
                         return Ok(None);
                     }
-                    self.receive(events)?;
-                    self.kill_silent()?;
                 }
-                RunPlace::Here(execute) => {
-                    let Some(job) = self.jobs.next() else { return Ok(None) };
-                    let summary = execute(&job)?;
-                    self.next_id += 1;
-                    self.add_run(self.next_id, job, &summary)?;
-                }
+                RunPlace::Here(execute) => match self.next_job()? {
+                    Some(job) => self.add_run(self.next_id, job.clone(), &execute(&job)?)?,
+                    None if self.next_id == jobs_before && !is_interrupted() => return Ok(None),
+                    None => {}
+                },
             }
             // Otherwise the failures that nondeterminism causes could end the campaign first.
             self.check_pending(self.results.runs >= self.repeated || self.is_about_to_end())?;
@@ -338,26 +371,37 @@ impl Pool<'_> {
     }
 
     fn add_run(&mut self, id: u64, job: Job, summary: &RunSummary) -> std::io::Result<()> {
+        let aside = self.count_run(id, job, summary);
+        self.results.write(summary, aside.as_ref())
+    }
+
+    /// Returns why the violation of the run is no finding.
+    fn count_run(&mut self, id: u64, job: Job, summary: &RunSummary) -> Option<SetAside> {
         if let Some(determinism) = self.determinism.as_mut().filter(|_| id <= self.repeated) {
             determinism.add(id, job.clone(), summary.digest.clone());
         }
-        let violation = summary.violation.as_ref();
-        let known = violation.and_then(|it| self.results.known.set_aside(id, &job, it));
-        let written = self.results.add(summary, known.as_deref());
-        if let Some(violation) = violation.filter(|_| known.is_none()) {
-            self.add_finding(id, job, Finding::Violation(violation.clone()))?;
+        self.results.count(summary);
+        let violation = summary.violation.as_ref()?;
+        let aside = self.results.known.set_aside(id, &job, violation);
+        if aside.is_none() {
+            self.await_turn(id, job, Finding::Violation(violation.clone()));
         }
+        aside
+    }
+
+    /// Records a finding that has no summary.
+    fn add_finding(&mut self, nth: u64, job: Job, found: Finding) -> std::io::Result<()> {
+        let written = self.results.record(&job, &found);
+        self.await_turn(nth, job, found);
         written
     }
 
-    /// Records a finding. It is reported when all earlier runs have ended.
-    fn add_finding(&mut self, nth: u64, job: Job, found: Finding) -> std::io::Result<()> {
-        let written = self.results.record(&job, &found);
+    /// A finding is reported when all earlier runs have ended.
+    fn await_turn(&mut self, nth: u64, job: Job, found: Finding) {
         self.results.known.take_back(nth);
         // A divergence goes before the violation of its run, which may not repeat.
         let at = self.waiting.partition_point(|(other, ..)| *other < nth);
         self.waiting.insert(at, (nth, job, found));
-        written
     }
 
     /// Reports the findings that wait for no earlier run, until there are enough.
@@ -366,8 +410,11 @@ impl Pool<'_> {
         while !self.is_over() && self.waiting.first().is_some_and(|(nth, ..)| *nth < first_running)
         {
             let (nth, job, found) = self.waiting.remove(0);
-            let on_finding = &mut self.on_finding;
+            let (on_finding, began) = (&mut self.on_finding, Instant::now());
+            // The report may take seconds. If this fails, so does the next flush.
+            _ = self.results.json.as_mut().map(ResultFile::flush);
             self.progress.suspend(|| on_finding(&job, &found));
+            self.results.reporting += began.elapsed();
             self.results.add_finding(nth, job, found);
         }
         if !self.is_over() {

@@ -60,7 +60,7 @@ impl CampaignProgress {
             results.failures.len(),
             self.started.elapsed(),
         );
-        if let known @ 1.. = results.known.count() {
+        if let known @ 1.. = results.known.count().total() {
             let _ = write!(text, "; set aside: {}", format_count(known, "known failure"));
         }
         self.bar.set_message(text.clone());

@@ -1,6 +1,7 @@
 //! The version of a line of results. Each line has its own, because users concatenate and filter
 //! the files.
 
+use super::tested::Tested;
 use crate::compat::files::results;
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -14,6 +15,8 @@ pub(super) enum LineError {
     Unreadable(String),
     /// The line has this format, which a later release has introduced.
     Newer(u64),
+    /// The line does not belong to the earlier ones, for this reason.
+    Foreign(String),
 }
 
 impl From<String> for LineError {
@@ -23,17 +26,18 @@ impl From<String> for LineError {
 }
 
 /// A line with its version, without a line break.
-pub(super) fn write(content: &impl Serialize) -> serde_json::Result<Vec<u8>> {
+pub(super) fn write(content: &impl Serialize, tested: &Tested) -> serde_json::Result<Vec<u8>> {
     #[derive(Serialize)]
     struct Versioned<'a, T> {
         #[serde(flatten)]
         content: &'a T,
         #[serde(flatten)]
         earlier_keys: Map<String, Value>,
+        tested: &'a Tested,
         format: u64,
     }
     let earlier_keys = results::earlier_keys(&serde_json::to_value(content)?);
-    serde_json::to_vec(&Versioned { content, earlier_keys, format: FORMAT })
+    serde_json::to_vec(&Versioned { content, earlier_keys, tested, format: FORMAT })
 }
 
 /// The format in which a line was written, and its content in today's form.
@@ -57,4 +61,10 @@ pub(super) fn read(text: &[u8]) -> Result<(u64, Map<String, Value>), LineError> 
         _ => return Err(LineError::Newer(format)),
     }
     Ok((format, line))
+}
+
+/// Removes what a line says about its program. Lines of release 0.1.2 and earlier say nothing.
+pub(super) fn take_tested(line: &mut Map<String, Value>) -> Result<Option<Tested>, String> {
+    let tested = line.remove("tested").unwrap_or_default();
+    serde_json::from_value(tested).map_err(|why| format!("tested: {why}"))
 }

@@ -3,23 +3,17 @@
 use super::Job;
 use super::diagnosis::Diagnosis;
 use super::finding::Finding;
-use super::known::{KnownFailures, conclusion_with_known};
-use super::result_line;
+use super::known::{KnownFailures, SetAside, conclusion_with_known};
+use super::layout::{joined, wrapped};
+use super::result_file::ResultFile;
 use super::statistics::format_count;
 use crate::oracle::MARKS;
 use crate::oracle::pairs::{ACTIVITIES, IDLE_RUN, STRIKES, mark_of_pair};
 use crate::runner::RunSummary;
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::fs::File;
-use std::io::{BufWriter, Write};
-use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-
-/// JSON lines reach their file within about this time, because the campaign may be killed at any
-/// time.
-const FLUSH_EVERY: Duration = Duration::from_millis(500);
 
 /// The results of a campaign.
 pub struct CampaignSummary {
@@ -56,7 +50,11 @@ pub struct CampaignSummary {
     pub(crate) diagnoses: Vec<(Job, Diagnosis)>,
     pub(super) known: KnownFailures,
     started: Instant,
-    json: Option<Lines>,
+    /// The time for the reports of findings, which is not that of the runs.
+    pub(super) reporting: Duration,
+    /// The number of runs whose results are from an earlier campaign.
+    pub(super) resumed: u64,
+    pub(super) json: Option<ResultFile>,
 }
 
 /// Why a campaign ended early.
@@ -84,14 +82,13 @@ struct FindingLine<'a> {
 struct SummaryLine<'a> {
     #[serde(flatten)]
     summary: &'a RunSummary,
-    /// The signature that sets the violation aside.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    known: Option<&'a str>,
+    #[serde(flatten)]
+    aside: Option<&'a SetAside>,
 }
 
 impl CampaignSummary {
-    pub(super) fn new(total: u64, json: Option<&Path>) -> std::io::Result<CampaignSummary> {
-        Ok(CampaignSummary {
+    pub(super) fn new(total: u64, json: Option<ResultFile>) -> CampaignSummary {
+        CampaignSummary {
             runs: 0,
             skipped: 0,
             failures: Vec::new(),
@@ -109,11 +106,13 @@ impl CampaignSummary {
             took: Duration::ZERO,
             checked: false,
             started: Instant::now(),
-            json: json.map(Lines::create).transpose()?,
-        })
+            reporting: Duration::ZERO,
+            resumed: 0,
+            json,
+        }
     }
 
-    pub(super) fn add(&mut self, summary: &RunSummary, known: Option<&str>) -> std::io::Result<()> {
+    pub(super) fn count(&mut self, summary: &RunSummary) {
         self.runs += 1;
         self.skipped += u64::from(summary.skipped);
         self.messages += summary.messages;
@@ -122,13 +121,20 @@ impl CampaignSummary {
             *runs += u64::from(*count > 0);
             *times += u64::from(*count);
         }
-        for waived in &summary.waived {
+        for waived in BTreeSet::from_iter(&summary.waived) {
             *self.waived.entry(waived.clone()).or_default() += 1;
         }
         for check in &summary.not_checked {
             *self.not_checked.entry(check.clone()).or_default() += 1;
         }
-        self.json.as_mut().map_or(Ok(()), |lines| lines.write(&SummaryLine { summary, known }))
+    }
+
+    pub(super) fn write(
+        &mut self,
+        summary: &RunSummary,
+        aside: Option<&SetAside>,
+    ) -> std::io::Result<()> {
+        self.json.as_mut().map_or(Ok(()), |lines| lines.write(&SummaryLine { summary, aside }))
     }
 
     /// Counts the run of a finding and writes the finding to the JSON file, unless the summary of
@@ -161,15 +167,14 @@ impl CampaignSummary {
         self.failures.insert(at, (job, found));
     }
 
-    /// Flushes the JSON lines if [`FLUSH_EVERY`] has passed since the last flush.
     pub(super) fn tick(&mut self) -> std::io::Result<()> {
-        self.json.as_mut().map_or(Ok(()), Lines::tick)
+        self.json.as_mut().map_or(Ok(()), ResultFile::tick)
     }
 
     pub(super) fn finish(&mut self, checked: bool, ended: std::io::Result<Option<CutShort>>) {
-        self.took = self.started.elapsed();
+        self.took = self.started.elapsed().saturating_sub(self.reporting);
         self.checked = checked;
-        let flushed = self.json.as_mut().map_or(Ok(()), Lines::flush);
+        let flushed = self.json.as_mut().map_or(Ok(()), ResultFile::flush);
         self.cut_short = match (ended, flushed) {
             (Err(error), _) | (Ok(None), Err(error)) => Some(CutShort::Error(error)),
             (Ok(ended), _) => ended,
@@ -199,10 +204,13 @@ impl CampaignSummary {
             text,
             "{} in {seconds:.1} s ({:.0} a second): {:.0} simulated seconds, {} messages",
             format_count(self.runs, "run"),
-            self.runs as f64 / seconds,
+            (self.runs - self.resumed) as f64 / seconds,
             self.virtual_seconds,
             self.messages
         );
+        if self.resumed > 0 {
+            let _ = writeln!(text, "resumed: the file already had {} of them", self.resumed);
+        }
         if self.checked {
             let _ = writeln!(
                 text,
@@ -249,7 +257,7 @@ impl CampaignSummary {
 
     /// Returns a table of how many times each mark was reached.
     pub fn marks_text(&self) -> String {
-        marks_text(&self.marks)
+        marks_text(&self.marks) + &waivers_text(&self.waived)
     }
 
     /// Returns the conclusion about the failure rate, as text.
@@ -267,40 +275,6 @@ impl CampaignSummary {
     }
 }
 
-/// A file with a JSON line for each run.
-struct Lines {
-    path: PathBuf,
-    file: BufWriter<File>,
-    flushed: Instant,
-}
-
-impl Lines {
-    fn create(path: &Path) -> std::io::Result<Lines> {
-        let file = File::create(path).map_err(|error| with_path(path, &error))?;
-        Ok(Lines { path: path.into(), file: BufWriter::new(file), flushed: Instant::now() })
-    }
-
-    fn write(&mut self, line: &impl Serialize) -> std::io::Result<()> {
-        let mut text = result_line::write(line)?;
-        text.push(b'\n');
-        self.file.write_all(&text).map_err(|error| with_path(&self.path, &error))?;
-        self.tick()
-    }
-
-    fn tick(&mut self) -> std::io::Result<()> {
-        if self.flushed.elapsed() < FLUSH_EVERY { Ok(()) } else { self.flush() }
-    }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        self.flushed = Instant::now();
-        self.file.flush().map_err(|error| with_path(&self.path, &error))
-    }
-}
-
-fn with_path(path: &Path, error: &std::io::Error) -> std::io::Error {
-    std::io::Error::new(error.kind(), format!("cannot write `{}`: {error}", path.display()))
-}
-
 /// Notes on runs that did not test everything, as text.
 pub fn coverage_notes(
     skipped: u64,
@@ -312,16 +286,32 @@ pub fn coverage_notes(
         let runs = format_count(skipped, "run");
         let _ = writeln!(text, "{runs} did not reach the situation under test");
     }
-    for (why, runs) in waived {
-        let _ = writeln!(text, "waived in {}: {why}", format_count(*runs, "run"));
+    let mut demands = BTreeMap::<&str, u64>::new();
+    for (waiver, runs) in waived {
+        *demands.entry(waiver.split(": ").next().unwrap_or_default()).or_default() += runs;
+    }
+    if !demands.is_empty() {
+        let each = demands
+            .iter()
+            .map(|(demand, times)| format!("{demand} ({})", format_count(*times, "time")));
+        let line = format!("waived: {}; --marks says why", Vec::from_iter(each).join(", "));
+        text += &joined(wrapped("", 4, &line));
     }
     let mut by_runs = BTreeMap::<u64, Vec<&str>>::new();
     not_checked.iter().for_each(|(check, runs)| by_runs.entry(*runs).or_default().push(check));
     for (runs, checks) in by_runs {
         let (runs, checks) = (format_count(runs, "run"), checks.join(", "));
-        _ = writeln!(text, "NOT CHECKED in {runs}, since the system reports too little: {checks}");
+        let line = format!("NOT CHECKED in {runs}, since the system reports too little: {checks}");
+        text += &joined(wrapped("", 4, &line));
     }
     text
+}
+
+/// A line for each waiver, with its reason.
+pub(crate) fn waivers_text(waived: &BTreeMap<String, u64>) -> String {
+    let line =
+        |(why, runs): (&String, &u64)| format!("waived in {}: {why}", format_count(*runs, "run"));
+    joined(waived.iter().map(line))
 }
 
 /// Returns a table of how many times each mark was reached, and in how many runs.
@@ -354,7 +344,9 @@ fn pairs_text(marks: &[(u64, u64)]) -> String {
 pub(crate) fn idle_note(marks: &[(u64, u64)], runs: u64) -> String {
     let Some(&(idle @ 1.., _)) = marks.get(IDLE_RUN) else { return String::new() };
     let (share, runs) = (100.0 * idle as f64 / runs as f64, format_count(runs, "run"));
-    format!("no real work in {idle} of {runs} ({share:.1} %): almost no operation succeeded\n")
+    let line =
+        format!("no real work in {idle} of {runs} ({share:.1} %): almost no operation succeeded");
+    if share < 50.0 { line + "\n" } else { format!("warning: {line}, so they prove little\n") }
 }
 
 #[cfg(test)]
@@ -363,12 +355,24 @@ mod tests {
 
     #[test]
     fn the_text_has_the_share_of_idle_runs_and_the_runs_of_each_pair() {
-        let mut summary = CampaignSummary::new(40, None).unwrap();
+        let mut summary = CampaignSummary::new(40, None);
         summary.runs = 40;
         assert!(!summary.text().contains("no real work"));
         (summary.marks[IDLE_RUN], summary.marks[mark_of_pair(2, 1)]) = ((5, 5), (7, 9));
         assert!(summary.text().contains("no real work in 5 of 40 runs (12.5 %)"));
         let words = Vec::from_iter(summary.marks_text().split_whitespace().map(String::from));
         assert!(words.join(" ").contains("an election 0 7 0 0"), "{words:?}");
+        assert!(!summary.text().contains("warning"));
+        summary.marks[IDLE_RUN] = (40, 40);
+        assert!(summary.text().contains("warning: no real work in 40 of 40 runs"));
+    }
+
+    #[test]
+    fn one_line_says_what_was_waived_how_often() {
+        let waived = [("reads: a", 2), ("reads: b", 1), ("silence: c", 7)];
+        let waived = BTreeMap::from(waived.map(|(why, runs)| (why.to_owned(), runs)));
+        let line = coverage_notes(0, &waived, &BTreeMap::new());
+        assert_eq!(line, "waived: reads (3 times), silence (7 times); --marks says why\n");
+        assert!(waivers_text(&waived).ends_with("waived in 7 runs: silence: c\n"));
     }
 }

@@ -74,7 +74,8 @@ pub fn explain(suites: &[Suite], args: &ExplainArgs) -> Result<u8, Usage> {
     }
     if let Some(path) = &args.out {
         let (explanation, commands) = (Some(&explanation), run.commands.for_page(&timeline));
-        write(path, RunPage { explanation, commands, ..RunPage::of(&timeline) }.to_html())?;
+        let page = RunPage { explanation, commands, ..RunPage::of(&timeline) };
+        write(path, page.to_html_with(crate::campaign::excerpt_of(&timeline).as_ref()))?;
         userio::errln!("Wrote {}", path.display());
     }
     Ok(OK)

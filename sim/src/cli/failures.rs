@@ -1,14 +1,18 @@
-//! Groups the failures of a campaign by signature, and saves one of each group as a directory.
+//! Groups the failures of a campaign by signature. Saves the first of each group as a directory when
+//! it occurs, and reports it at the end.
 
+use super::terminal::plain_screen;
 use super::{program, show};
+use crate::campaign::layout::{self, joined, labelled};
 use crate::campaign::{
-    Finding, Job, RunCommands, Signature, failure_report, format_count, is_interrupted, run_watched,
+    self, CampaignSummary, Finding, Job, ReportStyle, RunCommands, Signature, detail_lines,
+    excerpt_of, format_count, heading, is_interrupted, run_watched,
 };
 use crate::internal::RunSpec;
 use crate::oracle::Violation;
 use crate::runner::{Record, RunReport};
 use crate::scenario::Suite;
-use crate::shrink::{self, Runner};
+use crate::shrink::{self, Runner, Size};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
@@ -21,19 +25,31 @@ const SHRUNK_FILE: &str = "shrunk.json";
 /// The file that is written last.
 const STORY_FILE: &str = "story.txt";
 
-/// A campaign saves this many distinct failures.
+/// A campaign reports and saves this many distinct failures.
 const MAX_SAVED: usize = 5;
 /// No failure is added to a directory with this many entries.
 const MAX_ENTRIES: usize = 100;
 const SHRINK_RUNS: u64 = 300;
 const SHRINK_TIME: Duration = Duration::from_secs(5);
 
-/// Where and how failures are saved.
+/// The distinct violations of a campaign so far, and how to save and report them.
 pub struct FailureStore<'a> {
+    pub suites: &'a [Suite],
     /// `None`: nothing is saved.
     pub root: Option<&'a Path>,
     pub jobs: usize,
     pub timeout: Duration,
+    pub style: ReportStyle,
+    pub distinct: Vec<DistinctFailure>,
+}
+
+/// The violations of one suite with one signature.
+pub struct DistinctFailure {
+    first: Job,
+    signature: Signature,
+    runs: usize,
+    /// The report of the first run, with its files.
+    text: String,
 }
 
 /// Whether the run is one of the course. A student has no library, and no bug to set aside.
@@ -50,76 +66,148 @@ fn known_option(signature: &Signature, all: &[Signature]) -> String {
     format!("--known '{}'", text.replace('\'', r"'\''"))
 }
 
-/// The violations by signature, in the order of their first runs.
-fn group(failures: &[(Job, Finding)]) -> Vec<Vec<(&Job, &Violation)>> {
-    let mut groups: Vec<(_, Vec<_>)> = Vec::new();
-    for (job, found) in failures {
-        let Finding::Violation(violation) = found else { continue };
-        let signature = (&job.suite, Signature::of(violation));
-        match groups.iter_mut().find(|(known, _)| *known == signature) {
-            Some((_, runs)) => runs.push((job, &**violation)),
-            None => groups.push((signature, vec![(job, violation)])),
-        }
-    }
-    groups.into_iter().map(|(_, runs)| runs).collect()
-}
-
 impl FailureStore<'_> {
-    /// Lists the distinct failures, and saves the shortest run of each.
-    pub fn report(&self, suites: &[Suite], failures: &[(Job, Finding)]) {
-        let groups = group(failures);
-        if groups.is_empty() {
+    /// Announces a finding. If it is a new violation, also saves it, because the campaign may be
+    /// killed before its end.
+    pub fn add(&mut self, job: &Job, found: &Finding) {
+        let commands = RunCommands::of_job(&program(), job);
+        let (title, replay) = (heading(job, found), commands.for_report(job, found));
+        show(format_args!("FOUND  {title}\n       Replay:  {replay}\n\n"));
+        let Finding::Violation(violation) = found else { return };
+        let signature = Signature::of(violation);
+        let is_same = |it: &&mut DistinctFailure| {
+            (&it.first.suite, &it.signature) == (&job.suite, &signature)
+        };
+        if let Some(known) = self.distinct.iter_mut().find(is_same) {
+            return known.runs += 1;
+        }
+        let text = if self.distinct.len() < MAX_SAVED {
+            self.examine(&commands, job, found)
+        } else {
+            let detail = detail_lines(violation.detail.lines().next().unwrap_or_default());
+            joined([vec![title], detail, vec![layout::command("Replay", &replay)]].concat())
+        };
+        self.distinct.push(DistinctFailure { first: job.clone(), signature, runs: 1, text });
+    }
+
+    /// Repeats a run with a recording, saves it, and returns its report.
+    fn examine(&self, commands: &RunCommands, job: &Job, found: &Finding) -> String {
+        let (suite, _) = job.find(self.suites).expect("the campaign ran this job");
+        let spec = job.spec(self.suites);
+        let run = run_watched(&suite.system, &spec, Record::Everything, None, self.timeout);
+        let text = self.style.report(commands, (job, found), run.as_ref(), plain_screen());
+        // Unwritten code leaves nothing to debug.
+        let Some(root) = self.root.filter(|_| !is_interrupted() && !found.is_not_written()) else {
+            return text;
+        };
+        let lines = match self.save(root, (suite, &spec), run.as_ref()) {
+            Ok(directory) => saved_lines(&directory),
+            Err(why) => labelled("Unsaved", &format!("`{}`: {why}", root.display())),
+        };
+        text + &joined(lines)
+    }
+
+    /// Prints a report of each distinct failure, and a line for each other one.
+    pub fn report(&self, results: &CampaignSummary) {
+        let is_unwritten = matches!(&*results.failures, [(_, found)] if found.is_not_written());
+        if !self.distinct.is_empty() && !is_unwritten {
+            let runs =
+                format_count(self.distinct.iter().map(|it| it.runs).sum::<usize>(), "failed run");
+            show(format_args!(
+                "{runs}, {}:\n",
+                format_count(self.distinct.len(), "distinct failure")
+            ));
+        }
+        let (mut others, mut described) = (Vec::new(), Vec::new());
+        for (job, found) in &results.failures {
+            let text = match found {
+                Finding::Violation(_) => self.violation_text(job, is_unwritten),
+                _ => self.other_text((job, found), results, &mut described),
+            };
+            match text {
+                Some(text) => show(text + "\n"),
+                None => others.push((job, found)),
+            }
+        }
+        if others.is_empty() {
             return;
         }
-        let runs = format_count(groups.iter().map(Vec::len).sum::<usize>(), "failed run");
-        show(format_args!("{runs}, {}:\n", format_count(groups.len(), "distinct failure")));
-        let signatures = Vec::from_iter(groups.iter().map(|runs| Signature::of(runs[0].1)));
-        for (nth, runs) in groups.iter().enumerate() {
-            let (job, violation) =
-                runs.iter().min_by_key(|it| it.1.event).expect("a group has a run");
-            let detail = violation.detail.lines().next().unwrap_or_default().trim_end_matches(':');
-            show(format_args!(
-                "{:>10}  {}: {detail}\n",
-                format_count(runs.len(), "run"),
-                violation.check
-            ));
-            if !is_of_course(suites, job) {
-                let option = known_option(&signatures[nth], &signatures);
-                show(format_args!("{:12}to set it aside: {option}\n", ""));
-            }
-            let command = RunCommands::of_job(&program(), job).of("view");
-            let saved = self.root.filter(|_| nth < MAX_SAVED && !is_interrupted());
-            let next = match saved.map(|root| (root, self.save(root, suites, job))) {
-                Some((_, Ok(directory))) => how_to_open(&directory.join("run.html")),
-                Some((root, Err(why))) => {
-                    format!("{command}\n{:12}(not saved in `{}`: {why})", "", root.display())
-                }
-                None => command,
-            };
-            show(format_args!("{:12}{next}\n", ""));
+        let count = format_count(others.len(), "more failure");
+        show(format_args!("{count}, each with the command that prints its report:\n"));
+        for (job, found) in others {
+            let command = RunCommands::of_job(&program(), job).for_report(job, found);
+            show(format_args!("{}: {command}\n", heading(job, found)));
         }
         show("\n");
     }
 
-    fn save(&self, root: &Path, suites: &[Suite], job: &Job) -> io::Result<PathBuf> {
-        let (suite, _) = job.find(suites).expect("the campaign ran this job");
-        let spec = job.spec(suites);
-        let report = run_watched(&suite.system, &spec, Record::Everything, None, self.timeout);
-        let Some((report, violation)) = report.as_ref().and_then(|it| Some((it, it.violation()?)))
-        else {
+    /// `None` if an earlier run has failed in the same way.
+    fn violation_text(&self, job: &Job, is_unwritten: bool) -> Option<String> {
+        let failure = self.distinct.iter().find(|it| it.first == *job)?;
+        let mut lines = Vec::new();
+        if failure.runs > 1 {
+            lines.push(layout::command("Runs", &format!("{} fail in this way", failure.runs)));
+        }
+        if !is_unwritten && !is_of_course(self.suites, job) {
+            let all = Vec::from_iter(self.distinct.iter().map(|it| it.signature.clone()));
+            lines.push(layout::command("Ignore", &known_option(&failure.signature, &all)));
+        }
+        Some(failure.text.clone() + &joined(lines))
+    }
+
+    /// The report of a run that hung, died or diverged. `None` if `described` has its kind.
+    fn other_text(
+        &self,
+        (job, found): (&Job, &Finding),
+        results: &CampaignSummary,
+        described: &mut Vec<String>,
+    ) -> Option<String> {
+        let stuck = results.stuck.iter().find(|(stuck, _)| stuck == job).map(|it| it.1.clone());
+        let place = match found {
+            Finding::Died { status, stderr } => format!("{status} {stderr}"),
+            _ => stuck.iter().flat_map(|text| text.lines().next()).collect(),
+        };
+        let kind = format!("{} {} {place}", found.label(), job.suite).replace(char::is_numeric, "");
+        if described.contains(&kind) || described.len() == MAX_SAVED {
+            return None;
+        }
+        described.push(kind);
+        let commands = RunCommands::of_job(&program(), job);
+        if let Finding::Diverged(_) = found
+            && let Some((_, diagnosis)) = results.diagnoses.iter().find(|it| it.0 == *job)
+        {
+            let text = diagnosis.text(!is_of_course(self.suites, job));
+            return Some(campaign::divergence_report(&commands, job, found, &text));
+        }
+        // A run that hung or died could stop this process, so only a worker repeats it.
+        let stuck = match found {
+            Finding::Died { .. } => campaign::describe_crash(job, self.timeout, plain_screen()),
+            _ => stuck,
+        };
+        Some(match stuck {
+            Some(text) => campaign::stuck_report(&commands, job, found, &text),
+            None => self.style.report(&commands, (job, found), None, plain_screen()),
+        })
+    }
+
+    fn save(
+        &self,
+        root: &Path,
+        (suite, spec): (&Suite, &RunSpec),
+        report: Option<&RunReport>,
+    ) -> io::Result<PathBuf> {
+        let Some((report, violation)) = report.and_then(|it| Some((it, it.violation()?))) else {
             return Err(io::Error::other("the failure does not repeat; try --check-determinism"));
         };
         fs::create_dir_all(root)?;
-        let name = format!("{}-{}-{}", job.scenario, job.seed, violation.check).replace('/', "-");
+        let name =
+            format!("{}-{}-{}", report.scenario, report.seed, violation.check).replace('/', "-");
         let is_full = fs::read_dir(root)?.count() >= MAX_ENTRIES;
         for copy in 1..=MAX_ENTRIES {
             let directory =
                 root.join(if copy == 1 { name.clone() } else { format!("{name}-{copy}") });
-            let read = |file| {
-                userio::text::read(directory.join(file), super::source::PLAN_LIMITS)
-                    .unwrap_or_default()
-            };
-            let has_plan = RunSpec::parse(&read(PLAN_FILE)).is_ok_and(|saved| saved == spec);
+            let read = |file| read(&directory.join(file));
+            let has_plan = RunSpec::parse(&read(PLAN_FILE)).is_ok_and(|saved| saved == *spec);
             if has_plan && read(STORY_FILE).ends_with(&digest_line(report)) {
                 return Ok(directory);
             }
@@ -127,7 +215,7 @@ impl FailureStore<'_> {
             match (!is_full).then(|| fs::create_dir(&directory)) {
                 Some(Ok(())) => {
                     return self
-                        .fill(&directory, suite, &spec, report, violation)
+                        .fill(&directory, suite, spec, report, violation)
                         .map(|()| directory);
                 }
                 Some(Err(error)) if error.kind() != io::ErrorKind::AlreadyExists => {
@@ -153,7 +241,8 @@ impl FailureStore<'_> {
         write(PLAN_FILE, spec.to_json())?;
         // The page can travel without its directory, so its commands name the seed.
         let by_seed = RunCommands::of_job(&program(), &Job::of(&spec.plan)).for_page(&timeline);
-        write("run.html", RunPage { commands: by_seed, ..RunPage::of(&timeline) }.to_html())?;
+        let page = RunPage { commands: by_seed, ..RunPage::of(&timeline) };
+        write("run.html", page.to_html_with(excerpt_of(&timeline).as_ref()))?;
         if crate::runner::missing_history(&*suite.system, &report.history).is_none() {
             write("history.jsonl", report.history.to_lines())?;
         }
@@ -168,10 +257,31 @@ impl FailureStore<'_> {
             write(SHRUNK_FILE, shrink::shrink_spec(spec, &mut runner).to_json())?;
         }
         let found = Finding::Violation(Box::new(violation.clone()));
-        let story =
-            failure_report(&commands, &Job::of(&spec.plan), &found, Some(report), Screen::PLAIN);
+        let story = ReportStyle::LONG.report(
+            &commands,
+            (&Job::of(&spec.plan), &found),
+            Some(report),
+            Screen::PLAIN,
+        );
         write(STORY_FILE, super::printable(&story) + &digest_line(report))
     }
+}
+
+fn read(file: &Path) -> String {
+    userio::text::read(file, super::source::PLAN_LIMITS).unwrap_or_default()
+}
+
+/// The lines of a report that lead to the page and to the shrunk plan.
+fn saved_lines(directory: &Path) -> Vec<String> {
+    let mut lines = vec![layout::command("Page", &how_to_open(&directory.join("run.html")))];
+    if let Ok(spec) = RunSpec::parse(&read(&directory.join(SHRUNK_FILE))) {
+        let Size { faults, reactions, ops, steps, .. } = Size::of(&spec.plan);
+        let counts = [(faults + reactions, "fault"), (ops, "operation"), (steps, "step")];
+        let [faults, ops, steps] = counts.map(|(count, what)| format_count(count, what));
+        let text = format!("{SHRUNK_FILE} beside the page has {faults}, {ops} and {steps}");
+        lines.extend(labelled("Smaller", &text));
+    }
+    lines
 }
 
 /// The command that shows a page in a browser, if this machine has one.

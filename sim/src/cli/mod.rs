@@ -134,6 +134,7 @@ pub fn main_with_help(suites: &[Suite], others: &str) -> ExitCode {
 /// Parses the arguments of this process. `program` is [`command`] with any additions. Exits after
 /// the help or a usage error.
 pub fn parse(program: Command) -> ArgMatches {
+    program.get_long_version().into_iter().for_each(campaign::name_version);
     // The worker and the earlier options join only here, because completions offer hidden names.
     let worker = Command::new(campaign::WORKER).hide(true).arg(Arg::new("words").num_args(0..));
     let matches = userio::expand_paths!(options::accept(program)).subcommand(worker).get_matches();

@@ -3,7 +3,8 @@
 use super::source::{ChosenRun, SourceArgs, find, protect};
 use super::terminal::{page, plain_screen, screen};
 use super::{INCONCLUSIVE, OK, Usage, VIOLATION, print, printable, show, write};
-use crate::campaign::{Finding, Job, failure_report, format_count};
+use crate::campaign::layout::{joined, labelled};
+use crate::campaign::{Finding, Job, ReportStyle, excerpt_of, format_count};
 use crate::runner::{RunReport, commit_unit, missing_history};
 use crate::scenario::Suite;
 use clap::ValueEnum;
@@ -45,6 +46,8 @@ pub struct ReplayArgs {
     /// its whole causal past.
     #[arg(long, value_name = "EVENT", value_parser = event_number, conflicts_with = "around")]
     cause: Option<Option<u64>>,
+    #[command(flatten)]
+    style: ReportStyle,
     /// Print a trace directly, even in a terminal.
     #[arg(long)]
     no_pager: bool,
@@ -100,7 +103,8 @@ pub fn replay(suites: &[Suite], args: &ReplayArgs) -> Result<u8, Usage> {
             return Ok(INCONCLUSIVE);
         }
     };
-    let verdict = |has_events: bool| verdict(&run, &report, has_events.then_some(&report));
+    let verdict =
+        |has_events: bool| verdict(&run, &report, has_events.then_some(&report), args.style);
     present(args, &run, || Cow::Owned(report.timeline()), verdict)?;
     if let Some(path) = &args.history {
         if let Some(why) = missing_history(&*run.suite.system, &report.history) {
@@ -131,7 +135,8 @@ fn present<'a>(
     if let Some(path) = &args.html {
         let timeline = timeline();
         let commands = run.commands.for_page(&timeline);
-        write(path, RunPage { commands, ..RunPage::of(&timeline) }.to_html())?;
+        let page = RunPage { commands, ..RunPage::of(&timeline) };
+        write(path, page.to_html_with(excerpt_of(&timeline).as_ref()))?;
     }
     Ok(())
 }
@@ -171,12 +176,21 @@ fn selection(timeline: &Timeline, args: &ReplayArgs) -> Result<Vec<usize>, Usage
     Ok(events)
 }
 
-/// The summary of a run, and the report of its violation with the last events of `events`.
-fn verdict(run: &ChosenRun<'_>, report: &RunReport, events: Option<&RunReport>) -> String {
+/// The summary of a run, and the report of its violation with the key events of `events`.
+fn verdict(
+    run: &ChosenRun<'_>,
+    report: &RunReport,
+    events: Option<&RunReport>,
+    style: ReportStyle,
+) -> String {
     let failure = report.violation().map(|violation| {
         let (job, found) =
             (Job::of(&run.spec.plan), Finding::Violation(Box::new(violation.clone())));
-        format!("\n{}\n", failure_report(&run.commands, &job, &found, events, plain_screen()))
+        let text = style.report(&run.commands, (&job, &found), events, plain_screen());
+        let excuse = run.suite.system.excuse(&job.scenario, violation);
+        let warning =
+            excuse.map(|why| format!("`run` and `hunt` only warn of this, because {why}"));
+        format!("\n{text}{}\n", joined(warning.iter().flat_map(|it| labelled("Warning", it))))
     });
     summary(run.suite, report) + &failure.or_else(|| output_text(run, events?)).unwrap_or_default()
 }

@@ -1,16 +1,15 @@
 //! `run`: runs scenarios for many seeds. `hunt` shares its options and its campaign.
 
 use super::campaign_runs::CampaignRuns;
-use super::failures::{FailureStore, is_of_course};
+use super::failures::FailureStore;
 use super::known::KnownArgs;
 use super::terminal::plain_screen;
 use super::unrepeatable::{RunArchive, UnrepeatableSuite, tell};
-use super::{INCONCLUSIVE, INTERRUPTED, OK, Usage, VIOLATION, program, show, suggest};
+use super::{INCONCLUSIVE, INTERRUPTED, OK, Usage, VIOLATION, show, suggest};
 use crate::campaign::{
-    self, CampaignSummary, CutShort, Finding, HangPolicy, Job, Options, Partition, RunCommands,
-    RunPlace, Seeds, failure_report, format_count, heading, run_watched, stuck_report,
+    self, CampaignRules, CampaignSummary, CutShort, Finding, HangPolicy, Job, Options, Partition,
+    ReportStyle, RunPlace, Seeds, format_count,
 };
-use crate::runner::{Record, RunReport};
 use crate::scenario::{Origin, Scenario, Suite, older_parts};
 use clap::Command;
 use clap::builder::ArgPredicate;
@@ -21,11 +20,8 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// How many failures get a full report. For such a report, the command repeats the run.
-const FULL_REPORTS: usize = 3;
-
 /// The options of `run` that also apply if runs do not repeat.
-const FOR_ANY_SUITE: [&str; 5] = ["seeds", "partition", "json", "max-failures", "quiet"];
+const FOR_ANY_SUITE: [&str; 6] = ["seeds", "partition", "json", "resume", "max-failures", "quiet"];
 
 /// The arguments of `run`.
 #[derive(clap::Args)]
@@ -71,6 +67,9 @@ pub(super) struct CommonArgs {
     /// hung, died or diverged.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
+    /// Keep the runs that the file of --json already has, and execute only the others.
+    #[arg(long, requires = "json")]
+    resume: bool,
     /// Save up to 5 distinct failures in this directory, each with its plan, story and page.
     #[arg(long, value_name = "DIR", default_value = "failures")]
     save_to: PathBuf,
@@ -86,7 +85,9 @@ pub(super) struct CommonArgs {
     /// course, one step of a task gets a twentieth of that, but at least 3 s.
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     hang_after: u64,
-    /// Show how many times each coverage mark was reached.
+    #[command(flatten)]
+    style: ReportStyle,
+    /// Show how many times each coverage mark was reached, and the reason for each waiver.
     #[arg(long)]
     marks: bool,
     /// Show no progress.
@@ -118,16 +119,11 @@ impl RunArgs {
         let archive = RunArchive { suite, root, quiet: self.common.quiet };
         let record = |job: &Job| archive.record(job).map_err(|Usage(why)| io::Error::other(why));
         let (place, total) = (RunPlace::Here(&record), jobs.count());
-        let results = campaign::run_in(
-            &place,
-            &mut jobs.iter(),
-            total,
-            0,
-            (&[], &[]),
-            &options,
-            &mut |_, _| {},
-        )
-        .map_err(|error| error.to_string())?;
+        let (module, resumes) = (suite.module(), self.common.resume);
+        let rules = CampaignRules { module, resumes, ..CampaignRules::default() };
+        let results =
+            campaign::run_in(&place, &mut jobs.iter(), total, &rules, &options, &mut |_, _| {})
+                .map_err(|error| error.to_string())?;
         if let Some(CutShort::Error(error)) = &results.cut_short {
             return Err(error.to_string());
         }
@@ -174,7 +170,7 @@ pub fn run(suites: &[Suite], mut args: RunArgs) -> Result<u8, Usage> {
 /// Tells a new user what the command does.
 fn introduction(chosen: &[(&str, &Scenario)], seeds: &Range<u64>) -> String {
     format!(
-        "{} with {} each. Every run simulates a cluster, injects faults and checks the protocol.",
+        "{} with {} each. Every run simulates a cluster, injects faults and checks it.",
         format_count(chosen.len(), "scenario"),
         format_count(seeds.end.saturating_sub(seeds.start), "seed"),
     )
@@ -216,76 +212,30 @@ pub(super) fn run_campaign(
             && suites_of(suites, chosen).iter().all(|suite| suite.system.has_short_steps()),
         screen: plain_screen(),
     });
-    let repeated = common.repeat_seeds.saturating_mul(chosen.len() as u64);
+    let rules = CampaignRules {
+        repeated: common.repeat_seeds.saturating_mul(chosen.len() as u64),
+        known: &known,
+        suites,
+        module: suites_of(suites, chosen).iter().find_map(|suite| suite.system.module()),
+        resumes: common.resume,
+    };
+    let mut failures = FailureStore {
+        suites,
+        root: (!common.no_save).then_some(&*common.save_to),
+        jobs: options.jobs,
+        timeout: options.hang_after,
+        style: common.style,
+        distinct: Vec::new(),
+    };
+    let add = &mut |job: &Job, found: &Finding| failures.add(job, found);
     let results = campaign::handle_interrupts()
-        .and_then(|()| {
-            campaign::run_in(
-                &place,
-                &mut in_time,
-                jobs.count(),
-                repeated,
-                (&known, suites),
-                &options,
-                &mut print_finding,
-            )
-        })
+        .and_then(|()| campaign::run_in(&place, &mut in_time, jobs.count(), &rules, &options, add))
         .map_err(|error| Usage(format!("cannot run the campaign: {error}")))?;
-    print_reports(suites, &results, options.hang_after);
-    // Unwritten code leaves nothing to debug.
-    if matches!(&*results.failures, [(_, found)] if found.is_not_written()) {
-        return Ok(results);
-    }
-    let root = (!common.no_save).then_some(&*common.save_to);
-    FailureStore { root, jobs: options.jobs, timeout: options.hang_after }
-        .report(suites, &results.failures);
+    failures.report(&results);
     if common.marks {
         show(results.marks_text());
     }
     Ok(results)
-}
-
-/// Prints full reports of the first failures, and a line for each of the others.
-fn print_reports(suites: &[Suite], results: &CampaignSummary, timeout: Duration) {
-    let failures = &results.failures;
-    let (first, others) = failures.split_at(failures.len().min(FULL_REPORTS));
-    for (job, found) in first {
-        let commands = RunCommands::of_job(&program(), job);
-        if let Finding::Diverged(_) = found
-            && let Some((_, diagnosis)) = results.diagnoses.iter().find(|it| it.0 == *job)
-        {
-            let text = diagnosis.text(!is_of_course(suites, job));
-            show(campaign::divergence_report(&commands, job, found, &text) + "\n");
-            continue;
-        }
-        let described = match found {
-            Finding::Died { .. } => campaign::describe_crash(job, timeout, plain_screen()),
-            _ => results.stuck.iter().find(|(stuck, _)| stuck == job).map(|it| it.1.clone()),
-        };
-        if let Some(text) = &described {
-            show(stuck_report(&commands, job, found, text) + "\n");
-            continue;
-        }
-        let report = recorded(suites, job, found, timeout);
-        show(format_args!(
-            "{}\n",
-            failure_report(&commands, job, found, report.as_ref(), plain_screen())
-        ));
-    }
-    if others.is_empty() {
-        return;
-    }
-    show(format_args!(
-        "{}, each with the command that prints its report:\n",
-        format_count(others.len(), "more failure")
-    ));
-    for (job, found) in others {
-        show(format_args!(
-            "{}: {}\n",
-            heading(job, found),
-            RunCommands::of_job(&program(), job).for_report(job, found)
-        ));
-    }
-    show("\n");
 }
 
 fn options(args: &CommonArgs, default_failures: usize) -> Result<Options, Usage> {
@@ -299,15 +249,6 @@ fn options(args: &CommonArgs, default_failures: usize) -> Result<Options, Usage>
     })
 }
 
-/// Prints the heading of a finding during the campaign. The reports follow at the end.
-fn print_finding(job: &Job, found: &Finding) {
-    show(format_args!(
-        "FOUND  {}\n       Replay:  {}\n\n",
-        heading(job, found),
-        RunCommands::of_job(&program(), job).for_report(job, found)
-    ));
-}
-
 pub(super) fn exit_code(results: &CampaignSummary) -> u8 {
     if matches!(results.cut_short, Some(CutShort::Interrupted)) {
         return INTERRUPTED;
@@ -317,14 +258,6 @@ pub(super) fn exit_code(results: &CampaignSummary) -> u8 {
         (false, true) => OK,
         (false, false) => INCONCLUSIVE,
     }
-}
-
-/// Repeats and records a run that violated a check. Returns `None` for other findings, because a
-/// run that hung or died could stop this process.
-fn recorded(suites: &[Suite], job: &Job, found: &Finding, timeout: Duration) -> Option<RunReport> {
-    let Finding::Violation(_) = found else { return None };
-    let (suite, _) = job.find(suites)?;
-    run_watched(&suite.system, &job.spec(suites), Record::Everything, None, timeout)
 }
 
 /// The scenarios that the targets name, or all scenarios if there are no targets.

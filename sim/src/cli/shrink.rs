@@ -4,7 +4,7 @@ use super::source::{ChosenRun, SourceArgs, plan_file};
 use super::terminal::plain_screen;
 use super::{INCONCLUSIVE, OK, Usage, VIOLATION, program, show};
 use crate::campaign::{
-    Finding, Job, RunCommands, failure_report, format_count, record_last_run, run_watched,
+    Finding, Job, ReportStyle, RunCommands, format_count, record_last_run, run_watched,
 };
 use crate::internal::RunSpec;
 use crate::oracle::Violation;
@@ -188,10 +188,9 @@ fn confirm(suite: &Suite, checks: &[&str], written: &ShrunkFile<'_>) -> Result<u
     let (job, again) = (Job::of(&spec.plan), RunCommands::new(&program(), &name.to_string()));
     show(format_args!(
         "{}\n",
-        failure_report(
+        ReportStyle::BRIEF.report(
             &again,
-            &job,
-            &Finding::Violation(Box::new(found.clone())),
+            (&job, &Finding::Violation(Box::new(found.clone()))),
             Some(&second),
             plain_screen()
         )

@@ -4,7 +4,7 @@
 //! and gets a directory.
 
 use super::{Usage, printable, write};
-use crate::campaign::{Finding, Job, finding_text, heading};
+use crate::campaign::{Finding, Job, brief_text, finding_text, heading};
 use crate::history::Outcome;
 use crate::oracle::Violation;
 use crate::runner::{RunReport, RunSummary};
@@ -24,6 +24,11 @@ pub trait UnrepeatableSuite {
     /// Executes a run with [`Record::Everything`](crate::runner::Record::Everything). Also returns
     /// the name and the content of each file to save beside the page and the events.
     fn record(&self, scenario: &str, seed: u64) -> (RunReport, Vec<(String, Vec<u8>)>);
+
+    /// A hash of the program, for the lines of results.
+    fn module(&self) -> Option<&str> {
+        None
+    }
 
     /// Whether the events of a run help to understand a violation of this check.
     fn needs_events(&self, check: &str) -> bool;
@@ -77,11 +82,11 @@ impl RunArchive<'_> {
         directory: &Path,
     ) -> Result<(), Usage> {
         let found = Finding::Violation(Box::new(violation.clone()));
-        let text = finding_text(job, &found, Some(report), Screen::PLAIN);
+        let text = finding_text((job, &found), Some(report), Screen::PLAIN, |_| None);
         write(&directory.join("report.txt"), printable(&text))?;
         if self.suite.needs_events(&violation.check) {
-            tell(&text);
-            tell("\n  Real processes do not replay exactly. The files record this run.\n");
+            let end = "  Real processes do not replay exactly. The files record this run.";
+            tell(&brief_text((job, violation), Some(report), vec![end.into()]));
         } else {
             tell(&format!("{}\n  {}\n", heading(job, &found), violation.detail));
         }

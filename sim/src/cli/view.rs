@@ -3,10 +3,11 @@
 use super::event_files::{EventFiles, has_events};
 use super::source::{ChosenRun, SourceArgs, protect};
 use super::{OK, Usage, show, write};
-use crate::campaign::format_count;
+use crate::campaign::{excerpt_of, format_count};
 use crate::scenario::Suite;
 use clap::ValueEnum;
 use std::path::PathBuf;
+use timeline::internal::Excerpt;
 use timeline::page::RunPage;
 use timeline::{Timeline, export, lines};
 
@@ -70,10 +71,11 @@ pub fn view(suites: &[Suite], args: &ViewArgs) -> Result<u8, Usage> {
     let mut code = OK;
     let run = first.into_timeline(&mut code);
     let against = second.map(|second| second.into_timeline(&mut code));
+    let excerpt = if commands.is_some() { excerpt_of(&run) } else { Excerpt::of(&run) };
     let commands = commands.map_or(Vec::new(), |commands| commands.for_page(&run));
     let page = RunPage { against: against.as_ref(), commands, ..RunPage::of(&run) };
     let bytes = match args.format {
-        ViewFormat::Html => page.to_html().into(),
+        ViewFormat::Html => page.to_html_with(excerpt.as_ref()).into(),
         ViewFormat::Json => lines::write(&run).into(),
         ViewFormat::Perfetto => export::perfetto(&run),
         ViewFormat::Shiviz => shiviz(&run)?.into(),

@@ -30,7 +30,7 @@ fn after<'a>(label: &str, says: &'a str) -> Vec<&'a str> {
 
 pub fn known_failures_neither_fail_nor_pass() {
     let all = campaign("--max-failures 99 --json unknown.json", 1);
-    let (options, failed) = (after("to set it aside: ", &all), after("FOUND", &all).len());
+    let (options, failed) = (after("Ignore:   ", &all), after("FOUND", &all).len());
     assert_eq!(options.len(), 3, "{all}");
     assert!(options.contains(&concat!("--known 'panic: panicked: two (at ", file!(), ")'")));
     for option in &options {

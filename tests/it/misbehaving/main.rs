@@ -307,7 +307,7 @@ fn no_more_failures_are_reported_than_asked_for() {
         let count = |start: &str| says.lines().filter(|line| line.starts_with(start)).count();
         let failures: usize = most.parse().expect("it is a number");
         let heading = "VIOLATED  panic  in misbehaving initial-election, seed ";
-        assert_eq!((count("FOUND  "), count(heading)), (failures, failures), "{says}");
+        assert_eq!((count("FOUND  "), count(heading)), (failures, 1), "{says}");
         for seed in 0..failures {
             assert!(says.contains(&format!("FOUND  {heading}{seed}\n")), "{says}");
         }
@@ -318,10 +318,10 @@ fn no_more_failures_are_reported_than_asked_for() {
                 "\n{failures} of {failures} {runs} failed: a failure rate of 1.0"
             ))
         );
-        // The first three failures have a full report, and the others one line each.
-        assert_eq!(count("  Lesson:"), failures.min(3), "{says}");
+        // Equal failures share a report, and the others get one line each.
+        assert_eq!(count("  Lesson:"), 1, "{says}");
         if failures == 5 {
-            assert!(says.contains("\n2 more failures, each with the command"), "{says}");
+            assert!(says.contains("\n4 more failures, each with the command"), "{says}");
             assert!(says.contains(" --seed 4 --bug panics\n\n"), "{says}");
         }
     }

@@ -2,7 +2,9 @@
 
 use super::watch::{HangCause, HangLimits};
 use crate::campaign::RunCommands;
+use crate::campaign::brief_report::busiest_kind;
 use crate::campaign::failure_report::events_text;
+use crate::campaign::layout::{joined, labelled};
 use crate::plan::Plan;
 use labrpc::Time;
 use labrpc::sim::Activity;
@@ -87,7 +89,11 @@ impl StuckRun {
             return String::new();
         };
         let events = screen.map(|screen| events_text(&self.timeline, TraceLevel::Messages, screen));
-        format!("  {detail}\n  Lesson:   {lesson}\n{}", events.unwrap_or_default())
+        let end = self.timeline.events.len() - 1;
+        let traffic = busiest_kind(&self.timeline, end).filter(|_| self.was_advancing());
+        let traffic = traffic.iter().flat_map(|text| labelled("Traffic", text));
+        let advice = joined(traffic.chain(labelled("Lesson", lesson)));
+        format!("  {detail}\n{advice}{}", events.unwrap_or_default())
     }
 
     pub(crate) fn commands_text(commands: &RunCommands) -> String {

@@ -5,14 +5,14 @@
 //! `run --check-determinism`. Lines of different formats come from different releases, so their
 //! digests are not compared.
 
-use super::Job;
 use super::result_line::{self, FORMAT, LineError};
+use super::{Job, SetAside, Tested};
 use crate::oracle::MARKS;
 use crate::plan::check_printable;
 use crate::runner::RunSummary;
 use serde::Deserialize;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::BufRead;
 use std::ops::Range;
@@ -89,8 +89,8 @@ pub struct Run {
     stopped_in: u64,
     /// The line that the totals count, if it has an older format. A newer line replaces it.
     counted: Option<Box<RunSummary>>,
-    /// The signature with which a campaign has set the violation aside.
-    known: Option<Box<str>>,
+    /// Why a campaign has set the violation aside.
+    known: Option<Box<SetAside>>,
 }
 
 /// A digest of a run, with the first line that has it.
@@ -121,8 +121,8 @@ impl Run {
             || self.findings.iter().any(|(word, _)| matches!(*word, "VIOLATED" | "DIVERGED"))
     }
 
-    /// The signature of the run's known failure, unless some file reports a finding.
-    pub(crate) fn known(&self) -> Option<&str> {
+    /// Why the run is set aside, unless some file reports a finding.
+    pub(crate) fn known(&self) -> Option<&SetAside> {
         self.known.as_deref().filter(|_| !self.is_failure() && self.has_ended())
     }
 
@@ -179,6 +179,14 @@ struct FindingLine {
 pub struct Merged {
     files: Vec<PathBuf>,
     kept_bytes: usize,
+    /// Whether results of different builds belong together.
+    pub(crate) any_build: bool,
+    /// For each suite: what its first line that says so has tested, and that line.
+    tested: BTreeMap<String, (Tested, LineRef)>,
+    /// The first of these with a module, or else the first.
+    program: Option<(Tested, LineRef)>,
+    /// The number of lines that do not say what was tested.
+    anonymous_lines: u64,
     runs: BTreeMap<Series, BTreeMap<u64, Run>>,
     /// For each mark: in how many runs it was reached, and how many times in total.
     pub marks: Vec<(u64, u64)>,
@@ -234,6 +242,7 @@ impl Merged {
                     self.kept_bytes += kept_bytes([&why]);
                     read.bad.push(BadLine { line, why });
                 }
+                Err(LineError::Foreign(why)) => return Err(std::io::Error::other(why)),
                 Err(LineError::Newer(format)) => {
                     let why = format!(
                         "line {line}: the results have format {format}, which is newer than this \
@@ -250,14 +259,22 @@ impl Merged {
     /// run.
     fn line(&mut self, line_ref: LineRef, text: &[u8]) -> Result<Option<bool>, LineError> {
         let (format, mut line) = result_line::read(text)?;
+        match (result_line::take_tested(&mut line)?, line.get("suite").and_then(Value::as_str)) {
+            (Some(tested), Some(suite)) => self.admit(suite, tested, &line_ref)?,
+            _ => self.anonymous_lines += 1,
+        }
         if line.get("found").is_none_or(Value::is_null) {
             if format < FORMAT {
                 // See `Run::counted`. Each text has two quotes.
                 let quotes = text.iter().filter(|byte| **byte == b'"').count();
                 self.kept_bytes += text.len() + 16 * quotes + 4 * MARKS.len();
             }
-            let known = serde_json::from_value(line.remove("known").unwrap_or_default())
-                .map_err(|why| format!("known: {why}"))?;
+            let mut text_of = |key| {
+                serde_json::from_value::<Option<String>>(line.remove(key).unwrap_or_default())
+                    .map_err(|why| format!("{key}: {why}"))
+            };
+            let (known, warning) = (text_of("known")?, text_of("warning")?);
+            let known = known.map(|known| SetAside { known, warning });
             let summary = RunSummary::from_value(line.into())?;
             return Ok(Some(self.summary(line_ref, format, summary, known)?));
         }
@@ -283,12 +300,52 @@ impl Merged {
         Ok((is_fresh || word != "DIVERGED").then_some(is_fresh))
     }
 
+    /// Refuses a line that has tested something other than the earlier lines.
+    fn admit(&mut self, suite: &str, tested: Tested, line_ref: &LineRef) -> Result<(), LineError> {
+        let conflict = match self.tested.get(suite) {
+            Some((first, at)) => Some(at).zip(tested.difference(first, self.any_build)),
+            None => (self.program.as_ref())
+                .and_then(|(first, at)| Some(at).zip(tested.other_program(first, self.any_build))),
+        };
+        if let Some((first, difference)) = conflict {
+            let advice = match difference.starts_with("builds") {
+                true => "report them separately, or add --any-build if they have the same code",
+                false => "report them separately",
+            };
+            let (line, first) = (line_ref.line, self.file_and_line(first));
+            let why = format!("line {line} and {first} have different {difference}; {advice}");
+            return Err(LineError::Foreign(why));
+        }
+        if !self.tested.contains_key(suite) {
+            self.kept_bytes += SERIES_BYTES + suite.len() + tested.text().len();
+            if self
+                .program
+                .as_ref()
+                .is_none_or(|(it, _)| it.module.is_none() && tested.module.is_some())
+            {
+                self.program = Some((tested.clone(), line_ref.clone()));
+            }
+            self.tested.insert(suite.into(), (tested, line_ref.clone()));
+        }
+        Ok(())
+    }
+
+    /// What the lines of a suite have tested, if they say so.
+    pub(crate) fn tested(&self, suite: &str) -> Option<&Tested> {
+        self.tested.get(suite).map(|(tested, _)| tested)
+    }
+
+    /// The number of lines that do not say what was tested, among lines that do.
+    pub(crate) fn anonymous_lines(&self) -> u64 {
+        if self.tested.is_empty() { 0 } else { self.anonymous_lines }
+    }
+
     fn summary(
         &mut self,
         line_ref: LineRef,
         format: u64,
         mut summary: RunSummary,
-        known: Option<String>,
+        known: Option<SetAside>,
     ) -> Result<bool, String> {
         let digest = u64::from_str_radix(&summary.digest, 16).map_err(|_| {
             format!("`{}` is not a digest of 16 hexadecimal digits", summary.digest)
@@ -309,10 +366,14 @@ impl Merged {
         series.check_names()?;
         // A known violation is no finding.
         let known = known.filter(|_| summary.violation.take().is_some());
-        let texts = summary.violation.iter().map(|violation| &violation.check).chain(&known);
-        let mut texts = texts.chain(&summary.waived).chain(&summary.not_checked);
-        texts.try_for_each(|text| check_printable(text))?;
-        self.kept_bytes += kept_bytes(summary.violation.iter().map(|it| &it.check).chain(&known));
+        let reasons = || known.iter().flat_map(|it| it.warning.iter().chain([&it.known]));
+        let texts = summary.violation.iter().map(|violation| &violation.check).chain(reasons());
+        texts
+            .chain(&summary.waived)
+            .chain(&summary.not_checked)
+            .try_for_each(|text| check_printable(text))?;
+        self.kept_bytes +=
+            kept_bytes(summary.violation.iter().map(|it| &it.check).chain(reasons()));
         let (is_fresh, run) = self.run(series, summary.seed, line_ref.clone());
         run.known = run.known.take().or(known.map(Into::into));
         let is_first = run.digests.is_empty();
@@ -373,7 +434,7 @@ impl Merged {
         for (totals, names) in
             [(&mut self.waived, &summary.waived), (&mut self.not_checked, &summary.not_checked)]
         {
-            for name in names {
+            for name in BTreeSet::from_iter(names) {
                 let runs = totals.entry(name.clone()).or_insert_with(|| {
                     self.kept_bytes += kept_bytes([name]);
                     0

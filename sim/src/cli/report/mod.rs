@@ -6,7 +6,8 @@ mod missing_runs;
 use super::run::choose_scenarios;
 use super::{INCONCLUSIVE, OK, Usage, VIOLATION, one_line, program, show};
 use crate::campaign::{
-    self, FileSummary, KnownRuns, Merged, Run, RunCommands, Seeds, Series, format_count,
+    self, AsideCounts, FileSummary, Job, KnownRuns, Merged, Run, RunCommands, Seeds, Series,
+    SetAside, format_count,
 };
 use crate::compat::files::results;
 use crate::oracle::MARKS;
@@ -49,10 +50,13 @@ pub struct ReportArgs {
     /// RATE is the failure rate before the fix, such as 3/1000 or 0.003.
     #[arg(long, value_name = "RATE", conflicts_with = "before")]
     rate_before_fix: Option<Rate>,
+    /// Also merge results of different builds, such as the same code for two processors.
+    #[arg(long)]
+    any_build: bool,
     /// Show at most this many failures.
     #[arg(long, value_name = "N", default_value_t = 20)]
     failures: usize,
-    /// Show how many times each coverage mark was reached.
+    /// Show how many times each coverage mark was reached, and the reason for each waiver.
     #[arg(long)]
     marks: bool,
 }
@@ -62,9 +66,10 @@ pub fn report(suites: &[Suite], args: &ReportArgs) -> Result<u8, Usage> {
         show(rate.needed_text());
         return Ok(OK);
     }
-    let before = if args.before.is_empty() { None } else { Some(read(&args.before)?) };
-    let (merged, has_bad) = read(&args.files)?;
+    let before = if args.before.is_empty() { None } else { Some(read(&args.before, args)?) };
+    let (merged, has_bad) = read(&args.files, args)?;
     let mut is_inconclusive = has_bad || before.as_ref().is_some_and(|(_, has_bad)| *has_bad);
+    show(programs(&merged));
     show(counts(&merged));
     show(failures(&merged, args.failures));
     show(remarks(&merged));
@@ -113,8 +118,9 @@ fn exit_code(merged: &Merged, is_inconclusive: bool) -> u8 {
 
 /// Reads result files, and prints how many runs each of them has. Also returns whether any line was
 /// unreadable.
-fn read(paths: &[PathBuf]) -> Result<(Merged, bool), Usage> {
+fn read(paths: &[PathBuf], args: &ReportArgs) -> Result<(Merged, bool), Usage> {
     let mut merged = Merged::default();
+    merged.any_build = args.any_build;
     let (mut has_bad, mut known) = (false, BTreeSet::new());
     for path in paths {
         // Overlapping shell patterns can name a file twice.
@@ -154,6 +160,23 @@ fn file_text(path: &Path, read: &FileSummary) -> String {
         let _ = write!(text, "; SKIPPED {}", format_count(read.bad.len(), "unreadable line"));
     }
     text + "\n"
+}
+
+/// Says what was tested.
+fn programs(merged: &Merged) -> String {
+    let tested = merged.runs().keys().filter_map(|series| merged.tested(&series.suite));
+    let lines = BTreeSet::from_iter(tested.map(|it| format!("tested: {}\n", one_line(&it.text()))));
+    let mut text = String::from_iter(lines);
+    if let count @ 1.. = merged.anonymous_lines() {
+        let lines = format_count(count, "line");
+        text += &format!("warning: {lines} of an earlier release may have tested something else\n");
+    }
+    text
+}
+
+fn replay_command(merged: &Merged, job: &Job) -> String {
+    let plain = || RunCommands::of_job(&program(), job).of("replay");
+    merged.tested(&job.suite).map_or_else(plain, |tested| tested.replay(job))
 }
 
 /// A table of the runs, failures and seeds of each series.
@@ -210,11 +233,7 @@ fn failures(merged: &Merged, most: usize) -> String {
             );
             digests.iter().for_each(|digest| _ = writeln!(text, "          {digest}"));
         }
-        let _ = writeln!(
-            text,
-            "       Replay:  {}\n",
-            RunCommands::of_job(&program(), &job).of("replay")
-        );
+        let _ = writeln!(text, "       Replay:  {}\n", replay_command(merged, &job));
     }
     if let more @ 1.. = wrong().count().saturating_sub(most) {
         let _ = writeln!(text, "and {more} more; use --failures {} to show all", most + more);
@@ -248,7 +267,10 @@ fn remarks(merged: &Merged) -> String {
 /// With `all`, lists how many times each coverage mark was reached. Marks that were never reached
 /// are always listed.
 fn marks(merged: &Merged, all: bool) -> String {
-    let mut text = if all { campaign::marks_text(&merged.marks) } else { String::new() };
+    let mut text = String::new();
+    if all {
+        text = campaign::marks_text(&merged.marks) + &campaign::waivers_text(&merged.waived);
+    }
     let never = MARKS[..IDLE_RUN].iter().zip(&merged.marks).filter(|(_, (runs, _))| *runs == 0);
     let never: Vec<&str> = never.map(|(label, _)| *label).collect();
     if !never.is_empty() {
@@ -258,29 +280,35 @@ fn marks(merged: &Merged, all: bool) -> String {
     text
 }
 
-/// A line for each signature with which the campaigns have set runs aside.
+/// A line for each signature or warning with which the campaigns have set runs aside.
 fn known_failures(merged: &Merged) -> String {
-    let mut known: BTreeMap<&str, KnownRuns> = BTreeMap::new();
+    let mut known: BTreeMap<&SetAside, KnownRuns> = BTreeMap::new();
     for (series, runs) in merged.runs() {
         for (seed, signature) in runs.iter().filter_map(|(seed, run)| Some((seed, run.known()?))) {
             known.entry(signature).or_default().add(series.job(*seed));
         }
     }
-    known.iter().map(|(signature, runs)| runs.text(signature)).collect()
+    known
+        .iter()
+        .map(|(signature, runs)| runs.text(signature, |job| replay_command(merged, job)))
+        .collect()
 }
 
 /// The failure rates: one for all runs without options, and one for each combination of a planted
 /// bug and disabled checks.
 fn statements(merged: &Merged) -> String {
-    let mut totals: BTreeMap<String, [u64; 4]> = BTreeMap::new();
+    let mut totals: BTreeMap<String, ([u64; 3], AsideCounts)> = BTreeMap::new();
     for (series, runs) in merged.runs() {
-        let [failed, undecided, known, all] = totals.entry(series_options(series)).or_default();
+        let ([failed, undecided, all], known) = totals.entry(series_options(series)).or_default();
         *failed += runs.values().filter(|run| run.is_failure()).count() as u64;
         *undecided += runs.values().filter(|run| run.is_inconclusive()).count() as u64;
-        *known += runs.values().filter_map(Run::known).count() as u64;
+        runs.values().filter_map(Run::known).for_each(|reason| known.add(reason, 1));
         *all += runs.len() as u64;
     }
-    let line = |(series_options, [failed, undecided, known, all]): (&String, &[u64; 4])| {
+    let line = |(series_options, ([failed, undecided, all], known)): (
+        &String,
+        &([u64; 3], AsideCounts),
+    )| {
         let statement = campaign::conclusion_with_known(*failed, *undecided, *known, *all);
         if series_options.is_empty() {
             format!("{statement}\n")

@@ -1,0 +1,166 @@
+//! The report of a violation for a terminal: the broken rule, the key events, and the line of source.
+
+use super::failure_report::{heading, long_report};
+use super::layout::{at_most, command, event_lines, joined, labelled, wrapped};
+use super::source_text::excerpt_of;
+use super::{Finding, Job, RunCommands};
+use crate::oracle::Violation;
+use crate::runner::RunReport;
+use std::collections::{BTreeMap, BTreeSet};
+use timeline::internal::{Excerpt, story_within};
+use timeline::text::{Screen, printable};
+use timeline::{EventKind, Timeline};
+
+/// With the other lines of a campaign, a report of this length fits into 40.
+const LINES: usize = 27;
+const DETAIL_LINES: usize = 9;
+/// The checks that a flood of messages fails.
+const FLOODS: [&str; 3] = ["message-count", "resources", "budget-exceeded"];
+/// The kind of a flood is that of most of this many last messages.
+const FLOOD_MESSAGES: usize = 1_000;
+
+/// The option that selects the long report.
+#[derive(clap::Args, Clone, Copy)]
+pub struct ReportStyle {
+    /// Add the last events before a failure to its report, with a column for each server, and all
+    /// that the seed has drawn.
+    #[arg(long)]
+    last_events: bool,
+}
+
+impl ReportStyle {
+    pub const BRIEF: ReportStyle = ReportStyle { last_events: false };
+    pub const LONG: ReportStyle = ReportStyle { last_events: true };
+
+    /// The report of a finding. The events come from `run`, a recorded repetition.
+    pub fn report(
+        self,
+        commands: &RunCommands,
+        (job, found): (&Job, &Finding),
+        run: Option<&RunReport>,
+        screen: Screen,
+    ) -> String {
+        match found {
+            Finding::Violation(violation) if !self.last_events && !found.is_not_written() => {
+                let more =
+                    "add --last-events or --trace, or write `view` or `explain` for `replay`";
+                let end = [command("Replay", &commands.of("replay")), command("More", more)];
+                brief_text((job, violation), run, end.into())
+            }
+            _ => long_report(commands, (job, found), run, screen, excerpt_of),
+        }
+    }
+}
+
+/// The brief report, which closes with the lines of `end`.
+pub fn brief_text(
+    (job, violation): (&Job, &Violation),
+    run: Option<&RunReport>,
+    end: Vec<String>,
+) -> String {
+    let timeline = run.map(RunReport::timeline).filter(|it| it.violation.is_some());
+    let mut before = vec![heading(job, &Finding::Violation(Box::new(violation.clone())))];
+    before.extend(detail_lines(&violation.detail));
+    // The reference suffices. Some sources go on to quote the rule.
+    let source = violation.source.split([':', ';']).next().unwrap_or_default();
+    before.extend(labelled("Property", &format!("{} ({source})", violation.property)));
+    let mut after = Vec::new();
+    if let Some(timeline) = &timeline {
+        after.extend(excerpt_of(timeline).iter().flat_map(excerpt_lines));
+        after.extend(flood(timeline).iter().flat_map(|text| labelled("Traffic", text)));
+    }
+    after.extend(labelled("Lesson", &violation.lesson));
+    after.extend(run.and_then(own_settings).into_iter().flatten());
+    after.extend(end);
+    let room = LINES.saturating_sub(before.len() + after.len());
+    let events = timeline.map(|timeline| key_events(&timeline, room));
+    joined([before, events.unwrap_or_default(), after].concat())
+}
+
+/// The message of a check. If it is too long, the states of servers that it does not single out are
+/// the first to go.
+pub fn detail_lines(detail: &str) -> Vec<String> {
+    let lines_of = |line: &str| {
+        let (text, indent) = (line.trim_start(), 2 + line.len() - line.trim_start().len());
+        let indent = indent.min(4);
+        wrapped(&" ".repeat(indent), indent + 2, &printable(&text.replace('\t', " ")))
+    };
+    let all = Vec::from_iter(detail.lines().flat_map(lines_of));
+    if all.len() <= DETAIL_LINES {
+        return all;
+    }
+    let first = detail.lines().next().unwrap_or_default();
+    let outside_sets = first.split(['{', '}']).step_by(2);
+    let words = Vec::from_iter(outside_sets.flat_map(|it| it.split([' ', ',', ';'])));
+    let is_of_another = |line: &&str| {
+        let name = line.trim_start().split_once(": ").map_or("", |(name, _)| name);
+        name.strip_prefix('S').is_some_and(|it| it.parse::<u32>().is_ok()) && !words.contains(&name)
+    };
+    let (others, named): (Vec<_>, Vec<_>) = detail.lines().partition(is_of_another);
+    at_most(DETAIL_LINES, named.into_iter().chain(others).flat_map(lines_of).collect())
+}
+
+/// A title and the key events, in about this many lines.
+fn key_events(timeline: &Timeline, room: usize) -> Vec<String> {
+    let end = timeline.violation.as_ref().map_or(0, |it| it.event);
+    // The note with which the runner ends a run repeats the message.
+    let is_repeated =
+        (timeline.events[end].kind, timeline.events[end].lane) == (EventKind::Note, 0);
+    let lines = |events: &BTreeSet<usize>| {
+        let shown = events.iter().copied().filter(|at| *at != end || !is_repeated);
+        event_lines(timeline, &shown.collect())
+    };
+    let story = story_within(timeline, |events| lines(events).len() < room);
+    let (number, seconds) = (timeline.number(end), timeline.events[end].time as f64 / 1e9);
+    let title = format!("  Key events (the check fails at e{number}, after {seconds:.3} s):");
+    std::iter::once(title).chain(lines(&story.into_iter().collect())).collect()
+}
+
+/// The place and the line, as a compiler shows them.
+pub fn excerpt_lines(excerpt @ Excerpt { line, text, .. }: &Excerpt) -> Vec<String> {
+    let mut lines = wrapped("  --> ", 6, &printable(&excerpt.place()));
+    if let Some((_, code)) = text.iter().find(|(number, _)| number == line) {
+        let start = format!("  {line:>5} | ");
+        lines.extend(at_most(1, wrapped(&start, start.len(), &printable(code.trim()))));
+    }
+    lines
+}
+
+/// Names the most frequent message, if the check says that there are too many.
+fn flood(timeline: &Timeline) -> Option<String> {
+    let violation = timeline.violation.as_ref().filter(|it| FLOODS.contains(&&*it.check))?;
+    busiest_kind(timeline, violation.event)
+}
+
+/// The kind of most of the last messages before an event, and their rate.
+pub fn busiest_kind(timeline: &Timeline, end: usize) -> Option<String> {
+    let sent = timeline.events[..end].iter().rev().filter(|it| it.kind == EventKind::Send);
+    let sent = Vec::from_iter(sent.take(FLOOD_MESSAGES));
+    let mut kinds = BTreeMap::<&str, usize>::new();
+    for event in &sent {
+        let name = event.text.split(',').next().unwrap_or_default();
+        let kind = if name.ends_with(" reply") { name } else { name.split(' ').next()? };
+        *kinds.entry(kind).or_default() += 1;
+    }
+    let (kind, count) = kinds.into_iter().max_by_key(|(_, count)| *count)?;
+    let seconds = (sent.first()?.time - sent.last()?.time) as f64 / 1e9;
+    Some(format!(
+        "{count} of the last {} messages, within {seconds:.3} s, are `{kind}`",
+        sent.len()
+    ))
+}
+
+/// The settings that only this system has. A library's bug often needs one of them.
+fn own_settings(run: &RunReport) -> Option<Vec<String>> {
+    let all = run.sampled.iter().find_map(|choice| choice.strip_prefix("settings: "))?;
+    let own = all.split(", ").filter(|it| it.contains('.')).map(|it| it.replace(" = ", "="));
+    let own = Vec::from_iter(own).join(", ");
+    (!own.is_empty()).then(|| at_most(3, labelled("Settings", &own)))
+}
+
+#[test]
+fn a_long_message_keeps_the_state_of_the_server_that_it_blames() {
+    let states = String::from_iter((1..=12).map(|server| format!("\n    S{server}: Follower")));
+    let lines = detail_lines(&format!("no leader among {{S1 S2 S12}}; S12 could win{states}"));
+    assert_eq!((lines.len(), &*lines[1]), (DETAIL_LINES, "    S12: Follower"));
+}
