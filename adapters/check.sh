@@ -16,15 +16,20 @@ for library in raft-rs openraft; do
   for plan in "$library"/plans/*.json; do
     expected=$(sed -n "s/^$(basename "$plan" .json): //p" "$library/plans/expected.txt")
     said=$("$lab" replay "$plan" --hang-after 900 || true)
-    if [ -z "$expected" ] || [[ $said != *"$expected"* ]]; then
+    # A report breaks its lines between words.
+    if [ -z "$expected" ] || [[ $(tr -s ' \n' ' ' <<< "$said") != *"$expected"* ]]; then
       echo "$said"
       echo "error: the replay of $plan does not say \`$expected\`" >&2
       exit 1
     fi
     echo "$plan: $expected"
   done
-  "$lab" hunt --seeds 3 --known-from "$library/known.txt" --check-determinism --hang-after 900 \
-    --no-save --quiet
+  said=$("$lab" hunt --seeds 3 --known-from "$library/known.txt" --check-determinism \
+    --hang-after 900 --no-save --quiet --marks | tee /dev/stderr)
+  if [[ $said == *"no no-op"* ]]; then
+    echo "error: $library has a no-op, so no demand may be waived for the lack of one" >&2
+    exit 1
+  fi
 done
 
 # The command in the README. Its failure is known only together with the right setting.
@@ -32,3 +37,6 @@ hunt() { target/debug/raft-rs-lab hunt --seeds 214..215 --hang-after 900 --no-sa
 hunt --known 'persist-before-send (with setting raft-rs.batch_append)'
 said=$(hunt --known 'persist-before-send (with setting raft-rs.priorities)' || true)
 grep -m 1 'but its disk holds only' <<< "$said"
+# The cause is a malformed request, and no missing sync.
+grep -m 1 'MALFORMED' <<< "$said"
+grep -m 1 'so a sync would not help' <<< "$said"

@@ -78,6 +78,10 @@ impl RaftLibrary for Hashicorp {
     fn decode(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
         wire::summary(kind, direction, body)
     }
+
+    fn flaw(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        wire::flaw(kind, direction, body)
+    }
 }
 
 /// Lists the checks that the host makes.

@@ -32,6 +32,24 @@ pub fn summary(kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageS
     }
 }
 
+/// The data of a request to append has the index, term, type, length and data of each entry.
+pub fn flaw(kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+    let is_append = kind == APPEND && direction == Direction::Request;
+    let frame = GuestFrame::decode(is_append.then(|| Bytes::copy_from_slice(body))?)?;
+    let mut rest = &frame.data[..];
+    let indexes = std::iter::from_fn(|| {
+        let [index, _, _, len] = [(); 4].map(|()| varint(&mut rest));
+        rest = rest.get(len? as usize..)?;
+        index
+    });
+    sim_library::misplaced_entry(frame.numbers.get(4)? + 1, indexes)
+}
+
+fn varint(bytes: &mut &[u8]) -> Option<u64> {
+    let digits = bytes.split_off(..=bytes.iter().position(|byte| *byte < 0x80)?)?;
+    Some(digits.iter().rev().fold(0, |number, digit| number << 7 | u64::from(digit & 0x7f)))
+}
+
 fn request(kind: Kind, fields: &[u64]) -> Option<MessageSummary> {
     if kind == TIMEOUT_NOW {
         return Some(MessageSummary::Other { term: Term(0) });
@@ -57,4 +75,14 @@ fn reply(kind: Kind, fields: &[u64]) -> Option<MessageSummary> {
     } else {
         MessageSummary::AppendReply { term, match_index }
     })
+}
+
+#[test]
+fn an_entry_that_does_not_follow_the_previous_one_is_a_flaw() {
+    let flaw_of = |second: u8| {
+        let numbers = [0_u64, 0, 0, 1, 127, 1, 2, 0].map(u64::to_le_bytes);
+        let entries = [0x80, 1, 1, 0, 1, b'x', second, 1, 1, 0, 0];
+        flaw(APPEND, Direction::Request, &[&[1, 8], numbers.as_flattened(), &entries].concat())
+    };
+    assert_eq!([flaw_of(0x81), flaw_of(0x82)], [None, Some("it has #130 in place of #129".into())]);
 }

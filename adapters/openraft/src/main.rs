@@ -80,4 +80,13 @@ impl RaftLibrary for Openraft {
     fn describe(&self, _: Kind, _: Direction, body: &[u8]) -> Option<String> {
         wire::describe_chunk_reply(body)
     }
+
+    fn flaw(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        (kind == wire::APPEND && direction == Direction::Request).then(|| wire::flaw(body))?
+    }
+
+    /// A new leader always appends a blank entry.
+    fn adapt_plan(&self, plan: &mut Plan) {
+        plan.knobs.noop = true;
+    }
 }

@@ -32,6 +32,12 @@ pub fn summary(kind: Kind, direction: Direction, body: &[u8]) -> Option<MessageS
     if direction == Direction::Request { request(kind, body) } else { reply(kind, body) }
 }
 
+pub fn flaw(append: &[u8]) -> Option<String> {
+    let it: AppendEntriesRequest<Types> = decode(append).ok()?;
+    let first = it.prev_log_id.map_or(0, |prev| prev.index + 1);
+    sim_library::misplaced_entry(first, it.entries.iter().map(|entry| entry.log_id.index))
+}
+
 fn request(kind: Kind, body: &[u8]) -> Option<MessageSummary> {
     if kind == APPEND {
         let it: AppendEntriesRequest<Types> = decode(body).ok()?;

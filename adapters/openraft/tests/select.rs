@@ -17,3 +17,16 @@ fn the_seed_alone_decides_between_ready_branches() {
     assert_ne!(seeded(1), seeded(2));
     assert_ne!(choices().now_or_never(), choices().now_or_never());
 }
+
+#[test]
+#[should_panic(expected = "select.rs")]
+fn a_task_of_tokio_is_refused_with_its_place() {
+    sim_library::seeded_select(1, async { drop(tokio::spawn(async {})) }).now_or_never();
+}
+
+#[test]
+#[should_panic(expected = "use `env.run_blocking`")]
+fn a_blocking_task_of_tokio_is_refused() {
+    let spawn = async { drop(tokio::task::spawn_blocking(|| ())) };
+    sim_library::seeded_select(1, spawn).now_or_never();
+}

@@ -67,4 +67,13 @@ impl RaftLibrary for RaftRs {
     fn decode(&self, _: Kind, _: Direction, body: &[u8]) -> Option<MessageSummary> {
         wire::summary(body)
     }
+
+    fn flaw(&self, _: Kind, _: Direction, body: &[u8]) -> Option<String> {
+        wire::flaw(body)
+    }
+
+    /// A new leader always appends an empty entry.
+    fn adapt_plan(&self, plan: &mut Plan) {
+        plan.knobs.noop = true;
+    }
 }

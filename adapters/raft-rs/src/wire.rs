@@ -51,6 +51,11 @@ pub fn send(env: &Env, message: &Message) {
     env.send(node(message.to), kind, message.write_to_bytes().expect("a message encodes"));
 }
 
+pub fn flaw(body: &[u8]) -> Option<String> {
+    let it = Message::parse_from_bytes(body).ok().filter(|it| it.msg_type == MsgAppend)?;
+    sim_library::misplaced_entry(it.index + 1, it.entries.iter().map(|entry| entry.index))
+}
+
 pub fn summary(body: &[u8]) -> Option<MessageSummary> {
     let it = Message::parse_from_bytes(body).ok()?;
     let (term, entry) = (Term(it.term), (Index(it.index), Term(it.log_term)));

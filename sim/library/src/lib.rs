@@ -37,6 +37,13 @@ pub fn suite(system: impl SystemUnderTest) -> Suite {
     Suite::of(Arc::new(system), swarms.into_iter().flatten())
 }
 
+/// The [flaw](RaftLibrary::flaw) of a request to append entries with these indexes, if the first
+/// one should be `first`.
+pub fn misplaced_entry(first: u64, indexes: impl IntoIterator<Item = u64>) -> Option<String> {
+    let (index, due) = indexes.into_iter().zip(first..).find(|(index, due)| index != due)?;
+    Some(format!("it has #{index} in place of #{due}"))
+}
+
 /// Encodes a message or a record.
 ///
 /// # Panics

@@ -36,6 +36,10 @@ pub trait RaftLibrary: Send + Sync + 'static {
         None
     }
 
+    fn flaw(&self, _kind: Kind, _direction: Direction, _body: &[u8]) -> Option<String> {
+        None
+    }
+
     fn own_settings(&self) -> &'static [OwnSetting] {
         &[]
     }
@@ -108,6 +112,10 @@ impl<L: RaftLibrary> SystemUnderTest for WithStore<L> {
             true => describe_client_message(direction, body),
             false => self.library.describe(kind, direction, body),
         }
+    }
+
+    fn flaw(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
+        (kind != CLIENT).then(|| self.library.flaw(kind, direction, body))?
     }
 
     fn boot(&self, env: Env, setup: PeerSetup) -> BoxFuture<'static, Result<Booted, String>> {
