@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use sim_wasm::{GUEST_PACKAGE, GoBuild};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use userio::text::{self, TextLimits};
 
@@ -35,6 +35,10 @@ pub struct GoCheckout {
     pub is_of_2021: bool,
     /// The methods that can handle a call, each with its file and line.
     pub handlers: BTreeMap<String, String>,
+    /// The files of the checkout that the build replaces with ours, as the user finds them.
+    pub replaced: Vec<String>,
+    /// The tests of Raft in lower case, without `Test` and their part: `basicagree`.
+    pub tests: BTreeSet<String>,
     /// The name and the description of each planted bug.
     pub bugs: Vec<(String, String)>,
 }
@@ -60,6 +64,7 @@ impl GoCheckout {
         }
         let replaced = ["labgob", "labrpc", "tester1"].map(|it| go_files(&root, it));
         overlay.extend(replaced.into_iter().flatten().map(|name| (name, None)));
+        let replaced = overlay.keys().map(|name| root.join(name).display().to_string()).collect();
         let (added, declarations) = (format!("{package}/shardlab.go"), stand_ins(&tester));
         let generated = [("shardlab/guest/guest.go", GUEST_PACKAGE), (&added, &declarations)];
         for (name, source) in OUR_FILES.iter().chain(&generated) {
@@ -74,6 +79,8 @@ impl GoCheckout {
             asks_to_install: tester.contains(".CondInstallSnapshot("),
             is_of_2021: tester.contains(".CondInstallSnapshot(") && !tester.contains("ingestSnap"),
             handlers,
+            replaced,
+            tests: find_tests(&root.join(package))?,
             bugs: read_bugs(&root.join(BUGS_FILE))?,
         };
         // The user's flags could let Go update `go.mod`, or ask for the race detector.
@@ -81,6 +88,15 @@ impl GoCheckout {
         let environment = settings.map(|(name, value)| (name, value.into())).into();
         let package = Some("./shardlab/server".into());
         Ok((checkout, GoBuild { directory: root, package, overlay, environment }))
+    }
+
+    /// Turns the places that Go prints into paths that lead to the files.
+    pub fn with_paths(&self, text: &str) -> String {
+        let GoCheckout { module, prefix, .. } = self;
+        let replace = |text: String, start: &&str| {
+            text.replace(&format!("{start}{module}/"), &format!("{start}{prefix}"))
+        };
+        ["\n  ", "(", ", at "].iter().fold(text.into(), replace)
     }
 }
 
@@ -194,6 +210,19 @@ fn find_handlers(source: &str) -> impl Iterator<Item = (String, usize)> {
         (fits && name.starts_with(char::is_uppercase))
             .then(|| (name.trim().into(), source[..at].matches('\n').count() + 2))
     })
+}
+
+fn find_tests(package: &Path) -> Result<BTreeSet<String>, String> {
+    let files = package.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut tests = BTreeSet::new();
+    for file in files.filter(|it| it.to_string_lossy().ends_with("_test.go") && it.is_file()) {
+        tests.extend(read(&file)?.lines().filter_map(|line| {
+            let name = line.strip_prefix("func Test")?.split('(').next()?.trim();
+            let name = name.strip_suffix(['A', 'B', 'C', 'D'])?.strip_suffix(['2', '3'])?;
+            Some(name.to_lowercase())
+        }));
+    }
+    Ok(tests)
 }
 
 fn read_bugs(file: &Path) -> Result<Vec<(String, String)>, String> {

@@ -1,9 +1,12 @@
 //! The scenarios of our lab 3, without the demands that the course at MIT does not make.
 
+use crate::checkout::GoCheckout;
 use Selector::{All, Leader};
 use labrpc::sim::Effect;
+use sim::oracle::Violation;
 use sim::plan::{Condition, OnTimeout, Step};
 use sim::prelude::*;
+use sim::scenario::Origin;
 
 /// No check sees the votes and logs of a Go server. So these scenarios drive two rare mistakes to
 /// their effect, whatever the timeouts are.
@@ -24,6 +27,28 @@ const PERSISTENCE: &[Scenario] = &[
 pub fn scenarios(part: &str) -> impl Iterator<Item = &'static Scenario> {
     let own = if part == "3C" { PERSISTENCE } else { &[] };
     tester::raft_scenarios(part).filter(|it| it.name != "3b-single-server").chain(own)
+}
+
+/// Why a violation is only a warning: it is about speed or progress, in a scenario that is no test
+/// of this checkout. A checkout without tests counts as one of the latest year.
+pub fn excuse(
+    checkout: &GoCheckout,
+    scenario: &str,
+    violation: &Violation,
+) -> Option<&'static str> {
+    let is_about_progress = match &*violation.check {
+        "progress" | "convergence" | "message-count" | "disk-size" | "budget-exceeded" => true,
+        "agreement" => {
+            ["was not applied", "different terms"].iter().any(|it| violation.detail.contains(it))
+        }
+        _ => false,
+    };
+    let (part, name) = scenario.split_once('-').filter(|_| is_about_progress)?;
+    let part = ["3A", "3B", "3C", "3D"].into_iter().find(|it| it.eq_ignore_ascii_case(part))?;
+    let origin = scenarios(part).find(|it| it.name == scenario)?.origin;
+    let is_of_year = checkout.tests.is_empty() || checkout.tests.contains(&name.replace('-', ""));
+    (origin != Origin::Course || !is_of_year)
+        .then_some("the tests of your course lack that scenario")
 }
 
 pub fn adapt(plan: &mut Plan) {

@@ -10,6 +10,7 @@ use futures::{StreamExt, stream};
 use labrpc::{Event, Request, Rng, Role, lock};
 use sim::prelude::*;
 use sim::system::ServiceSnapshot;
+use sim::timeline::internal::TESTER;
 use sim_wasm::{GuestChannel, GuestFailure, GuestFrame, GuestInput, GuestSetup};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -28,6 +29,7 @@ const SNAPSHOT: u8 = b'p';
 const NEXT: u8 = b'n';
 const MISUSE: u8 = b'm';
 const STUCK: u8 = b'd';
+const REMARK: u8 = b'o';
 
 /// The student's code sees command 7 of client 2 as the number 2000000007.
 const COMMANDS_OF_CLIENT: u64 = 1_000_000_000;
@@ -38,6 +40,9 @@ const ENVIRONMENT: [&str; 3] = ["GODEBUG=randseednop=0", "GOGC=1600", "GOMEMLIMI
 
 /// A server that makes more calls in a second of its clock answers each reply with several calls.
 const MAX_CALLS: u32 = 10_000;
+
+/// The course's tests wait for `Start`. It may wait for a call, which fails within this time.
+const LONGEST_START: Duration = calls::LONGEST_WAIT.saturating_add(Duration::from_secs(1));
 
 /// The term before a call of `Start`, and where its result goes.
 type OpenStart = (Term, oneshot::Sender<(Index, Term)>);
@@ -59,6 +64,8 @@ struct FrameHandler {
     /// The last entry that the service has, and the last that it has from a snapshot.
     applied: Index,
     restored: Index,
+    /// Whether the saved state includes a snapshot.
+    has_snapshot: bool,
     patience: Rng,
     /// A second, and the calls in it.
     calls: (u64, u32),
@@ -98,6 +105,7 @@ pub fn boot(system: GoRaft, env: Env, setup: PeerSetup) -> Result<Booted, String
         applies,
         applied,
         restored,
+        has_snapshot: saved.len() as u64 > split,
         patience,
         calls: (0, 0),
     };
@@ -137,6 +145,10 @@ impl RaftPeer for GoPeer {
         Box::pin(async move { started.await.ok() })
     }
 
+    fn start_may_block_for(&self) -> Duration {
+        LONGEST_START
+    }
+
     fn state(&self) -> (Term, bool) {
         *lock(&self.state)
     }
@@ -154,6 +166,11 @@ fn original_command(text: &[u8]) -> Option<Bytes> {
     Some([head.as_flattened(), padding].concat().into())
 }
 
+/// Adds an event that reports show among their key events. It does not change the run.
+fn note(text: &str) {
+    labrpc::sim::print(format_args!("{TESTER}{text}\n"));
+}
+
 impl FrameHandler {
     fn handle(&mut self, frame: Bytes) -> Result<(), GuestFailure> {
         let peer = self.peer.clone();
@@ -166,7 +183,7 @@ impl FrameHandler {
             (REPLY, [id]) => {
                 peer.env.reply(&lock(&peer.requests).remove(id).ok_or_else(unknown)?, data)
             }
-            (SAVE, &[split]) => persister::save(&peer.env, split, &data).map_err(|why| {
+            (SAVE, &[split]) => self.save(split, &data).map_err(|why| {
                 fail(LAB_INTERFACE, &format!("needs a disk without faults: {why}"))
             })?,
             (STATE, &[term, leads]) => {
@@ -193,9 +210,18 @@ impl FrameHandler {
             (COMMAND | SNAPSHOT, &[index]) => self.apply(kind, Index(index), data),
             (MISUSE, []) => return Err(fail(LAB_INTERFACE, &String::from_utf8_lossy(&data))),
             (STUCK, []) => return Err(fail(DEADLOCK, &String::from_utf8_lossy(&data))),
+            (REMARK, []) => note(&self.system.checkout.with_paths(&String::from_utf8_lossy(&data))),
             _ => return Err(unknown()),
         }
         Ok(())
+    }
+
+    fn save(&mut self, split: u64, content: &[u8]) -> Result<(), labrpc::DiskError> {
+        let has_snapshot = content.len() as u64 > split;
+        if std::mem::replace(&mut self.has_snapshot, has_snapshot) && !has_snapshot {
+            note("a save without a snapshot erases the saved one, as in the course's persister");
+        }
+        persister::save(&self.peer.env, split, content)
     }
 
     fn call(&mut self, id: u64, to: NodeId, request: Bytes) -> Result<(), GuestFailure> {
@@ -236,6 +262,9 @@ impl FrameHandler {
         let is_covered = (Index(1)..=self.restored).contains(&index);
         let message = match kind {
             SNAPSHOT if index != self.applied => {
+                if data.is_empty() {
+                    note(&format!("the snapshot of {index} on applyCh is empty"));
+                }
                 self.restored = index;
                 ApplyMsg::Snapshot {
                     index,
@@ -247,7 +276,11 @@ impl FrameHandler {
                 term: None,
                 command: original_command(&data).unwrap_or(data),
             },
-            _ => return self.peer.input.send_frame(NEXT, &[], &[]),
+            _ => {
+                let what = if kind == SNAPSHOT { "the snapshot of" } else { "the command" };
+                labrpc::sim::print(format_args!("the service already has {what} {index}\n"));
+                return self.peer.input.send_frame(NEXT, &[], &[]);
+            }
         };
         self.applied = index;
         _ = self.applies.unbounded_send(message);

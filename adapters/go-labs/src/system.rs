@@ -5,6 +5,7 @@ use crate::checkout::GoCheckout;
 use crate::program::{GoRaft, split_request};
 use crate::{gob, lessons, plans, server};
 use futures::future::BoxFuture;
+use sim::oracle::Violation;
 use sim::prelude::*;
 use sim::system::Wording;
 use sim_wasm::{GUEST_CHECKS, GuestModule};
@@ -89,6 +90,10 @@ impl SystemUnderTest for GoRaft {
 
     fn wording(&self) -> Option<&dyn Wording> {
         Some(self)
+    }
+
+    fn excuse(&self, scenario: &str, violation: &Violation) -> Option<&'static str> {
+        plans::excuse(self.checkout, scenario, violation)
     }
 
     fn bugs(&self) -> Vec<BugInfo> {

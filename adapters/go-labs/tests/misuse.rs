@@ -1,51 +1,113 @@
 //! Code that misuses the interface of the lab gets a finding that says how.
 
-use sim::runner::{Record, run_plan};
+use sim::runner::{Record, RunReport, run_plan};
+use sim::scenario::Suite;
 use std::fs;
 use std::process::Command;
+use std::sync::LazyLock;
+use tempfile::TempDir;
 
-/// A line of `raft.go`, the code to insert before it, the check, and a part of the detail.
-const MISUSES: [[&str; 4]; 3] = [
+const START: &str =
+    "\trf.mu.Lock()\n\tdefer rf.mu.Unlock()\n\tif rf.role != leader {\n\t\treturn -1";
+const APPENDED: &str = "\tif bug != \"start-not-persisted\"";
+
+/// The name of a bug, a line of `raft.go`, and the code to insert before it.
+const CHANGES: [[&str; 3]; 8] = [
     [
+        "old-term",
         "\treturn rf.currentTerm, rf.role == leader",
         "if rf.role == leader { return 0, true }",
-        "lab-interface",
-        "goes back from",
     ],
     [
+        "negative-index",
         "\t\tmessage.CommandValid, message.CommandIndex =",
         "defer func() { message.CommandIndex = -1 }()",
-        "lab-interface",
-        "applies the index -1",
     ],
+    ["flood", APPENDED, "for i := 0; i < 6000; i++ { rf.broadcast() }"],
+    ["slow-start", START, "defer time.Sleep(110 * time.Millisecond)"],
+    ["endless-start", START, "defer time.Sleep(time.Hour)"],
+    ["refusing-start", START, "return -1, rf.currentTerm, false"],
+    ["wrong-index", APPENDED, "return rf.lastIndex() + 1000, rf.currentTerm, true"],
     [
-        "\tif bug != \"start-not-persisted\"",
-        "for i := 0; i < 6000; i++ { rf.broadcast() }",
-        "message-count",
-        "over 10000 calls in a second",
+        "erases-snapshot",
+        "\trf.persister.Save(buffer.Bytes(), rf.snapshot)",
+        "defer func() { rf.snapshot = nil }()",
     ],
 ];
 
-#[test]
-fn each_misuse_is_named() {
-    if !testkit::tool::has_go() {
-        return;
-    }
-    let copy = tempfile::tempdir().unwrap();
+static CHANGED: LazyLock<Option<(TempDir, Vec<Suite>)>> = LazyLock::new(|| {
+    let copy = testkit::tool::has_go()
+        .then(|| tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")))?
+        .unwrap();
     assert!(Command::new("cp").args(["-r", "go/."]).arg(copy.path()).status().unwrap().success());
     let mut code = fs::read_to_string("go/raft1/raft.go").unwrap();
-    for (n, [line, misuse, ..]) in MISUSES.iter().enumerate() {
-        code = code.replacen(line, &format!("if bug == \"m{n}\" {{ {misuse} }}\n{line}"), 1);
+    let mut bugs = fs::read_to_string("go/shardlab-bugs.txt").unwrap();
+    for [bug, line, change] in CHANGES {
+        assert!(code.contains(line), "{line}");
+        code = code.replacen(line, &format!("if bug == \"{bug}\" {{ {change} }}\n{line}"), 1);
+        bugs += &format!("{bug}: a change\n");
     }
     fs::write(copy.path().join("raft1/raft.go"), code).unwrap();
-    fs::write(copy.path().join("shardlab-bugs.txt"), "m0: term\nm1: index\nm2: calls\n").unwrap();
+    fs::write(copy.path().join("shardlab-bugs.txt"), bugs).unwrap();
+    let suites = go_labs::select(copy.path()).unwrap();
+    Some((copy, suites))
+});
 
-    let suite = &go_labs::select(copy.path()).unwrap()[1];
-    let scenario = suite.scenario("3b-basic-agree").unwrap();
-    for (n, [.., check, detail]) in MISUSES.iter().enumerate() {
-        let plan = suite.plan(scenario, 0, Some(&format!("m{n}")));
-        let report = run_plan(&suite.system, &plan, Record::Nothing);
-        let violation = report.violation().expect(detail);
-        assert!(violation.check == *check && violation.detail.contains(detail), "{violation:?}");
+/// `None` without Go.
+fn run(scenario: &str, bug: &str, record: Record) -> Option<RunReport> {
+    let (_, suites) = CHANGED.as_ref()?;
+    let (suite, scenario) =
+        suites.iter().find_map(|it| Some((it, it.scenario(scenario)?))).unwrap();
+    Some(run_plan(&suite.system, &suite.plan(scenario, 0, Some(bug)), record))
+}
+
+fn key_events(report: &RunReport) -> String {
+    let timeline = report.timeline();
+    let story = sim::timeline::internal::story_within(&timeline, |events| events.len() <= 8);
+    story.into_iter().map(|at| timeline.sentence(at) + "\n").collect()
+}
+
+#[test]
+fn each_misuse_is_named() {
+    for [bug, check, detail] in [
+        ["old-term", "lab-interface", "goes back from"],
+        ["negative-index", "lab-interface", "applies the index -1"],
+        ["flood", "message-count", "over 10000 calls in a second"],
+        ["endless-start", "progress", "`Start` does not return in time"],
+        ["refusing-start", "progress", "says that it leads, but `Start` accepts no command"],
+        ["wrong-index", "progress", "but the command is committed at #"],
+    ] {
+        let Some(report) = run("3b-basic-agree", bug, Record::Nothing) else { return };
+        let violation = report.violation().expect(bug);
+        assert!(violation.check == check && violation.detail.contains(detail), "{violation:?}");
     }
+}
+
+#[test]
+fn a_slow_start_passes_as_in_the_course() {
+    let Some(report) = run("3b-basic-agree", "slow-start", Record::Nothing) else { return };
+    assert_eq!(report.violation(), None);
+}
+
+#[test]
+fn a_report_names_the_replaced_persister_and_what_it_did() {
+    let Some(report) = run("3d-snapshot-install", "erases-snapshot", Record::Everything) else {
+        return;
+    };
+    let (lesson, events) = (&report.violation().unwrap().lesson, key_events(&report));
+    assert!(lesson.contains("tester1/persister.go"), "{lesson}");
+    assert!(events.contains("erases the saved one") || events.contains("is empty"), "{events}");
+}
+
+#[test]
+fn a_report_names_the_line_at_which_two_goroutines_send() {
+    let Some(report) = run("3b-concurrent-starts", "apply-in-goroutines", Record::Everything)
+    else {
+        return;
+    };
+    let code =
+        fs::read_to_string(CHANGED.as_ref().unwrap().0.path().join("raft1/raft.go")).unwrap();
+    let line = code.lines().position(|it| it.contains("go func() { applyCh")).unwrap() + 1;
+    let events = key_events(&report);
+    assert!(events.contains(&format!("raft1/raft.go:{line}")), "{events}");
 }

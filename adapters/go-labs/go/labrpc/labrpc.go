@@ -5,7 +5,6 @@ package labrpc
 
 import (
 	"bytes"
-	"fmt"
 	"reflect"
 	"strings"
 	"sync"
@@ -48,7 +47,7 @@ func (end *ClientEnd) Call(method string, args any, reply any) bool {
 	}
 	link.Yield()
 	if !result.Elem().IsZero() {
-		fmt.Printf("labrpc: the reply of %s is reused, and keeps old values in place of 0\n", method)
+		link.Note("the reply of %s is reused, and keeps old values in place of 0", method)
 	}
 	decode(answer.Data, reply)
 	link.Touch()

@@ -28,6 +28,7 @@ const (
 	Next     = 'n'
 	Misuse   = 'm'
 	Deadlock = 'd'
+	Remark   = 'o'
 )
 
 // Delays is separate from the student's generator, so that neither changes the other's numbers.
@@ -57,6 +58,11 @@ func Yield() {
 // Fail ends the run. The text continues a sentence that begins with the name of the server.
 func Fail(format string, values ...any) {
 	guest.Send(Misuse, fmt.Appendf(nil, format, values...))
+}
+
+// Note tells the student what the tester has done. Reports show it among their key events.
+func Note(format string, values ...any) {
+	guest.Send(Remark, fmt.Appendf(nil, format, values...))
 }
 
 // Flag is the number for a boolean.

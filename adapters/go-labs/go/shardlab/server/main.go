@@ -89,7 +89,8 @@ func receive(applyCh reflect.Value) []reflect.Value {
 			case hasSwitched:
 				return []reflect.Value{first, second}
 			default:
-				fmt.Println("tester: two goroutines send to applyCh at once, and the later one wins")
+				link.Note("takes %s before %s, because two goroutines send to applyCh at once%s",
+					name(second), name(first), senders())
 				return []reflect.Value{second, first}
 			}
 		}
@@ -99,6 +100,14 @@ func receive(applyCh reflect.Value) []reflect.Value {
 		link.Fail("closes `applyCh` while it runs")
 	}
 	return []reflect.Value{message}
+}
+
+func name(message reflect.Value) string {
+	field := reflect.Indirect(message).FieldByName
+	if isSnapshot := field("SnapshotValid"); isSnapshot.IsValid() && isSnapshot.Bool() {
+		return fmt.Sprint("the snapshot of #", field("SnapshotIndex"))
+	}
+	return fmt.Sprint("#", field("CommandIndex"))
 }
 
 func serve(request guest.Frame) {
@@ -130,6 +139,7 @@ func apply(message reflect.Value, asksToInstall bool) {
 		command := fmt.Append(nil, field("Command").Interface())
 		guest.Send(link.Command, command, uint64(field("CommandIndex").Int()))
 	} else {
+		link.Note("ignores a message on applyCh without CommandValid or SnapshotValid")
 		return
 	}
 	for order := <-orders; order.Kind == link.Snapshot; order = <-orders {

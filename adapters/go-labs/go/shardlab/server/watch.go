@@ -63,12 +63,45 @@ func findDeadlock() {
 	}
 }
 
+func stacks() []string {
+	dump := make([]byte, 4<<20)
+	return strings.Split(string(dump[:runtime.Stack(dump, true)]), "\n\n")
+}
+
+// senders names the lines of the goroutines whose sends have just ended. They are ready to run, but
+// still inside the runtime's code for a send. A dump shows only the first fact, and a profile only
+// the second.
+func senders() string {
+	records := make([]runtime.StackRecord, 2*runtime.NumGoroutine())
+	count, _ := runtime.GoroutineProfile(records)
+	isSending := map[string]bool{}
+	for _, record := range records[:min(count, len(records))] {
+		frames, isInSend := runtime.CallersFrames(record.Stack()), false
+		frame, hasMore := frames.Next()
+		for ; hasMore && strings.HasPrefix(frame.Function, "runtime."); frame, hasMore = frames.Next() {
+			isInSend = isInSend || frame.Function == "runtime.chansend" || frame.Function == "runtime.selectgo"
+		}
+		if isInSend && isOfStudent(frame.File) {
+			isSending[fmt.Sprint(frame.File, ":", frame.Line)] = true
+		}
+	}
+	var places []string
+	for _, stack := range stacks() {
+		if lines := strings.Split(stack, "\n"); len(lines) > 2 && strings.Contains(lines[0], "[runnable") {
+			if place, _, _ := strings.Cut(strings.TrimSpace(lines[2]), " +"); isSending[place] {
+				places, isSending[place] = append(places, ", at "+place), false
+			}
+		}
+	}
+	sort.Strings(places)
+	return strings.Join(places, "")
+}
+
 // waits has a line for each place in the student's code at which goroutines wait.
 func waits() string {
-	dump := make([]byte, 4<<20)
 	var lines []string
 	isKnown := map[string]bool{}
-	for _, stack := range strings.Split(string(dump[:runtime.Stack(dump, true)]), "\n\n") {
+	for _, stack := range stacks() {
 		if line := wait(strings.Split(stack, "\n")); line != "" && !isKnown[line] {
 			lines, isKnown[line] = append(lines, line), true
 		}
@@ -84,11 +117,10 @@ func wait(stack []string) string {
 	var calls []string
 	for i := 1; i+1 < len(stack) && strings.HasSuffix(stack[i], ")") && len(calls) < 3; i += 2 {
 		place, _, _ := strings.Cut(strings.TrimSpace(stack[i+1]), " +")
-		inside, isInModule := strings.CutPrefix(place, "6.5840/")
-		switch directory, _, _ := strings.Cut(inside, "/"); {
-		case directory == "labrpc" && calls == nil:
+		switch {
+		case strings.HasPrefix(place, "6.5840/labrpc/") && calls == nil:
 			state = "Call"
-		case isInModule && directory != "labrpc" && directory != "shardlab":
+		case isOfStudent(place):
 			function := stack[i][:strings.LastIndex(stack[i], "(")]
 			function = function[strings.LastIndexAny(function, "/)")+1:]
 			calls = append(calls, strings.TrimPrefix(function, ".")+" ("+place+")")
@@ -98,4 +130,10 @@ func wait(stack []string) string {
 		return ""
 	}
 	return "  " + state + " in " + strings.Join(calls, ", called by ")
+}
+
+func isOfStudent(place string) bool {
+	inside, isInModule := strings.CutPrefix(place, "6.5840/")
+	directory, _, _ := strings.Cut(inside, "/")
+	return isInModule && directory != "labrpc" && directory != "shardlab"
 }
