@@ -8,12 +8,14 @@ use crate::workload::Workload;
 use clap::builder::ArgPredicate;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, ValueEnum};
+use labrpc::sim::Digest;
 use sim::cli::{OK, RunArgs, SUITE_COMMANDS, USAGE};
 use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
+use userio::path::quoted;
 
 /// The kind of guest, for workers.
 pub const GUEST: &str = "maelstrom";
@@ -208,6 +210,43 @@ impl<'a> ProgramCommand<'a> {
         (userio::expand_paths!(command), [vec![name.into()], words].concat())
     }
 
+    /// The options with which another process gets the same suite.
+    pub fn guest_words(&self) -> Result<Vec<String>, String> {
+        let mut words = self.shape_words();
+        for word in &self.args.arg {
+            words.push(format!(
+                "--arg={}",
+                word.to_str().ok_or("a module needs arguments in UTF-8")?
+            ));
+        }
+        Ok(words)
+    }
+
+    fn shape_words(&self) -> Vec<String> {
+        let args = &self.args;
+        let mut words = Vec::from_iter(args.workload.map(|it| format!("--workload={}", it.name())));
+        let shape = given(&options_of::<RunShape>(), self.subcommand().1);
+        words.extend(shape.iter().map(|it| it.to_string_lossy().into_owned()));
+        // The command line may have these among its targets.
+        words.retain(|word| !word.starts_with("--nemesis="));
+        let faults = args.shape.nemesis.iter().filter_map(ValueEnum::to_possible_value);
+        words.extend(faults.map(|it| format!("--nemesis={}", it.get_name())));
+        words
+    }
+
+    /// The program and these words, for a shell.
+    pub fn guest_options(&self, words: &[String]) -> String {
+        let for_shell = |word: &String| match word.split_once('=') {
+            // `quoted` would turn this value into a path.
+            Some((_, value)) if value.starts_with('-') => {
+                format!(" '{}'", word.replace('\'', r"'\''"))
+            }
+            Some((option, value)) => format!(" {option} {}", quoted(value)),
+            None => format!(" {word}"),
+        };
+        format!("--bin {}{}", quoted(&self.file), String::from_iter(words.iter().map(for_shell)))
+    }
+
     fn faults(&self) -> impl Iterator<Item = NodeScenario> {
         self.args.shape.nemesis.iter().map(|it| it.scenario()).chain(self.scenarios.clone())
     }
@@ -250,10 +289,14 @@ impl<'a> ProgramCommand<'a> {
         let run = RunArgs::unrepeatable_with(run, "bin").arg(bin).bin_name("shardlab run");
         let run = run.get_matches_from(words);
         let file = executable(&self.file)?;
+        let arguments = self.args.arg.iter().map(|word| format!("--arg={}", word.display()));
+        let words = [self.shape_words(), arguments.collect()].concat();
+        sim::campaign::select_guest(GUEST, &self.guest_options(&words), "");
+        let hash = std::fs::read(&file).ok().map(|it| format!("{:016x}", Digest::of(&it)));
         let program = Arc::new(NodeProgram { file, arguments: self.args.arg, logs: self.logs });
         let (shape, scenarios) = (self.args.shape, self.scenarios);
         let suite =
-            ProgramSuite { program, workload, shape, scenarios, remarks: Default::default() };
+            ProgramSuite { program, hash, workload, shape, scenarios, remarks: Default::default() };
         let out = self.out.unwrap_or("maelstrom-runs".into());
         let code = parsed::<RunArgs>(&run).record_each(&suite, &out)?;
         if code == OK {

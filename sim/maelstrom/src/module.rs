@@ -2,10 +2,9 @@
 
 use crate::checkers::NODE_PROTOCOL;
 use crate::cluster::{NodeCluster, ProgramHost, ProgramUnderTest};
-use crate::command::{GUEST, HANG_AFTER, ProgramArgs, ProgramCommand, given, options_of, parsed};
+use crate::command::{GUEST, HANG_AFTER, ProgramArgs, ProgramCommand, options_of, parsed};
 use crate::plans::NodeScenario;
-use crate::plans::options::RunShape;
-use crate::process::MAX_BACKLOG;
+use crate::process::{LOST_INPUT, MAX_BACKLOG};
 use crate::relay::NodeRelay;
 use crate::remarks::RunRemarks;
 use crate::workload::Workload;
@@ -16,12 +15,12 @@ use sim::campaign::select_guest;
 use sim::oracle::CheckInfo;
 use sim::scenario::{PlanBuilder, Scenario, Suite};
 use sim::system::black_box::BlackBoxUnderTest;
+use sim::timeline::internal::TESTER;
 use sim_wasm::{GUEST_CHECKS, GuestFailure, GuestInput, GuestModule, GuestSetup};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use userio::path::quoted;
 
 /// With more, the file of a plan could exceed what `replay` reads.
 const MAX_OPERATIONS: f64 = 80_000.0;
@@ -53,6 +52,8 @@ impl ProgramHost for ModuleHost {
         let write = move |line: &[u8]| {
             if input.backlog() < MAX_BACKLOG {
                 input.send_line(line);
+            } else {
+                labrpc::sim::print(format_args!("{TESTER}{LOST_INPUT}\n"));
             }
         };
         let relay = NodeRelay::start(cluster, env.clone(), Box::new(write));
@@ -142,21 +143,14 @@ pub fn execute(command: &ProgramCommand<'_>) -> Result<ExitCode, String> {
     }
     let steps = command.args.shape.max_txn_length.unwrap_or(0).max(4);
     command.args.shape.check_operations(MAX_OPERATIONS * 4.0 / steps as f64)?;
-    let (words, module) = (guest_options(command)?, GuestModule::open(&command.file)?);
-    let for_shell = |word: &String| match word.split_once('=') {
-        // `quoted` would turn this value into a path.
-        Some((_, value)) if value.starts_with('-') => format!(" '{}'", word.replace('\'', r"'\''")),
-        Some((option, value)) => format!(" {option} {}", quoted(value)),
-        None => format!(" {word}"),
-    };
-    let (file, options) = (quoted(&command.file), String::from_iter(words.iter().map(for_shell)));
+    let (words, module) = (command.guest_words()?, GuestModule::open(&command.file)?);
     let directory = matches!(name, "run" | "hunt" | "replay").then(tempfile::tempdir).transpose();
     let directory =
         directory.map_err(|why| format!("cannot create a temporary directory: {why}"))?;
     let mailbox = directory.as_ref().map(|it| it.path());
     let handover =
         serde_json::json!([module.hash(), words, mailbox.map(Path::to_string_lossy)]).to_string();
-    select_guest(GUEST, &format!("--bin {file}{options}"), &handover);
+    select_guest(GUEST, &command.guest_options(&words), &handover);
     let suites = suites(module, &command.args, mailbox.map(PathBuf::from));
     let code = match name {
         "run" | "hunt" => run_campaign(command, &suites[0]),
@@ -166,22 +160,6 @@ pub fn execute(command: &ProgramCommand<'_>) -> Result<ExitCode, String> {
         remarks_in(mailbox).print(name == "replay" || !own.get_flag("quiet"));
     }
     Ok(code)
-}
-
-/// The options with which another process gets the same suite.
-fn guest_options(command: &ProgramCommand<'_>) -> Result<Vec<String>, String> {
-    let args = &command.args;
-    let mut words = Vec::from_iter(args.workload.map(|it| format!("--workload={}", it.name())));
-    let shape = given(&options_of::<RunShape>(), command.subcommand().1);
-    words.extend(shape.iter().map(|it| it.to_string_lossy().into_owned()));
-    // The command line may have these among its targets.
-    words.retain(|word| !word.starts_with("--nemesis="));
-    let faults = args.shape.nemesis.iter().filter_map(ValueEnum::to_possible_value);
-    words.extend(faults.map(|it| format!("--nemesis={}", it.get_name())));
-    for word in &args.arg {
-        words.push(format!("--arg={}", word.to_str().ok_or("a module needs arguments in UTF-8")?));
-    }
-    Ok(words)
 }
 
 fn run_campaign(command: &ProgramCommand<'_>, suite: &Suite) -> ExitCode {

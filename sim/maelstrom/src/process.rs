@@ -16,6 +16,7 @@ use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitSta
 pub const MAX_LINE: usize = 4 << 20;
 /// Unread input in bytes above which further lines are lost, as in a full socket buffer.
 pub const MAX_BACKLOG: usize = 16 << 20;
+pub const LOST_INPUT: &str = "drops a message, because the program has not read 16 MiB of input";
 /// The bytes of standard error that a log keeps.
 const MAX_LOG: usize = 1 << 20;
 /// The most bytes that one poll takes from a pipe.
@@ -125,6 +126,8 @@ impl NodeProcess {
         if self.backlog.len() < MAX_BACKLOG {
             self.backlog.extend(line);
             self.backlog.push_back(b'\n');
+        } else {
+            labrpc::sim::print(format_args!("{}{LOST_INPUT}\n", sim::timeline::internal::TESTER));
         }
     }
 

@@ -17,6 +17,8 @@ use std::sync::{Arc, Mutex};
 
 pub struct ProgramSuite {
     pub program: Arc<NodeProgram>,
+    /// Of the program's file, if that can be read.
+    pub hash: Option<String>,
     pub workload: Workload,
     pub shape: RunShape,
     pub scenarios: Vec<NodeScenario>,
@@ -53,6 +55,10 @@ impl UnrepeatableSuite for ProgramSuite {
             files.push(("history.jsonl".into(), txns.into()));
         }
         (report, files)
+    }
+
+    fn module(&self) -> Option<&str> {
+        self.hash.as_deref()
     }
 
     fn needs_events(&self, check: &str) -> bool {

@@ -27,8 +27,8 @@ pub enum Workload {
     TxnListAppend,
 }
 
-/// An operation in a plan. Values are chosen during the run: each one is unique, so that a read
-/// identifies its write, and a compare-and-set expects the latest value that a client has seen.
+/// An operation in a plan. Values are chosen during the run: each is unique for its key, so that a
+/// read identifies its write, and a compare-and-set expects the latest value that a client has seen.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum WorkloadOp {

@@ -48,10 +48,30 @@ def start():
         send("n1", {})
 
 
+def execute_on_logs(op):
+    reply = {"type": op["type"] + "_ok"}
+    if op["type"] == "send":
+        log = store.setdefault(op["key"], [])
+        name = ("offset", op["msg"], None if quirk == "ignores-keys" else op["key"])
+        if name not in store:
+            store[name] = len(log)
+            log.append([len(log), op["msg"]])
+        reply["offset"] = store[name]
+    elif op["type"] == "poll":
+        reply["msgs"] = {key: store.get(key, [])[at:] for key, at in op["offsets"].items()}
+    elif op["type"] == "list_committed_offsets":
+        reply["offsets"] = {}
+    return reply
+
+
 def execute(op):
     kind, key = op["type"], op.get("key")
     if kind == "echo":
         return {"type": "echo_ok", "echo": "hello" if quirk == "wrong-echo" else op["echo"]}
+    if kind == "txn":
+        return {"type": "txn_ok", "txn": op["txn"]}
+    if kind in ("send", "poll", "commit_offsets", "list_committed_offsets"):
+        return execute_on_logs(op)
     if quirk == "refuses" or (quirk == "refuses-load" and key != PROBE_KEY):
         return error(11)
     if quirk == "wrong-type":

@@ -11,7 +11,6 @@ mod tests;
 mod txns;
 
 pub use logs::KafkaLog;
-pub use txns::ConsistencyModel;
 
 use crate::workload::Workload;
 use sim::oracle::CheckInfo;

@@ -1,41 +1,26 @@
 //! Writes transactions as a history of Jepsen, for the checkers of `check-history`.
 
 use crate::workload::Workload;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sim::history::ObjectModel;
 use sim::history::file::{HistoryFile, HistoryOptions, TxnWorkload};
-use sim::serializability::{TxnCheck, TxnVerdict, WeakIsolation};
+use sim::internal::ConsistencyModel;
+use sim::serializability::{TxnCheck, TxnVerdict};
 use std::collections::BTreeSet;
-
-/// Each model implies those before it, but the four in the middle share one check.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "kebab-case")]
-pub enum ConsistencyModel {
-    ReadUncommitted,
-    ReadCommitted,
-    MonotonicAtomicView,
-    ReadAtomic,
-    RepeatableRead,
-    SnapshotIsolation,
-    Serializable,
-    #[value(alias = "strong-serializable")]
-    StrictSerializable,
-}
 
 #[derive(Default)]
 pub struct TxnJournal {
     pub lines: String,
     pub written_keys: BTreeSet<u64>,
-    /// Where a reader finds each transaction in the trace.
-    places: Vec<String>,
+    /// The server of each transaction, and where a reader finds the transaction in the trace.
+    places: Vec<(String, String)>,
 }
 
 impl TxnJournal {
     /// Returns the number of the transaction.
-    pub fn invoke(&mut self, place: String, steps: &Value) -> usize {
+    pub fn invoke(&mut self, server: String, place: String, steps: &Value) -> usize {
         self.record(self.places.len(), "invoke", steps);
-        self.places.push(place);
+        self.places.push((server, place));
         self.places.len() - 1
     }
 
@@ -45,7 +30,12 @@ impl TxnJournal {
         self.lines += &format!("{entry}\n");
     }
 
-    pub fn verdict(&self, workload: Workload, model: ConsistencyModel) -> TxnVerdict {
+    /// Also returns what the reads lack, if a program without state or replication could pass.
+    pub fn verdict(
+        &self,
+        workload: Workload,
+        model: ConsistencyModel,
+    ) -> (TxnVerdict, Option<&'static str>) {
         let mut options = HistoryOptions::new(ObjectModel::Kv);
         options.workload = Some(match workload {
             Workload::TxnListAppend => TxnWorkload::ListAppend,
@@ -53,29 +43,21 @@ impl TxnJournal {
         });
         let file = match HistoryFile::read(&|| Ok(Box::new(self.lines.as_bytes())), &options) {
             Ok(file) => file,
-            Err(why) => return TxnVerdict::Invalid(why.to_string()),
+            Err(why) => return (TxnVerdict::Invalid(why.to_string()), None),
         };
-        let place = |txn: usize| self.places[txn].clone();
+        let place = |txn: usize| self.places[txn].1.clone();
         let txns = file.txns.as_ref().expect("the options name a workload");
         let check = TxnCheck::new(&file.history, txns, &place);
-        let serial = |is_strict| check.run(is_strict, Default::default(), &Default::default());
-        match model {
-            ConsistencyModel::ReadUncommitted => check.run_weak(WeakIsolation::ReadUncommitted),
-            ConsistencyModel::ReadCommitted => check.run_weak(WeakIsolation::ReadCommitted),
-            ConsistencyModel::Serializable => serial(false),
-            ConsistencyModel::StrictSerializable => serial(true),
-            // The others follow from serializability, and imply read committed.
-            _ => match check.run_weak(WeakIsolation::ReadCommitted) {
-                TxnVerdict::Ok => match serial(false) {
-                    TxnVerdict::Violated(found) => TxnVerdict::Invalid(format!(
-                        "the history is read committed but not serializable ({}), and no checker \
-                         here decides the models between these two",
-                        found.title
-                    )),
-                    verdict => verdict,
-                },
-                verdict => verdict,
-            },
-        }
+        let verdict = model.judge(&check, Default::default(), &Default::default());
+        let server = |txn: usize| &self.places[txn].0;
+        let has_several = (0..self.places.len()).any(|txn| server(txn) != server(0));
+        let lack = if check.observed_writes().all(|(writer, reader)| writer == reader) {
+            Some("no read returned a write of another transaction")
+        } else if has_several && check.observed_writes().all(|it| server(it.0) == server(it.1)) {
+            Some("no read returned a write that another node had executed")
+        } else {
+            None
+        };
+        (verdict.unwrap_or_else(TxnVerdict::Invalid), lack)
     }
 }

@@ -15,11 +15,16 @@ pub fn clients(rng: &mut Rng, workload: Workload, shape: &RunShape, millis: u64)
     let mut clients = Vec::from_iter((0..shape.clients()).map(|it| idle_client(server(it))));
     let keys = Vec::from_iter((0..shape.key_count.unwrap_or(10)).map(|key| (key, 0)));
     let (mut source, mut micros) = (OpSource { rng, shape, keys }, 0);
+    let mut has_polled = BTreeSet::new();
     while micros < millis * 1_000 && shape.rate() > 0.0 {
         let client = source.rng.below(clients.len() as u64) as u32;
         // At a server of `lin-kv` that is cut off, the writers mostly wait for their timeouts. So
         // only a client that never writes sees its stale values.
-        let op = source.draw(workload, client / shape.servers() % 3 < 2);
+        let mut op = source.draw(workload, client / shape.servers() % 3 < 2);
+        // Maelstrom's client polls no log until it has been assigned some.
+        if matches!(op, WorkloadOp::Poll(_)) && has_polled.insert(client) {
+            op = WorkloadOp::Poll(Vec::new());
+        }
         let op = KvOp::Custom(serde_json::json!(TimedOp { at: SimDuration::micros(micros), op }));
         clients[client as usize].ops.push(Op::Kv { after: SimDuration::ZERO, op });
         micros += source.rng.in_range(0..=(2e6 / shape.rate()) as u64);

@@ -1,12 +1,12 @@
 //! The options that determine the plans, mostly with Maelstrom's names.
 
-use crate::checkers::ConsistencyModel;
-use crate::plans::{NemesisKind, RunRules};
+use crate::plans::{LoadVersion, NemesisKind, RunRules};
 use crate::topology::BroadcastTopology;
 use crate::wire::FirstNode;
 use crate::workload::Workload;
 use clap::value_parser;
 use labrpc::sim::{DurationRange, NodeSet, SimDuration};
+use sim::internal::ConsistencyModel;
 
 /// The runner needs two more nodes, the warm-up one, and no node has the id 0.
 pub const MAX_NODES: u32 = NodeSet::CAPACITY - 4;
@@ -159,6 +159,7 @@ impl RunShape {
             availability_ppm: 0,
             min_successes: 0,
             fingerprint: 0,
+            load: LoadVersion::SharedTurns,
         })
     }
 

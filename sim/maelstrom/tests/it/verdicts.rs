@@ -29,7 +29,11 @@ fn stale_reads_are_caught_and_the_files_show_the_run_that_failed() {
     trial.expect(VIOLATION, NOT_LINEARIZABLE);
     assert!(!trial.output.contains("Replay:"), "{}", trial.output);
     let file = |name: &str| trial.file(&format!("lin-kv-partitions-0.1/{name}"));
-    assert!(trial.output.starts_with(&file("report.txt")));
+    assert!(
+        trial.output.lines().take(2).eq(file("report.txt").lines().take(2)),
+        "{}",
+        trial.output
+    );
     assert!(file("run.html").contains("lin-kv partitions, seed 0"));
     let history = History::parse(&file("history.jsonl"), ObjectModel::Kv).unwrap();
     let verdict = sim::lin::check(&history, &sim::lin::Kv, sim::lin::Limits::default());
@@ -71,6 +75,18 @@ fn a_store_that_refuses_operations_does_not_pass() {
             });
         }
     });
+}
+
+#[test]
+fn two_logs_get_the_same_message() {
+    NodeTrial::quirky("kafka --rate 100", "none").expect(OK, "1 run passed");
+    NodeTrial::quirky("kafka --rate 100", "ignores-keys").expect(VIOLATION, "log-offsets");
+}
+
+#[test]
+fn transactions_that_read_nothing_get_a_warning() {
+    NodeTrial::quirky("txn-rw-register --consistency-models read-committed", "none")
+        .expect(OK, "warning: no read returned a write of another transaction");
 }
 
 #[test]

@@ -72,6 +72,12 @@ impl WorkloadClient {
     fn report_figures(&self) {
         let NodeCluster { plan, referee, statistics, checkers, remarks, .. } = &*self.cluster;
         let mut lines = lock(statistics).lines();
+        let planned = plan.clients.iter().map(|client| client.ops.len() as u64).sum::<u64>();
+        if let left @ 1.. = planned.saturating_sub(lock(statistics).attempts) {
+            lines.push(format!(
+                "not sent, because the clients were busy: {left} of {planned} operations"
+            ));
+        }
         lines.extend(quantiles("stable latency", lock(checkers).set.stable_latencies()));
         lines.iter().for_each(|line| referee.note(None, line));
         lock(remarks).figures.insert(plan.scenario.clone(), (plan.seed, lines));
@@ -117,8 +123,12 @@ impl WorkloadClient {
         let journal = std::mem::take(&mut lock(checkers).txns);
         let undecided =
             |why| referee.violate(sim::oracle::runner_check("checker-inconclusive"), why);
-        match journal.verdict(*workload, rules.consistency_model) {
-            TxnVerdict::Ok => {}
+        let (verdict, lack) = journal.verdict(*workload, rules.consistency_model);
+        match verdict {
+            TxnVerdict::Ok => {
+                let rule = "the level allows that, but the run proves little";
+                lack.into_iter().for_each(|lack| self.cluster.warn(lack, rule));
+            }
             TxnVerdict::Violated(found) => {
                 let when = if found.needs_real_time { " in real time" } else { "" };
                 self.cluster.judge(|_| Err(format!("{}{when}: {}", found.title, found.evidence)));

@@ -31,7 +31,7 @@ impl WorkloadClient {
     }
 
     pub(super) async fn send(&mut self, key: u64) -> Option<()> {
-        let message = self.unused_value();
+        let message = self.unused_value_of(key);
         self.with_log(key, |log| log.sending(message));
         let body = json!({ "type": "send", "key": key.to_string(), "msg": message });
         let offset = self.fetch(body, "offset", "a natural number").await;

@@ -7,10 +7,11 @@ mod kafka;
 mod lin_kv;
 mod operations;
 mod request;
+mod turns;
 
 use crate::checkers::{CLIENT_AVAILABILITY, ENOUGH_OPERATIONS};
 use crate::cluster::NodeCluster;
-use crate::plans::TimedOp;
+use crate::plans::{LoadVersion, TimedOp};
 use crate::wire::{self, NO_SUCH_KEY, VALUE_DIFFERS};
 use crate::workload::{Workload, WorkloadOp};
 use futures::future::BoxFuture;
@@ -21,6 +22,7 @@ use sim::system::black_box::BlackBoxClient;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use turns::Turns;
 
 /// The interval at which a client looks whether it may begin.
 const START_POLL: Duration = Duration::from_millis(10);
@@ -35,7 +37,9 @@ pub struct LoadRecord {
     /// The end of the warm-up.
     began: Option<Time>,
     successes: u64,
-    last_value: u64,
+    turns: Option<Turns>,
+    /// For each key that counts its own values, and for all others.
+    last_values: BTreeMap<Option<u64>, u64>,
     latest: BTreeMap<u64, Value>,
     writes: BTreeMap<u64, lin_kv::KeyWrites>,
     /// The first error 22 whose claim was false.
@@ -89,9 +93,17 @@ impl WorkloadClient {
     }
 
     fn unused_value(&self) -> u64 {
+        self.next_value(None)
+    }
+
+    /// A value that this key has not had. Other keys may have it.
+    fn unused_value_of(&self, key: u64) -> u64 {
+        self.next_value(Some(key).filter(|_| self.cluster.rules.load == LoadVersion::SharedTurns))
+    }
+
+    fn next_value(&self, key: Option<u64>) -> u64 {
         let mut load = lock(&self.cluster.load);
-        load.last_value += 1;
-        load.last_value
+        *load.last_values.entry(key).and_modify(|last| *last += 1).or_insert(1)
     }
 
     async fn warm_up(&mut self) {
@@ -104,15 +116,38 @@ impl WorkloadClient {
     }
 
     async fn add_load(&mut self, TimedOp { at, op }: TimedOp) {
-        let due = loop {
+        let start = loop {
             if let Some(began) = lock(&self.cluster.load).began {
-                break began + at.0;
+                break began;
             }
             self.env.sleep(START_POLL).await;
         };
-        let began = due.max(self.now());
+        let began = (start + at.0).max(self.now());
         self.env.sleep(began.since(self.now())).await;
-        let has_succeeded = self.attempt(&op).await;
+        // Some clients of `lin-kv` only read, as in Maelstrom.
+        if self.cluster.rules.load == LoadVersion::OwnTurns
+            || self.cluster.workload == Workload::LinKv
+        {
+            return self.count_attempt(&op, began).await;
+        }
+        let mut elapsed = self.now().since(start).max(at.0);
+        while let Some(op) = self.with_turns(|turns| turns.take_due(elapsed)) {
+            self.count_attempt(&op, self.now()).await;
+            elapsed = self.now().since(start);
+            // When the time of the load is over, the runner decides whether this client goes on.
+            if !self.with_turns(|turns| turns.has_later(elapsed)) {
+                break;
+            }
+        }
+    }
+
+    fn with_turns<T>(&self, act: impl FnOnce(&mut Turns) -> T) -> T {
+        act(lock(&self.cluster.load).turns.get_or_insert_with(|| Turns::of(&self.cluster.plan)))
+    }
+
+    /// Executes an operation of the load, and adds it to the figures.
+    async fn count_attempt(&mut self, op: &WorkloadOp, began: Time) {
+        let has_succeeded = self.attempt(op).await;
         lock(&self.cluster.load).successes += u64::from(has_succeeded);
         lock(&self.cluster.statistics).attempts += 1;
         let is_mismatch = self.cluster.workload == Workload::LinKv

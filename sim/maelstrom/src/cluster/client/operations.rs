@@ -74,11 +74,11 @@ impl WorkloadClient {
             PlannedAccess::Read(key) => json!(["r", key, null]),
             PlannedAccess::Write(key) => {
                 lock(&self.cluster.checkers).txns.written_keys.insert(key);
-                json!([if has_lists { "append" } else { "w" }, key, self.unused_value()])
+                json!([if has_lists { "append" } else { "w" }, key, self.unused_value_of(key)])
             }
         }));
         let place = format!("{} to {} at {}", self.name, self.server(), self.now());
-        let txn = lock(&self.cluster.checkers).txns.invoke(place, &steps);
+        let txn = lock(&self.cluster.checkers).txns.invoke(self.server(), place, &steps);
         let reply = self.call(json!({ "type": "txn", "txn": steps }), "txn").await;
         let done = reply.as_ref().and_then(|reply| {
             let done = reply.body.get("txn").filter(|done| completes(&steps, done, has_lists));
