@@ -10,8 +10,13 @@
 #   --from SEED       start with this seed (default: a new seed, derived from the time)
 #   --failures FILE   append failures and their replay commands to this file
 #                     (default target/stress-failures.txt)
+#   --slurm N         submit one round to Slurm instead: an array of N partitions, and its report
+#   --dir DIR         keep the files of that campaign here (default target/campaign); all nodes must
+#                     see this directory, and the same command resumes the campaign in it
+#   --sbatch OPTION   pass an option to `sbatch` for the array, such as --cpus-per-task=16
 #
-# Without a limit, the script runs until it is interrupted.
+# Without a limit, the script runs until it is interrupted. With --slurm it ends at once, and the job
+# of the report has the exit code.
 #
 # Exit codes:
 #   0  all runs passed
@@ -21,6 +26,7 @@
 #
 #   scripts/stress.sh --for 8h -- raft                       # overnight
 #   scripts/stress.sh --until-failure -- chaos chaos-snapshot
+#   scripts/stress.sh --slurm 64 --seeds 100000 -- raft
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -29,10 +35,12 @@ die() { echo "stress: $*" >&2; exit 2; }
 # Rejects numbers with a leading zero, which bash reads as octal, and numbers that overflow.
 number() { [[ $2 =~ ^(0|[1-9][0-9]{0,14})$ ]] || die "$1 takes a number, not \`$2\`"; }
 
-rounds="" seconds="" until_failure="" seeds=200 from="" failures=target/stress-failures.txt
+rounds="" seconds="" until_failure="" seeds=200 from="" failures=""
+partitions="" directory="" sbatch_options=()
 while [ $# -gt 0 ]; do
   case $1 in
-    --rounds | --for | --seeds | --from | --failures) [ $# -ge 2 ] || die "$1 takes a value; see --help" ;;
+    --rounds | --for | --seeds | --from | --failures | --slurm | --dir | --sbatch)
+      [ $# -ge 2 ] || die "$1 takes a value; see --help" ;;
   esac
   case $1 in
     --rounds) number "$1" "$2"; rounds=$2; shift 2 ;;
@@ -44,11 +52,22 @@ while [ $# -gt 0 ]; do
     --seeds) number "$1" "$2"; [ "$2" -gt 0 ] || die "--seeds takes a positive number"; seeds=$2; shift 2 ;;
     --from) number "$1" "$2"; from=$2; shift 2 ;;
     --failures) failures=$2; shift 2 ;;
+    --slurm) number "$1" "$2"; [ "$2" -gt 0 ] || die "--slurm takes a positive number"; partitions=$2; shift 2 ;;
+    --dir) directory=$2; shift 2 ;;
+    --sbatch) sbatch_options+=("$2"); shift 2 ;;
     -h | --help) usage; exit 0 ;;
     --) shift; break ;;
     *) die "unknown option \`$1\`: pass arguments of \`run\` after \`--\` (see --help)" ;;
   esac
 done
+
+if [ -n "$partitions" ]; then
+  [ -z "$rounds$seconds$until_failure$failures" ] ||
+    die "--slurm submits one round; omit --rounds, --for, --until-failure and --failures"
+  command -v sbatch > /dev/null || die "--slurm needs \`sbatch\`; run this on a login node of Slurm"
+elif [ -n "$directory" ] || [ ${#sbatch_options[@]} -gt 0 ]; then
+  die "--dir and --sbatch need --slurm"
+fi
 
 # Campaigns run long enough to be worth the slower build. SHARDLAB names a program that is already
 # built.
@@ -56,6 +75,11 @@ if [ -z "${SHARDLAB:-}" ]; then
   cargo build --profile dist --quiet
   SHARDLAB=${CARGO_TARGET_DIR:-target}/dist/shardlab
 fi
+if [ -n "$partitions" ]; then
+  exec scripts/slurm/submit.sh "${directory:-target/campaign}" "$SHARDLAB" "$partitions" "$seeds" "$from" \
+    ${#sbatch_options[@]} ${sbatch_options[@]+"${sbatch_options[@]}"} "$@"
+fi
+failures=${failures:-target/stress-failures.txt}
 mkdir -p "$(dirname "$failures")"
 from=${from:-$(($(date +%s) * 1000))}
 started=$SECONDS round=0 failed=0 inconclusive=0 running="" output=$(mktemp)
