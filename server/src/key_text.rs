@@ -3,7 +3,6 @@
 //! There is one encoding: the end of a URL, which clients send without changing it.
 
 use bytes::Bytes;
-use history::internal::{escape_where, is_control};
 use std::fmt::Write;
 
 /// No path can end with these keys, because clients resolve dots even if they are encoded.
@@ -82,9 +81,27 @@ pub fn show(key: &[u8]) -> String {
     }
 }
 
+/// Includes the characters that hide, break a line, or change the direction of the text.
+fn is_control(character: char) -> bool {
+    character.is_control()
+        || matches!(character, '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{feff}')
+        || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}')
+}
+
 /// Writes invalid bytes and control characters, except those in `kept`, as `\n` or `\x1b`.
 pub fn escape(bytes: &[u8], kept: &[char]) -> String {
-    escape_where(bytes, |it| is_control(it) && !kept.contains(&it))
+    let mut text = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        for it in chunk.valid().chars() {
+            if is_control(it) && !kept.contains(&it) {
+                _ = write!(text, "{}", it.encode_utf8(&mut [0; 4]).as_bytes().escape_ascii());
+            } else {
+                text.push(it);
+            }
+        }
+        _ = write!(text, "{}", chunk.invalid().escape_ascii());
+    }
+    text
 }
 
 /// Encodes a value as one line of JSON. Also escapes the control characters that JSON permits.

@@ -40,7 +40,7 @@ const ADVICE: &[(&[&str], &str, &str, &str)] = &[
         TIMEOUTS,
         "has entered a term",
         "3A",
-        "No election begins. Look at the ticker, and at what resets it.",
+        "No election begins during this wait. Look at the ticker, and at what resets it.",
     ),
     (
         TIMEOUTS,

@@ -38,8 +38,8 @@ impl Invariant for CommitQuorum {
             "Never commit an entry of an older term by counting replicas: another leader can still \
              overwrite it (Figure 8). It commits together with an entry of the current term."
         } else {
-            "Count copies on disk, not in memory, also the leader's own. Count each current voter \
-             once, and no learner. A majority is more than half."
+            "Count each current voter once, and no learner or removed server. Count copies on disk, \
+             not in memory, also if they are the leader's. A majority is more than half."
         })
     }
 

@@ -56,9 +56,21 @@ impl Invariant for PersistBeforeSend {
             }
             _ => false,
         };
-        is_invented.then_some(
-            "The server does not have this term or vote in memory either, so a sync would not \
-             help. Change the state where the message is made.",
+        let is_counted = matches!(
+            **wire,
+            MessageSummary::VoteReply { granted: true, .. }
+                | MessageSummary::AppendReply { match_index: Some(_), .. }
+                | MessageSummary::InstallReply { match_index: Some(_), .. }
+        );
+        if is_invented {
+            return Some(
+                "No event of the server reports what the message promises, so a sync would not \
+                 help. Find where the message is made, and what the server has read at its start.",
+            );
+        }
+        (!is_counted).then_some(
+            "After a power failure, the server could be back in an earlier term, or without its \
+             vote, and then act twice in one term. Sync the disk first, then send.",
         )
     }
 

@@ -99,10 +99,11 @@ fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Opti
     Some(if let Some(node) = candidates.iter().find(is_preempted) {
         format!("{node} could win an election, but follows one new term after another")
     } else if let Some((node, voter)) = among(&is_stranger) {
-        format!("{node} could win an election, but {voter} lacks it as a voter and keeps ahead")
+        let lead = if term(voter) > term(node) { " and keeps ahead" } else { "" };
+        format!("{node} could win an election, but {voter} lacks it as a voter{lead}")
     } else if let Some((node, voter)) = among(&is_longer) {
         format!("{node} could win an election, with a later but no longer log than {voter}")
     } else {
-        format!("{candidates} could win an election, but does not")
+        format!("{candidates} could win an election, but does not lead now")
     })
 }

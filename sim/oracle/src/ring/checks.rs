@@ -41,7 +41,7 @@ pub const RING_CHECKS: &[CheckInfo] = &[
         "no-false-conflict",
         "Siblings are concurrent: none has seen another",
         "Dynamo §4.4",
-        "The client has already resolved this conflict. Follow its context from the read to the \
+        "One of these writes has replaced another. Follow its context from the read to the \
          replica that has both values, and find where a part of it was lost.",
     ),
     check(

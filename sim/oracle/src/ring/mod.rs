@@ -222,7 +222,9 @@ impl RingOracle {
                 self.waive("regular-register: a restored backup has the value", at);
             } else {
                 let (values, name) = (describe(values), self.name(at));
-                let detail = format!("{reader} {values}, after {name} was acknowledged");
+                let detail = format!(
+                    "{reader} {values}, after {name} was acknowledged, but neither that write nor a successor"
+                );
                 self.violations.push(("regular-register", detail));
             }
             self.hit(Mark::AcknowledgedWriteMissed);

@@ -54,7 +54,7 @@ impl ConfigHistory {
         check_successor(before, after)?;
         match self.created_by.get(&num) {
             Some(request) if !is_result_of(request, before, after) => {
-                Err(format!("configuration {num} is not the result of the {request}"))
+                Err(format!("configuration {num} is not the correct result of the {request}"))
             }
             _ => Ok(()),
         }
@@ -329,7 +329,7 @@ mod tests {
         assert!(
             judged(ControllerRequest::Join(vec![3]), same())
                 .unwrap_err()
-                .contains("is not the result of the join of 3")
+                .contains("is not the correct result of the join of 3")
         );
         assert!(judged(ControllerRequest::Leave(vec![9]), same()).is_err());
         assert!(judged(ControllerRequest::Move(0, 3), same()).is_err());

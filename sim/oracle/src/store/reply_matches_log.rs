@@ -47,8 +47,9 @@ pub(crate) static INFO: CheckInfo = CheckInfo {
 };
 
 /// The lesson if an operation is executed twice.
-pub(crate) const OF_REPEATS: &str = "A client repeats an operation whose reply is lost. Its session \
-    must recognize the copy, also after a snapshot, a restart or the move of a shard.";
+pub(crate) const OF_REPEATS: &str = "A client repeats an operation whose reply is lost. The state \
+    machine must recognize the copy by its session or its token, or refuse it if it has forgotten \
+    the session. That must also hold after a snapshot, a restart or the move of a shard.";
 
 /// The lesson if a read has a wrong reply.
 pub(crate) const OF_READS: &str = "Find the server that answered. If its state was too old, it \

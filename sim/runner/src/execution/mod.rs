@@ -25,5 +25,5 @@ pub use plan_runner::{Notes, PlanRunner, Stop};
 pub use protocol::{Protocol, ProtocolRun};
 pub use servers::{Started, refuse_to_start};
 pub use shared::Shared;
-pub use stall::Cause;
+pub(crate) use stall::Cause;
 pub use wait::{monitor_change, with_deadline};

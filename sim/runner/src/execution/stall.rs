@@ -10,7 +10,7 @@ use labrpc::{Index, NodeId, Term};
 
 /// What the evidence says about a violation.
 #[derive(Default)]
-pub struct Cause {
+pub(crate) struct Cause {
     /// A clause for the message. It names the node that is behind before any other node.
     pub evidence: Option<String>,
     /// `None`: the lesson of the check.
@@ -18,11 +18,11 @@ pub struct Cause {
 }
 
 impl Cause {
-    pub fn of(evidence: String, lesson: &'static str) -> Cause {
+    pub(crate) fn of(evidence: String, lesson: &'static str) -> Cause {
         Cause { evidence: Some(evidence), lesson: Some(lesson) }
     }
 
-    pub fn lesson(lesson: &'static str) -> Cause {
+    pub(crate) fn lesson(lesson: &'static str) -> Cause {
         Cause { evidence: None, lesson: Some(lesson) }
     }
 
@@ -34,7 +34,7 @@ impl Cause {
         )
     }
 
-    pub fn unserved_client() -> Cause {
+    pub(crate) fn unserved_client() -> Cause {
         Cause::lesson(
             "All servers run and are connected again. Find the last request of the client, and what \
              the server that received it still waits for.",
@@ -53,7 +53,7 @@ impl Cause {
 }
 
 /// What became of the proposals of one command.
-pub struct Attempts {
+pub(super) struct Attempts {
     pub hash: u64,
     /// The highest term of a server at the beginning.
     term: Term,
@@ -66,7 +66,7 @@ pub struct Attempts {
 
 impl PlanRunner {
     /// The highest term among the running servers of this set.
-    pub fn highest_term(&self, nodes: NodeSet) -> Term {
+    pub(crate) fn highest_term(&self, nodes: NodeSet) -> Term {
         let terms = nodes.iter().filter_map(|node| self.state_of(node)).map(|(term, _)| term);
         terms.max().unwrap_or(Term(0))
     }
@@ -94,7 +94,7 @@ impl PlanRunner {
 
     /// Why these servers of one group have no leader. `before` is the highest term at the beginning
     /// of the wait.
-    pub fn lack_of_leader(&self, nodes: NodeSet, before: Term) -> Cause {
+    pub(crate) fn lack_of_leader(&self, nodes: NodeSet, before: Term) -> Cause {
         let running = nodes.iter().filter(|node| self.state_of(*node).is_some());
         match (NodeSet::from_iter(running), self.highest_term(nodes)) {
             (running, _) if running.is_empty() => Cause::of(
@@ -103,8 +103,8 @@ impl PlanRunner {
             ),
             (_, term) if term <= before => Cause::of(
                 format!("none of them has entered a term after {term}"),
-                "No election has begun, or none has got far enough to raise a term. Check the \
-                 election timer and what resets it, and why requests for votes are refused.",
+                "During this wait, no election has raised their highest term. Check the election \
+                 timer and what resets it, why votes are refused, and why the last leader is gone.",
             ),
             (_, term) => Cause::of(
                 format!("their highest term has risen from {before} to {term}"),

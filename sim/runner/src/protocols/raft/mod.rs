@@ -147,7 +147,7 @@ impl ProtocolRun for RaftRun {
                 if deadline >= last || !runs || self.lab.view(|view| view.is_paused(node)) {
                     return None;
                 }
-                deadline = deadline + step;
+                deadline += step;
             }
         })
     }

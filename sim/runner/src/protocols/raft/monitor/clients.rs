@@ -97,7 +97,7 @@ fn lesson_of_configurations(detail: &str) -> Option<&'static str> {
         None
     } else if detail.contains("existed before") || detail.starts_with("both") {
         Some(
-            "A reply is out of date. A query must see each change that was acknowledged before it, \
+            "A reply has the wrong number. A query must see each change acknowledged before it, \
              and each change must get the number of its own configuration.",
         )
     } else {
