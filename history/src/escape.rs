@@ -3,18 +3,19 @@
 use std::fmt::Write as _;
 
 /// Includes the characters that hide, break a line, or change the direction of the text.
-pub fn is_control(character: char) -> bool {
+fn is_control(character: char) -> bool {
     character.is_control()
         || matches!(character, '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{feff}')
         || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}')
 }
 
-/// Writes invalid bytes and the chosen characters as `\n`, `\"` or `\x1b`.
-pub fn escape_where(bytes: &[u8], is_escaped: impl Fn(char) -> bool) -> String {
+/// The text of a key or a value, for a place between quotation marks. Invalid bytes, control
+/// characters and quotation marks become `\x1b`, `\n` or `\"`.
+pub fn escaped(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         for it in chunk.valid().chars() {
-            if is_escaped(it) {
+            if is_control(it) || matches!(it, '"' | '\\') {
                 _ = write!(text, "{}", it.encode_utf8(&mut [0; 4]).as_bytes().escape_ascii());
             } else {
                 text.push(it);
@@ -23,11 +24,6 @@ pub fn escape_where(bytes: &[u8], is_escaped: impl Fn(char) -> bool) -> String {
         _ = write!(text, "{}", chunk.invalid().escape_ascii());
     }
     text
-}
-
-/// The text of a key or a value, for a place between quotation marks.
-pub fn escaped(bytes: &[u8]) -> String {
-    escape_where(bytes, |it| is_control(it) || matches!(it, '"' | '\\'))
 }
 
 #[test]

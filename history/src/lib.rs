@@ -39,7 +39,7 @@ pub use write::text as json_text;
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::escape::{escape_where, escaped, is_control};
+    pub use crate::escape::escaped;
     pub use crate::rules::{
         ClearedStore, MAX_BATCH_BYTES, MAX_KEY, MAX_TICK, MAX_TTL_MILLIS, MAX_VALUE, action_of,
         add_decimals, charged_bytes, cleared_store, condition_of, extended_op, keys_of, only_reads,
