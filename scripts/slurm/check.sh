@@ -78,4 +78,12 @@ grep -q '^no runs are missing' "$campaign/report.txt" || fail "runs are missing:
 runs() { jq -r 'select(.digest) | [.scenario, .seed, .digest, .violation.check] | @tsv' "$@" | sort; }
 diff <(runs "$work/one.json") <(runs "$campaign"/part-*.json)
 diff <(tail -n 1 "$work/one.txt") <(tail -n 1 "$campaign/report.txt" | sed 's/^with [^:]*: //')
+
+# A partition that has failed runs, and then cannot write its file, is not done.
+mkdir "$work/full"
+ln -s "$campaign/shardlab" "$work/full"
+(trap '' XFSZ && ulimit -f 8 && SLURM_ARRAY_TASK_ID=1 scripts/slurm/partition.sh "$work/full" 1 \
+  backup --bug commit-unclamped --no-save) | grep '^CUT SHORT' || [ $? -eq 1 ]
+[ -s "$work/full/part-1.json" ] || fail "the partition with a small quota has not run"
+[ ! -f "$work/full/part-1.done" ] || fail "a partition that was cut short counts as done"
 echo "cancelled after $kept of $seeds runs; in the end, as in one process: $(tail -n 1 "$work/one.txt")"

@@ -11,8 +11,9 @@ for option in "${defaults[@]}"; do
   [[ " $*" == *" ${option%%=*}"* || $option == --save-to=* && " $*" == *" --no-save"* ]] || options+=("$option")
 done
 "$directory/shardlab" run ${options[@]+"${options[@]}"} --partition "$part/$partitions" \
-  --json "$directory/part-$part.json" --resume "$@"
-code=$?
-# After any other code, the next submission has work to do.
-if [ $code -le 1 ]; then touch "$directory/part-$part.done"; fi
-exit $code
+  --json "$directory/part-$part.json" --resume "$@" |
+  awk '{ print; fflush() } /^CUT SHORT/ { is_cut = 1 } END { exit is_cut }'
+code=${PIPESTATUS[0]} is_cut=${PIPESTATUS[1]}
+# A failed run gives code 1, even if a full disk has then ended the campaign.
+if [ "$code" -le 1 ] && [ "$is_cut" -eq 0 ]; then touch "$directory/part-$part.done"; fi
+exit "$code"

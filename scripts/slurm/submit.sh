@@ -24,8 +24,9 @@ fi
 description="$partitions partitions, $seeds seeds, arguments:$(printf ' %q' "$@")"
 if [ -f "$directory/campaign" ]; then
   { read -r first; read -r earlier; } < "$directory/campaign"
-  [ "$earlier" = "$description" ] && [ "${from:-$first}" = "$first" ] ||
+  if [ "$earlier" != "$description" ] || [ "${from:-$first}" != "$first" ]; then
     die "\`$directory\` has another campaign ($earlier, from seed $first); remove it, or use another --dir"
+  fi
   cmp -s "$program" "$directory/shardlab" ||
     echo "stress: the program has changed; this campaign continues with its own copy"
 else

@@ -101,8 +101,10 @@ fn a_demand_for_speed_beyond_the_tests_of_the_checkout_is_a_warning() {
     assert!(lab(restless, 1).contains("VIOLATED  message-count"));
     has_test("TestReElection2A");
     let warning = "warning: `message-count` fails in 1 run, but the tests of your course lack";
-    assert!(lab(restless, 0).contains(warning));
-    assert!(shell(home.path(), "\"$0\" report results.json", 0).contains(warning));
+    assert!(lab(restless, 3).contains(warning));
+    assert!(shell(home.path(), "\"$0\" report results.json", 3).contains(warning));
+    // Only a run that passes makes the campaign a pass.
+    lab(&restless.replace(" --bug", " 3b-basic-agree --bug"), 0);
     // Safety is always demanded.
     let unsafe_log = lab("run 3b-rejoin --bug longest-log-wins", 1);
     assert!(unsafe_log.contains("VIOLATED  committed-immutable"), "{unsafe_log}");

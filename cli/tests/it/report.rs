@@ -326,6 +326,18 @@ fn a_partition_resumes_from_half_a_line() {
 }
 
 #[test]
+#[cfg(feature = "zoo")]
+fn a_failure_that_is_no_longer_known_counts_in_the_resumed_file() {
+    let file = directory("no-longer-known").join("part.json");
+    let run =
+        ["run", "backup", "--bug", "commit-unclamped", "--seeds", "1", "--no-save", "--resume"];
+    let run = [&run[..], &["--json", text(&file)]].concat();
+    assert_prints(&shardlab(&[&run[..], &["--known", "*"]].concat()), 0, &["known failure"]);
+    assert_prints(&shardlab(&run), 1, &["VIOLATED", "resumed"]);
+    assert_prints(&report(std::slice::from_ref(&file), &[]), 1, &["VIOLATED"]);
+}
+
+#[test]
 fn results_of_two_builds_are_merged_only_on_request() {
     let parts = run_partitions(&directory("builds"), &CAMPAIGN, 2);
     assert_prints(&report(&parts, &[]), 0, &["tested: shardlab (shardlab 0."]);
@@ -343,17 +355,22 @@ fn results_name_their_module_and_their_options() {
     let module = b"\0asm\x01\0\0\0\x01\x04\x01\x60\0\0\x03\x02\x01\0\x05\x03\x01\0\x01\x07\x13\x02\x06_start\
                    \0\0\x06memory\x02\0\x0a\x04\x01\x02\0\x0b";
     let directory = directory("modules");
-    let run = |name: &str, section: &str, nodes| {
-        let (node, results) = (directory.join("a node.wasm"), directory.join(name));
+    let run = |name: &str, (file, section): (&str, &str), options: &str| {
+        let (node, results) = (directory.join(file), directory.join(name));
         std::fs::write(&node, [module, section.as_bytes()].concat()).unwrap();
-        let options = ["--nodes", nodes, "--bin", text(&node), "--json", text(&results)];
-        let ran =
-            shardlab(&[&["run", "-w", "echo", "--jobs", "1", "--no-save"][..], &options].concat());
-        assert_prints(&ran, 1, &["VIOLATED"]);
+        let mut arguments =
+            vec!["run", "--no-save", "--bin", text(&node), "--json", text(&results)];
+        arguments.extend(options.split(' '));
+        assert_prints(&shardlab(&arguments), 1, &["VIOLATED"]);
         results
     };
-    let (first, edited, wider) =
-        (run("a", "", "1"), run("b", "\0\x02\x01x", "1"), run("c", "", "2"));
+    let (plain, longer) = (("a node.wasm", ""), "\0\x02\x01x");
+    let first = run("a", plain, "-w echo --nodes 1");
+    let edited = run("b", (plain.0, longer), "-w unique-ids --nodes 1");
+    let wider = run("c", plain, "-w echo --nodes 2");
+    let unrelated = run("d", ("other.wasm", longer), "-w unique-ids --nodes 1");
+    let cut = run("e", plain, "-w echo --nodes 3 --nemesis partition");
+    assert_prints(&report(&[first.clone(), unrelated, cut], &[]), 1, &["3 of 3 runs failed"]);
     for (other, why) in [(&edited, "different modules"), (&wider, "different options")] {
         let refused = report(&[first.clone(), other.clone()], &[]);
         assert!(refused.code == 2 && refused.err.contains(why), "{}", refused.err);

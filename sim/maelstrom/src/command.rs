@@ -292,7 +292,11 @@ impl<'a> ProgramCommand<'a> {
         let arguments = self.args.arg.iter().map(|word| format!("--arg={}", word.display()));
         let words = [self.shape_words(), arguments.collect()].concat();
         sim::campaign::select_guest(GUEST, &self.guest_options(&words), "");
-        let hash = std::fs::read(&file).ok().map(|it| format!("{:016x}", Digest::of(&it)));
+        // The argument of an interpreter is the program.
+        let scripts = self.args.arg.iter().map(Path::new).filter(|it| it.is_file());
+        let hashes = scripts.chain([&*file]).map(|it| std::fs::read(it).map(|it| Digest::of(&it)));
+        let hash = hashes.flatten().reduce(|all, one| all.rotate_left(1) ^ one);
+        let hash = hash.map(|it| format!("{it:016x}"));
         let program = Arc::new(NodeProgram { file, arguments: self.args.arg, logs: self.logs });
         let (shape, scenarios) = (self.args.shape, self.scenarios);
         let suite =

@@ -21,7 +21,7 @@ const FLOOD_MESSAGES: usize = 1_000;
 
 /// The option that selects the long report.
 #[derive(clap::Args, Clone, Copy)]
-pub struct ReportStyle {
+pub(crate) struct ReportStyle {
     /// Add the last events before a failure to its report, with a column for each server, and all
     /// that the seed has drawn.
     #[arg(long)]
@@ -29,11 +29,11 @@ pub struct ReportStyle {
 }
 
 impl ReportStyle {
-    pub const BRIEF: ReportStyle = ReportStyle { last_events: false };
-    pub const LONG: ReportStyle = ReportStyle { last_events: true };
+    pub(crate) const BRIEF: ReportStyle = ReportStyle { last_events: false };
+    pub(crate) const LONG: ReportStyle = ReportStyle { last_events: true };
 
     /// The report of a finding. The events come from `run`, a recorded repetition.
-    pub fn report(
+    pub(crate) fn report(
         self,
         commands: &RunCommands,
         (job, found): (&Job, &Finding),
@@ -53,7 +53,7 @@ impl ReportStyle {
 }
 
 /// The brief report, which closes with the lines of `end`.
-pub fn brief_text(
+pub(crate) fn brief_text(
     (job, violation): (&Job, &Violation),
     run: Option<&RunReport>,
     end: Vec<String>,
@@ -79,7 +79,7 @@ pub fn brief_text(
 
 /// The message of a check. If it is too long, the states of servers that it does not single out are
 /// the first to go.
-pub fn detail_lines(detail: &str) -> Vec<String> {
+pub(crate) fn detail_lines(detail: &str) -> Vec<String> {
     let lines_of = |line: &str| {
         let (text, indent) = (line.trim_start(), 2 + line.len() - line.trim_start().len());
         let indent = indent.min(4);
@@ -117,7 +117,7 @@ fn key_events(timeline: &Timeline, room: usize) -> Vec<String> {
 }
 
 /// The place and the line, as a compiler shows them.
-pub fn excerpt_lines(excerpt @ Excerpt { line, text, .. }: &Excerpt) -> Vec<String> {
+pub(super) fn excerpt_lines(excerpt @ Excerpt { line, text, .. }: &Excerpt) -> Vec<String> {
     let mut lines = wrapped("  --> ", 6, &printable(&excerpt.place()));
     if let Some((_, code)) = text.iter().find(|(number, _)| number == line) {
         let start = format!("  {line:>5} | ");
@@ -133,7 +133,7 @@ fn flood(timeline: &Timeline) -> Option<String> {
 }
 
 /// The kind of most of the last messages before an event, and their rate.
-pub fn busiest_kind(timeline: &Timeline, end: usize) -> Option<String> {
+pub(super) fn busiest_kind(timeline: &Timeline, end: usize) -> Option<String> {
     let sent = timeline.events[..end].iter().rev().filter(|it| it.kind == EventKind::Send);
     let sent = Vec::from_iter(sent.take(FLOOD_MESSAGES));
     let mut kinds = BTreeMap::<&str, usize>::new();

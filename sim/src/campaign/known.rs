@@ -72,6 +72,12 @@ impl AsideCounts {
         self.known + self.warned
     }
 
+    /// Whether warnings leave none of these runs that has passed. A system that does nothing could
+    /// have these results.
+    pub fn proves_nothing(self, runs: u64) -> bool {
+        self.warned > 0 && self.total() >= runs
+    }
+
     pub fn add(&mut self, reason: &SetAside, runs: u64) {
         *if reason.warning.is_some() { &mut self.warned } else { &mut self.known } += runs;
     }

@@ -5,11 +5,11 @@ use timeline::text::printable;
 use timeline::{EventKind, Timeline};
 
 /// The columns of a report. Commands are never broken, so that they can be pasted.
-pub const WIDTH: usize = 100;
+pub(crate) const WIDTH: usize = 100;
 
 /// Breaks a text between words. The first line begins with `start`, and the others with this many
 /// spaces.
-pub fn wrapped(start: &str, indent: usize, text: &str) -> Vec<String> {
+pub(crate) fn wrapped(start: &str, indent: usize, text: &str) -> Vec<String> {
     let (mut lines, mut line, mut rest) = (Vec::new(), start.to_owned(), text.trim_end());
     loop {
         let room = WIDTH.saturating_sub(line.chars().count()).max(1);
@@ -25,17 +25,17 @@ pub fn wrapped(start: &str, indent: usize, text: &str) -> Vec<String> {
 }
 
 /// A text after its label, in the column that all labels of a report share.
-pub fn labelled(label: &str, text: &str) -> Vec<String> {
+pub(crate) fn labelled(label: &str, text: &str) -> Vec<String> {
     wrapped(&command(label, ""), 12, text)
 }
 
 /// Like [`labelled`], on one line of any length.
-pub fn command(label: &str, text: &str) -> String {
+pub(crate) fn command(label: &str, text: &str) -> String {
     format!("  {:10}{text}", format!("{label}:"))
 }
 
 /// Keeps the first lines, and ends the last of them with dots if there were more.
-pub fn at_most(most: usize, mut lines: Vec<String>) -> Vec<String> {
+pub(crate) fn at_most(most: usize, mut lines: Vec<String>) -> Vec<String> {
     if lines.len() > most {
         lines.truncate(most);
         let last = lines.last_mut().expect("a text has room for a line");
@@ -44,12 +44,12 @@ pub fn at_most(most: usize, mut lines: Vec<String>) -> Vec<String> {
     lines
 }
 
-pub fn joined(lines: impl IntoIterator<Item = String>) -> String {
+pub(crate) fn joined(lines: impl IntoIterator<Item = String>) -> String {
     lines.into_iter().map(|line| line + "\n").collect()
 }
 
 /// Lists events with their numbers, their times in seconds and their places.
-pub fn event_lines(timeline: &Timeline, events: &BTreeSet<usize>) -> Vec<String> {
+pub(crate) fn event_lines(timeline: &Timeline, events: &BTreeSet<usize>) -> Vec<String> {
     let margin = |at: usize| {
         let seconds = timeline.events[at].time as f64 / 1e9;
         (format!("e{}", timeline.number(at)), format!("{seconds:.3}"))

@@ -7,7 +7,7 @@ use super::interrupt::is_interrupted;
 use super::known::{KnownFailures, SetAside};
 use super::process::Process;
 use super::progress::CampaignProgress;
-use super::result_file::ResultFile;
+use super::result_file::{EarlierRun, ResultFile};
 use super::summary::{CampaignSummary, CutShort};
 use super::worker::{Task, TaskWatch, WorkerMessage};
 use super::{Job, Signature, Tested};
@@ -261,11 +261,16 @@ impl Pool<'_> {
             let Some(job) = self.jobs.next() else { break };
             self.next_id += 1;
             let earlier = self.results.json.as_mut().map(|file| file.take_earlier(&job));
-            let Some((summary, divergence)) = earlier.transpose()?.flatten() else {
+            let Some(EarlierRun { summary, divergence, was_set_aside }) =
+                earlier.transpose()?.flatten()
+            else {
                 return Ok(Some(job));
             };
             self.results.resumed += 1;
-            self.count_run(self.next_id, job.clone(), &summary);
+            if self.count_run(self.next_id, job.clone(), &summary).is_none() && was_set_aside {
+                // This campaign does not know the failure, so `report` must count it too.
+                self.results.write(&summary, None)?;
+            }
             divergence.into_iter().for_each(|it| self.await_turn(self.next_id, job.clone(), it));
         }
         Ok(None)

@@ -32,11 +32,20 @@ struct EarlierLines {
     /// The offset of the summary. A run that hung or died has none, and so runs again.
     summary: Option<u64>,
     has_diverged: bool,
+    /// Whether a line has the summary without a reason to set it aside.
+    counts: bool,
+}
+
+/// What an earlier campaign has found for a job.
+pub(super) struct EarlierRun {
+    pub summary: RunSummary,
+    pub divergence: Option<Finding>,
+    pub was_set_aside: bool,
 }
 
 impl ResultFile {
     /// Replaces the file.
-    pub fn create(path: &Path, tested: Tested) -> io::Result<ResultFile> {
+    pub(super) fn create(path: &Path, tested: Tested) -> io::Result<ResultFile> {
         let file = File::create(path).map_err(|error| with_path(path, &error))?;
         Ok(ResultFile::of(path, file, tested))
     }
@@ -47,7 +56,7 @@ impl ResultFile {
     }
 
     /// Continues the file, or begins it. A file of another program stays as it is.
-    pub fn resume(path: &Path, tested: Tested) -> io::Result<ResultFile> {
+    pub(super) fn resume(path: &Path, tested: Tested) -> io::Result<ResultFile> {
         let file = File::options().read(true).append(true).create(true).open(path);
         let mut results = ResultFile::of(path, file.map_err(|it| with_path(path, &it))?, tested);
         let refusal = |why| io::Error::other(format!("cannot resume `{}`: {why}", path.display()));
@@ -87,7 +96,7 @@ impl ResultFile {
         let advice = "name another file, or omit --resume to replace it";
         let tested = result_line::take_tested(&mut line)?;
         let tested = tested.ok_or_else(|| format!("it does not say what was tested; {advice}"))?;
-        if let Some(difference) = tested.difference(&self.tested, false) {
+        if let Some(difference) = tested.difference(&self.tested) {
             return Err(format!("it and this campaign have different {difference}; {advice}"));
         }
         let line = Value::Object(line);
@@ -95,19 +104,21 @@ impl ResultFile {
         let (seed, series) = (job.seed, Series::from(job));
         let run = self.earlier.entry(series).or_default().entry(seed).or_default();
         match line["found"].as_str() {
-            None => run.summary = Some(offset),
+            None => {
+                run.summary = Some(offset);
+                run.counts |= line["known"].is_null();
+            }
             Some(found) => run.has_diverged |= found == "diverged",
         }
         Ok(())
     }
 
-    /// The result that the file has for a job from an earlier campaign, and its divergence.
-    pub fn take_earlier(&mut self, job: &Job) -> io::Result<Option<(RunSummary, Option<Finding>)>> {
+    pub(super) fn take_earlier(&mut self, job: &Job) -> io::Result<Option<EarlierRun>> {
         if self.earlier.is_empty() {
             return Ok(None);
         }
         let runs = self.earlier.get_mut(&Series::from(job.clone()));
-        let Some(EarlierLines { summary: Some(offset), has_diverged }) =
+        let Some(EarlierLines { summary: Some(offset), has_diverged, counts }) =
             runs.and_then(|runs| runs.remove(&job.seed))
         else {
             return Ok(None);
@@ -121,10 +132,11 @@ impl ResultFile {
             io::Error::other(format!("cannot resume `{}`: {why}", self.path.display()))
         })?;
         let unknown = Divergence { common: Vec::new(), one: Vec::new(), other: Vec::new() };
-        Ok(Some((summary, has_diverged.then(|| Finding::Diverged(unknown.into())))))
+        let divergence = has_diverged.then(|| Finding::Diverged(unknown.into()));
+        Ok(Some(EarlierRun { summary, divergence, was_set_aside: !counts }))
     }
 
-    pub fn write(&mut self, line: &impl Serialize) -> io::Result<()> {
+    pub(super) fn write(&mut self, line: &impl Serialize) -> io::Result<()> {
         let mut text = result_line::write(line, &self.tested)?;
         text.push(b'\n');
         self.file.write_all(&text).map_err(|error| with_path(&self.path, &error))?;
@@ -132,11 +144,11 @@ impl ResultFile {
     }
 
     /// Flushes the lines if [`FLUSH_EVERY`] has passed since the last flush.
-    pub fn tick(&mut self) -> io::Result<()> {
+    pub(super) fn tick(&mut self) -> io::Result<()> {
         if self.flushed.elapsed() < FLUSH_EVERY { Ok(()) } else { self.flush() }
     }
 
-    pub fn flush(&mut self) -> io::Result<()> {
+    pub(super) fn flush(&mut self) -> io::Result<()> {
         self.flushed = Instant::now();
         self.file.flush().map_err(|error| with_path(&self.path, &error))
     }

@@ -190,10 +190,12 @@ impl CampaignSummary {
         self.failures.iter().any(|(_, found)| found.is_failure())
     }
 
-    /// Whether a run ended, no run was inconclusive, and no error ended the campaign.
+    /// Whether a run ended, no run was inconclusive, no error ended the campaign, and warnings
+    /// have left a run that passed.
     pub fn is_conclusive(&self) -> bool {
         let is_broken = matches!(self.cut_short, Some(CutShort::Error(_)));
-        self.runs > 0 && !is_broken && self.failures.iter().all(|(_, found)| found.is_failure())
+        let is_empty = self.runs == 0 || self.known.count().proves_nothing(self.counted_runs());
+        !is_empty && !is_broken && self.failures.iter().all(|(_, found)| found.is_failure())
     }
 
     /// The results as text.

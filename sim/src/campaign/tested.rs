@@ -11,13 +11,13 @@ use userio::path::quoted;
 static VERSION: OnceLock<String> = OnceLock::new();
 
 /// Results name this version. It may say more than that of this package, such as a commit.
-pub fn name_version(version: &str) {
+pub(crate) fn name_version(version: &str) {
     _ = VERSION.set(version.into());
 }
 
 /// The value of the key `tested`.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Tested {
+pub(crate) struct Tested {
     /// That of shardlab.
     version: String,
     /// The program with the suites, as it was started.
@@ -35,9 +35,19 @@ pub struct Tested {
     real_time: bool,
 }
 
+/// Runs whose results must agree in some part of what they have tested.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Scope {
+    All,
+    /// The path of a module.
+    File(String),
+    Suite(String),
+    Scenario(String, String),
+}
+
 impl Tested {
     /// This process, with the hash of its module.
-    pub fn of(module: Option<&str>, real_time: bool) -> std::io::Result<Tested> {
+    pub(crate) fn of(module: Option<&str>, real_time: bool) -> std::io::Result<Tested> {
         // Unlike the path of the program, this one still leads to it after a new build.
         let own = Path::new("/proc/self/exe");
         let program = if own.exists() { own.into() } else { std::env::current_exe()? };
@@ -51,32 +61,42 @@ impl Tested {
         })
     }
 
-    /// What differs from other results of the same suite, such as `modules (a and b)`. With
-    /// `any_build`, the program with the suites may differ.
-    pub fn difference(&self, other: &Tested, any_build: bool) -> Option<String> {
-        // Each machine may have the module in another place.
-        let settings = |it: &Tested| it.options.get(2..).unwrap_or_default().join(" ");
-        self.other_program(other, any_build)
-            .or_else(|| differing("modules", [self, other].map(Tested::module_name)))
-            .or_else(|| differing("options", [self, other].map(|it| format!("`{}`", settings(it)))))
+    /// The scopes of a run with these results.
+    pub(super) fn scopes(&self, suite: &str, scenario: &str) -> Vec<Scope> {
+        // One interpreter can run many programs.
+        let file = self.options.get(1).filter(|_| !self.real_time).cloned().map(Scope::File);
+        let (suite, scenario) =
+            (Scope::Suite(suite.into()), Scope::Scenario(suite.into(), scenario.into()));
+        [Some(Scope::All), file, Some(suite), Some(scenario)].into_iter().flatten().collect()
     }
 
-    /// Like [`Tested::difference`], for results of another suite.
-    pub fn other_program(&self, other: &Tested, any_build: bool) -> Option<String> {
-        let modules = self.module.as_ref().and(other.module.as_ref());
-        let modules = modules.and(differing("modules", [self, other].map(Tested::module_name)));
-        let name =
-            |it: &Tested| format!("{} of {} {}", it.build, file_name(&it.system), it.version);
-        let is_rebuilt = !any_build && self.build != other.build;
-        modules.or(differing("builds", [self, other].map(name)).filter(|_| is_rebuilt))
+    /// What must be equal within a scope, but is not, such as `modules (a and b)`.
+    pub(super) fn difference_in(&self, other: &Tested, scope: &Scope) -> Option<String> {
+        let both = [self, other];
+        match scope {
+            Scope::All if self.build == other.build => None,
+            Scope::All => differing(
+                "builds",
+                both.map(|it| format!("{} of {} {}", it.build, file_name(&it.system), it.version)),
+            ),
+            Scope::File(_) | Scope::Suite(_) => {
+                differing("modules", both.map(|it| it.module.clone().unwrap_or("none".into())))
+            }
+            // Each machine may have the module in another place.
+            Scope::Scenario(..) => differing(
+                "options",
+                both.map(|it| format!("`{}`", it.options.get(2..).unwrap_or_default().join(" "))),
+            ),
+        }
     }
 
-    fn module_name(&self) -> String {
-        self.module.clone().unwrap_or("none".into())
+    /// Like [`Tested::difference_in`], for two results of one scenario.
+    pub(crate) fn difference(&self, other: &Tested) -> Option<String> {
+        self.scopes("", "").iter().find_map(|scope| self.difference_in(other, scope))
     }
 
     /// One line for a report.
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let Tested { version, system, build, module, .. } = self;
         let module = module.as_ref().map_or(String::new(), |it| format!(", module {it}"));
         format!(
@@ -92,7 +112,7 @@ impl Tested {
     }
 
     /// The command that repeats a run. The options of this process replace the recorded ones.
-    pub fn replay(&self, job: &Job) -> String {
+    pub(crate) fn replay(&self, job: &Job) -> String {
         let is_this = file_name(&self.system) == file_name(&this_system())
             || Tested::of(None, false).is_ok_and(|this| this.build == self.build);
         let program = if is_this { program_command() } else { quoted(&self.system) };

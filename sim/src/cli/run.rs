@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// The options of `run` that also apply if runs do not repeat.
-const FOR_ANY_SUITE: [&str; 6] = ["seeds", "partition", "json", "resume", "max-failures", "quiet"];
+const FOR_ANY_SUITE: [&str; 5] = ["seeds", "partition", "json", "max-failures", "quiet"];
 
 /// The arguments of `run`.
 #[derive(clap::Args)]
@@ -119,8 +119,8 @@ impl RunArgs {
         let archive = RunArchive { suite, root, quiet: self.common.quiet };
         let record = |job: &Job| archive.record(job).map_err(|Usage(why)| io::Error::other(why));
         let (place, total) = (RunPlace::Here(&record), jobs.count());
-        let (module, resumes) = (suite.module(), self.common.resume);
-        let rules = CampaignRules { module, resumes, ..CampaignRules::default() };
+        // A process can depend on any file, so its earlier results are never resumed.
+        let rules = CampaignRules { module: suite.module(), ..CampaignRules::default() };
         let results =
             campaign::run_in(&place, &mut jobs.iter(), total, &rules, &options, &mut |_, _| {})
                 .map_err(|error| error.to_string())?;

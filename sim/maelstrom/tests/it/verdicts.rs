@@ -90,6 +90,20 @@ fn transactions_that_read_nothing_get_a_warning() {
 }
 
 #[test]
+fn the_results_of_an_interpreter_tell_its_scripts_apart_and_do_not_resume() {
+    let mut trial = NodeTrial::run(None, "--help");
+    let run = "shardlab run echo --bin /bin/sh --arg \"$PWD/node.sh\" --json results.jsonl";
+    let [one, other] = ["exit 1", "exit 2"].map(|script| {
+        trial.shell(&format!("echo {script} > node.sh; {run}")).expect(VIOLATION, "node-protocol");
+        let line: serde_json::Value =
+            serde_json::from_str(&trial.file("../results.jsonl")).unwrap();
+        line["tested"]["module"].clone()
+    });
+    assert_ne!(one, other);
+    trial.shell(&format!("{run} --resume")).expect(sim::cli::USAGE, "--resume");
+}
+
+#[test]
 fn the_options_of_a_campaign_select_and_count_the_runs() {
     let arguments = "echo --nodes 1 --scenario no-faults --seeds 9 --partition 2/2 \
                      --max-failures 2 --json results.jsonl -- exits";

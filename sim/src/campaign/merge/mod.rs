@@ -6,6 +6,7 @@
 //! digests are not compared.
 
 use super::result_line::{self, FORMAT, LineError};
+use super::tested::Scope;
 use super::{Job, SetAside, Tested};
 use crate::oracle::MARKS;
 use crate::plan::check_printable;
@@ -181,10 +182,8 @@ pub struct Merged {
     kept_bytes: usize,
     /// Whether results of different builds belong together.
     pub(crate) any_build: bool,
-    /// For each suite: what its first line that says so has tested, and that line.
-    tested: BTreeMap<String, (Tested, LineRef)>,
-    /// The first of these with a module, or else the first.
-    program: Option<(Tested, LineRef)>,
+    /// For each scope: what its first line that says so has tested, and that line.
+    tested: BTreeMap<Scope, (Tested, LineRef)>,
     /// The number of lines that do not say what was tested.
     anonymous_lines: u64,
     runs: BTreeMap<Series, BTreeMap<u64, Run>>,
@@ -259,8 +258,11 @@ impl Merged {
     /// run.
     fn line(&mut self, line_ref: LineRef, text: &[u8]) -> Result<Option<bool>, LineError> {
         let (format, mut line) = result_line::read(text)?;
-        match (result_line::take_tested(&mut line)?, line.get("suite").and_then(Value::as_str)) {
-            (Some(tested), Some(suite)) => self.admit(suite, tested, &line_ref)?,
+        let tested = result_line::take_tested(&mut line)?;
+        match (tested, ["suite", "scenario"].map(|key| line.get(key).and_then(Value::as_str))) {
+            (Some(tested), [Some(suite), Some(scenario)]) => {
+                self.admit((suite, scenario), &tested, &line_ref)?;
+            }
             _ => self.anonymous_lines += 1,
         }
         if line.get("found").is_none_or(Value::is_null) {
@@ -301,38 +303,37 @@ impl Merged {
     }
 
     /// Refuses a line that has tested something other than the earlier lines.
-    fn admit(&mut self, suite: &str, tested: Tested, line_ref: &LineRef) -> Result<(), LineError> {
-        let conflict = match self.tested.get(suite) {
-            Some((first, at)) => Some(at).zip(tested.difference(first, self.any_build)),
-            None => (self.program.as_ref())
-                .and_then(|(first, at)| Some(at).zip(tested.other_program(first, self.any_build))),
-        };
-        if let Some((first, difference)) = conflict {
-            let advice = match difference.starts_with("builds") {
-                true => "report them separately, or add --any-build if they have the same code",
-                false => "report them separately",
+    fn admit(
+        &mut self,
+        (suite, scenario): (&str, &str),
+        tested: &Tested,
+        line_ref: &LineRef,
+    ) -> Result<(), LineError> {
+        for scope in tested.scopes(suite, scenario) {
+            let Some((first, at)) = self.tested.get(&scope) else {
+                self.kept_bytes +=
+                    SERIES_BYTES + suite.len() + scenario.len() + tested.text().len();
+                self.tested.insert(scope, (tested.clone(), line_ref.clone()));
+                continue;
             };
-            let (line, first) = (line_ref.line, self.file_and_line(first));
+            let Some(difference) = tested.difference_in(first, &scope) else { continue };
+            let advice = match scope {
+                Scope::All if self.any_build => continue,
+                Scope::All => {
+                    "report them separately, or add --any-build if they have the same code"
+                }
+                _ => "report them separately",
+            };
+            let (line, first) = (line_ref.line, self.file_and_line(at));
             let why = format!("line {line} and {first} have different {difference}; {advice}");
             return Err(LineError::Foreign(why));
-        }
-        if !self.tested.contains_key(suite) {
-            self.kept_bytes += SERIES_BYTES + suite.len() + tested.text().len();
-            if self
-                .program
-                .as_ref()
-                .is_none_or(|(it, _)| it.module.is_none() && tested.module.is_some())
-            {
-                self.program = Some((tested.clone(), line_ref.clone()));
-            }
-            self.tested.insert(suite.into(), (tested, line_ref.clone()));
         }
         Ok(())
     }
 
-    /// What the lines of a suite have tested, if they say so.
-    pub(crate) fn tested(&self, suite: &str) -> Option<&Tested> {
-        self.tested.get(suite).map(|(tested, _)| tested)
+    /// What the lines of a scenario have tested, if they say so.
+    pub(crate) fn tested(&self, suite: &str, scenario: &str) -> Option<&Tested> {
+        self.tested.get(&Scope::Scenario(suite.into(), scenario.into())).map(|(tested, _)| tested)
     }
 
     /// The number of lines that do not say what was tested, among lines that do.

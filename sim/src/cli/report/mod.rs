@@ -107,9 +107,12 @@ pub fn report(suites: &[Suite], args: &ReportArgs) -> Result<u8, Usage> {
 
 fn exit_code(merged: &Merged, is_inconclusive: bool) -> u8 {
     let mut runs = merged.runs().values().flat_map(BTreeMap::values);
+    let mut aside = AsideCounts::default();
+    runs.clone().filter_map(Run::known).for_each(|reason| aside.add(reason, 1));
+    let is_empty = aside.proves_nothing(runs.clone().count() as u64);
     if runs.clone().any(Run::is_failure) {
         VIOLATION
-    } else if is_inconclusive || runs.any(Run::is_inconclusive) {
+    } else if is_inconclusive || is_empty || runs.any(Run::is_inconclusive) {
         INCONCLUSIVE
     } else {
         OK
@@ -164,7 +167,8 @@ fn file_text(path: &Path, read: &FileSummary) -> String {
 
 /// Says what was tested.
 fn programs(merged: &Merged) -> String {
-    let tested = merged.runs().keys().filter_map(|series| merged.tested(&series.suite));
+    let tested =
+        merged.runs().keys().filter_map(|series| merged.tested(&series.suite, &series.scenario));
     let lines = BTreeSet::from_iter(tested.map(|it| format!("tested: {}\n", one_line(&it.text()))));
     let mut text = String::from_iter(lines);
     if let count @ 1.. = merged.anonymous_lines() {
@@ -176,7 +180,7 @@ fn programs(merged: &Merged) -> String {
 
 fn replay_command(merged: &Merged, job: &Job) -> String {
     let plain = || RunCommands::of_job(&program(), job).of("replay");
-    merged.tested(&job.suite).map_or_else(plain, |tested| tested.replay(job))
+    merged.tested(&job.suite, &job.scenario).map_or_else(plain, |tested| tested.replay(job))
 }
 
 /// A table of the runs, failures and seeds of each series.

@@ -11,10 +11,10 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 /// The operations that no client has begun, in the order of their times.
-pub struct Turns(VecDeque<TimedOp>);
+pub(super) struct Turns(VecDeque<TimedOp>);
 
 impl Turns {
-    pub fn of(plan: &Plan) -> Turns {
+    pub(super) fn of(plan: &Plan) -> Turns {
         let all = plan.clients.iter().flat_map(|client| &client.ops).filter_map(|op| match op {
             Op::Kv { op: KvOp::Custom(op), .. } => TimedOp::deserialize(op).ok(),
             _ => None,
@@ -25,13 +25,13 @@ impl Turns {
     }
 
     /// The next operation, if it is due this long after the load began.
-    pub fn take_due(&mut self, elapsed: Duration) -> Option<WorkloadOp> {
+    pub(super) fn take_due(&mut self, elapsed: Duration) -> Option<WorkloadOp> {
         self.0.front().filter(|op| op.at.0 <= elapsed)?;
         self.0.pop_front().map(|it| it.op)
     }
 
     /// Whether the time of some operation is still to come.
-    pub fn has_later(&self, elapsed: Duration) -> bool {
+    pub(super) fn has_later(&self, elapsed: Duration) -> bool {
         self.0.back().is_some_and(|op| op.at.0 > elapsed)
     }
 }
