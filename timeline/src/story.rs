@@ -108,8 +108,8 @@ fn threads(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
     threads
 }
 
-/// The threads that come first: what the laboratory has done, malformed messages, and the last deeds
-/// of the node for which a timeout has waited.
+/// The threads that come first: what the laboratory has done, malformed messages, and the last
+/// deeds of the node for which a timeout has waited.
 fn oddities(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
     let events = &timeline.events[..violation.event];
     let latest = |count, is: &dyn Fn(&TimelineEvent) -> bool| -> Vec<usize> {
@@ -140,10 +140,14 @@ pub(crate) fn tester_note(event: &TimelineEvent) -> Option<&str> {
 }
 
 /// If the laboratory has ended the run after a wait: the node that its message blames. That is the
-/// first one after a semicolon, or else the first one outside a set.
+/// first one after a semicolon, or else the first one outside a set. Likewise for a node that has
+/// panicked before its step had an event.
 pub(crate) fn awaited_lane(timeline: &Timeline, violation: &FailedCheck) -> Option<usize> {
-    let line =
-        violation.detail.lines().next().filter(|_| timeline.events[violation.event].lane == 0)?;
+    let (line, last) = (violation.detail.lines().next()?, timeline.events[violation.event].lane);
+    if last != 0 {
+        let (name, _) = line.split_once(" panicked")?;
+        return timeline.lanes.iter().position(|it| *it.name == *name).filter(|it| *it != last);
+    }
     let (claim, evidence) = line.split_once("; ").unwrap_or((line, ""));
     let texts = std::iter::once(evidence).chain(claim.split(['{', '}']).step_by(2));
     let mut words = texts.flat_map(|text| text.split(|letter: char| !letter.is_alphanumeric()));
@@ -193,7 +197,8 @@ fn about(
     found.into_iter().rev().take(if subject.starts_with('T') { 2 } else { 6 }).collect()
 }
 
-/// The entries (`#54`), terms (`T3`), keys, values of a ring, shards and configurations that a text names.
+/// The entries (`#54`), terms (`T3`), keys, values of a ring, shards and configurations that a text
+/// names.
 fn subjects(detail: &str) -> Vec<String> {
     let words: Vec<&str> = detail.lines().next().unwrap_or_default().split(' ').collect();
     let is_number = |text: &str| text.parse::<u64>().is_ok();

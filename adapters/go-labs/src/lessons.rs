@@ -147,8 +147,8 @@ const ADVICE: &[(&[&str], &str, &str, &str)] = &[
         &["panic"],
         "",
         "3A",
-        "The first line of the stack in your own files is the place. The key events show the \
-         message that led there.",
+        "The first line of the stack in your own files is where it panics; the mistake can be in \
+         a caller. The key events show what led there.",
     ),
 ];
 

@@ -4,6 +4,7 @@ use crate::frames::{self, ANSWER, ENTRY, SNAPSHOT, VOTE};
 use crate::state::{GoServer, GoServerNotes};
 use bytes::Bytes;
 use labrpc::{EntryPayload, Event, Index, Members, NodeId, Term};
+use sim::timeline::internal::TESTER;
 use sim_library::{LogRecord, StoredEntry, StoredSnapshot};
 use sim_wasm::GuestFrame;
 
@@ -13,7 +14,13 @@ pub const IDS: u64 = 64;
 impl GoServer {
     pub fn load(&self) {
         let image = self.store.image();
-        let (Term(term), _, last_vote) = image.vote;
+        let (Term(term), vote, last_vote) = image.vote;
+        if let (None, true, candidate @ 1..) = (vote, last_vote / IDS == term, last_vote % IDS) {
+            labrpc::sim::print(format_args!(
+                "{TESTER}the disk has half a vote: its term T{term}, but the candidate S{candidate} of \
+                 an earlier vote. The checks count that as a vote for nobody\n"
+            ));
+        }
         self.input.send_frame(VOTE, &[term, last_vote / IDS, last_vote % IDS], &[]);
         let send = |kind, head: &Bytes, rest: &[u8]| {
             let GuestFrame { numbers, data, .. } = frames::decode(head);

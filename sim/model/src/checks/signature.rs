@@ -7,6 +7,11 @@ use std::fmt;
 /// In place of a check, this matches all checks.
 pub const ANY_CHECK: &str = "*";
 const WITH: &str = " (with setting ";
+/// Words of messages in release 0.1.2, which users have stored in signatures, and those of today.
+const REWORDED: [(&str, &str); 2] = [
+    ("could not use its disk", "could not trust its disk"),
+    ("is not the result of", "is not the correct result of"),
+];
 
 /// Failures of one suite with equal signatures probably have the same cause.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -52,7 +57,7 @@ impl Signature {
         let (given, setting) = condition.map_or((given, None), |it| (it.0, Some(it.1.into())));
         let (check, text) = given.split_once(':').unwrap_or((given, ""));
         let (check, text) = (check.trim(), text.trim());
-        let pattern = pattern(text);
+        let pattern = REWORDED.iter().fold(pattern(text), |it, (old, new)| it.replace(old, new));
         if pattern.is_empty() && !text.is_empty() {
             return Err(format!(
                 "`{text}` has only numbers, quotations and sets, which a signature ignores; add \
@@ -154,6 +159,13 @@ fn without_version(directory: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_signature_with_the_words_of_an_earlier_release_still_matches() {
+        let given = Signature::parse("recovery: now, could not use its disk: it is torn").unwrap();
+        let detail = "if the power failed now, S1 could not trust its disk: it is torn";
+        assert!(given.matches(&Signature::new("recovery", detail)));
+    }
 
     #[test]
     fn a_signature_ignores_numbers_keys_and_sets_but_not_the_place_of_a_panic() {

@@ -114,8 +114,8 @@ impl PlanRunner {
         }
     }
 
-    /// Reports that no proposal of a command was applied on all servers of `on`. `detail` says that,
-    /// and stays unless the server has broken its interface.
+    /// Reports that no proposal of a command was applied on all servers of `on`. `detail` says
+    /// that, and stays unless the server has broken its interface.
     pub(super) fn violate_progress(
         &mut self,
         detail: String,

@@ -103,7 +103,9 @@ impl fmt::Display for OperationResult<'_> {
             }
             Some(Ok(Reply::Entries { items, more, index })) => {
                 let more = if *more { ", and more" } else { "" };
-                write!(f, "{} keys{more} at #{index}", items.len())
+                // A protocol without indexes leaves this one at 0.
+                let place = if *index == 0 { String::new() } else { format!(" at #{index}") };
+                write!(f, "{} keys{more}{place}", items.len())
             }
             Some(Ok(Reply::Txn(reply))) => f.write_str(&txn_reply_text(reply)),
             Some(Err(CallError::Refused)) => f.write_str("refused"),
