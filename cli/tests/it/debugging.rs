@@ -98,8 +98,13 @@ fn a_report_fits_a_screen_and_quotes_its_line_of_source() {
         // A command is never broken, and begins with the path of the program.
         let mut text = report.lines().filter(|line| !line.contains("Replay:"));
         assert!(report.lines().count() <= 40, "{report}");
-        assert!(text.all(|it| it.chars().count() <= 100 || it.contains("Ignore:")), "{report}");
+        assert!(text.all(|it| it.chars().count() <= 100), "{report}");
         assert!(!report.contains("Last 40 events"), "{report}");
+        let option = report.split("Ignore:").nth(1).unwrap().split("\n\n").next().unwrap();
+        let line = format!("\"$0\" run {campaign} --seeds 1 {option}");
+        let mut shell = std::process::Command::new("sh");
+        let pasted = shell.args(["-c", &line, env!("CARGO_BIN_EXE_shardlab")]).current_dir(dir);
+        assert!(pasted.output().unwrap().status.success(), "{line}");
     }
     let report = run(dir, &format!("replay {BACKUP}"), 1);
     let (_, place) = report.split_once("--> src/raft/replication.rs:").expect(&report);

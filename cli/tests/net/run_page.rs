@@ -157,7 +157,7 @@ fn a_reader_follows_causes_searches_and_uses_links() {
     let shows =
         |text: &str| browser.wait_for(&format!("find('current').textContent.startsWith('{text}')"));
     shows("S4: commits up to #103");
-    let code = value(&browser, "document.querySelector('#story code').textContent");
+    let code = value(&browser, "document.querySelector('#story pre').textContent");
     let line = code.as_str().unwrap().lines().find(|line| line.starts_with('>'));
     assert!(line.is_some_and(|line| line.contains("self.commit(")), "{code}");
     assert_eq!(value(&browser, "document.querySelector('.changed').textContent"), "#103");

@@ -28,7 +28,8 @@ pub enum Workload {
 }
 
 /// An operation in a plan. Values are chosen during the run: each is unique for its key, so that a
-/// read identifies its write, and a compare-and-set expects the latest value that a client has seen.
+/// read identifies its write, and a compare-and-set expects the latest value that a client has
+/// seen.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum WorkloadOp {

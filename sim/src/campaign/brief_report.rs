@@ -1,4 +1,5 @@
-//! The report of a violation for a terminal: the broken rule, the key events, and the line of source.
+//! The report of a violation for a terminal: the broken rule, the key events, and the line of
+//! source.
 
 use super::failure_report::{heading, long_report};
 use super::layout::{at_most, command, event_lines, joined, labelled, wrapped};
@@ -19,12 +20,9 @@ const FLOODS: [&str; 3] = ["message-count", "resources", "budget-exceeded"];
 /// The kind of a flood is that of most of this many last messages.
 const FLOOD_MESSAGES: usize = 1_000;
 
-/// The option that selects the long report.
-#[derive(clap::Args, Clone, Copy)]
+/// Whether a report has the table of the last events.
+#[derive(Clone, Copy)]
 pub(crate) struct ReportStyle {
-    /// Add the last events before a failure to its report, with a column for each server, and all
-    /// that the seed has drawn.
-    #[arg(long)]
     last_events: bool,
 }
 
@@ -112,7 +110,7 @@ fn key_events(timeline: &Timeline, room: usize) -> Vec<String> {
     };
     let story = story_within(timeline, |events| lines(events).len() < room);
     let (number, seconds) = (timeline.number(end), timeline.events[end].time as f64 / 1e9);
-    let title = format!("  Key events (the check fails at e{number}, after {seconds:.3} s):");
+    let title = format!("  Key events (the run ends at e{number}, after {seconds:.3} s):");
     std::iter::once(title).chain(lines(&story.into_iter().collect())).collect()
 }
 

@@ -11,8 +11,8 @@ const VARIABLE: &str = "SHARDLAB_GUEST";
 static SELECTED: OnceLock<(String, String)> = OnceLock::new();
 
 /// Appends `options`, which are quoted for a shell, to each printed command. The first option and
-/// its value name the guest. Workers get `handover` from [`guest_of_worker`] with the same `kind`, so
-/// they need not build the guest again.
+/// its value name the guest. Workers get `handover` from [`guest_of_worker`] with the same `kind`,
+/// so they need not build the guest again.
 ///
 /// # Panics
 /// At the second call.

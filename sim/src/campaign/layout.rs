@@ -4,15 +4,19 @@ use std::collections::BTreeSet;
 use timeline::text::printable;
 use timeline::{EventKind, Timeline};
 
-/// The columns of a report. Commands are never broken, so that they can be pasted.
+/// The columns of a report. A command with a path may be longer, so that it can be pasted.
 pub(crate) const WIDTH: usize = 100;
 
 /// Breaks a text between words. The first line begins with `start`, and the others with this many
 /// spaces.
 pub(crate) fn wrapped(start: &str, indent: usize, text: &str) -> Vec<String> {
+    wrapped_within(WIDTH, start, indent, text)
+}
+
+fn wrapped_within(width: usize, start: &str, indent: usize, text: &str) -> Vec<String> {
     let (mut lines, mut line, mut rest) = (Vec::new(), start.to_owned(), text.trim_end());
     loop {
-        let room = WIDTH.saturating_sub(line.chars().count()).max(1);
+        let room = width.saturating_sub(line.chars().count()).max(1);
         let Some((limit, next)) = rest.char_indices().nth(room) else {
             lines.push(line + rest);
             return lines;
@@ -27,6 +31,12 @@ pub(crate) fn wrapped(start: &str, indent: usize, text: &str) -> Vec<String> {
 /// A text after its label, in the column that all labels of a report share.
 pub(crate) fn labelled(label: &str, text: &str) -> Vec<String> {
     wrapped(&command(label, ""), 12, text)
+}
+
+/// Like [`labelled`], with the backslashes that make the lines one for a shell.
+pub(crate) fn continued(label: &str, text: &str) -> Vec<String> {
+    let lines = wrapped_within(WIDTH - 2, &command(label, ""), 12, text);
+    lines.join(" \\\n").lines().map(String::from).collect()
 }
 
 /// Like [`labelled`], on one line of any length.

@@ -1,5 +1,5 @@
-//! Groups the failures of a campaign by signature. Saves the first of each group as a directory when
-//! it occurs, and reports it at the end.
+//! Groups the failures of a campaign by signature. Saves the first of each group as a directory
+//! when it occurs, and reports it at the end.
 
 use super::terminal::plain_screen;
 use super::{program, show};
@@ -32,6 +32,21 @@ const MAX_ENTRIES: usize = 100;
 const SHRINK_RUNS: u64 = 300;
 const SHRINK_TIME: Duration = Duration::from_secs(5);
 
+/// The option that selects the long report.
+#[derive(clap::Args)]
+pub(super) struct StyleArgs {
+    /// Add the last events before a failure to its report, with a column for each server, and all
+    /// that the seed has drawn.
+    #[arg(long)]
+    last_events: bool,
+}
+
+impl StyleArgs {
+    pub(super) fn chosen(&self) -> ReportStyle {
+        if self.last_events { ReportStyle::LONG } else { ReportStyle::BRIEF }
+    }
+}
+
 /// The distinct violations of a campaign so far, and how to save and report them.
 pub struct FailureStore<'a> {
     pub suites: &'a [Suite],
@@ -57,13 +72,18 @@ pub fn is_of_course(suites: &[Suite], job: &Job) -> bool {
     job.find(suites).is_some_and(|(suite, _)| suite.system.wording().is_some())
 }
 
-/// The option that sets a failure aside. It names the line of a panic only if nothing else tells
-/// the failure from another of `all`.
-fn known_option(signature: &Signature, all: &[Signature]) -> String {
+/// The lines with the option that sets a failure aside. It names the line of a panic only if
+/// nothing else tells the failure from another of `all`.
+fn ignore_lines(signature: &Signature, all: &[Signature]) -> Vec<String> {
     let portable = signature.without_line();
     let is_shared = all.iter().any(|other| other != signature && portable.matches(other));
     let text = if is_shared { signature } else { &portable }.to_string();
-    format!("--known '{}'", text.replace('\'', r"'\''"))
+    let line = layout::command("Ignore", &format!("--known '{}'", text.replace('\'', r"'\''")));
+    if line.chars().count() <= layout::WIDTH || text.contains(['$', '!', '\\', '"', '`']) {
+        return vec![line];
+    }
+    // A shell joins these lines, and a signature ignores the margin.
+    layout::continued("Ignore", &format!("--known \"{text}\""))
 }
 
 impl FailureStore<'_> {
@@ -150,7 +170,7 @@ impl FailureStore<'_> {
         }
         if !is_unwritten && !is_of_course(self.suites, job) {
             let all = Vec::from_iter(self.distinct.iter().map(|it| it.signature.clone()));
-            lines.push(layout::command("Ignore", &known_option(&failure.signature, &all)));
+            lines.extend(ignore_lines(&failure.signature, &all));
         }
         Some(failure.text.clone() + &joined(lines))
     }

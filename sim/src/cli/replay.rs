@@ -1,5 +1,6 @@
 //! `replay` repeats one run and reports it. `plan` prints the plan of a run as JSON.
 
+use super::failures::StyleArgs;
 use super::source::{ChosenRun, SourceArgs, find, protect};
 use super::terminal::{page, plain_screen, screen};
 use super::{INCONCLUSIVE, OK, Usage, VIOLATION, print, printable, show, write};
@@ -47,7 +48,7 @@ pub struct ReplayArgs {
     #[arg(long, value_name = "EVENT", value_parser = event_number, conflicts_with = "around")]
     cause: Option<Option<u64>>,
     #[command(flatten)]
-    style: ReportStyle,
+    style: StyleArgs,
     /// Print a trace directly, even in a terminal.
     #[arg(long)]
     no_pager: bool,
@@ -103,8 +104,9 @@ pub fn replay(suites: &[Suite], args: &ReplayArgs) -> Result<u8, Usage> {
             return Ok(INCONCLUSIVE);
         }
     };
-    let verdict =
-        |has_events: bool| verdict(&run, &report, has_events.then_some(&report), args.style);
+    let verdict = |has_events: bool| {
+        verdict(&run, &report, has_events.then_some(&report), args.style.chosen())
+    };
     present(args, &run, || Cow::Owned(report.timeline()), verdict)?;
     if let Some(path) = &args.history {
         if let Some(why) = missing_history(&*run.suite.system, &report.history) {

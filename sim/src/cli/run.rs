@@ -1,14 +1,14 @@
 //! `run`: runs scenarios for many seeds. `hunt` shares its options and its campaign.
 
 use super::campaign_runs::CampaignRuns;
-use super::failures::FailureStore;
+use super::failures::{FailureStore, StyleArgs};
 use super::known::KnownArgs;
 use super::terminal::plain_screen;
 use super::unrepeatable::{RunArchive, UnrepeatableSuite, tell};
 use super::{INCONCLUSIVE, INTERRUPTED, OK, Usage, VIOLATION, show, suggest};
 use crate::campaign::{
     self, CampaignRules, CampaignSummary, CutShort, Finding, HangPolicy, Job, Options, Partition,
-    ReportStyle, RunPlace, Seeds, format_count,
+    RunPlace, Seeds, format_count,
 };
 use crate::scenario::{Origin, Scenario, Suite, older_parts};
 use clap::Command;
@@ -86,7 +86,7 @@ pub(super) struct CommonArgs {
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     hang_after: u64,
     #[command(flatten)]
-    style: ReportStyle,
+    style: StyleArgs,
     /// Show how many times each coverage mark was reached, and the reason for each waiver.
     #[arg(long)]
     marks: bool,
@@ -224,7 +224,7 @@ pub(super) fn run_campaign(
         root: (!common.no_save).then_some(&*common.save_to),
         jobs: options.jobs,
         timeout: options.hang_after,
-        style: common.style,
+        style: common.style.chosen(),
         distinct: Vec::new(),
     };
     let add = &mut |job: &Job, found: &Finding| failures.add(job, found);

@@ -73,7 +73,7 @@ function showStory({ runs, difference, explanation, commands, excerpt }) {
       "The property",
       violation?.property && make("p", violation.property, make("small", ` (${violation.source})`)),
     ),
-    excerpt && section("The line", [make("small", excerpt.place), make("code", excerpt.code)]),
+    excerpt && section("The line", make("small", excerpt.place), make("pre", excerpt.code)),
     runs[1] &&
       section(
         "First difference",
