@@ -307,7 +307,7 @@ fn no_more_failures_are_reported_than_asked_for() {
         let count = |start: &str| says.lines().filter(|line| line.starts_with(start)).count();
         let failures: usize = most.parse().expect("it is a number");
         let heading = "VIOLATED  panic  in misbehaving initial-election, seed ";
-        assert_eq!((count("FOUND  "), count(heading)), (failures, 1), "{says}");
+        assert_eq!((count("FOUND  "), count(heading)), (failures, failures), "{says}");
         for seed in 0..failures {
             assert!(says.contains(&format!("FOUND  {heading}{seed}\n")), "{says}");
         }
