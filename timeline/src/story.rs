@@ -16,6 +16,10 @@ const MOST: usize = 12;
 pub const MALFORMED: &str = "MALFORMED: ";
 /// A printed line that begins with this says what the laboratory has done to a program.
 pub const TESTER: &str = "tester: ";
+/// Like [`TESTER`], for a change in the order of threads. Most of these are harmless.
+pub const SCHEDULER: &str = "scheduler: ";
+/// A story has such a change only if the violation follows within this many nanoseconds.
+const RACE_WINDOW: u64 = 3_000_000;
 
 /// Returns at most twelve events, in order, and at least five if the run has that many before its
 /// violation. For a run without a violation: its first faults and elections.
@@ -119,6 +123,11 @@ fn oddities(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
         latest(3, &|it| tester_note(it).is_some()),
         latest(1, &|it| it.kind == EventKind::Receive && it.text.contains(MALFORMED)),
     ];
+    let last = &timeline.events[violation.event];
+    threads.push(latest(2, &|it| {
+        let is_close = it.lane == last.lane && last.time.saturating_sub(it.time) <= RACE_WINDOW;
+        is_close && printed_after(SCHEDULER, it).is_some()
+    }));
     if let Some(lane) = awaited_lane(timeline, violation) {
         use EventKind::*;
         // The requests that a server turns away say little about its stall.
@@ -136,7 +145,11 @@ fn oddities(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
 }
 
 pub(crate) fn tester_note(event: &TimelineEvent) -> Option<&str> {
-    event.text.strip_prefix(crate::PRINTS).filter(|_| event.is_output())?.strip_prefix(TESTER)
+    printed_after(TESTER, event)
+}
+
+fn printed_after<'a>(start: &str, event: &'a TimelineEvent) -> Option<&'a str> {
+    event.text.strip_prefix(crate::PRINTS).filter(|_| event.is_output())?.strip_prefix(start)
 }
 
 /// If the laboratory has ended the run after a wait: the node that its message blames. That is the

@@ -10,7 +10,7 @@ use futures::{StreamExt, stream};
 use labrpc::{Event, Request, Rng, Role, lock};
 use sim::prelude::*;
 use sim::system::ServiceSnapshot;
-use sim::timeline::internal::TESTER;
+use sim::timeline::internal::{SCHEDULER, TESTER};
 use sim_wasm::{GuestChannel, GuestFailure, GuestFrame, GuestInput, GuestSetup};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -30,6 +30,7 @@ const NEXT: u8 = b'n';
 const MISUSE: u8 = b'm';
 const STUCK: u8 = b'd';
 const REMARK: u8 = b'o';
+const OVERTAKE: u8 = b'w';
 
 /// The student's code sees command 7 of client 2 as the number 2000000007.
 const COMMANDS_OF_CLIENT: u64 = 1_000_000_000;
@@ -211,6 +212,12 @@ impl FrameHandler {
             (MISUSE, []) => return Err(fail(LAB_INTERFACE, &String::from_utf8_lossy(&data))),
             (STUCK, []) => return Err(fail(DEADLOCK, &String::from_utf8_lossy(&data))),
             (REMARK, []) => note(&self.system.checkout.with_paths(&String::from_utf8_lossy(&data))),
+            (OVERTAKE, []) => {
+                let moment = String::from_utf8_lossy(&data);
+                labrpc::sim::print(format_args!(
+                    "{SCHEDULER}another goroutine overtakes one {moment}\n"
+                ));
+            }
             _ => return Err(unknown()),
         }
         Ok(())

@@ -12,7 +12,13 @@ const START: &str =
 const APPENDED: &str = "\tif bug != \"start-not-persisted\"";
 
 /// The name of a bug, a line of `raft.go`, and the code to insert before it.
-const CHANGES: [[&str; 3]; 8] = [
+const CHANGES: [[&str; 3]; 9] = [
+    // No goroutine of a server may save while another one does.
+    [
+        "saves-without-lock",
+        "\trf.persister.Save(buffer.Bytes(), rf.snapshot)",
+        "go func() { savers++; rf.persister.Save(nil, nil); if savers--; savers > 0 { panic(\"race\") } }()",
+    ],
     [
         "old-term",
         "\treturn rf.currentTerm, rf.role == leader",
@@ -47,7 +53,7 @@ static CHANGED: LazyLock<Option<(TempDir, Vec<Suite>)>> = LazyLock::new(|| {
         code = code.replacen(line, &format!("if bug == \"{bug}\" {{ {change} }}\n{line}"), 1);
         bugs += &format!("{bug}: a change\n");
     }
-    fs::write(copy.path().join("raft1/raft.go"), code).unwrap();
+    fs::write(copy.path().join("raft1/raft.go"), code + "\nvar savers int\n").unwrap();
     fs::write(copy.path().join("shardlab-bugs.txt"), bugs).unwrap();
     let suites = go_labs::select(copy.path()).unwrap();
     Some((copy, suites))
@@ -110,4 +116,13 @@ fn a_report_names_the_line_at_which_two_goroutines_send() {
     let line = code.lines().position(|it| it.contains("go func() { applyCh")).unwrap() + 1;
     let events = key_events(&report);
     assert!(events.contains(&format!("raft1/raft.go:{line}")), "{events}");
+}
+
+#[test]
+fn a_report_names_the_switch_of_goroutines_that_a_race_needs() {
+    let Some(report) = run("3b-unreliable-logs", "saves-without-lock", Record::Everything) else {
+        return;
+    };
+    let events = key_events(&report);
+    assert!(events.contains("another goroutine overtakes one before it executes Save"), "{events}");
 }

@@ -30,7 +30,7 @@ var (
 // Call returns false if the request or the reply is lost.
 func (end *ClientEnd) Call(method string, args any, reply any) bool {
 	link.Touch()
-	link.Yield()
+	link.Yield("before it calls", method)
 	result := reflect.ValueOf(reply)
 	if result.Kind() != reflect.Pointer || result.IsNil() {
 		link.Fail("calls `%s` with a reply that is nil or no pointer; pass `&reply`", method)
@@ -45,7 +45,7 @@ func (end *ClientEnd) Call(method string, args any, reply any) bool {
 	if answer.Numbers[1] == 0 {
 		return false
 	}
-	link.Yield()
+	link.Yield("before it gets the reply of", method)
 	if !result.Elem().IsZero() {
 		link.Note("the reply of %s is reused, and keeps old values in place of 0", method)
 	}
@@ -73,8 +73,8 @@ func Complete(answer guest.Frame) {
 
 // Dispatch calls the method of the receiver that the request names, and sends the reply.
 func Dispatch(receiver any, request guest.Frame) {
-	link.Yield()
 	name, body, _ := bytes.Cut(request.Data, []byte("\n"))
+	link.Yield("before it handles", string(name))
 	method := handler(reflect.ValueOf(receiver), string(name))
 	args, reply := reflect.New(method.Type().In(0)), reflect.New(method.Type().In(1).Elem())
 	decode(body, args.Interface())

@@ -58,7 +58,7 @@ func (p *Persister) SaveRaftState(state []byte) {
 }
 
 func (p *Persister) replace(state []byte, snapshot func() []byte) {
-	link.Yield()
+	link.Yield("before it executes", "Save")
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	kept := snapshot()

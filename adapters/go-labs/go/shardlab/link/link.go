@@ -29,6 +29,7 @@ const (
 	Misuse   = 'm'
 	Deadlock = 'd'
 	Remark   = 'o'
+	Overtake = 'w'
 )
 
 // Delays is separate from the student's generator, so that neither changes the other's numbers.
@@ -45,13 +46,28 @@ func Touch() {
 	}
 }
 
-// Yield sometimes lets other goroutines run, as the scheduler of a real machine may.
-func Yield() {
-	switch draw := Delays.Intn(16); {
-	case draw == 0:
+// paused says where a goroutine waits in Yield, until it goes on or is overtaken.
+var paused string
+
+// Yield sometimes lets other goroutines run, as the scheduler of a real machine may. If one of them
+// gets as far as a Yield of its own, the trace says so, with these words for the moment.
+func Yield(moment, name string) {
+	if paused != "" {
+		guest.Send(Overtake, []byte(paused))
+		paused = ""
+	}
+	draw := Delays.Intn(16)
+	if draw >= 4 {
+		return
+	}
+	own := moment + " " + name
+	if paused = own; draw == 0 {
 		time.Sleep(time.Duration(Delays.Int63n(int64(2 * time.Millisecond))))
-	case draw < 4:
+	} else {
 		runtime.Gosched()
+	}
+	if paused == own {
+		paused = ""
 	}
 }
 

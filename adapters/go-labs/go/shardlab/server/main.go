@@ -66,7 +66,7 @@ func boot(frame guest.Frame) {
 	close(made)
 	go reportState()
 	for {
-		link.Yield()
+		link.Yield("before it receives from", "applyCh")
 		for _, message := range receive(applyCh) {
 			// A server may hold its lock while the service works through a backlog.
 			observer.ticks = 0
@@ -147,7 +147,7 @@ func apply(message reflect.Value, asksToInstall bool) {
 		if !ok {
 			link.Fail("has no method `Snapshot(index int, snapshot []byte)`")
 		}
-		link.Yield()
+		link.Yield("before it calls", "Snapshot")
 		service.call("Snapshot", func() { compactor.Snapshot(int(order.Numbers[0]), order.Data) })
 	}
 }
