@@ -65,7 +65,7 @@ impl Event {
             Event::LogLost { why } => format!("has LOST its log, and asks its group: {why}"),
             Event::Repaired { index } => format!("has repaired its state, up to {index}"),
             Event::EntriesLost { server, last, .. } => {
-                format!("{server} has LOST acknowledged entries after {last}")
+                format!("concludes that {server} has LOST acknowledged entries after {last}")
             }
             Event::TransferFailed { to } => format!("gives up the transfer to {to}"),
             Event::LeaseRead { index, left } => lease_words(*index, *left),
@@ -115,11 +115,11 @@ fn change_words(change: &ShardChange) -> String {
             format!("FROZEN without a next owner, content {hash:016x}")
         }
         ShardChange::Installed { from, frozen, hash } => {
-            format!("INSTALLED from group {from} as of configuration {frozen}, content {hash:016x}")
+            format!("INSTALLED from group {from} for configuration {frozen}, content {hash:016x}")
         }
         ShardChange::Deleted => "deleted".into(),
         ShardChange::Unreadable { from, frozen } => {
-            format!("CANNOT BE DECODED from group {from} as of configuration {frozen}")
+            format!("CANNOT BE DECODED from group {from} for configuration {frozen}")
         }
     }
 }

@@ -148,6 +148,10 @@ pub(crate) fn tester_note(event: &TimelineEvent) -> Option<&str> {
     printed_after(TESTER, event)
 }
 
+pub(crate) fn is_of_laboratory(event: &TimelineEvent) -> bool {
+    [TESTER, SCHEDULER].iter().any(|start| printed_after(start, event).is_some())
+}
+
 fn printed_after<'a>(start: &str, event: &'a TimelineEvent) -> Option<&'a str> {
     event.text.strip_prefix(crate::PRINTS).filter(|_| event.is_output())?.strip_prefix(start)
 }

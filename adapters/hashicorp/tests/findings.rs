@@ -46,7 +46,9 @@ fn each_plan_replays_and_a_hunt_is_deterministic() {
     assert_eq!(std::fs::read_dir("plans").unwrap().count(), findings().count() + 1);
     for (name, expected) in findings() {
         let (code, said) = lab(&format!("replay plans/{name}.json --hang-after 900"));
-        assert!(code == Some(1) && said.contains(expected), "{name}: {said}");
+        // A report breaks its lines between words.
+        let words = Vec::from_iter(said.split_whitespace()).join(" ");
+        assert!(code == Some(1) && words.contains(expected), "{name}: {said}");
     }
     let options = "--check-determinism --hang-after 900 --no-save --quiet";
     let (code, said) = lab(&format!("hunt --seeds 2 --known-from known.txt {options}"));

@@ -143,7 +143,7 @@ pub(super) fn busiest_kind(timeline: &Timeline, end: usize) -> Option<String> {
     let (kind, count) = kinds.into_iter().max_by_key(|(_, count)| *count)?;
     let seconds = (sent.first()?.time - sent.last()?.time) as f64 / 1e9;
     Some(format!(
-        "{count} of the last {} messages, within {seconds:.3} s, are `{kind}`",
+        "{count} of the last {} sent messages, within {seconds:.3} s, are `{kind}`",
         sent.len()
     ))
 }

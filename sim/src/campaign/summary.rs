@@ -204,7 +204,7 @@ impl CampaignSummary {
         let seconds = self.took.as_secs_f64().max(0.001);
         let _ = writeln!(
             text,
-            "{} in {seconds:.1} s ({:.0} a second): {:.0} simulated seconds, {} messages",
+            "{} in {seconds:.1} s ({:.0} a second): {:.0} simulated seconds, {} messages delivered",
             format_count(self.runs, "run"),
             (self.runs - self.resumed) as f64 / seconds,
             self.virtual_seconds,

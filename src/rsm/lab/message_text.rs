@@ -21,7 +21,7 @@ pub fn describe(direction: Direction, body: &[u8]) -> Option<String> {
 fn response(response: Response<(), ()>) -> Option<String> {
     Some(match response {
         Response::Registered(session) => format!("session {}", session.0),
-        Response::Done { index, .. } => format!("executed at {index}"),
+        Response::Done { index, .. } => format!("result for {index}"),
         Response::Read { index, .. } => format!("read at {index}"),
         Response::StaleRead { index, .. } => format!("stale read at {index}"),
         Response::Committed(index) => format!("committed up to {index}"),

@@ -8,9 +8,20 @@ use std::fmt;
 pub const ANY_CHECK: &str = "*";
 const WITH: &str = " (with setting ";
 /// Words of messages in release 0.1.2, which users have stored in signatures, and those of today.
-const REWORDED: [(&str, &str); 2] = [
-    ("could not use its disk", "could not trust its disk"),
+const REWORDED: [(&str, &str); 10] = [
+    ("if the power failed now, could not use its disk", "has written files that are unsafe"),
+    ("could not use its disk", "files that are unsafe"),
     ("is not the result of", "is not the correct result of"),
+    ("read a value that its key does not have", "read something other than the state of its key"),
+    (
+        "scanned keys or values that differ from those",
+        "scanned a page that does not match the state",
+    ),
+    ("but returned", "but must return"),
+    ("did not own the shard", "may not serve the shard"),
+    ("but has replaced it", "but should have replaced it"),
+    ("of has replaced it", "of should have replaced it"),
+    ("without a fault", "without a new fault"),
 ];
 
 /// Failures of one suite with equal signatures probably have the same cause.
@@ -57,7 +68,7 @@ impl Signature {
         let (given, setting) = condition.map_or((given, None), |it| (it.0, Some(it.1.into())));
         let (check, text) = given.split_once(':').unwrap_or((given, ""));
         let (check, text) = (check.trim(), text.trim());
-        let pattern = REWORDED.iter().fold(pattern(text), |it, (old, new)| it.replace(old, new));
+        let pattern = pattern(text);
         if pattern.is_empty() && !text.is_empty() {
             return Err(format!(
                 "`{text}` has only numbers, quotations and sets, which a signature ignores; add \
@@ -70,8 +81,10 @@ impl Signature {
 
     /// Whether this signature, which a user has given, matches that of a failure.
     pub fn matches(&self, failure: &Signature) -> bool {
+        let reworded =
+            || REWORDED.iter().fold(self.pattern.clone(), |it, (old, new)| it.replace(old, new));
         (self.check == ANY_CHECK || self.check == failure.check)
-            && failure.pattern.contains(&self.pattern)
+            && (failure.pattern.contains(&self.pattern) || failure.pattern.contains(&reworded()))
             && (self.line.is_none() || self.line == failure.line)
     }
 
@@ -162,8 +175,11 @@ mod tests {
 
     #[test]
     fn a_signature_with_the_words_of_an_earlier_release_still_matches() {
-        let given = Signature::parse("recovery: now, could not use its disk: it is torn").unwrap();
-        let detail = "if the power failed now, S1 could not trust its disk: it is torn";
+        let given = Signature::parse(
+            "recovery: if the power failed now, could not use its disk: it is torn",
+        )
+        .unwrap();
+        let detail = "S1 has written files that are unsafe: it is torn";
         assert!(given.matches(&Signature::new("recovery", detail)));
     }
 

@@ -10,8 +10,9 @@ pub const OPERATION_CHECKS: &[CheckInfo] = &[
          no value that was replaced or deleted before then. A restore that reports success has \
          stored all of it. The same holds for a scan, as far as its quorum reaches",
         "this program",
-        "List the servers whose replies the backup has used for the key, and those that had \
-         acknowledged the write. Then look at the border between two pages.",
+        "Find a key that is missing or wrong. For a backup or a scan, compare the servers that \
+         answered with those that acknowledged the write, and check the borders of pages. For a \
+         restore, follow each part to its servers.",
     ),
     CheckInfo::external(
         "procedure-outcome",

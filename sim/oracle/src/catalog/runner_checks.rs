@@ -7,11 +7,11 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
     CheckInfo {
         id: "progress",
         property: "Liveness: while a majority of the servers is up and connected, they elect a \
-                   leader and commit new commands",
+                   leader, commit new commands and catch up",
         source: "§5.2, §5.4; Students' Guide to Raft",
-        lesson: "A cluster that does nothing is safe but useless. Find the servers that could have \
-                 won an election, and ask what stopped them: a timer that is reset too often, \
-                 votes that are refused, or a follower that never accepts AppendEntries.",
+        lesson: "If there was a leader, ask what kept it from committing. If not, find the \
+                 servers that could have won an election, and ask what stopped them: a timer \
+                 that is reset too often, or votes that are refused.",
         watches: &[],
         when: When::After,
         needs: Needs::Nothing,
@@ -78,8 +78,8 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
     },
     CheckInfo {
         id: "availability",
-        property: "A clerk retries an operation until its deadline, unless its session was evicted. \
-                   Operations succeed where the plan expects that",
+        property: "Outside a ring, a clerk retries an operation until its deadline, unless its \
+                   session was evicted. Operations succeed where the plan expects that",
         source: "the course, parts 3A and 4B: a clerk keeps trying; §8",
         lesson: "A history in which every operation fails is linearizable, and useless. Find the \
                  last response to this client, and ask why the clerk did not try again: at \
@@ -202,8 +202,8 @@ pub const RUNNER_CHECKS: &[CheckInfo] = &[
         id: "panic",
         property: "No server panics",
         source: "the assertions of the implementation",
-        lesson: "A failed assertion is an invariant that the code states itself. Read the \
-                 assertion first, then search the trace for the event that broke it.",
+        lesson: "A panic marks a state that the code did not expect. Read its message first, \
+                 then search the trace for the event that led there.",
         watches: &[],
         when: When::After,
         needs: Needs::Nothing,

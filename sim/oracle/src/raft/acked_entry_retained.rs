@@ -13,9 +13,9 @@ pub(super) static INFO: CheckInfo = CheckInfo {
                term, nor an entry that was committed in this term or an earlier one",
     source: "Figure 2, AppendEntries rule 3: delete an existing entry only if it conflicts with a \
              new one",
-    lesson: "AppendEntries may arrive late or twice. An old message lacks the entries that the \
-             leader has sent since, and that is no conflict. Compare the terms entry by entry, and \
-             truncate only at a conflict, and never for a message of an earlier term.",
+    lesson: "AppendEntries may repeat entries that the follower has, or lack later ones. \
+             Neither is a conflict. Compare the terms entry by entry, and truncate only at a \
+             conflict, and never for a message of an earlier term.",
     watches: &[
         FactKind::RecoveredEvent,
         FactKind::TruncatedEvent,

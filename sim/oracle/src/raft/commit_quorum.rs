@@ -104,9 +104,9 @@ fn majority(
     let quorums = known.quorums_of(node);
     if let Some(voters) = quorums.unmet(QuorumFor::Commit, copies) {
         let (copies, all) = (voters.and(copies).len(), voters.len());
-        let what = match known.configuration_of(node).members {
+        let what = match voters {
             _ if quorums.sets().len() > 1 => "voters in one set of its joint configuration",
-            members if members == known.server_ids() => "servers",
+            voters if voters == known.server_ids() => "servers",
             _ => "voters",
         };
         return Err(format!("{node} {does} {index}, which is durable on {copies} of {all} {what}"));

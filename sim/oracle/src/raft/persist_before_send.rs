@@ -10,9 +10,8 @@ pub(super) static INFO: CheckInfo = CheckInfo {
     property: "The term, vote, entries and snapshot that a message promises are durable before the \
                server sends the message",
     source: "Figure 2: updated on stable storage before responding to RPCs; thesis 3.8",
-    lesson: "The receiver counts this vote or this copy towards a majority. If a power failure can \
-             erase the vote or the copy, the majority never existed. Sync the disk first, then \
-             send.",
+    lesson: "The receiver may count this vote or this copy towards a majority, so a power \
+             failure must not be able to erase it. Sync the disk first, then send.",
     watches: &[
         FactKind::Booting,
         FactKind::TruncatedEvent,

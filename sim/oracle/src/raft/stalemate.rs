@@ -17,7 +17,7 @@ pub fn describe_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet)
         let (last, last_term, applied) = (log.last(), log.last_term(), server.applied);
         Some(format!(
             "\n    {node}: {role:?} in {term}, log to {last} of {last_term}, commit {commit}, applied \
-             {applied}, voters {}, reaches {}",
+             {applied}, voters {}, talks to {}",
             known.quorums_of(node),
             reach(node)
         ))

@@ -41,8 +41,9 @@ pub const RING_CHECKS: &[CheckInfo] = &[
         "no-false-conflict",
         "Siblings are concurrent: none has seen another",
         "Dynamo §4.4",
-        "One of these writes has replaced another. Follow its context from the read to the \
-         replica that has both values, and find where a part of it was lost.",
+        "One of these writes has seen another, and should have replaced it. Follow its context \
+         from the read to the replica that has both values, and find where a part of it was \
+         lost.",
     ),
     check(
         "no-phantom",

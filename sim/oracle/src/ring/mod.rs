@@ -328,7 +328,7 @@ impl RingOracle {
                 self.waive(reason, at);
             } else if let Some(old) = returned {
                 let (old, new) = (self.name(old), self.name(at));
-                let detail = format!("{old} is still there, but {new} has replaced it");
+                let detail = format!("{old} is still there, but {new} should have replaced it");
                 self.violations.push(("no-resurrection", detail));
             } else if is_lost && self.has_rival(at) {
                 self.waive("no-lost-write: the last writer wins", at);

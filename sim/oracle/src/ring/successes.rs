@@ -194,7 +194,7 @@ impl RingOracle {
                 let is_shared = copy.homes.contains(peer) && copy.homes.contains(&server);
                 if is_shared && self.lacks_any(server, &copy.values) {
                     let (values, key) = (describe(&copy.values), escaped(key));
-                    return Some(format!("{server} lacks `{key}`, for which {peer} has {values}"));
+                    return Some(format!("{server} lacks `{key}`, for which {peer} had {values}"));
                 }
             }
         }

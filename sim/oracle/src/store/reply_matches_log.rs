@@ -47,14 +47,15 @@ pub(crate) static INFO: CheckInfo = CheckInfo {
 };
 
 /// The lesson if an operation is executed twice.
-pub(crate) const OF_REPEATS: &str = "A client repeats an operation whose reply is lost. The state \
-    machine must recognize the copy by its session or its token, or refuse it if it has forgotten \
-    the session. That must also hold after a snapshot, a restart or the move of a shard.";
+pub(crate) const OF_REPEATS: &str = "An operation can reach the log twice, for example if its \
+    reply is late or lost. The state machine must recognize the copy by its session or its \
+    token, or refuse it if it has forgotten the session. That must also hold after a snapshot, \
+    a restart or the move of a shard.";
 
 /// The lesson if a read has a wrong reply.
 pub(crate) const OF_READS: &str = "Find the server that answered. If its state was too old, it \
-    must first confirm that it leads and apply what is committed. If the value differs from the log, \
-    check how the state is stored, restored and moved.";
+    must first apply up to a commit index that a leader has confirmed. If the result differs \
+    from the log, check how it is computed, and how the state is stored, restored and moved.";
 
 /// An operation that was executed.
 struct Executed {
@@ -318,7 +319,7 @@ impl ReplyMatchesLog {
         if read.as_deref() != value || (*read_version != 0 && *read_version != version) {
             let place = self.name(place);
             return Err(format!(
-                "client {client} read a value that its key does not have after {place}"
+                "client {client} read something other than the state of its key after {place}"
             ));
         }
         self.frontier.advance(place, id, at);
@@ -373,7 +374,7 @@ impl ReplyMatchesLog {
     fn not_owned(&self, client: u32, place: LogPosition) -> String {
         let place = self.name(place);
         format!(
-            "client {client} received a reply from {place}, where the group did not own the shard"
+            "client {client} received a reply from {place}, where the group may not serve the shard"
         )
     }
 
@@ -427,7 +428,7 @@ impl ReplyMatchesLog {
             let places: Vec<String> = places.iter().map(|place| self.name(*place)).collect();
             let places = places.join(", ");
             return Err(format!(
-                "client {client} scanned keys or values that differ from those after {places}"
+                "client {client} scanned a page that does not match the state after {places}"
             ));
         }
         read.into_iter().for_each(|(id, place, at)| self.frontier.advance(place, id, at));
@@ -465,7 +466,7 @@ impl ReplyMatchesLog {
         }
         if executed.reply.as_ref() != Some(reply) {
             return Err(format!(
-                "client {client} received {reply:?}, but {name} returned {:?}",
+                "client {client} received {reply:?}, but {name} must return {:?}",
                 executed.reply
             ));
         }

@@ -284,13 +284,13 @@ fn a_moved_shard_keeps_its_content_and_is_read_from_its_new_owner() {
         service
             .complete_in(5, &get("k"), value("a", 1), 2, 10)
             .unwrap_err()
-            .contains("did not own the shard")
+            .contains("may not serve the shard")
     );
     assert!(
         service
             .complete_in(5, &get("k"), NOTHING, 3, 3)
             .unwrap_err()
-            .contains("did not own the shard")
+            .contains("may not serve the shard")
     );
     // The entry that was acknowledged has a smaller index, but it is later in the life of the
     // shard.
@@ -347,7 +347,7 @@ fn no_reply_comes_from_a_group_that_did_not_own_the_shard() {
         service.change_shard(2, 10, 0, ShardChange::Frozen { to: Some(3), hash: 0 });
         assert_eq!(service.execute_in(group, index, 1, append("a")), Ok(()));
         let why = service.complete_in(1, &append("a"), WRITTEN, group, index).unwrap_err();
-        assert!(why.contains("did not own the shard"), "{why}");
+        assert!(why.contains("may not serve the shard"), "{why}");
     }
 }
 
@@ -370,7 +370,7 @@ fn a_scan_reads_every_shard_from_its_owner() {
     assert!(
         complete(1, entries(&all, false), vec![place(2, 11), place(2, 11)])
             .unwrap_err()
-            .contains("did not own the shard")
+            .contains("may not serve the shard")
     );
     assert!(
         complete(1, entries(&all, false), vec![place(3, 4), place(2, 9)])

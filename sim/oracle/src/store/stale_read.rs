@@ -58,8 +58,8 @@ impl StaleReads {
         }
         let Some([then, latest]) = replies.value_after(place, call.key()) else {
             return Err(format!(
-                "client {client} received a stale value from {index}, where the group did not own \
-                 the shard"
+                "client {client} received a stale value from {index}, where the group may not \
+                 serve the shard"
             ));
         };
         if value.as_deref() != then.0 || (*version != 0 && *version != then.1) {

@@ -139,11 +139,10 @@ impl PlanRunner {
                 && before != after
             {
                 let detail = format!(
-                    "the term changed from {before} to {after} within {span} without a fault"
+                    "the term changed from {before} to {after} within {span} without a new fault"
                 );
-                let lesson = "A follower has stopped waiting for a leader that works. Check that \
-                              heartbeats are sent often enough and reset the election timer, and \
-                              that no stale message deposes the leader.";
+                let lesson = "A working leader was deposed. Check that heartbeats are sent \
+    often enough and reset the election timer, and that no stale message begins an election.";
                 self.violate_for("message-count", detail, Cause::lesson(lesson))?;
             }
         }
@@ -430,7 +429,8 @@ impl PlanRunner {
             Condition::CaughtUp(who) | Condition::Stored { on: who, .. } => (
                 who,
                 "lacks entries on its disk",
-                "Check whether the leader still sends to this server, and why it refuses.",
+                "Check whether the leader still sends to this server, whether it accepts that, \
+                 and whether a transfer begins again and again.",
             ),
             Condition::Snapshot(who) => (
                 who,

@@ -102,14 +102,16 @@ impl PlanRunner {
                 "Find the last event of each server: it has stopped, or still loads its state.",
             ),
             (_, term) if term <= before => Cause::of(
-                format!("none of them has entered a term after {term}"),
-                "During this wait, no election has raised their highest term. Check the election \
-                 timer and what resets it, why votes are refused, and why the last leader is gone.",
+                format!("none of {nodes} has entered a term after {term}"),
+                "During this wait, no election has raised their highest term. Check the \
+                 election timer and what resets it, why votes are refused, and what the last \
+                 leader does.",
             ),
             (_, term) => Cause::of(
-                format!("their highest term has risen from {before} to {term}"),
-                "Elections begin, but nobody stays the leader. Follow the requests of one \
-                 candidate: are they refused, do the votes split, or does a new term end its wait?",
+                format!("among {nodes}, the term has risen beyond {before}, to {term}"),
+                "Their term rises, but none of them leads in the end. Follow the requests of \
+                 one candidate: are they refused, do the votes split, or does a new term end \
+                 its wait?",
             ),
         }
     }
@@ -131,7 +133,10 @@ impl PlanRunner {
             (Some(proposed), _) if is_committed(&proposed) => self.lack_of_apply(*proposed, on),
             (_, None) => {
                 let Cause { evidence, lesson } = self.lack_of_leader(via, attempts.term);
-                Cause { evidence: evidence.map(|it| format!("no server leads, and {it}")), lesson }
+                Cause {
+                    evidence: evidence.map(|it| format!("none of {via} leads, and {it}")),
+                    lesson,
+                }
             }
             (Some(proposed), _) => self.lack_of_apply(*proposed, on),
             (None, _) => Cause::default(),

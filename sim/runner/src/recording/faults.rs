@@ -113,8 +113,9 @@ fn text(plan: &Plan, command: &SimCommand) -> String {
         }
         SimCommand::Disk { conditions: ref disk, .. } => {
             let [writes, syncs] = [disk.write_error, disk.sync_error].map(percent);
-            let size =
-                disk.capacity.map_or(String::new(), |bytes| format!(", holds {bytes} bytes"));
+            let size = disk
+                .capacity
+                .map_or(String::new(), |bytes| format!(", is nearly full from {bytes} bytes on"));
             return format!(
                 "disk: syncs in {}, fails {writes} of writes and {syncs} of syncs{size}",
                 range_text(disk.sync)

@@ -152,7 +152,24 @@ pub(super) fn client(report: &ClientReport) -> String {
 }
 
 pub(super) fn message(kind: &str, wire: &MessageSummary) -> String {
+    use MessageSummary::{VoteReply, VoteRequest};
+    // Some libraries have one kind for both rounds of an election.
+    let is_pre = matches!(wire, VoteRequest { pre: true, .. } | VoteReply { pre: true, .. });
+    let prefix = if is_pre && !kind.to_lowercase().contains("pre") { "pre-" } else { "" };
+    let kind = format!("{prefix}{kind}");
+    // A heartbeat with a kind of its own names no entry.
+    let is_heartbeat = kind.starts_with("heartbeat");
     match wire {
+        MessageSummary::Append { term, prev: (labrpc::Index(0), _), commit, .. }
+            if is_heartbeat =>
+        {
+            format!("{kind} {term}, commit {commit}")
+        }
+        MessageSummary::AppendReply { term, match_index: Some(labrpc::Index(0)) }
+            if is_heartbeat =>
+        {
+            format!("{kind} {term}")
+        }
         MessageSummary::VoteRequest { term, last: (index, last_term), .. } => {
             format!("{kind} {term}, log ends at {index}@{last_term}")
         }

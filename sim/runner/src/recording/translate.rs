@@ -112,7 +112,7 @@ struct TimelineBuilder<'a> {
     /// By number: the event that sent each message, and the message.
     sent: BTreeMap<u64, (usize, &'a SentMessage)>,
     /// By lane: the invocation of the open operation.
-    invoked: BTreeMap<usize, usize>,
+    invoked: BTreeMap<(usize, u32), usize>,
     /// The event at which the first server applied each entry.
     first_applied: BTreeMap<LogPosition, usize>,
     /// The shards of a group after each entry that changed them.
@@ -309,24 +309,30 @@ impl<'a> TimelineBuilder<'a> {
             OperatorStep::Changes(..) | OperatorStep::Cluster(_) => EventKind::Step,
             OperatorStep::Ended(_) => EventKind::Return,
         };
-        self.of_caller(operator.slot(), kind, step.to_string())
+        self.of_caller((operator.slot(), 0), kind, step.to_string())
     }
 
     fn of_client(&mut self, process: u32, kind: EventKind, text: String) -> TimelineEvent {
         let client = self.recording.narrator.client_of(self.plan, process);
-        let mut event = self.of_caller((self.plan.server_count() + client) as usize, kind, text);
+        let lane = (self.plan.server_count() + client) as usize;
+        let mut event = self.of_caller((lane, process), kind, text);
         if event.cause.is_none() && client != process {
             event.text += &format!(" (as client {process})");
         }
         event
     }
 
-    /// Links the end of a call to its beginning.
-    fn of_caller(&mut self, lane: usize, kind: EventKind, text: String) -> TimelineEvent {
+    /// Links the end of a call to its beginning. The calls of a batch share a lane, but no process.
+    fn of_caller(
+        &mut self,
+        caller @ (lane, _): (usize, u32),
+        kind: EventKind,
+        text: String,
+    ) -> TimelineEvent {
         if kind == EventKind::Invoke {
-            self.invoked.insert(lane, self.timeline.events.len());
+            self.invoked.insert(caller, self.timeline.events.len());
         }
-        let cause = if kind == EventKind::Return { self.invoked.remove(&lane) } else { None };
+        let cause = if kind == EventKind::Return { self.invoked.remove(&caller) } else { None };
         let text = match cause.map(|invoked| &self.timeline.events[invoked].text) {
             Some(call) => format!("{} {text}", call.trim_start_matches("invokes ")),
             None => text,

@@ -222,7 +222,7 @@ impl ClusterOracle {
             (_, ClusterResult::Restored { saved, found }) if saved != found => {
                 let (saved, found) = (saved.len(), found.len());
                 let what =
-                    format!("the {found} keys in the store differ from the {saved} saved ones");
+                    format!("the {found} keys that it covers differ from the {saved} saved ones");
                 Err((COMPLETE, format!("{success}, but {what}")))
             }
             (ClusterProcedure::Members { voters, .. }, _)

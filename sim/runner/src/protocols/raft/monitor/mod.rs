@@ -207,7 +207,7 @@ impl RaftMonitor {
             self.data_lost(stamp, node, view);
         }
         if let Err(why) = outcome {
-            let detail = format!("if the power failed now, {node} could not trust its disk: {why}");
+            let detail = format!("{node} has written files that are unsafe: {why}");
             self.ledger.violate(recovery_violation(detail, stamp));
         }
     }
