@@ -151,7 +151,7 @@ fn commands_can_be_pasted_under_cargo() {
     let files = [("Cargo.toml", manifest), ("src/main.rs", main), ("tests/parts.rs", main)];
     let dir = StudentDirectory::with(&files);
     let report = dir.paste(&format!("cargo test --release --test parts -- {FAILING}")).1;
-    assert!(report.contains("Replay:      cargo run "), "{report}");
+    assert!(report.contains("Replay:   cargo run "), "{report}");
     dir.paste_commands_of(&report);
 }
 

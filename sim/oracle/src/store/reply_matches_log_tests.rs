@@ -159,7 +159,7 @@ fn a_write_is_acknowledged_with_the_result_of_its_own_entry() {
         service
             .complete(1, &append("a"), Reply::Written { version: 2 }, 1)
             .unwrap_err()
-            .contains("#1 returned")
+            .contains("#1 must return")
     );
 }
 
@@ -278,7 +278,7 @@ fn a_moved_shard_keeps_its_content_and_is_read_from_its_new_owner() {
         service
             .complete_in(4, &get("k"), NOTHING, 3, 4)
             .unwrap_err()
-            .contains("does not have after")
+            .contains("other than the state of its key")
     );
     assert!(
         service
@@ -375,7 +375,7 @@ fn a_scan_reads_every_shard_from_its_owner() {
     assert!(
         complete(1, entries(&all, false), vec![place(3, 4), place(2, 9)])
             .unwrap_err()
-            .contains("differ from those")
+            .contains("does not match the state")
     );
     assert_eq!(complete(1, entries(&all[1..], false), vec![place(3, 4), place(2, 9)]), Ok(()));
     assert_eq!(complete(1, entries(&all, false), vec![place(3, 4), place(2, 11)]), Ok(()));
