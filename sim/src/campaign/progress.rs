@@ -61,7 +61,7 @@ impl CampaignProgress {
             self.started.elapsed(),
         );
         if let known @ 1.. = results.known.count().total() {
-            let _ = write!(text, "; set aside: {}", format_count(known, "known failure"));
+            let _ = write!(text, "; set aside: {}", format_count(known, "run"));
         }
         self.bar.set_message(text.clone());
         if !self.is_terminal {

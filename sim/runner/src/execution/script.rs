@@ -142,7 +142,8 @@ impl PlanRunner {
                     "the term changed from {before} to {after} within {span} without a new fault"
                 );
                 let lesson = "A working leader was deposed. Check that heartbeats are sent \
-    often enough and reset the election timer, and that no stale message begins an election.";
+                              often enough and reset the election timer, and that no stale \
+                              message begins an election.";
                 self.violate_for("message-count", detail, Cause::lesson(lesson))?;
             }
         }

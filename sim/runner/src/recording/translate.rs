@@ -111,7 +111,7 @@ struct TimelineBuilder<'a> {
     has_commits: bool,
     /// By number: the event that sent each message, and the message.
     sent: BTreeMap<u64, (usize, &'a SentMessage)>,
-    /// By lane: the invocation of the open operation.
+    /// By lane and process: the invocation of the open operation.
     invoked: BTreeMap<(usize, u32), usize>,
     /// The event at which the first server applied each entry.
     first_applied: BTreeMap<LogPosition, usize>,
