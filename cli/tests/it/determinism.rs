@@ -92,6 +92,7 @@ const KEPT: &[(&str, Proof)] = &[
     ("entries-wait-for-a-full-disk", Proof::Order("INSTALLS snapshot", "appends #25@T2")),
     ("tick-waits-for-a-full-log", Proof::Mark(Mark::KeyExpired)),
     ("leader-of-a-left-group-is-unlisted", Proof::Order("members: S5 S6 S8", "deleted")),
+    ("scan-follows-a-failed-mget", Proof::Order("PAUSED", "returns: unknown outcome")),
     ("progress-without-an-answer", Proof::Bug("progress-without-answer", "watch-timely")),
     ("old-copy-after-rejoin", Proof::Bug("rejoin-keeps-stamp", "no-resurrection")),
     ("removal-drops-last-copies", Proof::Bug("removal-drops-last-copies", "procedure-outcome")),

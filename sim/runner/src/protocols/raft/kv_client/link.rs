@@ -29,7 +29,7 @@ use std::task::Poll;
 pub(super) struct BackendCall {
     pub call: Call,
     pub result: Result<Reply, BackendError>,
-    /// The number of earlier calls that had no result yet when the connection made this one.
+    /// The number of earlier calls whose result still mattered when the connection made this one.
     pub overtaken: usize,
 }
 
@@ -50,11 +50,19 @@ struct WaitingCall {
     result: oneshot::Sender<Result<Reply, BackendError>>,
 }
 
+impl WaitingCall {
+    /// False for a read whose result the connection no longer wants, such as a part of an `MGET`
+    /// that has failed in another shard. No client can tell when that read happens.
+    fn matters(&self) -> bool {
+        !(self.call.is_read() && self.result.is_canceled())
+    }
+}
+
 #[derive(Default)]
 struct CallQueue {
+    /// All calls without a result, whenever the connection runs.
     waiting: Vec<WaitingCall>,
     made: usize,
-    answered: usize,
 }
 
 /// Hands the calls of a connection to the client.
@@ -71,7 +79,8 @@ impl ClientBackend {
 
     fn enqueue(&self, call: Call) -> BoxFuture<'static, Result<Reply, BackendError>> {
         let ((result, receiver), mut queue) = (oneshot::channel(), self.queue());
-        let (number, overtaken) = (queue.made, queue.made - queue.answered);
+        let number = queue.made;
+        let overtaken = queue.waiting.iter().filter(|earlier| earlier.matters()).count();
         queue.made += 1;
         queue.waiting.push(WaitingCall { number, overtaken, call, result });
         Box::pin(receiver.map(|result| result.unwrap_or(Err(BackendError::Unknown))))
@@ -229,7 +238,6 @@ impl Worker {
                 let mut batch = batch.into_iter();
                 for (result, waiting) in results.into_iter().zip(&mut batch) {
                     let WaitingCall { number, overtaken, call, result: sender } = waiting;
-                    backend.queue().answered += 1;
                     // The connection may have ended.
                     _ = sender.send(result.clone());
                     calls.push((number, BackendCall { call, result, overtaken }));
@@ -271,6 +279,26 @@ impl BackendCall {
             Ok(Reply::Txn(reply)) => Ok(reply),
             Ok(_) => Err(BackendError::Unknown),
             Err(error) => Err(error.clone()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_overtakes_every_earlier_one_except_an_abandoned_read() {
+        let read = || Call::Get { key: "k".into() };
+        let write = || Call::Delete { key: "k".into() };
+        for (earlier, is_awaited, overtaken) in
+            [(read(), true, 1), (read(), false, 0), (write(), true, 1), (write(), false, 1)]
+        {
+            let backend =
+                ClientBackend { shards: 1, tuning: Tuning::default(), queue: Mutex::default() };
+            let _result = Some(backend.enqueue(earlier)).filter(|_| is_awaited);
+            drop(backend.enqueue(read()));
+            assert_eq!(backend.queue().waiting[1].overtaken, overtaken);
         }
     }
 }
