@@ -49,7 +49,7 @@ pub mod internal {
     pub use crate::campaign::hang::record_last_run;
     pub use crate::explain::shared_prefix::run as run_with_shared_prefix;
     pub use sim_histories::internal::ConsistencyModel;
-    pub use sim_model::internal::{NEWEST_FORMAT, OperatorCommand, RunSpec};
+    pub use sim_model::internal::{CodeAct, LockPlace, NEWEST_FORMAT, OperatorCommand, RunSpec};
     pub use sim_runner::internal::run_spec;
 }
 

@@ -40,9 +40,16 @@ impl Excerpt {
         };
         let of_node = story.iter().filter(|at| events[**at].lane == lane);
         let mut candidates = of_node.flat_map(|at| deciding(*at)).rev();
+        let is_go = |at: usize| events[at].source.as_ref().is_some_and(|it| it.contains(".go:"));
         candidates.find_map(|at| {
             let role = match events[at].kind {
+                // The line of a reply is that of its call.
+                EventKind::Receive if events[at].text.contains(" reply, ") && is_go(at) => {
+                    "the call that gets"
+                }
                 EventKind::Receive => "the handler of",
+                // The line that sends an entry to the service decides only on the order.
+                EventKind::Step if is_go(at) && violation.check != "apply-order" => return None,
                 EventKind::Step => "the source of",
                 _ => return None,
             };

@@ -39,5 +39,5 @@ pub use story::story;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::excerpt::Excerpt;
-    pub use crate::story::{MALFORMED, SCHEDULER, TESTER, story_within};
+    pub use crate::story::{DELAYED, MALFORMED, SCHEDULER, TESTER, story_within};
 }

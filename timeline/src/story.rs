@@ -18,8 +18,12 @@ pub const MALFORMED: &str = "MALFORMED: ";
 pub const TESTER: &str = "tester: ";
 /// Like [`TESTER`], for a change in the order of threads. Most of these are harmless.
 pub const SCHEDULER: &str = "scheduler: ";
+/// An event that begins with this ends a delay. It is a note if the thread has missed a write.
+pub const DELAYED: &str = "a goroutine was delayed before a lock";
 /// A story has such a change only if the violation follows within this many nanoseconds.
 const RACE_WINDOW: u64 = 3_000_000;
+/// A story has the last such note, and the one before it if the violation follows this soon.
+const DELAY_WINDOW: u64 = 300_000_000;
 
 /// Returns at most twelve events, in order, and at least five if the run has that many before its
 /// violation. For a run without a violation: its first faults and elections.
@@ -128,6 +132,14 @@ fn oddities(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
         let is_close = it.lane == last.lane && last.time.saturating_sub(it.time) <= RACE_WINDOW;
         is_close && printed_after(SCHEDULER, it).is_some()
     }));
+    let is_delay = |it: &TimelineEvent| it.text.starts_with(DELAYED);
+    let delays = latest(2, &|it| it.kind == EventKind::Note && is_delay(it));
+    let is_close = |at: &&usize| last.time.saturating_sub(events[**at].time) <= DELAY_WINDOW;
+    threads.push(delays.iter().take(1).chain(delays.get(1).filter(is_close)).copied().collect());
+    // A panic comes before the end of the critical section, and so before such a note.
+    if violation.check == "panic" {
+        threads.push(latest(1, &|it| is_delay(it) && it.lane == last.lane && it.time == last.time));
+    }
     if let Some(lane) = awaited_lane(timeline, violation) {
         use EventKind::*;
         // The requests that a server turns away say little about its stall.

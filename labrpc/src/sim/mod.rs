@@ -353,6 +353,21 @@ impl SimHandle {
         world.is_running(boot_id)
     }
 
+    /// Like [`report_from`](Self::report_from), for an event that changes nothing in the run, as a
+    /// [printed line](print()) does.
+    ///
+    /// # Panics
+    /// If `env` belongs to a node of the `net` backend.
+    #[doc(hidden)]
+    pub fn remark_from(&self, env: &Env, remark: &dyn Any) -> bool {
+        let (boot_id, mut world) = (env.sim_boot_id(), self.env.shared.lock());
+        let is_running = world.is_running(boot_id);
+        if is_running {
+            world.record_aside(&mut |hook, stamp| hook.remarked(stamp, boot_id.node, remark));
+        }
+        is_running
+    }
+
     /// Whether `env` belongs to the second process of a node: see [`SimCommand::StartSecond`].
     ///
     /// # Panics

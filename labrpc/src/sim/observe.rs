@@ -474,6 +474,10 @@ pub trait Observer: Any + Send {
     /// Handles a line that a node [prints](super::print()). `node` is 0 unless the run
     /// [traces its activity](super::SimHandle::trace_activity).
     fn printed(&mut self, _stamp: EventTime, _node: NodeId, _line: &str, _source: SourceLine) {}
+
+    /// Handles a [remark](super::SimHandle::remark_from) of a node.
+    #[doc(hidden)]
+    fn remarked(&mut self, _stamp: EventTime, _node: NodeId, _remark: &dyn std::any::Any) {}
 }
 
 /// An observer that ignores all events.

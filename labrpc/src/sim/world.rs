@@ -320,11 +320,16 @@ impl World {
 
     /// Shows the observer a printed line: see [`super::output`].
     pub fn record_output(&mut self, node: NodeId, line: &str, source: SourceLine) {
+        self.record_aside(&mut |hook, stamp| hook.printed(stamp, node, line, source));
+    }
+
+    /// Numbers an event that is no part of the digest, and counts towards no limit.
+    pub(super) fn record_aside(&mut self, show: &mut dyn FnMut(&mut dyn Observer, EventTime)) {
         if let (None, Some(hook)) = (&self.ended, &mut self.hook) {
             self.counters.events += 1;
             self.last_event = self.last_event.saturating_add(1);
             let stamp = EventTime { at: Time::from_nanos(self.now), nth: self.counters.events };
-            hook.printed(stamp, node, line, source);
+            show(&mut **hook, stamp);
             self.fork_if_due();
         }
     }

@@ -7,6 +7,7 @@ pub mod builder;
 mod compat;
 pub mod dsl;
 pub mod faults;
+mod lock_delays;
 #[doc(hidden)]
 pub mod small_limits;
 pub mod waivers;
@@ -309,7 +310,8 @@ impl Suite {
         self.system.adapt_plan(&mut plan);
         waivers::waive(&mut plan);
         let module = self.system.module().map(String::from);
-        let spec = RunSpec { module, ..builder.spec.with_plan(plan) };
+        let lock_delays = lock_delays::draw(&builder, &plan, self.system.locks());
+        let spec = RunSpec { module, lock_delays, ..builder.spec.with_plan(plan) };
         if let Err(why) = spec.check_own_settings(self.system.own_settings()) {
             panic!("the scenario `{}` is invalid: {why}", scenario.name);
         }

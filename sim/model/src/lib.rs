@@ -19,12 +19,14 @@ pub use history;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::plan::cluster_procedure::ClusterProcedure;
+    pub use crate::plan::lock_delay::{LockDelay, LockPlace};
     pub use crate::plan::operator::{
         MoveFailure, Operator, OperatorCommand, Procedure, RingProcedure,
     };
     pub use crate::plan::pipeline::{Pipeline, PipelineStep};
     pub use crate::plan::spec::NEWEST_FORMAT;
     pub use crate::plan::spec::RunSpec;
+    pub use crate::system::code::{CodeAct, CodeEvent, CodeObserver, CodeRemark};
     pub use crate::system::operated_cluster::{
         ClusterCall, ClusterFiles, ClusterListing, ClusterResult, ClusterStep, OperatedCluster,
         WATCH_BOUND, WATCH_PROGRESS, WatcherStep,

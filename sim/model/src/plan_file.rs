@@ -20,7 +20,7 @@ impl Plan {
     ///
     /// # Errors
     /// [`PlanError`] names the line and the field, or explains why the plan cannot be run. A file
-    /// with `operators` is refused, because a `Plan` cannot hold them.
+    /// with `operators` or `lock_delays` is refused, because a `Plan` cannot hold them.
     pub fn from_json(text: &str) -> Result<Plan, PlanError> {
         Plan::from_json_with(text, &[])
     }

@@ -145,9 +145,12 @@ struct ShrunkFile<'a> {
 }
 
 fn describe_size(spec: &RunSpec) -> String {
-    let size = Size::of(&spec.plan);
+    let mut size = Size::of(&spec.plan).to_string();
+    if !spec.lock_delays.is_empty() {
+        size += &format!(", delays at {}", format_count(spec.lock_delays.len(), "lock"));
+    }
     match spec.operators.iter().map(|operator| operator.commands.len()).sum::<usize>() {
-        0 => size.to_string(),
+        0 => size,
         commands => {
             let operators = format_count(spec.operators.len(), "operator");
             format!("{size}, {operators} with {}", format_count(commands, "command"))

@@ -102,6 +102,7 @@ impl Search<'_> {
             self.edits("time", vec![sleep]);
         }
         self.operators(guard);
+        self.lock_delays();
         if guard.allows_fault_removal(&self.spec.plan) {
             self.list(List::Faults);
             self.list(List::Reactions);
@@ -150,6 +151,14 @@ impl Search<'_> {
             Some((self.first("commands", parts.len(), remove)?, count(&self.spec)))
         });
         self.spec_edits("commands", operators::simplifications(&self.spec));
+    }
+
+    fn lock_delays(&mut self) {
+        remove_chunks(self.spec.lock_delays.len(), |parts| {
+            let remove =
+                |it: &mut RunSpec, nth: usize| _ = it.lock_delays.drain(parts[nth].clone());
+            Some((self.first("delays at locks", parts.len(), remove)?, self.spec.lock_delays.len()))
+        });
     }
 
     /// Removes elements of a list.

@@ -1,5 +1,6 @@
 //! The keys of a plan in JSON: its fields, and those of its [`RunSpec`].
 
+use super::lock_delay::LockDelay;
 use super::operator::Operator;
 use super::spec::{NEWEST_FORMAT, RunSpec};
 use super::{
@@ -50,6 +51,8 @@ pub(super) struct PlanKeys {
     faults: Vec<Fault>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     triggers: Vec<Trigger>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    lock_delays: Vec<LockDelay>,
     #[serde(default)]
     clients: Vec<Client>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -117,11 +120,11 @@ macro_rules! conversions {
                     None if spec.settings.is_empty() => spec.plan.format,
                     None => FORMAT_WITH_SETTINGS,
                 };
-                let RunSpec { plan, settings, module, operators } = spec;
+                let RunSpec { plan, settings, module, operators, lock_delays } = spec;
                 let mut plan = Arc::unwrap_or_clone(plan);
                 // Files have no key for the module.
                 plan.set_module(module.as_deref());
-                PlanKeys { format, settings, operators, $($field: plan.$field),+ }
+                PlanKeys { format, settings, operators, lock_delays, $($field: plan.$field),+ }
             }
         }
 
@@ -131,7 +134,7 @@ macro_rules! conversions {
                 let format = if only_adds_keys { FORMAT } else { keys.format };
                 let mut spec = RunSpec::from(Plan { format, $($field: keys.$field),+ });
                 spec.settings.extend(keys.settings);
-                RunSpec { operators: keys.operators, ..spec }
+                RunSpec { operators: keys.operators, lock_delays: keys.lock_delays, ..spec }
             }
         }
     };

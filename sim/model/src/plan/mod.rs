@@ -11,6 +11,7 @@ mod extended;
 mod keys;
 mod knobs;
 mod kv;
+pub(crate) mod lock_delay;
 mod message_class;
 pub(crate) mod operator;
 mod own_setting;

@@ -5,6 +5,7 @@
 //! convert, in `compat`.
 
 use super::keys::PlanKeys;
+use super::lock_delay::LockDelay;
 use super::operator::Operator;
 use super::{OwnSetting, Plan, SETTINGS, SettingInfo};
 use labrpc::{NodeId, Tuning};
@@ -27,13 +28,16 @@ pub struct RunSpec {
     pub module: Option<String>,
     /// They run the procedures of the system.
     pub operators: Vec<Operator>,
+    /// Only a system with [locks](crate::system::SystemUnderTest::locks) has such delays.
+    pub lock_delays: Vec<LockDelay>,
 }
 
 impl RunSpec {
     /// The first key of its file that needs [`NEWEST_FORMAT`], and that no [`Plan`] can hold.
     pub fn key_beyond_plan(&self) -> Option<&'static str> {
-        let RunSpec { plan: _, settings: _, module: _, operators } = self;
-        (!operators.is_empty()).then_some("operators")
+        let RunSpec { plan: _, settings: _, module: _, operators, lock_delays } = self;
+        let keys = [("operators", operators.len()), ("lock_delays", lock_delays.len())];
+        keys.into_iter().find(|(_, len)| *len > 0).map(|(key, _)| key)
     }
 
     /// The node of an operator, by its number from 1. It follows that of the last client of a run.

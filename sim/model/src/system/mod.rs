@@ -9,6 +9,7 @@
 pub mod black_box;
 mod bugs;
 mod checker;
+pub(crate) mod code;
 pub mod controller;
 mod dialect;
 mod disk;
@@ -159,6 +160,12 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     /// The hash of the module that the servers execute, if the user supplies one. Plans record it.
     fn module(&self) -> Option<&str> {
         None
+    }
+
+    /// The places at which plans can delay a thread, if the servers ask the observer of their code.
+    #[doc(hidden)]
+    fn locks(&self) -> &[crate::plan::lock_delay::LockPlace] {
+        &[]
     }
 
     /// The shard controller, if the system has one.

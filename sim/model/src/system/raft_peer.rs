@@ -1,5 +1,6 @@
 //! How a server and the service on top of it interact.
 
+use super::code::CodeObserver;
 use crate::checks::CheckInfo;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -105,6 +106,7 @@ pub struct ServiceObserver {
     observe: Arc<dyn Fn(ServiceEvent<'_>) + Send + Sync>,
     violate: Arc<dyn Fn(&'static CheckInfo, String) + Send + Sync>,
     uses: Arc<dyn Fn(Members) + Send + Sync>,
+    code: Option<Arc<dyn CodeObserver>>,
 }
 
 impl ServiceObserver {
@@ -115,7 +117,19 @@ impl ServiceObserver {
             observe: Arc::new(observe),
             violate: Arc::new(violate),
             uses: Arc::new(drop),
+            code: None,
         }
+    }
+
+    #[doc(hidden)]
+    pub fn with_code(self, code: Arc<dyn CodeObserver>) -> ServiceObserver {
+        ServiceObserver { code: Some(code), ..self }
+    }
+
+    /// `None` if the observer belongs to no run.
+    #[doc(hidden)]
+    pub fn code(&self) -> Option<&dyn CodeObserver> {
+        self.code.as_deref()
     }
 
     #[doc(hidden)]

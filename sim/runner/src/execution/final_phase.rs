@@ -16,6 +16,7 @@ impl PlanRunner {
         self.report_idle_crash_points();
         self.lab.execute(SimCommand::DisarmCrashes);
         self.end_second_process();
+        self.end_lock_delays().await;
         self.protocol.clone().final_phase(self).await?;
         self.expect_rest().await
     }

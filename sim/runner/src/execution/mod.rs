@@ -8,6 +8,7 @@ mod complete_digest;
 mod disk_images;
 mod final_phase;
 mod leftovers;
+mod lock_delays;
 mod log_truncation;
 mod operators;
 mod plan_runner;
@@ -20,6 +21,7 @@ mod stall;
 mod wait;
 
 pub use clients::{ClientNode, ClientWorker, bytes, command};
+pub(crate) use lock_delays::BootObserver;
 pub(crate) use operators::OperatorNode;
 pub use plan_runner::{Notes, PlanRunner, Stop};
 pub use protocol::{Protocol, ProtocolRun};

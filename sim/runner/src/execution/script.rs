@@ -80,7 +80,8 @@ impl PlanRunner {
     // --- leaders
 
     async fn wait_leader(&mut self, of: &Selector, timeout: SimDuration) -> Result<(), Stop> {
-        let deadline = self.lab.now() + timeout.0;
+        let demand = self.demand(timeout);
+        let deadline = demand.deadline;
         let terms = Vec::from_iter(self.all().iter().map(|node| self.highest_term(node.into())));
         let lead = |runner: &mut PlanRunner| {
             let nodes = runner.resolve(of);
@@ -216,7 +217,8 @@ impl PlanRunner {
         let group: NodeSet = self.plan.group_servers(group).into_iter().collect();
         let command = self.new_command(size);
         let mut attempts = self.begin_attempts(hash_of_command(&command), group);
-        let (deadline, mut candidates) = (self.lab.now() + timeout.0, group);
+        let demand = self.demand(timeout);
+        let (deadline, mut candidates) = (demand.deadline, group);
         while self.lab.now() < deadline {
             candidates = self.resolve(via).and(group);
             let leader = self.wait_until(deadline, |runner| runner.leader_of(candidates)).await;
@@ -285,7 +287,8 @@ impl PlanRunner {
         on: &Selector,
         timeout: SimDuration,
     ) -> Result<(), Stop> {
-        let deadline = self.lab.now() + timeout.0;
+        let demand = self.demand(timeout);
+        let deadline = demand.deadline;
         let proposed = self.tags.get(tag).cloned().unwrap_or_default();
         let on = self.resolve(on);
         for command in proposed {
@@ -366,7 +369,8 @@ impl PlanRunner {
         timeout: SimDuration,
         otherwise: OnTimeout,
     ) -> Result<(), Stop> {
-        let deadline = self.lab.now() + timeout.0;
+        let demand = self.demand(timeout);
+        let deadline = demand.deadline;
         let is_met = |runner: &mut PlanRunner| runner.is_met(condition).then_some(());
         if self.wait_until(deadline, is_met).await.is_some() {
             return Ok(());
@@ -472,7 +476,8 @@ impl PlanRunner {
     }
 
     async fn wait_for_clients(&mut self, timeout: SimDuration) -> Result<(), Stop> {
-        let deadline = self.lab.now() + timeout.0;
+        let demand = self.demand(timeout);
+        let deadline = demand.deadline;
         let finished =
             |runner: &mut PlanRunner| runner.shared.busy_clients().is_none().then_some(());
         self.wait_until(deadline, finished).await;
@@ -549,7 +554,8 @@ impl PlanRunner {
             };
             on.iter().map(|node| (size(node), node)).max()
         };
-        let deadline = self.lab.now() + timeout.0;
+        let demand = self.demand(timeout);
+        let deadline = demand.deadline;
         let is_small = |runner: &mut PlanRunner| {
             largest(runner).is_none_or(|(bytes, _)| bytes <= at_most).then_some(())
         };

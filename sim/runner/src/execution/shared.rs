@@ -2,6 +2,7 @@
 //! clients.
 
 use super::administrator::TargetVoters;
+use super::lock_delays::DelayEnds;
 use super::servers::Started;
 use crate::monitor::Monitored;
 use labrpc::sim::{DurationRange, NodeSet, SimCommand, SimHandle};
@@ -39,6 +40,7 @@ pub struct Shared {
     pub roles: Started<RoleProbe>,
     /// How long the services of some servers take to apply an entry. Overrides `Knobs::apply_lag`.
     apply_delays: Mutex<BTreeMap<NodeId, DurationRange>>,
+    pub(super) delay_ends: DelayEnds,
     clients_must_stop: AtomicBool,
     /// No client begins its next operation before this virtual time, in nanoseconds.
     clients_pause_until: AtomicU64,
@@ -70,6 +72,7 @@ impl Shared {
             system,
             roles: Started::new(plan.server_count()),
             apply_delays: Mutex::new(BTreeMap::new()),
+            delay_ends: DelayEnds::default(),
             clients_must_stop: AtomicBool::new(false),
             clients_pause_until: AtomicU64::new(0),
             busy_clients: Mutex::default(),

@@ -22,6 +22,7 @@ pub use waiters::Interest;
 
 use labrpc::sim::{EventTime, Observed, Observer, SimCommand, SimHandle, View};
 use labrpc::{NodeId, SourceLine};
+use sim_model::internal::{CodeEvent, CodeRemark};
 use sim_oracle::{CheckInfo, Violation};
 use std::any::Any;
 
@@ -42,6 +43,18 @@ impl Observer for Monitor {
     fn printed(&mut self, stamp: EventTime, node: NodeId, line: &str, source: SourceLine) {
         if let Some(recording) = &mut self.0.ledger().recording {
             recording.add_output(stamp.at, node, line, source);
+        }
+    }
+
+    fn remarked(&mut self, stamp: EventTime, node: NodeId, remark: &dyn Any) {
+        let ledger = self.0.ledger();
+        let remark: &CodeRemark = remark.downcast_ref().expect("only the runner makes remarks");
+        if let CodeEvent::Race(_) = remark.what {
+            // The violation that follows belongs to this event.
+            ledger.stamp = stamp;
+        }
+        if let Some(recording) = &mut ledger.recording {
+            recording.add_remark(stamp.at, node, remark);
         }
     }
 }

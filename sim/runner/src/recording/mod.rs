@@ -1,5 +1,6 @@
 //! The recording of a run. During the run, it only copies events. They become text afterwards.
 
+mod code;
 mod faults;
 mod narrator;
 mod text;
@@ -12,6 +13,7 @@ use super::reports::{ClientReport, OperatorReport, ServiceReport};
 use bytes::Bytes;
 use labrpc::sim::{AnyReport, DiskAct, DropReason, Observed, Packet, SendOutcome, SimCommand};
 use labrpc::{Direction, Event, Index, Kind, NodeId, SourceLine, Time};
+use sim_model::internal::{CodeAct, CodeRemark};
 use sim_model::plan::Plan;
 use sim_model::system::ring::{RingState, RingStep};
 use sim_model::system::{DurableChange, LogStep, MessageSummary, SystemUnderTest};
@@ -109,11 +111,13 @@ enum Occurrence {
     Log(Box<LogStep>),
     Operator(Box<OperatorReport>),
     Note(String),
+    Remark(Box<CodeRemark>),
 }
 
 #[derive(Clone)]
 struct SentMessage {
     number: u64,
+    call: u64,
     to: NodeId,
     kind: Kind,
     direction: Direction,
@@ -141,6 +145,8 @@ pub enum Insight {
     /// A server of a ring has recovered this state.
     RingRecovered(NodeId, RingState),
     Marks(MarkSet),
+    /// This line causes the next event of this kind on this server.
+    Line(NodeId, CodeAct, Arc<str>),
 }
 
 impl Recording {
@@ -218,6 +224,15 @@ impl Recording {
     pub(super) fn add_output(&mut self, at: Time, node: NodeId, line: &str, source: SourceLine) {
         self.has_output = true;
         self.push(at, node, Some(source), Occurrence::Note([timeline::PRINTS, line].concat()));
+    }
+
+    pub(super) fn add_remark(&mut self, at: Time, node: NodeId, remark: &CodeRemark) {
+        self.push(at, node, None, Occurrence::Remark(Box::new(remark.clone())));
+    }
+
+    pub(super) fn locate(&mut self, node: NodeId, act: CodeAct, line: Arc<str>) {
+        let latest = self.skipped + (self.chunks.len() * CHUNK + self.latest.len()) as u64;
+        self.add_insight(latest, Insight::Line(node, act, line));
     }
 
     fn add_other(&mut self, at: Time, seen: &Observed<'_>, source: Option<SourceLine>) {
@@ -301,10 +316,10 @@ fn undecoded(body: &Bytes) -> MessageContent {
 
 #[inline(always)]
 fn sent(packet: &Packet, sending: SendOutcome, content: MessageContent) -> Occurrence {
-    let Packet { number, to, kind, direction, .. } = *packet;
+    let Packet { number, call, to, kind, direction, .. } = *packet;
     let dropped = if let SendOutcome::Lost(why) = sending { Some(why) } else { None };
     let is_held = sending == SendOutcome::Held;
-    Occurrence::Sent(SentMessage { number, to, kind, direction, dropped, is_held, content })
+    Occurrence::Sent(SentMessage { number, call, to, kind, direction, dropped, is_held, content })
 }
 
 fn reported(report: AnyReport<'_>) -> Occurrence {

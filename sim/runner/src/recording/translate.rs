@@ -1,5 +1,6 @@
 //! Turns a recording into a timeline. Each event keeps its number, and each node its id as lane.
 
+use super::code::{self, CodeLines};
 use super::faults::LastingFaults;
 use super::text::{self, node_name, set_on};
 use super::{Insight, MessageContent, Occurrence, RecordedEvent, Recording, SentMessage};
@@ -44,16 +45,16 @@ impl Recording {
             first_applied: BTreeMap::new(),
             shards: BTreeMap::new(),
         };
-        let mut insights = self.insights.iter().peekable();
+        let (mut insights, mut lines) = (self.insights.iter().peekable(), CodeLines::default());
         for (recorded, number) in self.events().zip(self.skipped + 1..) {
             let mut event = TimelineEvent { time: recorded.at.nanos(), ..builder.event(recorded) };
             // The lines of a module are unknown, and those of its host would mislead.
             let source = recorded.source.filter(|_| self.system.module().is_none());
             let source = source.map(|at| format!("{}:{}", at.file(), at.line()).into());
-            event.source = event.source.or(source);
+            event.source = lines.line_of(recorded).or(event.source).or(source);
             builder.faults.end_stalls(plan, recorded.at, &mut event.changes);
             while let Some((_, insight)) = insights.next_if(|(of, _)| *of <= number) {
-                add_insight(plan, &mut event, insight);
+                add_insight(plan, &mut event, &mut lines, insight);
             }
             if let Some(wording) = self.system.wording() {
                 reword(wording, &recorded.what, &mut event);
@@ -76,7 +77,8 @@ fn reword(wording: &dyn Wording, what: &Occurrence, event: &mut TimelineEvent) {
         StateChange::Set { field, .. } => wording.is_familiar(field),
         _ => true,
     });
-    let is_printed = event.text.starts_with(timeline::PRINTS);
+    let is_printed =
+        event.text.starts_with(timeline::PRINTS) || matches!(what, Occurrence::Remark(_));
     if is_printed || event.peer.is_some() || event.kind == EventKind::Timer {
         return;
     }
@@ -181,6 +183,7 @@ impl<'a> TimelineBuilder<'a> {
             }
             Occurrence::Operator(ref report) => self.operator(report),
             Occurrence::Note(ref text) => event(Note, text, vec![]),
+            Occurrence::Remark(ref remark) => code::event(lane, remark),
         }
     }
 
@@ -380,7 +383,7 @@ fn ring_changes(step: &RingStep) -> Vec<StateChange> {
     }]
 }
 
-fn add_insight(plan: &Plan, event: &mut TimelineEvent, insight: &Insight) {
+fn add_insight(plan: &Plan, event: &mut TimelineEvent, lines: &mut CodeLines, insight: &Insight) {
     match insight {
         Insight::Durable(changes) => {
             event.text += &text::durable(changes);
@@ -402,6 +405,7 @@ fn add_insight(plan: &Plan, event: &mut TimelineEvent, insight: &Insight) {
                 set_on(plan, *node, key_field(key), siblings(&it.values, !it.homes.contains(node)))
             }));
         }
+        Insight::Line(node, act, line) => lines.expect(*node, *act, line.clone()),
         Insight::Marks(marks) => event.marks.extend(marks.labels().map(String::from)),
     }
 }

@@ -179,6 +179,10 @@ impl RunSpec {
         self.settings.keys().try_for_each(|name| printable("settings", name))?;
         Names::new(&self.plan).all()?;
         bounds::all(&self.plan)?;
+        for delay in &self.lock_delays {
+            printable("lock_delays", &delay.before.function)?;
+            delay.check().or_else(|why| reject("lock_delays", why))?;
+        }
         self.check_operators()
     }
 }

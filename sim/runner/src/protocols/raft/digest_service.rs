@@ -6,7 +6,7 @@
 
 use super::RaftRun;
 use super::monitor::RaftMonitor;
-use crate::execution::refuse_to_start;
+use crate::execution::{BootObserver, refuse_to_start};
 use crate::monitor::{Monitored, end_with_violation};
 use crate::reports::ServiceReport;
 use bytes::Bytes;
@@ -21,6 +21,7 @@ use std::sync::Arc;
 pub(super) async fn boot(raft: Arc<RaftRun>, env: Env) {
     let RaftRun { lab, shared, .. } = &*raft;
     let group = shared.plan.group_of(env.id()).expect("only servers run a service");
+    let code = BootObserver::new(env.clone(), lab.clone(), shared.clone());
     let setup = PeerSetup {
         me: env.id(),
         servers: shared.plan.group_servers(group),
@@ -29,7 +30,7 @@ pub(super) async fn boot(raft: Arc<RaftRun>, env: Env) {
         groups: shared.plan.all_groups(),
         knobs: shared.plan.knobs.clone(),
         bug: shared.plan.bug.clone(),
-        observer: observer(&env, lab),
+        observer: observer(&env, lab).with_code(Arc::new(code)),
     };
     match shared.system.boot(env.clone(), setup).await {
         Ok(booted) => serve(&raft, &env, booted).await,

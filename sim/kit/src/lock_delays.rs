@@ -1,0 +1,24 @@
+//! Draws the delays at locks, for systems that name their locks.
+
+use crate::builder::PlanBuilder;
+use labrpc::sim::SimDuration;
+use sim_model::internal::{LockDelay, LockPlace};
+use sim_model::plan::Plan;
+
+/// Half of the runs have delays, at half of the places. Each place has its own random numbers, so a
+/// new lock in the code leaves the others as they are.
+pub(crate) fn draw(builder: &PlanBuilder, plan: &Plan, locks: &[LockPlace]) -> Vec<LockDelay> {
+    if locks.is_empty() || !LockDelay::is_fair_in(plan) {
+        return Vec::new();
+    }
+    let mut rng = builder.separate_rng("lock delays");
+    if rng.below(2) == 0 {
+        return Vec::new();
+    }
+    let (one_in, at_most) = (*rng.pick(&[2, 4]), SimDuration::millis(*rng.pick(&[30, 150, 150])));
+    let is_chosen = |LockPlace { function, nth }: &&LockPlace| {
+        builder.separate_rng(&format!("lock {nth} of {function}")).below(2) == 0
+    };
+    let delay = |lock: &LockPlace| LockDelay { before: lock.clone(), one_in, at_most };
+    locks.iter().filter(is_chosen).map(delay).collect()
+}
