@@ -4,7 +4,8 @@
 //! the simulated disk. It reaches nothing on the host. Its only link to the run is a channel of
 //! messages, whose meaning this package does not know. `docs/reference/wasi.md` has the limits.
 //!
-//! * Before a run: `go` builds a module, `module` compiles it, and `cache` keeps the result.
+//! * Before a run: `go` builds a module, with probes or without, `module` compiles it, and `cache`
+//!   keeps the result.
 //! * In a run: `guest` executes one boot.
 
 #![warn(missing_docs)]
@@ -13,6 +14,13 @@ mod cache;
 mod go;
 mod guest;
 mod module;
+
+/// For the packages of shardlab. These items may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::go::{PROBE_PACKAGE, ProbeSetup, ProbedModule};
+    pub use crate::guest::{DATA_RACE, GuestProbes};
+}
 
 pub use go::{GUEST_PACKAGE, GoBuild};
 pub use guest::{

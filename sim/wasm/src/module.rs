@@ -2,7 +2,7 @@
 
 use crate::cache::{self, CacheEntry};
 use crate::go::GoBuild;
-use crate::guest::{self, GuestFailure, GuestHost, GuestSetup};
+use crate::guest::{self, GuestFailure, GuestHost, GuestProbes, GuestSetup};
 use bytes::Bytes;
 use labrpc::Env;
 use sha2::{Digest, Sha256};
@@ -86,7 +86,18 @@ impl GuestModule {
         setup: GuestSetup,
         receive: impl FnMut(Bytes) -> Result<(), GuestFailure> + Send + 'static,
     ) -> GuestFailure {
-        guest::run(&self.linked, env, setup, Box::new(receive)).await
+        guest::run(&self.linked, env, (setup, None), Box::new(receive)).await
+    }
+
+    /// Like [`run`](Self::run), and follows the probes of the module.
+    #[doc(hidden)]
+    pub async fn run_with_probes(
+        &self,
+        env: Env,
+        (setup, probes): (GuestSetup, GuestProbes),
+        receive: impl FnMut(Bytes) -> Result<(), GuestFailure> + Send + 'static,
+    ) -> GuestFailure {
+        guest::run(&self.linked, env, (setup, Some(probes)), Box::new(receive)).await
     }
 }
 

@@ -115,7 +115,7 @@ fn functions(error: &Error) -> String {
     let is_runtime =
         |name: &str| ["runtime.", "wasm_", "_rt0"].iter().any(|it| name.starts_with(it));
     let mut names = Vec::from_iter(frames.filter_map(|it| it.func_name()));
-    names.retain(|name| !is_runtime(name));
+    names.retain(|name| !is_runtime(name) && !name.contains("guest_probe."));
     names.dedup();
     // Go's linker writes `(*Raft)` as `__Raft_`.
     let line = |name: &&str| format!("\n  in {}", name.replace(".__", ".").replace("_.", "."));

@@ -36,7 +36,8 @@ fn linker(module: &Module) -> Result<Linker<GuestHost>> {
             })?;
         }
     }
-    [process, transfers, descriptors, paths].iter().try_for_each(|define| define(&mut linker))?;
+    let groups = [process, transfers, descriptors, paths, super::probes::define];
+    groups.iter().try_for_each(|define| define(&mut linker))?;
     Ok(linker)
 }
 
@@ -52,7 +53,9 @@ impl From<Errno> for CallFailure {
     }
 }
 
-fn parts<'a>(caller: &'a mut Caller<'_, GuestHost>) -> (GuestMemory<'a>, &'a mut GuestHost) {
+pub(super) fn parts<'a>(
+    caller: &'a mut Caller<'_, GuestHost>,
+) -> (GuestMemory<'a>, &'a mut GuestHost) {
     let (bytes, host) = match caller.data().memory {
         Some(memory) => memory.data_and_store_mut(caller),
         None => (&mut [][..], caller.data_mut()),

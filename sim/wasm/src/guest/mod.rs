@@ -8,11 +8,13 @@ mod imports;
 mod memory;
 mod paths;
 mod poll;
+mod probes;
 mod streams;
 
 pub use channel::{GuestChannel, GuestFrame, GuestInput};
 pub use failure::{ENDLESS_LOOP, GUEST_CHECKS, GuestFailure, MEMORY_LIMIT};
 pub use imports::link;
+pub use probes::{DATA_RACE, GuestProbes};
 
 use bytes::Bytes;
 use labrpc::{Env, Rng};
@@ -46,6 +48,8 @@ pub struct GuestSetup {
 
 pub struct GuestHost {
     env: Env,
+    name: String,
+    probes: Option<GuestProbes>,
     arguments: Vec<String>,
     environment: Vec<String>,
     memory: Option<Memory>,
@@ -59,13 +63,15 @@ pub struct GuestHost {
 pub async fn run(
     linked: &InstancePre<GuestHost>,
     env: Env,
-    setup: GuestSetup,
+    (setup, probes): (GuestSetup, Option<GuestProbes>),
     receive: MessageSink,
 ) -> GuestFailure {
     let host = GuestHost {
         clock: clock::GuestClock::new(&env, &setup),
         arguments: [vec!["node".into()], setup.arguments].concat(),
         environment: setup.environment,
+        name: setup.name.clone(),
+        probes,
         memory: None,
         limits: failure::GrowthLimits,
         entropy: env.rng("guest"),

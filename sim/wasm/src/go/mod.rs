@@ -1,12 +1,17 @@
 //! Builds a Go program for WASI with the user's Go, and writes nothing to its directory.
 
+mod probes;
+mod runtime;
+
+pub use probes::{PROBE_PACKAGE, ProbeSetup, ProbedModule};
+
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The source of the Go package `shardlab/guest`: the guest's end of a channel of frames.
-pub const GUEST_PACKAGE: &str = include_str!("../guest/guest.go");
+pub const GUEST_PACKAGE: &str = include_str!("../../guest/guest.go");
 
 const ADVICE: &str = "install Go 1.21 or later from https://go.dev/dl";
 
@@ -30,26 +35,39 @@ impl GoBuild {
     /// # Errors
     /// What to install, or the errors of the compiler.
     pub fn run(&self) -> Result<Vec<u8>, String> {
+        self.run_by(Command::new("go"), &[])
+    }
+
+    fn go(&self, root: &Path) -> Command {
+        self.prepare(Command::new("go"), root)
+    }
+
+    fn prepare(&self, mut go: Command, root: &Path) -> Command {
+        go.current_dir(root).env("PWD", root).envs([("GOOS", "wasip1"), ("GOARCH", "wasm")]);
+        if !root.ancestors().any(|it| it.join("go.mod").exists()) {
+            go.env("GO111MODULE", "off");
+        }
+        go.envs(self.environment.clone());
+        go
+    }
+
+    fn run_by(&self, go: Command, flags: &[&str]) -> Result<Vec<u8>, String> {
         let place = self.directory.display();
         let failed = |why: std::io::Error| format!("cannot build `{place}`: {why}");
         let (scratch, root) = (tempfile::tempdir(), self.directory.canonicalize());
         let (scratch, root) = (scratch.map_err(failed)?, root.map_err(failed)?);
         let module = scratch.path().join("node.wasm");
-        let mut go = Command::new("go");
-        go.current_dir(&root).env("PWD", &root).envs([("GOOS", "wasip1"), ("GOARCH", "wasm")]);
+        let mut go = self.prepare(go, &root);
         go.args(["build", "-trimpath", "-buildvcs=false", "-buildmode=exe", "-ldflags=-buildid="]);
         go.arg("-overlay").arg(self.write_overlay(&root, scratch.path()).map_err(failed)?);
-        if !root.ancestors().any(|it| it.join("go.mod").exists()) {
-            go.env("GO111MODULE", "off");
-        }
-        go.envs(self.environment.clone()).arg("-o").arg(&module).args(&self.package);
+        go.args(flags).arg("-o").arg(&module).args(&self.package);
         let output = go.output().map_err(|why| format!("cannot run `go`: {why}; {ADVICE}"))?;
         let errors = String::from_utf8_lossy(&output.stderr);
         if errors.contains("unsupported GOOS/GOARCH") || errors.contains("flag provided but not") {
             return Err(format!("this `go` cannot build for WASI; {ADVICE}"));
         }
         if !output.status.success() {
-            return Err(format!("cannot build `{place}`:{}", self.with_places(&errors)));
+            return Err(self.failure(&errors, scratch.path()));
         }
         let module = std::fs::read(module).map_err(failed)?;
         if module.starts_with(b"!<arch>") {
@@ -74,15 +92,27 @@ impl GoBuild {
     }
 
     /// The errors of the compiler, with paths that lead from the user's directory to the files.
-    fn with_places(&self, errors: &str) -> String {
+    fn failure(&self, errors: &str, scratch: &Path) -> String {
         let lines = Vec::from_iter(errors.lines().filter(|line| !line.starts_with('#')));
         let separator = if lines.len() == 1 { " " } else { "\n  " };
-        let placed = |line: &str| match line.trim_start_matches("./").split_once(':') {
-            Some((file, rest)) if self.directory.join(file).is_file() => {
-                format!("{separator}{}:{rest}", self.directory.join(file).display())
-            }
-            _ => format!("{separator}{line}"),
+        // Go names the copy of a file that the overlay replaces.
+        let original = |file: &Path| {
+            let nth = file.file_stem()?.to_str()?.parse().ok()?;
+            self.overlay
+                .keys()
+                .nth(nth)
+                .filter(|_| file.parent().and_then(Path::file_name) == scratch.file_name())
         };
-        lines.into_iter().map(placed).collect()
+        let placed = |line: &str| {
+            let (file, rest) = line.trim_start_matches("./").split_once(':').unwrap_or_default();
+            let file =
+                self.directory.join(original(file.as_ref()).map_or(file.as_ref(), |it| &**it));
+            match file.is_file() {
+                true => format!("{separator}{}:{rest}", file.display()),
+                false => format!("{separator}{line}"),
+            }
+        };
+        let errors = String::from_iter(lines.into_iter().map(placed));
+        format!("cannot build `{}`:{errors}", self.directory.display())
     }
 }

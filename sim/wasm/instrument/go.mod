@@ -1,0 +1,3 @@
+module shardlab/instrument
+
+go 1.21

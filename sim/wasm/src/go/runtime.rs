@@ -1,0 +1,136 @@
+//! Changes of Go's own library, with which it tells the package `probe` what orders goroutines.
+//!
+//! The library has such notes for Go's race detector, which does not support WASI. These patches
+//! switch them on where they change nothing else. They edit the user's files by anchors, so no copy
+//! of a version of Go is kept here.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+const HOOKS: &str = include_str!("../../instrument/runtime.go.in");
+
+/// Replaces each occurrence of an anchor, of which there must be one.
+type Patch = (&'static str, &'static str);
+
+const NOTES_OF_RUNTIME: &[Patch] = &[("raceenabled", "true")];
+const NOTES_OF_LIBRARY: &[Patch] =
+    &[("\"internal/race\"", "race \"runtime\""), ("race.", "race.Probe")];
+
+const PATCHES: &[(&str, &[Patch])] = &[
+    ("runtime/chan.go", NOTES_OF_RUNTIME),
+    ("runtime/select.go", NOTES_OF_RUNTIME),
+    ("runtime/time.go", NOTES_OF_RUNTIME),
+    ("runtime/runtime2.go", &[("\tsigcode0 ", "\tprobe [ProbeStateBytes / 8]uint64; sigcode0 ")]),
+    ("runtime/proc.go", &[("newg.gopc = ", "probeStart(callergp, newg); newg.gopc = ")]),
+    (
+        "runtime/race0.go",
+        &[
+            ("throw(\"race\")", ""),
+            ("func raceacquire", "func unusedacquire"),
+            ("func racerelease", "func unusedrelease"),
+        ],
+    ),
+    ("sync/rwmutex.go", &[("race.Enabled", "true")]),
+    ("sync/rwmutex.go", NOTES_OF_LIBRARY),
+    (
+        "sync/pool.go",
+        &[
+            ("func (p *Pool) Put(x any) {", "func (p *Pool) Put(x any) { runtime.ProbeGive(x);"),
+            (
+                "func (p *Pool) Get() any {",
+                "func (p *Pool) Get() any { x := p.get(); runtime.ProbeTake(x); return x }; \
+                 func (p *Pool) get() any {",
+            ),
+        ],
+    ),
+];
+
+/// Since Go 1.23.
+const ITERATORS: &str = "iter/iter.go";
+const ATOMICS: &str = "sync/atomic/asm.s";
+
+/// An atomic operation: the start of its name, its signature for the type `T`, its effect on a
+/// machine with one thread, and whether it acquires and releases. Locks, `WaitGroup` and `Once`
+/// consist of these operations, so they get their order from them.
+const OPERATIONS: [[&str; 4]; 7] = [
+    ["Load", "(p *T) (old T)", "old = *p", "true, false"],
+    ["Store", "(p *T, v T)", "*p = v", "false, true"],
+    ["Xchg", "(p *T, v T) (old T)", "old, *p = *p, v", "true, true"],
+    ["Xadd", "(p *T, v T) (sum T)", "*p += v; sum = *p", "true, true"],
+    ["And", "(p *T, v T) (old T)", "old = *p; *p &= v", "true, true"],
+    ["Or", "(p *T, v T) (old T)", "old = *p; *p |= v", "true, true"],
+    ["Cas", "(p *T, old, v T) (ok bool)", "if ok = *p == old; ok { *p = v }", "true, ok"],
+];
+
+/// The new content of files in `src` of this root of Go.
+///
+/// # Errors
+/// Which file does not fit.
+pub(super) fn patched(root: &Path) -> Result<BTreeMap<PathBuf, String>, String> {
+    let path = |name: &str| root.join("src").join(name);
+    let read = |name: &str| {
+        std::fs::read_to_string(path(name)).map_err(|why| format!("cannot read `{name}`: {why}"))
+    };
+    let iterators = path(ITERATORS).exists().then_some((ITERATORS, NOTES_OF_LIBRARY));
+    let mut files = BTreeMap::new();
+    for (name, patches) in PATCHES.iter().copied().chain(iterators) {
+        let mut text = files.remove(&path(name)).map_or_else(|| read(name), Ok)?;
+        for (anchor, replacement) in patches {
+            if !text.contains(anchor) {
+                return Err(format!("its `{name}` lacks `{}`", anchor.trim()));
+            }
+            text = text.replace(anchor, replacement);
+        }
+        files.insert(path(name), text);
+    }
+    let (jumps, functions) = atomics(&read(ATOMICS)?)?;
+    files.insert(path(ATOMICS), jumps);
+    files.insert(path("runtime/probe.go"), HOOKS.to_owned() + &functions);
+    Ok(files)
+}
+
+/// Leads each jump of the assembly to a function of ours. Returns the assembly and the functions.
+fn atomics(assembly: &str) -> Result<(String, String), String> {
+    let (mut jumps, mut names) = (String::new(), BTreeSet::new());
+    for line in assembly.lines() {
+        let target = line.split_once("JMP").and_then(|(_, it)| it.split_once("atomic·"));
+        match target.and_then(|(_, it)| it.strip_suffix("(SB)")) {
+            Some(name) => {
+                jumps += &format!("\tJMP\truntime·probeAtomic{name}(SB)\n");
+                names.insert(name);
+            }
+            None => jumps += &format!("{line}\n"),
+        }
+    }
+    let functions = names.iter().map(|name| atomic(name)).collect::<Option<String>>();
+    let functions = functions.filter(|it| !it.is_empty());
+    Ok((jumps, functions.ok_or_else(|| format!("its `{ATOMICS}` has unknown operations"))?))
+}
+
+/// The function has no check of its stack, because a collection must not begin before its effect.
+fn atomic(name: &str) -> Option<String> {
+    let [start, signature, effect, order] =
+        OPERATIONS.into_iter().find(|[start, ..]| name.starts_with(start))?;
+    let of = match &name[start.len()..] {
+        "" | "32" => "uint32",
+        "64" => "uint64",
+        "uintptr" => "uintptr",
+        "p" => "unsafe.Pointer",
+        _ => return None,
+    };
+    let signature = signature.replace('T', of);
+    Some(format!(
+        "\n//go:linkname probeAtomic{name}\n//go:nosplit\n\
+         func probeAtomic{name}{signature} {{\n\t{effect}\n\t\
+         probeSync(getg(), unsafe.Pointer(p), {order})\n\treturn\n}}\n"
+    ))
+}
+
+#[test]
+fn a_version_of_go_that_does_not_fit_is_named() {
+    let root = tempfile::tempdir().unwrap();
+    std::fs::create_dir_all(root.path().join("src/runtime")).unwrap();
+    std::fs::write(root.path().join("src/runtime/chan.go"), "package runtime").unwrap();
+    assert_eq!(patched(root.path()).unwrap_err(), "its `runtime/chan.go` lacks `raceenabled`");
+    assert!(atomics("\tJMP\tinternal∕runtime∕atomic·Xor32(SB)").is_err());
+}

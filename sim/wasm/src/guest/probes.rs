@@ -1,0 +1,153 @@
+//! The host's end of the Go package `probe`: races, delays at locks, and changes of fields.
+
+use super::GuestHost;
+use super::imports::parts;
+use labrpc::lock;
+use sim_model::checks::CheckInfo;
+use sim_model::internal::{CodeAct, CodeEvent, CodeRemark, LockPlace};
+use sim_model::system::ServiceObserver;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use wasmtime::{Caller, Linker, Result};
+
+const MODULE: &str = "shardlab";
+
+/// Two goroutines have used a variable without an order between them.
+pub const DATA_RACE: &CheckInfo = &CheckInfo::external(
+    "data-race",
+    "If two goroutines use a variable and one of them writes it, a lock, a channel or another \
+     synchronization orders the two accesses",
+    "The Go Memory Model",
+    "Both lines must hold the same lock, and `RLock` is not enough for a write. `Call` encodes its \
+     arguments without your lock, so give it a copy of the entries. To see the other failures \
+     first, add `--disable data-race`.",
+);
+
+/// A place in the code, and what stands there.
+struct Site {
+    line: Arc<str>,
+    /// Empty for a call of an encoder or a decoder.
+    variable: Arc<str>,
+    lock: Option<LockPlace>,
+}
+
+/// Connects the probes of one boot to its run. A clone refers to the same boot.
+#[derive(Clone)]
+pub struct GuestProbes {
+    observer: ServiceObserver,
+    /// Turns a place as Go prints it into one that leads to the file.
+    to_path: Arc<dyn Fn(&str) -> String + Send + Sync>,
+    sites: Arc<Mutex<BTreeMap<u32, Arc<Site>>>>,
+}
+
+impl GuestProbes {
+    /// `to_path` turns a place as Go prints it into one that leads to the file.
+    pub fn new(
+        observer: ServiceObserver,
+        to_path: impl Fn(&str) -> String + Send + Sync + 'static,
+    ) -> GuestProbes {
+        GuestProbes { observer, to_path: Arc::new(to_path), sites: Arc::default() }
+    }
+
+    /// Says that the site with this number causes the next event of a kind.
+    pub fn locate(&self, act: CodeAct, site: u64) {
+        if let Some((code, site)) = self.observer.code().zip(self.site(site as u32)) {
+            code.locate(act, site.line.clone());
+        }
+    }
+
+    fn site(&self, number: u32) -> Option<Arc<Site>> {
+        lock(&self.sites).get(&number).cloned()
+    }
+
+    /// The parts of the text are the line, the variable or function, and the number of a lock.
+    fn define(&self, number: u32, text: &str) {
+        let mut parts = text.split('\t');
+        let (line, name) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+        let nth = parts.next().and_then(|it| it.parse().ok());
+        let site = Site {
+            line: (self.to_path)(line).into(),
+            variable: name.into(),
+            lock: nth.map(|nth| LockPlace { function: name.into(), nth }),
+        };
+        lock(&self.sites).insert(number, site.into());
+    }
+
+    fn remark(&self, site: u32, what: CodeEvent) -> bool {
+        let line = self.site(site).map(|it| it.line.clone());
+        self.observer.code().is_some_and(|code| code.remark(CodeRemark { line, what }))
+    }
+
+    fn race(&self, name: &str, (number, writes): (u32, bool), (earlier, has_written): (u32, bool)) {
+        let Some((site, earlier)) = self.site(number).zip(self.site(earlier)) else { return };
+        let access = |site: &Site, verbs: [&str; 4], writes: bool| match &*site.variable {
+            "" => verbs[2 + usize::from(writes)].to_owned(),
+            variable => format!("{} `{variable}`", verbs[usize::from(writes)]),
+        };
+        let now = access(&site, ["reads", "writes", "encodes a value", "decodes a reply"], writes);
+        let before = ["read", "written", "encoded that memory", "decoded a reply into that memory"];
+        let detail = format!(
+            "{name} has a data race\n  a goroutine {now} ({})\n  another one has {} ({})",
+            site.line,
+            access(&earlier, before, has_written),
+            earlier.line
+        );
+        if self.remark(number, CodeEvent::Race(format!("a goroutine {now} in a data race"))) {
+            self.observer.violate(DATA_RACE, detail);
+        }
+    }
+
+    fn delay(&self, site: u32) -> Option<Duration> {
+        Some(self.observer.code()?.delay_before(self.site(site)?.lock.as_ref()?))
+    }
+}
+
+/// Calls `tell` with a text in the guest's memory, if the run follows the probes.
+fn with_text(
+    mut caller: Caller<'_, GuestHost>,
+    (at, len): (u32, u32),
+    tell: impl FnOnce(&GuestProbes, &str),
+) {
+    let (mut memory, host) = parts(&mut caller);
+    if let Some((probes, text)) = host.probes.as_ref().zip(memory.slice(at, len).ok()) {
+        tell(probes, &String::from_utf8_lossy(text));
+    }
+}
+
+pub(super) fn define(linker: &mut Linker<GuestHost>) -> Result<()> {
+    type Guest<'a> = Caller<'a, GuestHost>;
+    linker.func_wrap(MODULE, "site", |guest: Guest<'_>, site: u32, at: u32, len: u32| {
+        with_text(guest, (at, len), |probes, text| probes.define(site, text));
+    })?;
+    linker.func_wrap(MODULE, "field", |guest: Guest<'_>, site: u32, at: u32, len: u32| {
+        with_text(guest, (at, len), |probes, text| {
+            let (name, value) = text.split_once('\t').unwrap_or_default();
+            probes.remark(site, CodeEvent::Field { name: name.into(), value: value.into() });
+        });
+    })?;
+    let race = |guest: Guest<'_>, site: u32, writes: u32, earlier: u32, has_written: u32| {
+        let GuestHost { probes, name, .. } = guest.data();
+        probes
+            .iter()
+            .for_each(|it| it.race(name, (site, writes == 1), (earlier, has_written == 1)));
+    };
+    linker.func_wrap(MODULE, "race", race)?;
+    linker.func_wrap(MODULE, "delay", |guest: Guest<'_>, lock: u32| {
+        let delay = guest.data().probes.as_ref().and_then(|it| it.delay(lock));
+        delay.unwrap_or_default().as_nanos() as u64
+    })?;
+    linker.func_wrap(
+        MODULE,
+        "delayed",
+        |guest: Guest<'_>, lock: u32, write: u32, nanos: u64| {
+            let Some(probes) = &guest.data().probes else { return };
+            let overwritten = probes.site(write).map(|it| (it.variable.clone(), it.line.clone()));
+            probes.remark(
+                lock,
+                CodeEvent::Delayed { span: Duration::from_nanos(nanos), overwritten },
+            );
+        },
+    )?;
+    Ok(())
+}
