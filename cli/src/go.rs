@@ -46,7 +46,8 @@ pub fn execute(matches: &ArgMatches) -> Option<ExitCode> {
         return Some(ExitCode::from(sim::cli::USAGE));
     }
     #[cfg(feature = "wasm")]
-    let suites = directory.map(|it| go_labs::select(it)).or_else(go_labs::suites_of_worker)?;
+    let suites = (directory.map(|it| go_labs::internal::select_with_delays(it)))
+        .or_else(go_labs::suites_of_worker)?;
     #[cfg(not(feature = "wasm"))]
     let suites: Result<Vec<_>, _> = directory
         .and(Some(Err("this build has no --go; build or install it with `--features wasm`")))?;

@@ -1,10 +1,14 @@
 //! Finds the Raft in a checkout of any year, and says how to build it with our packages.
 
+use crate::build::CheckoutBuild;
+use crate::files::{go_files, read};
+use crate::imports;
 use serde::{Deserialize, Serialize};
+use sim::internal::LockPlace;
+use sim_wasm::internal::{PROBE_PACKAGE, ProbeSetup};
 use sim_wasm::{GUEST_PACKAGE, GoBuild};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use userio::text::{self, TextLimits};
 
 macro_rules! carried {
     ($($name:literal)+) => { &[$(($name, include_str!(concat!("../go/", $name)))),+] };
@@ -14,7 +18,10 @@ const OUR_FILES: &[(&str, &str)] = carried! {
     "labgob/labgob.go" "labrpc/labrpc.go" "tester1/annotation.go" "tester1/persister.go"
     "shardlab/codec/decoder.go" "shardlab/codec/encoder.go" "shardlab/codec/plain.go"
     "shardlab/link/link.go" "shardlab/server/main.go" "shardlab/server/watch.go" "tester1/random.go"
+    "shardlab/server/disk.go" "shardlab/server/senders.go"
 };
+const PERSISTER: &str = include_str!("../go/tester1/persister.go");
+const PROBES: &str = "shardlab/guest/probe";
 
 /// The package of Raft since 2025 and before, each with the files of the course's tester in it.
 const LAYOUTS: [(&str, &[&str]); 2] =
@@ -33,6 +40,11 @@ pub struct GoCheckout {
     pub asks_to_install: bool,
     /// In 2021, the service does not read the persister, and ignores commands that it has already.
     pub is_of_2021: bool,
+    /// False until 2020, when Raft has no snapshots of its own.
+    pub has_part_d: bool,
+    /// Whether the module is instrumented, and the places at which plans delay its goroutines.
+    pub has_probes: bool,
+    pub locks: Vec<LockPlace>,
     /// The methods that can handle a call, each with its file and line.
     pub handlers: BTreeMap<String, String>,
     /// The files of the checkout that the build replaces with ours, as the user finds them.
@@ -44,11 +56,10 @@ pub struct GoCheckout {
 }
 
 impl GoCheckout {
-    pub fn read(directory: &Path) -> Result<(GoCheckout, GoBuild), String> {
+    pub fn read(directory: &Path) -> Result<(GoCheckout, CheckoutBuild), String> {
         let (root, (package, of_tester)) = find_raft(directory)?;
-        let module = module_name(&root.join("go.mod"))?;
         let (mut overlay, mut handlers) = (BTreeMap::new(), BTreeMap::new());
-        let mut tester = String::new();
+        let (mut tester, mut own) = (String::new(), String::new());
         for name in go_files(&root, package) {
             let source = read(&root.join(&name))?;
             // The tester has a proxy only since 2026.
@@ -60,34 +71,49 @@ impl GoCheckout {
                 let file = root.join(name).display().to_string();
                 handlers
                     .extend(find_handlers(&source).map(|(it, at)| (it, format!("{file}:{at}"))));
+                own += &source;
             }
         }
         let replaced = ["labgob", "labrpc", "tester1"].map(|it| go_files(&root, it));
         overlay.extend(replaced.into_iter().flatten().map(|name| (name, None)));
         let replaced = overlay.keys().map(|name| root.join(name).display().to_string()).collect();
-        let (added, declarations) = (format!("{package}/shardlab.go"), stand_ins(&tester));
-        let generated = [("shardlab/guest/guest.go", GUEST_PACKAGE), (&added, &declarations)];
-        for (name, source) in OUR_FILES.iter().chain(&generated) {
-            let source = (source.replace("\"shardlab/", "\"6.5840/shardlab/"))
-                .replace("/raft1\"", &format!("/{package}\""))
-                .replace("\"6.5840/", &format!("\"{module}/"));
-            overlay.insert(name.into(), Some(source));
-        }
+        let module = imports::module_name(&root, &own)?;
+        overlay.extend(our_files(&module, package, &tester).map(|(it, text)| (it, Some(text))));
+        let untouched = overlay.keys().cloned().collect();
+        let probes = ProbeSetup {
+            directory: PROBES.into(),
+            import_path: format!("{module}/{PROBES}"),
+            untouched,
+        };
+        imports::qualify(&root, &module, package, &mut overlay)?;
+        let tests = find_tests(&root.join(package))?;
         let checkout = GoCheckout {
-            module,
             prefix: root.join("").display().to_string(),
             asks_to_install: tester.contains(".CondInstallSnapshot("),
             is_of_2021: tester.contains(".CondInstallSnapshot(") && !tester.contains("ingestSnap"),
+            has_part_d: tester.contains(".Snapshot(")
+                || tests.is_empty()
+                || tests.iter().any(|it| it.contains("snapshot")),
+            has_probes: false,
+            locks: Vec::new(),
             handlers,
             replaced,
-            tests: find_tests(&root.join(package))?,
+            tests,
             bugs: read_bugs(&root.join(BUGS_FILE))?,
+            module: module.clone(),
         };
         // The user's flags could let Go update `go.mod`, or ask for the race detector.
         let settings = [("GOFLAGS", "-race=false"), ("GOWORK", "off"), ("GO111MODULE", "on")];
         let environment = settings.map(|(name, value)| (name, value.into())).into();
         let package = Some("./shardlab/server".into());
-        Ok((checkout, GoBuild { directory: root, package, overlay, environment }))
+        let go = GoBuild { directory: root, package, overlay, environment };
+        Ok((checkout, CheckoutBuild { go, probes, module }))
+    }
+
+    /// Turns one place that Go prints into a path that leads to the file.
+    pub(crate) fn path_of(&self, place: &str) -> String {
+        let inside = place.strip_prefix(&self.module).and_then(|it| it.strip_prefix('/'));
+        inside.map_or(place.into(), |it| format!("{}{it}", self.prefix))
     }
 
     /// Turns the places that Go prints into paths that lead to the files.
@@ -100,45 +126,9 @@ impl GoCheckout {
     }
 }
 
-/// Go would download the libraries of the course's tests, although few Rafts need any. So the first
-/// attempt hides them.
-pub fn build_module(mut build: GoBuild) -> Result<Vec<u8>, String> {
-    let manifest = read(&build.directory.join("go.mod"))?;
-    let is_basic = |line: &&str| matches!(line.split_whitespace().next(), Some("module" | "go"));
-    let basic = Vec::from_iter(manifest.lines().filter(is_basic)).join("\n");
-    build.overlay.insert("go.mod".into(), Some(basic + "\n"));
-    build.run().or_else(|why| {
-        if !["module", "go.mod", "is not in "].iter().any(|lack| why.contains(lack)) {
-            return Err(with_hidden_name(&build, why));
-        }
-        build.overlay.remove(Path::new("go.mod"));
-        build.run()
-    })
-}
-
-/// Explains an error of the compiler that the student's own `go build` does not have.
-fn with_hidden_name(build: &GoBuild, why: String) -> String {
-    let Some(name) = why.split("undefined: ").nth(1).and_then(|it| it.split_whitespace().next())
-    else {
-        return why;
-    };
-    let declares = |line: &str| {
-        let mut words = line.split([' ', '(']);
-        matches!(words.next(), Some("const" | "func" | "type" | "var"))
-            && words.next() == Some(name)
-    };
-    let mut hidden = build.overlay.keys().map(|file| build.directory.join(file));
-    match hidden.find(|file| read(file).is_ok_and(|source| source.lines().any(declares))) {
-        Some(file) => {
-            format!("{why}; move `{name}` out of `{}`, which is the tester's", file.display())
-        }
-        None => why,
-    }
-}
-
 type Layout = (&'static str, &'static [&'static str]);
 
-/// The directory with `go.mod`. The user may name the checkout, its `src`, or the package of Raft.
+/// The directory with the packages. The user may name the checkout, its `src`, or that of Raft.
 fn find_raft(directory: &Path) -> Result<(PathBuf, Layout), String> {
     let place = directory.display();
     let real = directory.read_dir().and_then(|_| directory.canonicalize());
@@ -154,48 +144,46 @@ fn find_raft(directory: &Path) -> Result<(PathBuf, Layout), String> {
     })
 }
 
-/// The files that Go compiles, by their paths from the root.
-fn go_files(root: &Path, package: &str) -> Vec<PathBuf> {
-    let entries = root.join(package).read_dir().into_iter().flatten().flatten();
-    let mut names = Vec::from_iter(entries.filter_map(|it| it.file_name().into_string().ok()));
-    names.retain(|it| {
-        it.ends_with(".go") && !it.ends_with("_test.go") && !it.starts_with(['.', '_'])
-    });
-    names.sort();
-    names.iter().map(|name| Path::new(package).join(name)).collect()
+/// The files that the compiler sees in place of the course's, by their paths from the root.
+fn our_files(
+    module: &str,
+    package: &str,
+    tester: &str,
+) -> impl Iterator<Item = (PathBuf, String)> + use<> {
+    let mut files = Vec::from_iter(OUR_FILES.iter().map(|(it, text)| (it.into(), (*text).into())));
+    let probes =
+        PROBE_PACKAGE.iter().map(|(it, text)| (Path::new(PROBES).join(it), (*text).into()));
+    files.extend(probes);
+    files.push(("shardlab/guest/guest.go".into(), GUEST_PACKAGE.into()));
+    files.push((Path::new(package).join("shardlab.go"), stand_ins(tester)));
+    // Until 2024, the persister is a part of the package of Raft.
+    let has_own_persister = tester.contains("type Persister ");
+    if has_own_persister {
+        let source = PERSISTER.replace("\npackage tester", "\npackage raft");
+        files.push((Path::new(package).join("persister.go"), source));
+    }
+    for (name, source) in &mut files {
+        let source: &mut String = source;
+        if has_own_persister && name == Path::new("shardlab/server/main.go") {
+            *source = source.replace("tester \"6.5840/tester1\"", "tester \"6.5840/raft1\"");
+        }
+        *source = (source.replace("\"shardlab/", "\"6.5840/shardlab/"))
+            .replace("/raft1\"", &format!("/{package}\""))
+            .replace("\"6.5840/", &format!("\"{module}/"));
+    }
+    files.into_iter()
 }
 
-fn read(file: &Path) -> Result<String, String> {
-    text::read_lossy(file, TextLimits::SMALL)
-        .map_err(|why| format!("cannot read `{}`: {why}", file.display()))
-}
-
-fn module_name(file: &Path) -> Result<String, String> {
-    let text = read(file).map_err(|why| why + "; the labs have this file since 2021")?;
-    let rest = text.lines().find_map(|line| line.trim().strip_prefix("module"));
-    let name = rest.and_then(|rest| rest.split("//").next()?.split_whitespace().next());
-    let name = name.ok_or_else(|| format!("`{}` has no line `module`", file.display()))?;
-    Ok(name.trim_matches('"').into())
-}
-
-/// What a Raft may use of the tester's files in its own package.
+/// What a Raft may use of the tester's other files in its own package.
 fn stand_ins(tester: &str) -> String {
     let all = [
-        ("type Persister ", "type Persister = tester.Persister"),
-        ("func MakePersister(", "var MakePersister = tester.MakePersister"),
         ("func makeSeed(", "var makeSeed = tester.Seed"),
         ("func randstring(", "var randstring = tester.Randstring"),
         ("SnapShotInterval =", "const SnapShotInterval = 10"),
     ];
-    let head = "package raft
-import tester \"6.5840/tester1\"
-var _ tester.Persister";
+    let head = "package raft\nimport tester \"6.5840/tester1\"\nvar _ tester.Persister";
     let needed = all.into_iter().filter(|(original, _)| tester.contains(original));
-    needed.fold(head.into(), |source, (_, declaration)| {
-        source
-            + "
-" + declaration
-    })
+    needed.fold(head.into(), |source, (_, declaration)| source + "\n" + declaration)
 }
 
 /// The exported methods with two parameters, of which the second is a pointer, and their lines.

@@ -67,8 +67,11 @@ pub fn adapt(plan: &mut Plan) {
             ("3b-count", Step::ExpectCount { since, at_most, .. }) if since == "election" => {
                 *at_most = Some(60);
             }
-            ("3b-quick-repair", Step::Agree { within, .. })
-            | ("3b-steady-load", Step::ExpectCommitted { within, .. }) => *within = unhurried,
+            // A delay at a lock can give the cluster another leader.
+            ("3b-quick-repair", Step::Agree { within, via, .. }) => {
+                (*within, *via) = (unhurried, All);
+            }
+            ("3b-steady-load", Step::ExpectCommitted { within, .. }) => *within = unhurried,
             ("3b-quick-repair", Step::ExpectCount { .. })
             | ("3b-late-reply", Step::ExpectCommitted { .. }) => return false,
             // The course has no one-way messages.

@@ -8,9 +8,11 @@ use futures::channel::{mpsc, oneshot};
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use labrpc::{Event, Request, Rng, Role, lock};
+use sim::internal::CodeAct;
 use sim::prelude::*;
 use sim::system::ServiceSnapshot;
 use sim::timeline::internal::{SCHEDULER, TESTER};
+use sim_wasm::internal::GuestProbes;
 use sim_wasm::{GuestChannel, GuestFailure, GuestFrame, GuestInput, GuestSetup};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -30,7 +32,7 @@ const NEXT: u8 = b'n';
 const MISUSE: u8 = b'm';
 const STUCK: u8 = b'd';
 const REMARK: u8 = b'o';
-const OVERTAKE: u8 = b'w';
+const OVERTAKE: u8 = b'v';
 
 /// The student's code sees command 7 of client 2 as the number 2000000007.
 const COMMANDS_OF_CLIENT: u64 = 1_000_000_000;
@@ -51,6 +53,7 @@ type OpenStart = (Term, oneshot::Sender<(Index, Term)>);
 struct GoPeer {
     env: Env,
     input: GuestInput,
+    probes: GuestProbes,
     /// The last result of `GetState`.
     state: Mutex<(Term, bool)>,
     starts: Mutex<BTreeMap<u64, OpenStart>>,
@@ -82,7 +85,9 @@ pub fn boot(system: GoRaft, env: Env, setup: PeerSetup) -> Result<Booted, String
     let first = (!content.is_empty()).then_some(ApplyMsg::Snapshot { index, content });
 
     let (input, state, starts, requests) = Default::default();
-    let peer = Arc::new(GoPeer { env: env.clone(), input, state, starts, requests });
+    let checkout = system.checkout;
+    let probes = GuestProbes::new(setup.observer.clone(), |place| checkout.path_of(place));
+    let peer = Arc::new(GoPeer { env: env.clone(), input, probes, state, starts, requests });
     let (me, servers) = (u64::from(setup.me.0 - 1), setup.servers.len() as u64);
     let (seed, asks) = (env.rng("delays").below(1 << 62), system.checkout.asks_to_install);
     peer.input.send_frame(BOOT, &[me, servers, split, seed, asks.into()], &saved);
@@ -110,8 +115,9 @@ pub fn boot(system: GoRaft, env: Env, setup: PeerSetup) -> Result<Booted, String
         patience,
         calls: (0, 0),
     };
+    let guest = (guest, peer.probes.clone());
     peer.env.spawn(async move {
-        let failure = module.run(env, guest, move |frame| handler.handle(frame)).await;
+        let failure = module.run_with_probes(env, guest, move |frame| handler.handle(frame)).await;
         setup.observer.violate(failure.check, failure.detail);
     });
 
@@ -180,11 +186,12 @@ impl FrameHandler {
         let unknown = || fail(LAB_INTERFACE, "writes to the descriptor of the laboratory");
         let GuestFrame { kind, numbers, data } = GuestFrame::decode(frame).ok_or_else(unknown)?;
         match (kind, &*numbers) {
-            (REQUEST, &[id, to]) => self.call(id, NodeId(to as u32 + 1), data)?,
-            (REPLY, [id]) => {
-                peer.env.reply(&lock(&peer.requests).remove(id).ok_or_else(unknown)?, data)
+            (REQUEST, &[id, to, site]) => self.call((id, site), NodeId(to as u32 + 1), data)?,
+            (REPLY, &[id, site]) => {
+                peer.probes.locate(CodeAct::Reply, site);
+                peer.env.reply(&lock(&peer.requests).remove(&id).ok_or_else(unknown)?, data)
             }
-            (SAVE, &[split]) => self.save(split, &data).map_err(|why| {
+            (SAVE, &[split, site]) => self.save(split, &data, site).map_err(|why| {
                 fail(LAB_INTERFACE, &format!("needs a disk without faults: {why}"))
             })?,
             (STATE, &[term, leads]) => {
@@ -205,10 +212,13 @@ impl FrameHandler {
                     _ = result.send((Index(index), Term(term)));
                 }
             }
-            (COMMAND | SNAPSHOT, &[index]) if (index as i64) < 0 => {
+            (COMMAND | SNAPSHOT, &[index, _]) if (index as i64) < 0 => {
                 return Err(fail(LAB_INTERFACE, &format!("applies the index {}", index as i64)));
             }
-            (COMMAND | SNAPSHOT, &[index]) => self.apply(kind, Index(index), data),
+            (COMMAND | SNAPSHOT, &[index, site]) => {
+                peer.probes.locate(CodeAct::Apply(Index(index)), site);
+                self.apply(kind, Index(index), data);
+            }
             (MISUSE, []) => return Err(fail(LAB_INTERFACE, &String::from_utf8_lossy(&data))),
             (STUCK, []) => return Err(fail(DEADLOCK, &String::from_utf8_lossy(&data))),
             (REMARK, []) => note(&self.system.checkout.with_paths(&String::from_utf8_lossy(&data))),
@@ -223,15 +233,21 @@ impl FrameHandler {
         Ok(())
     }
 
-    fn save(&mut self, split: u64, content: &[u8]) -> Result<(), labrpc::DiskError> {
+    fn save(&mut self, split: u64, content: &[u8], site: u64) -> Result<(), labrpc::DiskError> {
         let has_snapshot = content.len() as u64 > split;
         if std::mem::replace(&mut self.has_snapshot, has_snapshot) && !has_snapshot {
             note("a save without a snapshot erases the saved one, as in the course's persister");
         }
+        self.peer.probes.locate(CodeAct::Save, site);
         persister::save(&self.peer.env, split, content)
     }
 
-    fn call(&mut self, id: u64, to: NodeId, request: Bytes) -> Result<(), GuestFailure> {
+    fn call(
+        &mut self,
+        (id, site): (u64, u64),
+        to: NodeId,
+        request: Bytes,
+    ) -> Result<(), GuestFailure> {
         let (peer, kind) = (self.peer.clone(), self.system.kind_of(&request));
         let second = peer.env.now().nanos() / 1_000_000_000;
         self.calls = (second, if self.calls.0 == second { self.calls.1 + 1 } else { 1 });
@@ -244,6 +260,7 @@ impl FrameHandler {
         }
         let patience = self.patience.duration_between(Duration::ZERO, calls::LONGEST_WAIT);
         self.peer.env.spawn(async move {
+            peer.probes.locate(CodeAct::Call, site);
             let reply = calls::call(&peer.env, (to, kind), request, patience).await;
             peer.input.send_frame(REPLY, &[id, reply.is_some().into()], &reply.unwrap_or_default());
         });

@@ -5,9 +5,11 @@ use crate::checkout::GoCheckout;
 use crate::program::{GoRaft, split_request};
 use crate::{gob, lessons, plans, server};
 use futures::future::BoxFuture;
+use sim::internal::LockPlace;
 use sim::oracle::Violation;
 use sim::prelude::*;
 use sim::system::Wording;
+use sim_wasm::internal::DATA_RACE;
 use sim_wasm::{GUEST_CHECKS, GuestModule};
 use std::sync::Arc;
 
@@ -26,7 +28,8 @@ pub fn suites(checkout: GoCheckout, module: &GuestModule) -> Vec<Suite> {
         let system = GoRaft { part, checkout, module: module.clone(), kinds };
         Suite::of(Arc::new(system), plans::scenarios(part))
     };
-    ["3A", "3B", "3C", "3D"].map(suite).into()
+    let parts = ["3A", "3B", "3C", "3D"].into_iter();
+    parts.filter(|part| *part != "3D" || checkout.has_part_d).map(suite).collect()
 }
 
 impl SystemUnderTest for GoRaft {
@@ -85,7 +88,11 @@ impl SystemUnderTest for GoRaft {
     }
 
     fn checkers(&self, _: &Plan) -> Vec<Box<dyn RunChecker>> {
-        vec![Box::new(ChecksOfServers)]
+        vec![Box::new(ChecksOfServers { has_probes: self.checkout.has_probes })]
+    }
+
+    fn locks(&self) -> &[LockPlace] {
+        &self.checkout.locks
     }
 
     fn wording(&self) -> Option<&dyn Wording> {
@@ -104,11 +111,17 @@ impl SystemUnderTest for GoRaft {
 }
 
 /// Lists the checks that the servers report themselves.
-struct ChecksOfServers;
+struct ChecksOfServers {
+    has_probes: bool,
+}
 
 impl RunChecker for ChecksOfServers {
     fn checks(&self) -> Vec<&'static CheckInfo> {
-        [GUEST_CHECKS, [lessons::DEADLOCK, lessons::LAB_INTERFACE]].concat()
+        [&GUEST_CHECKS[..], &[lessons::DEADLOCK, lessons::LAB_INTERFACE, DATA_RACE]].concat()
+    }
+
+    fn not_checked(&self) -> Vec<&'static CheckInfo> {
+        if self.has_probes { Vec::new() } else { vec![DATA_RACE] }
     }
 
     fn observe(&mut self, _: Time, _: &Observed<'_>, _: &View<'_>, _: &mut CheckFailures) {}

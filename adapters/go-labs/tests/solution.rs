@@ -4,6 +4,7 @@ use sim::plan::Plan;
 use sim::runner::{Record, run_plan};
 use sim::scenario::Suite;
 use sim::shrink::{Options, Runner, shrink};
+use sim::timeline::{EventKind, TimelineEvent};
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ const MISTAKES: &[[&str; 4]] = &[
     ["misspelled-method", "3a-initial-election", "lab-interface", "`Raft.requestVote`"],
     ["busy-wait", "3a-initial-election", "endless-loop", "Raft.applier"],
     ["heartbeat-keeps-timer", "3a-initial-election", "message-count", "the term changed"],
-    ["return-without-unlock", "3a-many-elections", "deadlock", "Lock in RequestVote (go/raft1/"],
+    ["return-without-unlock", "3a-many-elections", "deadlock", "since RequestVote took it (go/"],
     ["votes-twice", "3a-split-votes", "election-safety", ""],
     ["late-votes-count", "3a-late-votes", "election-safety", ""],
     ["half-is-majority", "3a-split-votes", "election-safety", ""],
@@ -33,7 +34,12 @@ const MISTAKES: &[[&str; 4]] = &[
     ["log-never-trimmed", "3d-snapshot-install", "disk-size", ""],
     ["snapshot-not-read", "3d-snapshot-init", "apply-order", ""],
     ["installs-old-snapshot", "3d-late-snapshots", "panic", ""],
+    ["state-without-lock", "3a-initial-election", "data-race", "read `rf.currentTerm` (go/"],
+    ["arguments-reused", "3a-initial-election", "data-race", "encodes a value (go/raft1/"],
 ];
+
+/// The tests of the command find these, which need delays at locks.
+const OF_DELAYS: [&str; 2] = ["relock-before-vote", "relock-before-heartbeat"];
 
 #[test]
 fn both_correct_designs_pass_each_scenario() {
@@ -52,7 +58,7 @@ fn both_correct_designs_pass_each_scenario() {
 fn each_mistake_is_found_replayed_and_shrunk() {
     let Some(suites) = &*SUITES else { return };
     let planted = suites[0].system.bugs().into_iter().map(|bug| bug.name);
-    assert!(planted.eq(MISTAKES.iter().map(|[bug, ..]| *bug).chain(["patient"])));
+    assert!(planted.eq(MISTAKES.iter().map(|[bug, ..]| *bug).chain(OF_DELAYS).chain(["patient"])));
     for [bug, scenario, check, detail] in MISTAKES {
         let (suite, scenario) =
             suites.iter().find_map(|it| Some((it, it.scenario(scenario)?))).unwrap();
@@ -73,6 +79,34 @@ fn each_mistake_is_found_replayed_and_shrunk() {
         let smaller = shrink(&plan, &mut Runner::new(&suite.system, &plan, options).unwrap());
         assert_eq!(smaller.module(), suite.system.module());
         assert_eq!(run(&smaller).violation().expect(bug).check, *check);
+    }
+}
+
+#[test]
+fn each_call_reply_save_apply_and_field_has_its_line() {
+    let Some(suites) = &*SUITES else { return };
+    let plan = suites[1].plan(suites[1].scenario("3b-basic-agree").unwrap(), 0, None);
+    let timeline = run_plan(&suites[1].system, &plan, Record::Everything).timeline();
+    for (kind, words, code) in [
+        (EventKind::Send, "RequestVote, ", ".Call("),
+        (EventKind::Receive, "RequestVote reply", ".Call("),
+        (EventKind::Send, "VoteGranted:true", "reply.VoteGranted = "),
+        (EventKind::Disk, "saves its state", "rf.persist()"),
+        (EventKind::Step, "applies #", "applyCh <- "),
+        (EventKind::Detail, "sets Raft.commitIndex to 2", "rf.commitIndex = index"),
+        (EventKind::Detail, "sets Raft.log to 3 long, ending in {Term:", "rf.log = append("),
+    ] {
+        let events = timeline.events.iter().filter(|it| it.kind == kind && it.text.contains(words));
+        let line = |event: &TimelineEvent| {
+            let (file, line) = event.source.as_ref().expect(words).split_once(':').unwrap();
+            let source = std::fs::read_to_string(file).unwrap();
+            source.lines().nth(line.parse::<usize>().unwrap() - 1).unwrap().to_owned()
+        };
+        let lines = Vec::from_iter(events.map(line));
+        assert!(
+            !lines.is_empty() && lines.iter().all(|it| it.contains(code)),
+            "{words}: {lines:?}"
+        );
     }
 }
 

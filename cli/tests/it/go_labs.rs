@@ -68,7 +68,7 @@ fn a_student_gets_from_an_unchanged_checkout_to_the_line_of_a_mistake() {
     assert!(lab("replay 3d-snapshot-install --go 'my labs'", 1).contains("panicked: asked"));
 
     let report = lab("run 3b-fail-agree --go 'my labs' --bug index-beyond-log --seeds 1", 1);
-    assert!(report.contains("  my labs/src/raft/replication.go:116  "), "{report}");
+    assert!(report.contains("  my labs/src/raft/replication.go:123  "), "{report}");
     let pasted = |label| report.lines().find_map(|line| line.trim().strip_prefix(label)).unwrap();
     let trace = shell(home, &format!("{} --trace", pasted("Replay:")), 1);
     assert!(trace.contains("my vote") && trace.contains("Term:1 VoteGranted:true"), "{trace}");
@@ -83,6 +83,51 @@ fn a_student_gets_from_an_unchanged_checkout_to_the_line_of_a_mistake() {
     assert_eq!(digest(&original), digest(&trace));
     assert!(original.contains("note: the plan is for the module"), "{original}");
     assert!(lab(saved, 2).contains("name the program with --go"));
+}
+
+#[test]
+fn a_check_that_a_lock_no_longer_protects_is_found_and_shrunk_to_that_lock() {
+    let Some(home) = old_checkout() else { return };
+    let lab =
+        |line: &str, code| shell(home.path(), &format!("\"$0\" {line} --go '{SOLUTION}'"), code);
+    let report = lab("run 3a-unreliable-elections --bug relock-before-vote --seeds 50", 1);
+    let words = Vec::from_iter(report.split_whitespace()).join(" ");
+    assert!(words.contains("without a new look at `rf.votedFor`"), "{report}");
+    let saved = files(home.path().join("failures")).into_keys().next().unwrap();
+    let saved = saved.parent().unwrap().display();
+    let shrunk = lab(&format!("shrink '{saved}' --out small.json --budget 60"), 0);
+    assert!(shrunk.contains("delays at 1 lock"), "{shrunk}");
+    let plan = std::fs::read_to_string(home.path().join("small.json")).unwrap();
+    let plan: serde_json::Value = serde_json::from_str(&plan).unwrap();
+    let place = serde_json::json!({"function": "raft.Raft.RequestVote", "nth": 2});
+    assert_eq!((&plan["format"], &plan["lock_delays"][0]["before"]), (&4.into(), &place));
+    assert!(lab("replay small.json", 1).contains("VIOLATED  election-safety"));
+    lab("hunt 3B --bug relock-before-heartbeat --seeds 100 --no-save", 1);
+}
+
+#[test]
+fn a_checkout_without_a_module_runs_and_may_read_its_persister() {
+    let Some(home) = old_checkout() else { return };
+    let root = home.path().join("my labs/src");
+    std::fs::remove_file(root.join("go.mod")).unwrap();
+    for (file, content) in files(root.join("raft")) {
+        let code = String::from_utf8(content).unwrap().replace("6.824/labrpc", "../labrpc");
+        std::fs::write(file, code.replace("6.824/", "")).unwrap();
+    }
+    let size = "package raft\nfunc size(p *Persister) int { return len(p.raftstate) }";
+    std::fs::write(root.join("raft/size.go"), size).unwrap();
+    let line = "\"$0\" run 3a-initial-election --go 'my labs' --bug state-without-lock --no-save";
+    let report = shell(home.path(), line, 1);
+    assert!(
+        report.contains("data-race") && report.contains("(my labs/src/raft/raft.go:"),
+        "{report}"
+    );
+    shell(home.path(), &format!("{line} --disable data-race"), 0);
+
+    // An error in a file with such imports has its own place, too.
+    std::fs::write(root.join("raft/size.go"), "package raft\nimport \"labrpc\"").unwrap();
+    let error = shell(home.path(), line, 2);
+    assert!(error.contains("my labs/src/raft/size.go:2:8: "), "{error}");
 }
 
 #[test]

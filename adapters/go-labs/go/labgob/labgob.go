@@ -11,13 +11,20 @@ import (
 	"sync"
 
 	"6.5840/shardlab/codec"
+	"shardlab/guest/probe"
 )
 
-type LabEncoder struct{ inner codec.Encoder }
+type LabEncoder struct {
+	inner codec.Encoder
+	site  probe.Site
+}
 
 type LabDecoder struct{ inner *gob.Decoder }
 
-func NewEncoder(to io.Writer) *LabEncoder { return &LabEncoder{codec.NewEncoder(to)} }
+func NewEncoder(to io.Writer) *LabEncoder { return &LabEncoder{codec.NewEncoder(to), probe.Caller()} }
+
+// NewMessageEncoder is for the adapter, which tells the probes itself what a message reads.
+func NewMessageEncoder(to io.Writer) *LabEncoder { return &LabEncoder{inner: codec.NewEncoder(to)} }
 
 func NewDecoder(from io.Reader) *LabDecoder { return &LabDecoder{gob.NewDecoder(from)} }
 
@@ -30,6 +37,7 @@ func (e *LabEncoder) Encode(value any) error { return e.EncodeValue(reflect.Valu
 // EncodeValue repeats its warning, so that the last events before a failure include it.
 func (e *LabEncoder) EncodeValue(value reflect.Value) error {
 	if value.IsValid() {
+		probe.Encoding(value, e.site)
 		searching.Lock()
 		field := hiddenField(value.Type())
 		searching.Unlock()

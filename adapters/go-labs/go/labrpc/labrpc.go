@@ -13,6 +13,7 @@ import (
 	"6.5840/shardlab/codec"
 	"6.5840/shardlab/link"
 	"shardlab/guest"
+	"shardlab/guest/probe"
 )
 
 // ClientEnd leads to one server.
@@ -35,11 +36,14 @@ func (end *ClientEnd) Call(method string, args any, reply any) bool {
 	if result.Kind() != reflect.Pointer || result.IsNil() {
 		link.Fail("calls `%s` with a reply that is nil or no pointer; pass `&reply`", method)
 	}
+	site := probe.Caller()
+	probe.Encoding(reflect.ValueOf(args), site)
+	place := link.Locate(site)
 	shared.Lock()
 	lastCall++
 	done := make(chan guest.Frame, 1)
 	calls[lastCall] = done
-	guest.Send(link.Request, encode(method+"\n", args), lastCall, uint64(end.server))
+	guest.Send(link.Request, encode(method+"\n", args), lastCall, uint64(end.server), place)
 	shared.Unlock()
 	answer := <-done
 	if answer.Numbers[1] == 0 {
@@ -50,6 +54,7 @@ func (end *ClientEnd) Call(method string, args any, reply any) bool {
 		link.Note("the reply of %s is reused, and keeps old values in place of 0", method)
 	}
 	decode(answer.Data, reply)
+	probe.Decoding(result, site)
 	link.Touch()
 	return true
 }
@@ -78,11 +83,13 @@ func Dispatch(receiver any, request guest.Frame) {
 	method := handler(reflect.ValueOf(receiver), string(name))
 	args, reply := reflect.New(method.Type().In(0)), reflect.New(method.Type().In(1).Elem())
 	decode(body, args.Interface())
+	probe.FollowReply(reply.UnsafePointer(), reply.Type().Elem().Size())
 	method.Call([]reflect.Value{args.Elem(), reply})
 	link.Touch()
+	place := link.Locate(probe.ReplySite())
 	shared.Lock()
 	defer shared.Unlock()
-	guest.Send(link.Reply, encode("", reply.Interface()), request.Numbers[0])
+	guest.Send(link.Reply, encode("", reply.Interface()), request.Numbers[0], place)
 }
 
 func handler(receiver reflect.Value, name string) reflect.Value {
@@ -108,7 +115,7 @@ func handler(receiver reflect.Value, name string) reflect.Value {
 func encode(head string, value any) []byte {
 	encoded.Reset()
 	encoded.WriteString(head)
-	if err := labgob.NewEncoder(&encoded).Encode(value); err != nil {
+	if err := labgob.NewMessageEncoder(&encoded).Encode(value); err != nil {
 		link.Fail("cannot send a %T: %v", value, err)
 	}
 	return encoded.Bytes()

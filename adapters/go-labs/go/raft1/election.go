@@ -92,6 +92,10 @@ func (rf *Raft) RequestVote(args *RequestVoteArgs, reply *RequestVoteReply) {
 	}
 	isFree := rf.votedFor == nobody || rf.votedFor == args.CandidateId || bug == "votes-twice"
 	if args.Term == rf.currentTerm && isFree && isUpToDate {
+		if bug == "relock-before-vote" {
+			rf.mu.Unlock()
+			rf.mu.Lock()
+		}
 		rf.votedFor, reply.VoteGranted = args.CandidateId, true
 		rf.persist()
 		rf.resetTimer()

@@ -61,8 +61,10 @@ func Make(
 }
 
 func (rf *Raft) GetState() (int, bool) {
-	rf.mu.Lock()
-	defer rf.mu.Unlock()
+	if bug != "state-without-lock" {
+		rf.mu.Lock()
+		defer rf.mu.Unlock()
+	}
 	return rf.currentTerm, rf.role == leader
 }
 

@@ -22,6 +22,10 @@ type Reply struct {
 func (rf *Raft) sendHeartbeats(term int) {
 	rf.mu.Lock()
 	for rf.role == leader && rf.currentTerm == term {
+		if bug == "relock-before-heartbeat" {
+			rf.mu.Unlock()
+			rf.mu.Lock()
+		}
 		rf.broadcast()
 		rf.mu.Unlock()
 		time.Sleep(100 * time.Millisecond)
@@ -48,6 +52,9 @@ func (rf *Raft) replicate(server int) {
 	entries := append([]Entry(nil), rf.log[prev-rf.base+1:]...)
 	args := AppendEntriesArgs{term, prev, rf.termAt(prev), rf.commitIndex, entries}
 	go rf.send(server, "Raft.AppendEntries", &args, term, prev+len(entries))
+	if bug == "arguments-reused" {
+		args.Entries = nil
+	}
 }
 
 // If the request succeeds, the follower has the log up to the index last.

@@ -3,25 +3,28 @@
 // Package tester replaces what a Raft uses of the course's tester.
 package tester
 
-import (
-	"sync"
+// Until 2024, this file is a part of the package of Raft, whose code may read the fields. So they
+// have the course's names, and no other name here may collide with one of a student.
 
-	"6.5840/shardlab/link"
-	"shardlab/guest"
-)
+import "sync"
 
 // Persister has the methods of all years. Each save is atomic, and durable when it returns.
 type Persister struct {
-	mu sync.Mutex
-	// The state of Raft, and then the snapshot.
-	content []byte
-	split   int
-	isDisk  bool
+	mu        sync.Mutex
+	raftstate []byte
+	snapshot  []byte
+	// Nil for a persister that is only in memory.
+	disk ShardlabDisk
 }
 
-// OnDisk is for the adapter. All other persisters are only in memory.
-func OnDisk(content []byte, split int) *Persister {
-	return &Persister{content: content, split: split, isDisk: true}
+// ShardlabDisk is for the adapter, as is ShardlabPersister.
+type ShardlabDisk interface {
+	BeforeSave()
+	Save(state, snapshot []byte)
+}
+
+func ShardlabPersister(state, snapshot []byte, disk ShardlabDisk) *Persister {
+	return &Persister{raftstate: state, snapshot: snapshot, disk: disk}
 }
 
 func MakePersister() *Persister { return &Persister{} }
@@ -29,41 +32,37 @@ func MakePersister() *Persister { return &Persister{} }
 func (p *Persister) Copy() *Persister {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return &Persister{content: append([]byte{}, p.content...), split: p.split}
+	return &Persister{raftstate: p.raftstate, snapshot: p.snapshot}
 }
 
-func (p *Persister) ReadRaftState() []byte {
-	copied := p.Copy()
-	return copied.content[:copied.split]
+func (p *Persister) ReadRaftState() []byte { return append([]byte{}, p.Copy().raftstate...) }
+
+func (p *Persister) ReadSnapshot() []byte { return append([]byte{}, p.Copy().snapshot...) }
+
+func (p *Persister) RaftStateSize() int { return len(p.Copy().raftstate) }
+
+func (p *Persister) SnapshotSize() int { return len(p.Copy().snapshot) }
+
+func (p *Persister) Save(state []byte, snapshot []byte) { p.shardlabSave(state, snapshot, true) }
+
+func (p *Persister) SaveStateAndSnapshot(state []byte, snapshot []byte) {
+	p.shardlabSave(state, snapshot, true)
 }
 
-func (p *Persister) ReadSnapshot() []byte {
+func (p *Persister) SaveRaftState(state []byte) { p.shardlabSave(state, nil, false) }
+
+func (p *Persister) shardlabSave(state, snapshot []byte, replacesSnapshot bool) {
+	if p.disk != nil {
+		p.disk.BeforeSave()
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return append([]byte{}, p.content[p.split:]...)
-}
-
-func (p *Persister) RaftStateSize() int { return p.split }
-
-func (p *Persister) SnapshotSize() int { return len(p.content) - p.split }
-
-func (p *Persister) Save(state []byte, snapshot []byte) {
-	p.replace(state, func() []byte { return snapshot })
-}
-
-func (p *Persister) SaveStateAndSnapshot(state []byte, snapshot []byte) { p.Save(state, snapshot) }
-
-func (p *Persister) SaveRaftState(state []byte) {
-	p.replace(state, func() []byte { return append([]byte{}, p.content[p.split:]...) })
-}
-
-func (p *Persister) replace(state []byte, snapshot func() []byte) {
-	link.Yield("before it executes", "Save")
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	kept := snapshot()
-	p.content, p.split = append(append(p.content[:0], state...), kept...), len(state)
-	if p.isDisk {
-		guest.Send(link.Save, p.content, uint64(p.split))
+	p.raftstate = append([]byte{}, state...)
+	// Most saves repeat the snapshot, which can be large.
+	if replacesSnapshot && string(snapshot) != string(p.snapshot) {
+		p.snapshot = append([]byte{}, snapshot...)
+	}
+	if p.disk != nil {
+		p.disk.Save(p.raftstate, p.snapshot)
 	}
 }

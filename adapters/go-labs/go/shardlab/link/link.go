@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"shardlab/guest"
+	"shardlab/guest/probe"
 )
 
 // The kinds of frames. The adapter's server.rs has their contents.
@@ -29,7 +30,7 @@ const (
 	Misuse   = 'm'
 	Deadlock = 'd'
 	Remark   = 'o'
-	Overtake = 'w'
+	Overtake = 'v'
 )
 
 // Delays is separate from the student's generator, so that neither changes the other's numbers.
@@ -79,6 +80,12 @@ func Fail(format string, values ...any) {
 // Note tells the student what the tester has done. Reports show it among their key events.
 func Note(format string, values ...any) {
 	guest.Send(Remark, fmt.Appendf(nil, format, values...))
+}
+
+// Locate returns the number of a site for the next frame. The changes of fields precede that frame.
+func Locate(site probe.Site) uint64 {
+	probe.ReportFields()
+	return uint64(site.Number())
 }
 
 // Flag is the number for a boolean.

@@ -17,6 +17,7 @@ import (
 	"6.5840/shardlab/link"
 	tester "6.5840/tester1"
 	"shardlab/guest"
+	"shardlab/guest/probe"
 )
 
 var (
@@ -58,11 +59,14 @@ func boot(frame guest.Frame) {
 
 	create, value := reflect.ValueOf(raft.Make), reflect.ValueOf
 	applyCh := reflect.MakeChan(reflect.ChanOf(reflect.BothDir, create.Type().In(3).Elem()), 0)
-	peers, persister := labrpc.Ends(servers), tester.OnDisk(frame.Data, split)
+	peers := labrpc.Ends(servers)
+	persister := tester.ShardlabPersister(frame.Data[:split:split], frame.Data[split:], &disk{})
+	followSenders(applyCh.Type().Elem())
 	service.call("Make", func() {
 		result := create.Call([]reflect.Value{value(peers), value(me), value(persister), applyCh})
 		value(&peer).Elem().Set(value(result[0].Interface()))
 	})
+	probe.FollowFields(peer)
 	close(made)
 	go reportState()
 	for {
@@ -103,11 +107,11 @@ func receive(applyCh reflect.Value) []reflect.Value {
 }
 
 func name(message reflect.Value) string {
-	field := reflect.Indirect(message).FieldByName
-	if isSnapshot := field("SnapshotValid"); isSnapshot.IsValid() && isSnapshot.Bool() {
-		return fmt.Sprint("the snapshot of #", field("SnapshotIndex"))
+	it := subjectOf(message)
+	if it.isSnapshot {
+		return fmt.Sprint("the snapshot of #", it.index)
 	}
-	return fmt.Sprint("#", field("CommandIndex"))
+	return fmt.Sprint("#", it.index)
 }
 
 func serve(request guest.Frame) {
@@ -128,16 +132,17 @@ func start(frame guest.Frame) {
 
 // Like the course's tester, apply calls Snapshot before it takes the next message.
 func apply(message reflect.Value, asksToInstall bool) {
-	field := message.FieldByName
-	if isSnapshot := field("SnapshotValid"); isSnapshot.IsValid() && isSnapshot.Bool() {
-		index, content := int(field("SnapshotIndex").Int()), field("Snapshot").Bytes()
-		if asksToInstall && !mayInstall(int(field("SnapshotTerm").Int()), index, content) {
+	field, subject := message.FieldByName, subjectOf(message)
+	place := link.Locate(takeSender(subject))
+	if subject.isSnapshot {
+		content := field("Snapshot").Bytes()
+		if asksToInstall && !mayInstall(int(field("SnapshotTerm").Int()), int(subject.index), content) {
 			return
 		}
-		guest.Send(link.Snapshot, content, uint64(index))
+		guest.Send(link.Snapshot, content, uint64(subject.index), place)
 	} else if field("CommandValid").Bool() {
 		command := fmt.Append(nil, field("Command").Interface())
-		guest.Send(link.Command, command, uint64(field("CommandIndex").Int()))
+		guest.Send(link.Command, command, uint64(subject.index), place)
 	} else {
 		link.Note("ignores a message on applyCh without CommandValid or SnapshotValid")
 		return

@@ -13,6 +13,7 @@ import (
 
 	"6.5840/shardlab/link"
 	"shardlab/guest"
+	"shardlab/guest/probe"
 )
 
 // A pause or a jump of the clock counts as one tick.
@@ -31,6 +32,7 @@ var service, observer caller
 
 func (c *caller) call(method string, call func()) {
 	*c = caller{method: method}
+	probe.Forget()
 	call()
 	c.method = ""
 }
@@ -54,10 +56,14 @@ func findDeadlock() {
 	for {
 		link.Touch()
 		time.Sleep(tick)
+		// A call that takes the lock many times may be late only because of the plan.
+		if probe.IsDelaying() {
+			continue
+		}
 		for _, c := range []*caller{&service, &observer} {
 			if c.ticks++; c.method != "" && c.ticks > maxTicks {
 				text := "has not returned from `%s` for %v. Its goroutines wait here:\n%s"
-				guest.Send(link.Deadlock, fmt.Appendf(nil, text, c.method, maxTicks*tick, waits()))
+				guest.Send(link.Deadlock, fmt.Appendf(nil, text, c.method, maxTicks*tick, waits()+holders()))
 			}
 		}
 	}
@@ -108,6 +114,16 @@ func waits() string {
 	}
 	sort.Strings(lines)
 	return strings.Join(lines, "\n")
+}
+
+// holders has a line for each lock that is held.
+func holders() (lines string) {
+	for _, site := range probe.Holders() {
+		place, rest, _ := strings.Cut(site.String(), "\t")
+		function, _, _ := strings.Cut(rest, "\t")
+		lines += "\n  a lock is held since " + function[strings.LastIndex(function, ".")+1:] + " took it (" + place + ")"
+	}
+	return lines
 }
 
 // A stack has a heading with the state, and then lines for a function and its place in turn.

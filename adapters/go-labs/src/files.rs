@@ -1,0 +1,20 @@
+//! Reads the files of a checkout.
+
+use std::path::{Path, PathBuf};
+use userio::text::{self, TextLimits};
+
+/// The files that Go compiles, by their paths from the root.
+pub(crate) fn go_files(root: &Path, package: &str) -> Vec<PathBuf> {
+    let entries = root.join(package).read_dir().into_iter().flatten().flatten();
+    let mut names = Vec::from_iter(entries.filter_map(|it| it.file_name().into_string().ok()));
+    names.retain(|it| {
+        it.ends_with(".go") && !it.ends_with("_test.go") && !it.starts_with(['.', '_'])
+    });
+    names.sort();
+    names.iter().map(|name| Path::new(package).join(name)).collect()
+}
+
+pub(crate) fn read(file: &Path) -> Result<String, String> {
+    text::read_lossy(file, TextLimits::SMALL)
+        .map_err(|why| format!("cannot read `{}`: {why}", file.display()))
+}
