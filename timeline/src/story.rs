@@ -132,14 +132,9 @@ fn oddities(timeline: &Timeline, violation: &FailedCheck) -> Vec<Vec<usize>> {
         let is_close = it.lane == last.lane && last.time.saturating_sub(it.time) <= RACE_WINDOW;
         is_close && printed_after(SCHEDULER, it).is_some()
     }));
-    let is_delay = |it: &TimelineEvent| it.text.starts_with(DELAYED);
-    let delays = latest(2, &|it| it.kind == EventKind::Note && is_delay(it));
+    let delays = latest(2, &|it| it.kind == EventKind::Note && it.text.starts_with(DELAYED));
     let is_close = |at: &&usize| last.time.saturating_sub(events[**at].time) <= DELAY_WINDOW;
     threads.push(delays.iter().take(1).chain(delays.get(1).filter(is_close)).copied().collect());
-    // A panic comes before the end of the critical section, and so before such a note.
-    if violation.check == "panic" {
-        threads.push(latest(1, &|it| is_delay(it) && it.lane == last.lane && it.time == last.time));
-    }
     if let Some(lane) = awaited_lane(timeline, violation) {
         use EventKind::*;
         // The requests that a server turns away say little about its stall.

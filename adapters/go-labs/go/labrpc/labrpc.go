@@ -46,6 +46,7 @@ func (end *ClientEnd) Call(method string, args any, reply any) bool {
 	guest.Send(link.Request, encode(method+"\n", args), lastCall, uint64(end.server), place)
 	shared.Unlock()
 	answer := <-done
+	probe.HasWaited()
 	if answer.Numbers[1] == 0 {
 		return false
 	}

@@ -42,6 +42,14 @@ func Forget() {
 	leave()
 }
 
+// HasWaited tells that the goroutine has waited for long, so that a delay is not the reason why its
+// reads are old.
+func HasWaited() {
+	g, _, _ := enter(nil)
+	g.reads.isRecent = 0
+	leave()
+}
+
 // A delayedLock lasts until the end of the critical section that follows the delay.
 type delayedLock struct {
 	g     *goroutine
