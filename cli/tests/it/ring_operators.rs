@@ -27,15 +27,17 @@ fn plan(format: u32, run: Value) -> String {
     .to_string()
 }
 
-fn saved(plan: &str) -> String {
-    let path = unused_path("operators.json");
+/// Tests run in parallel, so each needs a name of its own.
+fn saved(name: &str, plan: &str) -> String {
+    let path = unused_path(&format!("operators-{name}.json"));
     std::fs::write(&path, plan).unwrap();
     path.to_str().unwrap().into()
 }
 
 #[test]
 fn replay_names_only_the_writes_that_a_waiver_covers() {
-    let ended = shardlab_in(Path::new("."), &["replay", &saved(&plan(4, json!({"backup": {}})))]);
+    let ended =
+        shardlab_in(Path::new("."), &["replay", &saved("waived", &plan(4, json!({"backup": {}})))]);
     let waivers = Vec::from_iter(ended.out.lines().filter(|line| line.contains("waived: ")));
     assert_eq!((ended.code, waivers.len()), (0, 2), "{}{}", ended.out, ended.err);
     assert!(waivers.iter().all(|it| it.contains("(the write of `early` at 1.")), "{waivers:?}");
@@ -54,11 +56,11 @@ fn only_a_run_with_operators_has_format_4() {
 
 #[test]
 fn a_command_that_cannot_run_is_refused_with_its_place() {
-    let unknown = saved(&plan(4, json!({"remove": {"servers": [2, 9]}})));
+    let unknown = saved("unknown", &plan(4, json!({"remove": {"servers": [2, 9]}})));
     refused(&["replay", &unknown], &["operators[0].commands[0].run", "unknown server S9"]);
     let of_raft = json!({
         "format": 4, "suite": "raft", "scenario": "custom", "seed": 0, "schedule": 0, "servers": 3,
         "operators": [{"commands": [{"run": {"ring": {"backup": {}}}}]}],
     });
-    refused(&["replay", &saved(&of_raft.to_string())], &["ring backup"]);
+    refused(&["replay", &saved("raft", &of_raft.to_string())], &["ring backup"]);
 }
