@@ -122,7 +122,6 @@ func delay(site Site) {
 	}
 	g.ignoring--
 	w.span, w.hasWaited = time.Since(began), true
-	reportDelay(site.Number(), 0, int64(w.span))
 }
 
 // IsDelaying tells whether a goroutine is in a delay now.
@@ -131,12 +130,16 @@ func IsDelaying() (is bool) {
 	return is
 }
 
+// beginSection reports a delay only now, so that it is the last event before a panic in the section.
 func (g *goroutine) beginSection(isOutermost bool) {
 	if isOutermost {
 		g.reads.isRecent = 0
 	}
 	for _, w := range delayed {
-		w.hasLock = w.hasLock || w.g == g
+		if w.g == g && !w.hasLock {
+			w.hasLock = true
+			reportDelay(w.site.Number(), 0, int64(w.span))
+		}
 	}
 }
 
