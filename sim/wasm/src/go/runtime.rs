@@ -1,7 +1,7 @@
 //! Changes of Go's own library, with which it tells the package `probe` what orders goroutines.
 //!
 //! The library has such notes for Go's race detector, which does not support WASI. These patches
-//! switch them on where they change nothing else. They edit the user's files by anchors, so no copy
+//! switch them on only where they give order. They edit the user's files by anchors, so no copy
 //! of a version of Go is kept here.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +22,8 @@ const PATCHES: &[(&str, &[Patch])] = &[
     ("runtime/time.go", NOTES_OF_RUNTIME),
     ("runtime/runtime2.go", &[("\tsigcode0 ", "\tprobe [ProbeStateBytes / 8]uint64; sigcode0 ")]),
     ("runtime/proc.go", &[("newg.gopc = ", "probeStart(callergp, newg); newg.gopc = ")]),
+    // A panic would sleep for other threads, and so hide the event that has led to it.
+    ("runtime/proc.go", &[("func freezetheworld() {", "func freezetheworld() {}; func _() {")]),
     (
         "runtime/race0.go",
         &[
