@@ -270,7 +270,8 @@ fn no_shard_is_sent_to_a_group_without_room_for_it_and_a_forced_move_names_the_c
 fn no_node_leaves_a_ring_that_lacks_room_for_its_keys() {
     let nodes = ["S1", "S2", "S3", "S4"];
     let Some(mut store) = SmallStore::start("ring", "--nodes 4", &nodes) else { return };
-    assert!((0..DISK as usize / VALUE).any(|key| !store.put(key)));
+    // The first refusal shows only that one node is full. The others may still fit the keys of S4.
+    assert!((0..DISK as usize / VALUE).filter(|key| !store.put(*key)).count() > 0);
     let has_size = |line: &str| !line.starts_with('S') || line.contains("MiB");
     wait_until("the sizes are known", || {
         store.run(0, "status").lines().all(has_size).then_some(())
