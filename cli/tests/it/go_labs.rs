@@ -86,7 +86,7 @@ fn a_student_gets_from_an_unchanged_checkout_to_the_line_of_a_mistake() {
 }
 
 #[test]
-fn a_check_that_a_lock_no_longer_protects_is_found_and_shrinking_keeps_that_lock() {
+fn a_check_that_a_lock_no_longer_protects_is_found_and_shrunk_to_that_lock() {
     let Some(home) = old_checkout() else { return };
     let lab =
         |line: &str, code| shell(home.path(), &format!("\"$0\" {line} --go '{SOLUTION}'"), code);
@@ -95,14 +95,12 @@ fn a_check_that_a_lock_no_longer_protects_is_found_and_shrinking_keeps_that_lock
     assert!(words.contains("without a new look at `rf.votedFor`"), "{report}");
     let saved = files(home.path().join("failures")).into_keys().next().unwrap();
     let saved = saved.parent().unwrap().display();
-    let shrunk = lab(&format!("shrink '{saved}' --out small.json --budget 60"), 0);
-    let locks = |line: &str| line.split_once("delays at ").map(|(_, it)| it[..1].to_owned());
-    let counts = Vec::from_iter(shrunk.lines().filter_map(locks));
-    assert!(counts[1] < counts[0], "{shrunk}");
+    let shrunk = lab(&format!("shrink '{saved}' --out small.json"), 0);
+    assert!(shrunk.contains("delays at 1 lock"), "{shrunk}");
     let plan = std::fs::read_to_string(home.path().join("small.json")).unwrap();
     let plan: serde_json::Value = serde_json::from_str(&plan).unwrap();
     let place = serde_json::json!({"function": "raft.Raft.RequestVote", "nth": 2});
-    assert!(plan["lock_delays"].as_array().unwrap().iter().any(|it| it["before"] == place));
+    assert_eq!(plan["lock_delays"][0]["before"], place);
     assert_eq!(plan["format"], 4);
     assert!(lab("replay small.json", 1).contains("VIOLATED  election-safety"));
     let deposed = lab("run 3b-unreliable-logs --bug relock-before-heartbeat --seeds 50", 1);
