@@ -25,7 +25,7 @@ pub struct LockDelay {
     pub before: LockPlace,
     /// One in this many visits has a delay.
     pub one_in: u32,
-    /// A delay ends earlier if another thread overwrites what the waiting one has read.
+    /// Most delays end earlier if another thread overwrites what the waiting one has read.
     pub at_most: SimDuration,
 }
 

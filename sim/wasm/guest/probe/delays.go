@@ -60,12 +60,15 @@ type delayedLock struct {
 	overwrittenBy [rememberedWords]Site
 	// A bit for each word that the goroutine has written in turn.
 	isRewritten uint16
-	// Nil once it is closed.
+	// Nil if no write will end the delay.
 	woken                        chan struct{}
 	hasWaited, hasLock, hasActed bool
 }
 
-var delayed []*delayedLock
+var (
+	delayed     []*delayedLock
+	delayCounts = map[Site]int{}
+)
 
 func (g *goroutine) ownDelay() *delayedLock {
 	for _, w := range delayed {
@@ -114,6 +117,10 @@ func delay(site Site) {
 	Alone(func() {
 		g.endDelay()
 		delayed = append(delayed, w)
+		// A lost wake-up needs a delay that outlasts the first write.
+		if delayCounts[site]++; delayCounts[site]%3 == 0 {
+			w.woken = nil
+		}
 	})
 	select {
 	case <-woken:

@@ -2,7 +2,7 @@
 
 package probe
 
-// Reports each new value of the fields of one struct, with the site that has written it.
+// Reports each new value of the fields of some structs, with the site that has written it.
 //
 // This happens in every run, recorded or not, so that events have the same numbers in both.
 
@@ -56,7 +56,7 @@ func FollowFields(root any) {
 	base, of := value.UnsafePointer(), value.Elem().Type()
 	found := fieldsOf(of, of.Name(), &base, 0, true)
 	enter(nil)
-	fields, hasWrites = found, true
+	fields, hasWrites = append(fields, found...), true
 	leave()
 	ReportFields()
 }

@@ -14,6 +14,8 @@ type holding struct {
 	lock   sync.Locker
 	holder *goroutine
 	site   Site
+	// How often Age was called since the lock was taken.
+	age int
 }
 
 var holdings []holding
@@ -28,7 +30,7 @@ func hold(lock sync.Locker, site Site, isExclusive bool) {
 	// Code that is not instrumented may have unlocked it.
 	for isExclusive && release(g, lock) {
 	}
-	holdings = append(holdings, holding{lock, g, site})
+	holdings = append(holdings, holding{lock: lock, holder: g, site: site})
 	g.beginSection(g.locks == 0)
 	g.locks++
 	leave()
@@ -85,6 +87,18 @@ func Wait(condition *sync.Cond, site Site) {
 	beforeUnlock(condition.L)
 	condition.Wait()
 	hold(condition.L, site, true)
+}
+
+// Age returns the sites of the locks that have been held during exactly this many of its calls.
+func Age(calls int) (old []Site) {
+	Alone(func() {
+		for i := range holdings {
+			if holdings[i].age++; holdings[i].age == calls {
+				old = append(old, holdings[i].site)
+			}
+		}
+	})
+	return slices.DeleteFunc(old, func(site Site) bool { return !slices.Contains(Holders(), site) })
 }
 
 // Holders returns the sites at which the locks were taken that are held now.

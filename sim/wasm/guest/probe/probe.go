@@ -49,6 +49,15 @@ func Alone(call func()) {
 	leave()
 }
 
+// Unordered calls code whose locks and atomic operations give no order to the program's goroutines.
+func Unordered(call func()) {
+	g, _, _ := enter(nil)
+	leave()
+	g.ignoring++
+	call()
+	g.ignoring--
+}
+
 var isDefined []bool
 
 // Number makes the site known to the host, and returns its name there.

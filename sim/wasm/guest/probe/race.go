@@ -25,14 +25,21 @@ func (g *goroutine) synchronize(address uint32, acquires, releases bool) {
 		return
 	}
 	other := &published[address/4%uint32(len(published))]
-	for chain := range other {
-		if own, known := g.clock[chain], other[chain]; acquires && own < known {
-			g.clock[chain] = known
-		} else if releases && own > known {
-			other[chain] = own
-		}
+	if acquires {
+		g.clock.raise(other)
 	}
-	g.isPublished = g.isPublished || releases
+	if releases {
+		other.raise(&g.clock)
+		g.isPublished = true
+	}
+}
+
+// raise has no loop, because Go compiles each jump back to a slow dispatch in WebAssembly.
+func (v *vector) raise(o *vector) {
+	v[0], v[1], v[2], v[3] = max(v[0], o[0]), max(v[1], o[1]), max(v[2], o[2]), max(v[3], o[3])
+	v[4], v[5], v[6], v[7] = max(v[4], o[4]), max(v[5], o[5]), max(v[6], o[6]), max(v[7], o[7])
+	v[8], v[9], v[10], v[11] = max(v[8], o[8]), max(v[9], o[9]), max(v[10], o[10]), max(v[11], o[11])
+	v[12], v[13], v[14], v[15] = max(v[12], o[12]), max(v[13], o[13]), max(v[14], o[14]), max(v[15], o[15])
 }
 
 // tick extends a chain whose end the goroutine knows, or else the one that has rested longest.

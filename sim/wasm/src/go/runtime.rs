@@ -22,6 +22,7 @@ const PATCHES: &[(&str, &[Patch])] = &[
     ("runtime/time.go", NOTES_OF_RUNTIME),
     ("runtime/runtime2.go", &[("\tsigcode0 ", "\tprobe [ProbeStateBytes / 8]uint64; sigcode0 ")]),
     ("runtime/proc.go", &[("newg.gopc = ", "probeStart(callergp, newg); newg.gopc = ")]),
+    ("runtime/proc.go", &[("newg = malg(stackMin)", "newg = malg(probeNewStack)")]),
     // A panic would sleep for other threads, and so hide the event that has led to it.
     ("runtime/proc.go", &[("func freezetheworld() {", "func freezetheworld() {}; func _() {")]),
     (
@@ -37,7 +38,10 @@ const PATCHES: &[(&str, &[Patch])] = &[
     (
         "sync/pool.go",
         &[
-            ("func (p *Pool) Put(x any) {", "func (p *Pool) Put(x any) { runtime.ProbeGive(x);"),
+            (
+                "func (p *Pool) Put(x any) {",
+                "func (p *Pool) Put(x any) { if !runtime.ProbeGive(x) { return };",
+            ),
             (
                 "func (p *Pool) Get() any {",
                 "func (p *Pool) Get() any { x := p.get(); runtime.ProbeTake(x); return x }; \
