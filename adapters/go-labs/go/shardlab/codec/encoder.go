@@ -4,6 +4,9 @@
 //
 // A usual Raft encodes its whole log for each entry, and gob is slow under WASI. So this package
 // writes plain values itself. The definitions of types, and all other values, come from gob.
+//
+// Gob defines the type of a value in an interface where that value first occurs. Here all
+// definitions precede the outermost value, which gob reads as well. So messages can share decoders.
 package codec
 
 import (
@@ -33,6 +36,11 @@ var (
 	shared       sync.Mutex
 	emptyHistory = &history{steps: map[reflect.Type]*step{}}
 	scratch      []byte
+	// The value that is being written: the history after it, and the definitions before it.
+	open struct {
+		sent        *history
+		definitions []byte
+	}
 )
 
 // replay returns an encoder with this history, and its empty buffer.
@@ -109,9 +117,9 @@ func (e *Encoder) plain(value reflect.Value) []byte {
 	if form == nil {
 		return nil
 	}
-	step, copied := e.sent.step(value.Type()), reflect.New(value.Type())
+	open.sent, open.definitions = e.sent, open.definitions[:0]
+	out, copied := appendNumber(scratch[:0], define(value.Type())), reflect.New(value.Type())
 	copied.Elem().Set(value)
-	out := appendNumber(append(scratch[:0], step.definitions...), step.id)
 	scratch = nil
 	if form.kind != reflect.Struct {
 		out = append(out, 0)
@@ -119,6 +127,13 @@ func (e *Encoder) plain(value reflect.Value) []byte {
 	if out = form.append(out, copied.UnsafePointer()); out == nil {
 		return nil
 	}
-	e.sent = step.next
-	return withLength(out, len(step.definitions))
+	e.sent = open.sent
+	return slices.Insert(out, 0, appendNumber(open.definitions, uint64(len(out)))...)
+}
+
+// define adds what the open stream lacks for a type, and returns the id of the type.
+func define(plain reflect.Type) uint64 {
+	step := open.sent.step(plain)
+	open.sent, open.definitions = step.next, append(open.definitions, step.definitions...)
+	return step.id
 }
