@@ -23,7 +23,7 @@ pub fn add_option(program: Command) -> Command {
         let option = (Arg::new("go").long("go").value_name("DIR").help_heading(None))
             .value_parser(value_parser!(PathBuf))
             .conflicts_with_all(has_bin.then_some("bin"))
-            .help("Test the Raft in this checkout of the Go labs of MIT 6.5840, as parts 3A to 3D");
+            .help("Test this checkout of the Go labs of MIT 6.5840, from lab 2 to lab 5");
         if command.get_name() != "run" {
             return command.arg(option);
         }
@@ -41,27 +41,44 @@ pub fn add_option(program: Command) -> Command {
 /// Returns the exit code, or `None` if the command has nothing to do with the Go labs.
 pub fn execute(matches: &ArgMatches) -> Option<ExitCode> {
     let directory = matches.subcommand()?.1.try_get_one::<PathBuf>("go").ok().flatten();
-    if let Some(part) = directory.and_then(|_| other_lab(matches)) {
-        userio::errln!("error: --go has no part `{part}`; it tests Raft, as the parts 3A to 3D");
-        return Some(ExitCode::from(sim::cli::USAGE));
-    }
-    #[cfg(feature = "wasm")]
-    let suites = (directory.map(|it| go_labs::internal::select_with_delays(it)))
-        .or_else(go_labs::suites_of_worker)?;
-    #[cfg(not(feature = "wasm"))]
-    let suites: Result<Vec<_>, _> = directory
-        .and(Some(Err("this build has no --go; build or install it with `--features wasm`")))?;
-    match suites {
-        Ok(suites) => sim::cli::execute(&suites, matches),
-        Err(why) => {
-            userio::errln!("error: {why}");
-            Some(ExitCode::from(sim::cli::USAGE))
-        }
-    }
+    execute_for(directory, matches).unwrap_or_else(|why| {
+        userio::errln!("error: {why}");
+        Some(ExitCode::from(sim::cli::USAGE))
+    })
 }
 
-/// Until 2023, Raft was lab 2.
-fn other_lab(matches: &ArgMatches) -> Option<&String> {
-    let mut targets = matches.subcommand_matches("run")?.get_many::<String>("targets")?;
-    targets.find(|it| it.len() <= 2 && it.starts_with(['1', '2', '4', '5']))
+#[cfg(not(feature = "wasm"))]
+fn execute_for(directory: Option<&PathBuf>, _: &ArgMatches) -> Result<Option<ExitCode>, String> {
+    let why = "this build has no --go; build or install it with `--features wasm`";
+    directory.map_or(Ok(None), |_| Err(why.into()))
+}
+
+#[cfg(feature = "wasm")]
+fn execute_for(
+    directory: Option<&PathBuf>,
+    matches: &ArgMatches,
+) -> Result<Option<ExitCode>, String> {
+    let selected = directory.map(|it| go_labs::internal::select_all(it));
+    let Some(suites) = selected.or_else(go_labs::suites_of_worker).transpose()? else {
+        return Ok(None);
+    };
+    check_parts(&Vec::from_iter(suites.iter().map(|it| it.name)), matches)?;
+    Ok(sim::cli::execute(&suites, matches))
+}
+
+/// The course has numbered its parts differently over the years, so this names those that exist.
+#[cfg(feature = "wasm")]
+fn check_parts(parts: &[&str], matches: &ArgMatches) -> Result<(), String> {
+    let of = |command, id| matches.subcommand_matches(command)?.get_many::<String>(id);
+    let exists = |part: &str| parts.iter().any(|it| it.starts_with(&part.to_uppercase()));
+    let mut targets = of("run", "targets").or(of("hunt", "suites")).into_iter().flatten();
+    let is_part = |it: &str| it.len() <= 2 && it.starts_with(|first: char| first.is_ascii_digit());
+    let Some(part) = targets.find(|it| is_part(it) && !exists(it)) else { return Ok(()) };
+    let labs = [('2', "one server"), ('3', "Raft"), ('4', "the replicated store"), ('5', "shards")];
+    let describe = |(lab, about)| {
+        let parts = Vec::from_iter(parts.iter().copied().filter(|it| it.starts_with(lab)));
+        (!parts.is_empty()).then(|| format!("{} for {about}", parts.join(", ")))
+    };
+    let all = Vec::from_iter(labs.into_iter().filter_map(describe)).join("; ");
+    Err(format!("--go has no part `{part}` for this checkout; it has {all}"))
 }

@@ -46,10 +46,13 @@ pub use compat::api::items::root::*;
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::campaign::guest::replace_handover;
     pub use crate::campaign::hang::record_last_run;
     pub use crate::explain::shared_prefix::run as run_with_shared_prefix;
     pub use sim_histories::internal::ConsistencyModel;
-    pub use sim_model::internal::{CodeAct, LockPlace, NEWEST_FORMAT, OperatorCommand, RunSpec};
+    pub use sim_model::internal::{
+        CodeAct, LockDelay, LockPlace, NEWEST_FORMAT, OperatorCommand, RunSpec, UserProgram,
+    };
     pub use sim_runner::internal::run_spec;
 }
 

@@ -20,7 +20,7 @@ impl CheckoutBuild {
         if let Err(why) = &locks {
             userio::errln!(
                 "note: these runs neither find data races nor delay goroutines, because the code \
-                 cannot be instrumented with this Go: {why}"
+                 cannot be instrumented: {why}"
             );
         }
         Ok((module, locks.ok()))
@@ -42,6 +42,13 @@ impl CheckoutBuild {
                 return Err(self.with_hidden_name(why));
             }
             if file.is_none() {
+                // The path of a library begins with a host.
+                let mut paths = why.split("package ").skip(1).filter_map(|it| it.split_once('/'));
+                if !paths.any(|(host, _)| {
+                    host.contains('.') && !host.contains(' ') && !self.module.starts_with(host)
+                }) {
+                    return Err(why);
+                }
                 let (place, module) = (self.go.directory.display(), &self.module);
                 return Err(format!(
                     "{why}; a library needs a `go.mod`: in `{place}`, run `go mod init {module}` \

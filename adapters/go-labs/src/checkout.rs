@@ -1,37 +1,17 @@
-//! Finds the Raft in a checkout of any year, and says how to build it with our packages.
+//! Finds the labs in a checkout of any year, and reads what runs need to know about them.
 
-use crate::build::CheckoutBuild;
-use crate::files::{go_files, read};
+use crate::files::{PERSISTER_FILES, go_files, read};
 use crate::imports;
+use crate::labs::{Design, Package, RAFT, compact};
 use serde::{Deserialize, Serialize};
-use sim::internal::LockPlace;
-use sim_wasm::internal::{PROBE_PACKAGE, ProbeSetup};
-use sim_wasm::{GUEST_PACKAGE, GoBuild};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-
-macro_rules! carried {
-    ($($name:literal)+) => { &[$(($name, include_str!(concat!("../go/", $name)))),+] };
-}
-
-const OUR_FILES: &[(&str, &str)] = carried! {
-    "labgob/labgob.go" "labrpc/labrpc.go" "tester1/annotation.go" "tester1/persister.go"
-    "shardlab/codec/decoder.go" "shardlab/codec/encoder.go" "shardlab/codec/plain.go"
-    "shardlab/link/link.go" "shardlab/server/main.go" "shardlab/server/watch.go" "tester1/random.go"
-    "shardlab/server/disk.go" "shardlab/server/senders.go"
-};
-const PERSISTER: &str = include_str!("../go/tester1/persister.go");
-const PROBES: &str = "shardlab/guest/probe";
-
-/// The package of Raft since 2025 and before, each with the files of the course's tester in it.
-const LAYOUTS: [(&str, &[&str]); 2] =
-    [("raft1", &["proxy.go", "server.go", "test.go"]), ("raft", &["config.go", "persister.go"])];
 
 const BUGS_FILE: &str = "shardlab-bugs.txt";
 
 /// What runs need to know about a checkout.
 #[derive(Serialize, Deserialize)]
-pub struct GoCheckout {
+pub(crate) struct GoCheckout {
     /// The name in `go.mod`. The paths in a stack begin with it.
     pub module: String,
     /// What replaces this name and its slash, so that such a path leads to the file.
@@ -40,12 +20,19 @@ pub struct GoCheckout {
     pub asks_to_install: bool,
     /// In 2021, the service does not read the persister, and ignores commands that it has already.
     pub is_of_2021: bool,
-    /// False until 2020, when Raft has no snapshots of its own.
-    pub has_part_d: bool,
-    /// Whether the module is instrumented, and the places at which plans delay its goroutines.
-    pub has_probes: bool,
-    pub locks: Vec<LockPlace>,
-    /// The methods that can handle a call, each with its file and line.
+    pub design: Design,
+    /// The parts that it has, and whether each looks written.
+    pub parts: BTreeMap<String, bool>,
+    /// Whether the controller of 2025 keeps its configurations in the store of lab 4.
+    pub replicates_configurations: bool,
+    /// Whether its persister seems to keep the snapshot if a save has none.
+    pub has_changed_persister: bool,
+    /// False until 2020.
+    pub has_speed_test: bool,
+    /// Whether plans delay goroutines at locks.
+    pub has_delays: bool,
+    /// The methods that can handle a call, each with its file and line. Those of a service have the
+    /// name of their package, as in `kvraft.Get`.
     pub handlers: BTreeMap<String, String>,
     /// The files of the checkout that the build replaces with ours, as the user finds them.
     pub replaced: Vec<String>,
@@ -55,59 +42,130 @@ pub struct GoCheckout {
     pub bugs: Vec<(String, String)>,
 }
 
-impl GoCheckout {
-    pub fn read(directory: &Path) -> Result<(GoCheckout, CheckoutBuild), String> {
-        let (root, (package, of_tester)) = find_raft(directory)?;
-        let (mut overlay, mut handlers) = (BTreeMap::new(), BTreeMap::new());
-        let (mut tester, mut own) = (String::new(), String::new());
-        for name in go_files(&root, package) {
-            let source = read(&root.join(&name))?;
-            // The tester has a proxy only since 2026.
-            let is_own = name.ends_with("proxy.go") && !source.contains("Clnt");
-            if !is_own && of_tester.iter().any(|it| name.ends_with(it)) {
-                tester += &source;
-                overlay.insert(name, None);
+/// The code of a checkout, from which its modules are built.
+pub(crate) struct CheckoutSources {
+    pub root: PathBuf,
+    /// Those that exist, by name. Raft is among them.
+    pub packages: BTreeMap<&'static str, PackageSource>,
+}
+
+pub(crate) struct PackageSource {
+    pub name: &'static str,
+    pub directory: &'static str,
+    pub functions: &'static [&'static str],
+    /// The text of the student's files.
+    pub own: String,
+    /// The text and the paths of the files of the course's tester.
+    pub tester: String,
+    pub hidden: Vec<PathBuf>,
+    handlers: Vec<(String, String)>,
+}
+
+impl CheckoutSources {
+    pub(crate) fn raft(&self) -> &PackageSource {
+        &self.packages[RAFT.name]
+    }
+
+    /// The files of a checkout that no build compiles.
+    pub(crate) fn hidden_files(&self) -> Vec<PathBuf> {
+        let replaced =
+            ["labgob", "labrpc", "tester1", "kvtest1"].map(|it| go_files(&self.root, it));
+        let of_tester = self.packages.values().flat_map(|it| it.hidden.clone());
+        replaced.into_iter().flatten().chain(of_tester).collect()
+    }
+}
+
+impl PackageSource {
+    fn read(root: &Path, package: &Package) -> Result<Option<PackageSource>, String> {
+        let Package { name, directories, functions } = *package;
+        let mut all = directories.iter().map(|it| (*it, go_files(root, it)));
+        let Some((directory, files)) = all.find(|(_, it)| !it.is_empty()) else { return Ok(None) };
+        let (own, tester, hidden, handlers) = Default::default();
+        let mut found = PackageSource { name, directory, functions, own, tester, hidden, handlers };
+        let prefix = if name == RAFT.name { String::new() } else { format!("{name}.") };
+        for file in files {
+            let (path, source) = (root.join(&file), read(&root.join(&file))?);
+            if is_of_tester(&file, &source) {
+                found.tester += &(source + "\n");
+                found.hidden.push(file);
             } else {
-                let file = root.join(name).display().to_string();
-                handlers
-                    .extend(find_handlers(&source).map(|(it, at)| (it, format!("{file}:{at}"))));
-                own += &source;
+                let place =
+                    |(it, at)| (format!("{prefix}{it}"), format!("{}:{at}", path.display()));
+                found.handlers.extend(find_handlers(&source).map(place));
+                found.own += &(source + "\n");
             }
         }
-        let replaced = ["labgob", "labrpc", "tester1"].map(|it| go_files(&root, it));
-        overlay.extend(replaced.into_iter().flatten().map(|name| (name, None)));
-        let replaced = overlay.keys().map(|name| root.join(name).display().to_string()).collect();
-        let module = imports::module_name(&root, &own)?;
-        overlay.extend(our_files(&module, package, &tester).map(|(it, text)| (it, Some(text))));
-        let untouched = overlay.keys().cloned().collect();
-        let probes = ProbeSetup {
-            directory: PROBES.into(),
-            import_path: format!("{module}/{PROBES}"),
-            untouched,
-        };
-        imports::qualify(&root, &module, package, &mut overlay)?;
-        let tests = find_tests(&root.join(package))?;
+        Ok(Some(found))
+    }
+}
+
+/// Whether a file in a package of the student belongs to the course's tester.
+fn is_of_tester(file: &Path, source: &str) -> bool {
+    match file.to_str().unwrap_or_default() {
+        "raft1/server.go" | "raft1/test.go" | "raft/config.go" | "raft/persister.go" => true,
+        // The tester has these only since 2026.
+        "raft1/proxy.go" | "kvraft1/rsm/proxy.go" => source.contains("Clnt"),
+        "kvraft1/rsm/server.go" => source.contains("rsmSrv"),
+        _ => {
+            ["config.go", "test.go"].iter().any(|it| file.ends_with(it))
+                && source.contains("\"testing\"")
+        }
+    }
+}
+
+impl GoCheckout {
+    pub fn read(directory: &Path) -> Result<(GoCheckout, CheckoutSources), String> {
+        let root = find_root(directory)?;
+        let is_new = ["kvsrv1", "kvraft1"].iter().any(|it| !go_files(&root, it).is_empty());
+        let design = if is_new { Design::Since2025 } else { Design::Until2024 };
+        let mut packages = BTreeMap::new();
+        for package in design.packages() {
+            packages.extend(PackageSource::read(&root, package)?.map(|it| (it.name, it)));
+        }
+        let sources = CheckoutSources { root, packages };
+        let (root, packages, raft) = (&sources.root, &sources.packages, sources.raft());
+        let tests_of = |name| packages.get(name).map(|it| find_tests(&root.join(it.directory)));
+        let tests = tests_of(RAFT.name).transpose()?.unwrap_or_default();
+        let of_store = tests_of("kvraft").transpose()?.unwrap_or_default();
+        // Until 2020, Raft has no snapshots of its own.
+        let has_part_d = raft.tester.contains(".Snapshot(")
+            || tests.is_empty()
+            || tests.iter().any(|it| it.contains("snapshot"));
+        let mut parts = find_parts(design, packages);
+        parts.retain(|name, _| name != "3D" || has_part_d);
+        let asks_to_install = raft.tester.contains(".CondInstallSnapshot(");
+        let files = PERSISTER_FILES.map(|it| read(&root.join(it)));
+        let persister = String::from_iter(files.into_iter().flatten());
+        let hidden = sources.hidden_files().into_iter();
         let checkout = GoCheckout {
+            module: imports::module_name(root, &raft.own)?,
             prefix: root.join("").display().to_string(),
-            asks_to_install: tester.contains(".CondInstallSnapshot("),
-            is_of_2021: tester.contains(".CondInstallSnapshot(") && !tester.contains("ingestSnap"),
-            has_part_d: tester.contains(".Snapshot(")
-                || tests.is_empty()
-                || tests.iter().any(|it| it.contains("snapshot")),
-            has_probes: false,
-            locks: Vec::new(),
-            handlers,
-            replaced,
+            asks_to_install,
+            is_of_2021: asks_to_install && !raft.tester.contains("ingestSnap"),
+            design,
+            parts,
+            replicates_configurations: (packages.get("shardctrler"))
+                .is_some_and(|it| compact(&it.own).contains("/kvraft1\"")),
+            has_speed_test: of_store.is_empty() || of_store.contains("speed"),
+            has_changed_persister: ["snapshot != nil", "len(snapshot)"]
+                .iter()
+                .any(|it| persister.contains(it)),
+            has_delays: false,
+            handlers: packages.values().flat_map(|it| it.handlers.clone()).collect(),
+            replaced: hidden.map(|name| root.join(name).display().to_string()).collect(),
             tests,
             bugs: read_bugs(&root.join(BUGS_FILE))?,
-            module: module.clone(),
         };
-        // The user's flags could let Go update `go.mod`, or ask for the race detector.
-        let settings = [("GOFLAGS", "-race=false"), ("GOWORK", "off"), ("GO111MODULE", "on")];
-        let environment = settings.map(|(name, value)| (name, value.into())).into();
-        let package = Some("./shardlab/server".into());
-        let go = GoBuild { directory: root, package, overlay, environment };
-        Ok((checkout, CheckoutBuild { go, probes, module }))
+        Ok((checkout, sources))
+    }
+
+    /// The package whose servers keep the configurations of lab 5.
+    pub(crate) fn config_store(&self) -> &'static str {
+        match self.design {
+            Design::Until2024 => "shardctrler",
+            Design::Since2025 if self.replicates_configurations => "kvraft",
+            Design::Since2025 => "kvsrv",
+        }
     }
 
     /// Turns one place that Go prints into a path that leads to the file.
@@ -126,64 +184,39 @@ impl GoCheckout {
     }
 }
 
-type Layout = (&'static str, &'static [&'static str]);
-
-/// The directory with the packages. The user may name the checkout, its `src`, or that of Raft.
-fn find_raft(directory: &Path) -> Result<(PathBuf, Layout), String> {
+/// The directory with the packages. The user may name the checkout, its `src`, or a package in it.
+fn find_root(directory: &Path) -> Result<PathBuf, String> {
     let place = directory.display();
     let real = directory.read_dir().and_then(|_| directory.canonicalize());
     let real = real.map_err(|why| format!("cannot read the directory `{place}`: {why}"))?;
-    let named = LAYOUTS.into_iter().filter(|(package, _)| real.ends_with(package));
-    let inside = [directory.join("src"), directory.into()].into_iter();
-    let inside = inside.flat_map(|root| LAYOUTS.map(|layout| (root.clone(), layout)));
-    let mut all = inside.chain(named.map(|layout| (directory.join(".."), layout)));
-    all.find(|(root, (package, _))| !go_files(root, package).is_empty()).ok_or_else(|| {
-        format!(
-            "`{place}` has neither `src/raft1` nor `src/raft`; give --go a checkout of the labs"
-        )
-    })
+    let packages = [Design::Until2024, Design::Since2025].into_iter().flat_map(Design::packages);
+    let named = packages.flat_map(|it| it.directories).filter(|it| real.ends_with(it));
+    let above = named.map(|it| it.split('/').fold(directory.to_owned(), |path, _| path.join("..")));
+    let mut all = [directory.join("src"), directory.into()].into_iter().chain(above);
+    all.find(|root| RAFT.directories.iter().any(|it| !go_files(root, it).is_empty())).ok_or_else(
+        || {
+            format!(
+                "`{place}` has neither `src/raft1` nor `src/raft`; give --go a checkout of the labs"
+            )
+        },
+    )
 }
 
-/// The files that the compiler sees in place of the course's, by their paths from the root.
-fn our_files(
-    module: &str,
-    package: &str,
-    tester: &str,
-) -> impl Iterator<Item = (PathBuf, String)> + use<> {
-    let mut files = Vec::from_iter(OUR_FILES.iter().map(|(it, text)| (it.into(), (*text).into())));
-    let probes =
-        PROBE_PACKAGE.iter().map(|(it, text)| (Path::new(PROBES).join(it), (*text).into()));
-    files.extend(probes);
-    files.push(("shardlab/guest/guest.go".into(), GUEST_PACKAGE.into()));
-    files.push((Path::new(package).join("shardlab.go"), stand_ins(tester)));
-    // Until 2024, the persister is a part of the package of Raft.
-    let has_own_persister = tester.contains("type Persister ");
-    if has_own_persister {
-        let source = PERSISTER.replace("\npackage tester", "\npackage raft");
-        files.push((Path::new(package).join("persister.go"), source));
-    }
-    for (name, source) in &mut files {
-        let source: &mut String = source;
-        if has_own_persister && name == Path::new("shardlab/server/main.go") {
-            *source = source.replace("tester \"6.5840/tester1\"", "tester \"6.5840/raft1\"");
+/// The parts whose packages exist, and whether each looks written.
+fn find_parts(design: Design, packages: &BTreeMap<&str, PackageSource>) -> BTreeMap<String, bool> {
+    let mut parts = BTreeMap::new();
+    // Work on a part shows that the earlier parts of its lab are written.
+    let mut begun = None;
+    for part in design.parts().rev() {
+        let exists = design.packages_of(part.lab).iter().all(|it| packages.contains_key(it));
+        if exists {
+            if part.is_begun_in(&packages[part.signs.0].own) {
+                begun = Some(part.lab);
+            }
+            parts.insert(part.name.into(), begun == Some(part.lab));
         }
-        *source = (source.replace("\"shardlab/", "\"6.5840/shardlab/"))
-            .replace("/raft1\"", &format!("/{package}\""))
-            .replace("\"6.5840/", &format!("\"{module}/"));
     }
-    files.into_iter()
-}
-
-/// What a Raft may use of the tester's other files in its own package.
-fn stand_ins(tester: &str) -> String {
-    let all = [
-        ("func makeSeed(", "var makeSeed = tester.Seed"),
-        ("func randstring(", "var randstring = tester.Randstring"),
-        ("SnapShotInterval =", "const SnapShotInterval = 10"),
-    ];
-    let head = "package raft\nimport tester \"6.5840/tester1\"\nvar _ tester.Persister";
-    let needed = all.into_iter().filter(|(original, _)| tester.contains(original));
-    needed.fold(head.into(), |source, (_, declaration)| source + "\n" + declaration)
+    parts
 }
 
 /// The exported methods with two parameters, of which the second is a pointer, and their lines.
@@ -206,7 +239,7 @@ fn find_tests(package: &Path) -> Result<BTreeSet<String>, String> {
     for file in files.filter(|it| it.to_string_lossy().ends_with("_test.go") && it.is_file()) {
         tests.extend(read(&file)?.lines().filter_map(|line| {
             let name = line.strip_prefix("func Test")?.split('(').next()?.trim();
-            let name = name.strip_suffix(['A', 'B', 'C', 'D'])?.strip_suffix(['2', '3'])?;
+            let name = name.strip_suffix(['A', 'B', 'C', 'D'])?.strip_suffix(['2', '3', '4'])?;
             Some(name.to_lowercase())
         }));
     }

@@ -3,6 +3,9 @@
 use std::path::{Path, PathBuf};
 use userio::text::{self, TextLimits};
 
+/// Where a checkout has its persister: until 2024, and since.
+pub(crate) const PERSISTER_FILES: [&str; 2] = ["raft/persister.go", "tester1/persister.go"];
+
 /// The files that Go compiles, by their paths from the root.
 pub(crate) fn go_files(root: &Path, package: &str) -> Vec<PathBuf> {
     let entries = root.join(package).read_dir().into_iter().flatten().flatten();

@@ -27,19 +27,14 @@ pub(crate) fn module_name(root: &Path, code: &str) -> Result<String, String> {
 }
 
 /// Adds each file to the overlay that imports a package of the checkout without the name of the
-/// module, in the package of Raft and in those that it needs.
-pub(crate) fn qualify(
+/// module, in these packages and in those that they need.
+pub(crate) fn qualify<'a>(
     root: &Path,
     module: &str,
-    package: &str,
+    packages: impl Iterator<Item = &'a str>,
     overlay: &mut BTreeMap<PathBuf, Option<String>>,
 ) -> Result<(), String> {
-    let code = go_files(root, package).into_iter().map(|file| read(&root.join(file)));
-    let code = code.collect::<Result<String, _>>()?;
-    if root.join("go.mod").exists() && code.contains(&format!("\"{module}/labrpc\"")) {
-        return Ok(());
-    }
-    let (mut waiting, mut seen) = (vec![package.to_owned()], BTreeSet::new());
+    let (mut waiting, mut seen) = (Vec::from_iter(packages.map(String::from)), BTreeSet::new());
     while let Some(package) = waiting.pop() {
         let files = if seen.insert(package.clone()) { go_files(root, &package) } else { vec![] };
         for file in files {
@@ -60,6 +55,14 @@ pub(crate) fn qualify(
         }
     }
     Ok(())
+}
+
+/// A file in the package of Raft, with the name of the module in its imports of the checkout.
+pub(crate) fn qualified(source: &str, root: &Path, module: &str) -> String {
+    with_imports(source, |path| {
+        let found = directory_of(path, "raft", module).filter(|it| root.join(it).is_dir())?;
+        Some(format!("{module}/{found}"))
+    })
 }
 
 /// The directory below the root that an import in this package can mean.

@@ -3,29 +3,38 @@
 //! The compiler sees our packages in `go/` in place of the course's. Each server is an instance of
 //! the resulting module. `docs/how-to/debug-the-go-labs.md` is the guide.
 //!
-//! * `checkout` and `imports` learn from the `files` how to build the module, and `build` does so;
-//! * `system` and `plans` make the suites, and `lessons` has their words;
-//! * `server` is one boot of a server, with its `calls` and its `persister`; `gob` shows messages.
+//! * `checkout` finds the `labs` among the `files`. `overlay`, `extensions` and `imports` say how
+//!   to `build` the module of one, and `program` keeps the modules.
+//! * `system` makes the suites from `raft` and `services`. `lessons` and `wording` have
+//!   their words.
+//! * `process` is one boot, with its `frames`, `calls`, their `answers`, and its `persister`. `gob`
+//!   shows messages.
 
+mod answers;
 mod build;
 mod calls;
 mod checkout;
+mod extensions;
 mod files;
+mod frames;
 mod gob;
 mod imports;
+mod labs;
 mod lessons;
+mod overlay;
 mod persister;
-mod plans;
+mod process;
 mod program;
-mod server;
+mod raft;
+mod services;
 mod system;
+mod wording;
 
 use checkout::GoCheckout;
+use labs::Lab;
+use program::{GUEST, GoProgram};
 use sim::scenario::Suite;
-use sim_wasm::GuestModule;
 use std::path::Path;
-
-const GUEST: &str = "go-labs";
 
 /// Builds the checkout, and returns the suites 3A to 3D for it. Workers and printed commands of
 /// this process then use the same checkout.
@@ -35,36 +44,41 @@ const GUEST: &str = "go-labs";
 /// # Errors
 /// A message for the user.
 pub fn select(directory: &Path) -> Result<Vec<Suite>, String> {
-    select_suites(directory, false)
+    let program = read(directory, false)?;
+    program.build(Lab::Raft)?;
+    announce(program, directory);
+    let mut suites = system::suites(program);
+    suites.retain(|suite| suite.name.starts_with('3'));
+    Ok(suites)
 }
 
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    /// Like [`select`](crate::select), with the delays at locks that the command has.
+    /// Like [`select`](crate::select), with all labs and with delays at locks. Builds nothing: a
+    /// suite runs only after `UserProgram::build`.
     ///
     /// # Errors
     /// A message for the user.
-    pub fn select_with_delays(directory: &std::path::Path) -> Result<Vec<crate::Suite>, String> {
-        crate::select_suites(directory, true)
+    pub fn select_all(directory: &std::path::Path) -> Result<Vec<crate::Suite>, String> {
+        let program = crate::read(directory, true)?;
+        crate::announce(program, directory);
+        Ok(crate::system::suites(program))
     }
 }
 
-fn select_suites(directory: &Path, has_delays: bool) -> Result<Vec<Suite>, String> {
-    let (mut checkout, build) = GoCheckout::read(directory)?;
-    let (module, locks) = build.run()?;
-    checkout.has_probes = locks.is_some();
-    checkout.locks = locks.filter(|_| has_delays).unwrap_or_default();
-    let module = GuestModule::compile(&module)?;
+fn read(directory: &Path, has_delays: bool) -> Result<&'static GoProgram, String> {
+    let (checkout, sources) = GoCheckout::read(directory)?;
+    Ok(GoProgram::new(GoCheckout { has_delays, ..checkout }, Some(sources)))
+}
+
+fn announce(program: &GoProgram, directory: &Path) {
     let options = format!("--go {}", userio::path::quoted(directory));
-    let handover = serde_json::json!([module.hash(), checkout]).to_string();
-    sim::campaign::select_guest(GUEST, &options, &handover);
-    Ok(system::suites(checkout, &module))
+    sim::campaign::select_guest(GUEST, &options, &program.handover());
 }
 
 /// The suites, if this process is a worker of a parent that has called [`select`].
 pub fn suites_of_worker() -> Option<Result<Vec<Suite>, String>> {
     let handover = sim::campaign::guest_of_worker(GUEST)?;
-    let (hash, checkout): (String, _) = serde_json::from_str(&handover).expect("`select` wrote it");
-    Some(GuestModule::of_parent(&hash).map(|module| system::suites(checkout, &module)))
+    Some(GoProgram::of_parent(&handover).map(system::suites))
 }

@@ -1,53 +1,87 @@
-//! A student's Raft as a system under test. Its formats are unknown, so the checks see only what it
-//! applies, what `GetState` returns, and how much it sends and saves.
+//! One part of a checkout as a system under test. The formats of the student are unknown, so the
+//! checks see only what the code returns, and how much it sends and saves.
 
-use crate::checkout::GoCheckout;
-use crate::program::{GoRaft, split_request};
-use crate::{gob, lessons, plans, server};
+use crate::labs::{CHALLENGES, Lab, Part};
+use crate::program::{GoPart, GoProgram, split_request};
+use crate::services::GoServices;
+use crate::{gob, lessons, raft};
 use futures::future::BoxFuture;
-use sim::internal::LockPlace;
+use sim::internal::{LockPlace, UserProgram};
 use sim::oracle::Violation;
 use sim::prelude::*;
 use sim::system::Wording;
+use sim::system::black_box::BlackBox;
 use sim_wasm::internal::DATA_RACE;
 use sim_wasm::{GUEST_CHECKS, GuestModule};
 use std::sync::Arc;
 
-pub fn suites(checkout: GoCheckout, module: &GuestModule) -> Vec<Suite> {
-    // Kinds and bugs need static names.
-    let checkout: &GoCheckout = Box::leak(checkout.into());
-    let mut kinds = [vec![], vec![], vec![]];
-    for name in checkout.handlers.keys() {
-        let words = [["vote", "elect"], ["snap", "install"]];
-        let class =
-            words.iter().position(|it| it.iter().any(|it| name.to_lowercase().contains(it)));
-        kinds[class.unwrap_or(2)].push(Kind::new(name));
-    }
-    let kinds = kinds.map(|class| &*class.leak());
-    let suite = |part| {
-        let system = GoRaft { part, checkout, module: module.clone(), kinds };
-        Suite::of(Arc::new(system), plans::scenarios(part))
-    };
-    let parts = ["3A", "3B", "3C", "3D"].into_iter();
-    parts.filter(|part| *part != "3D" || checkout.has_part_d).map(suite).collect()
+struct GoSystem {
+    part: GoPart,
+    /// `None` for Raft.
+    services: Option<GoServices>,
 }
 
-impl SystemUnderTest for GoRaft {
-    fn name(&self) -> &'static str {
+pub(crate) fn suites(program: &'static GoProgram) -> Vec<Suite> {
+    let checkout = program.checkout;
+    let suite = |Part { name, lab, .. }: &Part| {
+        let part = GoPart { name, lab: *lab, program, checkout };
+        let services = (*lab != Lab::Raft).then(|| GoServices::new(part));
+        let scenarios = match &services {
+            Some(services) => services.scenarios(),
+            None => raft::plans::scenarios(name).copied().collect(),
+        };
+        Suite::of(Arc::new(GoSystem { part, services }), scenarios.iter())
+    };
+    checkout.design.parts().filter(|it| checkout.parts.contains_key(it.name)).map(suite).collect()
+}
+
+impl UserProgram for GoSystem {
+    fn build(&self) -> Result<(), String> {
+        self.part.program.build(self.part.lab)
+    }
+
+    fn why_optional(&self) -> Option<&str> {
+        match self.part.name {
+            CHALLENGES => Some("these exercises are optional"),
+            name => (!self.part.checkout.parts[name]).then_some("the code looks unwritten"),
+        }
+    }
+
+    fn locks(&self) -> &[LockPlace] {
         self.part
+            .program
+            .locks(self.part.lab)
+            .filter(|_| self.part.checkout.has_delays)
+            .unwrap_or_default()
+    }
+
+    fn tolerates_delays(&self, plan: &Plan) -> bool {
+        let of_raft = || sim::internal::LockDelay::is_fair_in(plan);
+        self.services.as_ref().map_or_else(of_raft, |it| it.tolerates_delays(plan))
+    }
+}
+
+impl SystemUnderTest for GoSystem {
+    fn name(&self) -> &'static str {
+        self.part.name
     }
 
     fn boot(&self, env: Env, setup: PeerSetup) -> BoxFuture<'static, Result<Booted, String>> {
-        let system = self.clone();
-        Box::pin(async move { server::boot(system, env, setup) })
+        let part = self.part;
+        Box::pin(async move { raft::server::boot(part, env, setup) })
+    }
+
+    fn as_black_box(&self) -> Option<&dyn BlackBox> {
+        Some(self.services.as_ref()?)
     }
 
     fn recover(&self, _: NodeId, _: &dyn Directory) -> Result<Recovered, String> {
         Ok(Recovered::default())
     }
 
+    /// A black box has no checks that would need its disks.
     fn reads_disks(&self) -> bool {
-        false
+        self.services.is_some()
     }
 
     fn describe(&self, _: Kind, direction: Direction, body: &[u8]) -> Option<String> {
@@ -55,28 +89,25 @@ impl SystemUnderTest for GoRaft {
     }
 
     fn handlers(&self) -> Vec<(Kind, Option<String>)> {
-        self.checkout
-            .handlers
-            .iter()
-            .map(|(name, at)| (Kind::new(name), Some(at.clone())))
-            .collect()
+        let all = self.part.checkout.handlers.iter();
+        let own = all.filter(|(name, _)| self.services.is_some() || !name.contains('.'));
+        own.map(|(name, at)| (Kind::new(name), Some(at.clone()))).collect()
     }
 
     fn kinds(&self, class: MessageClass) -> &'static [Kind] {
-        match class {
-            MessageClass::VoteRequest | MessageClass::VoteReply => self.kinds[0],
-            MessageClass::Install | MessageClass::InstallReply => self.kinds[1],
-            MessageClass::Append | MessageClass::AppendReply => self.kinds[2],
-            _ => &[],
-        }
+        self.part.program.kinds(class)
     }
 
     fn capabilities(&self) -> Capabilities {
-        Capabilities { snapshots: self.part == "3D", ..Capabilities::default() }
+        let (snapshots, groups) = (self.part.name == "3D", self.services.is_some());
+        Capabilities { snapshots, groups, ..Capabilities::default() }
     }
 
     fn adapt_plan(&self, plan: &mut Plan) {
-        plans::adapt(plan);
+        match &self.services {
+            Some(services) => services.adapt_plan(plan),
+            None => raft::plans::adapt(plan),
+        }
     }
 
     fn survives_fork(&self) -> bool {
@@ -84,27 +115,33 @@ impl SystemUnderTest for GoRaft {
     }
 
     fn module(&self) -> Option<&str> {
-        Some(self.module.hash())
+        self.part.module().map(GuestModule::hash)
     }
 
-    fn checkers(&self, _: &Plan) -> Vec<Box<dyn RunChecker>> {
-        vec![Box::new(ChecksOfServers { has_probes: self.checkout.has_probes })]
-    }
-
-    fn locks(&self) -> &[LockPlace] {
-        &self.checkout.locks
-    }
-
-    fn wording(&self) -> Option<&dyn Wording> {
+    fn program(&self) -> Option<&dyn UserProgram> {
         Some(self)
     }
 
+    fn checkers(&self, _: &Plan) -> Vec<Box<dyn RunChecker>> {
+        let mut not_checked = self.services.as_ref().map_or(Vec::new(), GoServices::not_checked);
+        not_checked.extend(self.part.program.locks(self.part.lab).is_none().then_some(DATA_RACE));
+        vec![Box::new(ChecksOfServers { not_checked })]
+    }
+
+    fn wording(&self) -> Option<&dyn Wording> {
+        Some(&self.part)
+    }
+
     fn excuse(&self, scenario: &str, violation: &Violation) -> Option<&'static str> {
-        plans::excuse(self.checkout, scenario, violation)
+        let is_excused = match &self.services {
+            Some(services) => services.is_excused(scenario, violation),
+            None => raft::plans::is_excused(self.part.checkout, scenario, violation),
+        };
+        is_excused.then_some("the tests of your course lack that scenario")
     }
 
     fn bugs(&self) -> Vec<BugInfo> {
-        let all = self.checkout.bugs.iter();
+        let all = self.part.checkout.bugs.iter();
         all.map(|(name, about)| BugInfo { name, about, directed: None, classification: None })
             .collect()
     }
@@ -112,7 +149,7 @@ impl SystemUnderTest for GoRaft {
 
 /// Lists the checks that the servers report themselves.
 struct ChecksOfServers {
-    has_probes: bool,
+    not_checked: Vec<&'static CheckInfo>,
 }
 
 impl RunChecker for ChecksOfServers {
@@ -121,7 +158,7 @@ impl RunChecker for ChecksOfServers {
     }
 
     fn not_checked(&self) -> Vec<&'static CheckInfo> {
-        if self.has_probes { Vec::new() } else { vec![DATA_RACE] }
+        self.not_checked.clone()
     }
 
     fn observe(&mut self, _: Time, _: &Observed<'_>, _: &View<'_>, _: &mut CheckFailures) {}

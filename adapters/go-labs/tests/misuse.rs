@@ -32,7 +32,7 @@ const CHANGES: [[&str; 3]; 9] = [
     ["flood", APPENDED, "for i := 0; i < 6000; i++ { rf.broadcast() }"],
     ["slow-start", START, "defer time.Sleep(110 * time.Millisecond)"],
     ["endless-start", START, "defer time.Sleep(time.Hour)"],
-    ["refusing-start", START, "return -1, rf.currentTerm, false"],
+    ["refusing-start", START, "term, _ := rf.GetState(); return -1, term, false"],
     ["wrong-index", APPENDED, "return rf.lastIndex() + 1000, rf.currentTerm, true"],
     [
         "erases-snapshot",

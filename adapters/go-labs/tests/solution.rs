@@ -17,25 +17,26 @@ const MISTAKES: &[[&str; 4]] = &[
     ["busy-wait", "3a-initial-election", "endless-loop", "Raft.applier"],
     ["heartbeat-keeps-timer", "3a-initial-election", "message-count", "the term changed"],
     ["return-without-unlock", "3a-many-elections", "deadlock", "since RequestVote took it (go/"],
-    ["votes-twice", "3a-split-votes", "election-safety", ""],
-    ["late-votes-count", "3a-late-votes", "election-safety", ""],
+    ["votes-twice", "3a-two-candidates", "election-safety", ""],
+    ["late-votes-count", "3a-vote-of-old-term", "election-safety", ""],
     ["half-is-majority", "3a-split-votes", "election-safety", ""],
     ["start-without-term", "3b-basic-agree", "lab-interface", "(1, -1, true)"],
     ["longest-log-wins", "3b-rejoin", "committed-immutable", ""],
     ["index-beyond-log", "3b-fail-agree", "panic", "\n  go/raft1/replication.go:"],
-    ["always-truncates", "3b-swarm", "committed-immutable", ""],
-    ["match-from-own-log", "3b-unreliable-logs", "committed-immutable", ""],
+    ["always-truncates", "3b-overtaken-request", "committed-immutable", ""],
+    ["match-from-own-log", "3b-overtaken-reply", "committed-immutable", ""],
     ["apply-in-goroutines", "3b-concurrent-starts", "apply-order", ""],
     ["commits-old-term", "3c-overwritten-majority", "committed-immutable", ""],
     ["start-not-persisted", "3c-persist-3", "committed-immutable", ""],
-    ["entries-not-persisted", "3c-persist-1", "committed-immutable", ""],
+    ["entries-not-persisted", "3c-only-copy", "committed-immutable", ""],
     ["vote-not-persisted", "3c-second-candidate", "election-safety", ""],
     ["apply-under-lock", "3d-snapshot-basic", "deadlock", "chan send in applier"],
     ["log-never-trimmed", "3d-snapshot-install", "disk-size", ""],
     ["snapshot-not-read", "3d-snapshot-init", "apply-order", ""],
-    ["installs-old-snapshot", "3d-late-snapshots", "panic", ""],
+    ["installs-old-snapshot", "3d-overtaken-snapshot", "panic", ""],
     ["state-without-lock", "3a-initial-election", "data-race", "read `rf.currentTerm` (go/"],
     ["arguments-reused", "3a-initial-election", "data-race", "encodes a value (go/raft1/"],
+    ["entries-alias-log", "3b-rejoin", "data-race", "has encoded that memory (go/raft1/"],
 ];
 
 /// The tests of the command find these, which need delays at locks.
@@ -58,7 +59,9 @@ fn both_correct_designs_pass_each_scenario() {
 fn each_mistake_is_found_replayed_and_shrunk() {
     let Some(suites) = &*SUITES else { return };
     let planted = suites[0].system.bugs().into_iter().map(|bug| bug.name);
-    assert!(planted.eq(MISTAKES.iter().map(|[bug, ..]| *bug).chain(OF_DELAYS).chain(["patient"])));
+    // Those of the services follow.
+    let planted = planted.take_while(|name| *name != "get-without-lock");
+    assert!(planted.eq(MISTAKES.iter().map(|[bug, ..]| *bug).chain(OF_DELAYS)));
     for [bug, scenario, check, detail] in MISTAKES {
         let (suite, scenario) =
             suites.iter().find_map(|it| Some((it, it.scenario(scenario)?))).unwrap();

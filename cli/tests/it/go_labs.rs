@@ -68,7 +68,7 @@ fn a_student_gets_from_an_unchanged_checkout_to_the_line_of_a_mistake() {
     assert!(lab("replay 3d-snapshot-install --go 'my labs'", 1).contains("panicked: asked"));
 
     let report = lab("run 3b-fail-agree --go 'my labs' --bug index-beyond-log --seeds 1", 1);
-    assert!(report.contains("  my labs/src/raft/replication.go:123  "), "{report}");
+    assert!(report.contains("  my labs/src/raft/replication.go:126  "), "{report}");
     let pasted = |label| report.lines().find_map(|line| line.trim().strip_prefix(label)).unwrap();
     let trace = shell(home, &format!("{} --trace", pasted("Replay:")), 1);
     assert!(trace.contains("my vote") && trace.contains("Term:1 VoteGranted:true"), "{trace}");
@@ -103,7 +103,9 @@ fn a_check_that_a_lock_no_longer_protects_is_found_and_shrunk_to_that_lock() {
     assert_eq!(plan["lock_delays"][0]["before"], place);
     assert_eq!(plan["format"], 4);
     assert!(lab("replay small.json", 1).contains("VIOLATED  election-safety"));
-    let deposed = lab("run 3b-unreliable-logs --bug relock-before-heartbeat --seeds 50", 1);
+    lab("run 3c-figure-8-unreliable --bug relock-before-heartbeat --seeds 50 --no-save", 1);
+    // In this rare run, the deposed leader panics right after its delay.
+    let deposed = lab("run 3b-unreliable-logs --bug relock-before-heartbeat --seeds 389..390", 1);
     let last_event =
         deposed.lines().rfind(|line| line.starts_with("    e") && line.contains(": ")).unwrap();
     assert!(last_event.contains("delayed before a lock"), "{deposed}");
@@ -132,6 +134,61 @@ fn a_checkout_without_a_module_runs_and_may_read_its_persister() {
     std::fs::write(root.join("raft/size.go"), "package raft\nimport \"labrpc\"").unwrap();
     let error = shell(home.path(), line, 2);
     assert!(error.contains("my labs/src/raft/size.go:2:8: "), "{error}");
+}
+
+#[test]
+fn a_method_that_a_student_has_added_to_the_persister_saves() {
+    let Some(home) = old_checkout() else { return };
+    let root = home.path().join("my labs/src/raft");
+    let persister = "package raft\nimport \"sync\"\ntype Persister struct{ mu sync.Mutex }\n\
+        func (ps *Persister) Keep(state, snapshot []byte) {\n\
+        ps.mu.Lock(); defer ps.mu.Unlock(); ps.raftstate, ps.snapshot = state, snapshot\n}\n";
+    std::fs::write(root.join("persister.go"), persister).unwrap();
+    let code = std::fs::read_to_string(root.join("raft.go")).unwrap();
+    std::fs::write(root.join("raft.go"), code.replace("SaveStateAndSnapshot(", "Keep(")).unwrap();
+    shell(home.path(), "\"$0\" run 3c-persist-1 --go 'my labs' --seeds 1", 0);
+}
+
+#[test]
+fn a_lost_wake_up_in_a_service_is_found_with_the_line_at_which_its_handler_waits() {
+    let Some(home) = old_checkout() else { return };
+    let lab = |line: &str| {
+        let report = shell(home.path(), &format!("\"$0\" {line} --seeds 40 --go '{SOLUTION}'"), 1);
+        Vec::from_iter(report.split_whitespace()).join(" ")
+    };
+    let report = lab("run 4b-basic --bug relock-before-waiting --no-save");
+    assert!(report.contains("has not answered kvraft."), "{report}");
+    assert!(report.contains("has not returned for 20s: select in Submit ("), "{report}");
+    let report = lab("run 2-put-concurrent --bug relock-before-put");
+    assert!(report.contains("new look at `kv.table`") && report.contains("Smaller:"), "{report}");
+}
+
+#[test]
+fn without_a_part_all_that_is_written_and_compiles_is_run() {
+    let Some(home) = old_checkout() else { return };
+    let (root, lab) = (home.path().join("my labs/src"), "\"$0\" hunt --go 'my labs' --seeds 1");
+    let write = |name: &str, code: &str| {
+        std::fs::create_dir_all(root.join(name)).unwrap();
+        std::fs::write(root.join(name).join("server.go"), code).unwrap();
+    };
+    write("kvraft", "package raftkv\nfunc f() { rf.Start(missing) }");
+    write("shardmaster", "package shardmaster\n// rf.Start(op)");
+    let server = std::fs::read_to_string(root.join("raft/server.go")).unwrap();
+    write("raft", &server.replace("panic(\"asked\")", "return true"));
+    let output = shell(home.path(), lab, 2);
+    assert!(
+        output.contains("SKIPPED unless named, since the code looks unwritten: 4C, 5A"),
+        "{output}"
+    );
+    assert!(output.contains("0 of 4 runs failed"), "{output}");
+    assert!(
+        output.contains("\n  my labs/src/kvraft/server.go:2:21: undefined: missing"),
+        "{output}"
+    );
+
+    std::fs::remove_dir_all(&root).unwrap();
+    write("raft", "package raft");
+    assert!(shell(home.path(), lab, 2).contains("each suite is skipped"));
 }
 
 #[test]
@@ -169,7 +226,7 @@ fn what_is_missing_or_wrong_is_one_line() {
     for (line, cause) in [
         ("\"$0\" run 3A --go nowhere", "cannot read the directory `nowhere`"),
         ("\"$0\" run 3A --go .", "neither `src/raft1` nor `src/raft`"),
-        ("\"$0\" run 2A --go .", "as the parts 3A to 3D"),
+        ("\"$0\" run 2A --go 'my labs'", "it has 3A, 3B, 3C, 3D for Raft"),
         ("PATH=/nowhere \"$0\" run 3A --go 'my labs'", "install Go 1.21 or later"),
         ("\"$0\" run 3A --go 'my labs'", "my labs/src/raft/new.go:2:9: undefined: x; move `x`"),
     ] {

@@ -71,6 +71,15 @@ impl Env {
         Env { gate: Some(gate), ..self.clone() }
     }
 
+    /// Waits for the gate, as a call does. For the tester.
+    #[doc(hidden)]
+    pub async fn passes_gate(&self, to: NodeId, kind: Kind) -> bool {
+        match &self.gate {
+            Some(gate) => gate(to, kind).await,
+            None => true,
+        }
+    }
+
     /// The id of this node.
     pub fn me(&self) -> NodeId {
         self.node.id()
@@ -115,9 +124,7 @@ impl Env {
     /// # Panics
     /// If the reply is not an `A::Reply`, because two calls have the same kind.
     pub async fn call<A: Rpc>(&self, to: NodeId, args: &A, timeout: Duration) -> Option<A::Reply> {
-        if let Some(gate) = &self.gate
-            && !gate(to, A::KIND).await
-        {
+        if !self.passes_gate(to, A::KIND).await {
             self.sleep(timeout).await;
             return None;
         }

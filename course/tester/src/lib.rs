@@ -6,6 +6,7 @@
 #![warn(missing_docs)]
 
 mod common;
+mod exact_put;
 mod kvraft;
 mod kvsrv;
 pub mod lessons;
@@ -14,7 +15,9 @@ mod raft;
 mod sandbox;
 pub mod scan;
 mod service_faults;
+mod services;
 mod shard;
+mod submitted;
 mod txn;
 pub mod worker;
 pub mod workload;
@@ -22,6 +25,22 @@ pub mod workload;
 #[doc(hidden)]
 pub use raft::raft_scenarios;
 pub use sim::serializability;
+
+/// For the packages of shardlab. These items may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::exact_put::ExactPut;
+    pub use crate::kvraft::counter::{CounterOp, CounterRun, CounterServer};
+    pub use crate::kvraft::sizes::StoredSizes;
+    pub use crate::kvraft::{TESTS as REPLICATED_TESTS, store::ReplicatedKvOp};
+    pub use crate::kvsrv::{SingleKvOp, TESTS as SINGLE_TESTS};
+    pub use crate::service_faults::{FaultSeries, millis_in, without_replies};
+    pub use crate::services::{
+        ControllerHandle, KeyClient, KeyStore, LockHandle, ServerRole, ServiceRun, ServiceTests,
+        Services,
+    };
+    pub use crate::shard::{CONFIG_STORE, FIRST_GROUP, TESTS as SHARDED_TESTS, ops::ShardOp};
+}
 
 use shardlab_labs::Submission;
 use sim::scenario::Suite;

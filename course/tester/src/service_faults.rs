@@ -13,6 +13,7 @@ use std::ops::RangeInclusive;
 /// On a good network, a leader replicates an entry or wins an election within this time.
 pub const MOMENT: SimDuration = SimDuration::millis(10);
 
+/// Draws a duration from a range of milliseconds.
 pub fn millis_in(rng: &mut Rng, range: RangeInclusive<u64>) -> SimDuration {
     SimDuration::millis(rng.in_range(range))
 }
@@ -119,6 +120,7 @@ impl GroupFault {
 pub struct FaultSeries {
     /// The groups that the faults strike.
     pub groups: RangeInclusive<u32>,
+    /// The number of faults.
     pub count: u32,
     /// The longest fault, and the longest time between two faults, in milliseconds.
     pub longest: u64,

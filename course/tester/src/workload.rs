@@ -5,6 +5,7 @@
 //! checks that each error has a reason.
 
 use crate::common::{PartUnderTest, raft_config};
+use crate::exact_put::ExactPut;
 use bytes::Bytes;
 use futures::future::{self, BoxFuture};
 use labrpc::sim::{NetConditions, SimDuration};
@@ -76,21 +77,6 @@ impl KeyOp {
             }
             _ => Ok(()),
         }
-    }
-}
-
-/// A put whose value the plan chooses: the key, the value and the version.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct ExactPut(pub String, pub String, pub u32);
-
-impl ExactPut {
-    /// Puts that tempt a server to take a shortcut: empty and equal values, and similar keys.
-    pub fn unusual() -> impl Iterator<Item = ExactPut> {
-        let equal = [("e", "x", 0), ("e", "x", 0), ("e", "x", 1), ("e", "x", 1), ("e", "x", 9)];
-        let empty = [("e", "", 2), ("e", "y", 0), ("", "z", 0), ("never", "x", 1)];
-        let similar = [("E", " a b,c:d|\n", 0), ("e ", "é", 0), ("e:1", "1", 0)];
-        let all = equal.into_iter().chain(empty).chain(similar);
-        all.map(|(key, value, version)| ExactPut(key.into(), value.into(), version))
     }
 }
 
@@ -248,14 +234,19 @@ impl KeyFacts {
 /// Records the key/value operations of one run, and checks their errors.
 pub struct KvJudge {
     referee: Arc<dyn Referee>,
-    policy: MaybePolicy,
+    /// `None`: a put may always end with `Maybe`.
+    policy: Option<MaybePolicy>,
     keys: Mutex<BTreeMap<String, KeyFacts>>,
 }
 
 impl KvJudge {
     /// A judge for one run. All puts of a key must go through its clerks.
     pub fn new(referee: Arc<dyn Referee>, policy: MaybePolicy) -> Arc<KvJudge> {
-        Arc::new(KvJudge { referee, policy, keys: Mutex::default() })
+        Arc::new(KvJudge { referee, policy: Some(policy), keys: Mutex::default() })
+    }
+
+    pub(crate) fn accepting_any_maybe(referee: Arc<dyn Referee>) -> Arc<KvJudge> {
+        Arc::new(KvJudge { referee, policy: None, keys: Mutex::default() })
     }
 
     /// Wraps the clerk of a client. `new_clerk` gets `env` with a gate that counts calls.
@@ -274,6 +265,17 @@ impl KvJudge {
         JudgedClerk { judge: self.clone(), number, inner, calls, seen: BTreeMap::new(), values: 0 }
     }
 
+    /// Even a service that may always answer `Maybe` must sometimes write. All keys have been read.
+    fn check_effect(&self) {
+        const ENOUGH_PUTS: u32 = 5;
+        let keys = lock(&self.keys);
+        let puts: u32 = keys.values().filter_map(|facts| facts.live_puts.get(&0)).sum();
+        if self.policy.is_none() && puts >= ENOUGH_PUTS && keys.values().all(|it| it.floor == 0) {
+            let detail = format!("{puts} puts have ended with `Maybe`, and none had an effect");
+            self.referee.violate(&ERROR_JUSTIFIED, detail);
+        }
+    }
+
     fn with_key<T>(&self, key: &str, action: impl FnOnce(&mut KeyFacts) -> T) -> T {
         action(lock(&self.keys).entry(key.into()).or_default())
     }
@@ -285,12 +287,16 @@ impl KvJudge {
         let has_rival = *live > 1;
         *live -= u32::from(error != PutError::Maybe);
         let may_exist = facts.live_puts.get(&0).is_some_and(|puts| *puts > 0);
-        let explains_itself = error == PutError::Maybe && self.policy == MaybePolicy::AfterRetry;
+        let explains_itself =
+            error == PutError::Maybe && self.policy == Some(MaybePolicy::AfterRetry);
         Some(match error {
             PutError::NoKey if version == 0 => "version 0 creates a key".into(),
             PutError::NoKey if floor > 0 => format!("the key already had version {floor}"),
             PutError::NoKey => return None,
-            PutError::Maybe if self.policy == MaybePolicy::Never => "no message was lost".into(),
+            PutError::Maybe if self.policy.is_none() => return None,
+            PutError::Maybe if self.policy == Some(MaybePolicy::Never) => {
+                "no message was lost".into()
+            }
             PutError::Maybe if calls < 2 => "the clerk has not sent it twice".into(),
             _ if version > 0 && !may_exist => "the key does not exist".into(),
             _ if floor != version => return None,
@@ -364,6 +370,7 @@ impl JudgedClerk {
         for key in keys {
             self.get(&key).await;
         }
+        self.judge.check_effect();
     }
 
     async fn update(&mut self, key: &str, bytes: u32) {

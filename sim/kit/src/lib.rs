@@ -310,7 +310,8 @@ impl Suite {
         self.system.adapt_plan(&mut plan);
         waivers::waive(&mut plan);
         let module = self.system.module().map(String::from);
-        let lock_delays = lock_delays::draw(&builder, &plan, self.system.locks());
+        let program = self.system.program();
+        let lock_delays = program.map_or(Vec::new(), |it| lock_delays::draw(&builder, &plan, it));
         let spec = RunSpec { module, lock_delays, ..builder.spec.with_plan(plan) };
         if let Err(why) = spec.check_own_settings(self.system.own_settings()) {
             panic!("the scenario `{}` is invalid: {why}", scenario.name);

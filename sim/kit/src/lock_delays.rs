@@ -2,13 +2,17 @@
 
 use crate::builder::PlanBuilder;
 use labrpc::sim::SimDuration;
-use sim_model::internal::{LockDelay, LockPlace};
+use sim_model::internal::{LockDelay, LockPlace, UserProgram};
 use sim_model::plan::Plan;
 
 /// Half of the runs have delays, at half of the places. Each place has its own random numbers, so a
 /// new lock in the code leaves the others as they are.
-pub(crate) fn draw(builder: &PlanBuilder, plan: &Plan, locks: &[LockPlace]) -> Vec<LockDelay> {
-    if locks.is_empty() || !LockDelay::is_fair_in(plan) {
+pub(crate) fn draw(
+    builder: &PlanBuilder,
+    plan: &Plan,
+    program: &dyn UserProgram,
+) -> Vec<LockDelay> {
+    if !program.tolerates_delays(plan) {
         return Vec::new();
     }
     let mut rng = builder.separate_rng("lock delays");
@@ -20,5 +24,5 @@ pub(crate) fn draw(builder: &PlanBuilder, plan: &Plan, locks: &[LockPlace]) -> V
         builder.separate_rng(&format!("lock {nth} of {function}")).below(2) == 0
     };
     let delay = |lock: &LockPlace| LockDelay { before: lock.clone(), one_in, at_most };
-    locks.iter().filter(is_chosen).map(delay).collect()
+    program.locks().iter().filter(is_chosen).map(delay).collect()
 }

@@ -36,5 +36,6 @@ pub mod internal {
         RingRow, RingRows, RingSnapshot, RingVector,
     };
     pub use crate::system::operations::{MachineChange, Machines, ProcedureFailure};
+    pub use crate::system::user_program::UserProgram;
     pub use history::internal::escaped;
 }

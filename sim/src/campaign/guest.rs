@@ -2,13 +2,16 @@
 //!
 //! Workers and printed commands must name the same guest. This module knows nothing else of it.
 
+use labrpc::lock;
 use std::process::Command;
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock};
 
 const VARIABLE: &str = "SHARDLAB_GUEST";
 
-/// The options for people, and the text for workers.
-static SELECTED: OnceLock<(String, String)> = OnceLock::new();
+/// For people.
+static OPTIONS: OnceLock<String> = OnceLock::new();
+/// For workers.
+static HANDOVER: Mutex<String> = Mutex::new(String::new());
 
 /// Appends `options`, which are quoted for a shell, to each printed command. The first option and
 /// its value name the guest. Workers get `handover` from [`guest_of_worker`] with the same `kind`,
@@ -17,8 +20,13 @@ static SELECTED: OnceLock<(String, String)> = OnceLock::new();
 /// # Panics
 /// At the second call.
 pub fn select_guest(kind: &str, options: &str, handover: &str) {
-    let guest = (format!(" {options}"), format!("{kind}:{handover}"));
-    SELECTED.set(guest).expect("a process tests one guest");
+    OPTIONS.set(format!(" {options}")).expect("a process tests one guest");
+    replace_handover(kind, handover);
+}
+
+/// Gives another text to the workers that start from now on.
+pub fn replace_handover(kind: &str, handover: &str) {
+    *lock(&HANDOVER) = format!("{kind}:{handover}");
 }
 
 /// What the parent has handed over, if this process is a worker for a guest of this kind.
@@ -29,9 +37,9 @@ pub fn guest_of_worker(kind: &str) -> Option<String> {
 
 /// Empty, or a space and the options.
 pub(crate) fn guest_options() -> &'static str {
-    SELECTED.get().map_or("", |(options, _)| options)
+    OPTIONS.get().map_or("", |options| options)
 }
 
 pub(super) fn hand_over(worker: &mut Command) -> &mut Command {
-    worker.env(VARIABLE, SELECTED.get().map_or("", |(_, handover)| handover))
+    worker.env(VARIABLE, &*lock(&HANDOVER))
 }

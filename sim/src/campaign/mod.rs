@@ -11,7 +11,7 @@ mod determinism;
 mod diagnosis;
 mod failure_report;
 mod finding;
-mod guest;
+pub(crate) mod guest;
 pub(crate) mod hang;
 mod interrupt;
 mod isolated;

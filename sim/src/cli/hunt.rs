@@ -1,14 +1,15 @@
 //! `hunt`: runs the swarm scenarios until a check fails, or until the seeds or the time run out.
 
-use super::run::{CommonArgs, exit_code, run_campaign};
-use super::{Usage, show};
+use super::Usage;
+use super::default_suites::LeftOut;
+use super::run::{CommonArgs, exit_code, names_suite, run_campaign};
 use crate::campaign::Seeds;
 use crate::scenario::{Origin, Scenario, Suite};
 use std::time::Duration;
 
 #[derive(clap::Args)]
 pub struct HuntArgs {
-    /// Run only these suites [default: all].
+    /// Run only these suites, or the parts of these labs [default: all].
     suites: Vec<String>,
     /// Run each suite with these seeds: N means 0 to N-1, and A..B means A to B-1 [default: 1000,
     /// or no limit with --for].
@@ -27,14 +28,14 @@ const SEEDS: u64 = 1_000;
 const MANY: u64 = 1_000_000_000;
 
 pub fn hunt(suites: &[Suite], args: &HuntArgs) -> Result<u8, Usage> {
-    let chosen = choose(suites, &args.suites)?;
+    let mut chosen = choose(suites, &args.suites)?;
+    let left_out = LeftOut::remove(suites, &args.suites, &mut chosen)?;
     let duration: Option<Duration> = args.duration.map(Into::into);
     let many = if duration.is_some() { MANY } else { SEEDS };
     let seeds = args.seeds.as_ref().map_or(0..many, |seeds| seeds.0.clone());
     // Without `--max-failures`, the first failure ends the hunt.
     let results = run_campaign(suites, &chosen, seeds, duration, 1, None, &args.common)?;
-    show(results.text());
-    Ok(exit_code(&results))
+    Ok(left_out.show_with(results.text(), exit_code(&results)))
 }
 
 /// The swarm scenarios of the chosen suites.
@@ -43,7 +44,7 @@ fn choose<'a>(
     names: &[String],
 ) -> Result<Vec<(&'static str, &'a Scenario)>, Usage> {
     if let Some(name) =
-        names.iter().find(|name| !suites.iter().any(|suite| suite.name == name.as_str()))
+        names.iter().find(|name| !suites.iter().any(|suite| names_suite(name, suite)))
     {
         let known: Vec<&str> = suites.iter().map(|suite| suite.name).collect();
         return Err(Usage(format!(
@@ -51,7 +52,8 @@ fn choose<'a>(
             known.join("`, `")
         )));
     }
-    let is_asked = |suite: &&Suite| names.is_empty() || names.iter().any(|name| name == suite.name);
+    let is_asked =
+        |suite: &&Suite| names.is_empty() || names.iter().any(|name| names_suite(name, suite));
     let swarm = |suite: &'a Suite| {
         suite.scenarios.iter().filter(|scenario| scenario.origin == Origin::Swarm)
     };

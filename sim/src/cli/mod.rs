@@ -12,6 +12,7 @@
 
 mod campaign_runs;
 mod compare;
+mod default_suites;
 mod event_files;
 mod explain;
 mod failures;
@@ -167,7 +168,11 @@ pub fn execute(suites: &[Suite], matches: &ArgMatches) -> Option<ExitCode> {
         LabCommand::Zoo(args) => zoo::zoo(suites, &args),
     };
     Some(ExitCode::from(outcome.unwrap_or_else(|Usage(why)| {
-        userio::errln!("error: {}", one_line(&why));
+        // The errors of a compiler have a line each.
+        let lines = why.split("\n  ").map(one_line);
+        let is_of_compiler = why.starts_with("cannot build `");
+        let text = if is_of_compiler { Vec::from_iter(lines).join("\n  ") } else { one_line(&why) };
+        userio::errln!("error: {text}");
         USAGE
     })))
 }
@@ -181,6 +186,11 @@ fn print(text: &str) {
 fn write(path: &Path, content: impl AsRef<[u8]>) -> Result<(), Usage> {
     userio::internal::write_file(path, content)
         .map_err(|error| Usage(format!("cannot write `{}`: {error}", path.display())))
+}
+
+/// Builds the user's program behind a suite, if it has one.
+fn build(suite: &Suite) -> Result<(), Usage> {
+    suite.system.program().map_or(Ok(()), |program| program.build().map_err(Usage))
 }
 
 /// The value of `--jobs`, or the number of cores.

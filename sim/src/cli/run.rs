@@ -1,6 +1,7 @@
 //! `run`: runs scenarios for many seeds. `hunt` shares its options and its campaign.
 
 use super::campaign_runs::CampaignRuns;
+use super::default_suites::LeftOut;
 use super::failures::{FailureStore, StyleArgs};
 use super::known::KnownArgs;
 use super::terminal::plain_screen;
@@ -154,7 +155,8 @@ impl CommonArgs {
 
 pub fn run(suites: &[Suite], mut args: RunArgs) -> Result<u8, Usage> {
     args.targets.extend(args.arguments.iter().map(|word| word.to_string_lossy().into_owned()));
-    let chosen = choose_scenarios(suites, &args.targets, args.without_targeted)?;
+    let mut chosen = choose_scenarios(suites, &args.targets, args.without_targeted)?;
+    let left_out = LeftOut::remove(suites, &args.targets, &mut chosen)?;
     let seeds = args.seeds.0.clone();
     let about = (!args.common.quiet).then(|| introduction(&chosen, &seeds));
     let default_failures = if args.common.bug.is_some() { 1 } else { 10 };
@@ -163,8 +165,13 @@ pub fn run(suites: &[Suite], mut args: RunArgs) -> Result<u8, Usage> {
     for suite in suites_of(suites, &chosen).iter().filter(|suite| is_whole(suite, &args)) {
         show(unsupported_text(suite, args.without_targeted));
     }
-    show(results.text());
-    Ok(exit_code(&results))
+    Ok(left_out.show_with(results.text(), exit_code(&results)))
+}
+
+/// Whether a target names a suite. The number of a lab names its parts: `3` names `3A` to `3D`.
+pub(super) fn names_suite(target: &str, suite: &Suite) -> bool {
+    target.eq_ignore_ascii_case(suite.name)
+        || target.parse::<u8>().is_ok() && suite.name.starts_with(target)
 }
 
 /// Tells a new user what the command does.
@@ -198,6 +205,12 @@ pub(super) fn run_campaign(
     }
     common.disabled_checks.iter().try_for_each(|name| suggest::require_check(suites, name))?;
     let known = common.known.signatures(suites)?;
+    let mut modules = Vec::new();
+    for suite in suites_of(suites, chosen) {
+        super::build(suite)?;
+        modules.extend(suite.system.module().filter(|it| !modules.contains(it)));
+    }
+    let modules = modules.join("+");
     let jobs = common.runs(chosen.iter().map(|(suite, it)| (*suite, it.name)).collect(), seeds)?;
     let ends = duration.map(|duration| Instant::now() + duration);
     let mut in_time = jobs.iter().take_while(|_| {
@@ -216,7 +229,7 @@ pub(super) fn run_campaign(
         repeated: common.repeat_seeds.saturating_mul(chosen.len() as u64),
         known: &known,
         suites,
-        module: suites_of(suites, chosen).iter().find_map(|suite| suite.system.module()),
+        module: Some(&*modules).filter(|it| !it.is_empty()),
         resumes: common.resume,
     };
     let mut failures = FailureStore {
@@ -269,31 +282,27 @@ pub(super) fn choose_scenarios<'a>(
     let all = || {
         suites
             .iter()
-            .flat_map(|suite| suite.scenarios.iter().map(move |scenario| (suite.name, scenario)))
+            .flat_map(|suite| suite.scenarios.iter().map(move |scenario| (suite, scenario)))
     };
     let older = older_parts();
-    let selects = |target: &str, suite: &str, scenario: &Scenario| {
+    let selects = |target: &str, suite: &Suite, scenario: &Scenario| {
         let is_part = |(part, names): &(&str, Vec<&str>)| {
             target.eq_ignore_ascii_case(part) && names.contains(&scenario.name)
         };
-        // The number of a lab selects all its parts: `3` selects `3A` to `3D`.
-        let is_lab = target.parse::<u8>().is_ok() && suite.starts_with(target);
-        target.eq_ignore_ascii_case(suite)
-            || target == scenario.name
-            || is_lab
-            || older.iter().any(is_part)
+        names_suite(target, suite) || target == scenario.name || older.iter().any(is_part)
     };
     let is_unknown = |target: &&String| !all().any(|(suite, it)| selects(target, suite, it));
     if let Some(target) = targets.iter().find(is_unknown) {
         let names = suites.iter().map(|suite| suite.name).chain(all().map(|(_, it)| it.name));
         return Err(suggest::unknown_scenario(suites, target, names));
     }
-    let is_target = |suite: &str, scenario: &Scenario| {
+    let is_target = |suite: &Suite, scenario: &Scenario| {
         targets.is_empty() || targets.iter().any(|target| selects(target, suite, scenario))
     };
     let chosen: Vec<_> = all()
         .filter(|(suite, scenario)| is_target(suite, scenario))
         .filter(|(_, scenario)| !(without_targeted && scenario.origin == Origin::Targeted))
+        .map(|(suite, scenario)| (suite.name, scenario))
         .collect();
     if chosen.is_empty() {
         let why = "no scenario is left; name others, or omit --without-targeted";

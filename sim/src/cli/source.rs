@@ -123,6 +123,7 @@ pub(super) fn find<'a>(
         return Err(suggest::unknown_scenario(suites, what, names));
     };
     bug.iter().try_for_each(|bug| suggest::require_bug(suites, &[suite], bug))?;
+    super::build(suite)?;
     Ok((suite, suite.spec(scenario, seed.unwrap_or(0), bug)))
 }
 
@@ -136,8 +137,8 @@ fn read_plan<'a>(suites: &'a [Suite], file: &str) -> Result<(&'a Suite, RunSpec)
     let invalid = |error| Usage(format!("`{file}`: {error}"));
     let mut spec = RunSpec::parse(&text).map_err(invalid)?;
     let plan = &spec.plan;
-    let module = suites.iter().find_map(|suite| suite.system.module());
-    if spec.module.is_some() && module.is_none() {
+    let has_guest = |it: &Suite| it.system.module().is_some() || it.system.program().is_some();
+    if spec.module.is_some() && !suites.iter().any(has_guest) {
         let advice = "name the program with --go DIR or --bin FILE";
         return Err(Usage(format!("`{file}` is the plan of a module for WASI; {advice}")));
     }
@@ -149,6 +150,8 @@ fn read_plan<'a>(suites: &'a [Suite], file: &str) -> Result<(&'a Suite, RunSpec)
     })?;
     let fit = suite.check_fit(&spec.to_plan()).and_then(|()| spec.check_procedures(&*suite.system));
     fit.map_err(|why| Usage(format!("`{file}`: {why}")))?;
+    super::build(suite)?;
+    let module = suite.system.module();
     if let Some((old, new)) = spec.module.as_deref().zip(module).filter(|(old, new)| old != new) {
         let old = old.escape_debug();
         userio::errln!("note: the plan is for the module {old}, not {new}, so its run may differ");

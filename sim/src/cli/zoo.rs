@@ -41,6 +41,7 @@ pub struct ZooArgs {
 
 pub fn zoo(suites: &[Suite], args: &ZooArgs) -> Result<u8, Usage> {
     let chosen = choose(suites, &args.bugs)?;
+    chosen.iter().try_for_each(|(suite, _)| super::build(suite))?;
     let options = Options {
         jobs: super::jobs(args.jobs)?,
         max_failures: 1,

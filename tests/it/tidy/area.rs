@@ -359,6 +359,7 @@ const AREAS: &[Area] = &[
             "adapters/go-labs/src/checkout.rs",
             "adapters/go-labs/src/files.rs",
             "adapters/go-labs/src/imports.rs",
+            "adapters/go-labs/src/overlay.rs",
         ],
         may_name: ANY_DEPENDENCY,
         prints: true,

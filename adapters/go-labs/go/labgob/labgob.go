@@ -35,9 +35,14 @@ func RegisterName(name string, value any) { gob.RegisterName(name, value) }
 func (e *LabEncoder) Encode(value any) error { return e.EncodeValue(reflect.ValueOf(value)) }
 
 // EncodeValue repeats its warning, so that the last events before a failure include it.
-func (e *LabEncoder) EncodeValue(value reflect.Value) error {
+func (e *LabEncoder) EncodeValue(value reflect.Value) (err error) {
+	probe.Encoding(value, e.site)
+	probe.Unordered(func() { err = e.encode(value) })
+	return err
+}
+
+func (e *LabEncoder) encode(value reflect.Value) error {
 	if value.IsValid() {
-		probe.Encoding(value, e.site)
 		searching.Lock()
 		field := hiddenField(value.Type())
 		searching.Unlock()
@@ -48,7 +53,10 @@ func (e *LabEncoder) EncodeValue(value reflect.Value) error {
 	return e.inner.EncodeValue(value)
 }
 
-func (d *LabDecoder) Decode(into any) error { return d.inner.Decode(into) }
+func (d *LabDecoder) Decode(into any) (err error) {
+	probe.Unordered(func() { err = d.inner.Decode(into) })
+	return err
+}
 
 var (
 	searching    sync.Mutex

@@ -50,6 +50,9 @@ func (rf *Raft) replicate(server int) {
 		return
 	}
 	entries := append([]Entry(nil), rf.log[prev-rf.base+1:]...)
+	if bug == "entries-alias-log" {
+		entries = rf.log[prev-rf.base+1:]
+	}
 	args := AppendEntriesArgs{term, prev, rf.termAt(prev), rf.commitIndex, entries}
 	go rf.send(server, "Raft.AppendEntries", &args, term, prev+len(entries))
 	if bug == "arguments-reused" {

@@ -1,6 +1,6 @@
 //go:build go1.21
 
-// Package tester replaces what a Raft uses of the course's tester.
+// Package tester replaces what solutions use of the course's tester.
 package tester
 
 // Until 2024, this file is a part of the package of Raft, whose code may read the fields. So they
@@ -10,11 +10,30 @@ import "sync"
 
 // Persister has the methods of all years. Each save is atomic, and durable when it returns.
 type Persister struct {
-	mu        sync.Mutex
+	mu        shardlabMutex
 	raftstate []byte
 	snapshot  []byte
 	// Nil for a persister that is only in memory.
 	disk ShardlabDisk
+}
+
+// A method that a student has added writes the fields under this lock. That is a save too.
+type shardlabMutex struct {
+	inner sync.Mutex
+	owner *Persister
+	// The fields at the last save.
+	state, snapshot []byte
+}
+
+func (m *shardlabMutex) Lock() { m.inner.Lock() }
+
+func (m *shardlabMutex) Unlock() {
+	isSame := func(one, other []byte) bool { return len(one) == len(other) && (len(one) == 0 || &one[0] == &other[0]) }
+	if p := m.owner; p != nil && !(isSame(p.raftstate, m.state) && isSame(p.snapshot, m.snapshot)) {
+		m.state, m.snapshot = p.raftstate, p.snapshot
+		p.disk.Save(p.raftstate, p.snapshot)
+	}
+	m.inner.Unlock()
 }
 
 // ShardlabDisk is for the adapter, as is ShardlabPersister.
@@ -24,7 +43,9 @@ type ShardlabDisk interface {
 }
 
 func ShardlabPersister(state, snapshot []byte, disk ShardlabDisk) *Persister {
-	return &Persister{raftstate: state, snapshot: snapshot, disk: disk}
+	p := &Persister{raftstate: state, snapshot: snapshot, disk: disk}
+	p.mu.owner, p.mu.state, p.mu.snapshot = p, state, snapshot
+	return p
 }
 
 func MakePersister() *Persister { return &Persister{} }
@@ -63,6 +84,7 @@ func (p *Persister) shardlabSave(state, snapshot []byte, replacesSnapshot bool) 
 		p.snapshot = append([]byte{}, snapshot...)
 	}
 	if p.disk != nil {
+		p.mu.state, p.mu.snapshot = p.raftstate, p.snapshot
 		p.disk.Save(p.raftstate, p.snapshot)
 	}
 }

@@ -5,8 +5,8 @@
 
 use super::ledger::{CounterLedger, CounterReplica, UNTAGGED};
 use super::sizes::{self, StoredSizes};
-use crate::common::PartUnderTest;
-use crate::workload::{boot_raft, is_fault_free, ops_of, parse};
+use crate::services::{ServerRole, ServiceRun};
+use crate::workload::{ops_of, parse};
 use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::future::{BoxFuture, join_all};
@@ -15,11 +15,12 @@ use labrpc::{Index, Kind, NodeId, Term, lock};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use shardlab_labs::raft::{Applies, ApplyMsg, RaftNode};
-use shardlab_labs::rsm::{Rsm, StateMachine};
-use shardlab_labs::{Env, Rpc, encode};
+use shardlab_labs::rsm::{RaftLink, StateMachine, WrongLeader};
+use shardlab_labs::{Env, Rpc, Submission, encode};
 use sim::oracle::{CheckInfo, runner_check};
 use sim::plan::Plan;
-use sim::system::black_box::{BlackBoxClient, BlackBoxRun, LeaderProbe, Referee};
+use sim::system::black_box::{BlackBoxClient, BlackBoxRun, LeaderProbe};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -125,20 +126,66 @@ impl Rpc for SubmitIncrement {
     type Reply = bool;
 }
 
+/// One run of the counter.
 pub struct CounterRun {
-    under_test: PartUnderTest,
-    plan: Arc<Plan>,
-    referee: Arc<dyn Referee>,
+    common: ServiceRun,
     ledger: Mutex<CounterLedger>,
+    is_verifying: AtomicBool,
 }
 
+/// Calls `submit`. An operation is an encoded `u64`, its tag. A result is the position of an
+/// operation as a `usize`, with its tag.
+type Submit = dyn Fn(Bytes) -> BoxFuture<'static, Result<Bytes, WrongLeader>> + Send + Sync;
+
 impl CounterRun {
-    pub fn new(
-        under_test: PartUnderTest,
-        plan: Arc<Plan>,
-        referee: Arc<dyn Referee>,
-    ) -> CounterRun {
-        CounterRun { under_test, plan, referee, ledger: Mutex::default() }
+    pub(crate) fn new(common: ServiceRun) -> CounterRun {
+        let ledger = CounterLedger::new(common.services.layers().is_some());
+        CounterRun { common, ledger: ledger.into(), is_verifying: false.into() }
+    }
+
+    /// Starts the counter on the Raft and the replicated state machine of a submission.
+    pub(crate) fn serve_on(
+        self: Arc<Self>,
+        submission: &Submission,
+        node: &labrpc::Env,
+        env: &Env,
+        mut link: RaftLink,
+    ) {
+        link.applies = self.clone().watch_applies(env, link.applies);
+        let (run, raft, early) = (self.clone(), link.raft.clone(), Mutex::default());
+        let audit = SnapshotAudit { run, node: node.clone(), raft: raft.clone(), early };
+        let machine = self.clone().audited_machine(env.me(), Some(audit.into()));
+        let rsm = (submission.new_rsm)(env.clone(), link, machine);
+        let submit = move |op| {
+            let rsm = rsm.clone();
+            async move { rsm.submit(op).await }.boxed()
+        };
+        let server = self.server(env, Box::new(move || raft.state()), Box::new(submit));
+        env.handle(move |args: SubmitIncrement| server.clone().submit(args));
+    }
+
+    /// The state of a server that boots. Its snapshot is an encoded `usize`.
+    pub fn machine(self: Arc<Self>, server: NodeId) -> Box<dyn StateMachine> {
+        self.audited_machine(server, None)
+    }
+
+    fn audited_machine(
+        self: Arc<Self>,
+        server: NodeId,
+        audit: Option<Arc<SnapshotAudit>>,
+    ) -> Box<dyn StateMachine> {
+        *lock(&self.ledger).replica(server) = CounterReplica::default();
+        Box::new(CounterMachine { run: self, server, count: 0, audit })
+    }
+
+    /// What answers the tester's clients on a server.
+    pub fn server(
+        self: Arc<Self>,
+        env: &Env,
+        state: LeaderProbe,
+        submit: Box<Submit>,
+    ) -> Arc<CounterServer> {
+        Arc::new(CounterServer { run: self, env: env.clone(), state, submit })
     }
 
     /// Passes on what Raft delivers, and records its index.
@@ -163,32 +210,14 @@ impl CounterRun {
         number: u32,
         servers: Vec<NodeId>,
     ) -> CounterClient {
-        let env = self.under_test.env(node, &self.plan.bug);
+        let env = self.common.services.clone().client_env(node);
         CounterClient { run: self, env, number, servers, is_tagged: true }
     }
 }
 
 impl BlackBoxRun for CounterRun {
     fn boot(self: Arc<Self>, node: labrpc::Env) -> Result<Option<LeaderProbe>, String> {
-        let env = self.under_test.env(node.clone(), &self.plan.bug);
-        let (mut link, probe) =
-            boot_raft(&self.under_test, &env, &self.plan.all_servers(), &self.plan)?;
-        *lock(&self.ledger).replica(env.me()) = CounterReplica::default();
-        link.applies = self.clone().watch_applies(&env, link.applies);
-        let raft = link.raft.clone();
-        let (run, early) = (self.clone(), Mutex::default());
-        let audit = Arc::new(SnapshotAudit {
-            run: run.clone(),
-            node: node.clone(),
-            raft: raft.clone(),
-            early,
-        });
-        let machine = Box::new(CounterMachine { run, server: env.me(), count: 0, audit });
-        let rsm = (self.under_test.submission.new_rsm)(env.clone(), link, machine);
-        let server = CounterServer { run: self, env: env.clone(), raft, rsm };
-        env.handle(move |args: SubmitIncrement| server.clone().submit(args));
-        sizes::serve(&node, &env);
-        Ok(Some(probe))
+        self.common.services.clone().boot(node, ServerRole::Counter(self))
     }
 
     fn client(
@@ -201,7 +230,8 @@ impl BlackBoxRun for CounterRun {
     }
 
     fn verify(self: Arc<Self>, node: labrpc::Env, number: u32) -> BoxFuture<'static, ()> {
-        let (servers, all) = (self.plan.all_servers(), self.plan.servers);
+        self.is_verifying.store(true, Ordering::Relaxed);
+        let (servers, all) = (self.common.plan.all_servers(), self.common.plan.servers);
         let client = self.new_client(node, number, servers);
         Box::pin(async move {
             // A returning server can depose the leader before the followers learn of a commit. The
@@ -221,7 +251,7 @@ struct CounterMachine {
     run: Arc<CounterRun>,
     server: NodeId,
     count: usize,
-    audit: Arc<SnapshotAudit>,
+    audit: Option<Arc<SnapshotAudit>>,
 }
 
 impl StateMachine for CounterMachine {
@@ -229,16 +259,16 @@ impl StateMachine for CounterMachine {
         self.count += 1;
         let executed = lock(&self.run.ledger).execute(self.server, self.count, op);
         let tag = executed.unwrap_or_else(|detail| {
-            self.run.referee.violate(&SAME_ORDER, detail);
+            self.run.common.referee.violate(&SAME_ORDER, detail);
             UNTAGGED
         });
         let note = format!("executes call {tag} as operation {}", self.count);
-        self.run.referee.note(Some(self.server), &note);
+        self.run.common.referee.note(Some(self.server), &note);
         encode(&(self.count, tag))
     }
 
     fn snapshot(&self) -> Bytes {
-        self.audit.clone().begin(self.count);
+        self.audit.clone().into_iter().for_each(|audit| audit.begin(self.count));
         encode(&self.count)
     }
 
@@ -246,11 +276,14 @@ impl StateMachine for CounterMachine {
         let (server, known) = (self.server, lock(&self.run.ledger).executed());
         let Some(count) = labgob::decode(snapshot).ok().filter(|count| *count <= known) else {
             let detail = format!("{server} restores bytes that are no snapshot of a replica");
-            return self.run.referee.violate(&SAME_ORDER, detail);
+            return self.run.common.referee.violate(&SAME_ORDER, detail);
         };
         self.count = count;
         lock(&self.run.ledger).replica(server).count = count;
-        self.run.referee.note(Some(server), &format!("restores the state after operation {count}"));
+        self.run
+            .common
+            .referee
+            .note(Some(server), &format!("restores the state after operation {count}"));
     }
 }
 
@@ -272,7 +305,8 @@ impl SnapshotAudit {
 
     fn check(&self, count: usize, log_bytes: u64) {
         let Some(log) = sizes::stored_log(&self.node) else { return };
-        let (index, server, referee) = (log.snapshot().index, self.node.id(), &self.run.referee);
+        let (index, server, referee) =
+            (log.snapshot().index, self.node.id(), &self.run.common.referee);
         let (latest, in_a_row) = &mut *lock(&self.early);
         // A submission may wrap the state. Then only a restore shows a mistake, as `same-order`.
         if log.snapshot().data != encode(&count) || index <= *latest {
@@ -282,7 +316,7 @@ impl SnapshotAudit {
             let detail = format!("the snapshot of {server} has index {}, but {why}", index.0);
             referee.violate(&SNAPSHOT_STATE, detail);
         }
-        let limit = self.run.plan.knobs.snapshot_bytes.map_or(0, u64::from);
+        let limit = self.run.common.plan.knobs.snapshot_bytes.map_or(0, u64::from);
         *latest = index;
         *in_a_row = if log_bytes < limit / EARLY_DIVISOR { *in_a_row + 1 } else { 0 };
         if *in_a_row == EARLY_SNAPSHOTS_IN_A_ROW {
@@ -295,17 +329,23 @@ impl SnapshotAudit {
     }
 }
 
-#[derive(Clone)]
-struct CounterServer {
+/// One boot of a server, as the tester's clients see it.
+pub struct CounterServer {
     run: Arc<CounterRun>,
     env: Env,
-    raft: RaftNode,
-    rsm: Arc<dyn Rsm>,
+    state: LeaderProbe,
+    submit: Box<Submit>,
 }
 
 impl CounterServer {
-    async fn submit(self, args: SubmitIncrement) -> bool {
-        let (server, referee, before) = (self.env.me(), &self.run.referee, self.raft.state());
+    /// The reply to a request, if that is one of the tester's clients.
+    pub fn answer(self: Arc<Self>, kind: Kind, body: &[u8]) -> Option<BoxFuture<'static, Bytes>> {
+        let args = (kind == SubmitIncrement::KIND).then(|| labgob::decode(body).ok())??;
+        Some(self.submit(args).map(|reply| encode(&reply)).boxed())
+    }
+
+    async fn submit(self: Arc<Self>, args: SubmitIncrement) -> bool {
+        let (server, referee, before) = (self.env.me(), &self.run.common.referee, (self.state)());
         let (_, was_leader) = before;
         if args.is_for_leaders && !was_leader {
             return false;
@@ -313,7 +353,7 @@ impl CounterServer {
         let tag = lock(&self.run.ledger).begin_call(server, args.is_tagged);
         let earlier = lock(&self.run.ledger).executed();
         let outcome = futures::select_biased! {
-            result = self.rsm.submit(encode(&tag)).fuse() => Ok(result),
+            result = (self.submit)(encode(&tag)).fuse() => Ok(result),
             why = self.overdue(tag, before).fuse() => Err(why),
         };
         lock(&self.run.ledger).replica(server).open_calls -= 1;
@@ -327,9 +367,8 @@ impl CounterServer {
         };
         let verdict = match &result {
             Ok(result) => lock(&self.run.ledger).check_result(tag, earlier, result),
-            Err(_)
-                if was_leader && self.raft.state() == before && is_fault_free(&self.run.plan) =>
-            {
+            Err(_) if self.run.common.services.may_give_up() => Ok(()),
+            Err(_) if was_leader && (self.state)() == before && self.run.common.is_fault_free() => {
                 Err("`WrongLeader`, although the server leads".into())
             }
             Err(_) => Ok(()),
@@ -346,12 +385,18 @@ impl CounterServer {
             self.env.sleep(CALL_TIMEOUT).await;
             if !was_leader {
                 break "although this server did not lead".into();
-            } else if self.raft.state().0 != term {
+            } else if (self.state)().0 != term {
                 break format!("after {term} has ended");
             } else if lock(&self.run.ledger).has_executed(self.env.me(), tag) {
                 break "after this server has executed it".into();
             }
         };
+        // A delay at a lock may hold up each thread that could notice.
+        while self.run.common.referee.delays_threads()
+            && !self.run.is_verifying.load(Ordering::Relaxed)
+        {
+            self.env.sleep(POLL_INTERVAL).await;
+        }
         for _ in 0..RETURN_POLLS {
             self.env.sleep(CALL_TIMEOUT).await;
         }
@@ -399,7 +444,7 @@ impl CounterClient {
     async fn await_replicas(&self, wanted: u32) -> Result<(), String> {
         let target = lock(&self.run.ledger).executed();
         let count_of = |server| lock(&self.run.ledger).replica(server).count;
-        let servers = self.run.plan.all_servers();
+        let servers = self.run.common.plan.all_servers();
         let behind = || servers.iter().copied().filter(|server| count_of(*server) < target);
         for _ in 0..CATCH_UP_POLLS {
             if servers.len() - behind().count() >= wanted as usize {
@@ -414,7 +459,7 @@ impl CounterClient {
 
     async fn expect_replicas(&self, wanted: u32) {
         if let Err(detail) = self.await_replicas(wanted).await {
-            self.run.referee.violate(runner_check("agreement"), detail);
+            self.run.common.referee.violate(runner_check("agreement"), detail);
         }
     }
 }
@@ -422,7 +467,7 @@ impl CounterClient {
 impl BlackBoxClient for CounterClient {
     fn execute<'a>(&'a mut self, op: &'a Value) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            let referee = self.run.referee.clone();
+            let referee = self.run.common.referee.clone();
             referee.began(self.number, op.to_string());
             match parse(op) {
                 CounterOp::Increment(calls) => {
@@ -433,7 +478,7 @@ impl BlackBoxClient for CounterClient {
                 CounterOp::OmitTags => self.is_tagged = false,
                 CounterOp::ExpectReplicas(count) => self.expect_replicas(count).await,
                 CounterOp::ExpectStored(limit) => {
-                    sizes::expect_at_most(&self.env, &*referee, &self.servers, limit).await;
+                    self.run.common.expect_stored(&self.env, &self.servers, limit).await;
                 }
             }
             referee.ended(self.number, "done".into());

@@ -42,12 +42,18 @@ pub struct CounterLedger {
     /// The last index that any server has received from Raft.
     delivered: Index,
     calls: u64,
+    /// Whether the tester cannot see what Raft delivers.
+    is_blind: bool,
 }
 
 /// The tag of operations that are equal to each other.
 pub const UNTAGGED: u64 = 0;
 
 impl CounterLedger {
+    pub fn new(sees_deliveries: bool) -> CounterLedger {
+        CounterLedger { is_blind: !sees_deliveries, ..CounterLedger::default() }
+    }
+
     pub fn replica(&mut self, server: NodeId) -> &mut CounterReplica {
         self.replicas.entry(server).or_default()
     }
@@ -91,7 +97,9 @@ impl CounterLedger {
         let how = match (self.order.get(position - 1), self.by_tag.get_mut(&tag)) {
             (Some(known), _) if known.tag == tag => return Ok(tag),
             (Some(known), _) => format!("as operation {position}, which was call {}", known.tag),
-            (None, Some(calls)) if latest <= calls.after => "before Raft has delivered it".into(),
+            (None, Some(calls)) if latest <= calls.after && !self.is_blind => {
+                "before Raft has delivered it".into()
+            }
             (None, Some(calls)) if calls.unexecuted > 0 => {
                 calls.unexecuted -= 1;
                 self.order.push(ExecutedOp { tag, after: calls.after, latest });

@@ -3,102 +3,74 @@
 //! The operations of a plan select the service: the counter of the tester, or the key/value service
 //! of the submission. Part 4C has tests of both.
 
-mod counter;
+pub mod counter;
 mod counter_scenarios;
 mod ledger;
 pub mod sizes;
-mod store;
+pub mod store;
 mod store_scenarios;
 
-use crate::common::{PartUnderTest, decode_raft, raft_kinds};
+use crate::services::{ServiceRun, ServiceTests};
 use crate::workload::{ERROR_JUSTIFIED, check_no_duplicates, ops_of};
-use counter::{CounterOp, CounterRun};
-use labrpc::{Direction, Kind};
+use counter::{CounterOp, CounterRun, SNAPSHOT_DUE, SNAPSHOT_STATE};
 use shardlab_labs::Submission;
-use sim::oracle::CheckInfo;
 use sim::plan::Plan;
-use sim::scenario::Suite;
-use sim::system::black_box::{BlackBox, BlackBoxRun, BlackBoxUnderTest, Referee};
-use sim::system::{BugInfo, MessageClass, MessageSummary};
+use sim::scenario::{Scenario, Suite};
+use sim::system::black_box::BlackBoxRun;
 use std::sync::Arc;
 
 /// The limit of the log in the tests of part 4C, in bytes.
 const MAX_LOG_BYTES: u32 = 1_000;
 
+/// The tests of lab 4.
+pub const TESTS: &ServiceTests = &ServiceTests {
+    scenarios,
+    check_plan,
+    begin,
+    checks: &[
+        &counter::SAME_ORDER,
+        &counter::SUBMIT_RESULT,
+        &counter::SUBMIT_RETURNS,
+        &SNAPSHOT_STATE,
+        &SNAPSHOT_DUE,
+        &ERROR_JUSTIFIED,
+        &store::SPEED,
+    ],
+    checks_of_layers: &[&SNAPSHOT_STATE, &SNAPSHOT_DUE],
+};
+
 /// The suite of one of the parts 4A to 4C.
 pub fn suite(part: &'static str, submission: Submission) -> Suite {
-    let system = ReplicatedLab(PartUnderTest { part, submission });
+    crate::submitted::suite(TESTS, part, submission)
+}
+
+fn scenarios(part: &str) -> Vec<&'static Scenario> {
     let prefix = part.to_lowercase();
     let all = counter_scenarios::SCENARIOS.iter().chain(store_scenarios::SCENARIOS);
-    let of_part = all.filter(|scenario| scenario.name.starts_with(&prefix));
-    Suite::of(Arc::new(BlackBoxUnderTest(system)), of_part)
+    all.filter(|scenario| scenario.name.starts_with(&prefix)).collect()
 }
 
-struct ReplicatedLab(PartUnderTest);
-
-impl ReplicatedLab {
-    fn runs_counter(&self, plan: &Plan) -> bool {
-        self.0.part == "4A" || (self.0.part == "4C" && ops_of::<CounterOp>(plan).is_ok())
-    }
+fn runs_counter(part: &str, plan: &Plan) -> bool {
+    part == "4A" || (part == "4C" && ops_of::<CounterOp>(plan).is_ok())
 }
 
-impl BlackBox for ReplicatedLab {
-    fn name(&self) -> &'static str {
-        self.0.part
+fn check_plan(part: &str, plan: &Plan) -> Result<(), String> {
+    if plan.groups != 1 {
+        return Err("lab 4 has one group: remove `groups`".into());
     }
-
-    fn survives_fork(&self) -> bool {
-        true
+    if part < "4C" && plan.knobs.snapshot_bytes.is_some() {
+        return Err("snapshots begin in part 4C: remove `snapshot_bytes`".into());
     }
-
-    fn has_short_steps(&self) -> bool {
-        true
+    if runs_counter(part, plan) {
+        return counter::check_plan(plan);
     }
+    check_no_duplicates(plan)?;
+    store::check_plan(plan)
+}
 
-    fn wording(&self) -> Option<&dyn sim::system::Wording> {
-        Some(&self.0)
-    }
-
-    fn check_plan(&self, plan: &Plan) -> Result<(), String> {
-        if plan.groups != 1 {
-            return Err("lab 4 has one group: remove `groups`".into());
-        }
-        if self.0.part < "4C" && plan.knobs.snapshot_bytes.is_some() {
-            return Err("snapshots begin in part 4C: remove `snapshot_bytes`".into());
-        }
-        if self.runs_counter(plan) {
-            return counter::check_plan(plan);
-        }
-        check_no_duplicates(plan)?;
-        store::check_plan(plan)
-    }
-
-    fn begin(&self, plan: Arc<Plan>, referee: Arc<dyn Referee>) -> Arc<dyn BlackBoxRun> {
-        match self.runs_counter(&plan) {
-            true => Arc::new(CounterRun::new(self.0, plan, referee)),
-            false => Arc::new(store::ReplicatedKvRun::new(self.0, plan, referee)),
-        }
-    }
-
-    fn checks(&self) -> Vec<&'static CheckInfo> {
-        let of_counter = [&counter::SAME_ORDER, &counter::SUBMIT_RESULT, &counter::SUBMIT_RETURNS];
-        let of_snapshots = [&counter::SNAPSHOT_STATE, &counter::SNAPSHOT_DUE];
-        of_counter
-            .into_iter()
-            .chain(of_snapshots)
-            .chain([&ERROR_JUSTIFIED, &store::SPEED])
-            .collect()
-    }
-
-    fn kinds(&self, class: MessageClass) -> &'static [Kind] {
-        raft_kinds(class)
-    }
-
-    fn decode(&self, _: Kind, direction: Direction, body: &[u8]) -> Option<MessageSummary> {
-        decode_raft(direction, body)
-    }
-
-    fn bugs(&self) -> Vec<BugInfo> {
-        self.0.bugs()
+fn begin(run: ServiceRun) -> Arc<dyn BlackBoxRun> {
+    match runs_counter(run.part, &run.plan) {
+        true => Arc::new(CounterRun::new(run)),
+        false => Arc::new(store::ReplicatedKvRun::new(run)),
     }
 }

@@ -18,10 +18,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const POLLS: u32 = 50;
 
 /// Sizes on a disk, in bytes.
-#[derive(Clone, Copy, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StoredSizes {
+    /// Of the entries after the snapshot.
     pub log: u64,
+    /// Of the latest snapshot.
     pub snapshot: u64,
 }
 
@@ -50,17 +52,22 @@ pub fn serve(node: &labrpc::Env, env: &Env) {
     });
 }
 
+/// Asks a server that has called [`serve`].
+pub async fn ask(env: &Env, server: NodeId) -> Option<StoredSizes> {
+    env.call(server, &MeasureDisk, POLL_INTERVAL).await?
+}
+
 /// Waits until each server is within the limits, and reports a server that stays above them.
-pub async fn expect_at_most(
+pub async fn expect_at_most<F: Future<Output = Option<StoredSizes>>>(
     env: &Env,
-    referee: &dyn Referee,
+    (referee, measure): (&dyn Referee, impl Fn(NodeId) -> F),
     servers: &[NodeId],
     limit: StoredSizes,
 ) {
     for server in servers {
         let mut excess = Some(format!("the disk of {server} cannot be measured"));
         for _ in 0..POLLS {
-            let Some(Some(found)) = env.call(*server, &MeasureDisk, POLL_INTERVAL).await else {
+            let Some(found) = measure(*server).await else {
                 continue;
             };
             let parts =

@@ -1,10 +1,9 @@
 //! Parts 4B and 4C: runs the replicated key/value service of a submission.
 
-use super::sizes::{self, StoredSizes};
-use crate::common::PartUnderTest;
-use crate::workload::{
-    ExactPut, JudgedClerk, KeyOp, KvJudge, MaybePolicy, boot_raft, is_fault_free, ops_of, parse,
-};
+use super::sizes::StoredSizes;
+use crate::exact_put::ExactPut;
+use crate::services::{KeyClient, KeyStore, ServerRole, ServiceRun};
+use crate::workload::{KeyOp, KvJudge, MaybePolicy, is_fault_free, ops_of, parse};
 use futures::future::BoxFuture;
 use labrpc::NodeId;
 use labrpc::sim::SimDuration;
@@ -13,7 +12,7 @@ use serde_json::Value;
 use shardlab_labs::Env;
 use sim::oracle::CheckInfo;
 use sim::plan::Plan;
-use sim::system::black_box::{BlackBoxClient, BlackBoxRun, LeaderProbe, Referee};
+use sim::system::black_box::{BlackBoxClient, BlackBoxRun, LeaderProbe};
 use std::sync::Arc;
 
 pub const SPEED: CheckInfo = CheckInfo::external(
@@ -37,7 +36,9 @@ pub enum ReplicatedKvOp {
     TimedPuts(u32),
     /// Expect that no server stores more.
     ExpectStored(StoredSizes),
+    /// Put, and read the key.
     PutAndGet(ExactPut),
+    /// An operation on one key.
     #[serde(untagged)]
     Key(KeyOp),
 }
@@ -53,17 +54,18 @@ pub fn check_plan(plan: &Plan) -> Result<(), String> {
 }
 
 pub struct ReplicatedKvRun {
-    under_test: PartUnderTest,
-    plan: Arc<Plan>,
-    referee: Arc<dyn Referee>,
+    common: ServiceRun,
     judge: Arc<KvJudge>,
 }
 
 impl ReplicatedKvRun {
-    pub fn new(under_test: PartUnderTest, plan: Arc<Plan>, referee: Arc<dyn Referee>) -> Self {
-        let policy =
-            if is_fault_free(&plan) { MaybePolicy::AfterRedirect } else { MaybePolicy::AfterRetry };
-        ReplicatedKvRun { under_test, plan, judge: KvJudge::new(referee.clone(), policy), referee }
+    pub fn new(common: ServiceRun) -> Self {
+        let policy = if common.is_fault_free() {
+            MaybePolicy::AfterRedirect
+        } else {
+            MaybePolicy::AfterRetry
+        };
+        ReplicatedKvRun { judge: common.judge(policy), common }
     }
 
     fn new_client(
@@ -72,21 +74,16 @@ impl ReplicatedKvRun {
         number: u32,
         servers: Vec<NodeId>,
     ) -> ReplicatedKvClient {
-        let env = self.under_test.env(node, &self.plan.bug);
-        let new_clerk = self.under_test.submission.replicated_kv_clerk;
-        let clerk = self.judge.clerk(number, &env, |env| new_clerk(env, servers));
-        ReplicatedKvClient { run: self, env, clerk }
+        let services = self.common.services.clone();
+        let env = services.clone().client_env(node);
+        let clerk = services.key_client(&env, KeyStore::Replicated(servers), (&self.judge, number));
+        ReplicatedKvClient { run: self.common.clone(), env, clerk }
     }
 }
 
 impl BlackBoxRun for ReplicatedKvRun {
     fn boot(self: Arc<Self>, node: labrpc::Env) -> Result<Option<LeaderProbe>, String> {
-        let env = self.under_test.env(node.clone(), &self.plan.bug);
-        let (link, probe) =
-            boot_raft(&self.under_test, &env, &self.plan.all_servers(), &self.plan)?;
-        sizes::serve(&node, &env);
-        (self.under_test.submission.serve_replicated_kv)(env, link);
-        Ok(Some(probe))
+        self.common.services.clone().boot(node, ServerRole::ReplicatedKv)
     }
 
     fn client(
@@ -99,26 +96,26 @@ impl BlackBoxRun for ReplicatedKvRun {
     }
 
     fn verify(self: Arc<Self>, node: labrpc::Env, number: u32) -> BoxFuture<'static, ()> {
-        let servers = self.plan.all_servers();
-        Box::pin(async move { self.new_client(node, number, servers).clerk.read_all().await })
+        let servers = self.common.plan.all_servers();
+        Box::pin(async move { self.new_client(node, number, servers).clerk.read_keys().await })
     }
 }
 
 struct ReplicatedKvClient {
-    run: Arc<ReplicatedKvRun>,
+    run: ServiceRun,
     env: Env,
-    clerk: JudgedClerk,
+    clerk: Box<dyn KeyClient>,
 }
 
 impl ReplicatedKvClient {
     async fn timed_puts(&mut self, puts: u32) {
         // The election does not count.
-        self.clerk.run(&KeyOp::Get("k".into())).await;
+        self.clerk.perform(&KeyOp::Get("k".into())).await;
         let limit = SimDuration(self.run.plan.knobs.heartbeat.0 * puts / PUTS_PER_HEARTBEAT);
         let mut done = 0;
         let all = async {
             while done < puts {
-                self.clerk.run(&KeyOp::Put("k".into())).await;
+                self.clerk.perform(&KeyOp::Put("k".into())).await;
                 done += 1;
             }
         };
@@ -133,14 +130,14 @@ impl BlackBoxClient for ReplicatedKvClient {
     fn execute<'a>(&'a mut self, op: &'a Value) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             match parse(op) {
-                ReplicatedKvOp::Key(op) => self.clerk.run(&op).await,
+                ReplicatedKvOp::Key(op) => self.clerk.perform(&op).await,
                 ReplicatedKvOp::PutAndGet(put) => self.clerk.put_and_get(&put).await,
                 ReplicatedKvOp::TimedPuts(puts) => self.timed_puts(puts).await,
                 ReplicatedKvOp::ExpectStored(limit) => {
                     // A new leader commits the entries of earlier terms only with a new one.
-                    self.clerk.run(&KeyOp::Get("k".into())).await;
+                    self.clerk.perform(&KeyOp::Get("k".into())).await;
                     let servers = self.run.plan.all_servers();
-                    sizes::expect_at_most(&self.env, &*self.run.referee, &servers, limit).await;
+                    self.run.expect_stored(&self.env, &servers, limit).await;
                 }
             }
         })

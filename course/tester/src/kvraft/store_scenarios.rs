@@ -3,8 +3,9 @@
 use super::MAX_LOG_BYTES;
 use super::sizes::StoredSizes;
 use super::store::ReplicatedKvOp;
+use crate::exact_put::ExactPut;
 use crate::service_faults::{FaultSeries, MOMENT, hurry, millis_in, without_replies};
-use crate::workload::{ExactPut, KeyLoad, KeyOp, black_box_plan, client_with, custom};
+use crate::workload::{KeyLoad, KeyOp, black_box_plan, client_with, custom};
 use Ingredient::{Losses, Partitions, Restarts, Snapshots, Wide};
 use labrpc::sim::{DurationRange, NetConditions, SimDuration};
 use sim::plan::{Action, KvOp, Plan, Selector};

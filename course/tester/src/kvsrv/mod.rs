@@ -2,25 +2,23 @@
 
 mod scenarios;
 
-use crate::common::PartUnderTest;
+use crate::exact_put::ExactPut;
+use crate::services::{
+    KeyClient, KeyStore, LockHandle, ServerRole, ServiceRun, ServiceTests, Services,
+};
 use crate::workload::{
-    ERROR_JUSTIFIED, ExactPut, JudgedClerk, KeyOp, KvJudge, MaybePolicy, check_no_duplicates,
-    is_fault_free, ops_of, parse,
+    ERROR_JUSTIFIED, KeyOp, KvJudge, MaybePolicy, check_no_duplicates, ops_of, parse,
 };
 use futures::future::BoxFuture;
 use labrpc::sim::SimDuration;
 use labrpc::{NodeId, lock};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use shardlab_labs::lock::Lock;
 use shardlab_labs::{Env, Submission};
 use sim::oracle::CheckInfo;
 use sim::plan::{Action, Plan, Step};
 use sim::scenario::Suite;
-use sim::system::BugInfo;
-use sim::system::black_box::{
-    BlackBox, BlackBoxClient, BlackBoxRun, BlackBoxUnderTest, LeaderProbe, Referee,
-};
+use sim::system::black_box::{BlackBoxClient, BlackBoxRun, LeaderProbe, Referee};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
@@ -48,77 +46,57 @@ const OPERATION_RETURNS: CheckInfo = CheckInfo::external(
 /// An operation of a client of lab 2.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum SingleKvOp {
+pub enum SingleKvOp {
     /// Replace the clerk of this client with a new one.
     NewClerk,
     /// A critical section. It is one operation, so that no smaller plan leaves a lock held.
     Section(Vec<LockStep>),
+    /// Put, and read the key.
     PutAndGet(ExactPut),
+    /// An operation on one key.
     #[serde(untagged)]
     Key(KeyOp),
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum LockStep {
+pub enum LockStep {
     Acquire(String),
     Work(SimDuration),
     Release(String),
 }
 
+/// The tests of lab 2.
+pub const TESTS: &ServiceTests = &ServiceTests {
+    scenarios: |_| scenarios::SCENARIOS.iter().collect(),
+    check_plan,
+    begin,
+    checks: &[&ERROR_JUSTIFIED, &MUTUAL_EXCLUSION, &OPERATION_RETURNS],
+    checks_of_layers: &[],
+};
+
 /// The suite of lab 2.
 pub fn suite(part: &'static str, submission: Submission) -> Suite {
-    let system = SingleKvLab(PartUnderTest { part, submission });
-    Suite::of(Arc::new(BlackBoxUnderTest(system)), scenarios::SCENARIOS.iter())
+    crate::submitted::suite(TESTS, part, submission)
 }
 
-struct SingleKvLab(PartUnderTest);
-
-impl BlackBox for SingleKvLab {
-    fn name(&self) -> &'static str {
-        self.0.part
+fn check_plan(_: &str, plan: &Plan) -> Result<(), String> {
+    let has_faults = !plan.faults.is_empty() || !plan.triggers.is_empty();
+    if plan.server_count() != 1 || has_faults || plan.script.iter().any(disturbs_server) {
+        return Err("lab 2 has one server, and no faults but losses and delays".into());
     }
+    check_no_duplicates(plan)?;
+    ops_of(plan)?.iter().try_for_each(|op| match op {
+        SingleKvOp::NewClerk | SingleKvOp::PutAndGet(_) => Ok(()),
+        SingleKvOp::Section(steps) => check_section(steps, plan.clients.len() > 1),
+        SingleKvOp::Key(op) => op.check(),
+    })
+}
 
-    fn survives_fork(&self) -> bool {
-        true
-    }
-
-    fn has_short_steps(&self) -> bool {
-        true
-    }
-
-    fn wording(&self) -> Option<&dyn sim::system::Wording> {
-        Some(&self.0)
-    }
-
-    fn check_plan(&self, plan: &Plan) -> Result<(), String> {
-        let has_faults = !plan.faults.is_empty() || !plan.triggers.is_empty();
-        if plan.server_count() != 1 || has_faults || plan.script.iter().any(disturbs_server) {
-            return Err("lab 2 has one server, and no faults but losses and delays".into());
-        }
-        check_no_duplicates(plan)?;
-        ops_of(plan)?.iter().try_for_each(|op| match op {
-            SingleKvOp::NewClerk | SingleKvOp::PutAndGet(_) => Ok(()),
-            SingleKvOp::Section(steps) => check_section(steps, plan.clients.len() > 1),
-            SingleKvOp::Key(op) => op.check(),
-        })
-    }
-
-    fn begin(&self, plan: Arc<Plan>, referee: Arc<dyn Referee>) -> Arc<dyn BlackBoxRun> {
-        let policy =
-            if is_fault_free(&plan) { MaybePolicy::Never } else { MaybePolicy::AfterRetry };
-        let judge = KvJudge::new(referee.clone(), policy);
-        let holders = Mutex::default();
-        Arc::new(SingleKvRun { under_test: self.0, plan, referee, judge, holders })
-    }
-
-    fn checks(&self) -> Vec<&'static CheckInfo> {
-        vec![&ERROR_JUSTIFIED, &MUTUAL_EXCLUSION, &OPERATION_RETURNS]
-    }
-
-    fn bugs(&self) -> Vec<BugInfo> {
-        self.0.bugs()
-    }
+fn begin(run: ServiceRun) -> Arc<dyn BlackBoxRun> {
+    let policy = if run.is_fault_free() { MaybePolicy::Never } else { MaybePolicy::AfterRetry };
+    let (judge, ServiceRun { referee, services, .. }) = (run.judge(policy), run);
+    Arc::new(SingleKvRun { services, referee, judge, holders: Mutex::default() })
 }
 
 fn disturbs_server(step: &Step) -> bool {
@@ -151,8 +129,7 @@ fn check_section(steps: &[LockStep], has_rivals: bool) -> Result<(), String> {
 }
 
 struct SingleKvRun {
-    under_test: PartUnderTest,
-    plan: Arc<Plan>,
+    services: Arc<dyn Services>,
     referee: Arc<dyn Referee>,
     judge: Arc<KvJudge>,
     /// The client that holds each lock.
@@ -160,16 +137,14 @@ struct SingleKvRun {
 }
 
 impl SingleKvRun {
-    fn clerk(&self, number: u32, env: &Env) -> JudgedClerk {
-        let new_clerk = self.under_test.submission.single_kv_clerk;
-        self.judge.clerk(number, env, |env| new_clerk(env, SERVER))
+    fn clerk(&self, number: u32, env: &Env) -> Box<dyn KeyClient> {
+        self.services.clone().key_client(env, KeyStore::Single(SERVER), (&self.judge, number))
     }
 }
 
 impl BlackBoxRun for SingleKvRun {
     fn boot(self: Arc<Self>, node: labrpc::Env) -> Result<Option<LeaderProbe>, String> {
-        (self.under_test.submission.serve_single_kv)(self.under_test.env(node, &self.plan.bug));
-        Ok(None)
+        self.services.clone().boot(node, ServerRole::SingleKv)
     }
 
     fn client(
@@ -178,14 +153,14 @@ impl BlackBoxRun for SingleKvRun {
         number: u32,
         _: Vec<NodeId>,
     ) -> Box<dyn BlackBoxClient> {
-        let env = self.under_test.env(node, &self.plan.bug);
+        let env = self.services.clone().client_env(node);
         let clerk = self.clerk(number, &env);
         Box::new(SingleKvClient { run: self, env, number, clerk, locks: BTreeMap::new() })
     }
 
     fn verify(self: Arc<Self>, node: labrpc::Env, number: u32) -> BoxFuture<'static, ()> {
-        let env = self.under_test.env(node, &self.plan.bug);
-        Box::pin(async move { self.clerk(number, &env).read_all().await })
+        let env = self.services.clone().client_env(node);
+        Box::pin(async move { self.clerk(number, &env).read_keys().await })
     }
 }
 
@@ -193,18 +168,14 @@ struct SingleKvClient {
     run: Arc<SingleKvRun>,
     env: Env,
     number: u32,
-    clerk: JudgedClerk,
-    locks: BTreeMap<String, Box<dyn Lock>>,
+    clerk: Box<dyn KeyClient>,
+    locks: BTreeMap<String, Box<dyn LockHandle>>,
 }
 
 impl SingleKvClient {
     /// A lock chooses its own keys and values, so its clerk is not part of the history.
-    fn handle_of(&mut self, name: &str) -> &mut dyn Lock {
-        let (env, labs) = (&self.env, &self.run.under_test.submission);
-        let new = || {
-            let clerk = (labs.single_kv_clerk)(env.clone(), SERVER);
-            (labs.new_lock)(env.clone(), clerk, name.into())
-        };
+    fn handle_of(&mut self, name: &str) -> &mut dyn LockHandle {
+        let new = || self.run.services.clone().lock(&self.env, SERVER, name);
         &mut **self.locks.entry(name.into()).or_insert_with(new)
     }
 
@@ -236,7 +207,7 @@ impl SingleKvClient {
         match op {
             SingleKvOp::NewClerk => self.clerk = self.run.clerk(self.number, &self.env),
             SingleKvOp::PutAndGet(put) => self.clerk.put_and_get(&put).await,
-            SingleKvOp::Key(op) => self.clerk.run(&op).await,
+            SingleKvOp::Key(op) => self.clerk.perform(&op).await,
             SingleKvOp::Section(steps) => {
                 for step in &steps {
                     self.take_step(step).await;

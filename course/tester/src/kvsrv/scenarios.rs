@@ -2,8 +2,9 @@
 
 use super::LockStep::{self, Acquire, Release, Work};
 use super::{OPERATION_LIMIT, SingleKvOp};
+use crate::exact_put::ExactPut;
 use crate::service_faults::{draw_network, late_messages, millis_in, without_replies};
-use crate::workload::{ExactPut, KeyLoad, KeyOp, black_box_plan, client_with, custom};
+use crate::workload::{KeyLoad, KeyOp, black_box_plan, client_with, custom};
 use labrpc::sim::{DurationRange, NetConditions, SimDuration};
 use sim::plan::{Action, Client, Plan, Selector};
 use sim::scenario::dsl::idle_client;

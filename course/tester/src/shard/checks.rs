@@ -6,7 +6,7 @@ use super::{FIRST_GROUP, ShardRun};
 use futures::future::join_all;
 use labrpc::lock;
 use shardlab_labs::Env;
-use shardlab_labs::shard::{ConfigNum, Gid, GroupError, SHARDS, ShardConfig};
+use shardlab_labs::shard::{ConfigNum, ConnectGroup, Gid, GroupError, SHARDS, ShardConfig};
 use sim::oracle::CheckInfo;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -70,7 +70,7 @@ impl ShardRun {
     /// Asks a new controller for the current configuration, and checks the answer.
     pub async fn query(&self, env: &Env) -> ShardConfig {
         let floor = lock(&self.configs).latest();
-        let config = self.controller(env, self.connect(env)).query().await;
+        let config = self.services.clone().controller(env).query().await;
         let mistake = lock(&self.configs).observe(&config, floor);
         if let Some(detail) = mistake {
             self.referee.violate(&CONFIG_SEQUENCE, detail);
@@ -97,8 +97,9 @@ impl ShardRun {
     pub async fn check_owners(&self, env: &Env) -> String {
         let before = lock(&self.roster).lull();
         let config = self.query(env).await;
+        let Some(connect) = self.connect(env) else { return "not checked".into() };
         let gids = FIRST_GROUP..=self.plan.groups;
-        let served = join_all(gids.map(|gid| self.shards_served_by(env, gid))).await;
+        let served = join_all(gids.map(|gid| self.shards_served_by(env, &connect, gid))).await;
         let after = lock(&self.roster).lull();
         let Some(lull) = before.filter(|_| before == after) else {
             self.referee.unreached("the owners are not checked: a controller is running".into());
@@ -124,8 +125,13 @@ impl ShardRun {
     }
 
     /// For each shard, whether a group answers a get.
-    async fn shards_served_by(&self, env: &Env, gid: Gid) -> [bool; SHARDS] {
-        let mut clerk = self.connect(env)(self.plan.group_servers(gid));
+    async fn shards_served_by(
+        &self,
+        env: &Env,
+        connect: &ConnectGroup,
+        gid: Gid,
+    ) -> [bool; SHARDS] {
+        let mut clerk = connect(self.plan.group_servers(gid));
         let mut served = [false; SHARDS];
         for (shard, is_served) in served.iter_mut().enumerate() {
             // No plan writes these keys, so the replies are small.

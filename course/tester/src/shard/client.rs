@@ -3,7 +3,8 @@
 use super::ops::{ControllerJob, ShardOp, key_in};
 use super::shuttle::Shuttle;
 use super::{FIRST_GROUP, ShardRun};
-use crate::workload::{JudgedClerk, KeyOp, parse};
+use crate::services::{KeyClient, KeyStore};
+use crate::workload::{KeyOp, parse};
 use futures::future::BoxFuture;
 use labrpc::lock;
 use serde_json::Value;
@@ -23,18 +24,14 @@ pub struct ShardClient {
     run: Arc<ShardRun>,
     env: Env,
     number: u32,
-    clerk: JudgedClerk,
+    clerk: Box<dyn KeyClient>,
     shuttle: Option<Shuttle>,
 }
 
 impl ShardClient {
     pub fn new(run: Arc<ShardRun>, node: labrpc::Env, number: u32) -> ShardClient {
-        let env = run.under_test.env(node, &run.plan.bug);
-        let clerk = run.judge.clerk(number, &env, |env| {
-            let (controller, connect) =
-                (run.controller(&env, run.connect(&env)), run.connect(&env));
-            (run.under_test.submission.sharded_kv_clerk)(env, controller, connect)
-        });
+        let env = run.services.clone().client_env(node);
+        let clerk = run.services.clone().key_client(&env, KeyStore::Sharded, (&run.judge, number));
         ShardClient { run, env, number, clerk, shuttle: None }
     }
 
@@ -50,14 +47,14 @@ impl ShardClient {
             self.perform(&ShardOp::Control { job: ControllerJob::Recover, interrupt: None }).await;
         }
         self.perform(&ShardOp::CheckOwners).await;
-        self.clerk.read_all().await;
+        self.clerk.read_keys().await;
     }
 
     async fn perform(&mut self, op: &ShardOp) {
         let (run, env) = (self.run.clone(), self.env.clone());
         self.watch("`init_config`", run.initialize(&env)).await;
         match op {
-            ShardOp::Key(op) => self.clerk.run(op).await,
+            ShardOp::Key(op) => self.clerk.perform(op).await,
             ShardOp::PutAndGet(put) => self.clerk.put_and_get(put).await,
             ShardOp::WriteShards { bytes } => {
                 self.on_shards(&[], |key| KeyOp::Fill(key, *bytes)).await
@@ -104,7 +101,7 @@ impl ShardClient {
             if !except.contains(&owner) && !lock(&run.roster).is_stuck(shard) {
                 let key = key_in(shard, 'k');
                 let what = format!("an operation on `{key}` (shard {shard} of group {owner})");
-                watch(&run, &env, &what, self.clerk.run(&op(key))).await;
+                watch(&run, &env, &what, self.clerk.perform(&op(key))).await;
             }
         }
     }

@@ -6,6 +6,8 @@
 use super::ops::{ControllerJob, Interruption};
 use super::steps::{MoveStep, MoveVerb};
 use super::{CONFIG_STORE, ShardRun};
+use crate::services::ControllerHandle;
+use crate::submitted;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::channel::oneshot;
@@ -126,13 +128,16 @@ impl ShardRun {
         }
         let (on_return, returned) = oneshot::channel();
         let returned = returned.shared();
+        let before = lock(&self.roster).lull();
         let id = self.enroll(&current, next.as_ref(), returned.clone());
         let (on_interrupt, interrupted) = oneshot::channel();
         let gated = interrupt.map(|fault| env.with_gate(self.gate(id, fault, on_interrupt)));
         let (run, own_env) = (self.clone(), env.clone());
         env.spawn(async move {
             run.work(id, gated.as_ref().unwrap_or(&own_env), next.as_ref(), &predecessors).await;
-            if let Some(next) = next {
+            // A controller that may give up can yield to a rival that has no change of its own.
+            let is_alone = before.is_some_and(|it| it.starts + 1 == lock(&run.roster).starts);
+            if let Some(next) = next.filter(|_| is_alone || !run.services.may_give_up()) {
                 run.check_change(&own_env, next.num).await;
             }
             let _ = on_return.send(());
@@ -203,14 +208,7 @@ impl ShardRun {
         let note: ControllerNote = Arc::new(move |text| {
             referee.note(Some(node), &format!("controller {}: {text}", id + 1));
         });
-        let submission = &self.under_test.submission;
-        let mut store = (submission.single_kv_clerk)(env.clone(), CONFIG_STORE);
-        if let Some(next) = next {
-            lock(&self.steps).begin_change(next, env.is_tested("5B"));
-            store = Box::new(WatchedStore { inner: store, run: self.clone(), num: next.num });
-        }
-        let connect = self.narrated_connect(id, env, note.clone());
-        let mut controller = (submission.new_controller)(env.clone(), store, connect);
+        let mut controller = self.watched_controller(id, env, next, note.clone());
         if let Some(next) = next {
             note(&format!("change_config_to({next})"));
             controller.change_config_to(next.clone()).await;
@@ -226,6 +224,26 @@ impl ShardRun {
         }
         note("returns");
         lock(&self.roster).entries[id].activity = ControllerActivity::Returned;
+    }
+
+    /// A controller whose steps are checked, if the tester can see them.
+    fn watched_controller(
+        self: &Arc<Self>,
+        id: usize,
+        env: &Env,
+        next: Option<&ShardConfig>,
+        note: ControllerNote,
+    ) -> Box<dyn ControllerHandle> {
+        let Some(submission) = self.services.layers() else {
+            return self.services.clone().controller(env);
+        };
+        let mut store = (submission.single_kv_clerk)(env.clone(), CONFIG_STORE);
+        if let Some(next) = next {
+            lock(&self.steps).begin_change(next, env.is_tested("5B"));
+            store = Box::new(WatchedStore { inner: store, run: self.clone(), num: next.num });
+        }
+        let connect = self.narrated_connect(id, submitted::connect(submission, env), note);
+        Box::new((submission.new_controller)(env.clone(), store, connect))
     }
 
     /// Lets the calls of a controller pass until the fault strikes.
@@ -244,10 +262,17 @@ impl ShardRun {
         };
         let (resume, resumed) = oneshot::channel();
         let (resumed, senders) = (resumed.shared(), Mutex::new(Some((resume, on_interrupt))));
-        let (run, calls) = (self.clone(), AtomicU32::new(0));
+        // The code under test may keep the gate, and the run keeps that code.
+        let (run, calls) = (Arc::downgrade(self), AtomicU32::new(0));
         let crashes = matches!(fault, Interruption::Crash(_) | Interruption::CrashAtInstall);
         Arc::new(move |to, kind| {
+            let Some(run) = run.upgrade() else { return future::pending().boxed() };
             let call = calls.fetch_add(1, Ordering::Relaxed) + 1;
+            // Without layers, only the name of a call shows the step.
+            if let Some(step) = MoveVerb::named_by(kind).filter(|_| run.services.layers().is_none())
+            {
+                lock(&run.roster).entries[id].steps.insert(step);
+            }
             let has_begun = |step| lock(&run.roster).entries[id].steps.contains(&step);
             let is_due = match fault {
                 Interruption::Crash(nth)
@@ -286,10 +311,10 @@ impl ShardRun {
     fn narrated_connect(
         self: &Arc<Self>,
         id: usize,
-        env: &Env,
+        connect: ConnectGroup,
         note: ControllerNote,
     ) -> ConnectGroup {
-        let (connect, run) = (self.connect(env), self.clone());
+        let run = self.clone();
         Arc::new(move |servers: Vec<NodeId>| {
             let gid = servers.first().and_then(|server| run.plan.group_of(*server)).unwrap_or(0);
             Box::new(NarratedClerk {

@@ -1,7 +1,8 @@
 //! The operations of clients in the plans of lab 5, and which plans a part accepts.
 
 use super::FIRST_GROUP;
-use crate::workload::{ExactPut, KeyOp, ops_of};
+use crate::exact_put::ExactPut;
+use crate::workload::{KeyOp, ops_of};
 use serde::{Deserialize, Serialize};
 use shardlab_labs::shard::{Gid, key_to_shard};
 use sim::plan::Plan;
@@ -15,9 +16,15 @@ pub enum ShardOp {
     /// Put this value with this version, and read the key.
     PutAndGet(ExactPut),
     /// Write one key of each shard, except the shards that an unfinished change moves.
-    WriteShards { bytes: u32 },
+    WriteShards {
+        /// Of each value.
+        bytes: u32,
+    },
     /// Read these keys, but not those of some groups.
-    ReadShards { except: Vec<Gid> },
+    ReadShards {
+        /// Those groups.
+        except: Vec<Gid>,
+    },
     /// Read the current configuration.
     Query,
     /// Ask each group which shards it serves.
@@ -25,7 +32,9 @@ pub enum ShardOp {
     /// Give a job to a new controller. The operation ends when the controller returns or is
     /// interrupted.
     Control {
+        /// What the controller does.
         job: ControllerJob,
+        /// A fault of the controller.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         interrupt: Option<Interruption>,
     },

@@ -51,7 +51,8 @@ fn nth_step(nth: usize) -> MoveStep {
 
 impl Shuttle {
     pub fn new(run: Arc<ShardRun>, env: Env) -> Shuttle {
-        let connect = |gid| run.connect(&env)(run.plan.group_servers(gid));
+        let connect = run.connect(&env).expect("only code with layers has plans with steps");
+        let connect = |gid| connect(run.plan.group_servers(gid));
         let (clerks, key) = ([FIRST_GROUP, FIRST_GROUP + 1].map(connect), key_in(SHARD, 's'));
         Shuttle { run, env, key, clerks, taken: 0, contents: Vec::new(), entry: None }
     }

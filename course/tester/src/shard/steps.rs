@@ -38,6 +38,13 @@ pub enum MoveVerb {
     Delete,
 }
 
+impl MoveVerb {
+    pub fn named_by(call: labrpc::Kind) -> Option<MoveVerb> {
+        let all = [("Freeze", Self::Freeze), ("Install", Self::Install), ("Delete", Self::Delete)];
+        all.into_iter().find_map(|(word, verb)| call.name().contains(word).then_some(verb))
+    }
+}
+
 /// A step of a move, as a group receives it.
 #[derive(Clone, Copy)]
 pub struct MoveStep {

@@ -187,7 +187,9 @@ impl BlackBoxRun for TxnRun {
             if let Some(bytes) = self.plan.knobs.snapshot_bytes {
                 let limit = StoredSizes { log: 8 * u64::from(bytes), snapshot: u64::MAX };
                 let servers = self.plan.all_servers();
-                sizes::expect_at_most(&client.env, &*self.referee, &servers, limit).await;
+                let measure = |server| sizes::ask(&client.env, server);
+                sizes::expect_at_most(&client.env, (&*self.referee, measure), &servers, limit)
+                    .await;
             }
         })
     }

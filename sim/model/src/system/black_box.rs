@@ -6,9 +6,10 @@
 //!
 //! The operations of its clients are [`KvOp::Custom`](crate::plan::KvOp::Custom).
 
+use super::user_program::UserProgram;
 use super::{
     Booted, BugInfo, Capabilities, LogStep, MessageClass, MessageSummary, PeerSetup, Recovered,
-    RunChecker, SystemUnderTest, Wording,
+    RunChecker, ServiceObserver, SystemUnderTest, Wording,
 };
 use crate::checks::CheckInfo;
 use crate::plan::Plan;
@@ -70,6 +71,12 @@ pub trait BlackBox: Send + Sync + 'static {
 
     /// See [`SystemUnderTest::module`].
     fn module(&self) -> Option<&str> {
+        None
+    }
+
+    /// See [`SystemUnderTest::program`].
+    #[doc(hidden)]
+    fn program(&self) -> Option<&dyn UserProgram> {
         None
     }
 
@@ -160,6 +167,36 @@ pub trait Referee: Send + Sync {
 
     /// This operation ends.
     fn ended(&self, client: u32, result: String);
+
+    /// Follows the instrumented code of the boot that runs on `env`.
+    #[doc(hidden)]
+    fn observer_of_code(&self, _env: &Env) -> Option<Arc<dyn super::code::CodeObserver>> {
+        None
+    }
+
+    /// Whether the run delays threads at locks. The plan does not show this fault.
+    #[doc(hidden)]
+    fn delays_threads(&self) -> bool {
+        false
+    }
+
+    /// The number of a server's boot, if the server is up. No protocol may know this. It serves to
+    /// imitate a network that reports crashes.
+    #[doc(hidden)]
+    fn boot_of(&self, _server: NodeId) -> Option<u32> {
+        None
+    }
+}
+
+impl ServiceObserver {
+    /// The observer of the instrumented code that runs on `env`, in a black box.
+    #[doc(hidden)]
+    pub fn of_code(referee: &Arc<dyn Referee>, env: &Env) -> ServiceObserver {
+        let (code, referee) = (referee.observer_of_code(env), referee.clone());
+        let observer = ServiceObserver::new(|_| {})
+            .on_violation(move |check, detail| referee.violate(check, detail));
+        code.into_iter().fold(observer, ServiceObserver::with_code)
+    }
 }
 
 /// Lets a suite hold a black box. The runner uses [`SystemUnderTest::as_black_box`] instead of the
@@ -219,6 +256,10 @@ impl<B: BlackBox> SystemUnderTest for BlackBoxUnderTest<B> {
 
     fn module(&self) -> Option<&str> {
         self.0.module()
+    }
+
+    fn program(&self) -> Option<&dyn UserProgram> {
+        self.0.program()
     }
 
     fn survives_fork(&self) -> bool {

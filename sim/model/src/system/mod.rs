@@ -22,6 +22,7 @@ pub(crate) mod operated_ring;
 pub(crate) mod operations;
 mod raft_peer;
 pub mod ring;
+pub(crate) mod user_program;
 mod wording;
 
 pub use crate::plan::{Engines, Knobs, MessageClass, OwnSetting, ReadMode};
@@ -162,10 +163,10 @@ pub trait SystemUnderTest: Send + Sync + 'static {
         None
     }
 
-    /// The places at which plans can delay a thread, if the servers ask the observer of their code.
+    /// The user's program, if the laboratory builds it.
     #[doc(hidden)]
-    fn locks(&self) -> &[crate::plan::lock_delay::LockPlace] {
-        &[]
+    fn program(&self) -> Option<&dyn user_program::UserProgram> {
+        None
     }
 
     /// The shard controller, if the system has one.

@@ -10,7 +10,7 @@ use labrpc::sim::{SimDuration, SimHandle};
 use labrpc::{Env, Rng, Time, lock};
 use sim_model::internal::{CodeAct, CodeObserver, CodeRemark, LockPlace};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 /// How long delays go on in a step that demands progress. Most elections happen in such steps.
@@ -57,7 +57,7 @@ impl PlanRunner {
     pub(super) async fn end_lock_delays(&self) {
         let delays = &self.shared.spec.lock_delays;
         let Some(longest) = delays.iter().map(|it| it.at_most.0).max() else { return };
-        let known = self.shared.system.locks();
+        let known = self.shared.system.program().map_or(&[][..], |it| it.locks());
         for LockPlace { function, nth } in
             delays.iter().map(|it| &it.before).filter(|it| !known.contains(it))
         {
@@ -72,20 +72,22 @@ impl PlanRunner {
 pub(crate) struct BootObserver {
     env: Env,
     lab: SimHandle,
-    shared: Arc<Shared>,
+    /// Weak, because the shared state owns the probes of servers, which own this observer.
+    shared: Weak<Shared>,
     /// Each place has its own draws, so that a plan without one place keeps those of the others.
     draws: Mutex<BTreeMap<usize, Rng>>,
 }
 
 impl BootObserver {
-    pub(crate) fn new(env: Env, lab: SimHandle, shared: Arc<Shared>) -> BootObserver {
-        BootObserver { env, lab, shared, draws: Mutex::default() }
+    pub(crate) fn new(env: Env, lab: SimHandle, shared: &Arc<Shared>) -> BootObserver {
+        BootObserver { env, lab, shared: Arc::downgrade(shared), draws: Mutex::default() }
     }
 }
 
 impl CodeObserver for BootObserver {
     fn delay_before(&self, place: &LockPlace) -> Duration {
-        let delays = &self.shared.spec.lock_delays;
+        let Some(shared) = self.shared.upgrade() else { return Duration::ZERO };
+        let delays = &shared.spec.lock_delays;
         let Some(at) = delays.iter().position(|it| it.before == *place) else {
             return Duration::ZERO;
         };
@@ -93,7 +95,7 @@ impl CodeObserver for BootObserver {
         if lock(&self.draws).entry(at).or_insert_with(new).below(delays[at].one_in.into()) > 0 {
             return Duration::ZERO;
         }
-        self.shared.delay_ends.limit(self.lab.now(), delays[at].at_most.0)
+        shared.delay_ends.limit(self.lab.now(), delays[at].at_most.0)
     }
 
     fn locate(&self, act: CodeAct, line: Arc<str>) {

@@ -142,7 +142,10 @@ impl GoBuild {
             |package: &str| ["runtime", "sync", "sync/atomic", "iter"].contains(&package);
         let mut failed = errors.lines().filter_map(|line| line.strip_prefix("# ")).peekable();
         let is_of_compiler = failed.peek().is_some();
-        if is_of_compiler && !failed.any(|it| is_patched(it) || it.ends_with("/probe")) {
+        let lacks_package = ["no required module", "missing go.sum", " is not in "];
+        if is_of_compiler && !failed.any(|it| is_patched(it) || it.ends_with("/probe"))
+            || lacks_package.iter().any(|it| errors.contains(it))
+        {
             return Err(ProbeFailure::Program(self.failure(&errors, scratch)));
         }
         let listed = succeeded(output)?;

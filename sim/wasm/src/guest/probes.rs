@@ -50,6 +50,11 @@ impl GuestProbes {
         GuestProbes { observer, to_path: Arc::new(to_path), sites: Arc::default() }
     }
 
+    /// The same boot, for events on another node that runs a part of its code.
+    pub fn with_observer(&self, observer: ServiceObserver) -> GuestProbes {
+        GuestProbes { observer, ..self.clone() }
+    }
+
     /// Says that the site with this number causes the next event of a kind.
     pub fn locate(&self, act: CodeAct, site: u64) {
         if let Some((code, site)) = self.observer.code().zip(self.site(site as u32)) {

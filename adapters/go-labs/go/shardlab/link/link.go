@@ -16,21 +16,24 @@ import (
 	"shardlab/guest/probe"
 )
 
-// The kinds of frames. The adapter's server.rs has their contents.
+// The kinds of frames. The adapter's frames.rs has their contents.
 const (
-	Boot     = 'b'
-	Request  = 'q'
-	Reply    = 'r'
-	Save     = 'w'
-	State    = 't'
-	Start    = 's'
-	Command  = 'c'
-	Snapshot = 'p'
-	Next     = 'n'
-	Misuse   = 'm'
-	Deadlock = 'd'
-	Remark   = 'o'
-	Overtake = 'v'
+	Boot      = 'b'
+	Request   = 'q'
+	Reply     = 'r'
+	Save      = 'w'
+	State     = 't'
+	Start     = 's'
+	Command   = 'c'
+	Snapshot  = 'p'
+	Next      = 'n'
+	Misuse    = 'm'
+	Deadlock  = 'd'
+	Remark    = 'o'
+	Overtake  = 'v'
+	Operation = 'x'
+	Execute   = 'e'
+	Restore   = 'u'
 )
 
 // Delays is separate from the student's generator, so that neither changes the other's numbers.
@@ -41,10 +44,20 @@ var Activity = make(chan struct{}, 1)
 
 // Touch reports activity.
 func Touch() {
-	select {
-	case Activity <- struct{}{}:
-	default:
-	}
+	probe.Unordered(func() {
+		select {
+		case Activity <- struct{}{}:
+		default:
+		}
+	})
+}
+
+// Opened is closed when the function that starts the server has returned.
+var Opened = make(chan struct{})
+
+// Send is guest.Send. Its lock must not hide a race between the student's goroutines.
+func Send(kind byte, data []byte, numbers ...uint64) {
+	probe.Unordered(func() { guest.Send(kind, data, numbers...) })
 }
 
 // paused says where a goroutine waits in Yield, until it goes on or is overtaken.
@@ -54,7 +67,7 @@ var paused string
 // gets as far as a Yield of its own, the trace says so, with these words for the moment.
 func Yield(moment, name string) {
 	if paused != "" {
-		guest.Send(Overtake, []byte(paused))
+		Send(Overtake, []byte(paused))
 		paused = ""
 	}
 	draw := Delays.Intn(16)
@@ -74,12 +87,12 @@ func Yield(moment, name string) {
 
 // Fail ends the run. The text continues a sentence that begins with the name of the server.
 func Fail(format string, values ...any) {
-	guest.Send(Misuse, fmt.Appendf(nil, format, values...))
+	Send(Misuse, fmt.Appendf(nil, format, values...))
 }
 
 // Note tells the student what the tester has done. Reports show it among their key events.
 func Note(format string, values ...any) {
-	guest.Send(Remark, fmt.Appendf(nil, format, values...))
+	Send(Remark, fmt.Appendf(nil, format, values...))
 }
 
 // Locate returns the number of a site for the next frame. The changes of fields precede that frame.

@@ -7,41 +7,28 @@ package main
 
 import (
 	"fmt"
-	"log"
-	"math/rand"
 	"reflect"
 	"strconv"
 
 	"6.5840/labrpc"
 	raft "6.5840/raft1"
 	"6.5840/shardlab/link"
+	"6.5840/shardlab/node"
 	tester "6.5840/tester1"
 	"shardlab/guest"
-	"shardlab/guest/probe"
 )
 
 var (
-	peer interface {
-		Start(command any) (int, int, bool)
-		GetState() (int, bool)
-	}
-	// Closed when Make has returned.
-	made = make(chan struct{})
+	peer node.Raft
 	// What the service answers to each message of applyCh.
 	orders = make(chan guest.Frame, 2)
 )
 
 func main() {
-	// Each event has its time already.
-	log.SetFlags(log.Flags() &^ (log.LstdFlags | log.Lmicroseconds))
-	guest.Serve(func(frame guest.Frame) {
+	node.Serve(func(frame guest.Frame) {
 		switch frame.Kind {
 		case link.Boot:
 			go boot(frame)
-		case link.Request:
-			go serve(frame)
-		case link.Reply:
-			labrpc.Complete(frame)
 		case link.Start:
 			go start(frame)
 		case link.Snapshot, link.Next:
@@ -52,28 +39,24 @@ func main() {
 
 func boot(frame guest.Frame) {
 	me, servers, split := int(frame.Numbers[0]), int(frame.Numbers[1]), int(frame.Numbers[2])
-	link.Delays = rand.New(rand.NewSource(int64(frame.Numbers[3])))
-	// Without a seed, the student's timeouts would share a generator with maps and the collector.
-	rand.Seed(link.Delays.Int63())
-	go findDeadlock()
+	node.Seed(frame.Numbers[3])
+	go node.FindDeadlock(false)
 
 	create, value := reflect.ValueOf(raft.Make), reflect.ValueOf
 	applyCh := reflect.MakeChan(reflect.ChanOf(reflect.BothDir, create.Type().In(3).Elem()), 0)
-	peers := labrpc.Ends(servers)
-	persister := tester.ShardlabPersister(frame.Data[:split:split], frame.Data[split:], &disk{})
+	peers := labrpc.Ends(0, 0, servers)
+	persister := tester.ShardlabPersister(frame.Data[:split:split], frame.Data[split:], &node.Disk{})
 	followSenders(applyCh.Type().Elem())
-	service.call("Make", func() {
+	node.Call("Make", func() {
 		result := create.Call([]reflect.Value{value(peers), value(me), value(persister), applyCh})
 		value(&peer).Elem().Set(value(result[0].Interface()))
 	})
-	probe.FollowFields(peer)
-	close(made)
-	go reportState()
+	node.Open(peer)
+	go node.ReportState(peer)
 	for {
 		link.Yield("before it receives from", "applyCh")
 		for _, message := range receive(applyCh) {
-			// A server may hold its lock while the service works through a backlog.
-			observer.ticks = 0
+			node.HasApplied(0)
 			apply(reflect.Indirect(message), frame.Numbers[4] == 1)
 		}
 	}
@@ -94,7 +77,7 @@ func receive(applyCh reflect.Value) []reflect.Value {
 				return []reflect.Value{first, second}
 			default:
 				link.Note("takes %s before %s, because two goroutines send to applyCh at once%s",
-					name(second), name(first), senders())
+					name(second), name(first), node.Senders())
 				return []reflect.Value{second, first}
 			}
 		}
@@ -114,20 +97,15 @@ func name(message reflect.Value) string {
 	return fmt.Sprint("#", it.index)
 }
 
-func serve(request guest.Frame) {
-	<-made
-	labrpc.Dispatch(peer, request)
-}
-
 func start(frame guest.Frame) {
-	<-made
+	node.AwaitOpen()
 	// The course's commands are numbers, unless they must be large.
 	var command any = string(frame.Data)
 	if number, err := strconv.Atoi(string(frame.Data)); err == nil {
 		command = number
 	}
 	index, term, leads := peer.Start(command)
-	guest.Send(link.Start, nil, frame.Numbers[0], uint64(index), uint64(term), link.Flag(leads))
+	link.Send(link.Start, nil, frame.Numbers[0], uint64(index), uint64(term), link.Flag(leads))
 }
 
 // Like the course's tester, apply calls Snapshot before it takes the next message.
@@ -139,10 +117,10 @@ func apply(message reflect.Value, asksToInstall bool) {
 		if asksToInstall && !mayInstall(int(field("SnapshotTerm").Int()), int(subject.index), content) {
 			return
 		}
-		guest.Send(link.Snapshot, content, uint64(subject.index), place)
+		link.Send(link.Snapshot, content, uint64(subject.index), place)
 	} else if field("CommandValid").Bool() {
 		command := fmt.Append(nil, field("Command").Interface())
-		guest.Send(link.Command, command, uint64(subject.index), place)
+		link.Send(link.Command, command, uint64(subject.index), place)
 	} else {
 		link.Note("ignores a message on applyCh without CommandValid or SnapshotValid")
 		return
@@ -153,14 +131,14 @@ func apply(message reflect.Value, asksToInstall bool) {
 			link.Fail("has no method `Snapshot(index int, snapshot []byte)`")
 		}
 		link.Yield("before it calls", "Snapshot")
-		service.call("Snapshot", func() { compactor.Snapshot(int(order.Numbers[0]), order.Data) })
+		node.Call("Snapshot", func() { compactor.Snapshot(int(order.Numbers[0]), order.Data) })
 	}
 }
 
 func mayInstall(term, index int, content []byte) bool {
 	may := true
 	if it, ok := peer.(interface{ CondInstallSnapshot(int, int, []byte) bool }); ok {
-		service.call("CondInstallSnapshot", func() { may = it.CondInstallSnapshot(term, index, content) })
+		node.Call("CondInstallSnapshot", func() { may = it.CondInstallSnapshot(term, index, content) })
 	}
 	return may
 }

@@ -1,16 +1,17 @@
 //! Passes the reports of a black box to the run.
 
-use crate::execution::Shared;
+use crate::execution::{BootObserver, Shared};
 use crate::monitor::end_with_violation;
 use crate::reports::ClientReport;
 use history::{Call, Reply};
 use labrpc::sim::SimHandle;
 use labrpc::{Env, NodeId, Time};
+use sim_model::internal::CodeObserver;
 use sim_model::system::LogStep;
 use sim_model::system::black_box::Referee;
 use sim_model::system::kv::{CallError, ClerkReply};
 use sim_oracle::CheckInfo;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 
 pub struct RunReferee {
     pub lab: SimHandle,
@@ -59,5 +60,17 @@ impl Referee for RunReferee {
 
     fn ended(&self, client: u32, result: String) {
         self.lab.report(&ClientReport::Ended { client, result });
+    }
+
+    fn observer_of_code(&self, env: &Env) -> Option<Arc<dyn CodeObserver>> {
+        Some(Arc::new(BootObserver::new(env.clone(), self.lab.clone(), &self.shared.upgrade()?)))
+    }
+
+    fn delays_threads(&self) -> bool {
+        self.shared.upgrade().is_some_and(|it| !it.spec.lock_delays.is_empty())
+    }
+
+    fn boot_of(&self, server: NodeId) -> Option<u32> {
+        self.lab.view(|view| view.is_up(server).then(|| view.boot(server)))
     }
 }

@@ -21,7 +21,7 @@ use std::sync::Arc;
 pub(super) async fn boot(raft: Arc<RaftRun>, env: Env) {
     let RaftRun { lab, shared, .. } = &*raft;
     let group = shared.plan.group_of(env.id()).expect("only servers run a service");
-    let code = BootObserver::new(env.clone(), lab.clone(), shared.clone());
+    let code = BootObserver::new(env.clone(), lab.clone(), shared);
     let setup = PeerSetup {
         me: env.id(),
         servers: shared.plan.group_servers(group),

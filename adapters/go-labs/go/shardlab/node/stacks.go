@@ -1,83 +1,32 @@
 //go:build go1.21
 
-package main
+package node
 
-// Follows the term and the role of the server, and notices when it stops answering.
+// Says where the student's goroutines are.
 
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"sort"
 	"strings"
-	"time"
 
-	"6.5840/shardlab/link"
-	"shardlab/guest"
 	"shardlab/guest/probe"
 )
 
-// A pause or a jump of the clock counts as one tick.
-const (
-	tick     = 250 * time.Millisecond
-	maxTicks = 12
-)
-
-// A caller is a goroutine whose calls of Raft must return.
-type caller struct {
-	method string
-	ticks  int
-}
-
-var service, observer caller
-
-func (c *caller) call(method string, call func()) {
-	*c = caller{method: method}
-	probe.Forget()
-	call()
-	c.method = ""
-}
-
-func reportState() {
-	var known, now struct {
-		term  int
-		leads bool
-	}
-	for range link.Activity {
-		runtime.Gosched()
-		observer.call("GetState", func() { now.term, now.leads = peer.GetState() })
-		if now != known {
-			known = now
-			guest.Send(link.State, nil, uint64(max(now.term, 0)), link.Flag(now.leads))
-		}
-	}
-}
-
-func findDeadlock() {
-	for {
-		link.Touch()
-		time.Sleep(tick)
-		// A call that takes the lock many times may be late only because of the plan.
-		if probe.IsDelaying() {
-			continue
-		}
-		for _, c := range []*caller{&service, &observer} {
-			if c.ticks++; c.method != "" && c.ticks > maxTicks {
-				text := "has not returned from `%s` for %v. Its goroutines wait here:\n%s"
-				guest.Send(link.Deadlock, fmt.Appendf(nil, text, c.method, maxTicks*tick, waits()+holders()))
-			}
-		}
-	}
-}
-
 func stacks() []string {
-	dump := make([]byte, 4<<20)
-	return strings.Split(string(dump[:runtime.Stack(dump, true)]), "\n\n")
+	for size := 64 << 10; ; size *= 4 {
+		dump := make([]byte, size)
+		if length := runtime.Stack(dump, true); length < size || size >= 4<<20 {
+			return strings.Split(string(dump[:length]), "\n\n")
+		}
+	}
 }
 
-// senders names the lines of the goroutines whose sends have just ended. They are ready to run, but
+// Senders names the lines of the goroutines whose sends have just ended. They are ready to run, but
 // still inside the runtime's code for a send. A dump shows only the first fact, and a profile only
 // the second.
-func senders() string {
+func Senders() string {
 	records := make([]runtime.StackRecord, 2*runtime.NumGoroutine())
 	count, _ := runtime.GoroutineProfile(records)
 	isSending := map[string]bool{}
@@ -112,18 +61,36 @@ func waits() string {
 			lines, isKnown[line] = append(lines, line), true
 		}
 	}
+	// A report quotes the first line. A sleeper and the sender to applyCh are seldom to blame.
+	place, _, _ := strings.Cut(sender.String(), "\t")
+	isBystander := func(line string) bool {
+		return strings.HasPrefix(line, "  sleep") || strings.Contains(line, "("+place+")")
+	}
 	sort.Strings(lines)
+	sort.SliceStable(lines, func(i, j int) bool { return !isBystander(lines[i]) && isBystander(lines[j]) })
 	return strings.Join(lines, "\n")
 }
 
 // holders has a line for each lock that is held.
 func holders() (lines string) {
 	for _, site := range probe.Holders() {
-		place, rest, _ := strings.Cut(site.String(), "\t")
-		function, _, _ := strings.Cut(rest, "\t")
-		lines += "\n  a lock is held since " + function[strings.LastIndex(function, ".")+1:] + " took it (" + place + ")"
+		lines += "\n  a lock is held since " + taking(site)
 	}
 	return lines
+}
+
+func taking(lock probe.Site) string {
+	place, rest, _ := strings.Cut(lock.String(), "\t")
+	function, _, _ := strings.Cut(rest, "\t")
+	return function[strings.LastIndex(function, ".")+1:] + " took it (" + place + ")"
+}
+
+func waitsToSendAt(site probe.Site) bool {
+	place, _, _ := strings.Cut(site.String(), "\t")
+	return slices.ContainsFunc(strings.Split(waits(), "\n"), func(line string) bool {
+		first, _, _ := strings.Cut(line, ", called by ")
+		return strings.HasPrefix(first, "  chan send in ") && strings.HasSuffix(first, "("+place+")")
+	})
 }
 
 // A stack has a heading with the state, and then lines for a function and its place in turn.
@@ -151,5 +118,5 @@ func wait(stack []string) string {
 func isOfStudent(place string) bool {
 	inside, isInModule := strings.CutPrefix(place, "6.5840/")
 	directory, _, _ := strings.Cut(inside, "/")
-	return isInModule && directory != "labrpc" && directory != "shardlab"
+	return isInModule && directory != "labrpc" && directory != "shardlab" && directory != "tester1"
 }

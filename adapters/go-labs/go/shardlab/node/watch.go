@@ -1,0 +1,130 @@
+//go:build go1.21
+
+package node
+
+// Follows the term and the role of the server, and notices when it stops working.
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"6.5840/shardlab/link"
+	"shardlab/guest/probe"
+)
+
+// A pause or a jump of the clock counts as one tick.
+const (
+	tick     = 250 * time.Millisecond
+	maxTicks = 12
+	// A handler may wait while its server is cut off, so this is only worth a note.
+	handlerTicks = 80
+)
+
+// Raft is what the Rafts of all years have.
+type Raft interface {
+	Start(command any) (int, int, bool)
+	GetState() (int, bool)
+}
+
+// A caller is a goroutine whose calls of Raft must return.
+type caller struct {
+	method string
+	ticks  int
+}
+
+type openHandler struct {
+	request []byte
+	ticks   int
+}
+
+var (
+	// The oldest first.
+	handlers          []*openHandler
+	service, observer caller
+	// The last send to applyCh, and the ticks since then.
+	sender      probe.Site
+	senderTicks int
+)
+
+func (c *caller) call(method string, call func()) {
+	*c = caller{method: method}
+	probe.Forget()
+	call()
+	c.method = ""
+}
+
+// Call calls a method of Raft as its service. The call must return soon.
+func Call(method string, call func()) { service.call(method, call) }
+
+// HasApplied tells that a message passes applyCh. A server may hold its lock while its service
+// works through a backlog. If the site is not 0, the service must take the message soon.
+func HasApplied(site probe.Site) { observer.ticks, sender, senderTicks = 0, site, 0 }
+
+// ReportState never returns.
+func ReportState(peer Raft) {
+	var known, now struct {
+		term  int
+		leads bool
+	}
+	for range link.Activity {
+		runtime.Gosched()
+		observer.call("GetState", func() { now.term, now.leads = peer.GetState() })
+		if now != known {
+			known = now
+			link.Send(link.State, nil, uint64(max(now.term, 0)), link.Flag(now.leads))
+		}
+	}
+}
+
+// FindDeadlock never returns. A server that may wait for other groups gets only a note.
+func FindDeadlock(mayWait bool) {
+	report := func(what string) {
+		text := fmt.Sprintf("%s for %v. Its goroutines wait here:\n%s%s", what, maxTicks*tick, waits(), holders())
+		if mayWait {
+			link.Note("the server %s", strings.ReplaceAll(strings.Replace(text, "\n ", "", 1), "\n ", ";"))
+		} else {
+			link.Send(link.Deadlock, []byte(text))
+		}
+	}
+	for {
+		link.Touch()
+		time.Sleep(tick)
+		// A call that takes the lock many times may be late only because of the plan.
+		if probe.IsDelaying() {
+			continue
+		}
+		for _, c := range []*caller{&service, &observer} {
+			if c.ticks++; c.method != "" && c.ticks == maxTicks+1 {
+				report("has not returned from `" + c.method + "`")
+			}
+		}
+		if senderTicks++; sender != 0 && senderTicks == maxTicks+1 && waitsToSendAt(sender) {
+			report("has not taken a message from `applyCh`")
+		}
+		noteOldHandler()
+		for _, lock := range probe.Age(maxTicks + 3) {
+			link.Note("a lock has been held for over %v, since %s", maxTicks*tick, taking(lock))
+		}
+	}
+}
+
+func noteOldHandler() {
+	var oldest *openHandler
+	probe.Alone(func() {
+		if len(handlers) > 0 {
+			oldest = handlers[0]
+		}
+	})
+	if oldest == nil {
+		return
+	}
+	if oldest.ticks++; oldest.ticks == handlerTicks {
+		name, _, _ := strings.Cut(string(oldest.request), "\n")
+		_, method, _ := strings.Cut(name, ".")
+		lines := slices.DeleteFunc(strings.Split(waits(), "\n"), func(it string) bool { return !strings.Contains(it, " "+method+" (") })
+		link.Note("a handler of %s has not returned for %v:%s", name, handlerTicks*tick, strings.ReplaceAll(strings.Join(lines, ";"), "  ", " "))
+	}
+}

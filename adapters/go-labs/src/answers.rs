@@ -1,0 +1,52 @@
+//! The latest call of a clerk to each server, which shows why the clerk still waits.
+
+use crate::gob;
+use bytes::Bytes;
+use labrpc::{Kind, NodeId, Time};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A call that has ended earlier has nothing to do with a wait, and one that began later is normal.
+const RECENT: Duration = Duration::from_secs(10);
+const SHOWN_LETTERS: usize = 70;
+
+/// Its times are those of the client's clock.
+#[derive(Default)]
+pub(crate) struct LastAnswers {
+    /// Of the latest operation.
+    pub(crate) operation_began: Time,
+    open: BTreeMap<NodeId, (Time, Kind)>,
+    ended: BTreeMap<NodeId, (Time, Kind, Option<Bytes>)>,
+}
+
+impl LastAnswers {
+    pub(crate) fn begin(&mut self, server: NodeId, now: Time, kind: Kind) {
+        self.open.insert(server, (now, kind));
+    }
+
+    /// `None`: the call has returned false.
+    pub(crate) fn end(&mut self, server: NodeId, (now, kind): (Time, Kind), reply: Option<Bytes>) {
+        self.open.remove(&server);
+        self.ended.insert(server, (now, kind, reply));
+    }
+
+    /// Continues a sentence about the clerk.
+    pub(crate) fn describe(&self, now: Time) -> String {
+        let line = |(server, (_, kind, reply)): (&NodeId, &(Time, Kind, Option<Bytes>))| {
+            let Some(reply) = reply else { return format!("\n  {kind} to {server} returns false") };
+            let text = gob::describe(reply).unwrap_or_default();
+            let rest = if text.chars().count() > SHOWN_LETTERS { "..." } else { "" };
+            let text = String::from_iter(text.chars().take(SHOWN_LETTERS));
+            format!("\n  {server} answers {kind} with {text}{rest}")
+        };
+        let recent = self.ended.iter().filter(|(_, (at, ..))| *at + RECENT > now);
+        let stuck = self.open.iter().find(|(_, (at, _))| *at + RECENT <= now);
+        match (String::from_iter(recent.map(line)), stuck) {
+            (lines, Some((server, (_, kind)))) => {
+                format!("; {server} has not answered {kind}{lines}")
+            }
+            (lines, None) if lines.is_empty() => ", and makes no calls".into(),
+            (lines, None) => format!(", and tries again and again{lines}"),
+        }
+    }
+}

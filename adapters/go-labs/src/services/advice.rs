@@ -1,0 +1,184 @@
+//! The usual causes of each failure of a service.
+
+use crate::labs::Design;
+use crate::lessons::Advice;
+
+pub(crate) fn of(design: Design) -> impl Iterator<Item = &'static Advice> {
+    let own = if design == Design::Until2024 { UNTIL_2024 } else { SINCE_2025 };
+    own.iter().chain(OF_ALL_YEARS)
+}
+
+const WRONG_RESULT: &[&str] = &["linearizability"];
+const NO_RESULT: &[&str] = &["progress", "availability", "operation-returns", "agreement"];
+
+const OF_ALL_YEARS: &[Advice] = &[
+    (
+        NO_RESULT,
+        "has not answered",
+        "4A",
+        "A handler must return when its server loses the leadership, and must get a result that \
+         comes before it waits.",
+    ),
+    (
+        NO_RESULT,
+        "makes no calls",
+        "2",
+        "The clerk waits for something else than a call, such as a lock or a channel.",
+    ),
+    (
+        &["same-order"],
+        "",
+        "4A",
+        "Execute each command from `applyCh` in order, and nothing else. A snapshot has exactly the \
+         commands up to its index. In Raft, one goroutine must send all messages to `applyCh`.",
+    ),
+    (&["election-safety"], "", "4A", "The mistake is in Raft. Run `hunt 3` to find it."),
+    (
+        &["linearizability", "progress", "availability", "agreement"],
+        "",
+        "4A",
+        "A mistake in Raft has the same effect, so make sure that `hunt 3` passes.",
+    ),
+    (&["disk-size"], "at most 0 ", "4A", "Take no snapshot while `maxraftstate` is -1."),
+    (
+        &["disk-size"],
+        "the log of",
+        "4A",
+        "After each command, each server compares the size of Raft's state with `maxraftstate`, \
+         and calls `Snapshot`: also a follower.",
+    ),
+    (
+        &["disk-size"],
+        "the disk of",
+        "5A",
+        "Delete the keys of a shard that has moved, and each copy that was made for the move.",
+    ),
+    (
+        &["speed"],
+        "",
+        "4A",
+        "The time is virtual, so only waiting counts. Follow one put and find the gap: a `Start` \
+         that leaves its entry to the next heartbeat, a loop that polls, or a clerk that searches \
+         for the leader each time.",
+    ),
+    (
+        &["deadlock"],
+        "from `applyCh`",
+        "4A",
+        "Find the goroutine that reads `applyCh`. If it sends a result, the handler may have \
+         stopped waiting: give that channel a buffer. If it waits for a lock, find the holder.",
+    ),
+    (
+        &["lab-interface"],
+        "does not try again",
+        "2",
+        "A clerk returns only `OK`, `ErrNoKey`, and for a put `ErrVersion` and `ErrMaybe`. A server \
+         must set `reply.Err` on each path.",
+    ),
+    (
+        &["lab-interface"],
+        "parameter",
+        "2",
+        "shardlab calls the functions of the skeleton, and cannot see your changes of the tester.",
+    ),
+    (
+        &["budget-exceeded", "message-count"],
+        "",
+        "2",
+        "Look at the end of the trace for what repeats: a retry or a poll without a pause.",
+    ),
+    (
+        &["panic"],
+        "",
+        "2",
+        "The first line of the stack in your own files is where it panics; the mistake can be in \
+         a caller. The key events show what led there.",
+    ),
+];
+
+const SINCE_2025: &[Advice] = &[
+    (
+        &["linearizability", "error-justified"],
+        "",
+        "2",
+        "A server compares the version and writes in one step. A clerk returns `ErrVersion` only \
+         for its first attempt, and `ErrMaybe` for a later one.",
+    ),
+    (
+        &["linearizability", "error-justified"],
+        "",
+        "4A",
+        "An attempt that ends with `ErrWrongLeader` can still take effect. A get needs `Submit` too.",
+    ),
+    (
+        WRONG_RESULT,
+        "",
+        "4C",
+        "A server restores its snapshot at each start, and `Restore` replaces all state.",
+    ),
+    (
+        &["linearizability", "error-justified"],
+        "",
+        "5A",
+        "A group decides in `DoOp` whether it has a shard, refuses puts on a frozen one, and \
+         ignores a step with an old `Num`. A clerk remembers its attempts at earlier groups.",
+    ),
+    (
+        &["operation-returns"],
+        "acquire",
+        "2",
+        "After `ErrMaybe`, a client may hold the lock without knowing it: get the key, and compare.",
+    ),
+    (
+        NO_RESULT,
+        "",
+        "5A",
+        "A clerk asks for the configuration again if its group stays silent. A controller repeats \
+         each step until the group has taken it. A snapshot keeps which shards the group serves.",
+    ),
+    (
+        WRONG_RESULT,
+        "",
+        "5C",
+        "`ChangeConfigTo` must do nothing if its number is no longer the next one.",
+    ),
+    (NO_RESULT, "", "5B", "`InitController` completes the change of its predecessor."),
+    (
+        NO_RESULT,
+        "",
+        "5C",
+        "Only one configuration may win each number, and a superseded controller must return.",
+    ),
+];
+
+const UNTIL_2024: &[Advice] = &[
+    (
+        WRONG_RESULT,
+        "",
+        "2",
+        "If an append appears twice, the server has not recognized a repeated request. If one is \
+         missing, two requests have the same id.",
+    ),
+    (
+        WRONG_RESULT,
+        "",
+        "4A",
+        "Look for a repetition when a command is applied, not only in the handler. Another leader's \
+         command can appear at the index from `Start`. A get goes through the log too.",
+    ),
+    (WRONG_RESULT, "", "4C", "A snapshot includes the last request of each clerk."),
+    (
+        WRONG_RESULT,
+        "",
+        "5B",
+        "Check who owns a shard when a command is applied. The last request of each clerk moves \
+         with a shard. Take one configuration at a time, after its shards have moved.",
+    ),
+    (
+        NO_RESULT,
+        "",
+        "5B",
+        "A new leader must continue the moves of its predecessor, and it learns of old entries only \
+         after a command of its own term. No server may hold its lock while it calls another group.",
+    ),
+];

@@ -1,0 +1,111 @@
+//! Labs 2, 4 and 5: the course's tests of services, with the student's servers and clerks.
+//!
+//! * In the `cluster` of a `run`, the `servers` have a process each, and the `clerks` share one.
+//! * `objects` calls the student's methods. `versioned` and `unversioned` wrap them for the tests.
+//! * `plans` keeps to what a year demands. `migration` has the tests of lab 5 until 2024.
+
+pub(crate) mod advice;
+mod clerks;
+mod cluster;
+mod migration;
+mod objects;
+mod plans;
+mod run;
+mod servers;
+mod unversioned;
+mod versioned;
+
+use crate::labs::{Design, Lab};
+use crate::program::GoPart;
+use cluster::GoCluster;
+use run::GoRun;
+use sim::oracle::{CheckInfo, Violation};
+use sim::plan::Plan;
+use sim::scenario::{Origin, Scenario};
+use sim::system::black_box::{BlackBox, BlackBoxRun, Referee};
+use std::sync::Arc;
+use tester::internal::{REPLICATED_TESTS, SHARDED_TESTS, SINGLE_TESTS, ServiceTests};
+
+pub(crate) struct GoServices {
+    part: GoPart,
+    /// `None`: those of `migration`.
+    tests: Option<&'static ServiceTests>,
+}
+
+impl GoServices {
+    pub(crate) fn new(part: GoPart) -> GoServices {
+        let tests = match (part.lab, part.checkout.design) {
+            (Lab::Controller | Lab::Shards, Design::Until2024) => None,
+            (Lab::Shards, _) => Some(SHARDED_TESTS),
+            (Lab::Single, _) => Some(SINGLE_TESTS),
+            _ => Some(REPLICATED_TESTS),
+        };
+        GoServices { part, tests }
+    }
+
+    pub(crate) fn scenarios(&self) -> Vec<Scenario> {
+        let all = self.tests.map_or(migration::scenarios as fn(&str) -> _, |it| it.scenarios);
+        let design = self.part.checkout.design;
+        let own = (self.part.name, design) == ("4C", Design::Until2024);
+        let all = all(self.part.name).into_iter().filter_map(|it| plans::for_design(it, design));
+        all.chain(own.then_some(plans::RESTART_BEFORE_RETRY)).collect()
+    }
+
+    fn origin_of(&self, scenario: &str) -> Option<Origin> {
+        self.scenarios().iter().find(|it| it.name == scenario).map(|it| it.origin)
+    }
+
+    pub(crate) fn not_checked(&self) -> Vec<&'static CheckInfo> {
+        let is_new = self.part.checkout.design == Design::Since2025;
+        let tests = self.tests.filter(|_| is_new && self.part.name >= "4C");
+        tests.map_or(Vec::new(), |it| it.checks_of_layers.into())
+    }
+
+    pub(crate) fn tolerates_delays(&self, plan: &Plan) -> bool {
+        self.origin_of(&plan.scenario).is_some_and(|it| plans::tolerates_delays(it, plan))
+    }
+
+    pub(crate) fn is_excused(&self, scenario: &str, violation: &Violation) -> bool {
+        let check = &*violation.check;
+        // No year allows `Submit` to miss its own result.
+        let is_excused = |it| {
+            plans::is_excused((scenario, it), check)
+                && !violation.detail.contains("has executed it")
+        };
+        (check == "speed" && !self.part.checkout.has_speed_test)
+            || self.origin_of(scenario).is_some_and(is_excused)
+    }
+}
+
+impl BlackBox for GoServices {
+    fn name(&self) -> &'static str {
+        self.part.name
+    }
+
+    fn check_plan(&self, plan: &Plan) -> Result<(), String> {
+        let check =
+            self.tests.map_or(migration::check_plan as fn(&str, &Plan) -> _, |it| it.check_plan);
+        check(self.part.name, plan)?;
+        plans::check(self.part, plan)
+    }
+
+    fn begin(&self, plan: Arc<Plan>, referee: Arc<dyn Referee>) -> Arc<dyn BlackBoxRun> {
+        let cluster = GoCluster::new(GoRun::new(self.part, plan, referee));
+        match self.tests {
+            Some(tests) => (tests.begin)(cluster.for_tests()),
+            None => migration::begin(cluster),
+        }
+    }
+
+    fn checks(&self) -> Vec<&'static CheckInfo> {
+        let mut checks = Vec::from(self.tests.map_or(migration::CHECKS, |it| it.checks));
+        if (self.part.lab, self.part.checkout.design) == (Lab::Single, Design::Until2024) {
+            checks.push(unversioned::APPEND_RESULT);
+        }
+        checks
+    }
+
+    fn adapt_plan(&self, plan: &mut Plan) {
+        plans::adapt(self.part, plan);
+    }
+}

@@ -1,0 +1,117 @@
+//! What a student reads about a failure, with the names of the Go labs.
+//!
+//! These checks see a mistake only by its effect. So each lesson lists the usual causes of what the
+//! message says.
+
+use crate::labs::{Design, Lab};
+use crate::program::GoPart;
+use crate::{raft, services};
+use sim::oracle::Violation;
+use sim::prelude::*;
+use sim::system::Wording;
+
+/// The name of a file that we replace, the first part in which it matters, and the checks whose
+/// verdict a student's change of that file could turn.
+const REPLACED: [(&str, &str, &[&str]); 4] = [
+    ("persister.go", "3C", &["election-safety", "committed-immutable", "panic"]),
+    ("persister.go", "3D", &["apply-order", "snapshot-matches-log", "disk-size"]),
+    ("labrpc.go", "3A", &["message-count", "progress"]),
+    ("labgob.go", "3A", &["lab-interface"]),
+];
+
+impl GoPart {
+    /// A sentence with the replaced files that matter for a check, or nothing.
+    fn replaced_files(&self, Violation { check, detail, .. }: &Violation) -> Option<String> {
+        if self.lab != Lab::Raft {
+            let matters = self.checkout.has_changed_persister && self.name >= "4C";
+            let text = " shardlab uses the course's persister, and not yours: a save with a nil snapshot \
+                        erases the saved one.";
+            return (matters && check != "data-race").then(|| text.into());
+        }
+        // The other breaches of the interface have nothing to do with encoding.
+        if check == "lab-interface" && !detail.contains(" cannot ") {
+            return None;
+        }
+        let matters = |file: &&String| {
+            let mut rows = REPLACED.iter().filter(|(name, ..)| file.ends_with(&format!("/{name}")));
+            rows.any(|(_, part, checks)| *part <= self.name && checks.contains(&&**check))
+        };
+        let files = Vec::from_iter(self.checkout.replaced.iter().filter(matters).map(|it| &**it));
+        (!files.is_empty())
+            .then(|| format!(" shardlab runs its own code in place of {}.", files.join(" and ")))
+    }
+}
+
+/// The laboratory's names of the methods and errors, as the skeleton has them.
+fn in_go(text: &str) -> String {
+    const NAMES: [[&str; 2]; 14] = [
+        ["`start`", "`Start`"],
+        ["`state`", "`GetState`"],
+        ["`acquire`", "`Acquire`"],
+        ["`release`", "`Release`"],
+        ["`submit`", "`Submit`"],
+        ["`query`", "`Query`"],
+        ["init_config", "InitConfig"],
+        ["init_controller", "InitController"],
+        ["change_config_to", "ChangeConfigTo"],
+        ["`NoKey`", "`ErrNoKey`"],
+        ["`Version`", "`ErrVersion`"],
+        ["`Maybe`", "`ErrMaybe`"],
+        ["`WrongLeader`", "`ErrWrongLeader`"],
+        ["`max_log_bytes`", "`maxraftstate`"],
+    ];
+    NAMES.iter().fold(text.into(), |text, [ours, in_go]| text.replace(ours, in_go))
+}
+
+impl Wording for GoPart {
+    fn renamed_checks(&self) -> &'static [(&'static str, &'static CheckInfo)] {
+        &[]
+    }
+
+    fn violation(&self, mut found: Violation) -> Violation {
+        let table = match self.lab {
+            Lab::Raft => Vec::from_iter(raft::advice::ADVICE),
+            _ => services::advice::of(self.checkout.design).collect(),
+        };
+        let all = table.iter().filter(|(checks, words, part, _)| {
+            checks.contains(&&*found.check) && found.detail.contains(words) && *part <= self.name
+        });
+        if let advice @ [_, ..] = &*Vec::from_iter(all.map(|(.., advice)| *advice)) {
+            found.lesson = advice.join(" ");
+        }
+        if found.check == "availability" {
+            found.property =
+                "A clerk gets its answer while the servers that it needs can work".into();
+            found.source = "the course".into();
+        }
+        found.property = in_go(&found.property);
+        found.lesson = in_go(&found.lesson) + &self.replaced_files(&found).unwrap_or_default();
+        let module = &self.checkout.module;
+        let ours = ["labrpc/", "labgob/", "shardlab/", "tester1/"]
+            .map(|package| format!("  {module}/{package}"));
+        let is_ours = |line: &str| {
+            line.starts_with("  reflect/") || ours.iter().any(|start| line.starts_with(start))
+        };
+        let lines = Vec::from_iter(found.detail.lines().filter(|line| !is_ours(line)));
+        found.detail = self.sentence(self.checkout.with_paths(&lines.join("\n")));
+        found
+    }
+
+    fn sentence(&self, text: String) -> String {
+        let text = in_go(&text).replace("disk: synced the directory", "saves its state");
+        // A history has version 0 where a store has no versions.
+        match self.lab != Lab::Raft && self.checkout.design == Design::Until2024 {
+            true => text.replace("written, v0", "written").replace("\" v0", "\""),
+            false => text,
+        }
+    }
+
+    fn message(&self, _: &MessageSummary) -> Option<String> {
+        None
+    }
+
+    /// `GetState` does not tell the vote, and a save is one step.
+    fn is_familiar(&self, text: &str) -> bool {
+        text != "vote" && !text.contains("persister.next")
+    }
+}

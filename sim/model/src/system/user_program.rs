@@ -1,0 +1,27 @@
+//! A program of the user that the laboratory builds and instruments before it runs a suite.
+
+use crate::plan::Plan;
+use crate::plan::lock_delay::{LockDelay, LockPlace};
+
+/// The program behind one suite. Several suites may share it.
+pub trait UserProgram {
+    /// Builds the program, unless that is done. A command calls this for each suite that it runs,
+    /// before it draws a plan or starts a worker.
+    ///
+    /// # Errors
+    /// A message for the user.
+    fn build(&self) -> Result<(), String>;
+
+    /// Why the suite runs only if a command names it: a clause that follows "since".
+    fn why_optional(&self) -> Option<&str> {
+        None
+    }
+
+    /// The places at which plans can delay a thread, if the servers ask the observer of their code.
+    fn locks(&self) -> &[LockPlace];
+
+    /// Whether a correct program passes the plan although its threads are late.
+    fn tolerates_delays(&self, plan: &Plan) -> bool {
+        LockDelay::is_fair_in(plan)
+    }
+}
