@@ -11,10 +11,11 @@ mod storage;
 mod system;
 mod wire;
 
-use clap::{Arg, ArgMatches};
+use clap::{Arg, ArgAction, ArgMatches};
 use sim::campaign::{guest_of_worker, select_guest};
 use sim::cli::SUITE_COMMANDS;
 use sim::prelude::Suite;
+use sim_wasm::internal::ProgramProbes;
 use sim_wasm::{GUEST_PACKAGE, GoBuild, GuestModule};
 use std::path::Path;
 use std::process::{Command, ExitCode};
@@ -39,8 +40,12 @@ const SOURCES: [(&str, &str); 8] = [
 fn main() -> ExitCode {
     let option = Arg::new("library").long("library").value_name("VERSION").default_value("1.1.2");
     let option = option.help("Test this release of hashicorp/raft");
+    let probes = Arg::new("probes").long("probes").action(ArgAction::SetTrue);
+    let probes = probes.help(
+        "Find data races in Debian's source of the library, and delay its goroutines at locks",
+    );
     let program = SUITE_COMMANDS.iter().fold(sim::cli::command_named_by_file(), |program, name| {
-        program.mut_subcommand(name, |command| command.arg(option.clone()))
+        program.mut_subcommand(name, |command| command.arg(option.clone()).arg(probes.clone()))
     });
     let matches = sim::cli::parse(program);
     match suites(&matches) {
@@ -54,19 +59,25 @@ fn main() -> ExitCode {
 
 fn suites(matches: &ArgMatches) -> Result<Vec<Suite>, String> {
     let options = matches.subcommand().filter(|(name, _)| SUITE_COMMANDS.contains(name));
-    let module = if let Some(hash) = guest_of_worker(GUEST) {
-        GuestModule::of_parent(&hash)?
-    } else if let Some(version) = options.and_then(|it| it.1.get_one::<String>("library")) {
-        let module = GuestModule::compile(&build(version)?)?;
-        select_guest(GUEST, &format!("--library {version}"), module.hash());
-        module
+    let (module, probes) = if let Some(handover) = guest_of_worker(GUEST) {
+        let (hash, probes): (String, _) =
+            serde_json::from_str(&handover).expect("the parent wrote it");
+        (GuestModule::of_parent(&hash)?, probes)
+    } else if let Some((_, options)) = options {
+        let version = options.get_one::<String>("library").expect("the option has a default");
+        let (module, probes) = build(version, options.get_flag("probes"))?;
+        let (module, flag) =
+            (GuestModule::compile(&module)?, probes.as_ref().map_or("", |_| " --probes"));
+        let handover = serde_json::json!([module.hash(), probes]).to_string();
+        select_guest(GUEST, &format!("--library {version}{flag}"), &handover);
+        (module, probes)
     } else {
         return Ok(Vec::new());
     };
-    Ok(sim_library::suites(Hashicorp { module }).into())
+    Ok(sim_library::suites(Hashicorp { module, probes }).into())
 }
 
-fn build(version: &str) -> Result<Vec<u8>, String> {
+fn build(version: &str, has_probes: bool) -> Result<(Vec<u8>, Option<ProgramProbes>), String> {
     let numbers = Vec::from_iter(version.split('.').map(|part| part.parse::<u32>().ok()));
     if !matches!(numbers[..], [Some(1), Some(minor), Some(patch)] if (minor, patch) >= (1, 2)) {
         let version = version.escape_debug();
@@ -82,12 +93,22 @@ fn build(version: &str) -> Result<Vec<u8>, String> {
     let environment = if debian_version().as_deref() == Some(version) {
         let path = format!("{}:/usr/share/gocode", scratch.path().display());
         vec![("GO111MODULE", "off".into()), ("GOPATH", path.into())]
+    } else if has_probes {
+        // Go refuses an overlay in its cache of modules.
+        return Err(format!(
+            "--probes needs Debian's package of the library, and that is not {version}"
+        ));
     } else {
         std::fs::write(directory.join("go.mod"), "module shardlab\ngo 1.21\n").map_err(failed)?;
         download(&directory, version)?;
         vec![("GO111MODULE", "on".into())]
     };
-    GoBuild { directory, environment, ..GoBuild::default() }.run()
+    let go = GoBuild { directory, environment, ..GoBuild::default() };
+    if !has_probes {
+        return Ok((go.run()?, None));
+    }
+    let ours = SOURCES.iter().map(|(name, _)| name.into()).collect();
+    go.run_probed(ours).map(|(module, probes)| (module, Some(probes)))
 }
 
 /// The release in Debian's package, if that is installed.

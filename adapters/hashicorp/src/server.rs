@@ -12,10 +12,13 @@ use futures::future::BoxFuture;
 use labrpc::{Role, lock};
 use sim::prelude::{Booted, Env, Index, NodeId, NodeSet, PeerSetup, RaftPeer, Term};
 use sim_library::{KvService, LogId, LogStore, MemberChange, next_change};
+use sim_wasm::internal::ProgramProbes;
 use sim_wasm::{GuestChannel, GuestModule, GuestSetup};
 use std::sync::Arc;
 
-pub async fn boot(module: GuestModule, env: Env, setup: PeerSetup) -> Result<Booted, String> {
+type Program = (GuestModule, Option<ProgramProbes>);
+
+pub async fn boot(module: Program, env: Env, setup: PeerSetup) -> Result<Booted, String> {
     if u64::from(env.id().0) >= IDS {
         return Err(format!("the adapter supports only servers with ids below {IDS}"));
     }
@@ -39,13 +42,18 @@ pub async fn boot(module: GuestModule, env: Env, setup: PeerSetup) -> Result<Boo
 }
 
 impl GoServer {
-    async fn execute(self: Arc<Self>, module: GuestModule, guest: GuestSetup) {
+    async fn execute(self: Arc<Self>, (module, probes): Program, guest: GuestSetup) {
         let server = self.clone();
         let receive = move |message| {
             server.receive(message);
             Ok(())
         };
-        let failure = module.run(self.env.clone(), guest, receive).await;
+        let failure = match probes.map(|it| it.of_boot(self.setup.observer.clone())) {
+            Some(probes) => {
+                module.run_with_probes(self.env.clone(), (guest, probes), receive).await
+            }
+            None => module.run(self.env.clone(), guest, receive).await,
+        };
         self.setup.observer.violate(failure.check, failure.detail);
     }
 

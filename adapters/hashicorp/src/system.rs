@@ -2,20 +2,27 @@
 
 use crate::{server, settings, wire};
 use futures::future::BoxFuture;
+use sim::internal::UserProgram;
 use sim::prelude::*;
 use sim::system::{Dialect, Difference, OwnSetting};
 use sim_library::RaftLibrary;
+use sim_wasm::internal::{DATA_RACE, ProgramProbes};
 use sim_wasm::{GUEST_CHECKS, GuestModule};
 
 pub struct Hashicorp {
     pub module: GuestModule,
+    pub probes: Option<ProgramProbes>,
 }
 
 impl RaftLibrary for Hashicorp {
     const SUITES: [&'static str; 2] = ["hashicorp", "hashicorp-kv"];
 
     fn boot(&self, env: Env, setup: PeerSetup) -> BoxFuture<'static, Result<Booted, String>> {
-        Box::pin(server::boot(self.module.clone(), env, setup))
+        Box::pin(server::boot((self.module.clone(), self.probes.clone()), env, setup))
+    }
+
+    fn program(&self) -> Option<&dyn UserProgram> {
+        Some(self.probes.as_ref()?)
     }
 
     fn capabilities(&self) -> Capabilities {
@@ -60,7 +67,7 @@ impl RaftLibrary for Hashicorp {
     }
 
     fn checkers(&self, _: &Plan) -> Vec<Box<dyn RunChecker>> {
-        vec![Box::new(HostChecks)]
+        vec![Box::new(HostChecks { has_probes: self.probes.is_some() })]
     }
 
     fn own_settings(&self) -> &'static [OwnSetting] {
@@ -85,11 +92,13 @@ impl RaftLibrary for Hashicorp {
 }
 
 /// Lists the checks that the host makes.
-struct HostChecks;
+struct HostChecks {
+    has_probes: bool,
+}
 
 impl RunChecker for HostChecks {
     fn checks(&self) -> Vec<&'static CheckInfo> {
-        GUEST_CHECKS.into()
+        GUEST_CHECKS.into_iter().chain(self.has_probes.then_some(DATA_RACE)).collect()
     }
 
     fn observe(&mut self, _: Time, _: &Observed<'_>, _: &View<'_>, _: &mut CheckFailures) {}

@@ -5,6 +5,7 @@ use crate::store::{self, StoreTracker};
 use futures::future::BoxFuture;
 use labrpc::persister::Directory;
 use labrpc::{Direction, Env, Kind, NodeId, settings};
+use sim_model::internal::UserProgram;
 use sim_model::plan::Plan;
 use sim_model::system::kv::KvSystem;
 use sim_model::system::{
@@ -51,6 +52,11 @@ pub trait RaftLibrary: Send + Sync + 'static {
     fn adapt_plan(&self, _plan: &mut Plan) {}
 
     fn module(&self) -> Option<&str> {
+        None
+    }
+
+    #[doc(hidden)]
+    fn program(&self) -> Option<&dyn UserProgram> {
         None
     }
 
@@ -144,6 +150,10 @@ impl<L: RaftLibrary> SystemUnderTest for WithStore<L> {
 
     fn module(&self) -> Option<&str> {
         self.library.module()
+    }
+
+    fn program(&self) -> Option<&dyn UserProgram> {
+        self.library.program()
     }
 
     fn checkers(&self, plan: &Plan) -> Vec<Box<dyn RunChecker>> {

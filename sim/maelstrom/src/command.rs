@@ -38,6 +38,9 @@ pub struct ProgramArgs {
     /// Pass this argument to the program.
     #[arg(long, value_name = "WORD", allow_hyphen_values = true)]
     pub arg: Vec<OsString>,
+    /// Find data races in a directory with Go code, and delay its goroutines at locks.
+    #[arg(long)]
+    pub probes: bool,
     #[command(flatten)]
     pub shape: RunShape,
 }
@@ -213,6 +216,7 @@ impl<'a> ProgramCommand<'a> {
     /// The options with which another process gets the same suite.
     pub fn guest_words(&self) -> Result<Vec<String>, String> {
         let mut words = self.shape_words();
+        words.extend(self.args.probes.then(|| "--probes".into()));
         for word in &self.args.arg {
             words.push(format!(
                 "--arg={}",
@@ -260,6 +264,9 @@ impl<'a> ProgramCommand<'a> {
         if self.args.shape.availability.is_some() && self.faults().any(NodeScenario::loses_requests)
         {
             return Err(ONLY_PARTITIONS.into());
+        }
+        if self.args.probes && !self.file.is_dir() {
+            return Err("--probes needs the source; give --bin a directory with Go code".into());
         }
         if !self.file.is_dir() && self.file.extension().is_none_or(|it| it != "wasm") {
             return self.run_processes().map(ExitCode::from);

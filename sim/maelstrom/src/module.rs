@@ -12,11 +12,15 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, ValueEnum};
 use labrpc::{Env, Time, lock};
 use sim::campaign::select_guest;
+use sim::internal::{LockPlace, UserProgram};
 use sim::oracle::CheckInfo;
+use sim::plan::Plan;
 use sim::scenario::{PlanBuilder, Scenario, Suite};
+use sim::system::ServiceObserver;
 use sim::system::black_box::BlackBoxUnderTest;
 use sim::timeline::internal::TESTER;
-use sim_wasm::{GUEST_CHECKS, GuestFailure, GuestInput, GuestModule, GuestSetup};
+use sim_wasm::internal::{DATA_RACE, ProgramProbes};
+use sim_wasm::{GUEST_CHECKS, GoBuild, GuestFailure, GuestInput, GuestModule, GuestSetup};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
@@ -29,12 +33,29 @@ const START_STEP: Duration = Duration::from_millis(100);
 
 struct ModuleHost {
     module: GuestModule,
+    probes: Option<ProgramProbes>,
     arguments: Vec<String>,
     /// The hash and the arguments: a change of either changes the runs.
     identity: String,
     /// A worker reports only verdicts. So each process has a file here, with all its remarks.
     mailbox: Option<PathBuf>,
     remarks: Mutex<RunRemarks>,
+}
+
+impl UserProgram for ModuleHost {
+    /// The module exists before its host does.
+    fn build(&self) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn locks(&self) -> &[LockPlace] {
+        self.probes.as_ref().map_or(&[], ProgramProbes::locks)
+    }
+
+    /// A delay is a fault, and it would distort the latencies that a run without faults measures.
+    fn tolerates_delays(&self, plan: &Plan) -> bool {
+        plan.scenario != "no-faults"
+    }
 }
 
 impl ProgramHost for ModuleHost {
@@ -65,7 +86,13 @@ impl ProgramHost for ModuleHost {
                 .map_err(|it| GuestFailure { check: NODE_PROTOCOL, detail: detail(it) })
         };
         env.clone().spawn(async move {
-            let GuestFailure { check, detail } = self.module.run(env, setup, route).await;
+            let GuestFailure { check, detail } = match &self.probes {
+                Some(probes) => {
+                    let probes = probes.of_boot(ServiceObserver::of_code(&referee, &env));
+                    self.module.run_with_probes(env, (setup, probes), route).await
+                }
+                None => self.module.run(env, setup, route).await,
+            };
             referee.violate(check, detail);
         });
     }
@@ -83,8 +110,12 @@ impl ProgramHost for ModuleHost {
         Some(&self.identity)
     }
 
-    fn checks(&self) -> &[&'static CheckInfo] {
-        &GUEST_CHECKS
+    fn program(&self) -> Option<&dyn UserProgram> {
+        self.probes.as_ref().and(Some(self))
+    }
+
+    fn checks(&self) -> Vec<&'static CheckInfo> {
+        GUEST_CHECKS.into_iter().chain(self.probes.as_ref().map(|_| DATA_RACE)).collect()
     }
 }
 
@@ -99,12 +130,22 @@ async fn await_start(relay: Arc<NodeRelay>) {
 }
 
 /// Without a workload, a plan may name any.
-fn suites(module: GuestModule, args: &ProgramArgs, mailbox: Option<PathBuf>) -> Vec<Suite> {
+fn suites(
+    (module, probes): (GuestModule, Option<ProgramProbes>),
+    args: &ProgramArgs,
+    mailbox: Option<PathBuf>,
+) -> Vec<Suite> {
     let arguments = Vec::from_iter(args.arg.iter().map(|it| it.to_string_lossy().into_owned()));
     let shown = arguments.iter().map(|it| format!(" --arg={}", it.escape_debug()));
     let identity = format!("{}{}", module.hash(), String::from_iter(shown));
-    let host =
-        Arc::new(ModuleHost { module, arguments, identity, mailbox, remarks: Mutex::default() });
+    let host = Arc::new(ModuleHost {
+        module,
+        probes,
+        arguments,
+        identity,
+        mailbox,
+        remarks: Mutex::default(),
+    });
     let scenarios = Vec::from_iter(NodeScenario::value_variants().iter().map(|it| {
         let help = it.to_possible_value().and_then(|it| it.get_help().cloned());
         let new = if *it == NodeScenario::Swarm { Scenario::swarm } else { Scenario::extended };
@@ -127,10 +168,11 @@ fn execute_with(suites: &[Suite], matches: &ArgMatches) -> ExitCode {
 
 /// Serves as a worker of [`execute`].
 pub fn work(handover: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
-    let (hash, words, mailbox): (String, Vec<String>, _) = serde_json::from_str(handover)
-        .map_err(|why| format!("invalid options of a worker: {why}"))?;
+    let (hash, words, mailbox, probes): (String, Vec<String>, _, _) =
+        serde_json::from_str(handover)
+            .map_err(|why| format!("invalid options of a worker: {why}"))?;
     let args = parsed(&options_of::<ProgramArgs>().get_matches_from(words));
-    Ok(execute_with(&suites(GuestModule::of_parent(&hash)?, &args, mailbox), matches))
+    Ok(execute_with(&suites((GuestModule::of_parent(&hash)?, probes), &args, mailbox), matches))
 }
 
 pub fn execute(command: &ProgramCommand<'_>) -> Result<ExitCode, String> {
@@ -143,15 +185,16 @@ pub fn execute(command: &ProgramCommand<'_>) -> Result<ExitCode, String> {
     }
     let steps = command.args.shape.max_txn_length.unwrap_or(0).max(4);
     command.args.shape.check_operations(MAX_OPERATIONS * 4.0 / steps as f64)?;
-    let (words, module) = (command.guest_words()?, GuestModule::open(&command.file)?);
+    let (words, (module, probes)) = (command.guest_words()?, open(command)?);
     let directory = matches!(name, "run" | "hunt" | "replay").then(tempfile::tempdir).transpose();
     let directory =
         directory.map_err(|why| format!("cannot create a temporary directory: {why}"))?;
     let mailbox = directory.as_ref().map(|it| it.path());
     let handover =
-        serde_json::json!([module.hash(), words, mailbox.map(Path::to_string_lossy)]).to_string();
+        serde_json::json!([module.hash(), words, mailbox.map(Path::to_string_lossy), probes])
+            .to_string();
     select_guest(GUEST, &command.guest_options(&words), &handover);
-    let suites = suites(module, &command.args, mailbox.map(PathBuf::from));
+    let suites = suites((module, probes), &command.args, mailbox.map(PathBuf::from));
     let code = match name {
         "run" | "hunt" => run_campaign(command, &suites[0]),
         _ => execute_with(&suites, command.matches),
@@ -160,6 +203,15 @@ pub fn execute(command: &ProgramCommand<'_>) -> Result<ExitCode, String> {
         remarks_in(mailbox).print(name == "replay" || !own.get_flag("quiet"));
     }
     Ok(code)
+}
+
+fn open(command: &ProgramCommand<'_>) -> Result<(GuestModule, Option<ProgramProbes>), String> {
+    if !command.args.probes {
+        return Ok((GuestModule::open(&command.file)?, None));
+    }
+    let go = GoBuild { directory: command.file.clone(), ..GoBuild::default() };
+    let (module, probes) = go.run_probed(Vec::new())?;
+    Ok((GuestModule::compile(&module)?, Some(probes)))
 }
 
 fn run_campaign(command: &ProgramCommand<'_>, suite: &Suite) -> ExitCode {

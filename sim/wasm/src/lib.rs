@@ -18,7 +18,7 @@ mod module;
 /// For the packages of shardlab. These items may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::go::{PROBE_PACKAGE, ProbeSetup, ProbedModule};
+    pub use crate::go::{PROBE_PACKAGE, ProbeSetup, ProbedModule, ProgramProbes};
     pub use crate::guest::{DATA_RACE, GuestProbes};
 }
 

@@ -16,6 +16,7 @@ use crate::workload::Workload;
 use clap::ValueEnum;
 use futures::future::BoxFuture;
 use labrpc::{Direction, Env, Kind, NodeId, lock};
+use sim::internal::UserProgram;
 use sim::oracle::CheckInfo;
 use sim::plan::Plan;
 use sim::system::black_box::{BlackBox, BlackBoxClient, BlackBoxRun, LeaderProbe, Referee};
@@ -42,8 +43,13 @@ pub trait ProgramHost: Send + Sync {
         None
     }
 
-    fn checks(&self) -> &[&'static CheckInfo] {
-        &[]
+    /// See [`BlackBox::program`].
+    fn program(&self) -> Option<&dyn UserProgram> {
+        None
+    }
+
+    fn checks(&self) -> Vec<&'static CheckInfo> {
+        Vec::new()
     }
 }
 
@@ -80,6 +86,10 @@ impl BlackBox for ProgramUnderTest {
         self.host.module()
     }
 
+    fn program(&self) -> Option<&dyn UserProgram> {
+        self.host.program()
+    }
+
     fn begin(&self, plan: Arc<Plan>, referee: Arc<dyn Referee>) -> Arc<dyn BlackBoxRun> {
         let rules = RunRules::of(&plan).expect("the plan is valid");
         let servers = plan.all_servers().into_iter().map(|it| (rules.first_node.name_of(it), it));
@@ -104,7 +114,7 @@ impl BlackBox for ProgramUnderTest {
 
     fn checks(&self) -> Vec<&'static CheckInfo> {
         let general = [NODE_PROTOCOL, ENOUGH_OPERATIONS, CLIENT_AVAILABILITY];
-        [&general, checkers::check_of(self.workload).as_slice(), self.host.checks()].concat()
+        [&general, checkers::check_of(self.workload).as_slice(), &self.host.checks()].concat()
     }
 
     fn describe(&self, kind: Kind, _: Direction, line: &[u8]) -> Option<String> {

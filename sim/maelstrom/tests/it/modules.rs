@@ -149,6 +149,21 @@ fn a_directory_is_built_and_its_runs_repeat_in_other_processes() {
 }
 
 #[test]
+fn probes_find_a_race_and_a_stale_read_that_a_plain_module_hides() {
+    if has_go() {
+        let line = "unique-ids --time 1 --rate 500 --nodes 1 --concurrency 8 --scenario lossy --seeds 12 --no-save";
+        let run = |rest: &str| NodeTrial::run(Some("tests/racy"), &format!("{line} {rest}"));
+        run("-- no-lock").expect(OK, "12 runs");
+        run("--probes -- no-lock")
+            .expect(VIOLATION, "data-race")
+            .expect(VIOLATION, "tests/racy/main.go:");
+        run("--probes -- relock").expect(VIOLATION, "VIOLATED  unique-ids");
+        run("--probes -- correct").expect(OK, "12 runs");
+        NodeTrial::run(Some(module()), "echo --probes").expect(USAGE, "--probes needs the source");
+    }
+}
+
+#[test]
 fn a_failure_of_a_hunt_replays_and_shrinks_to_a_plan_that_the_correct_node_passes() {
     if !has_go() {
         return;

@@ -1,8 +1,10 @@
 //! Builds a Go program for WASI with the user's Go, and writes nothing to its directory.
 
+mod any_program;
 mod probes;
 mod runtime;
 
+pub use any_program::ProgramProbes;
 pub use probes::{PROBE_PACKAGE, ProbeSetup, ProbedModule};
 
 use std::collections::BTreeMap;

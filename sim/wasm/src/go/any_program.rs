@@ -1,0 +1,80 @@
+//! Probes for a Go program that knows nothing of them, such as a Maelstrom node.
+
+use super::{GoBuild, PROBE_PACKAGE, ProbeSetup, ProbedModule};
+use crate::guest::GuestProbes;
+use serde::{Deserialize, Serialize};
+use sim_model::internal::{LockPlace, UserProgram};
+use sim_model::system::ServiceObserver;
+use std::path::{Path, PathBuf};
+
+/// The package of the probes seems to lie here, below the main package.
+const DIRECTORY: &str = "shardlabprobe";
+
+/// What the runs of an instrumented program need to know about it.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct ProgramProbes {
+    /// The start of a place in the main package, as Go prints it, and what leads to the file.
+    import_path: String,
+    prefix: String,
+    locks: Vec<LockPlace>,
+}
+
+impl GoBuild {
+    /// Builds the main package in the directory, and instruments all but the files `untouched`.
+    ///
+    /// # Errors
+    /// As for [`run`](Self::run), or why the program cannot have probes.
+    #[doc(hidden)]
+    pub fn run_probed(
+        mut self,
+        untouched: Vec<PathBuf>,
+    ) -> Result<(Vec<u8>, ProgramProbes), String> {
+        let refusal =
+            |why: &str| format!("cannot add probes to `{}`: {why}", self.directory.display());
+        let root = self.directory.canonicalize().map_err(|why| refusal(&why.to_string()))?;
+        let listed = self.go(&root).args(["list", "-e", "-f", "{{.ImportPath}}"]).output();
+        let listed = listed.map(|it| String::from_utf8_lossy(&it.stdout).trim().to_owned());
+        let Some(import_path) =
+            listed.ok().filter(|it| !it.is_empty() && !it.starts_with(['_', '.']))
+        else {
+            return self
+                .run()
+                .and_then(|_| Err(refusal("it has no module; run `go mod init node` there")));
+        };
+        let prefix = self.directory.join("").display().to_string();
+        let without = refusal("");
+        let files = PROBE_PACKAGE.iter();
+        self.overlay.extend(
+            files.map(|(name, text)| (Path::new(DIRECTORY).join(name), Some((*text).into()))),
+        );
+        let setup = ProbeSetup {
+            directory: DIRECTORY.into(),
+            import_path: format!("{import_path}/{DIRECTORY}"),
+            untouched,
+        };
+        let ProbedModule { module, locks } = self.run_with_probes(&setup)?;
+        let locks = locks.map_err(|why| without + &why)?;
+        Ok((module, ProgramProbes { import_path: import_path + "/", prefix, locks }))
+    }
+}
+
+impl ProgramProbes {
+    /// For [`GuestModule::run_with_probes`](crate::GuestModule::run_with_probes).
+    pub fn of_boot(&self, observer: ServiceObserver) -> GuestProbes {
+        let (start, prefix) = (self.import_path.clone(), self.prefix.clone());
+        GuestProbes::new(observer, move |place| {
+            place.strip_prefix(&start).map_or(place.into(), |it| format!("{prefix}{it}"))
+        })
+    }
+}
+
+impl UserProgram for ProgramProbes {
+    /// The program exists before its probes do.
+    fn build(&self) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn locks(&self) -> &[LockPlace] {
+        &self.locks
+    }
+}
