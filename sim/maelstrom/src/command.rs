@@ -214,6 +214,7 @@ impl<'a> ProgramCommand<'a> {
     }
 
     /// The options with which another process gets the same suite.
+    #[cfg(feature = "wasm")]
     pub fn guest_words(&self) -> Result<Vec<String>, String> {
         let mut words = self.shape_words();
         words.extend(self.args.probes.then(|| "--probes".into()));
