@@ -32,7 +32,7 @@ const MIN_TIMED_PUTS: u32 = 20;
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ReplicatedKvOp {
-    /// Put this many times in a row, within the limit of [`SPEED`].
+    /// Put this many times in a row, within the limit of the check `speed`.
     TimedPuts(u32),
     /// Expect that no server stores more.
     ExpectStored(StoredSizes),

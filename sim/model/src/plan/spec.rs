@@ -28,7 +28,7 @@ pub struct RunSpec {
     pub module: Option<String>,
     /// They run the procedures of the system.
     pub operators: Vec<Operator>,
-    /// Only a system with [locks](crate::system::SystemUnderTest::locks) has such delays.
+    /// Only a system with a [program](crate::system::SystemUnderTest::program) has such delays.
     pub lock_delays: Vec<LockDelay>,
 }
 
