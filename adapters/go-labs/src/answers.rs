@@ -45,8 +45,19 @@ impl LastAnswers {
             (lines, Some((server, (_, kind)))) => {
                 format!("; {server} has not answered {kind}{lines}")
             }
-            (lines, None) if lines.is_empty() => ", and makes no calls".into(),
+            (lines, None) if lines.is_empty() && self.open.is_empty() => {
+                ", and makes no calls".into()
+            }
             (lines, None) => format!(", and tries again and again{lines}"),
         }
     }
+}
+
+#[test]
+fn a_clerk_whose_call_has_just_begun_still_makes_calls() {
+    let (mut answers, now) = (LastAnswers::default(), Time::default() + 3 * RECENT);
+    assert_eq!(answers.describe(now), ", and makes no calls");
+    answers.begin(NodeId(1), now, Kind::new("kvraft.Get"));
+    assert_eq!(answers.describe(now), ", and tries again and again");
+    assert_eq!(answers.describe(now + RECENT), "; S1 has not answered kvraft.Get");
 }
