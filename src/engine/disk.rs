@@ -32,6 +32,7 @@ use manifest::{FORMAT, Manifest};
 use records::{RecordFile, SEGMENT};
 use space::Usage;
 use std::sync::{Arc, Mutex};
+use sweep::Waste;
 
 /// How to open the file of a [`DiskEngine`].
 #[derive(Clone, Copy, Debug)]
@@ -138,8 +139,8 @@ impl Engine for DiskEngine {
         self.0.commit_unless_full(batch)
     }
 
-    fn reclaim_within(&self, room: u64) -> Result<bool, EngineError> {
-        self.0.reclaim_within(room)
+    fn reclaim_within(&self, room: u64, is_scarce: bool) -> Result<bool, EngineError> {
+        self.0.reclaim_within(room, is_scarce)
     }
 
     fn cache_stats(&self) -> CacheStats {
@@ -206,8 +207,9 @@ impl Engine for SegmentEngine {
         self.run(|committer| committer.up_to(u64::MAX, |committer| committer.commit(batch)))
     }
 
-    fn reclaim_within(&self, room: u64) -> Result<bool, EngineError> {
-        self.run(|committer| committer.within(room, Committer::reclaim_if_idle))
+    fn reclaim_within(&self, room: u64, is_scarce: bool) -> Result<bool, EngineError> {
+        let waste = if is_scarce { Waste::Little } else { Waste::Usual };
+        self.run(|committer| committer.within(room, |committer| committer.reclaim_if_idle(waste)))
             .map(|has_work| has_work == Some(true))
     }
 
@@ -216,7 +218,7 @@ impl Engine for SegmentEngine {
     }
 
     fn reclaim_space(&self) -> Result<bool, EngineError> {
-        self.run(Committer::reclaim_if_idle)
+        self.run(|committer| committer.reclaim_if_idle(Waste::Usual))
     }
 
     fn live_bytes(&self) -> u64 {

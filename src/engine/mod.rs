@@ -72,9 +72,10 @@ pub trait Engine: Send + Sync {
         self.commit(batch).map(Some)
     }
 
-    /// Like [`Engine::reclaim_space`], but the file grows by at most `room` bytes.
+    /// Like [`Engine::reclaim_space`], but the file grows by at most `room` bytes. If room is
+    /// scarce, less of the file stays unused.
     #[doc(hidden)]
-    fn reclaim_within(&self, _room: u64) -> Result<bool, EngineError> {
+    fn reclaim_within(&self, _room: u64, _is_scarce: bool) -> Result<bool, EngineError> {
         self.reclaim_space()
     }
 

@@ -83,6 +83,26 @@ fn the_file_shrinks_after_deletes_whether_the_engine_is_idle_or_busy() {
 }
 
 #[test]
+fn less_than_a_third_of_the_file_stays_unused_if_room_is_scarce() {
+    let mut wasteful = 0;
+    for (seed, size) in (0..24).zip([300, 2_000, 9_000].into_iter().cycle()) {
+        let ((engine, file), keys) = (small_parts(), 1_000_000 / size as u64);
+        let (mut rng, value) = (Rng::new(seed, "deletes"), Some(Bytes::from(vec![7; size])));
+        engine.commit(&changes((0..keys).map(|nth| (nth, value.clone())))).unwrap();
+        for share in [350_000, 100_000, 350_000] {
+            let deleted = (0..keys).filter(|_| rng.chance(share));
+            engine.commit(&changes(deleted.map(|nth| (nth, None)))).unwrap();
+            wasteful += u32::from(settle(&engine, &file) > engine.live_bytes() * 3 / 2);
+            assert!((0..10_000).any(|_| !engine.reclaim_within(u64::MAX, true).unwrap()));
+            engine.verify_space().unwrap();
+            let (size, live) = (file.size().unwrap(), engine.live_bytes());
+            assert!(size < live + live / 2, "seed {seed}: {live} of {size} bytes are live");
+        }
+    }
+    assert!(wasteful > 0, "the usual sweeps were enough");
+}
+
+#[test]
 fn the_file_shrinks_when_a_view_ends_that_has_made_all_sweeps_useless() {
     let ((engine, file), value) = (small_parts(), Some(Bytes::from(vec![7; 300])));
     let rows = |keys: std::ops::Range<u64>, value: &Option<Bytes>| {

@@ -8,7 +8,7 @@ use super::manifest::Manifest;
 use super::node::IndexNode;
 use super::records::size_at;
 use super::space::{Appender, GrowthLimit};
-use super::sweep::Sweep;
+use super::sweep::{Sweep, Waste};
 use crate::bugs::bug;
 use crate::engine::view::{RowSource, Rows};
 use crate::engine::{Batch, Checkpoint, EngineError, ReadView, TableId};
@@ -185,7 +185,7 @@ impl Committer {
     }
 
     pub fn commit(&mut self, batch: &Batch) -> Result<Checkpoint, EngineError> {
-        self.unless_too_large(|it| it.reclaim(it.batch_bytes.max(1)))?;
+        self.unless_too_large(|it| it.reclaim(it.batch_bytes.max(1), Waste::Usual))?;
         let (index, mut manifest) = (self.latest.index.clone(), Manifest::clone(&self.manifest()));
         let mut writer = self.begin(&index, &manifest);
         write_rows(&mut writer, &mut manifest, batch)?;
@@ -209,13 +209,13 @@ impl Committer {
     }
 
     /// Takes one step, unless a batch has done so since the last call.
-    pub fn reclaim_if_idle(&mut self) -> Result<bool, EngineError> {
-        if std::mem::take(&mut self.is_busy) { Ok(false) } else { self.reclaim(0) }
+    pub fn reclaim_if_idle(&mut self, waste: Waste) -> Result<bool, EngineError> {
+        if std::mem::take(&mut self.is_busy) { Ok(false) } else { self.reclaim(0, waste) }
     }
 
     /// Cuts free segments off the file, and takes a step of a sweep if one is due. The step
     /// outpaces batches of this size. Returns whether there was a step.
-    fn reclaim(&mut self, batch_bytes: u64) -> Result<bool, EngineError> {
+    fn reclaim(&mut self, batch_bytes: u64, waste: Waste) -> Result<bool, EngineError> {
         let (index, latest, is_taken) = (self.latest.index.clone(), self.manifest(), self.taken());
         let (size, reserve) = (latest.usage.segment_bytes, 2 * batch_bytes);
         let segments = if bug!(self.tuning, space::FILE_CUT_UNDER_VIEW) {
@@ -233,7 +233,7 @@ impl Committer {
             self.sweeps = 0;
         }
         if self.sweep.is_none() && self.sweeps < MAX_SWEEPS {
-            self.sweep = Sweep::if_due(&latest.usage, &is_taken, reserve);
+            self.sweep = Sweep::if_due(&latest.usage, &is_taken, reserve, waste);
             self.sweeps += u32::from(self.sweep.is_some());
         }
         let Some(mut sweep) = self.sweep.take() else { return Ok(false) };

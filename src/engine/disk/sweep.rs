@@ -19,16 +19,35 @@ pub struct Sweep {
     next: (TableId, Vec<u8>),
 }
 
+/// How much of a file may stay unused.
+#[derive(Clone, Copy)]
+pub enum Waste {
+    /// Sweeps are rare, and the file is up to 1.9 times as large as its live bytes.
+    Usual,
+    /// For a disk that is nearly full: up to 1.4 times.
+    Little,
+}
+
+impl Waste {
+    /// The live bytes for each unused byte of the segments in use.
+    fn ratio(self) -> u64 {
+        match self {
+            Waste::Usual => 2,
+            Waste::Little => 4,
+        }
+    }
+}
+
 impl Sweep {
     /// A sweep, if the file wastes enough for one. `is_taken` has the segments that a view can
     /// read. `reserve` is the free space that further commits will need; 0 if none are expected.
-    pub fn if_due(usage: &Usage, is_taken: &[bool], reserve: u64) -> Option<Sweep> {
-        let (size, live) = (usage.segment_bytes, usage.live_bytes());
+    pub fn if_due(usage: &Usage, is_taken: &[bool], reserve: u64, waste: Waste) -> Option<Sweep> {
+        let (size, live, ratio) = (usage.segment_bytes, usage.live_bytes(), waste.ratio());
         let used = usage.live.iter().filter(|bytes| **bytes > 0).count() as u64 * size;
         let (end, slack) = (usage.live.len() as u64 * size, reserve + 4 * size);
-        let longest = if reserve > 0 { 2 * live + slack } else { used + used / 4 };
-        let is_chosen = if used > live + live / 2 + slack {
-            emptiest(usage)
+        let longest = if reserve > 0 { 2 * live + slack } else { used + used / (2 * ratio) };
+        let is_chosen = if used > live + live / ratio + slack {
+            emptiest(usage, size * ratio / (ratio + 1))
         } else if end > longest + slack {
             last_ones(usage, is_taken)
         } else {
@@ -128,10 +147,11 @@ impl Sweep {
 }
 
 /// Chooses the segments that free the most for each copied byte. The copies need room until the
-/// sweep ends. So they are at most a quarter of the live bytes, or of the space that they free.
-fn emptiest(usage: &Usage) -> Vec<bool> {
+/// sweep ends. So they are at most a quarter of the live bytes, or of the space that they free. A
+/// segment with `full` live bytes stays.
+fn emptiest(usage: &Usage, full: u64) -> Vec<bool> {
     let mut segments = Vec::from_iter(usage.live.iter().map(|live| u64::from(*live)).zip(0..));
-    segments.retain(|(live, _)| (1..usage.segment_bytes * 2 / 3).contains(live));
+    segments.retain(|(live, _)| (1..full).contains(live));
     segments.sort_unstable();
     let (mut is_chosen, mut room) = (vec![false; usage.live.len()], usage.live_bytes() / 4);
     for (live, segment) in segments {

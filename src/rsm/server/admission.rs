@@ -187,7 +187,7 @@ impl<M: StateMachine> Driver<M> {
         debug_assert_eq!(request.kind, ROOM);
         let room = self.admission.room.clone();
         let spare = room.spare(u64::MAX);
-        let may_grow = spare < 4 * room.margin && self.begin_to_make_room();
+        let may_grow = room.is_scarce() && self.begin_to_make_room();
         let refuses_above = if self.node.state().1 {
             self.cost_limits(spare.min(room.margin) + 1).ever
         } else {
@@ -234,7 +234,7 @@ impl<M: StateMachine> Driver<M> {
         }
         it.next_check = None;
         it.room.settle();
-        if it.room.spare(4 * it.room.margin) < 4 * it.room.margin || !self.checkpoints.is_saved() {
+        if it.room.is_scarce() || !self.checkpoints.is_saved() {
             self.begin_to_make_room();
         }
         self.checkpoint_if_idle();

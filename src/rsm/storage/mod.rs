@@ -189,7 +189,10 @@ impl Storage {
         let (storage, engine) = (self.clone(), stored.engine.clone());
         Some(Box::pin(async move {
             storage.env.sleep(pause).await;
-            storage.run(move |files| engine.reclaim_within(files.room.for_files())).await
+            let job = move |Files { room, .. }: &mut Files| {
+                engine.reclaim_within(room.for_files(), room.is_scarce())
+            };
+            storage.run(job).await
         }))
     }
 

@@ -21,6 +21,8 @@ const MARGIN: u64 = 4 << 20;
 const LOOKS_PER_MARGIN: u64 = 64;
 /// A checkpoint that only returns room needs changes of this fraction of the margin.
 const CHECKPOINTS_PER_MARGIN: u64 = 16;
+/// With less spare room than this many margins, a node works to get room back.
+const SCARCE_MARGINS: u64 = 4;
 /// A small change can rewrite a node of the disk engine's index that is this many times as large.
 const INDEX_FACTOR: u64 = 256;
 /// What a command takes in the log and in a row besides its own bytes.
@@ -163,6 +165,12 @@ impl Room {
     /// The room for new data, in the unit of [`cost`]. It is exact if it is below `wanted`.
     pub(crate) fn spare(&self, wanted: u64) -> u64 {
         self.with(u64::MAX, |it| it.measure(wanted, RoomGauge::spare))
+    }
+
+    /// Whether new data may soon be refused.
+    pub(crate) fn is_scarce(&self) -> bool {
+        let enough = SCARCE_MARGINS * self.margin;
+        self.spare(enough) < enough
     }
 
     /// The spare room now, for a report.
