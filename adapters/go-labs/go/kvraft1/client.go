@@ -38,6 +38,9 @@ func (ck *Clerk) Get(key string) (string, rpc.Tversion, rpc.Err) {
 }
 
 func (ck *Clerk) Put(key, value string, version rpc.Tversion) rpc.Err {
+	if bug == "put-never-sent" {
+		return rpc.ErrMaybe
+	}
 	reply, isRetry := ck.call("KVServer.Put", &rpc.PutArgs{Key: key, Value: value, Version: version})
 	if reply.Err == rpc.ErrVersion && isRetry {
 		return rpc.ErrMaybe
