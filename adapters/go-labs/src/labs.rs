@@ -41,6 +41,8 @@ const fn package(
 }
 
 pub(crate) const RAFT: Package = package("raft", &["raft1", "raft"], &["Make"]);
+/// An early skeleton of 2025 gives the function a result.
+const RECOVERY: &[&str] = &["InitController(){", "InitController()rpc.Err{"];
 const OF_STORE: &[&str] = &["StartKVServer", "MakeClerk"];
 const OF_SHARDS: &[&str] = &["StartServer", "MakeClerk"];
 
@@ -107,8 +109,8 @@ impl Design {
             part("4B", Lab::Store, "kvraft", &[".Submit("]),
             part("4C", Lab::Store, "rsm", &[".Snapshot("]),
             part("5A", Lab::Shards, "shardgrp", &[".Submit("]),
-            part("5B", Lab::Shards, "shardctrler", &["InitController(){"]),
-            part("5C", Lab::Shards, "shardctrler", &["InitController(){"]),
+            part("5B", Lab::Shards, "shardctrler", RECOVERY),
+            part("5C", Lab::Shards, "shardctrler", RECOVERY),
         ];
         FIRST_PARTS.iter().chain(if self == Design::Until2024 { UNTIL_2024 } else { SINCE_2025 })
     }
@@ -137,7 +139,8 @@ impl Design {
 impl Part {
     /// Whether the code of the package shows work on this part. An empty function shows none.
     pub(crate) fn is_begun_in(&self, code: &str) -> bool {
-        let code = compact(code).replace("(){}", "");
+        let empty = ["(){}", "()rpc.Err{returnrpc.OK}", "()rpc.Err{returnrpc.ErrVersion}"];
+        let code = empty.iter().fold(compact(code), |code, it| code.replace(it, ""));
         self.signs.1.iter().any(|sign| code.contains(sign))
     }
 }
@@ -155,4 +158,6 @@ fn a_comment_and_an_empty_function_are_no_work() {
     assert!(part("2").is_begun_in("ok := ck.clnt.Call(ck.server) // here"));
     assert!(!part("5B").is_begun_in("func (s *S) InitController() {\r\n\t// Your code\r\n}"));
     assert!(part("5B").is_begun_in("func (s *S) InitController() {\n\ts.finish()\n}"));
+    assert!(!part("5B").is_begun_in("func (s *S) InitController() rpc.Err {\n\treturn rpc.OK\n}"));
+    assert!(part("5B").is_begun_in("func (s *S) InitController() rpc.Err {\n\treturn s.f()\n}"));
 }
