@@ -1,4 +1,5 @@
-//! Makes a module of a checkout from before 2021, whose imports are `"labrpc"` or `"../labrpc"`.
+//! Follows the imports of a checkout. Before 2021, they are `"labrpc"` or `"../labrpc"`, and need
+//! the name of a module.
 
 use crate::files::{go_files, read};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,35 +27,38 @@ pub(crate) fn module_name(root: &Path, code: &str) -> Result<String, String> {
     Ok(name.trim_matches('"').into())
 }
 
-/// Adds each file to the overlay that imports a package of the checkout without the name of the
-/// module, in these packages and in those that they need.
-pub(crate) fn qualify<'a>(
+/// A file of the student that a build compiles.
+pub(crate) struct UsedFile {
+    pub(crate) path: PathBuf,
+    pub(crate) source: String,
+    /// The source, with the name of the module in each import of a package of the checkout.
+    pub(crate) qualified: String,
+}
+
+/// The files of these packages and of those that they need, unless the overlay replaces them.
+pub(crate) fn used_files<'a>(
     root: &Path,
     module: &str,
     packages: impl Iterator<Item = &'a str>,
-    overlay: &mut BTreeMap<PathBuf, Option<String>>,
-) -> Result<(), String> {
+    overlay: &BTreeMap<PathBuf, Option<String>>,
+) -> Result<Vec<UsedFile>, String> {
     let (mut waiting, mut seen) = (Vec::from_iter(packages.map(String::from)), BTreeSet::new());
+    let mut used = Vec::new();
     while let Some(package) = waiting.pop() {
         let files = if seen.insert(package.clone()) { go_files(root, &package) } else { vec![] };
-        for file in files {
-            if overlay.contains_key(&file) {
-                continue;
-            }
-            let source = read(&root.join(&file))?;
-            let qualified = with_imports(&source, |path| {
-                let found = directory_of(path, &package, module)?;
+        for path in files.into_iter().filter(|path| !overlay.contains_key(path)) {
+            let source = read(&root.join(&path))?;
+            let qualified = with_imports(&source, |import| {
+                let found = directory_of(import, &package, module)?;
                 let exists =
                     ["labgob", "labrpc"].contains(&&*found) || !go_files(root, &found).is_empty();
                 waiting.extend(exists.then(|| found.clone()));
                 exists.then(|| format!("{module}/{found}"))
             });
-            if qualified != source {
-                overlay.insert(file, Some(qualified));
-            }
+            used.push(UsedFile { path, source, qualified });
         }
     }
-    Ok(())
+    Ok(used)
 }
 
 /// A file in the package of Raft, with the name of the module in its imports of the checkout.

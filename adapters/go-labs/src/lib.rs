@@ -26,6 +26,7 @@ mod persister;
 mod process;
 mod program;
 mod raft;
+mod registrations;
 mod services;
 mod system;
 mod wording;

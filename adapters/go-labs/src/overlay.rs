@@ -4,7 +4,7 @@ use crate::build::CheckoutBuild;
 use crate::checkout::{CheckoutSources, GoCheckout, PackageSource};
 use crate::files::{PERSISTER_FILES, read};
 use crate::labs::{Design, Lab};
-use crate::{extensions, imports};
+use crate::{extensions, imports, registrations};
 use sim_wasm::internal::{PROBE_PACKAGE, ProbeSetup};
 use sim_wasm::{GUEST_PACKAGE, GoBuild};
 use std::collections::BTreeMap;
@@ -61,10 +61,15 @@ pub(crate) fn build_of(
         );
     }
     probes.untouched.retain(|file| kept.iter().all(|(it, _)| it != file));
-    if !root.join("go.mod").exists()
-        || !sources.raft().own.contains(&format!("\"{module}/labrpc\""))
-    {
-        imports::qualify(root, module, packages.iter().map(|it| it.directory), &mut overlay)?;
+    let is_module = root.join("go.mod").exists()
+        && sources.raft().own.contains(&format!("\"{module}/labrpc\""));
+    // Since 2026, the course gives each server a process of its own.
+    let has_processes = code.contains("TesterClnt") || sources.raft().tester.contains("TesterClnt");
+    let directories = packages.iter().map(|it| it.directory);
+    for file in imports::used_files(root, module, directories, &overlay)? {
+        let text = if is_module { file.source.clone() } else { file.qualified };
+        let text = registrations::at_start(&text).filter(|_| !has_processes).unwrap_or(text);
+        overlay.extend((text != file.source).then_some((file.path, Some(text))));
     }
     overlay.extend(
         kept.into_iter().map(|(file, text)| (file, Some(imports::qualified(&text, root, module)))),

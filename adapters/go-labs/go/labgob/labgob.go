@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"strings"
 	"sync"
 
 	"6.5840/shardlab/codec"
@@ -55,6 +56,10 @@ func (e *LabEncoder) encode(value reflect.Value) error {
 
 func (d *LabDecoder) Decode(into any) (err error) {
 	probe.Unordered(func() { err = d.inner.Decode(into) })
+	// Most solutions report only that they cannot decode.
+	if err != nil && strings.Contains(err.Error(), "name not registered") {
+		fmt.Printf("labgob: %v; call labgob.Register before raft.Make\n", err)
+	}
 	return err
 }
 
