@@ -89,14 +89,16 @@ fn less_than_a_third_of_the_file_stays_unused_if_room_is_scarce() {
         let ((engine, file), keys) = (small_parts(), 1_000_000 / size as u64);
         let (mut rng, value) = (Rng::new(seed, "deletes"), Some(Bytes::from(vec![7; size])));
         engine.commit(&changes((0..keys).map(|nth| (nth, value.clone())))).unwrap();
-        for share in [350_000, 100_000, 350_000] {
+        for share in [350_000, 100_000, 100_000, 350_000] {
             let deleted = (0..keys).filter(|_| rng.chance(share));
             engine.commit(&changes(deleted.map(|nth| (nth, None)))).unwrap();
-            wasteful += u32::from(settle(&engine, &file) > engine.live_bytes() * 3 / 2);
+            let usual = settle(&engine, &file);
+            wasteful += u32::from(usual > engine.live_bytes() * 3 / 2);
             assert!((0..10_000).any(|_| !engine.reclaim_within(u64::MAX, true).unwrap()));
             engine.verify_space().unwrap();
             let (size, live) = (file.size().unwrap(), engine.live_bytes());
             assert!(size < live + live / 2, "seed {seed}: {live} of {size} bytes are live");
+            assert!(size <= usual + usual / 50, "seed {seed}: {usual} bytes have become {size}");
         }
     }
     assert!(wasteful > 0, "the usual sweeps were enough");

@@ -19,33 +19,29 @@ pub struct Sweep {
     next: (TableId, Vec<u8>),
 }
 
-/// How much of a file may stay unused.
+/// How much of the file of an idle engine may stay unused.
 #[derive(Clone, Copy)]
 pub enum Waste {
     /// Sweeps are rare, and the file is up to 1.9 times as large as its live bytes.
     Usual,
-    /// For a disk that is nearly full: up to 1.4 times.
+    /// For a disk that is nearly full: up to 1.25 times.
     Little,
-}
-
-impl Waste {
-    /// The live bytes for each unused byte of the segments in use.
-    fn ratio(self) -> u64 {
-        match self {
-            Waste::Usual => 2,
-            Waste::Little => 4,
-        }
-    }
 }
 
 impl Sweep {
     /// A sweep, if the file wastes enough for one. `is_taken` has the segments that a view can
     /// read. `reserve` is the free space that further commits will need; 0 if none are expected.
     pub fn if_due(usage: &Usage, is_taken: &[bool], reserve: u64, waste: Waste) -> Option<Sweep> {
-        let (size, live, ratio) = (usage.segment_bytes, usage.live_bytes(), waste.ratio());
+        let (size, live) = (usage.segment_bytes, usage.live_bytes());
         let used = usage.live.iter().filter(|bytes| **bytes > 0).count() as u64 * size;
         let (end, slack) = (usage.live.len() as u64 * size, reserve + 4 * size);
-        let longest = if reserve > 0 { 2 * live + slack } else { used + used / (2 * ratio) };
+        // The live bytes for each unused one in the used segments, and the free bytes between these.
+        // A sweep can lengthen the file, so a full disk must get back all that it has freed.
+        let (ratio, free) = match waste {
+            Waste::Usual => (2, used / 4),
+            Waste::Little => (4, 0),
+        };
+        let longest = if reserve > 0 { 2 * live + slack } else { used + free };
         let is_chosen = if used > live + live / ratio + slack {
             emptiest(usage, size * ratio / (ratio + 1))
         } else if end > longest + slack {
