@@ -18,7 +18,7 @@ const MISTAKES: &[[&str; 4]] = &[
     ["result-without-buffer", "4a-swarm", "deadlock", "here:\n  chan send in reader (go/"],
     ["get-from-own-state", "4b-stale-leader", "linearizability", ""],
     ["wrong-leader-is-certain", "4b-leader-changes", "error-justified", ""],
-    ["put-never-sent", "4b-leader-changes", "error-justified", "none had an effect"],
+    ["put-never-sent", "4b-unreliable", "error-justified", "none had an effect"],
     ["never-snapshots", "4c-snapshot-size", "disk-size", "the log of"],
     ["restart-ignores-snapshot", "4c-rsm-snapshot", "same-order", ""],
     ["frozen-shard-takes-puts", "5a-many-clerks", "linearizability", ""],
