@@ -3,6 +3,7 @@
 use crate::build::CheckoutBuild;
 use crate::checkout::{CheckoutSources, GoCheckout, PackageSource};
 use crate::files::{PERSISTER_FILES, read};
+use crate::imports::UsedFile;
 use crate::labs::{Design, Lab};
 use crate::{extensions, imports, registrations};
 use sim_wasm::internal::{PROBE_PACKAGE, ProbeSetup};
@@ -63,13 +64,15 @@ pub(crate) fn build_of(
     probes.untouched.retain(|file| kept.iter().all(|(it, _)| it != file));
     let is_module = root.join("go.mod").exists()
         && sources.raft().own.contains(&format!("\"{module}/labrpc\""));
+    let used = imports::used_files(root, module, packages.iter().map(|it| it.directory), &overlay)?;
+    let text_of = |it: &UsedFile| if is_module { &it.source } else { &it.qualified }.clone();
+    let mut texts = BTreeMap::from_iter(used.iter().map(|it| (it.path.clone(), text_of(it))));
     // Since 2026, the course gives each server a process of its own.
-    let has_processes = code.contains("TesterClnt") || sources.raft().tester.contains("TesterClnt");
-    let directories = packages.iter().map(|it| it.directory);
-    for file in imports::used_files(root, module, directories, &overlay)? {
-        let text = if is_module { file.source.clone() } else { file.qualified };
-        let text = registrations::at_start(&text).filter(|_| !has_processes).unwrap_or(text);
-        overlay.extend((text != file.source).then_some((file.path, Some(text))));
+    if !(code.contains("TesterClnt") || sources.raft().tester.contains("TesterClnt")) {
+        registrations::repeat_at_start(&mut texts);
+    }
+    for UsedFile { path, source, .. } in used {
+        overlay.extend(texts.remove(&path).filter(|it| *it != source).map(|it| (path, Some(it))));
     }
     overlay.extend(
         kept.into_iter().map(|(file, text)| (file, Some(imports::qualified(&text, root, module)))),

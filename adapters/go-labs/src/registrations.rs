@@ -3,44 +3,140 @@
 //! Until 2025, the course's tester runs all servers and clerks in one process. A type that one of
 //! them has registered is then known to the others, and after a restart. Here each has its own.
 
-use crate::labs::compact;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
-/// The file with a function `init` that repeats each registration of an empty literal, such as
-/// `labgob.Register(Op{})`. Each line keeps its number. `None` if the file has no such call.
-pub(crate) fn at_start(file: &str) -> Option<String> {
-    let code = without_comments(file);
-    let is_local = |name: &str| {
-        let mut indented = code.lines().filter(|line| line.starts_with([' ', '\t']));
-        indented.any(|line| line.split_whitespace().take(2).eq(["type", name]))
+/// The words of a type that need no declaration.
+const PREDECLARED: &str = "any bool byte chan float32 float64 int int8 int16 int32 int64 interface \
+    map rune string struct uint uint8 uint16 uint32 uint64";
+
+/// Appends a function `init` to each file that registers empty literals, as in
+/// `labgob.Register(Op{})`. It repeats the calls that are safe outside their functions.
+pub(crate) fn repeat_at_start(files: &mut BTreeMap<PathBuf, String>) {
+    let codes = Vec::from_iter(files.values().map(|file| only_code(file)));
+    let mut declared = BTreeMap::<Option<PathBuf>, BTreeSet<&str>>::new();
+    let package_of = |file: &Path| file.parent().map(Path::to_owned);
+    for (file, code) in files.keys().zip(&codes) {
+        declared.entry(package_of(file)).or_default().extend(top_level_names(code));
+    }
+    let all = Vec::from_iter(codes.iter().flat_map(|code| registrations(code)));
+    // Gob panics if it gets both a type and a pointer to it, so one of these calls is never made.
+    let has_rival = |of: &str| {
+        let bare = |of: &str| words(of).last()?.rsplit('.').next().map(String::from);
+        let is_pointer = |of: &str| of.starts_with('&');
+        all.iter().any(|(_, it)| is_pointer(it) != is_pointer(of) && bare(it) == bare(of))
     };
-    let call = |line: &str| {
-        let call = compact(line);
-        let value = call.strip_prefix("lab").unwrap_or(&call).strip_prefix("gob.Register(")?;
-        let of = value.strip_suffix("{})")?.replace("[]", " ").replace("map[", " ");
-        let is_name = |name: &str| name.chars().all(|it| it.is_alphanumeric() || "_.".contains(it));
-        let mut names = of.split([' ', ']', '&', '*']).filter(|name| !name.is_empty());
-        names.all(|name| is_name(name) && !is_local(name)).then(|| call.clone())
-    };
-    let calls = Vec::from_iter(code.lines().filter_map(call));
-    (!calls.is_empty()).then(|| format!("{file}\nfunc init() {{ {} }}\n", calls.join("; ")))
+    for ((file, text), code) in files.iter_mut().zip(&codes) {
+        let is_global = |word: &str| {
+            word.contains('.')
+                || word.starts_with(|it: char| it.is_ascii_digit())
+                || PREDECLARED.split(' ').any(|it| it == word)
+                || declared[&package_of(file)].contains(word)
+        };
+        let safe = registrations(code).filter(|(_, of)| words(of).all(is_global) && !has_rival(of));
+        let calls = String::from_iter(safe.map(|(by, of)| format!("{by}.Register({of}{{}}); ")));
+        if !calls.is_empty() {
+            *text += &format!("\nfunc init() {{ {calls}}}\n");
+        }
+    }
 }
 
-fn without_comments(file: &str) -> String {
-    let lines = file.lines().map(|line| line.split("//").next().unwrap_or_default());
-    let code = Vec::from_iter(lines).join("\n");
-    let mut parts = code.split("/*");
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |code, part| code + part.split_once("*/").map_or("", |(_, rest)| rest))
+/// The package and the type of each registration of an empty literal.
+fn registrations(code: &str) -> impl Iterator<Item = (&str, &str)> {
+    code.match_indices("gob.Register(").filter_map(|(at, call)| {
+        let package = code[..at + "gob".len()].rsplit(|it| !is_in_word(it)).next()?;
+        let (value, _) = code[at + call.len()..].split_once(')')?;
+        let of = value.trim().strip_suffix("{}").filter(|it| !it.contains(['(', '\n']))?;
+        ["gob", "labgob"].contains(&package).then_some((package, of))
+    })
 }
 
-#[test]
-fn only_calls_that_compile_outside_their_function_are_repeated() {
-    let file = "func Start(op any) {\r\n\tlabgob.Register( Op{} ) // a\r\n\tgob.Register(&rpc.Get{})\n\
-        \tlabgob.Register(map[int][]string{})\n\tlabgob.Register(op)\n\tlabgob.Register([n]int{})\n\
-        \ttype own struct{}\n\tlabgob.Register(own{})\n\t// labgob.Register(Old{})\n\
-        /*\n\tlabgob.Register(Older{})\n*/\n} // end";
-    let init = "\nfunc init() { labgob.Register(Op{}); gob.Register(&rpc.Get{}); \
-        labgob.Register(map[int][]string{}) }\n";
-    assert_eq!(at_start(file), Some(file.to_owned() + init));
-    assert_eq!(at_start("func Start(op any) {\n\tlabgob.Register(op)\n}"), None);
+/// The types and constants that a file declares outside its functions, if `gofmt` has indented it.
+fn top_level_names(code: &str) -> impl Iterator<Item = &str> {
+    let mut is_in_group = false;
+    code.lines().filter_map(move |line| {
+        let Some(rest) = ["type ", "const "].iter().find_map(|it| line.strip_prefix(it)) else {
+            is_in_group &= !line.starts_with(')');
+            let member = line.strip_prefix('\t').filter(|it| is_in_group && !it.starts_with('\t'));
+            return words(member?).next();
+        };
+        is_in_group = rest.trim() == "(";
+        words(rest).next()
+    })
+}
+
+fn is_in_word(letter: char) -> bool {
+    letter.is_alphanumeric() || "_.".contains(letter)
+}
+
+/// A name with its package is one word.
+fn words(code: &str) -> impl Iterator<Item = &str> {
+    code.split(|it| !is_in_word(it)).filter(|word| !word.is_empty())
+}
+
+/// The file without its comments, strings and runes.
+fn only_code(mut file: &str) -> String {
+    let mut code = String::new();
+    while let Some(letter) = file.chars().next() {
+        let ends = [("//", "\n"), ("/*", "*/"), ("`", "`"), ("\"", "\""), ("'", "'")];
+        let Some((start, end)) = ends.into_iter().find(|(start, _)| file.starts_with(start)) else {
+            code.push(letter);
+            file = &file[letter.len_utf8()..];
+            continue;
+        };
+        let mut rest = file[start.len()..].chars();
+        while !rest.as_str().starts_with(end)
+            && let Some(letter) = rest.next()
+        {
+            if letter == '\\' && "\"'".contains(start) {
+                rest.next();
+            }
+        }
+        file = rest.as_str().strip_prefix(end).unwrap_or_default();
+        code.push(if end == "\n" { '\n' } else { ' ' });
+    }
+    code
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What is repeated of this body of a function.
+    fn repeated(body: &str) -> String {
+        let start = format!("func Start[T any](op any) {{\r\n\t{body}\r\n}} // no newline");
+        let types =
+            "type Op struct {\n}\ntype (\n\tArgs struct {\n\t\tsnap int\n\t}\n)\nconst N = 3";
+        let files = [("a/start.go", &*start), ("a/types.go", types), ("b/b.go", "type T int")];
+        let mut files = files.map(|(file, text)| (file.into(), text.into())).into();
+        repeat_at_start(&mut files);
+        files[Path::new("a/start.go")].strip_prefix(&start).unwrap().into()
+    }
+
+    #[test]
+    fn a_registration_is_found_in_any_formatting() {
+        for (body, call) in [
+            ("labgob.Register( Op{} );", "labgob.Register(Op{})"),
+            ("once.Do(func() { gob.Register(&rpc.Get{}) })", "gob.Register(&rpc.Get{})"),
+            ("/* https://a.org */ labgob.Register([N]Args{})", "labgob.Register([N]Args{})"),
+            (r#"f("/*\"", '"'); gob.Register([]interface{}{})"#, "gob.Register([]interface{}{})"),
+            ("labgob.Register(map[int]chan Op{})", "labgob.Register(map[int]chan Op{})"),
+        ] {
+            assert_eq!(repeated(body), format!("\nfunc init() {{ {call}; }}\n"));
+        }
+    }
+
+    #[test]
+    fn no_call_is_repeated_that_could_fail_outside_its_function() {
+        for body in [
+            "labgob.Register(op)",
+            "labgob.Register([]T{})",
+            "type (\n\t\tsnap struct{}\n\t)\n\tlabgob.Register(snap{})",
+            "labgob.Register(&Op{}); if false { labgob.Register(Op{}) }",
+            "// labgob.Register(Op{})\n/*\nlabgob.Register(Op{})\n*/ f(`gob.Register(Op{})`)",
+            "s.labgob.Register(Op{})",
+        ] {
+            assert_eq!(repeated(body), "", "{body}");
+        }
+    }
 }

@@ -58,7 +58,7 @@ func (d *LabDecoder) Decode(into any) (err error) {
 	probe.Unordered(func() { err = d.inner.Decode(into) })
 	// Most solutions report only that they cannot decode.
 	if err != nil && strings.Contains(err.Error(), "name not registered") {
-		fmt.Printf("labgob: %v; call labgob.Register before raft.Make\n", err)
+		fmt.Printf("labgob: %v; call `labgob.Register` before `raft.Make`\n", err)
 	}
 	return err
 }
