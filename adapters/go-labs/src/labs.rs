@@ -139,8 +139,10 @@ impl Design {
 impl Part {
     /// Whether the code of the package shows work on this part. An empty function shows none.
     pub(crate) fn is_begun_in(&self, code: &str) -> bool {
-        let empty = ["(){}", "()rpc.Err{returnrpc.OK}", "()rpc.Err{returnrpc.ErrVersion}"];
-        let code = empty.iter().fold(compact(code), |code, it| code.replace(it, ""));
+        let stub = |result| format!("()rpc.Err{{returnrpc.{result}}}");
+        let stubs = ["OK", "ErrNoKey", "ErrVersion", "ErrMaybe"].map(stub);
+        let code =
+            stubs.iter().fold(compact(code).replace("(){}", ""), |it, stub| it.replace(stub, ""));
         self.signs.1.iter().any(|sign| code.contains(sign))
     }
 }
@@ -158,6 +160,8 @@ fn a_comment_and_an_empty_function_are_no_work() {
     assert!(part("2").is_begun_in("ok := ck.clnt.Call(ck.server) // here"));
     assert!(!part("5B").is_begun_in("func (s *S) InitController() {\r\n\t// Your code\r\n}"));
     assert!(part("5B").is_begun_in("func (s *S) InitController() {\n\ts.finish()\n}"));
-    assert!(!part("5B").is_begun_in("func (s *S) InitController() rpc.Err {\n\treturn rpc.OK\n}"));
+    assert!(
+        !part("5B").is_begun_in("func (s *S) InitController() rpc.Err {\n\treturn rpc.ErrNoKey\n}")
+    );
     assert!(part("5B").is_begun_in("func (s *S) InitController() rpc.Err {\n\treturn s.f()\n}"));
 }
