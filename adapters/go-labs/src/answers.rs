@@ -15,6 +15,7 @@ const SHOWN_LETTERS: usize = 70;
 pub(crate) struct LastAnswers {
     /// Of the latest operation.
     pub(crate) operation_began: Time,
+    pub(crate) calls_of_operation: u32,
     open: BTreeMap<NodeId, (Time, Kind)>,
     ended: BTreeMap<NodeId, (Time, Kind, Option<Bytes>)>,
 }
@@ -22,6 +23,7 @@ pub(crate) struct LastAnswers {
 impl LastAnswers {
     pub(crate) fn begin(&mut self, server: NodeId, now: Time, kind: Kind) {
         self.open.insert(server, (now, kind));
+        self.calls_of_operation += 1;
     }
 
     /// `None`: the call has returned false.

@@ -16,6 +16,10 @@ pub const LONGEST_WAIT: Duration = Duration::from_secs(7);
 /// In the tests of services, a call fails this soon if its server is unreachable, or has crashed.
 const SHORT_WAIT: Duration = Duration::from_millis(100);
 const FIRST_LOOK: Duration = Duration::from_millis(30);
+/// After this many calls in one operation, the network is slower for a clerk. Otherwise one that
+/// tries again without a pause would take minutes to reach the deadline of its operation.
+const PROMPT_CALLS: u32 = 500;
+const SLOWDOWN: Duration = Duration::from_millis(20);
 
 /// Where a call begins.
 #[derive(Clone)]
@@ -62,6 +66,9 @@ impl Route {
 pub async fn call(route: &Route, request: (Bytes, u64), patience: Duration) -> Option<Bytes> {
     let (client, env) = (route.caller.client.as_ref().zip(route.to), &route.caller.env);
     client.inspect(|(client, to)| lock(&client.answers).begin(*to, env.now(), route.kind));
+    if client.is_some_and(|(client, _)| lock(&client.answers).calls_of_operation > PROMPT_CALLS) {
+        env.sleep(SLOWDOWN).await;
+    }
     let reply = exchange(route, request, patience).await;
     client.inspect(|(client, to)| {
         lock(&client.answers).end(*to, (env.now(), route.kind), reply.clone())

@@ -163,6 +163,47 @@ fn a_lost_wake_up_in_a_service_is_found_with_the_line_at_which_its_handler_waits
     assert!(report.contains("new look at `kv.table`") && report.contains("Smaller:"), "{report}");
 }
 
+/// A copy of our solution in the directory `go`, in which each file has a text replaced.
+fn solution_with(edits: &[[&str; 3]]) -> Option<tempfile::TempDir> {
+    let home = old_checkout()?;
+    shell(home.path(), &format!("cp -R '{SOLUTION}' go"), 0);
+    for [name, old, new] in edits {
+        let file = home.path().join("go").join(name);
+        let text = std::fs::read_to_string(&file).unwrap_or_default();
+        assert!(text.contains(old), "{name}");
+        std::fs::write(file, text.replacen(old, new, 1)).unwrap();
+    }
+    Some(home)
+}
+
+#[test]
+fn a_late_registration_fails_with_its_cause_if_the_course_restarts_processes() {
+    let (file, register) = ("kvraft1/server.go", "\tlabgob.Register(rpc.PutArgs{})\n");
+    let late = format!("{register}\tvar _ *tester.TesterClnt\n\treturn []any");
+    let edits = [[file, register, ""], [file, "\treturn []any", &late]];
+    let Some(home) = solution_with(&edits) else { return };
+    let line = "\"$0\" replay 4b-persist-partition --seed 0 --go go --last-events";
+    let report = shell(home.path(), line, 1);
+    assert!(report.contains("labgob: gob: name not registered"), "{report}");
+}
+
+#[test]
+fn a_restless_clerk_is_slowed_down_and_an_early_tester_ends_its_controllers() {
+    let exit = "func (*ShardCtrler) ExitController() { panic(\"has ended\") }\n\n// complete ";
+    let Some(home) = solution_with(&[
+        ["shardkv1/client.go", "50 * time.Millisecond", "0"],
+        ["shardkv1/shardctrler/shardctrler.go", "// complete ", exit],
+        ["shardkv1/test.go", "", "package shardkv\nimport \"testing\"\nsck.ExitController()"],
+    ]) else {
+        return;
+    };
+    let lab = |line: &str| shell(home.path(), &format!("\"$0\" {line} --go go"), 1);
+    let trace = lab("replay 5a-shutdown --seed 0 --bug owners-not-restored --trace");
+    let refusals = trace.matches("-> C1 shardgrp.Get").count();
+    assert!((200..1_500).contains(&refusals), "{refusals}");
+    assert!(lab("replay 5b-recover-controller --seed 0").contains("panicked: has ended"));
+}
+
 #[test]
 fn without_a_part_all_that_is_written_and_compiles_is_run() {
     let Some(home) = old_checkout() else { return };

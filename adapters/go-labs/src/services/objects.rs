@@ -82,7 +82,10 @@ impl GoObject {
     pub(super) async fn call<R: DeserializeOwned>(&self, method: &str, arguments: Value) -> R {
         let (caller, results) = oneshot::channel();
         lock(&self.unmade).take().inspect(|operation| _ = self.send(operation));
-        self.client.iter().for_each(|it| lock(&self.answers).operation_began = it.env.now());
+        if let Some(client) = &self.client {
+            let answers = &mut *lock(&self.answers);
+            (answers.operation_began, answers.calls_of_operation) = (client.env.now(), 0);
+        }
         let id = self.send(&json!({"Method": method, "Arguments": arguments}));
         lock(&self.operations.results).insert(id, caller);
         let overdue = pin!(self.report_wait(method, &arguments));
