@@ -35,7 +35,7 @@ impl Sweep {
         let (size, live) = (usage.segment_bytes, usage.live_bytes());
         let used = usage.live.iter().filter(|bytes| **bytes > 0).count() as u64 * size;
         let (end, slack) = (usage.live.len() as u64 * size, reserve + 4 * size);
-        // The live bytes for each unused one in the used segments, and the free bytes between these.
+        // The live bytes for each unused one in the used segments, and the free bytes in between.
         // A sweep can lengthen the file, so a full disk must get back all that it has freed.
         let (ratio, free) = match waste {
             Waste::Usual => (2, used / 4),
