@@ -177,6 +177,31 @@ fn solution_with(edits: &[[&str; 3]]) -> Option<tempfile::TempDir> {
 }
 
 #[test]
+fn two_locks_in_opposite_orders_end_in_a_deadlock_that_names_both() {
+    let (snapshot, submit) =
+        ("rsm.rf.Snapshot(message.CommandIndex, rsm.sm.Snapshot())", "\tif err, result");
+    let Some(home) = solution_with(&[
+        ["kvraft1/rsm/rsm.go", snapshot, &format!("rsm.mu.Lock(); {snapshot}; rsm.mu.Unlock()")],
+        [
+            "kvraft1/rsm/rsm.go",
+            "{ return rsm.rf }",
+            "{\nrsm.mu.Lock()\ndefer rsm.mu.Unlock()\nreturn rsm.rf\n}",
+        ],
+        [
+            "kvraft1/server.go",
+            submit,
+            &format!("kv.mu.Lock(); kv.rsm.Raft(); kv.mu.Unlock()\n{submit}"),
+        ],
+    ]) else {
+        return;
+    };
+    let report = shell(home.path(), "\"$0\" run 4C --go go --max-failures 1 --no-save", 1);
+    for part in ["VIOLATED  deadlock", "since reader took it", "since submit took it"] {
+        assert!(report.contains(part), "{report}");
+    }
+}
+
+#[test]
 fn a_late_registration_fails_with_its_cause_if_the_course_restarts_processes() {
     let (file, register) = ("kvraft1/server.go", "\tlabgob.Register(rpc.PutArgs{})\n");
     let late = format!("{register}\tvar _ *tester.TesterClnt\n\treturn []any");

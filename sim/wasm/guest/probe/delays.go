@@ -6,6 +6,7 @@ package probe
 
 import (
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -99,12 +100,15 @@ func (w *delayedLock) noteWrite(writer *goroutine, first, last uint32, site Site
 }
 
 // delay waits until another goroutine overwrites what this one has read under a lock, for as long
-// as the plan allows. Without such a read, a delay would only be that of a slow network. Under
-// another lock, it would only stop the server.
-func delay(site Site) {
+// as the plan allows. Without such a read, a delay would only be that of a slow network.
+func delay(lock sync.Locker, site Site) {
 	g, _, _ := enter(nil)
 	leave()
-	if g.reads.words[0] == 0 || g.locks > 0 {
+	if g.locks > 0 {
+		g.delayNested(lock, site)
+		return
+	}
+	if g.reads.words[0] == 0 {
 		return
 	}
 	span := time.Duration(askForDelay(site.Number()))

@@ -21,9 +21,7 @@ type holding struct {
 var holdings []holding
 
 // Not all implementations of Locker can be compared.
-func isSame(one, other sync.Locker) bool {
-	return (*[2]unsafe.Pointer)(unsafe.Pointer(&one))[1] == (*[2]unsafe.Pointer)(unsafe.Pointer(&other))[1]
-}
+func addressOf(lock sync.Locker) uintptr { return (*[2]uintptr)(unsafe.Pointer(&lock))[1] }
 
 func hold(lock sync.Locker, site Site, isExclusive bool) {
 	g, _, _ := enter(nil)
@@ -40,7 +38,7 @@ func hold(lock sync.Locker, site Site, isExclusive bool) {
 func release(g *goroutine, lock sync.Locker) bool {
 	found := -1
 	for i := range holdings {
-		if isSame(holdings[i].lock, lock) && (found < 0 || holdings[i].holder == g) {
+		if addressOf(holdings[i].lock) == addressOf(lock) && (found < 0 || holdings[i].holder == g) {
 			found = i
 		}
 	}
@@ -62,13 +60,13 @@ func beforeUnlock(lock sync.Locker) {
 }
 
 func Lock(lock sync.Locker, site Site) {
-	delay(site)
+	delay(lock, site)
 	lock.Lock()
 	hold(lock, site, true)
 }
 
 func RLock(lock *sync.RWMutex, site Site) {
-	delay(site)
+	delay(lock, site)
 	lock.RLock()
 	hold(lock, site, false)
 }

@@ -20,7 +20,7 @@ macro_rules! carried {
 /// The files of the Go package `shardlab/guest/probe`, by name.
 pub const PROBE_PACKAGE: &[(&str, &str)] = carried! {
     "guest/probe": "accesses.go" "delays.go" "fields.go"
-    "locks.go" "off.go" "on.go" "probe.go" "race.go" "sites.go"
+    "locks.go" "nesting.go" "off.go" "on.go" "probe.go" "race.go" "sites.go"
 };
 const INSTRUMENTER: &[(&str, &str)] = carried! {
     "instrument": "hooks.go" "main.go" "rewriter.go" "variables.go"
