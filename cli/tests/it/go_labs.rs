@@ -196,7 +196,9 @@ fn two_locks_in_opposite_orders_end_in_a_deadlock_that_names_both() {
         return;
     };
     let report = shell(home.path(), "\"$0\" run 4C --go go --max-failures 1 --no-save", 1);
-    for part in ["VIOLATED  deadlock", "since reader took it", "since submit took it"] {
+    for part in
+        ["VIOLATED  deadlock", "here:\n    sync.Mutex.Lock in Raft (", "since reader took it"]
+    {
         assert!(report.contains(part), "{report}");
     }
 }

@@ -52,8 +52,9 @@ func Senders() string {
 	return strings.Join(places, "")
 }
 
-// waits has a line for each place in the student's code at which goroutines wait.
-func waits() string {
+// waits has a line for each place in the student's code at which goroutines wait. The further
+// lines come before those of bystanders.
+func waits(further ...string) string {
 	var lines []string
 	isKnown := map[string]bool{}
 	for _, stack := range stacks() {
@@ -61,20 +62,21 @@ func waits() string {
 			lines, isKnown[line] = append(lines, line), true
 		}
 	}
-	// A report quotes the first line. A sleeper and the sender to applyCh are seldom to blame.
+	// A report quotes the first lines. A sleeper, a select and the sender to applyCh are seldom to blame.
 	place, _, _ := strings.Cut(sender.String(), "\t")
 	isBystander := func(line string) bool {
-		return strings.HasPrefix(line, "  sleep") || strings.Contains(line, "("+place+")")
+		return strings.HasPrefix(line, "  sleep") || strings.HasPrefix(line, "  select") || strings.Contains(line, "("+place+")")
 	}
 	sort.Strings(lines)
+	lines = append(lines, further...)
 	sort.SliceStable(lines, func(i, j int) bool { return !isBystander(lines[i]) && isBystander(lines[j]) })
 	return strings.Join(lines, "\n")
 }
 
 // holders has a line for each lock that is held.
-func holders() (lines string) {
+func holders() (lines []string) {
 	for _, site := range probe.Holders() {
-		lines += "\n  a lock is held since " + taking(site)
+		lines = append(lines, "  a lock is held since "+taking(site))
 	}
 	return lines
 }

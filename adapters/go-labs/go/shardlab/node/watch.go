@@ -82,7 +82,7 @@ func ReportState(peer Raft) {
 // FindDeadlock never returns. A server that may wait for other groups gets only a note.
 func FindDeadlock(mayWait bool) {
 	report := func(what string) {
-		text := fmt.Sprintf("%s for %v. Its goroutines wait here:\n%s%s", what, maxTicks*tick, waits(), holders())
+		text := fmt.Sprintf("%s for %v. Its goroutines wait here:\n%s", what, maxTicks*tick, waits(holders()...))
 		if mayWait {
 			link.Note("the server %s", strings.ReplaceAll(strings.Replace(text, "\n ", "", 1), "\n ", ";"))
 		} else {
