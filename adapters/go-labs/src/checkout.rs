@@ -25,8 +25,6 @@ pub(crate) struct GoCheckout {
     pub parts: BTreeMap<String, bool>,
     /// Whether the controller of 2025 keeps its configurations in the store of lab 4.
     pub replicates_configurations: bool,
-    /// An early tester of 2025 ends each controller with `ExitController`.
-    pub exits_controllers: bool,
     /// Whether its persister seems to keep the snapshot if a save has none.
     pub has_changed_persister: bool,
     /// False until 2020.
@@ -148,8 +146,6 @@ impl GoCheckout {
             parts,
             replicates_configurations: (packages.get("shardctrler"))
                 .is_some_and(|it| compact(&it.own).contains("/kvraft1\"")),
-            exits_controllers: (packages.get("shardkv"))
-                .is_some_and(|it| compact(&it.tester).contains(".ExitController()")),
             has_speed_test: of_store.is_empty() || of_store.contains("speed"),
             has_changed_persister: ["snapshot != nil", "len(snapshot)"]
                 .iter()

@@ -169,7 +169,7 @@ fn solution_with(edits: &[[&str; 3]]) -> Option<tempfile::TempDir> {
     shell(home.path(), &format!("cp -R '{SOLUTION}' go"), 0);
     for [name, old, new] in edits {
         let file = home.path().join("go").join(name);
-        let text = std::fs::read_to_string(&file).unwrap_or_default();
+        let text = std::fs::read_to_string(&file).unwrap();
         assert!(text.contains(old), "{name}");
         std::fs::write(file, text.replacen(old, new, 1)).unwrap();
     }
@@ -215,20 +215,12 @@ fn a_late_registration_fails_with_its_cause_if_the_course_restarts_processes() {
 }
 
 #[test]
-fn a_restless_clerk_is_slowed_down_and_an_early_tester_ends_its_controllers() {
-    let exit = "func (*ShardCtrler) ExitController() { panic(\"has ended\") }\n\n// complete ";
-    let Some(home) = solution_with(&[
-        ["shardkv1/client.go", "50 * time.Millisecond", "0"],
-        ["shardkv1/shardctrler/shardctrler.go", "// complete ", exit],
-        ["shardkv1/test.go", "", "package shardkv\nimport \"testing\"\nsck.ExitController()"],
-    ]) else {
-        return;
-    };
-    let lab = |line: &str| shell(home.path(), &format!("\"$0\" {line} --go go"), 1);
-    let trace = lab("replay 5a-shutdown --seed 0 --bug owners-not-restored --trace");
-    let refusals = trace.matches("-> C1 shardgrp.Get").count();
+fn a_restless_clerk_is_slowed_down() {
+    let edits = [["shardkv1/client.go", "50 * time.Millisecond", "0"]];
+    let Some(home) = solution_with(&edits) else { return };
+    let line = "\"$0\" replay 5a-shutdown --seed 0 --bug owners-not-restored --trace --go go";
+    let refusals = shell(home.path(), line, 1).matches("-> C1 shardgrp.Get").count();
     assert!((200..1_500).contains(&refusals), "{refusals}");
-    assert!(lab("replay 5b-recover-controller --seed 0").contains("panicked: has ended"));
 }
 
 #[test]

@@ -100,13 +100,6 @@ impl GoController {
         controller
     }
 
-    /// Ends a [`successor`](Self::successor), which may hold a lock.
-    async fn dismiss(&self, controller: GoObject) {
-        if self.run.part.checkout.exits_controllers {
-            controller.perform("ExitController", json!([])).await;
-        }
-    }
-
     fn name_of(&self, server: NodeId) -> String {
         let size = self.run.plan.servers;
         format!("server-{}-{}", (server.0 - 1) / size, (server.0 - 1) % size)
@@ -149,22 +142,18 @@ impl ControllerHandle for GoController {
     }
 
     fn init_controller(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(async move { self.dismiss(self.successor().await).await })
+        Box::pin(async move { _ = self.successor().await })
     }
 
     fn change_config_to(&mut self, next: ShardConfig) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            let first = lock(&self.shared).first.clone().filter(|_| self.run.part.name == "5A");
-            let is_successor = first.is_none();
-            let controller = match first {
+            let first = lock(&self.shared).first.clone();
+            let controller = match first.filter(|_| self.run.part.name == "5A") {
                 Some(first) => first,
                 None => self.successor().await,
             };
             let controller = self.clerks.assign(controller, &self.env);
             controller.perform("ChangeConfigTo", json!([self.in_go(&next)])).await;
-            if is_successor {
-                self.dismiss(controller).await;
-            }
         })
     }
 
