@@ -19,19 +19,19 @@ pub(crate) fn repeat_at_start(files: &mut BTreeMap<PathBuf, String>) {
     for (file, code) in files.keys().zip(&codes) {
         declared.entry(package_of(file)).or_default().extend(top_level_names(code));
     }
-    let all = Vec::from_iter(codes.iter().flat_map(|code| registrations(code)));
-    // Gob panics if it gets both a type and a pointer to it, so one of these calls is never made.
-    let has_rival = |of: &str| {
-        let bare = |of: &str| words(of).last()?.rsplit('.').next().map(String::from);
-        let is_pointer = |of: &str| of.starts_with('&');
-        all.iter().any(|(_, it)| is_pointer(it) != is_pointer(of) && bare(it) == bare(of))
-    };
+    let all = files.keys().zip(&codes).flat_map(|(file, code)| {
+        registrations(code).map(move |(_, of)| (full_name(file, of), of.starts_with('&')))
+    });
+    let all = BTreeSet::from_iter(all);
     for ((file, text), code) in files.iter_mut().zip(&codes) {
+        // Gob panics if it gets a type and a pointer to it, so one of these calls is never made.
+        let has_rival = |of: &str| all.contains(&(full_name(file, of), !of.starts_with('&')));
         let is_global = |word: &str| {
             word.contains('.')
                 || word.starts_with(|it: char| it.is_ascii_digit())
                 || PREDECLARED.split(' ').any(|it| it == word)
                 || declared[&package_of(file)].contains(word)
+                    && !code.contains(&format!("\ttype {word} "))
         };
         let safe = registrations(code).filter(|(_, of)| words(of).all(is_global) && !has_rival(of));
         let calls = String::from_iter(safe.map(|(by, of)| format!("{by}.Register({of}{{}}); ")));
@@ -39,6 +39,13 @@ pub(crate) fn repeat_at_start(files: &mut BTreeMap<PathBuf, String>) {
             *text += &format!("\nfunc init() {{ {calls}}}\n");
         }
     }
+}
+
+/// The name of a type with its package, and without `&`.
+fn full_name(file: &Path, of: &str) -> String {
+    let package = file.parent().and_then(Path::file_name).unwrap_or_default().display();
+    let of = of.trim_start_matches('&');
+    if of.contains('.') { of.into() } else { format!("{package}.{of}") }
 }
 
 /// The package and the type of each registration of an empty literal.
@@ -107,7 +114,8 @@ mod tests {
         let start = format!("func Start[T any](op any) {{\r\n\t{body}\r\n}} // no newline");
         let types =
             "type Op struct {\n}\ntype (\n\tArgs struct {\n\t\tsnap int\n\t}\n)\nconst N = 3";
-        let files = [("a/start.go", &*start), ("a/types.go", types), ("b/b.go", "type T int")];
+        let other = "type T int\nfunc f() { labgob.Register(&Op{}) }";
+        let files = [("a/start.go", &*start), ("a/types.go", types), ("b/b.go", other)];
         let mut files = files.map(|(file, text)| (file.into(), text.into())).into();
         repeat_at_start(&mut files);
         files[Path::new("a/start.go")].strip_prefix(&start).unwrap().into()
@@ -135,6 +143,7 @@ mod tests {
             "labgob.Register(&Op{}); if false { labgob.Register(Op{}) }",
             "// labgob.Register(Op{})\n/*\nlabgob.Register(Op{})\n*/ f(`gob.Register(Op{})`)",
             "s.labgob.Register(Op{})",
+            "type Op struct{}\n\tlabgob.Register(Op{})",
         ] {
             assert_eq!(repeated(body), "", "{body}");
         }
