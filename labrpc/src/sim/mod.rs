@@ -47,6 +47,7 @@ mod probe;
 mod queue;
 mod rule;
 mod tasks;
+mod traffic;
 mod view;
 mod world;
 

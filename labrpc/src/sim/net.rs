@@ -5,7 +5,9 @@ use super::hash_rng::HashRng;
 use super::identity::Handshake;
 use super::node::NodeState;
 use super::observe::{DropReason, Observed, Packet, SendOutcome};
+use super::probe::with_current;
 use super::rule::{MessageAction, NodeSet, Rules};
+use super::traffic::SAMPLED_EVERY;
 use super::world::{Scheduled, World};
 use crate::id::NodeId;
 use crate::message::{Direction, Kind, OneWayMessage, Request};
@@ -278,6 +280,9 @@ impl World {
         body: Bytes,
     ) {
         self.net.sent += 1;
+        if self.net.sent.is_multiple_of(SAMPLED_EVERY) {
+            with_current(|probe| probe.traffic.lock().add(self.now, kind));
+        }
         let to = self.receiver(from, to);
         let hash = xxhash_rust::xxh3::xxh3_64(&body);
         let number = self.net.sent;

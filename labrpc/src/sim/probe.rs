@@ -5,6 +5,7 @@
 
 use super::observe::Observer;
 use super::output::PrintedLines;
+use super::traffic::TrafficSamples;
 use super::world::SharedWorld;
 use crate::env::Env;
 use crate::event::SourceLine;
@@ -90,6 +91,7 @@ pub struct RunProbe {
     pub(super) output: PrintedLines,
     /// Each boot, in the order of madsim's nodes.
     pub(super) boots: Mutex<Vec<(madsim::task::NodeId, Env)>>,
+    pub(super) traffic: Mutex<TrafficSamples>,
     polls: AtomicU64,
     events: AtomicU64,
     is_running: AtomicBool,
@@ -117,6 +119,12 @@ impl RunProbe {
     /// The number of events before the current poll of a task.
     pub fn events(&self) -> u64 {
         self.events.load(Relaxed)
+    }
+
+    /// The virtual time and the rate of the latest messages, for people.
+    #[doc(hidden)]
+    pub fn describe_traffic(&self) -> Option<String> {
+        self.traffic.try_lock()?.describe()
     }
 
     /// `None` between tasks, and without [`trace_activity`](super::SimHandle::trace_activity).

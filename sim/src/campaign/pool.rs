@@ -346,6 +346,7 @@ impl Pool<'_> {
             Ok((slot, generation, message)) if self.workers[slot].generation == generation => {
                 match message {
                     Some(WorkerMessage::Started(_)) => self.workers[slot].since = Instant::now(),
+                    Some(WorkerMessage::Progress(text)) => self.progress.note_long_run(text),
                     Some(WorkerMessage::Finished(id, summary)) => {
                         self.finished(slot, id, &summary)?
                     }

@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 
 /// The interval between two lines if standard error is not a terminal.
 const EVERY: Duration = Duration::from_secs(15);
+/// After this time without news, a long run has probably ended.
+const NEWS_LAST: Duration = Duration::from_secs(4);
 /// A longer estimate of the remaining time is not shown. `hunt --for` ends long before all its runs
 /// are done.
 const LONGEST_ETA: Duration = Duration::from_secs(30 * 24 * 3_600);
@@ -22,6 +24,8 @@ pub(super) struct CampaignProgress {
     started: Instant,
     /// When the progress was last shown.
     last: Instant,
+    /// What a worker has last said about a run that takes long, and when.
+    long_run: Option<(String, Instant)>,
 }
 
 impl CampaignProgress {
@@ -42,7 +46,12 @@ impl CampaignProgress {
             total,
             started: Instant::now(),
             last: Instant::now(),
+            long_run: None,
         }
+    }
+
+    pub fn note_long_run(&mut self, text: String) {
+        self.long_run = Some((text, Instant::now()));
     }
 
     pub fn tick(&mut self, results: &CampaignSummary) {
@@ -62,6 +71,9 @@ impl CampaignProgress {
         );
         if let known @ 1.. = results.known.count().total() {
             let _ = write!(text, "; set aside: {}", format_count(known, "run"));
+        }
+        if let Some((run, _)) = self.long_run.as_ref().filter(|it| it.1.elapsed() < NEWS_LAST) {
+            let _ = write!(text, "; a run is {run}");
         }
         self.bar.set_message(text.clone());
         if !self.is_terminal {

@@ -56,6 +56,8 @@ pub(super) struct TaskWatch {
 pub(super) enum WorkerMessage {
     /// The worker started the task with this id.
     Started(u64),
+    /// How far the current run has come, if it takes long.
+    Progress(String),
     /// The worker finished the task with this id.
     Finished(u64, Box<crate::runner::RunSummary>),
     /// The current run hung or crashed. The worker ends after this message.
@@ -92,7 +94,7 @@ pub fn run_worker(suites: &[Suite]) -> bool {
             None => run_spec(system, &spec, record),
             Some(TaskWatch { limit, width, expects_crash }) => {
                 let limits = HangLimits::of(limit, system.has_short_steps());
-                let limits = HangLimits { reports_crash: expects_crash, ..limits };
+                let limits = HangLimits { reports_crash: expects_crash, on_progress, ..limits };
                 let run = WatchedRun { system, spec: &spec, limits };
                 match run.execute(record) {
                     Ok(report) => report,
@@ -117,6 +119,11 @@ pub fn run_worker(suites: &[Suite]) -> bool {
         }
     }
     true
+}
+
+fn on_progress(text: String) {
+    let prefix = std::env::args().nth(2).expect("a worker has a prefix");
+    _ = send(&prefix, &WorkerMessage::Progress(text));
 }
 
 fn report_stuck(prefix: &str, stuck: &StuckRun, width: usize) {

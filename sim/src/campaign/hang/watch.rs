@@ -14,6 +14,7 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
 const TICK: Duration = Duration::from_millis(20);
+const TICKS_PER_PROGRESS: u64 = 150;
 /// The limit of a short step is this fraction of that of a run, but at least [`STEP_TIME`].
 const STEPS_IN_RUN: u32 = 20;
 const STEP_TIME: Duration = Duration::from_secs(3);
@@ -55,11 +56,19 @@ pub struct HangLimits {
     pub known_step: Option<u64>,
     /// Whether the process may report a crash before it ends.
     pub reports_crash: bool,
+    /// Learns every few seconds how far a long run has come.
+    pub on_progress: fn(String),
 }
 
 impl HangLimits {
     pub fn of(run: Duration, has_short_steps: bool) -> HangLimits {
-        HangLimits { run, has_short_steps, known_step: None, reports_crash: false }
+        HangLimits {
+            run,
+            has_short_steps,
+            known_step: None,
+            reports_crash: false,
+            on_progress: drop,
+        }
     }
 
     pub fn step(self) -> Duration {
@@ -100,6 +109,7 @@ pub fn watch(
         _ = sender.send(run());
     });
     let (mut watch, mut reserve) = (Stopwatch::default(), Vec::<u8>::new());
+    let mut ticks = 0;
     let cause = loop {
         match report.recv_timeout(TICK) {
             Ok(report) => {
@@ -111,6 +121,10 @@ pub fn watch(
             Err(RecvTimeoutError::Disconnected) => {
                 std::panic::resume_unwind(thread.handle.join().expect_err("it sent nothing"))
             }
+        }
+        ticks += 1;
+        if ticks % TICKS_PER_PROGRESS == 0 {
+            probe.describe_traffic().into_iter().for_each(limits.on_progress);
         }
         if let Some(crash) = thread.crash() {
             break if crash == Crash::Abort { HangCause::Abort } else { HangCause::StackOverflow };
