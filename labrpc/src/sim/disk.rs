@@ -77,13 +77,23 @@ impl Patch {
                     return;
                 }
                 if content.len() < end {
-                    content.resize(end, 0);
+                    resize(content, end);
                 }
                 content[start..end].copy_from_slice(bytes);
             }
-            Patch::Truncate { len } => content.resize(*len as usize, 0),
+            Patch::Truncate { len } => resize(content, *len as usize),
         }
     }
+}
+
+/// Programs reserve many megabytes for a log. The allocator can provide such a hole as pages of
+/// zeros that take no memory until they are written.
+fn resize(content: &mut Vec<u8>, len: usize) {
+    if len < 2 * content.len() + (1 << 20) {
+        return content.resize(len, 0);
+    }
+    let old = std::mem::replace(content, vec![0; len]);
+    content[..old.len()].copy_from_slice(&old);
 }
 
 /// A change to the directory that is not durable yet.
