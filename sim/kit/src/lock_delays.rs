@@ -5,7 +5,7 @@ use labrpc::sim::SimDuration;
 use sim_model::internal::{LockDelay, LockPlace, UserProgram};
 use sim_model::plan::Plan;
 
-/// Half of the runs have delays, at half of the places. Each place has its own random numbers, so a
+/// Half of the runs have delays, at some of the places. Each place has its own random numbers, so a
 /// new lock in the code leaves the others as they are.
 pub(crate) fn draw(
     builder: &PlanBuilder,
@@ -21,7 +21,8 @@ pub(crate) fn draw(
     }
     let (one_in, at_most) = (*rng.pick(&[2, 4]), SimDuration::millis(*rng.pick(&[30, 150, 150])));
     let is_chosen = |LockPlace { function, nth }: &&LockPlace| {
-        builder.separate_rng(&format!("lock {nth} of {function}")).below(2) == 0
+        builder.separate_rng(&format!("lock {nth} of {function}")).below(program.locks_per_delay())
+            == 0
     };
     let delay = |lock: &LockPlace| LockDelay { before: lock.clone(), one_in, at_most };
     program.locks().iter().filter(is_chosen).map(delay).collect()

@@ -174,6 +174,10 @@ pub trait Referee: Send + Sync {
         None
     }
 
+    /// Shows all further events of the run to a checker that shares state with the system.
+    #[doc(hidden)]
+    fn add_checker(&self, _checker: Box<dyn RunChecker>) {}
+
     /// Whether the run delays threads at locks. The plan does not show this fault.
     #[doc(hidden)]
     fn delays_threads(&self) -> bool {

@@ -20,6 +20,16 @@ pub trait UserProgram {
     /// The places at which plans can delay a thread, if the servers ask the observer of their code.
     fn locks(&self) -> &[LockPlace];
 
+    /// A run with delays has them at one in this many places.
+    fn locks_per_delay(&self) -> u64 {
+        2
+    }
+
+    /// Whether only detailed traces show a message with this text, because it says too little.
+    fn is_detail(&self, _message: &str) -> bool {
+        false
+    }
+
     /// Whether a correct program passes the plan although its threads are late.
     fn tolerates_delays(&self, plan: &Plan) -> bool {
         LockDelay::is_fair_in(plan)

@@ -48,7 +48,7 @@ pub struct RunLedger {
     /// The servers whose durable data a fault has changed at any time.
     ever_damaged: BTreeSet<NodeId>,
     /// The system's own checks.
-    checkers: Vec<Box<dyn RunChecker>>,
+    pub checkers: Vec<Box<dyn RunChecker>>,
     /// The numbers and summaries of recent messages, so that most are decoded only once.
     recently_sent: [(u64, Option<MessageSummary>); RECENT],
     /// The node that runs the second process of [`Action::Clone`](sim_model::plan::Action::Clone).

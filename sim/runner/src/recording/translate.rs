@@ -9,6 +9,7 @@ use bytes::Bytes;
 use history::internal::escaped;
 use labrpc::sim::{DiskAct, DropReason};
 use labrpc::{Direction, Event, Index, Kind, NodeId, Term};
+use sim_model::internal::UserProgram;
 use sim_model::plan::Plan;
 use sim_model::system::kv::LogPosition;
 use sim_model::system::ring::RingStep;
@@ -59,6 +60,9 @@ impl Recording {
             if let Some(wording) = self.system.wording() {
                 reword(wording, &recorded.what, &mut event);
             }
+            if let Some(program) = self.system.program() {
+                demote_message(program, &mut event);
+            }
             builder.timeline.events.push(event);
         }
         builder.timeline.derive_outcomes();
@@ -89,6 +93,17 @@ fn reword(wording: &dyn Wording, what: &Occurrence, event: &mut TimelineEvent) {
     if is_routine && !wording.is_familiar(&event.text) {
         (event.kind, event.text, event.source) = (EventKind::Detail, "bookkeeping".into(), None);
     }
+}
+
+fn demote_message(program: &dyn UserProgram, event: &mut TimelineEvent) {
+    let Some(peer) = event.peer.take_if(|_| program.is_detail(&event.text)) else { return };
+    let verb = match event.kind {
+        EventKind::Send => "sends to",
+        EventKind::Receive => "receives from",
+        _ => "misses from",
+    };
+    event.text = format!("{verb} {peer}: {}", event.text);
+    (event.kind, event.outcome) = (EventKind::Detail, None);
 }
 
 fn lane(plan: &Plan, id: u32) -> NodeLane {

@@ -1,15 +1,15 @@
 //! Passes the reports of a black box to the run.
 
 use crate::execution::{BootObserver, Shared};
-use crate::monitor::end_with_violation;
+use crate::monitor::{Monitored, end_with_violation};
 use crate::reports::ClientReport;
 use history::{Call, Reply};
 use labrpc::sim::SimHandle;
 use labrpc::{Env, NodeId, Time};
 use sim_model::internal::CodeObserver;
-use sim_model::system::LogStep;
 use sim_model::system::black_box::Referee;
 use sim_model::system::kv::{CallError, ClerkReply};
+use sim_model::system::{LogStep, RunChecker};
 use sim_oracle::CheckInfo;
 use std::sync::{Arc, Weak};
 
@@ -64,6 +64,10 @@ impl Referee for RunReferee {
 
     fn observer_of_code(&self, env: &Env) -> Option<Arc<dyn CodeObserver>> {
         Some(Arc::new(BootObserver::new(env.clone(), self.lab.clone(), &self.shared.upgrade()?)))
+    }
+
+    fn add_checker(&self, checker: Box<dyn RunChecker>) {
+        self.lab.with_ledger(|ledger| ledger.checkers.push(checker));
     }
 
     fn delays_threads(&self) -> bool {
