@@ -28,8 +28,8 @@ const MISPRINT: [&str; 2] = ["\u{2013}-nemesis", "partition"];
 #[derive(Args)]
 #[group(skip)]
 pub struct ProgramArgs {
-    /// Test this program, which speaks the protocol of Maelstrom: a `.wasm` file, a directory with
-    /// Go code, or an executable file. See `run --help` for further options.
+    /// Test this program, which speaks the protocol of Maelstrom: a `.wasm` file, a directory or a
+    /// file with Go code, or an executable file. See `run --help` for further options.
     #[arg(long, value_name = "FILE")]
     bin: Option<PathBuf>,
     /// Send the requests of this workload.
@@ -269,7 +269,8 @@ impl<'a> ProgramCommand<'a> {
         if self.args.probes && !self.file.is_dir() {
             return Err("--probes needs the source; give --bin a directory with Go code".into());
         }
-        if !self.file.is_dir() && self.file.extension().is_none_or(|it| it != "wasm") {
+        if !self.file.is_dir() && self.file.extension().is_none_or(|it| it != "wasm" && it != "go")
+        {
             return self.run_processes().map(ExitCode::from);
         }
         #[cfg(feature = "wasm")]

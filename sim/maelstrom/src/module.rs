@@ -210,7 +210,7 @@ fn open(command: &ProgramCommand<'_>) -> Result<(GuestModule, Option<ProgramProb
         return Ok((GuestModule::open(&command.file)?, None));
     }
     let go = GoBuild { directory: command.file.clone(), ..GoBuild::default() };
-    let (module, probes) = go.run_probed(Vec::new())?;
+    let (module, probes) = go.as_on_linux()?.run_probed(Vec::new())?;
     Ok((GuestModule::compile(&module)?, Some(probes)))
 }
 

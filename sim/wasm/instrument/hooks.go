@@ -248,14 +248,47 @@ func (r *rewriter) lock(call *ast.CallExpr) bool {
 	}
 	about := r.function
 	if strings.HasSuffix(method.Sel.Name, "Lock") {
-		r.lockCounts[r.function]++
-		r.Locks = append(r.Locks, lockPlace{r.function, r.lockCounts[r.function]})
-		about += fmt.Sprint("\t", r.lockCounts[r.function])
+		about = r.addLock()
 	}
 	r.insert(call.Pos(), probe+"."+method.Sel.Name+"("+path.prefix)
 	r.receiver(method.X, selection)
 	r.edits = append(r.edits, edit{method.X.End(), call.Rparen, fmt.Sprintf("%s, %d", path.fields, r.site(call.Pos(), about))})
 	return true
+}
+
+// addLock returns what a site says about the new place.
+func (r *rewriter) addLock() string {
+	r.lockCounts[r.function]++
+	r.Locks = append(r.Locks, lockPlace{r.function, r.lockCounts[r.function]})
+	return fmt.Sprint(r.function, "\t", r.lockCounts[r.function])
+}
+
+// delayLocks puts a delay before each statement that takes a lock, for a program that is too large
+// for the other hooks.
+func (r *rewriter) delayLocks(node ast.Node) (descends bool) {
+	switch node := node.(type) {
+	case *ast.BlockStmt:
+		r.markList(node.List)
+	case *ast.CaseClause:
+		r.markList(node.Body)
+	case *ast.CommClause:
+		r.markList(node.Body)
+	case *ast.ExprStmt:
+		if call, isCall := node.X.(*ast.CallExpr); isCall && r.isInList[node] && r.takesLock(call) {
+			site := r.site(call.Pos(), r.addLock())
+			r.insert(node.Pos(), fmt.Sprintf("%s.ShardlabDelay(%d, %q); ", probe, site, r.sites[site]))
+		}
+	}
+	return true
+}
+
+func (r *rewriter) takesLock(call *ast.CallExpr) bool {
+	method, isSelector := call.Fun.(*ast.SelectorExpr)
+	if !isSelector {
+		return false
+	}
+	function, isFunction := r.info.Uses[method.Sel].(*types.Func)
+	return isFunction && lockMethods[function.FullName()] && strings.HasSuffix(function.Name(), "Lock")
 }
 
 // A lockPath is the text around a receiver that leads to a pointer to its lock.

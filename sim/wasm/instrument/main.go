@@ -35,6 +35,8 @@ type request struct {
 	Untouched []string
 	// The import path of the package probe.
 	Probe string
+	// If set, only these packages and those below them change, and only by delays before locks.
+	OnlyLocksOf []string
 }
 
 type lockPlace struct {
@@ -70,7 +72,8 @@ func main() {
 	}
 	for _, listed := range p.Packages {
 		isWanted := func(name string) bool { return !p.isUntouched(filepath.Join(listed.Dir, name)) }
-		if !listed.Standard && slices.ContainsFunc(listed.GoFiles, isWanted) {
+		isChosen := p.OnlyLocksOf == nil || isBelow(listed.ImportPath, p.OnlyLocksOf)
+		if isChosen && !listed.Standard && slices.ContainsFunc(listed.GoFiles, isWanted) {
 			p.instrument(listed, exports)
 		}
 	}
@@ -86,8 +89,10 @@ func check(err error) {
 	}
 }
 
-func (p *program) isUntouched(file string) bool {
-	return slices.ContainsFunc(p.Untouched, func(it string) bool { return file == it || strings.HasPrefix(file, it+"/") })
+func (p *program) isUntouched(file string) bool { return isBelow(file, p.Untouched) }
+
+func isBelow(path string, roots []string) bool {
+	return slices.ContainsFunc(roots, func(it string) bool { return path == it || strings.HasPrefix(path, it+"/") })
 }
 
 func (p *program) read(file string) string {
@@ -126,7 +131,7 @@ func (p *program) instrument(listed listedPackage, exports map[string]string) {
 	for i, name := range listed.GoFiles {
 		if file := filepath.Join(listed.Dir, name); !p.isUntouched(file) {
 			r := rewriter{program: p, info: info, own: own, source: sources[i], name: listed.ImportPath + "/" + name}
-			if text, isChanged := r.rewrite(trees[i], lacksGenerics(listed.Module.GoVersion)); isChanged {
+			if text, isChanged := r.rewrite(trees[i], p.OnlyLocksOf == nil && lacksGenerics(listed.Module.GoVersion)); isChanged {
 				p.Files[file] = text
 			}
 		}

@@ -46,7 +46,11 @@ func (r *rewriter) rewrite(tree *ast.File, lacksGenerics bool) (text string, isC
 				wrappers = append(wrappers, fmt.Sprintf("{%d, %d}", r.file.Line(function.Pos()), r.file.Line(function.End())))
 			}
 		}
-		r.walk(declaration)
+		if r.OnlyLocksOf == nil {
+			r.walk(declaration)
+		} else {
+			ast.Inspect(declaration, r.delayLocks)
+		}
 	}
 	r.wrappers = append(r.wrappers, fmt.Sprintf("%q: {%s}", r.name, strings.Join(wrappers, ", ")))
 	if len(r.edits) == 0 {

@@ -1,8 +1,9 @@
 //! Runs a program for WASI (preview 1) as a simulated node, on wasmtime.
 //!
 //! The clock of this *guest* is the node's, its entropy comes from the seed, and its files are on
-//! the simulated disk. It reaches nothing on the host. Its only link to the run is a channel of
-//! messages, whose meaning this package does not know. `docs/reference/wasi.md` has the limits.
+//! the simulated disk. It reaches nothing on the host. Its links to the run are a channel of
+//! messages and, for a server, byte streams. This package knows the meaning of neither.
+//! `docs/reference/wasi.md` has the limits.
 //!
 //! * Before a run: `go` builds a module, with probes or without, `module` compiles it, and `cache`
 //!   keeps the result.
@@ -19,7 +20,7 @@ mod module;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::go::{PROBE_PACKAGE, ProbeSetup, ProbedModule, ProgramProbes};
-    pub use crate::guest::{DATA_RACE, GuestProbes};
+    pub use crate::guest::{DATA_RACE, GuestEnd, GuestMachine, GuestProbes};
 }
 
 pub use go::{GUEST_PACKAGE, GoBuild};

@@ -2,7 +2,9 @@
 
 use crate::cache::{self, CacheEntry};
 use crate::go::GoBuild;
-use crate::guest::{self, GuestFailure, GuestHost, GuestProbes, GuestSetup};
+use crate::guest::{
+    self, GuestEnd, GuestFailure, GuestHost, GuestMachine, GuestProbes, GuestSetup,
+};
 use bytes::Bytes;
 use labrpc::Env;
 use sha2::{Digest, Sha256};
@@ -25,15 +27,15 @@ pub struct GuestModule {
 }
 
 impl GuestModule {
-    /// Reads a module from a file, or builds the Go program in a directory.
+    /// Reads a module from a file, or builds the Go program in a directory or a `.go` file.
     ///
     /// # Errors
     /// A message for the user.
     pub fn open(path: &Path) -> Result<GuestModule, String> {
         let place = path.display();
-        let module = match path.is_dir() {
-            true => GoBuild { directory: path.into(), ..GoBuild::default() }.run()?,
-            false => userio::text::read_bytes(path, MAX_MODULE_BYTES)
+        let module = match GoBuild::of(path) {
+            Some(go) => go.as_on_linux()?.run()?,
+            None => userio::text::read_bytes(path, MAX_MODULE_BYTES)
                 .map_err(|why| format!("cannot read `{place}`: {why}"))?,
         };
         GuestModule::compile(&module).map_err(|why| format!("cannot run `{place}`: {why}"))
@@ -51,8 +53,10 @@ impl GuestModule {
             String::from_iter(Sha256::digest(module)[..8].iter().map(|it| format!("{it:02x}")));
         let engine = engine()?;
         let entry = cache::entry(cached_file(&engine, &hash)?, || {
-            if std::io::stderr().is_terminal() {
-                userio::errln!("Compiling the module {hash}. That takes some seconds, once.");
+            let is_large = module.len() > 16 << 20;
+            if std::io::stderr().is_terminal() || is_large {
+                let time = if is_large { "a minute or two" } else { "some seconds" };
+                userio::errln!("Compiling the module {hash}. That takes {time}, once.");
             }
             engine.precompile_module(module).map_err(|why| {
                 format!("the module is invalid: {}", why.root_cause()).replace('\n', " ")
@@ -86,7 +90,7 @@ impl GuestModule {
         setup: GuestSetup,
         receive: impl FnMut(Bytes) -> Result<(), GuestFailure> + Send + 'static,
     ) -> GuestFailure {
-        guest::run(&self.linked, env, (setup, None), Box::new(receive)).await
+        guest::run(&self.linked, env, (setup, None, None), Box::new(receive)).await.failure
     }
 
     /// Like [`run`](Self::run), and follows the probes of the module.
@@ -97,7 +101,18 @@ impl GuestModule {
         (setup, probes): (GuestSetup, GuestProbes),
         receive: impl FnMut(Bytes) -> Result<(), GuestFailure> + Send + 'static,
     ) -> GuestFailure {
-        guest::run(&self.linked, env, (setup, Some(probes)), Box::new(receive)).await
+        guest::run(&self.linked, env, (setup, Some(probes), None), Box::new(receive)).await.failure
+    }
+
+    /// Like [`run_with_probes`](Self::run_with_probes), for a guest with sockets.
+    #[doc(hidden)]
+    pub async fn run_on_machine(
+        &self,
+        env: Env,
+        (setup, probes, machine): (GuestSetup, Option<GuestProbes>, GuestMachine),
+        receive: impl FnMut(Bytes) -> Result<(), GuestFailure> + Send + 'static,
+    ) -> GuestEnd {
+        guest::run(&self.linked, env, (setup, probes, Some(machine)), Box::new(receive)).await
     }
 }
 
@@ -116,7 +131,7 @@ fn engine() -> Result<Engine, String> {
 fn cached_file(engine: &Engine, hash: &str) -> Result<PathBuf, String> {
     let mut hasher = xxhash_rust::xxh3::Xxh3::new();
     engine.precompile_compatibility_hash().hash(&mut hasher);
-    cache::path_of(&format!("{hash}-{:016x}", hasher.finish()))
+    cache::path_of("modules", &format!("{hash}-{:016x}", hasher.finish()))
 }
 
 #[allow(unsafe_code)]
@@ -124,5 +139,8 @@ fn load(engine: &Engine, file: &Path) -> Result<InstancePre<GuestHost>, String> 
     // SAFETY: `precompile_module` has produced the file, this process or its parent has verified
     // the checksum, and the cache never writes to a file that has its final name.
     let module = unsafe { Module::deserialize_file(engine, file) };
-    guest::link(&module.map_err(|why| format!("cannot load `{}`: {why:#}", file.display()))?)
+    guest::link(&module.map_err(|why| {
+        let advice = "if its mount forbids execution, set `XDG_CACHE_HOME` to another directory";
+        format!("cannot load `{}`: {why:#} ({advice})", file.display())
+    })?)
 }

@@ -4,6 +4,8 @@ use labrpc::sim::{
     DiskConditions, EventTime, Observed, Observer, Setup, SimCommand, SimDuration, SimHandle, View,
 };
 use labrpc::{Env, NodeId, lock};
+use sim_streams::internal::StreamNetwork;
+use sim_wasm::internal::GuestMachine;
 use sim_wasm::{GuestInput, GuestModule, GuestSetup};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
@@ -34,7 +36,15 @@ fn probe(mode: &str, seed: u64, commands: Vec<SimCommand>) -> Option<Vec<String>
             Ok(())
         };
         Box::pin(async move {
-            let failure = module.run(env, setup, receive).await;
+            let failure = if setup.arguments[0].starts_with("server-") {
+                let streams = StreamNetwork::default().attach(&env);
+                let (hosts, files, has_typical_disk, earlier_starts) = Default::default();
+                let machine =
+                    GuestMachine { streams, hosts, files, has_typical_disk, earlier_starts };
+                module.run_on_machine(env, (setup, None, machine), receive).await.failure
+            } else {
+                module.run(env, setup, receive).await
+            };
             lock(&last).push(format!("{}: {}", failure.check.id, failure.detail));
         }) as _
     };
@@ -86,6 +96,47 @@ fn timers_fire_while_a_goroutine_waits_for_input() {
 #[test]
 fn files_and_directories_behave_as_in_posix() {
     expect("files", vec![], &["<nil> <nil>", "<nil> true", "[d b/] true true <nil>", "e two true"]);
+}
+
+#[test]
+fn a_listing_survives_removals_and_a_file_keeps_its_identity_and_its_mode() {
+    expect("listing", vec![], &["600 true true"]);
+}
+
+#[test]
+fn a_process_has_its_own_id_and_may_wait_for_signals() {
+    let restart =
+        vec![SimCommand::Crash { node: NODE, power: false }, SimCommand::Boot { node: NODE }];
+    expect("process", restart, &["n1 101 <nil>", "n1 201 <nil>"]);
+}
+
+#[test]
+fn an_exclusive_lock_of_a_file_waits_for_all_others() {
+    expect("locks", vec![], &["<nil> <nil>", "true", "closes <nil>", "<nil>"]);
+}
+
+#[test]
+fn a_mapping_follows_its_file_as_far_as_it_has_memory() {
+    let end = "memory-limit: n1 has mapped `/moved`, which outgrows the 16 MiB for that";
+    expect("mapping", vec![], &[r#""one\x00tw\x00" <nil>"#, end]);
+}
+
+#[test]
+fn other_goroutines_of_a_server_run_during_a_sync() {
+    expect("server-sync", vec![], &["meanwhile", "synced <nil>"]);
+}
+
+#[test]
+fn the_sockets_of_a_server_have_names_deadlines_and_errors() {
+    let lines = [
+        "true <nil> <nil>",
+        "1048576 from 10.0.0.1:32768",
+        "connect: Connection refused",
+        "i/o timeout",
+        "lookup nowhere: no such host",
+        "shardlab simulates only TCP",
+    ];
+    expect("server-sockets", vec![], &lines);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Probes for a Go program that knows nothing of them, such as a Maelstrom node.
 
-use super::{GoBuild, PROBE_PACKAGE, ProbeSetup, ProbedModule};
+use super::{GoBuild, PROBE_PACKAGE, ProbeSetup, ProbedModule, succeeded};
 use crate::guest::GuestProbes;
 use serde::{Deserialize, Serialize};
 use sim_model::internal::{LockPlace, UserProgram};
@@ -20,6 +20,53 @@ pub struct ProgramProbes {
 }
 
 impl GoBuild {
+    /// That of the directory, if it is in a module or in `GOPATH`.
+    ///
+    /// # Errors
+    /// If Go is missing, or refuses the module.
+    #[doc(hidden)]
+    pub fn import_path(&self) -> Result<Option<String>, String> {
+        Ok(Some(self.ask("{{.ImportPath}}")?).filter(|it| !it.starts_with(['_', '.'])))
+    }
+
+    fn ask(&self, template: &str) -> Result<String, String> {
+        let listed = self.output(self.go()?.args([
+            "list",
+            "-e",
+            "-find",
+            "-buildvcs=false",
+            "-f",
+            template,
+        ]))?;
+        let listed = succeeded(listed).map_err(|why| self.refusal(why.trim()))?;
+        Ok(String::from_utf8_lossy(&listed).trim().into())
+    }
+
+    /// Builds a program that is [`as_on_linux`](Self::as_on_linux), with delays at the locks of
+    /// these packages and of those below them. `None`: of its own module.
+    ///
+    /// # Errors
+    /// As for [`run`](Self::run).
+    #[doc(hidden)]
+    pub fn run_with_delays(
+        mut self,
+        packages: Option<&[String]>,
+    ) -> Result<(Vec<u8>, ProgramProbes), String> {
+        let import_path = self.ask("{{with .Module}}{{.Path}}{{else}}{{.ImportPath}}{{end}}")?;
+        let directory = self.ask("{{with .Module}}{{.Dir}}{{else}}{{.Dir}}{{end}}")?;
+        // Go has this name for a main package that consists of the named files.
+        let own = [import_path.clone(), "command-line-arguments".into()];
+        let locks = match packages.unwrap_or(&own) {
+            [] => Vec::new(),
+            packages => self.add_delays(packages)?,
+        };
+        let (directory, here) =
+            (Path::new(&directory), std::env::current_dir().unwrap_or_default());
+        let prefix =
+            directory.strip_prefix(here).unwrap_or(directory).join("").display().to_string();
+        Ok((self.run()?, ProgramProbes { import_path: import_path + "/", prefix, locks }))
+    }
+
     /// Builds the main package in the directory, and instruments all but the files `untouched`.
     ///
     /// # Errors
@@ -31,12 +78,7 @@ impl GoBuild {
     ) -> Result<(Vec<u8>, ProgramProbes), String> {
         let refusal =
             |why: &str| format!("cannot add probes to `{}`: {why}", self.directory.display());
-        let root = self.directory.canonicalize().map_err(|why| refusal(&why.to_string()))?;
-        let listed = self.go(&root).args(["list", "-e", "-f", "{{.ImportPath}}"]).output();
-        let listed = listed.map(|it| String::from_utf8_lossy(&it.stdout).trim().to_owned());
-        let Some(import_path) =
-            listed.ok().filter(|it| !it.is_empty() && !it.starts_with(['_', '.']))
-        else {
+        let Some(import_path) = self.import_path()? else {
             return self
                 .run()
                 .and_then(|_| Err(refusal("it has no module; run `go mod init node` there")));

@@ -1,16 +1,22 @@
 //! Builds a Go program for WASI with the user's Go, and writes nothing to its directory.
 
 mod any_program;
+mod memo;
+mod ports;
+mod posix;
 mod probes;
 mod runtime;
+mod toolchain;
 
 pub use any_program::ProgramProbes;
 pub use probes::{PROBE_PACKAGE, ProbeSetup, ProbedModule};
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Output};
+use tempfile::TempDir;
 
 /// The source of the Go package `shardlab/guest`: the guest's end of a channel of frames.
 pub const GUEST_PACKAGE: &str = include_str!("../../guest/guest.go");
@@ -37,49 +43,90 @@ impl GoBuild {
     /// # Errors
     /// What to install, or the errors of the compiler.
     pub fn run(&self) -> Result<Vec<u8>, String> {
-        self.run_by(Command::new("go"), &[])
+        self.run_with(&[])
     }
 
-    fn go(&self, root: &Path) -> Command {
-        self.prepare(Command::new("go"), root)
+    /// The build of a directory or a `.go` file. `None` for any other path.
+    #[doc(hidden)]
+    pub fn of(path: &Path) -> Option<GoBuild> {
+        if path.is_dir() {
+            return Some(GoBuild { directory: path.into(), ..GoBuild::default() });
+        }
+        path.extension().filter(|it| *it == "go" && path.exists())?;
+        let directory = path.parent().filter(|it| it.is_dir()).unwrap_or(".".as_ref()).into();
+        let package = Some(format!("./{}", path.file_name()?.display()));
+        Some(GoBuild { directory, package, ..GoBuild::default() })
     }
 
-    fn prepare(&self, mut go: Command, root: &Path) -> Command {
-        go.current_dir(root).env("PWD", root).envs([("GOOS", "wasip1"), ("GOARCH", "wasm")]);
-        if !root.ancestors().any(|it| it.join("go.mod").exists()) {
+    fn copy(&self) -> GoBuild {
+        GoBuild {
+            directory: self.directory.clone(),
+            package: self.package.clone(),
+            overlay: self.overlay.clone(),
+            environment: self.environment.clone(),
+        }
+    }
+
+    fn refusal(&self, why: impl Display) -> String {
+        format!("cannot build `{}`: {why}", self.directory.display())
+    }
+
+    fn root(&self) -> Result<PathBuf, String> {
+        self.directory.canonicalize().map_err(|why| self.refusal(why))
+    }
+
+    fn go(&self) -> Result<Command, String> {
+        let (mut go, root) = (Command::new("go"), self.root()?);
+        go.current_dir(&root).env("PWD", &root);
+        go.envs([("GOOS", "wasip1"), ("GOARCH", "wasm"), ("CGO_ENABLED", "0")]);
+        if !root.ancestors().any(|it| it.join("go.mod").exists() || it.join("go.work").exists()) {
             go.env("GO111MODULE", "off");
         }
         go.envs(self.environment.clone());
-        go
+        Ok(go)
     }
 
-    fn run_by(&self, go: Command, flags: &[&str]) -> Result<Vec<u8>, String> {
-        let place = self.directory.display();
-        let failed = |why: std::io::Error| format!("cannot build `{place}`: {why}");
-        let (scratch, root) = (tempfile::tempdir(), self.directory.canonicalize());
-        let (scratch, root) = (scratch.map_err(failed)?, root.map_err(failed)?);
-        let module = scratch.path().join("node.wasm");
-        let mut go = self.prepare(go, &root);
-        go.args(["build", "-trimpath", "-buildvcs=false", "-buildmode=exe", "-ldflags=-buildid="]);
-        go.arg("-overlay").arg(self.write_overlay(&root, scratch.path()).map_err(failed)?);
-        go.args(flags).arg("-o").arg(&module).args(&self.package);
+    /// A command that compiles, and the directory with the files of its overlay.
+    fn with_overlay(&self, verb: &str) -> Result<(Command, TempDir), String> {
+        let (mut go, root, failed) = (self.go()?, self.root()?, |why| self.refusal(why));
+        let scratch = tempfile::tempdir().map_err(failed)?;
+        let own = self.toolchain()?.replaced_files(&root);
+        let own = own.map_err(|why| self.refusal(format!("the `-overlay` of GOFLAGS: {why}")))?;
+        go.args([verb, "-trimpath", "-buildvcs=false", "-overlay"]);
+        go.arg(self.write_overlay(own, &root, scratch.path()).map_err(failed)?);
+        Ok((go, scratch))
+    }
+
+    fn output(&self, go: &mut Command) -> Result<Output, String> {
         let output = go.output().map_err(|why| format!("cannot run `go`: {why}; {ADVICE}"))?;
         let errors = String::from_utf8_lossy(&output.stderr);
-        if errors.contains("unsupported GOOS/GOARCH") || errors.contains("flag provided but not") {
+        if errors.contains("unsupported GOOS/GOARCH") || errors.starts_with("flag provided but not")
+        {
             return Err(format!("this `go` cannot build for WASI; {ADVICE}"));
         }
-        if !output.status.success() {
-            return Err(self.failure(&errors, scratch.path()));
-        }
-        let module = std::fs::read(module).map_err(failed)?;
+        Ok(output)
+    }
+
+    fn run_with(&self, flags: &[&str]) -> Result<Vec<u8>, String> {
+        let ((mut go, scratch), toolchain) = (self.with_overlay("build")?, self.toolchain()?);
+        let module = scratch.path().join("node.wasm");
+        let own = toolchain.flag("ldflags").map_or(String::new(), |it| format!("{it} "));
+        go.args(["-buildmode=exe", &format!("-ldflags={own}-buildid=")]).args(flags);
+        let output = self.output(go.arg("-o").arg(&module).args(&self.package))?;
+        succeeded(output).map_err(|errors| self.failure(&errors, scratch.path()))?;
+        let module = std::fs::read(module).map_err(|why| self.refusal(why))?;
         if module.starts_with(b"!<arch>") {
-            return Err(format!("cannot build `{place}`: its package is not `main`"));
+            return Err(self.refusal("its package is not `main`"));
         }
         Ok(module)
     }
 
-    fn write_overlay(&self, root: &Path, scratch: &Path) -> std::io::Result<PathBuf> {
-        let mut replaced = BTreeMap::new();
+    fn write_overlay(
+        &self,
+        mut replaced: BTreeMap<PathBuf, PathBuf>,
+        root: &Path,
+        scratch: &Path,
+    ) -> std::io::Result<PathBuf> {
         for (nth, (name, content)) in self.overlay.iter().enumerate() {
             let mut file = PathBuf::new();
             if let Some(content) = content {
@@ -107,14 +154,21 @@ impl GoBuild {
         };
         let placed = |line: &str| {
             let (file, rest) = line.trim_start_matches("./").split_once(':').unwrap_or_default();
-            let file =
-                self.directory.join(original(file.as_ref()).map_or(file.as_ref(), |it| &**it));
-            match file.is_file() {
+            let original = original(file.as_ref());
+            let file = self.directory.join(original.map_or(file.as_ref(), |it| &**it));
+            match file.is_file() || original.is_some() {
                 true => format!("{separator}{}:{rest}", file.display()),
                 false => format!("{separator}{line}"),
             }
         };
         let errors = String::from_iter(lines.into_iter().map(placed));
         format!("cannot build `{}`:{errors}", self.directory.display())
+    }
+}
+
+fn succeeded(output: Output) -> Result<Vec<u8>, String> {
+    match output.status.success() {
+        true => Ok(output.stdout),
+        false => Err(String::from_utf8_lossy(&output.stderr).into()),
     }
 }

@@ -3,13 +3,13 @@
 //! The program in `instrument` edits the source. It needs the types of the user's version of Go, so
 //! that Go compiles it.
 
-use super::{GoBuild, runtime};
+use super::{GoBuild, runtime, succeeded};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sim_model::internal::LockPlace;
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::path::PathBuf;
+use std::process::Command;
 
 macro_rules! carried {
     ($directory:literal: $($name:literal)+) => {
@@ -65,14 +65,6 @@ impl<T: ToString> From<T> for ProbeFailure {
     }
 }
 
-/// The installation of Go that builds the program.
-#[derive(Deserialize)]
-#[serde(rename_all = "UPPERCASE")]
-struct Toolchain {
-    goroot: PathBuf,
-    gomodcache: PathBuf,
-}
-
 impl GoBuild {
     /// Like [`run`](Self::run). If this version of Go or this program does not fit the probes, the
     /// module has none.
@@ -92,51 +84,66 @@ impl GoBuild {
     }
 
     fn probed(&self, setup: &ProbeSetup) -> Result<ProbedModule, ProbeFailure> {
-        let (scratch, root) = (tempfile::tempdir()?, self.directory.canonicalize()?);
-        let settings = self.go(&root).args(["env", "-json", "GOROOT", "GOMODCACHE"]).output()?;
-        let Toolchain { mut goroot, gomodcache } = serde_json::from_slice(&succeeded(settings)?)?;
-        // Go refuses an overlay below its module cache, where it keeps downloaded toolchains.
-        if goroot.starts_with(&gomodcache) {
-            std::os::unix::fs::symlink(&goroot, scratch.path().join("go"))?;
-            goroot = scratch.path().join("go");
-        }
-        let patches = runtime::patched(&goroot)?.into_iter();
-        let mut build = GoBuild {
-            directory: self.directory.clone(),
-            package: self.package.clone(),
-            overlay: patches.map(|(file, text)| (file, Some(text))).collect(),
-            environment: self.environment.clone(),
-        };
-        build.overlay.extend(self.overlay.clone());
-        let go = || {
-            let own = Some(goroot.join("bin/go")).filter(|it| it.exists());
-            let mut go = Command::new(own.unwrap_or("go".into()));
-            go.env("GOROOT", &goroot).env("GOTOOLCHAIN", "local");
-            go
-        };
-        let mut untouched = Vec::from_iter(setup.untouched.iter().map(|it| root.join(it)));
-        untouched.extend([root.join(&setup.directory), gomodcache]);
-        let replaced = self.overlay.iter().map(|(file, text)| (root.join(file), text));
-        let request = json!({
-            "Packages": build.list(go(), &root, scratch.path())?,
-            "Overlay": BTreeMap::from_iter(replaced),
-            "Untouched": untouched,
-            "Probe": setup.import_path,
-        });
-        let Instrumented { files, sites, locks } = instrument(go(), scratch.path(), &request)?;
+        let mut build = self.copy();
+        let toolchain = build.patchable_toolchain()?;
+        let patches = runtime::patched(&toolchain.goroot)?.into_iter();
+        build.overlay.extend(patches.map(|(file, text)| (file, Some(text))));
+        let tags = toolchain.tags_with("shardlab_probes");
+        let untouched = [&setup.untouched[..], std::slice::from_ref(&setup.directory)].concat();
+        let request = json!({ "Probe": setup.import_path });
+        let (sites, locks) = build.instrument(&[&tags], &untouched, request)?;
         build.overlay.insert(setup.directory.join("sites.go"), Some(sites));
-        let in_root = |file: PathBuf| file.strip_prefix(&root).unwrap_or(&file).to_owned();
-        build.overlay.extend(files.into_iter().map(|(file, text)| (in_root(file), Some(text))));
-        Ok(ProbedModule { module: build.run_by(go(), &[TAG])?, locks: Ok(locks) })
+        Ok(ProbedModule { module: build.run_with(&[&tags])?, locks: Ok(locks) })
+    }
+
+    /// Lets the packages whose import paths begin like this wait before their locks, and adds no
+    /// other probe. The build must be [`as_on_linux`](Self::as_on_linux).
+    pub(super) fn add_delays(&mut self, packages: &[String]) -> Result<Vec<LockPlace>, String> {
+        let request = json!({ "Probe": "syscall", "OnlyLocksOf": packages });
+        match self.instrument(&[], &[], request) {
+            Ok((_, locks)) => Ok(locks),
+            Err(ProbeFailure::Program(errors)) => Err(errors),
+            Err(ProbeFailure::Probes(why)) => Err(self.refusal(format!("at its locks: {why}"))),
+        }
+    }
+
+    /// Adds the edited files to the overlay. Returns the file `sites.go` and the locks.
+    fn instrument(
+        &mut self,
+        flags: &[&str],
+        untouched: &[PathBuf],
+        mut request: Value,
+    ) -> Result<(String, Vec<LockPlace>), ProbeFailure> {
+        let (root, toolchain) = (self.root()?, self.toolchain()?);
+        let mut untouched = Vec::from_iter(untouched.iter().map(|it| root.join(it)));
+        untouched.push(toolchain.gomodcache.clone());
+        let own = toolchain.replaced_files(&root)?.into_iter();
+        let mut replaced = BTreeMap::from_iter(
+            own.map(|(file, by)| (file, std::fs::read_to_string(root.join(by)).ok())),
+        );
+        replaced.extend(self.overlay.iter().map(|(file, text)| (root.join(file), text.clone())));
+        request["Packages"] = self.list(flags)?.into();
+        (request["Overlay"], request["Untouched"]) = (json!(replaced), json!(untouched));
+        let own = Some(toolchain.goroot.join("bin/go")).filter(|it| it.exists());
+        let mut go = Command::new(own.unwrap_or("go".into()));
+        go.env("GOROOT", &toolchain.goroot).env("GOTOOLCHAIN", "local");
+        let Instrumented { files, sites, locks } = run_instrumenter(go, &request)?;
+        for (file, text) in files {
+            self.overlay.remove(&file);
+            self.overlay.insert(file.strip_prefix(&root).unwrap_or(&file).into(), Some(text));
+        }
+        Ok((sites, locks))
     }
 
     /// Compiles all packages of the program, and describes them.
-    fn list(&self, go: Command, root: &Path, scratch: &Path) -> Result<Vec<Value>, ProbeFailure> {
-        let mut go = self.prepare(go, root);
-        go.args(["list", "-deps", "-export", "-trimpath", "-buildvcs=false", TAG]);
-        go.arg("-json=ImportPath,Dir,Export,GoFiles,ImportMap,Standard,Module");
-        go.arg("-overlay").arg(self.write_overlay(root, scratch)?).args(&self.package);
-        let output = go.output()?;
+    fn list(&self, flags: &[&str]) -> Result<Vec<Value>, ProbeFailure> {
+        let (mut go, scratch) = self.with_overlay("list")?;
+        go.args([
+            "-deps",
+            "-export",
+            "-json=ImportPath,Dir,Export,GoFiles,ImportMap,Standard,Module",
+        ]);
+        let output = go.args(flags).args(&self.package).output()?;
         let errors = String::from_utf8_lossy(&output.stderr);
         let is_patched =
             |package: &str| ["runtime", "sync", "sync/atomic", "iter"].contains(&package);
@@ -146,20 +153,16 @@ impl GoBuild {
         if is_of_compiler && !failed.any(|it| is_patched(it) || it.ends_with("/probe"))
             || lacks_package.iter().any(|it| errors.contains(it))
         {
-            return Err(ProbeFailure::Program(self.failure(&errors, scratch)));
+            return Err(ProbeFailure::Program(self.failure(&errors, scratch.path())));
         }
         let listed = succeeded(output)?;
         Ok(serde_json::Deserializer::from_slice(&listed).into_iter().collect::<Result<_, _>>()?)
     }
 }
 
-const TAG: &str = "-tags=shardlab_probes";
-
-fn instrument(
-    mut go: Command,
-    scratch: &Path,
-    request: &Value,
-) -> Result<Instrumented, ProbeFailure> {
+fn run_instrumenter(mut go: Command, request: &Value) -> Result<Instrumented, ProbeFailure> {
+    let scratch = tempfile::tempdir()?;
+    let scratch = scratch.path();
     let directory = scratch.join("instrument");
     std::fs::create_dir(&directory)?;
     std::fs::write(directory.join("go.mod"), "module instrument\n\ngo 1.21\n")?;
@@ -172,11 +175,4 @@ fn instrument(
     go.env("GOFLAGS", "-trimpath").args(["run", "."]);
     let output = go.stdin(std::fs::File::open(scratch.join("request.json"))?).output()?;
     Ok(serde_json::from_slice(&succeeded(output)?)?)
-}
-
-fn succeeded(output: Output) -> Result<Vec<u8>, String> {
-    match output.status.success() {
-        true => Ok(output.stdout),
-        false => Err(String::from_utf8_lossy(&output.stderr).into()),
-    }
 }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 const HOOKS: &str = include_str!("../../instrument/runtime.go.in");
 
 /// Replaces each occurrence of an anchor, of which there must be one.
-type Patch = (&'static str, &'static str);
+pub(super) type Patch = (&'static str, &'static str);
 
 const NOTES_OF_RUNTIME: &[Patch] = &[("raceenabled", "true")];
 const NOTES_OF_LIBRARY: &[Patch] =
@@ -74,13 +74,29 @@ const OPERATIONS: [[&str; 4]; 7] = [
 /// Which file does not fit.
 pub(super) fn patched(root: &Path) -> Result<BTreeMap<PathBuf, String>, String> {
     let path = |name: &str| root.join("src").join(name);
-    let read = |name: &str| {
-        std::fs::read_to_string(path(name)).map_err(|why| format!("cannot read `{name}`: {why}"))
-    };
     let iterators = path(ITERATORS).exists().then_some((ITERATORS, NOTES_OF_LIBRARY));
-    let mut files = BTreeMap::new();
-    for (name, patches) in PATCHES.iter().copied().chain(iterators) {
-        let mut text = files.remove(&path(name)).map_or_else(|| read(name), Ok)?;
+    let mut files = apply(root, PATCHES.iter().copied().chain(iterators))?;
+    let (jumps, functions) = atomics(&read(root, ATOMICS)?)?;
+    files.insert(path(ATOMICS), jumps);
+    files.insert(path("runtime/probe.go"), HOOKS.to_owned() + &functions);
+    Ok(files)
+}
+
+fn read(root: &Path, name: &str) -> Result<String, String> {
+    let text = std::fs::read_to_string(root.join("src").join(name));
+    text.map_err(|why| format!("cannot read `{name}`: {why}"))
+}
+
+/// Returns the patched files. Of several names with spaces between them, the first that exists
+/// counts: versions of Go differ in them.
+pub(super) fn apply(
+    root: &Path,
+    all: impl Iterator<Item = (&'static str, &'static [Patch])>,
+) -> Result<BTreeMap<PathBuf, String>, String> {
+    let (path, mut files) = (|name: &str| root.join("src").join(name), BTreeMap::new());
+    for (names, patches) in all {
+        let name = names.split(' ').find(|it| path(it).exists()).unwrap_or(names);
+        let mut text = files.remove(&path(name)).map_or_else(|| read(root, name), Ok)?;
         for (anchor, replacement) in patches {
             if !text.contains(anchor) {
                 return Err(format!("its `{name}` lacks `{}`", anchor.trim()));
@@ -89,9 +105,6 @@ pub(super) fn patched(root: &Path) -> Result<BTreeMap<PathBuf, String>, String> 
         }
         files.insert(path(name), text);
     }
-    let (jumps, functions) = atomics(&read(ATOMICS)?)?;
-    files.insert(path(ATOMICS), jumps);
-    files.insert(path("runtime/probe.go"), HOOKS.to_owned() + &functions);
     Ok(files)
 }
 

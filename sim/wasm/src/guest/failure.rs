@@ -4,7 +4,6 @@ use sim_model::checks::CheckInfo;
 use std::fmt;
 use wasmtime::{Error, ResourceLimiter, Trap, WasmBacktrace};
 
-const MAX_MEMORY: usize = 256 << 20;
 const MAX_TABLE_ENTRIES: usize = 1 << 20;
 const SHOWN_FRAMES: usize = 12;
 
@@ -21,7 +20,8 @@ pub const ENDLESS_LOOP: &CheckInfo = &CheckInfo::external(
 /// A guest has asked for too much memory.
 pub const MEMORY_LIMIT: &CheckInfo = &CheckInfo::external(
     "memory-limit",
-    "A program needs at most 256 MiB of memory, and its messages have a limited size",
+    "A program needs at most 256 MiB of memory (a Go server: 1 GiB), and its messages have a \
+     limited size",
     "docs/reference/wasi.md",
     "Look for a list that only grows, a recursion without an end, or goroutines that never return.",
 );
@@ -42,7 +42,10 @@ pub struct GuestFailure {
 #[derive(Debug)]
 pub enum GuestStop {
     Exit(u32),
-    Memory,
+    /// With the limit in MiB.
+    Memory(usize),
+    /// A file has outgrown the MiB that the guest holds of its mapping.
+    LongMapping(String, u32),
     /// With the limit in MiB.
     LongMessage(usize),
     Refused(GuestFailure),
@@ -63,15 +66,20 @@ pub enum LastWords {
     Line(String),
 }
 
-pub struct GrowthLimits;
+/// The bytes of memory that a guest may have.
+pub struct GrowthLimits(pub usize);
 
 impl ResourceLimiter for GrowthLimits {
     fn memory_growing(&mut self, _: usize, bytes: usize, _: Option<usize>) -> Result<bool, Error> {
-        if bytes <= MAX_MEMORY { Ok(true) } else { Err(GuestStop::Memory.into()) }
+        if bytes <= self.0 { Ok(true) } else { Err(GuestStop::Memory(self.0 >> 20).into()) }
     }
 
     fn table_growing(&mut self, _: usize, len: usize, _: Option<usize>) -> Result<bool, Error> {
-        if len <= MAX_TABLE_ENTRIES { Ok(true) } else { Err(GuestStop::Memory.into()) }
+        if len <= MAX_TABLE_ENTRIES {
+            Ok(true)
+        } else {
+            Err(GuestStop::Memory(self.0 >> 20).into())
+        }
     }
 
     fn memories(&self) -> usize {
@@ -94,8 +102,11 @@ pub fn explain(name: &str, error: Option<Error>, words: LastWords) -> GuestFailu
     };
     let (check, what) = match (error.downcast(), trap, words) {
         (Ok(GuestStop::Refused(failure)), ..) => return failure,
-        (Ok(GuestStop::Memory), ..) => {
-            (MEMORY_LIMIT, format!("needs more than {} MiB of memory{stack}", MAX_MEMORY >> 20))
+        (Ok(GuestStop::Memory(limit)), ..) => {
+            (MEMORY_LIMIT, format!("needs more than {limit} MiB of memory{stack}"))
+        }
+        (Ok(GuestStop::LongMapping(file, limit)), ..) => {
+            (MEMORY_LIMIT, format!("has mapped `/{file}`, which outgrows the {limit} MiB for that"))
         }
         (Ok(GuestStop::LongMessage(limit)), ..) => {
             (MEMORY_LIMIT, format!("wrote over {limit} MiB without ending its message"))

@@ -1,5 +1,6 @@
-//! The open files of a guest, on the simulated disk. The whole guest waits for each operation.
+//! The open files of a guest, on the simulated disk. The whole guest waits for each write.
 
+use super::mappings::FileMapping;
 use super::memory::{Errno, WasiResult};
 use labrpc::{BlockingDisk, Disk, Env};
 use std::collections::BTreeMap;
@@ -7,8 +8,7 @@ use std::collections::BTreeMap;
 /// The descriptor of `/`.
 pub const ROOT: u32 = 3;
 const DESCRIPTORS: std::ops::Range<u32> = 5..1024;
-/// The simulated disk is in the memory of the host.
-const MAX_DISK_BYTES: u64 = 256 << 20;
+const PAGE: usize = 4096;
 /// A file that is removed while it is open gets this prefix, to which no path leads.
 pub const ORPHAN: &str = "../";
 
@@ -24,7 +24,17 @@ pub struct OpenEntry {
     pub position: u64,
     pub appends: bool,
     pub syncs: bool,
+    pub is_readable: bool,
     pub is_writable: bool,
+    pub lock: Option<FileLock>,
+    /// Of a directory: its names when the guest began to read it. A position in it stays valid.
+    pub listing: Vec<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum FileLock {
+    Shared,
+    Exclusive,
 }
 
 pub struct GuestFiles {
@@ -32,6 +42,14 @@ pub struct GuestFiles {
     /// For what takes no time: reads, and the steps of renaming a directory.
     pub instant: BlockingDisk,
     pub open: BTreeMap<u32, OpenEntry>,
+    pub(super) mappings: Vec<FileMapping>,
+    /// See [`note_change`](Self::note_change).
+    pub unmapped_change: Option<(String, u64, Option<Vec<u8>>)>,
+    /// For the names that took part in a renaming. Any other inode is a hash of the name.
+    pub inodes: BTreeMap<String, u64>,
+    has_typical_disk: bool,
+    /// The simulated disk is in the memory of the host.
+    capacity: u64,
     /// The files can grow by at least this many bytes.
     room: u64,
 }
@@ -44,14 +62,23 @@ pub fn file_type(name: &str) -> u64 {
     if is_directory(name) { DIRECTORY } else { REGULAR }
 }
 
-pub fn inode(name: &str) -> u64 {
-    xxhash_rust::xxh3::xxh3_64(name.as_bytes())
-}
-
 impl GuestFiles {
-    pub fn new(env: &Env) -> GuestFiles {
-        let open = BTreeMap::from([(ROOT, OpenEntry::default())]);
-        GuestFiles { disk: env.disk(), instant: env.blocking_disk(), open, room: 0 }
+    pub fn new(env: &Env, capacity: u64, has_typical_disk: bool) -> GuestFiles {
+        GuestFiles {
+            disk: env.disk(),
+            instant: env.blocking_disk(),
+            open: BTreeMap::from([(ROOT, OpenEntry::default())]),
+            mappings: Vec::new(),
+            unmapped_change: None,
+            inodes: BTreeMap::new(),
+            has_typical_disk,
+            capacity,
+            room: 0,
+        }
+    }
+
+    pub fn inode(&self, name: &str) -> u64 {
+        self.inodes.get(name).copied().unwrap_or(xxhash_rust::xxh3::xxh3_64(name.as_bytes()))
     }
 
     pub fn get(&mut self, descriptor: u32) -> WasiResult<&mut OpenEntry> {
@@ -81,7 +108,7 @@ impl GuestFiles {
 
     /// The structure `filestat`, without times.
     pub fn status(&self, name: &str) -> WasiResult<[u64; 8]> {
-        Ok([1, inode(name), file_type(name), 1, self.size(name)?, 0, 0, 0])
+        Ok([1, self.inode(name), file_type(name), 1, self.size(name)?, 0, 0, 0])
     }
 
     /// Without an offset, reads at the position of the descriptor, and advances it.
@@ -89,6 +116,8 @@ impl GuestFiles {
         let entry = self.open.get_mut(&file).ok_or(Errno::BadDescriptor)?;
         if is_directory(&entry.name) {
             return Err(Errno::IsDirectory);
+        } else if !entry.is_readable {
+            return Err(Errno::BadDescriptor);
         }
         let (file, at) = (self.instant.open(&entry.name)?, offset.unwrap_or(entry.position));
         let len = into.len().min(file.size()?.saturating_sub(at) as usize);
@@ -105,7 +134,14 @@ impl GuestFiles {
         let at = offset.unwrap_or(if entry.appends { size } else { entry.position });
         let end = at.saturating_add(bytes.len() as u64);
         self.reserve(file, end)?;
-        self.disk.write_at(self.name(file)?, at, bytes.to_vec()).await?;
+        let name = self.name(file)?.to_owned();
+        let first = if self.has_typical_disk { PAGE - at as usize % PAGE } else { bytes.len() };
+        let ((first, rest), mut next) = (bytes.split_at(first.min(bytes.len())), at);
+        for part in std::iter::once(first).chain(rest.chunks(PAGE)) {
+            self.disk.write_at(&name, next, part.to_vec()).await?;
+            next += part.len() as u64;
+        }
+        self.note_change(&name, at, Some(bytes));
         let entry = self.get(file)?;
         entry.position = if offset.is_none() { end } else { entry.position };
         if entry.syncs { self.sync(file).await } else { Ok(()) }
@@ -113,30 +149,64 @@ impl GuestFiles {
 
     pub async fn resize(&mut self, file: u32, size: u64) -> WasiResult {
         self.reserve(file, size)?;
-        Ok(self.disk.truncate(self.name(file)?, size).await?)
+        let name = self.name(file)?.to_owned();
+        self.truncate(&name, size).await
+    }
+
+    pub async fn truncate(&mut self, name: &str, size: u64) -> WasiResult {
+        let shrinks = size < self.size(name)?;
+        self.disk.truncate(name, size).await?;
+        if shrinks {
+            self.note_change(name, size, None);
+        }
+        Ok(())
     }
 
     /// Checks that the guest may write the file up to this offset.
     fn reserve(&mut self, file: u32, end: u64) -> WasiResult {
         if !self.get(file)?.is_writable {
             return Err(Errno::BadDescriptor);
-        } else if end > MAX_DISK_BYTES {
+        } else if end > self.capacity {
             return Err(Errno::FileTooLarge);
         }
         let growth = end.saturating_sub(self.size(self.name(file)?)?);
         if growth > self.room {
             let used: WasiResult<u64> = self.instant.list()?.iter().map(|it| self.size(it)).sum();
-            self.room = MAX_DISK_BYTES.saturating_sub(used?);
+            self.room = self.capacity.saturating_sub(used?);
         }
         self.room = self.room.checked_sub(growth).ok_or(Errno::NoSpace)?;
         Ok(())
     }
 
-    pub async fn sync(&mut self, file: u32) -> WasiResult {
-        Ok(match self.name(file)? {
-            name if is_directory(name) => self.disk.sync_dir().await,
-            name => self.disk.sync(name).await,
-        }?)
+    pub fn sync(&self, file: u32) -> impl Future<Output = WasiResult> + use<> {
+        let (name, disk) = (self.name(file).map(String::from), self.disk.clone());
+        let names = self.has_typical_disk.then(|| self.instant.clone());
+        async move {
+            match name? {
+                name if is_directory(&name) => Ok(disk.sync_dir().await?),
+                name => {
+                    disk.sync(&name).await?;
+                    Ok(names.map_or(Ok(()), |it| it.sync_dir())?)
+                }
+            }
+        }
+    }
+
+    /// As `flock` without waiting: mode 1 is shared, 2 is exclusive, and 8 unlocks.
+    pub fn lock(&mut self, file: u32, mode: u32) -> WasiResult {
+        let wanted = match mode {
+            1 => Some(FileLock::Shared),
+            2 => Some(FileLock::Exclusive),
+            8 => None,
+            _ => return Err(Errno::Invalid),
+        };
+        let name = self.name(file)?;
+        let others = self.open.iter().filter(|(other, it)| **other != file && it.name == name);
+        let mut pairs = others.filter_map(|(_, it)| it.lock.zip(wanted));
+        if pairs.any(|pair| pair != (FileLock::Shared, FileLock::Shared)) {
+            return Err(Errno::Again);
+        }
+        self.get(file).map(|entry| entry.lock = wanted)
     }
 
     pub fn seek(&mut self, file: u32, distance: i64, whence: u32) -> WasiResult<u64> {

@@ -1,15 +1,19 @@
-//! The functions of WASI by name. All others, such as those for sockets and links, return an error.
+//! The functions of WASI by name. All others, such as those for links, return an error.
 
 use super::failure::GuestStop;
 use super::files::{DEVICE, ROOT, file_type};
 use super::memory::{Errno, GuestMemory, WasiResult};
 use super::paths::APPEND;
-use super::{FUEL, GuestHost};
+use super::sockets::SOCKET;
+use super::streams::device;
+use super::{GuestHost, machine, probes};
 use labrpc::Time;
 use rand::RngCore;
 use wasmtime::{Caller, ExternType, InstancePre, Linker, Module, Result, Val};
 
-const WASI: &str = "wasi_snapshot_preview1";
+pub(super) const WASI: &str = "wasi_snapshot_preview1";
+/// The module of the functions that WASI lacks.
+pub(super) const OWN: &str = "shardlab";
 const NONBLOCK: u32 = 4;
 /// The fuel for a call, so that a loop of calls ends about as soon as any other.
 const CALL_FUEL: u64 = 500;
@@ -36,13 +40,21 @@ fn linker(module: &Module) -> Result<Linker<GuestHost>> {
             })?;
         }
     }
-    let groups = [process, transfers, descriptors, paths, super::probes::define];
+    let groups = [
+        process,
+        transfers,
+        descriptors,
+        paths,
+        probes::define,
+        machine::define_sockets,
+        machine::define_files,
+    ];
     groups.iter().try_for_each(|define| define(&mut linker))?;
     Ok(linker)
 }
 
 /// How a call fails: for the guest to handle, or with the guest's end.
-enum CallFailure {
+pub(super) enum CallFailure {
     Errno(Errno),
     Stop(GuestStop),
 }
@@ -63,7 +75,7 @@ pub(super) fn parts<'a>(
     (GuestMemory::new(bytes), host)
 }
 
-fn finish(
+pub(super) fn finish(
     caller: &mut Caller<'_, GuestHost>,
     touched: u64,
     outcome: Result<(), CallFailure>,
@@ -78,14 +90,14 @@ fn finish(
 
 /// Defines functions whose bodies may wait. A guest that has waited gets new fuel.
 macro_rules! define {
-    ($linker:ident, $host:ident, $memory:ident;
+    ($linker:ident, $module:ident, $host:ident, $memory:ident;
      $($name:ident($($argument:ident: $type:ty),*) $body:block)+) => {$(
         $linker.func_wrap_async(
-            WASI,
+            $module,
             stringify!($name),
             |mut caller: Caller<'_, GuestHost>, ($($argument,)*): ($($type,)*)| {
                 Box::new(async move {
-                    let ($memory, $host) = &mut parts(&mut caller);
+                    let ($memory, $host) = &mut super::imports::parts(&mut caller);
                     let before = $host.env.now();
                     let outcome = async {
                         // Only an exclusive reference to the host is `Send`.
@@ -94,17 +106,21 @@ macro_rules! define {
                         let outcome: WasiResult = $body;
                         outcome.map_err(CallFailure::Errno)
                     };
-                    let (outcome, touched, now) = (outcome.await, $memory.touched, $host.env.now());
+                    let outcome = outcome.await;
+                    let refreshed = $host.files.refresh_mappings($memory);
+                    let outcome = refreshed.map_err(CallFailure::Stop).and(outcome);
+                    let (touched, now) = ($memory.touched, $host.env.now());
                     if now > before {
                         $host.clock.resume(now);
-                        caller.set_fuel(FUEL)?;
+                        caller.set_fuel(super::FUEL)?;
                     }
-                    finish(&mut caller, touched, outcome)
+                    super::imports::finish(&mut caller, touched, outcome)
                 })
             },
         )?;
     )+};
 }
+pub(super) use define;
 
 fn process(linker: &mut Linker<GuestHost>) -> Result<()> {
     linker.func_wrap(WASI, "proc_exit", |code| Err::<(), _>(GuestStop::Exit(code).into()))?;
@@ -115,7 +131,7 @@ fn process(linker: &mut Linker<GuestHost>) -> Result<()> {
         finish(&mut caller, 0, outcome.map_err(CallFailure::Errno))
     };
     linker.func_wrap(WASI, "clock_time_get", read_clock)?;
-    define! { linker, host, memory;
+    define! { linker, WASI, host, memory;
         args_get(list: u32, at: u32) { memory.put_strings(&host.arguments, list, at) }
         args_sizes_get(count: u32, size: u32) {
             memory.put_string_sizes(&host.arguments, count, size)
@@ -138,7 +154,7 @@ fn process(linker: &mut Linker<GuestHost>) -> Result<()> {
 }
 
 fn transfers(linker: &mut Linker<GuestHost>) -> Result<()> {
-    define! { linker, host, memory;
+    define! { linker, WASI, host, memory;
         fd_read(file: u32, list: u32, count: u32, out: u32) {
             let len = host.read(file, memory.buffer(list, count)?).await?;
             memory.put_size(out, len)
@@ -149,11 +165,14 @@ fn transfers(linker: &mut Linker<GuestHost>) -> Result<()> {
         }
         fd_write(file: u32, list: u32, count: u32, out: u32) {
             let bytes = memory.buffer(list, count)?;
-            match host.streams.has(file) {
-                true => host.streams.write(file, bytes).map_err(CallFailure::Stop)?,
-                false => host.files.write(file, None, bytes).await?,
+            let mut len = bytes.len();
+            if host.streams.has(file) {
+                host.streams.write(file, bytes).map_err(CallFailure::Stop)?;
+            } else if host.sockets.has(file) {
+                len = host.sockets.write(file, bytes)?;
+            } else {
+                host.files.write(file, None, bytes).await?;
             }
-            let len = bytes.len();
             memory.put_size(out, len)
         }
         fd_pwrite(file: u32, list: u32, count: u32, offset: u64, out: u32) {
@@ -174,8 +193,13 @@ fn transfers(linker: &mut Linker<GuestHost>) -> Result<()> {
 }
 
 fn descriptors(linker: &mut Linker<GuestHost>) -> Result<()> {
-    define! { linker, host, memory;
-        fd_close(file: u32) { if host.streams.has(file) { Ok(()) } else { host.files.close(file) } }
+    define! { linker, WASI, host, memory;
+        fd_close(file: u32) {
+            match host.streams.has(file) {
+                true => Ok(()),
+                false => host.sockets.close(file).or_else(|_| host.files.close(file)),
+            }
+        }
         fd_seek(file: u32, distance: i64, whence: u32, out: u32) {
             memory.put_words(out, [host.files.seek(file, distance, whence)?])
         }
@@ -187,7 +211,7 @@ fn descriptors(linker: &mut Linker<GuestHost>) -> Result<()> {
         fd_fdstat_set_flags(file: u32, flags: u32) {
             if host.streams.is_input(file) {
                 host.streams.is_nonblocking = flags & NONBLOCK != 0;
-            } else if !host.streams.has(file) {
+            } else if !host.streams.has(file) && !host.sockets.has(file) {
                 host.files.get(file)?.appends = flags & APPEND != 0;
             }
             Ok(())
@@ -210,13 +234,17 @@ fn descriptors(linker: &mut Linker<GuestHost>) -> Result<()> {
 }
 
 fn paths(linker: &mut Linker<GuestHost>) -> Result<()> {
-    define! { linker, host, memory;
+    define! { linker, WASI, host, memory;
         path_open(
             base: u32, _links: u32, at: u32, len: u32, how: u32, rights: u64, _inherited: u64,
             flags: u32, out: u32
         ) {
-            let path = host.files.resolve(base, memory.slice(at, len)?)?;
-            memory.put_size(out, host.files.open(path, how, rights, flags).await? as usize)
+            let path = memory.slice(at, len)?;
+            let file = match device(path).filter(|_| base == ROOT) {
+                Some(device) => device,
+                None => host.files.open(host.files.resolve(base, path)?, how, rights, flags).await?,
+            };
+            memory.put_size(out, file as usize)
         }
         path_filestat_get(base: u32, _links: u32, at: u32, len: u32, out: u32) {
             let name = host.files.find(&host.files.resolve(base, memory.slice(at, len)?)?)?;
@@ -242,18 +270,22 @@ fn paths(linker: &mut Linker<GuestHost>) -> Result<()> {
 
 impl GuestHost {
     async fn read(&mut self, file: u32, into: &mut [u8]) -> WasiResult<usize> {
-        if !self.streams.is_input(file) {
+        if self.sockets.has(file) {
+            return self.sockets.read(file, into);
+        } else if !self.streams.is_input(file) {
             return if self.streams.has(file) { Ok(0) } else { self.files.read(file, None, into) };
         }
         if self.streams.is_nonblocking && self.streams.input.backlog() == 0 {
             return Err(Errno::Again);
         }
-        self.wait(Time::NEVER, true).await;
+        self.wait(Time::NEVER, |host, context| host.streams.input.is_ready(context)).await;
         Ok(self.streams.input.read(into))
     }
 
     fn type_and_flags(&mut self, file: u32) -> WasiResult<(u64, u32)> {
-        if self.streams.has(file) {
+        if self.sockets.has(file) {
+            return Ok((SOCKET, NONBLOCK));
+        } else if self.streams.has(file) {
             let is_nonblocking = self.streams.is_input(file) && self.streams.is_nonblocking;
             return Ok((DEVICE, NONBLOCK * u32::from(is_nonblocking)));
         }

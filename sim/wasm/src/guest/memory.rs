@@ -5,8 +5,12 @@ use labrpc::DiskError;
 /// The error numbers of WASI.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Errno {
+    AddressInUse = 3,
+    AddressNotAvailable = 4,
     Again = 6,
     BadDescriptor = 8,
+    ConnectionRefused = 14,
+    ConnectionReset = 15,
     Exists = 20,
     Fault = 21,
     FileTooLarge = 22,
@@ -15,11 +19,13 @@ pub enum Errno {
     IsDirectory = 31,
     TooManyFiles = 33,
     NameTooLong = 37,
+    NetworkUnreachable = 40,
     NotFound = 44,
     NoSpace = 51,
     NotImplemented = 52,
     NotDirectory = 54,
     NotEmpty = 55,
+    BrokenPipe = 64,
     NotCapable = 76,
 }
 
@@ -36,7 +42,7 @@ impl From<DiskError> for Errno {
 }
 
 /// As `IOV_MAX` on Linux.
-pub const MAX_LIST: u32 = 1024;
+const MAX_LIST: u32 = 1024;
 
 pub struct GuestMemory<'a> {
     bytes: &'a mut [u8],

@@ -5,24 +5,32 @@ mod clock;
 mod failure;
 mod files;
 mod imports;
+mod machine;
+mod mappings;
 mod memory;
 mod paths;
 mod poll;
 mod probes;
+mod sockets;
 mod streams;
 
 pub use channel::{GuestChannel, GuestFrame, GuestInput};
 pub use failure::{ENDLESS_LOOP, GUEST_CHECKS, GuestFailure, MEMORY_LIMIT};
 pub use imports::link;
+pub use machine::GuestMachine;
 pub use probes::{DATA_RACE, GuestProbes};
 
 use bytes::Bytes;
+use failure::{GuestStop, LastWords};
 use labrpc::{Env, Rng};
 use std::time::Duration;
 use wasmtime::{InstancePre, Memory, Store};
 
 /// About as many instructions may pass between two waits of a guest.
 const FUEL: u64 = 2_000_000_000;
+/// The bytes of memory that a guest may have, and as many of files.
+const ROOM: usize = 256 << 20;
+const ROOM_ON_MACHINE: usize = 1 << 30;
 
 type MessageSink = Box<dyn FnMut(Bytes) -> Result<(), GuestFailure> + Send>;
 
@@ -58,14 +66,28 @@ pub struct GuestHost {
     clock: clock::GuestClock,
     streams: streams::GuestStreams,
     files: files::GuestFiles,
+    sockets: sockets::GuestSockets,
+    machine: Option<GuestMachine>,
+}
+
+/// How a guest has ended.
+pub struct GuestEnd {
+    /// The end as a finding.
+    pub failure: GuestFailure,
+    /// Whether the program has exited of its own accord, without a panic.
+    pub has_exited: bool,
 }
 
 pub async fn run(
     linked: &InstancePre<GuestHost>,
     env: Env,
-    (setup, probes): (GuestSetup, Option<GuestProbes>),
+    (setup, probes, machine): (GuestSetup, Option<GuestProbes>, Option<GuestMachine>),
     receive: MessageSink,
-) -> GuestFailure {
+) -> GuestEnd {
+    let (room, has_typical_disk, entropy) = match &machine {
+        Some(it) => (ROOM_ON_MACHINE, it.has_typical_disk, format!("start {}", it.earlier_starts)),
+        None => (ROOM, false, "guest".into()),
+    };
     let host = GuestHost {
         clock: clock::GuestClock::new(&env, &setup),
         arguments: [vec!["node".into()], setup.arguments].concat(),
@@ -73,10 +95,12 @@ pub async fn run(
         name: setup.name.clone(),
         probes,
         memory: None,
-        limits: failure::GrowthLimits,
-        entropy: env.rng("guest"),
+        limits: failure::GrowthLimits(room),
+        entropy: env.rng(&entropy),
         streams: streams::GuestStreams::new(setup.channel, setup.input, receive),
-        files: files::GuestFiles::new(&env),
+        files: files::GuestFiles::new(&env, room as u64, has_typical_disk),
+        sockets: sockets::GuestSockets::default(),
+        machine,
         env: env.clone(),
     };
     let mut store = Store::new(linked.module().engine(), host);
@@ -84,13 +108,20 @@ pub async fn run(
     let error = start(linked, &mut store).await.err();
     // This never returns if the node has crashed in the guest's last step.
     _ = env.disk().list().await;
-    failure::explain(&setup.name, error, store.data_mut().streams.last_words())
+    let words = store.data_mut().streams.last_words();
+    let is_exit = |it: &wasmtime::Error| matches!(it.downcast_ref(), Some(GuestStop::Exit(_)));
+    let has_exited = error.as_ref().is_none_or(is_exit) && matches!(words, LastWords::Line(_));
+    GuestEnd { failure: failure::explain(&setup.name, error, words), has_exited }
 }
 
 async fn start(
     linked: &InstancePre<GuestHost>,
     store: &mut Store<GuestHost>,
 ) -> wasmtime::Result<()> {
+    for (path, content) in store.data().machine.iter().flat_map(|it| &it.files) {
+        let failed = |_| wasmtime::Error::msg(format!("its disk refuses the file {path}"));
+        store.data().files.provide(path, content).map_err(failed)?;
+    }
     store.set_fuel(FUEL)?;
     let instance = linked.instantiate_async(&mut *store).await?;
     store.data_mut().memory = instance.get_memory(&mut *store, "memory");

@@ -3,7 +3,7 @@
 //! The name of a file is its path without the first `/`. A directory is an empty file whose name
 //! ends with `/`. The root has the empty name.
 
-use super::files::{GuestFiles, ORPHAN, OpenEntry, file_type, inode, is_directory};
+use super::files::{GuestFiles, ORPHAN, OpenEntry, file_type, is_directory};
 use super::memory::{Errno, WasiResult};
 
 const MAX_PATH: usize = 1024;
@@ -17,6 +17,7 @@ const EXCLUSIVE: u32 = 4;
 const TRUNCATE: u32 = 8;
 pub const APPEND: u32 = 1;
 const SYNC: u32 = 2 | 16;
+const MAY_READ: u64 = 1 << 1;
 const MAY_WRITE: u64 = 1 << 6;
 
 impl GuestFiles {
@@ -62,13 +63,31 @@ impl GuestFiles {
             true if how & (CREATE | TRUNCATE) != 0 => return Err(Errno::IsDirectory),
             false if how & ONLY_DIRECTORY != 0 => return Err(Errno::NotDirectory),
             false if how & TRUNCATE != 0 && self.size(&name)? > 0 => {
-                self.disk.truncate(&name, 0).await?;
+                self.truncate(&name, 0).await?;
             }
             _ => {}
         }
         let (appends, syncs) = (flags & APPEND != 0, flags & SYNC != 0);
         let is_writable = rights & MAY_WRITE != 0 && !is_directory(&name);
-        self.add(OpenEntry { name, position: 0, appends, syncs, is_writable })
+        let is_readable = rights & MAY_READ != 0 || !is_writable;
+        self.add(OpenEntry { name, appends, syncs, is_readable, is_writable, ..Default::default() })
+    }
+
+    /// Writes a durable file and its directories, unless the file exists.
+    pub fn provide(&self, path: &str, content: &str) -> WasiResult {
+        if self.find(path).is_ok() {
+            return Ok(());
+        }
+        let directories = path.match_indices('/').map(|(end, _)| &path[..=end]);
+        for directory in directories.filter(|it| !BUILT_IN.contains(it)) {
+            self.instant.create(directory)?;
+        }
+        // A crash must not leave a part of it.
+        let draft = format!("{ORPHAN}draft");
+        let file = self.instant.create(&draft)?;
+        file.truncate(0).and_then(|()| file.write_at(0, content.as_bytes()))?;
+        file.sync().and_then(|()| self.instant.sync_dir())?;
+        Ok(self.instant.rename(&draft, path)?)
     }
 
     pub async fn create_directory(&mut self, path: String) -> WasiResult {
@@ -100,11 +119,17 @@ impl GuestFiles {
             self.instant.create(&copy)?.write_at(0, &self.instant.read(name)?)?;
             self.redirect(name, &copy);
         }
+        // A mapping without a descriptor keeps its bytes, and no write reaches it.
+        self.mappings.iter_mut().filter(|it| it.name == name).for_each(|it| it.name.clear());
         Ok(())
     }
 
     fn redirect(&mut self, from: &str, to: &str) {
         self.open.values_mut().filter(|it| it.name == from).for_each(|it| it.name = to.into());
+        self.mappings.iter_mut().filter(|it| it.name == from).for_each(|it| it.name = to.into());
+        let inode = self.inode(from);
+        let next = xxhash_rust::xxh3::xxh3_64_with_seed(from.as_bytes(), inode);
+        self.inodes.extend([(to.into(), inode), (from.into(), next)]);
     }
 
     pub async fn rename(&mut self, from: String, to: String) -> WasiResult {
@@ -135,16 +160,21 @@ impl GuestFiles {
     }
 
     /// The entries of a directory as `fd_readdir` returns them, without the first `skipped`.
-    pub fn entries(&self, directory: u32, skipped: u64) -> WasiResult<Vec<u8>> {
-        let directory = self.name(directory)?;
-        if !is_directory(directory) {
+    pub fn entries(&mut self, descriptor: u32, skipped: u64) -> WasiResult<Vec<u8>> {
+        let directory = self.name(descriptor)?.to_owned();
+        if !is_directory(&directory) {
             return Err(Errno::NotDirectory);
         }
-        let (tree, mut bytes) = (self.tree(directory)?, Vec::new());
-        let all = tree.iter().map(|name| (name, name[directory.len()..].trim_end_matches('/')));
+        if skipped == 0 || self.get(descriptor)?.listing.is_empty() {
+            self.get(descriptor)?.listing = self.tree(&directory)?;
+        }
+        // The first name is that of the directory, which may have been renamed since.
+        let (tree, mut bytes) = (&self.open[&descriptor].listing, Vec::new());
+        let start = tree.first().map_or(0, String::len);
+        let all = tree.iter().filter_map(|it| Some((it, it.get(start..)?.trim_end_matches('/'))));
         let children = all.filter(|(_, short)| !short.is_empty() && !short.contains('/'));
         for ((name, short), next) in children.zip(1..).skip(skipped as usize) {
-            let head = [next, inode(name), short.len() as u64 | file_type(name) << 32];
+            let head = [next, self.inode(name), short.len() as u64 | file_type(name) << 32];
             bytes.extend(head.into_iter().flat_map(u64::to_le_bytes).chain(short.bytes()));
         }
         Ok(bytes)

@@ -1,7 +1,7 @@
 //! The host's end of the Go package `probe`: races, delays at locks, and changes of fields.
 
 use super::GuestHost;
-use super::imports::parts;
+use super::imports::{OWN, parts};
 use labrpc::lock;
 use sim_model::checks::CheckInfo;
 use sim_model::internal::{CodeAct, CodeEvent, CodeRemark, LockPlace};
@@ -10,8 +10,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use wasmtime::{Caller, Linker, Result};
-
-const MODULE: &str = "shardlab";
 
 /// Two goroutines have used a variable without an order between them.
 pub const DATA_RACE: &CheckInfo = &CheckInfo::external(
@@ -122,10 +120,10 @@ fn with_text(
 
 pub(super) fn define(linker: &mut Linker<GuestHost>) -> Result<()> {
     type Guest<'a> = Caller<'a, GuestHost>;
-    linker.func_wrap(MODULE, "site", |guest: Guest<'_>, site: u32, at: u32, len: u32| {
+    linker.func_wrap(OWN, "site", |guest: Guest<'_>, site: u32, at: u32, len: u32| {
         with_text(guest, (at, len), |probes, text| probes.define(site, text));
     })?;
-    linker.func_wrap(MODULE, "field", |guest: Guest<'_>, site: u32, at: u32, len: u32| {
+    linker.func_wrap(OWN, "field", |guest: Guest<'_>, site: u32, at: u32, len: u32| {
         with_text(guest, (at, len), |probes, text| {
             let (name, value) = text.split_once('\t').unwrap_or_default();
             probes.remark(site, CodeEvent::Field { name: name.into(), value: value.into() });
@@ -137,22 +135,15 @@ pub(super) fn define(linker: &mut Linker<GuestHost>) -> Result<()> {
             .iter()
             .for_each(|it| it.race(name, (site, writes == 1), (earlier, has_written == 1)));
     };
-    linker.func_wrap(MODULE, "race", race)?;
-    linker.func_wrap(MODULE, "delay", |guest: Guest<'_>, lock: u32| {
+    linker.func_wrap(OWN, "race", race)?;
+    linker.func_wrap(OWN, "delay", |guest: Guest<'_>, lock: u32| {
         let delay = guest.data().probes.as_ref().and_then(|it| it.delay(lock));
         delay.unwrap_or_default().as_nanos() as u64
     })?;
-    linker.func_wrap(
-        MODULE,
-        "delayed",
-        |guest: Guest<'_>, lock: u32, write: u32, nanos: u64| {
-            let Some(probes) = &guest.data().probes else { return };
-            let overwritten = probes.site(write).map(|it| (it.variable.clone(), it.line.clone()));
-            probes.remark(
-                lock,
-                CodeEvent::Delayed { span: Duration::from_nanos(nanos), overwritten },
-            );
-        },
-    )?;
+    linker.func_wrap(OWN, "delayed", |guest: Guest<'_>, lock: u32, write: u32, nanos: u64| {
+        let Some(probes) = &guest.data().probes else { return };
+        let overwritten = probes.site(write).map(|it| (it.variable.clone(), it.line.clone()));
+        probes.remark(lock, CodeEvent::Delayed { span: Duration::from_nanos(nanos), overwritten });
+    })?;
     Ok(())
 }

@@ -3,11 +3,24 @@
 use super::MessageSink;
 use super::channel::{GuestChannel, GuestInput};
 use super::failure::{GuestStop, LastWords};
+use super::sockets::SOCKETS;
 use bytes::BytesMut;
 
 /// The rest of a longer line of the log is left out, in bytes.
 const MAX_LOG_LINE: usize = 1_000;
 const MAX_PANIC_LINES: usize = 80;
+/// The descriptor of `/dev/null`.
+const NULL: u32 = SOCKETS.end;
+
+/// The descriptor of the device at this path from the root.
+pub fn device(path: &[u8]) -> Option<u32> {
+    match path {
+        b"dev/stdout" => Some(1),
+        b"dev/stderr" => Some(2),
+        b"dev/null" => Some(NULL),
+        _ => None,
+    }
+}
 
 pub struct GuestStreams {
     channel: GuestChannel,
@@ -38,7 +51,7 @@ impl GuestStreams {
     }
 
     pub fn has(&self, descriptor: u32) -> bool {
-        descriptor <= 2 || self.is_input(descriptor)
+        descriptor <= 2 || descriptor == NULL || self.is_input(descriptor)
     }
 
     pub fn is_input(&self, descriptor: u32) -> bool {
@@ -46,7 +59,9 @@ impl GuestStreams {
     }
 
     pub fn write(&mut self, descriptor: u32, bytes: &[u8]) -> Result<(), GuestStop> {
-        if descriptor != self.channel.descriptors().1 {
+        if descriptor == NULL {
+            return Ok(());
+        } else if descriptor != self.channel.descriptors().1 {
             bytes.split_inclusive(|byte| *byte == b'\n').for_each(|part| self.log(part));
             return Ok(());
         }

@@ -13,12 +13,16 @@ import (
 var hoard [][]byte
 
 func main() {
-	map[string]func(){
+	parts := map[string]func(){
 		"chance": chance, "clock": clock, "echo": echo, "files": files, "host": host, "power": power,
 		"spin": spin, "allocate": allocate, "flood": flood, "exit": exit,
 		"recurse": func() { recurse(0) },
 		"panic":   func() { hoard[3] = nil },
-	}[os.Args[1]]()
+	}
+	for name, part := range partsForLinux {
+		parts[name] = part
+	}
+	parts[os.Args[1]]()
 	time.Sleep(time.Hour)
 }
 

@@ -1,0 +1,267 @@
+//! The handles through which a program uses streams, and the task that moves their segments.
+//!
+//! The observer of a run locks the kernels while the world is locked. So no code here calls an
+//! `Env` while it holds that lock.
+
+use crate::connection::{ConnectionEnd, StreamError, WINDOW, wake};
+use crate::network::Kernels;
+use crate::segment::{EndId, Segment, SegmentContent};
+use bytes::Bytes;
+use labrpc::sim::{DropReason, Observed, View};
+use labrpc::{Env, Rng, Time, lock};
+use std::future::poll_fn;
+use std::io::Read;
+use std::net::SocketAddrV4;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, ready};
+
+/// A recording keeps the bytes of a message of this size.
+const SEGMENT_BYTES: usize = 4_000;
+/// One in this many reads returns only a part of what it could.
+const READS_PER_SPLIT: u64 = 16;
+
+/// The streams of one run. A clone refers to the same network.
+#[derive(Clone, Default)]
+pub struct StreamNetwork(Arc<Mutex<Kernels>>);
+
+impl StreamNetwork {
+    /// Lets a connection to `localhost` reach whichever node listens at its port.
+    pub fn share_localhost(&self) {
+        lock(&self.0).port_owners.get_or_insert_default();
+    }
+
+    /// Call this once in each boot. The streams then receive all one-way messages of the node.
+    pub fn attach(&self, env: &Env) -> StreamHost {
+        let (now, splits) = (env.now(), Arc::new(Mutex::new(env.rng("split reads"))));
+        lock(&self.0).boot(env.id(), env.boot(), now);
+        let host = StreamHost { network: self.clone(), env: env.clone(), splits };
+        env.spawn(host.clone().serve());
+        host
+    }
+
+    /// Call this for each event of the run. It acts for the machines whose process is down.
+    pub fn observe(&self, seen: &Observed<'_>, world: &View<'_>) {
+        let ends = match *seen {
+            Observed::Crashed { node, power, .. } => lock(&self.0).crash(node, power),
+            Observed::Lost { packet, why: DropReason::Down } => {
+                Vec::from_iter(Segment::decode(&packet.body).map(|it| it.to.other()))
+            }
+            _ => return,
+        };
+        let kernels = &mut *lock(&self.0);
+        for end in ends {
+            if kernels.killed.contains(&end.peer) && world.is_linked(end.peer, end.node) {
+                kernels.reset_soon(end);
+            }
+        }
+    }
+}
+
+/// The sockets of one boot.
+#[derive(Clone)]
+pub struct StreamHost {
+    network: StreamNetwork,
+    env: Env,
+    splits: Arc<Mutex<Rng>>,
+}
+
+impl StreamHost {
+    /// Port 0 stands for a free one.
+    ///
+    /// # Errors
+    /// If the address is in use, or belongs to another node.
+    pub fn listen(&self, at: SocketAddrV4) -> Result<StreamListener, StreamError> {
+        let port = self.with(|it| it.listen(self.env.id(), at))??;
+        Ok(StreamListener { host: self.clone(), address: SocketAddrV4::new(*at.ip(), port) })
+    }
+
+    /// Begins to connect. [`ByteStream::poll_writable`] tells the outcome.
+    ///
+    /// # Errors
+    /// If the address is outside the simulation.
+    pub fn connect(&self, to: SocketAddrV4) -> Result<ByteStream, StreamError> {
+        let id = self.with(|it| it.connect(self.env.id(), to))??;
+        self.flush();
+        Ok(ByteStream { host: self.clone(), id })
+    }
+
+    /// Fails if the boot has ended.
+    fn with<T>(&self, change: impl FnOnce(&mut Kernels) -> T) -> Result<T, StreamError> {
+        let kernels = &mut *lock(&self.network.0);
+        let runs = kernels.running.get(&self.env.id()).is_some_and(|it| it.boot == self.env.boot());
+        runs.then(|| change(kernels)).ok_or(StreamError::Reset)
+    }
+
+    fn flush(&self) {
+        let node = self.env.id();
+        while let Ok(Some(segment)) = self.with(|it| it.kernel(node).outbox.pop_front()) {
+            if segment.to.node == node {
+                _ = self.with(|it| it.arrive(segment));
+            } else {
+                let body = labgob::encode(&segment).expect("a segment has only plain data");
+                self.env.send(segment.to.node, segment.kind(), body);
+            }
+        }
+    }
+
+    async fn serve(self) {
+        let (node, mut timer) = (self.env.id(), self.env.sleep_until(Time::NEVER));
+        poll_fn(|context| {
+            loop {
+                while let Poll::Ready(message) = self.env.poll_recv(context) {
+                    _ = self.with(|it| Segment::decode(&message.body).map(|one| it.arrive(one)));
+                }
+                let now = self.env.now();
+                timer.reset(self.with(|it| it.tick(node, now)).unwrap_or(Time::NEVER));
+                self.flush();
+                _ = self.with(|it| it.kernel(node).task = Some(context.waker().clone()));
+                ready!(Pin::new(&mut timer).poll(context));
+            }
+        })
+        .await
+    }
+}
+
+/// A port that accepts connections until it is dropped.
+pub struct StreamListener {
+    host: StreamHost,
+    address: SocketAddrV4,
+}
+
+impl StreamListener {
+    /// With the chosen port.
+    pub fn address(&self) -> SocketAddrV4 {
+        self.address
+    }
+
+    /// Ready if [`poll_accept`](Self::poll_accept) is.
+    pub fn poll_ready(&self, context: &Context<'_>) -> Poll<()> {
+        let first = self.host.with(|it| {
+            let port = it.kernel(self.host.env.id()).ports.get_mut(&self.address)?;
+            port.waiter = Some(context.waker().clone());
+            port.backlog.front().map(drop)
+        });
+        first.ok().flatten().map_or(Poll::Pending, Poll::Ready)
+    }
+
+    /// Takes the oldest connection.
+    pub fn poll_accept(&self, context: &Context<'_>) -> Poll<ByteStream> {
+        ready!(self.poll_ready(context));
+        let (node, port) = (self.host.env.id(), self.address);
+        let id = self.host.with(|it| it.kernel(node).ports.get_mut(&port)?.backlog.pop_front());
+        Poll::Ready(ByteStream { host: self.host.clone(), id: id.ok().flatten().expect("ready") })
+    }
+}
+
+impl Drop for StreamListener {
+    fn drop(&mut self) {
+        _ = self.host.with(|it| {
+            let port = it.kernel(self.host.env.id()).ports.remove(&self.address);
+            port.into_iter().flat_map(|port| port.backlog).for_each(|end| it.close(end));
+        });
+    }
+}
+
+/// One end of a connection. Dropping it closes the connection, and what it has written arrives.
+pub struct ByteStream {
+    host: StreamHost,
+    id: EndId,
+}
+
+impl ByteStream {
+    fn with<T>(&self, change: impl FnOnce(&mut ConnectionEnd) -> T) -> Result<T, StreamError> {
+        self.host.with(|it| it.ends.get_mut(&self.id).map(change))?.ok_or(StreamError::Reset)
+    }
+
+    /// Its own address, and that of the other end.
+    ///
+    /// # Errors
+    /// If the boot has ended.
+    pub fn addresses(&self) -> Result<[SocketAddrV4; 2], StreamError> {
+        self.with(|end| end.addresses)
+    }
+
+    /// The number of bytes that can be read. 0 is the end of the stream.
+    pub fn poll_readable(&self, context: &Context<'_>) -> Poll<Result<usize, StreamError>> {
+        self.with(|ConnectionEnd { input, error, .. }| {
+            if !input.bytes.is_empty() || input.has_ended {
+                return Poll::Ready(Ok(input.bytes.len()));
+            }
+            input.reader = Some(context.waker().clone());
+            error.map_or(Poll::Pending, |it| Poll::Ready(Err(it)))
+        })?
+    }
+
+    /// The number of bytes that can be written, once the connection exists.
+    pub fn poll_writable(&self, context: &Context<'_>) -> Poll<Result<usize, StreamError>> {
+        self.with(|ConnectionEnd { output, error, is_established, .. }| match *error {
+            Some(error) => Poll::Ready(Err(error)),
+            None if output.has_ended => Poll::Ready(Err(StreamError::BrokenPipe)),
+            None if *is_established && output.unread_bytes < WINDOW => {
+                Poll::Ready(Ok(WINDOW - output.unread_bytes))
+            }
+            None => {
+                output.writer = Some(context.waker().clone());
+                Poll::Pending
+            }
+        })?
+    }
+
+    /// Reads some bytes. The seed decides whether those are all that have arrived.
+    pub fn poll_read(
+        &self,
+        context: &Context<'_>,
+        into: &mut [u8],
+    ) -> Poll<Result<usize, StreamError>> {
+        let mut len = ready!(self.poll_readable(context))?.min(into.len());
+        let splits = &mut *lock(&self.host.splits);
+        if len > 1 && splits.below(READS_PER_SPLIT) == 0 {
+            len = splits.in_range(1..=len as u64 - 1) as usize;
+        }
+        self.with(|end| end.input.bytes.read_exact(&mut into[..len]).expect("they are there"))?;
+        self.host.with(|it| {
+            if let Some(ConnectionEnd { output, .. }) = it.ends.get_mut(&self.id.other()) {
+                output.unread_bytes -= len;
+                wake(&mut output.writer);
+            }
+        })?;
+        Poll::Ready(Ok(len))
+    }
+
+    /// Writes as many bytes as the window has room for.
+    pub fn poll_write(
+        &self,
+        context: &Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<Result<usize, StreamError>> {
+        let len = ready!(self.poll_writable(context))?.min(bytes.len());
+        self.with(|end| end.output.unread_bytes += len)?;
+        for part in bytes[..len].chunks(SEGMENT_BYTES).map(Bytes::copy_from_slice) {
+            self.host.with(|it| it.send(self.id, SegmentContent::Data(part)))?;
+        }
+        self.host.flush();
+        Poll::Ready(Ok(len))
+    }
+
+    /// Ends the stream to the other end, which may go on writing.
+    pub fn shut_down_writing(&self) {
+        if self.with(|end| std::mem::replace(&mut end.output.has_ended, true)) == Ok(false) {
+            _ = self.host.with(|it| it.send(self.id, SegmentContent::Close));
+        }
+    }
+
+    /// From now on, a read does not wait.
+    pub fn shut_down_reading(&self) {
+        _ = self.with(|ConnectionEnd { input, .. }| {
+            input.has_ended = true;
+            wake(&mut input.reader);
+        });
+    }
+}
+
+impl Drop for ByteStream {
+    fn drop(&mut self) {
+        _ = self.host.with(|it| it.close(self.id));
+    }
+}

@@ -1,0 +1,243 @@
+//! What the kernels of all nodes know: ports and connections. Sends nothing and reads no clock.
+
+use crate::connection::{ConnectionEnd, PATIENCE, StreamError, wake};
+use crate::segment::{EndId, Segment, SegmentContent};
+use labrpc::{Boot, NodeId, Time};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::ops::Range;
+use std::task::Waker;
+use std::time::Duration;
+
+const SUBNET: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 0);
+const EPHEMERAL_PORTS: Range<u16> = 32_768..61_000;
+/// The default of Go.
+const KEEP_ALIVE: Duration = Duration::from_secs(15);
+/// The reset from a machine without a process takes this long.
+const RESET_DELAY: Duration = Duration::from_millis(2);
+
+/// Node 1 has the address 10.0.0.1, and so on.
+pub fn address_of(node: NodeId) -> Ipv4Addr {
+    Ipv4Addr::from_bits(SUBNET.to_bits() + node.0)
+}
+
+#[derive(Default)]
+pub(crate) struct ListeningPort {
+    pub(crate) backlog: VecDeque<EndId>,
+    pub(crate) waiter: Option<Waker>,
+}
+
+/// The state of one boot.
+pub(crate) struct Kernel {
+    pub(crate) boot: Boot,
+    pub(crate) ports: BTreeMap<SocketAddrV4, ListeningPort>,
+    pub(crate) outbox: VecDeque<Segment>,
+    pub(crate) task: Option<Waker>,
+    /// Ends whose peer has been killed, and when they learn of it.
+    resets: Vec<(EndId, Option<Time>)>,
+    next_keep_alive: Time,
+}
+
+#[derive(Default)]
+pub(crate) struct Kernels {
+    pub(crate) running: BTreeMap<NodeId, Kernel>,
+    pub(crate) ends: BTreeMap<EndId, ConnectionEnd>,
+    /// If all nodes share `localhost`: the node that has last listened at each port.
+    pub(crate) port_owners: Option<BTreeMap<u16, NodeId>>,
+    /// The nodes whose machine runs without the process.
+    pub(crate) killed: BTreeSet<NodeId>,
+    dialled: BTreeMap<NodeId, u32>,
+}
+
+impl Kernels {
+    pub(crate) fn boot(&mut self, node: NodeId, boot: Boot, now: Time) {
+        let ((ports, outbox, task, resets), next_keep_alive) =
+            (Default::default(), now + KEEP_ALIVE);
+        self.running.insert(node, Kernel { boot, ports, outbox, task, resets, next_keep_alive });
+        self.killed.remove(&node);
+    }
+
+    /// Returns the other ends of the node's connections.
+    pub(crate) fn crash(&mut self, node: NodeId, power: bool) -> Vec<EndId> {
+        self.running.remove(&node);
+        self.killed.extend((!power).then_some(node));
+        let own = Vec::from_iter(self.ends.keys().filter(|it| it.node == node).copied());
+        own.into_iter().inspect(|it| _ = self.ends.remove(it)).map(EndId::other).collect()
+    }
+
+    pub(crate) fn reset_soon(&mut self, end: EndId) {
+        if let Some(kernel) = self.running.get_mut(&end.node) {
+            kernel.resets.push((end, None));
+            wake(&mut kernel.task);
+        }
+    }
+
+    /// Returns the port. For port 0, that is a free one.
+    pub(crate) fn listen(&mut self, node: NodeId, at: SocketAddrV4) -> Result<u16, StreamError> {
+        let (ip, ports) = (*at.ip(), &mut self.kernel(node).ports);
+        if !(ip.is_unspecified() || ip.is_loopback() || ip == address_of(node)) {
+            return Err(StreamError::AddressNotAvailable);
+        }
+        // Nodes that share `localhost` need different ones.
+        let mut free = EPHEMERAL_PORTS.rev().skip(100 * node.0 as usize);
+        let overlaps =
+            |other: &Ipv4Addr| *other == ip || other.is_unspecified() || ip.is_unspecified();
+        let is_free = |port: &u16| !ports.keys().any(|it| it.port() == *port && overlaps(it.ip()));
+        let port = match at.port() {
+            0 => free.find(is_free),
+            port => Some(port).filter(is_free),
+        };
+        let port = port.ok_or(StreamError::AddressInUse)?;
+        ports.insert(SocketAddrV4::new(ip, port), ListeningPort::default());
+        self.port_owners.as_mut().map(|it| it.insert(port, node));
+        Ok(port)
+    }
+
+    pub(crate) fn connect(&mut self, node: NodeId, to: SocketAddrV4) -> Result<EndId, StreamError> {
+        let is_local = to.ip().is_loopback() || to.ip().is_unspecified();
+        let peer = match to.ip().to_bits().wrapping_sub(SUBNET.to_bits()) {
+            _ if is_local && self.kernel(node).ports.keys().any(|it| it.port() == to.port()) => {
+                node
+            }
+            _ if is_local => {
+                *self.port_owners.iter().find_map(|it| it.get(&to.port())).unwrap_or(&node)
+            }
+            number @ 1..64 => NodeId(number),
+            _ => return Err(StreamError::Unreachable),
+        };
+        let number = *self.dialled.entry(node).and_modify(|it| *it += 1).or_default();
+        let port = EPHEMERAL_PORTS.start + (number % EPHEMERAL_PORTS.len() as u32) as u16;
+        let ips = if is_local { [Ipv4Addr::LOCALHOST; 2] } else { [address_of(node), *to.ip()] };
+        let (from, to) = (SocketAddrV4::new(ips[0], port), SocketAddrV4::new(ips[1], to.port()));
+        let id = EndId { node, peer, number, has_dialled: true };
+        self.ends.insert(id, ConnectionEnd::new([from, to]));
+        self.send(id, SegmentContent::Connect(from, to));
+        Ok(id)
+    }
+
+    pub(crate) fn kernel(&mut self, node: NodeId) -> &mut Kernel {
+        self.running.get_mut(&node).expect("the host has checked that it runs")
+    }
+
+    /// Adds a segment to the stream of an end.
+    pub(crate) fn send(&mut self, from: EndId, content: SegmentContent) {
+        let Some(end) = self.ends.get_mut(&from).filter(|it| it.error.is_none()) else { return };
+        let place = end.output.next_place;
+        end.output.next_place += 1;
+        end.output.on_the_way.insert(place, content.clone());
+        self.post(Segment { to: from.other(), place: Some(place), content });
+    }
+
+    fn post(&mut self, segment: Segment) {
+        let kernel = self.kernel(segment.to.peer);
+        kernel.outbox.push_back(segment);
+        wake(&mut kernel.task);
+    }
+
+    pub(crate) fn close(&mut self, id: EndId) {
+        let Some(end) = self.ends.get_mut(&id) else { return };
+        end.is_abandoned = true;
+        if !end.is_established {
+            self.ends.remove(&id);
+        } else if !end.input.bytes.is_empty() {
+            self.send(id, SegmentContent::Reset);
+        } else if !end.output.has_ended {
+            self.send(id, SegmentContent::Close);
+        }
+        self.forget_if_done(id);
+    }
+
+    fn forget_if_done(&mut self, id: EndId) {
+        if self.ends.get(&id).is_some_and(|it| it.is_abandoned && it.output.on_the_way.is_empty()) {
+            self.ends.remove(&id);
+        }
+    }
+
+    fn reset(&mut self, id: EndId) {
+        self.ends.get_mut(&id).into_iter().for_each(ConnectionEnd::reset);
+        self.forget_if_done(id);
+    }
+
+    pub(crate) fn arrive(&mut self, Segment { to, place, content }: Segment) {
+        let refusal = Segment { to: to.other(), place: None, content: SegmentContent::Reset };
+        let Some(place) = place else {
+            return match content {
+                SegmentContent::KeepAlive => self.post(refusal),
+                _ => self.reset(to),
+            };
+        };
+        let sender = self.ends.get(&to.other());
+        let is_new = sender.is_some_and(|it| it.output.on_the_way.contains_key(&place));
+        if let (SegmentContent::Connect(from, at), true) = (&content, is_new) {
+            self.accept(to, [*at, *from]);
+        }
+        match (self.ends.get_mut(&to), content) {
+            (Some(end), content) => end.receive(place, content),
+            (None, SegmentContent::Close | SegmentContent::Reset) => {}
+            (None, _) if is_new => return self.post(refusal),
+            (None, _) => {}
+        }
+        if let Some(ConnectionEnd { output, .. }) = self.ends.get_mut(&to.other()) {
+            if output.on_the_way.keys().next() == Some(&place) {
+                output.repetition = None;
+            }
+            output.on_the_way.remove(&place);
+        }
+        [to, to.other()].into_iter().for_each(|it| self.forget_if_done(it));
+    }
+
+    fn accept(&mut self, id: EndId, addresses: [SocketAddrV4; 2]) {
+        let (at, ports) = (addresses[0], &mut self.kernel(id.node).ports);
+        let fits = |ip: Ipv4Addr| ip.is_unspecified() || ip.is_loopback() == at.ip().is_loopback();
+        let found = ports.iter_mut().find(|(it, _)| it.port() == at.port() && fits(*it.ip()));
+        let Some((_, port)) = found else { return };
+        port.backlog.push_back(id);
+        wake(&mut port.waiter);
+        self.ends.insert(id, ConnectionEnd::new(addresses));
+        self.send(id, SegmentContent::Accept);
+    }
+
+    /// Does what is due at a node, and returns when to call this again.
+    pub(crate) fn tick(&mut self, node: NodeId, now: Time) -> Time {
+        let resets = &mut self.kernel(node).resets;
+        let due = resets.extract_if(.., |(_, at)| *at.get_or_insert(now + RESET_DELAY) <= now);
+        Vec::from_iter(due).into_iter().for_each(|(end, _)| self.reset(end));
+        if self.kernel(node).next_keep_alive <= now {
+            self.kernel(node).next_keep_alive = now + KEEP_ALIVE;
+            self.keep_alive(node);
+        }
+        let kernel = self.running.get_mut(&node).expect("the host has checked that it runs");
+        let resets = kernel.resets.iter().filter_map(|it| it.1);
+        let mut next = resets.fold(kernel.next_keep_alive, Time::min);
+        for (id, ConnectionEnd { output, .. }) in &mut self.ends {
+            if id.node != node || output.on_the_way.is_empty() {
+                continue;
+            }
+            let (at, wait) = output.repetition.get_or_insert((now + PATIENCE[0], PATIENCE[0]));
+            if *at <= now {
+                *wait = PATIENCE[1].min(*wait * 2);
+                *at = now + *wait;
+                for (place, content) in output.on_the_way.clone() {
+                    kernel.outbox.push_back(Segment {
+                        to: id.other(),
+                        place: Some(place),
+                        content,
+                    });
+                }
+            }
+            next = next.min(*at);
+        }
+        next
+    }
+
+    /// An answer changes only a connection that is half open, so no other one asks.
+    fn keep_alive(&mut self, node: NodeId) {
+        let open = self.ends.iter().filter(|(id, end)| {
+            id.node == node && end.error.is_none() && end.output.on_the_way.is_empty()
+        });
+        let lost = open.map(|(id, _)| id.other()).filter(|it| !self.ends.contains_key(it));
+        for to in Vec::from_iter(lost) {
+            self.post(Segment { to, place: None, content: SegmentContent::KeepAlive });
+        }
+    }
+}

@@ -1,0 +1,197 @@
+//! What two programs see of a connection under each fault.
+
+use labrpc::sim::{
+    DurationRange, EventTime, NetConditions, Observed, Observer, Setup, SimCommand, SimHandle, View,
+};
+use labrpc::{Env, NodeId, lock};
+use sim_streams::internal::{ByteStream, StreamError, StreamHost, StreamNetwork};
+use std::future::poll_fn;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+const SERVER: NodeId = NodeId(1);
+const CLIENT: NodeId = NodeId(2);
+/// The server echoes at the first, never reads at the second, and listens locally at the third.
+const ECHO: &str = "10.0.0.1:7";
+const DEAF: &str = "10.0.0.1:9";
+const LOCAL: &str = "127.0.0.1:11";
+
+struct Crashes(StreamNetwork);
+
+impl Observer for Crashes {
+    fn observe(&mut self, _: EventTime, it: &Observed<'_>, at: &View<'_>, _: &mut Vec<SimCommand>) {
+        self.0.observe(it, at);
+    }
+}
+
+async fn read(stream: &ByteStream) -> Result<Vec<u8>, StreamError> {
+    let mut buffer = [0; 10_000];
+    let len = poll_fn(|context| stream.poll_read(context, &mut buffer)).await?;
+    Ok(buffer[..len].into())
+}
+
+async fn write(stream: &ByteStream, mut bytes: &[u8]) -> Result<(), StreamError> {
+    while !bytes.is_empty() {
+        bytes = &bytes[poll_fn(|context| stream.poll_write(context, bytes)).await?..];
+    }
+    Ok(())
+}
+
+async fn serve(env: Env, host: StreamHost) {
+    let ports = [ECHO, DEAF, LOCAL].map(|it| host.listen(it.parse().unwrap()).unwrap());
+    loop {
+        let stream = poll_fn(|context| ports[0].poll_accept(context)).await;
+        env.spawn(async move {
+            while let Some(bytes) = read(&stream).await.ok().filter(|it| !it.is_empty()) {
+                _ = write(&stream, &bytes).await;
+            }
+        });
+    }
+}
+
+struct Dialler {
+    env: Env,
+    host: StreamHost,
+    sim: SimHandle,
+    network: StreamNetwork,
+}
+
+impl Dialler {
+    async fn dial(&self, address: &str) -> Result<ByteStream, StreamError> {
+        let stream = self.host.connect(address.parse().unwrap())?;
+        poll_fn(|context| stream.poll_writable(context)).await.map(|_| stream)
+    }
+
+    /// The result, and the whole seconds that it took.
+    async fn timed<T>(&self, work: impl Future<Output = T>) -> (T, u64) {
+        let start = self.env.now();
+        (work.await, self.env.now().since(start).as_secs())
+    }
+}
+
+fn as_client<F: Future<Output = ()> + Send + 'static>(seed: u64, test: fn(Dialler) -> F) {
+    let (network, has_ended) = (StreamNetwork::default(), Arc::new(Mutex::new(false)));
+    let (observer, end) = (Box::new(Crashes(network.clone())), has_ended.clone());
+    let main = move |sim: SimHandle| async move {
+        let handle = sim.clone();
+        let boot = Arc::new(move |env: Env| {
+            let (network, sim, end) = (network.clone(), handle.clone(), end.clone());
+            Box::pin(async move {
+                let host = network.attach(&env);
+                match env.id() {
+                    SERVER => serve(env, host).await,
+                    _ => test(Dialler { env, host, sim, network }).await,
+                }
+                *lock(&end) = true;
+            }) as _
+        });
+        for node in [SERVER, CLIENT] {
+            sim.add_node(node, Default::default(), boot.clone());
+            sim.execute(SimCommand::Boot { node });
+        }
+        sim.sleep(Duration::from_secs(300)).await;
+    };
+    let (net, limits) = Default::default();
+    let run = move || {
+        labrpc::sim::run(Setup { seed, schedule: seed, net, limits, observer }, main).outcome
+    };
+    std::thread::spawn(run).join().unwrap().unwrap();
+    assert!(*lock(&has_ended), "the client still waits, with seed {seed}");
+}
+
+#[test]
+fn all_bytes_arrive_once_and_in_order_whatever_the_network_does() {
+    for seed in 0..40 {
+        as_client(seed, |it| async move {
+            let (delay, drop, duplicate) = (DurationRange::millis(1, 400), 300_000, 200_000);
+            it.sim.execute(SimCommand::Net(NetConditions {
+                delay,
+                drop,
+                duplicate,
+                ..Default::default()
+            }));
+            let sent = Vec::from_iter((0..100_000u32).flat_map(u32::to_le_bytes));
+            let (stream, mut echoed) = (Arc::new(it.dial(ECHO).await.unwrap()), Vec::new());
+            let (writer, bytes) = (stream.clone(), sent.clone());
+            it.env.spawn(async move {
+                write(&writer, &bytes).await.unwrap();
+                writer.shut_down_writing();
+            });
+            while let part @ [_, ..] = &read(&stream).await.unwrap()[..] {
+                echoed.extend_from_slice(part);
+            }
+            assert!(echoed == sent);
+        });
+    }
+}
+
+#[test]
+fn some_reads_return_only_a_part_of_what_has_arrived() {
+    as_client(0, |it| async move {
+        let stream = it.dial(ECHO).await.unwrap();
+        loop {
+            write(&stream, b"hello").await.unwrap();
+            it.env.sleep(Duration::from_secs(1)).await;
+            if read(&stream).await.unwrap() != b"hello" {
+                break;
+            }
+        }
+    });
+}
+
+#[test]
+fn a_writer_waits_for_a_peer_that_does_not_read() {
+    as_client(0, |it| async move {
+        let stream = it.dial(DEAF).await.unwrap();
+        write(&stream, &vec![0; 128 << 10]).await.unwrap();
+        it.env.sleep(Duration::from_secs(60)).await;
+        let context = std::task::Context::from_waker(std::task::Waker::noop());
+        assert!(stream.poll_write(&context, b"x").is_pending());
+    });
+}
+
+#[test]
+fn the_machine_of_a_killed_process_resets_and_refuses_at_once() {
+    as_client(0, |it| async move {
+        let stream = it.dial(ECHO).await.unwrap();
+        it.sim.execute(SimCommand::Crash { node: SERVER, power: false });
+        assert_eq!(it.timed(read(&stream)).await, (Err(StreamError::Reset), 0));
+        assert!(matches!(it.timed(it.dial(ECHO)).await, (Err(StreamError::Refused), 0)));
+    });
+}
+
+#[test]
+fn after_a_power_failure_a_connection_is_half_open_until_a_segment_reaches_the_next_boot() {
+    as_client(0, |it| async move {
+        let (idle, busy) = (it.dial(ECHO).await.unwrap(), it.dial(ECHO).await.unwrap());
+        it.sim.execute(SimCommand::Crash { node: SERVER, power: true });
+        for _ in 0..4 {
+            write(&busy, b"x").await.unwrap();
+            it.env.sleep(Duration::from_secs(1)).await;
+        }
+        it.sim.execute(SimCommand::Boot { node: SERVER });
+        assert!(matches!(it.timed(read(&busy)).await, (Err(StreamError::Reset), 0..=2)));
+        assert!(matches!(it.timed(read(&idle)).await, (Err(StreamError::Reset), 8..=11)));
+    });
+}
+
+#[test]
+fn an_address_reaches_only_its_listener() {
+    as_client(0, |it| async move {
+        for refused in ["10.0.0.1:8", "10.0.0.1:11", LOCAL] {
+            assert_eq!(it.dial(refused).await.err(), Some(StreamError::Refused));
+        }
+        assert_eq!(it.dial("192.0.2.1:7").await.err(), Some(StreamError::Unreachable));
+        let listen = |address: &str| it.host.listen(address.parse().unwrap());
+        let _both = [listen("127.0.0.1:5").unwrap(), listen("10.0.0.2:5").unwrap()];
+        assert_eq!(listen("0.0.0.0:5").err(), Some(StreamError::AddressInUse));
+        assert_eq!(listen(ECHO).err(), Some(StreamError::AddressNotAvailable));
+        assert!(it.dial("127.0.0.1:5").await.is_ok());
+
+        it.network.share_localhost();
+        it.sim.execute(SimCommand::Crash { node: SERVER, power: false });
+        it.sim.execute(SimCommand::Boot { node: SERVER });
+        it.env.sleep(Duration::from_secs(1)).await;
+        assert!(it.dial(LOCAL).await.is_ok());
+    });
+}

@@ -1,0 +1,81 @@
+//! Changes of Go's own library, with which a program finds what it would find on Linux.
+//!
+//! The files in `posix` take the place of some functions. The originals get other names, by
+//! anchors, so no copy of a version of Go is kept here.
+
+use super::runtime::{Patch, apply};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+const ADDED: [(&str, &str); 3] = [
+    ("syscall/shardlab.go", include_str!("../../posix/syscall.go.in")),
+    ("internal/poll/shardlab.go", include_str!("../../posix/poll.go.in")),
+    ("net/shardlab.go", include_str!("../../posix/net.go.in")),
+];
+
+const OPTIONS_SUCCEED: &[Patch] =
+    &[("return syscall.ENOPROTOOPT", "_ = syscall.ENOPROTOOPT; return nil")];
+
+const PATCHES: &[(&str, &[Patch])] = &[
+    // No signal arrives, and the loop that waits for one would never let the program rest.
+    ("os/signal/signal_unix.go", &[("watchSignalLoop = loop", "")]),
+    ("os/signal/signal.go", &[("\tsignalWaitUntilIdle()", "")]),
+    (
+        "syscall/syscall_wasip1.go",
+        &[
+            ("type Signal uint8", "type Signal int"),
+            ("SysProcAttr struct {", "SysProcAttr struct { Setpgid, Setsid bool; Pdeathsig Signal"),
+            ("Rusage struct {", "Rusage struct { Maxrss int64"),
+            ("func Getpid(", "func _("),
+            ("func Getrlimit(", "func _("),
+            ("func Syscall(", "func _("),
+            ("func Syscall6(", "func _("),
+            ("func Sysctl(", "func wasiSysctl("),
+        ],
+    ),
+    ("syscall/fs_wasip1.go", &[("func Fsync(", "func wasiFsync(")]),
+    ("syscall/net_wasip1.go", &[("func SetsockoptInt(", "func _(")]),
+    ("net/net_fake.go", &[("func socket(", "func wasiSocket(")]),
+    ("net/fd_fake.go net/fd_wasip1.go", &[("netFD) accept(", "netFD) wasiAccept(")]),
+    ("net/lookup_unix.go", &[(") lookupIP(", ") wasiLookupIP("), (") lookupHost(", ") _(")]),
+    (
+        "net/interface_stub.go",
+        &[("func interfaceTable(", "func _("), ("func interfaceAddrTable(", "func _(")],
+    ),
+    ("net/sockopt_fake.go net/sockopt_stub.go", OPTIONS_SUCCEED),
+    ("net/tcpsockopt_stub.go", OPTIONS_SUCCEED),
+];
+
+/// The new content of files in `src` of this root of Go.
+///
+/// # Errors
+/// Which file does not fit.
+pub(super) fn patched(root: &Path) -> Result<BTreeMap<PathBuf, String>, String> {
+    let mut files = apply(root, PATCHES.iter().copied())?;
+    files.extend(ADDED.map(|(name, text)| (root.join("src").join(name), text.into())));
+    let directory = root.join("src/syscall");
+    let constants = constants_of_linux(&directory);
+    let constants = constants.map_err(|why| format!("cannot read its `syscall`: {why}"))?;
+    files.insert(directory.join("shardlab_constants.go"), constants);
+    Ok(files)
+}
+
+/// The constants that the package `syscall` has for Linux, but not for WASI.
+fn constants_of_linux(directory: &Path) -> std::io::Result<String> {
+    let read = |name: &str| std::fs::read_to_string(directory.join(name));
+    let own =
+        ["syscall_wasip1.go", "tables_wasip1.go", "fs_wasip1.go", "net_wasip1.go", "net_fake.go"];
+    let own = String::from_iter(own.into_iter().flat_map(read)) + ADDED[0].1;
+    let first_words = own.lines().flat_map(|it| it.split_whitespace().find(|it| *it != "const"));
+    let (known, mut text) = (BTreeSet::from_iter(first_words), "package syscall\n\n".to_owned());
+    for line in (read("zerrors_linux_amd64.go")? + &read("zsysnum_linux_amd64.go")?).lines() {
+        if let [name, "=", value] = Vec::from_iter(line.split_whitespace())[..]
+            && !known.contains(name)
+        {
+            // WASI has given the numbers of errors and signals other meanings.
+            let shift = if value.ends_with(')') { " + 128" } else { "" };
+            text += &format!("const {name} = {value}{shift}\n");
+        }
+    }
+    Ok(text)
+}

@@ -1,0 +1,107 @@
+//! The user's installation of Go, and the user's settings for it.
+
+use super::{GoBuild, succeeded};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+#[derive(Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub(super) struct Toolchain {
+    pub(super) goroot: PathBuf,
+    pub(super) gomodcache: PathBuf,
+    pub(super) gomod: PathBuf,
+    pub(super) gowork: PathBuf,
+    goflags: String,
+}
+
+impl Toolchain {
+    /// The value of a flag in `GOFLAGS`. The same flag on the command line would replace it.
+    pub(super) fn flag(&self, name: &str) -> Option<&str> {
+        let (mut rest, mut value) = (self.goflags.trim(), None);
+        while !rest.is_empty() {
+            let quote = rest.chars().next().filter(|it| matches!(it, '"' | '\''));
+            let start = &rest[usize::from(quote.is_some())..];
+            let (word, after) = start.split_once(quote.unwrap_or(' ')).unwrap_or((start, ""));
+            let pair = word.trim_start_matches('-').split_once('=');
+            (rest, value) = (after.trim(), pair.filter(|it| it.0 == name).map(|it| it.1).or(value));
+        }
+        value
+    }
+
+    /// The flag for the user's tags and these.
+    pub(super) fn tags_with(&self, tags: &str) -> String {
+        format!("-tags={},{tags}", self.flag("tags").unwrap_or_default().replace(' ', ","))
+    }
+
+    /// The user's own overlay.
+    pub(super) fn replaced_files(
+        &self,
+        root: &Path,
+    ) -> std::io::Result<BTreeMap<PathBuf, PathBuf>> {
+        let Some(file) = self.flag("overlay") else { return Ok(BTreeMap::new()) };
+        let tables: BTreeMap<String, BTreeMap<PathBuf, PathBuf>> =
+            serde_json::from_slice(&std::fs::read(root.join(file))?)?;
+        Ok(tables.into_values().flatten().map(|(file, by)| (root.join(file), by)).collect())
+    }
+}
+
+impl GoBuild {
+    pub(super) fn toolchain(&self) -> Result<Toolchain, String> {
+        let names = ["GOROOT", "GOMODCACHE", "GOMOD", "GOWORK", "GOFLAGS"];
+        let settings = self.output(self.go()?.args(["env", "-json"]).args(names))?;
+        let settings = succeeded(settings).map_err(|why| self.refusal(why.trim()))?;
+        serde_json::from_slice(&settings).map_err(|why| self.refusal(why))
+    }
+
+    /// Go refuses an overlay below its module cache, where it keeps downloaded toolchains. So the
+    /// build reaches such a toolchain through a link from now on.
+    pub(super) fn patchable_toolchain(&mut self) -> Result<Toolchain, String> {
+        let mut toolchain = self.toolchain()?;
+        if !toolchain.gomodcache.is_absolute()
+            || !toolchain.goroot.starts_with(&toolchain.gomodcache)
+        {
+            return Ok(toolchain);
+        }
+        let hash = xxhash_rust::xxh3::xxh3_64(toolchain.goroot.as_os_str().as_encoded_bytes());
+        let directory = userio::path::cache()?.join("toolchains");
+        let link = directory.join(format!("{hash:016x}"));
+        let made = std::fs::create_dir_all(directory)
+            .and_then(|()| std::os::unix::fs::symlink(&toolchain.goroot, &link));
+        if let (Err(why), false) = (made, link.exists()) {
+            return Err(format!("cannot create `{}`: {why}", link.display()));
+        }
+        let mut path = link.join("bin:").into_os_string();
+        path.extend(std::env::var_os("PATH"));
+        let root = link.clone().into();
+        self.environment.extend([
+            ("PATH", path),
+            ("GOROOT", root),
+            ("GOTOOLCHAIN", "local".into()),
+        ]);
+        toolchain.goroot = link;
+        Ok(toolchain)
+    }
+
+    /// Adds flags of `go build` to those in `GOFLAGS`.
+    ///
+    /// # Errors
+    /// If Go is missing.
+    #[doc(hidden)]
+    pub fn add_flags(&mut self, flags: &[String]) -> Result<(), String> {
+        let quoted =
+            |it: &String| if it.contains('\'') { format!(" \"{it}\"") } else { format!(" '{it}'") };
+        let all = self.toolchain()?.goflags + &String::from_iter(flags.iter().map(quoted));
+        self.environment.push(("GOFLAGS", all.into()));
+        Ok(())
+    }
+}
+
+#[test]
+fn the_last_value_of_a_flag_counts_and_may_have_spaces() {
+    let goflags = "-tags=a  '-ldflags=-X a.b=c -s' --tags=b,c -trimpath".into();
+    let (goroot, gomodcache, gomod, gowork) = Default::default();
+    let toolchain = Toolchain { goroot, gomodcache, gomod, gowork, goflags };
+    assert_eq!((toolchain.flag("ldflags"), toolchain.flag("overlay")), (Some("-X a.b=c -s"), None));
+    assert_eq!(toolchain.tags_with("d"), "-tags=b,c,d");
+}

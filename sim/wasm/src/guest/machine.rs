@@ -1,0 +1,108 @@
+//! What an ordinary server needs beyond WASI: sockets, names, locks, mappings, and a sync for which
+//! only one goroutine waits. The Go files in `posix` import these functions.
+
+use super::GuestHost;
+use super::imports::{CallFailure, OWN, WASI, define};
+use super::memory::{Errno, WasiResult};
+use super::sockets::Pollable;
+use labrpc::NodeId;
+use sim_streams::internal::{StreamHost, address_of};
+use std::net::{Ipv4Addr, SocketAddrV4};
+use wasmtime::{Caller, Linker, Result};
+
+/// The machine of a guest that is a server or its client.
+#[derive(Clone)]
+pub struct GuestMachine {
+    /// Its network.
+    pub streams: StreamHost,
+    /// The names that it can resolve, in lower case.
+    pub hosts: Vec<(String, NodeId)>,
+    /// The paths and contents of files that exist at each start.
+    pub files: Vec<(String, String)>,
+    /// Whether a sync of a file also makes all names durable, as on ext4, and each page of a
+    /// write reaches the disk by itself.
+    pub has_typical_disk: bool,
+    /// How often the program has run before in this boot.
+    pub earlier_starts: u32,
+}
+
+impl GuestHost {
+    fn machine(&self) -> WasiResult<&GuestMachine> {
+        self.machine.as_ref().ok_or(Errno::NotImplemented)
+    }
+
+    /// No two processes of a run have the same id.
+    fn process_id(&self) -> u32 {
+        let starts = self.machine.as_ref().map_or(0, |it| it.earlier_starts);
+        100_000 * starts + 100 * self.env.boot().0 + self.env.id().0
+    }
+
+    fn resolve_name(&self, name: &[u8]) -> WasiResult<Ipv4Addr> {
+        let is = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
+        match self.machine()?.hosts.iter().find(|it| is(&it.0)) {
+            Some((_, node)) => Ok(address_of(*node)),
+            None if is("localhost") => Ok(Ipv4Addr::LOCALHOST),
+            None if is(&self.name) => Ok(address_of(self.env.id())),
+            None => Err(Errno::NotFound),
+        }
+    }
+}
+
+fn address(ip: u32, port: u32) -> SocketAddrV4 {
+    SocketAddrV4::new(ip.into(), port as u16)
+}
+
+pub(super) fn define_sockets(linker: &mut Linker<GuestHost>) -> Result<()> {
+    linker.func_wrap(OWN, "process_id", |it: Caller<'_, GuestHost>| it.data().process_id())?;
+    define! { linker, OWN, host, memory;
+        host_name(at: u32, room: u32, out: u32) {
+            let name = host.name.to_lowercase();
+            let name = name.as_bytes().get(..room as usize).unwrap_or(name.as_bytes());
+            memory.put(at, name).and_then(|()| memory.put_size(out, name.len()))
+        }
+        resolve(at: u32, len: u32, out: u32) {
+            let ip = host.resolve_name(memory.slice(at, len)?)?;
+            memory.put(out, &ip.octets())
+        }
+        listen(ip: u32, port: u32, out: u32) {
+            let listener = host.machine()?.streams.listen(address(ip, port)).map_err(Errno::from)?;
+            memory.put_size(out, host.sockets.add(Pollable::Listener(listener))?)
+        }
+        connect(ip: u32, port: u32, out: u32) {
+            let stream = host.machine()?.streams.connect(address(ip, port)).map_err(Errno::from)?;
+            memory.put_size(out, host.sockets.add(Pollable::Stream(stream))?)
+        }
+        addresses(socket: u32, out: u32) {
+            let word = |it: SocketAddrV4| u64::from(it.ip().to_bits()) | u64::from(it.port()) << 32;
+            memory.put_words(out, host.sockets.addresses(socket)?.map(word))
+        }
+        outcome(pending: u32) { host.sockets.outcome(pending).await }
+    }
+    define! { linker, WASI, host, memory;
+        sock_accept(listener: u32, _flags: u32, out: u32) {
+            host.machine()?;
+            memory.put_size(out, host.sockets.accept(listener)?)
+        }
+        sock_shutdown(socket: u32, directions: u32) {
+            host.machine()?;
+            host.sockets.shut_down(socket, directions)
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn define_files(linker: &mut Linker<GuestHost>) -> Result<()> {
+    define! { linker, OWN, host, memory;
+        begin_sync(file: u32, out: u32) {
+            host.machine()?;
+            let sync = Pollable::Sync(Box::pin(host.files.sync(file)));
+            memory.put_size(out, host.sockets.add(sync)?)
+        }
+        lock_file(file: u32, mode: u32) { host.files.lock(file, mode) }
+        map_file(file: u32, offset: u64, at: u32, len: u32, asked: u64) {
+            host.files.map(memory, file, offset..offset.saturating_add(asked), (at, len))
+        }
+        unmap_file(at: u32) { host.files.unmap(at) }
+    }
+    Ok(())
+}

@@ -1,0 +1,127 @@
+//! A program builds wherever its libraries lie, and with the user's settings.
+
+use sim_wasm::GoBuild;
+use std::path::Path;
+use std::process::Command;
+
+const MANIFEST: &str = "module node\n\ngo 1.21\n\nrequire example.org/library v1.0.0\n";
+const MAIN: &str =
+    "package main\nimport \"example.org/library\"\nfunc main() { println(library.Word()) }";
+/// Like many libraries, this one has a file for each system that it knows.
+const LIBRARY: [(&str, &str); 3] = [
+    ("go.mod", "module example.org/library\n"),
+    ("all.go", "package library\nfunc Word() string { return word }"),
+    ("word_linux.go", "//go:build !plan9\n\npackage library\nconst word = \"only on Linux\""),
+];
+
+fn write(root: &Path, files: &[(&str, &str)]) {
+    for (name, text) in files {
+        std::fs::create_dir_all(root.join(name).parent().unwrap()).unwrap();
+        std::fs::write(root.join(name), text).unwrap();
+    }
+}
+
+/// The module as text, in which a test can look for the program's strings.
+fn built(path: &Path, variables: &[(&'static str, &str)]) -> Result<String, String> {
+    let environment = variables.iter().map(|(name, value)| (*name, value.into())).collect();
+    let module = GoBuild { environment, ..GoBuild::of(path).unwrap() }.as_on_linux()?.run()?;
+    Ok(String::from_utf8_lossy(&module).into())
+}
+
+fn directory() -> Option<tempfile::TempDir> {
+    testkit::tool::has_go().then(|| tempfile::tempdir().unwrap())
+}
+
+#[test]
+fn a_library_for_linux_builds_from_the_module_cache_in_a_workspace_and_from_vendor() {
+    let Some(root) = directory() else { return };
+    let (root, node) = (root.path(), root.path().join("node"));
+    write(&node, &[("go.mod", MANIFEST), ("main.go", MAIN)]);
+    write(&root.join("example.org/library@v1.0.0"), &LIBRARY);
+    write(&root.join("proxy/example.org/library/@v"), &[("v1.0.0.mod", LIBRARY[0].1)]);
+    let (proxy, cache) = (format!("file://{}/proxy", root.display()), root.join("cache"));
+    let variables = [
+        ("GOPROXY", &*proxy),
+        ("GOMODCACHE", cache.to_str().unwrap()),
+        ("GOSUMDB", "off"),
+        ("GOFLAGS", "-modcacherw"),
+    ];
+    let shell = |line: &str| {
+        let mut shell = Command::new("sh");
+        assert!(
+            shell.args(["-ec", line]).current_dir(root).envs(variables).status().unwrap().success()
+        );
+    };
+    shell(
+        "python3 -c 'import sys, zipfile; z = zipfile.ZipFile(sys.argv[1], \"w\"); \
+         list(map(z.write, sys.argv[2:])); z.close()' \
+         proxy/example.org/library/@v/v1.0.0.zip example.org/*/*",
+    );
+    for step in ["cd node; go mod tidy", "go work init node", "rm go.work; cd node; go mod vendor"]
+    {
+        shell(step);
+        assert!(built(&node, &variables).expect(step).contains("only on Linux"));
+        assert_eq!(std::fs::read_to_string(node.join("go.mod")).unwrap(), MANIFEST);
+    }
+}
+
+#[test]
+fn one_file_builds_with_the_flags_of_the_user() {
+    let Some(root) = directory() else { return };
+    let main =
+        |word| format!("package main\nvar name string\nfunc main() {{ println(name, {word:?}) }}");
+    let overlay = r#"{"Replace": {"echo.go": "other.go"}}"#;
+    write(
+        root.path(),
+        &[("echo.go", &main("")), ("other.go", &main("overlaid")), ("o.json", overlay)],
+    );
+    let flags = [("GOFLAGS", "-overlay=o.json '-ldflags=-X main.name=from-a-flag'")];
+    let module = built(&root.path().join("echo.go"), &flags).unwrap();
+    assert!(module.contains("overlaid") && module.contains("from-a-flag"));
+}
+
+#[test]
+fn what_cannot_build_gets_one_line_with_its_true_cause() {
+    let Some(root) = directory() else { return };
+    write(
+        root.path(),
+        &[
+            ("go.mod", "module node\n\ngo 1.21\n"),
+            ("main.go", "package main\nfunc main() { work() }"),
+        ],
+    );
+    for (source, why) in [
+        ("import \"C\"\nfunc work() {}", "`node` needs cgo, which WASI lacks; leave it out"),
+        (
+            "import \"syscall\"\nfunc work() { syscall.EpollCreate(1) }",
+            "but not for WASI (undefined: syscall.Epoll",
+        ),
+        ("func work() { misspelt() }", "work.go:2:15: undefined: misspelt"),
+    ] {
+        write(root.path(), &[("work.go", &format!("package main\n{source}"))]);
+        let error = built(root.path(), &[]).err().unwrap();
+        assert!(error.contains(why) && !error.contains('\n'), "{error}");
+    }
+}
+
+#[test]
+fn a_build_is_kept_until_any_of_its_inputs_changes() {
+    let Some(root) = directory() else { return };
+    let manifest = format!("{MANIFEST}replace example.org/library => ./library\n");
+    let embeds = "package main\nimport _ \"embed\"\n//go:embed page.html\nvar page string";
+    write(
+        root.path(),
+        &[("go.mod", &manifest), ("main.go", MAIN), ("page.go", embeds), ("page.html", "")],
+    );
+    write(&root.path().join("library"), &LIBRARY);
+    let result =
+        |number| GoBuild::of(root.path()).unwrap().memoized("", |_| Ok(vec![number])).unwrap()[0];
+    assert_eq!((result(1), result(2)), (1, 1));
+    for (file, number) in
+        ["main.go", "go.mod", "page.html", "library/word_linux.go"].iter().zip(3..)
+    {
+        let text = std::fs::read_to_string(root.path().join(file)).unwrap();
+        write(root.path(), &[(file, &(text + "\n// edited"))]);
+        assert_eq!(result(number), number, "{file}");
+    }
+}

@@ -1,0 +1,98 @@
+//go:build linux
+
+package main
+
+// These parts build for WASI only because the builder falls back to the files for Linux.
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+)
+
+var partsForLinux = map[string]func(){
+	"process": process, "listing": listing, "locks": locks, "mapping": mapping,
+	"server-sync": syncs, "server-sockets": sockets,
+}
+
+func process() {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt)
+	time.Sleep(time.Second)
+	signal.Stop(signals)
+	name, _ := os.Hostname()
+	os.WriteFile("/dev/stdout", fmt.Appendln(nil, name, os.Getpid(), os.WriteFile(os.DevNull, []byte("x"), 0)), 0)
+}
+
+func listing() {
+	for i := 0; i < 600; i++ {
+		os.WriteFile(fmt.Sprintf("tmp/segment-%08d", i), nil, 0o600)
+	}
+	list, _ := os.Open("tmp")
+	removed := 0
+	for names, _ := list.Readdirnames(1); len(names) > 0; names, _ = list.Readdirnames(1) {
+		if os.Remove("tmp/"+names[0]) == nil {
+			removed++
+		}
+	}
+	file, _ := os.OpenFile("old", os.O_CREATE|os.O_WRONLY, 0o600)
+	before, _ := file.Stat()
+	os.Rename("old", "new")
+	after, _ := os.Stat("new")
+	_, err := file.Read(make([]byte, 1))
+	fmt.Println(removed, os.SameFile(before, after), errors.Is(err, syscall.EBADF))
+}
+
+func locks() {
+	first, _ := os.Create("lock")
+	second, _ := os.Open("lock")
+	lock := func(file *os.File, how int) error { return syscall.Flock(int(file.Fd()), how) }
+	fmt.Println(lock(first, syscall.LOCK_SH), lock(second, syscall.LOCK_SH))
+	fmt.Println(lock(second, syscall.LOCK_EX|syscall.LOCK_NB) == syscall.EWOULDBLOCK)
+	time.AfterFunc(time.Second, func() { fmt.Println("closes", first.Close()) })
+	fmt.Println(lock(second, syscall.LOCK_EX))
+}
+
+func mapping() {
+	file, _ := os.Create("db")
+	file.WriteString("one")
+	bytes, err := syscall.Mmap(int(file.Fd()), 0, 10<<30, syscall.PROT_READ, syscall.MAP_SHARED)
+	os.Rename("db", "moved")
+	file.WriteAt([]byte("two"), 4)
+	file.Truncate(6)
+	fmt.Printf("%q %v\n", bytes[:7], err)
+	file.WriteAt([]byte("far"), 17<<20)
+}
+
+func syncs() {
+	file, _ := os.Create("log")
+	go fmt.Println("meanwhile")
+	fmt.Println("synced", file.Sync())
+}
+
+func sockets() {
+	listener, _ := net.Listen("tcp", ":80")
+	go func() {
+		accepted, _ := listener.Accept()
+		count, _ := io.Copy(io.Discard, accepted)
+		fmt.Fprint(accepted, count, " from ", accepted.RemoteAddr())
+		accepted.Close()
+	}()
+	stream, _ := net.Dial("tcp", "n1:80")
+	stream.SetReadDeadline(time.Now().Add(time.Second))
+	_, err := stream.Read(make([]byte, 1))
+	fmt.Println(os.IsTimeout(err), stream.SetDeadline(time.Time{}), stream.(*net.TCPConn).SetKeepAlive(true))
+	stream.Write(make([]byte, 1<<20))
+	stream.(*net.TCPConn).CloseWrite()
+	reply, _ := io.ReadAll(stream)
+	fmt.Println(string(reply))
+	for _, target := range [][2]string{{"tcp", "localhost:81"}, {"tcp", "10.0.0.9:80"}, {"tcp", "nowhere:80"}, {"udp", "n1:53"}} {
+		_, err := net.DialTimeout(target[0], target[1], time.Second)
+		fmt.Println(errors.Unwrap(err))
+	}
+}
