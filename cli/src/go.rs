@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 /// A run in Go costs many runs in Rust, and a student waits for `run` after each edit.
-const SEEDS: &str = "3";
+pub const SEEDS: &str = "3";
 /// Fuel ends the loops of a guest, so a slow machine need not look like a hang.
-const HANG_AFTER: &str = "900";
+pub const HANG_AFTER: &str = "900";
 
 pub fn add_option(program: Command) -> Command {
     program.mut_subcommands(|command| {

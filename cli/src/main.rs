@@ -6,6 +6,8 @@ mod commands;
 mod features;
 #[cfg(feature = "sim")]
 mod go;
+#[cfg(feature = "sim")]
+mod system;
 
 use clap::Command;
 use shardlab_allocator as _;
@@ -14,7 +16,10 @@ use std::process::ExitCode;
 /// All commands of this build: the source of the parser, the help, completions and the man page.
 fn command() -> Command {
     #[cfg(feature = "sim")]
-    let program = course::add_commands(go::add_option(maelstrom::add_options(sim::cli::command())));
+    let program =
+        [maelstrom::add_options, go::add_option, system::add_option, course::add_commands]
+            .iter()
+            .fold(sim::cli::command(), |program, add| add(program));
     #[cfg(not(feature = "sim"))]
     let program = Command::new("shardlab").about("Run and use a sharded key/value store on Raft");
     #[cfg(feature = "net")]
@@ -50,11 +55,12 @@ fn execute_in_laboratory(matches: &clap::ArgMatches) -> Option<ExitCode> {
     {
         userio::errln!("warning: cannot change the allocator, so `--memory` may not hold: {error}");
     }
-    [course::execute, maelstrom::execute, go::execute].iter().find_map(|it| it(matches)).or_else(
-        || {
+    [course::execute, maelstrom::execute, go::execute, system::execute]
+        .iter()
+        .find_map(|it| it(matches))
+        .or_else(|| {
             let labs = shardlab::internal::suites_with_operators();
             let suites = [&labs[..], &course::reference_suites()].concat();
             sim::cli::execute(&suites, matches)
-        },
-    )
+        })
 }

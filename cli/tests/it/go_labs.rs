@@ -8,7 +8,7 @@ const SOLUTION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../adapters/go-labs
 
 /// Executes a line in a shell, where `$0` is the program. Returns all output.
 #[track_caller]
-fn shell(home: &Path, line: &str, code: i32) -> String {
+pub fn shell(home: &Path, line: &str, code: i32) -> String {
     let mut shell = Command::new("/bin/sh");
     shell.args(["-c", line, env!("CARGO_BIN_EXE_shardlab")]).env_remove("CARGO");
     let output = shell.current_dir(home).output().unwrap();
@@ -51,7 +51,7 @@ fn old_checkout() -> Option<tempfile::TempDir> {
     Some(home)
 }
 
-fn files(path: PathBuf) -> BTreeMap<PathBuf, Vec<u8>> {
+pub fn files(path: PathBuf) -> BTreeMap<PathBuf, Vec<u8>> {
     match path.read_dir() {
         Ok(entries) => entries.flat_map(|entry| files(entry.unwrap().path())).collect(),
         Err(_) => [(path.clone(), std::fs::read(path).unwrap())].into(),

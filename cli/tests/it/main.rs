@@ -13,6 +13,7 @@ mod determinism;
 #[cfg(feature = "zoo")]
 mod forks;
 mod go_labs;
+mod go_servers;
 mod installation;
 #[cfg(feature = "zoo")]
 mod reference;

@@ -181,14 +181,22 @@ const AREAS: &[Area] = &[
         ..AROUND
     },
     Area {
+        places: &["sim/go-servers/src/build.rs"],
+        may_name: ANY_DEPENDENCY,
+        prints: true,
+        ..AROUND
+    },
+    Area {
         places: &[
             "sim/check/src/",
+            "sim/go-servers/src/",
             "sim/kit/src/",
             "sim/library/src/",
             "sim/model/src/",
             "sim/oracle/src/",
             "sim/runner/src/",
             "sim/scenarios/src/",
+            "sim/streams/src/",
             "sim/wasm/src/guest/",
             "sim/src/history/",
             "sim/src/lib.rs",

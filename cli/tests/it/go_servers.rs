@@ -1,0 +1,114 @@
+//! `--system` as the guide uses it, with the small store of the examples.
+
+use crate::go_labs::{files, shell};
+use std::path::Path;
+
+const STORE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/go-store");
+
+fn copy_of_store() -> Option<tempfile::TempDir> {
+    let home =
+        (cfg!(feature = "wasm") && testkit::tool::has_go()).then(tempfile::tempdir)?.unwrap();
+    shell(home.path(), &format!("cp -R '{STORE}' 'my store'"), 0);
+    Some(home)
+}
+
+#[track_caller]
+fn lab(home: &Path, line: &str, code: i32, expected: &[&str]) -> String {
+    let output = shell(home, &format!("\"$0\" {line} --system 'my store'"), code);
+    let words = Vec::from_iter(output.split_whitespace()).join(" ");
+    expected.iter().for_each(|it| assert!(words.contains(it), "no `{it}` in:\n{output}"));
+    output
+}
+
+fn edit(home: &Path, file: &str, old: &str, new: &str) {
+    let path = home.join("my store").join(file);
+    let text = std::fs::read_to_string(&path).unwrap();
+    assert!(text.contains(old), "{file} lacks `{old}`");
+    std::fs::write(path, text.replace(old, new)).unwrap();
+}
+
+#[test]
+fn an_engineer_gets_from_an_unchanged_server_to_its_lost_write_and_to_a_pass() {
+    let Some(home) = copy_of_store() else { return };
+    let (home, before) = (home.path(), files(home.path().join("my store")));
+    lab(home, "run kills", 0, &[]);
+    let lost = ["VIOLATED linearizability", "CRASH by power failure with unsynced writes"];
+    let report = lab(home, "run power-failures --max-failures 1", 1, &lost);
+    let replay = report.lines().find_map(|line| line.trim().strip_prefix("Replay:")).unwrap();
+    let trace = shell(home, &format!("{replay} --trace"), 1);
+    for line in ["PUT /k", "200 OK", "prints: recovered"] {
+        assert!(trace.contains(line), "{trace}");
+    }
+    assert!(!trace.contains("accept, TCP"), "{trace}");
+    lab(home, "replay failures/*/shrunk.json", 1, &lost);
+    assert_eq!(files(home.join("my store")), before);
+
+    edit(home, "shardlab.toml", "[\"-listen\"", "[\"-sync\", \"-listen\"");
+    lab(home, "replay failures/*/shrunk.json", 0, &[]);
+    lab(home, "run --seeds 2 --check-determinism", 0, &["0 of 18 runs failed"]);
+    lab(home, "replay swarm --seed 1 --trace", 0, &["my store/journal.go:"]);
+}
+
+#[test]
+fn servers_that_nobody_reaches_or_that_exit_do_not_pass() {
+    let Some(home) = copy_of_store() else { return };
+    let (home, run) = (home.path(), "replay no-faults");
+    edit(home, "shardlab.toml", "\":8080\"", "\"localhost:8080\"");
+    lab(home, run, 1, &["VIOLATED availability", "Connection refused"]);
+    edit(home, "shardlab.toml", "localhost:8080", "s1:8080");
+    lab(home, run, 1, &["S2 ended with exit code 1", "bind: Address not available"]);
+    edit(home, "shardlab.toml", "[server]", "[server]\nrestart_on_exit = true");
+    lab(home, &format!("{run} --trace"), 1, &["VIOLATED availability", "RESTART in 1s"]);
+}
+
+#[test]
+fn a_mistake_in_the_description_or_the_client_gets_one_line() {
+    for (file, old, new, why) in [
+        ("shardlab.toml", "nodes", "node_count", "line 2: unknown field `node_count`"),
+        ("shardlab.toml", "\"client\"", "\"clerk\"", "`client.package` is `my store/clerk`"),
+        (
+            "shardlab.toml",
+            "Put = 1",
+            "Append = 1",
+            "cannot call the client: client.Append undefined",
+        ),
+        ("client/client.go", "return err", "return err + er", "my store/client/client.go:24:"),
+    ] {
+        let Some(home) = copy_of_store() else { return };
+        edit(home.path(), file, old, new);
+        assert_eq!(lab(home.path(), "run", 2, &[why]).lines().count(), 1);
+    }
+}
+
+/// It keeps the data itself, and the server only has to stay up. The key `k4` is never deleted.
+const CLIENT_WITHOUT_SERVER: &str = r#"package client
+import "context"
+type Client struct{ fail func(check, detail string) }
+var data = map[string]string{}
+func Connect(_ []string, fail func(check, detail string)) (Client, error) { return Client{fail}, nil }
+func (Client) Get(_ context.Context, key string) (string, bool, error) { v, ok := data[key]; return v, ok, nil }
+func (Client) Append(_ context.Context, key, value string) error { data[key] += value; return nil }
+func (Client) Delete(_ context.Context, key string) error { if key != "k4" { delete(data, key) }; return nil }
+func (Client) CompareAndSwap(_ context.Context, key, old, value string) (bool, error) {
+    if data[key] != old { return false, nil }
+    data[key] = value
+    return true, nil
+}
+func (c Client) Audit(context.Context, string, string) (string, error) { c.fail("audit", "a cent is gone"); return "", nil }
+func (Client) Hang(context.Context, string, string) (string, error) { select {} }
+"#;
+
+#[test]
+fn each_kind_of_operation_is_checked() {
+    let Some(home) = copy_of_store() else { return };
+    let (home, run) = (home.path(), "replay no-faults --disable audit,availability");
+    std::fs::write(home.join("my store/client/client.go"), CLIENT_WITHOUT_SERVER).unwrap();
+    let more = "Append = 1, Delete = 1, CompareAndSwap = 1 }\nfinally = ['Audit', 'Hang']\n\
+                checks = { audit = 'The books balance' }";
+    edit(home, "shardlab.toml", "Put = 1 }", more);
+    lab(home, run, 0, &[]);
+    lab(home, "replay no-faults", 1, &["VIOLATED audit", "a cent is gone", "The books balance"]);
+    lab(home, "replay no-faults --disable audit", 1, &["`Hang` fails for 60s", "no return within"]);
+    edit(home, "shardlab.toml", "[client]", "[client]\nkeys = 5");
+    lab(home, run, 1, &["VIOLATED linearizability", "\"k4\""]);
+}

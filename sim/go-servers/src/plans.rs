@@ -1,0 +1,163 @@
+//! Draws the load and the faults. A server does not say whether it leads, so the seed picks the
+//! victims.
+
+use crate::description::{ServerFault, SystemFile};
+use crate::operation::{GET, MethodCall, PUT};
+use labrpc::Rng;
+use labrpc::sim::{
+    CrashTiming, DiskConditions, DurationRange, Effect, NetConditions, RunLimits, SimDuration,
+    TRUE_RATE,
+};
+use sim::plan::{Action, Client, Fault, KvOp, Op, Plan, Selector};
+use sim::scenario::{PlanBuilder, Scenario};
+
+pub(crate) const SWARM: &str = "swarm";
+/// The scenarios with one kind of fault. A description names the kinds by the same words.
+const SINGLE_FAULTS: [(ServerFault, &str, &str); 7] = [
+    (ServerFault::Partitions, "partitions", "Cut links between servers, and restore them."),
+    (ServerFault::Lossy, "lossy", "Lose and delay packets, which TCP sends again."),
+    (ServerFault::Pauses, "pauses", "Stop a server, and continue it later."),
+    (ServerFault::Kills, "kills", "Kill servers, also between two writes, and start them again."),
+    (ServerFault::PowerFailures, "power-failures", "The same, but unsynced writes may be lost."),
+    (ServerFault::SlowDisks, "slow-disks", "Let the syncs of a server take up to half a second."),
+    (ServerFault::Clocks, "clocks", "Let a clock run fast or slow, or jump ahead."),
+];
+
+pub(crate) fn scenarios(file: &SystemFile) -> Vec<Scenario> {
+    // The system replaces this plan with that of `draw`.
+    let empty = |builder: &mut PlanBuilder| builder.plan(1);
+    let chosen = SINGLE_FAULTS.iter().filter(|it| file.faults.contains(&it.0));
+    let mut all = vec![Scenario::extended("no-faults", "Run only the load.", empty)];
+    all.extend(chosen.map(|(_, name, about)| Scenario::extended(name, about, empty)));
+    all.push(Scenario::swarm(SWARM, "Mix the faults, and delay goroutines at locks.", empty));
+    all
+}
+
+pub(crate) fn draw(file: &SystemFile, scenario: &str, seed: u64) -> Plan {
+    let (mut plan, mut rng) = (Plan::new(scenario, seed, file.nodes), Plan::rng(scenario, seed));
+    plan.suite.clone_from(&file.name);
+    (plan.knobs.noop, plan.final_phase.converge) = (false, false);
+    // The last client has a shorter limit for each operation, whose report says more.
+    plan.final_phase.within = SimDuration::secs(1_800);
+    plan.limits =
+        RunLimits { time: SimDuration::secs(3_600), events_per_ms: 100_000, ..plan.limits };
+    // With a slower sync, more crashes interrupt one.
+    plan.disk.sync = DurationRange::millis(1, *rng.pick(&[2, 5, 10]));
+    if !file.server.strict_disk {
+        // Each page is a write of its own, so a longer write can still survive in part.
+        (plan.disk.keep, plan.disk.tear) = (500_000, 0);
+    }
+    let (start, duration) = (file.client.start.0, file.client.duration.0);
+    let (start, end) = (start.as_millis() as u64, (start + duration).as_millis() as u64);
+    plan.clients =
+        clients(file, &mut Plan::rng(&format!("load of {scenario}"), seed), scenario == SWARM);
+    plan.sleep(SimDuration::millis(end));
+    let is_drawn =
+        |it: &&(_, &str, _)| it.1 == scenario || (scenario == SWARM && file.faults.contains(&it.0));
+    let mut kinds = Vec::from_iter(SINGLE_FAULTS.iter().filter(is_drawn));
+    rng.shuffle(&mut kinds);
+    kinds.truncate(rng.in_range(1..=3) as usize);
+    // Each kind has its own times, so faults of different kinds overlap.
+    for (kind, name, _) in &kinds {
+        plan.sampled.push(format!("faults: {name}"));
+        let tenth = (end - start) / 10;
+        let mut at = start + rng.below(3 * tenth);
+        while at < end {
+            let length = *rng.pick(&[tenth / 4, tenth, 3 * tenth]);
+            let until = end.min(at + rng.in_range(length / 4..=length));
+            let (fault, remedy) = fault_and_remedy(*kind, &plan, &mut rng, until - at);
+            for (at, action) in [(at, Some(fault)), (until, remedy)] {
+                plan.faults
+                    .extend(action.map(|action| Fault { at: SimDuration::millis(at), action }));
+            }
+            at = until + rng.in_range(tenth / 2..=2 * tenth * kinds.len() as u64);
+        }
+    }
+    plan.faults.sort_by_key(|it| it.at.0);
+    plan
+}
+
+/// A swarm leaves some operations out and favours others, since some bugs need long series of few.
+fn clients(file: &SystemFile, rng: &mut Rng, is_swarm: bool) -> Vec<Client> {
+    let (table, mut names) = (&file.client, Vec::new());
+    for (name, weight) in &table.operations {
+        let factor = if is_swarm { *rng.pick(&[0, 1, 1, 4]) } else { 1 };
+        let is_needed = [GET, PUT].contains(&&**name) || !table.operations.contains_key(PUT);
+        names.extend(vec![name; *weight as usize * factor.max(usize::from(is_needed))]);
+    }
+    let keys = if is_swarm { rng.in_range(1..=table.keys.into()) } else { table.keys.into() };
+    let pause = 1_000_000 * u64::from(file.clients()) / u64::from(table.rate);
+    let (count, mut values) = ((table.duration.0.as_micros() as u64).div_ceil(pause), 1..);
+    Vec::from_iter((0..file.clients()).map(|nth| {
+        let ops = (0..count).zip(&mut values).map(|(_, value)| {
+            let op = MethodCall::new(rng.pick(&names).as_str(), rng.below(keys), value);
+            // Half of the operations follow the previous one at once.
+            let after = SimDuration::micros(rng.below(2) * rng.below(4 * pause));
+            Op::Kv { after, op: KvOp::Custom(serde_json::json!(op)) }
+        });
+        Client {
+            talks_to: Selector::s(nth % file.nodes + 1),
+            from: table.start,
+            ops: ops.collect(),
+        }
+    }))
+}
+
+/// The remedy is due after `millis`.
+fn fault_and_remedy(
+    kind: ServerFault,
+    plan: &Plan,
+    rng: &mut Rng,
+    millis: u64,
+) -> (Action, Option<Action>) {
+    let mut servers = Vec::from_iter((1..=plan.servers).map(Selector::s));
+    rng.shuffle(&mut servers);
+    let (who, other) = (servers[0].clone(), servers[servers.len() - 1].clone());
+    let (fault, remedy) = match kind {
+        ServerFault::Partitions if plan.servers > 1 && rng.below(4) == 0 => {
+            (Action::Cut { from: who, to: other }, Action::Heal)
+        }
+        ServerFault::Partitions => {
+            let more = rng.below((plan.servers / 2).max(1).into()) as usize;
+            let part = servers.into_iter().skip(1).take(more).fold(who, Selector::or);
+            (Action::Partition(vec![part]), Action::Heal)
+        }
+        ServerFault::Lossy => {
+            let (delay, drop) =
+                (DurationRange::millis(1, 25), *rng.pick(&[10_000, 50_000, 200_000]));
+            (
+                Action::Net(NetConditions { delay, drop, ..plan.net.clone() }),
+                Action::Net(plan.net.clone()),
+            )
+        }
+        ServerFault::Pauses => (Action::Pause(who.clone()), Action::Resume(who)),
+        ServerFault::Kills => return crash(who, false, rng, millis),
+        ServerFault::PowerFailures => return crash(who, true, rng, millis),
+        ServerFault::SlowDisks => {
+            let sync = DurationRange::millis(10, *rng.pick(&[100, 500]));
+            let disk = |conditions| Action::Disk { who: who.clone(), conditions };
+            (disk(DiskConditions { sync, ..plan.disk.clone() }), disk(plan.disk.clone()))
+        }
+        ServerFault::Clocks if rng.below(2) == 0 => {
+            return (Action::ClockJump { who, by: SimDuration::millis(millis) }, None);
+        }
+        ServerFault::Clocks => {
+            let rate = |ppm| Action::ClockRate { who: who.clone(), ppm };
+            (rate(*rng.pick(&[TRUE_RATE / 2, 2 * TRUE_RATE])), rate(TRUE_RATE))
+        }
+    };
+    (fault, Some(remedy))
+}
+
+fn crash(who: Selector, power: bool, rng: &mut Rng, millis: u64) -> (Action, Option<Action>) {
+    // The other servers can make up for what a minority loses.
+    let who = if rng.below(3) == 0 { Selector::All } else { who };
+    if rng.below(2) == 0 {
+        return (Action::Crash { who: who.clone(), power }, Some(Action::Restart(who)));
+    }
+    let effect = *rng.pick(&[Effect::Write, Effect::Sync, Effect::Send]);
+    let (nth, edge) =
+        (rng.in_range(1..=8) as u32, *rng.pick(&[CrashTiming::Before, CrashTiming::After]));
+    let back_after = Some(SimDuration::millis(millis));
+    (Action::CrashAt { who, effect, on: String::new(), nth, edge, power, back_after }, None)
+}

@@ -1,0 +1,48 @@
+//! A described system whose modules are ready to run.
+
+use crate::description::{SystemFile, host_name};
+use labrpc::{NodeId, Time};
+use sim::oracle::CheckInfo;
+use sim_streams::internal::StreamHost;
+use sim_wasm::internal::{GuestMachine, ProgramProbes};
+use sim_wasm::{GuestChannel, GuestModule, GuestSetup};
+use std::time::Duration;
+
+pub(crate) struct ServerProgram {
+    pub(crate) file: SystemFile,
+    pub(crate) server: GuestModule,
+    pub(crate) probes: ProgramProbes,
+    pub(crate) client: GuestModule,
+    /// Those of the client.
+    pub(crate) checks: Vec<CheckInfo>,
+    /// A hash of all that changes the run of a plan.
+    pub(crate) identity: String,
+}
+
+impl ServerProgram {
+    pub(crate) fn servers(&self) -> impl Iterator<Item = NodeId> + use<> {
+        (1..=self.file.nodes).map(NodeId)
+    }
+
+    pub(crate) fn machine(&self, streams: StreamHost) -> GuestMachine {
+        GuestMachine {
+            streams,
+            hosts: self.servers().map(|it| (host_name(it), it)).collect(),
+            files: Vec::new(),
+            has_typical_disk: !self.file.server.strict_disk,
+            earlier_starts: 0,
+        }
+    }
+}
+
+/// With frames as the channel, standard output is a part of the log.
+pub(crate) fn guest_setup(name: String, now: Time) -> GuestSetup {
+    GuestSetup {
+        name,
+        channel: GuestChannel::Frames,
+        wall_clock: now.since(Time::ZERO),
+        // Programs use the time as an id or a version.
+        wall_clock_step: Duration::from_micros(1),
+        ..GuestSetup::default()
+    }
+}

@@ -1,0 +1,192 @@
+//! A described system as a black box, and the servers of one run.
+
+use crate::clients::{ClientGuest, ServerClient};
+use crate::description::NodeStart;
+use crate::operation::MethodCall;
+use crate::program::{ServerProgram, guest_setup};
+use crate::{plans, requests};
+use futures::future::BoxFuture;
+use labrpc::sim::{Observed, View};
+use labrpc::{Direction, Env, Kind, NodeId, Time};
+use serde::Deserialize;
+use sim::internal::{LockPlace, UserProgram};
+use sim::oracle::CheckInfo;
+use sim::plan::{KvOp, Plan};
+use sim::scenario::Suite;
+use sim::system::black_box::{
+    BlackBox, BlackBoxClient, BlackBoxRun, BlackBoxUnderTest, LeaderProbe, Referee,
+};
+use sim::system::{CheckFailures, RunChecker, ServiceObserver};
+use sim_streams::internal::{StreamHost, StreamNetwork};
+use sim_wasm::internal::GuestMachine;
+use sim_wasm::{GUEST_CHECKS, GuestSetup};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A run has delays at about this many locks. With more, a large server would stand still.
+const DELAYED_LOCKS: u64 = 6;
+const RESTART_AFTER: Duration = Duration::from_secs(1);
+
+pub(crate) fn suite(program: &'static ServerProgram) -> Suite {
+    let scenarios = plans::scenarios(&program.file);
+    Suite::of(Arc::new(BlackBoxUnderTest(ServerSystem(program))), scenarios.iter())
+}
+
+struct ServerSystem(&'static ServerProgram);
+
+impl BlackBox for ServerSystem {
+    fn name(&self) -> &'static str {
+        &self.0.file.name
+    }
+
+    fn check_plan(&self, plan: &Plan) -> Result<(), String> {
+        let file = &self.0.file;
+        if (plan.groups, plan.servers) != (1, file.nodes) {
+            return Err(format!("`{}` has one group of {} servers", file.name, file.nodes));
+        }
+        for op in plan.service_ops() {
+            let KvOp::Custom(op) = op else { continue };
+            let MethodCall { call, key, value } = MethodCall::deserialize(op)
+                .map_err(|why| format!("the operation `{op}`: {why}"))?;
+            if !file.client.operations.contains_key(&call) {
+                return Err(format!("`{op}` calls none of `client.operations`"));
+            } else if (key + &value).contains(char::is_control) {
+                return Err(format!("`{op}` has a control character"));
+            }
+        }
+        Ok(())
+    }
+
+    /// A scenario is a plain function, which cannot know the description.
+    fn adapt_plan(&self, plan: &mut Plan) {
+        *plan = plans::draw(&self.0.file, &plan.scenario, plan.seed);
+    }
+
+    fn begin(&self, _: Arc<Plan>, referee: Arc<dyn Referee>) -> Arc<dyn BlackBoxRun> {
+        let network = StreamNetwork::default();
+        if self.0.file.server.shared_localhost {
+            network.share_localhost();
+        }
+        referee.add_checker(Box::new(CrashWatcher(network.clone())));
+        let clients = Arc::new(ClientGuest::new(self.0, referee.clone()));
+        Arc::new(ServerRun { program: self.0, referee, network, clients })
+    }
+
+    fn checks(&self) -> Vec<&'static CheckInfo> {
+        self.0.checks.iter().chain(GUEST_CHECKS).collect()
+    }
+
+    fn describe(&self, _: Kind, _: Direction, body: &[u8]) -> Option<String> {
+        requests::describe(body)
+    }
+
+    fn module(&self) -> Option<&str> {
+        Some(&self.0.identity)
+    }
+
+    fn program(&self) -> Option<&dyn UserProgram> {
+        Some(self)
+    }
+
+    fn survives_fork(&self) -> bool {
+        true
+    }
+}
+
+impl UserProgram for ServerSystem {
+    /// The modules exist before the suite does.
+    fn build(&self) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn locks(&self) -> &[LockPlace] {
+        self.0.probes.locks()
+    }
+
+    fn locks_per_delay(&self) -> u64 {
+        (self.locks().len() as u64 / DELAYED_LOCKS).max(2)
+    }
+
+    fn is_detail(&self, message: &str) -> bool {
+        requests::is_detail(message)
+    }
+
+    fn tolerates_delays(&self, plan: &Plan) -> bool {
+        plan.scenario == plans::SWARM
+    }
+}
+
+/// Tells the streams of crashes. It checks nothing.
+struct CrashWatcher(StreamNetwork);
+
+impl RunChecker for CrashWatcher {
+    fn checks(&self) -> Vec<&'static CheckInfo> {
+        Vec::new()
+    }
+
+    fn observe(&mut self, _: Time, seen: &Observed<'_>, world: &View<'_>, _: &mut CheckFailures) {
+        self.0.observe(seen, world);
+    }
+}
+
+struct ServerRun {
+    program: &'static ServerProgram,
+    referee: Arc<dyn Referee>,
+    network: StreamNetwork,
+    clients: Arc<ClientGuest>,
+}
+
+impl BlackBoxRun for ServerRun {
+    fn boot(self: Arc<Self>, env: Env) -> Result<Option<LeaderProbe>, String> {
+        let streams = self.network.attach(&env);
+        env.clone().spawn(self.supervise(env, streams));
+        Ok(None)
+    }
+
+    fn client(
+        self: Arc<Self>,
+        env: Env,
+        number: u32,
+        servers: Vec<NodeId>,
+    ) -> Box<dyn BlackBoxClient> {
+        if number == 1 {
+            self.clients.start(&self.network, env.clone());
+        }
+        Box::new(self.new_client(env, number, servers.first().copied()))
+    }
+
+    fn verify(self: Arc<Self>, env: Env, number: u32) -> BoxFuture<'static, ()> {
+        self.clients.start(&self.network, env.clone());
+        Box::pin(self.new_client(env, number, None).verify())
+    }
+}
+
+impl ServerRun {
+    fn new_client(&self, env: Env, number: u32, server: Option<NodeId>) -> ServerClient {
+        let guest = self.clients.clone();
+        ServerClient { guest, env, number, server: server.unwrap_or(NodeId(1)) }
+    }
+
+    async fn supervise(self: Arc<Self>, env: Env, streams: StreamHost) {
+        let ServerRun { program, referee, .. } = &*self;
+        for earlier_starts in 0.. {
+            let NodeStart { arguments, environment, files } = program.file.start_of(env.id());
+            let setup = guest_setup(env.id().to_string(), referee.now());
+            let parts = (
+                GuestSetup { arguments, environment, ..setup },
+                Some(program.probes.of_boot(ServiceObserver::of_code(referee, &env))),
+                GuestMachine { files, earlier_starts, ..program.machine(streams.clone()) },
+            );
+            let end = program.server.run_on_machine(env.clone(), parts, |_| Ok(())).await;
+            if !(end.has_exited && program.file.server.restart_on_exit) {
+                // A signature leaves out what is quoted, and only the log tells two exits apart.
+                return referee.violate(end.failure.check, end.failure.detail.replace('`', ""));
+            }
+            referee.note(
+                Some(env.id()),
+                &format!("RESTART in {RESTART_AFTER:?}: {}", end.failure.detail),
+            );
+            env.sleep(RESTART_AFTER).await;
+        }
+    }
+}
