@@ -80,6 +80,7 @@ install_tools() {
   /usr/bin/python3 -c 'import pymemcache, redis' 2> /dev/null || from_debian python3-{pymemcache,redis}
   [ -d /usr/share/gocode/src/github.com/hashicorp/raft ] ||
     from_debian golang-github-hashicorp-raft-dev
+  [ -d /usr/share/gocode/src/go.etcd.io/etcd ] || from_debian golang-etcd-server-dev
 
   # The kept plans of Go programs are for this version of Go.
   from_conda go go-nocgo=1.26.3

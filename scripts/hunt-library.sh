@@ -1,21 +1,23 @@
 #!/usr/bin/env bash
 # Builds the adapter of a Raft library against one of its releases, and hunts for bugs.
+# For etcd, the version may also be the directory of a checkout.
 # The exit codes are those of `hunt`; 2 also means that the release could not be built.
 set -euo pipefail
 
-usage="usage: scripts/hunt-library.sh raft-rs|openraft|hashicorp VERSION [options of hunt]"
+usage="usage: scripts/hunt-library.sh raft-rs|openraft|hashicorp|etcd VERSION|DIR [options of hunt]"
 fail() { echo "error: $*" >&2; exit 2; }
 
 case ${1-} in -h | --help) echo "$usage"; exit 0 ;; esac
 [ $# -ge 2 ] || fail "name a library and its version; $usage"
 library=$1 version=$2
 shift 2
+if [ "$library" = etcd ]; then exec "$(dirname "$0")/../adapters/etcd/hunt.sh" "$version" "$@"; fi
 case $library in
   raft-rs) crate=raft supported="0.7.0" pattern='^0\.7\.0$' ;;
   openraft) crate=openraft supported="0.9.7 and later 0.9" pattern='^0\.9\.([7-9]|[1-9][0-9]+)$' ;;
   hashicorp)
     supported="1.1.2 and later 1.x" pattern='^1\.(1\.[2-9]|([2-9]|[1-9][0-9]+)\.[0-9]+)$' ;;
-  *) fail "there is no adapter for \`$library\`; use raft-rs, openraft or hashicorp" ;;
+  *) fail "there is no adapter for \`$library\`; use raft-rs, openraft, hashicorp or etcd" ;;
 esac
 [[ $version =~ $pattern ]] || fail "the adapter of $library supports $supported, not \`$version\`"
 command -v cargo > /dev/null || fail "cargo is not installed; see https://rustup.rs"

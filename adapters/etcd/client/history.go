@@ -1,0 +1,158 @@
+package client
+
+// What all clients together know about the revisions of the store.
+
+import (
+	"sort"
+	"strings"
+	"sync"
+)
+
+// A change has the new value of each key that one revision writes.
+type change map[string]string
+
+// No write has the empty value, and the event of a delete has it.
+const deleted = ""
+
+func (c change) onlyIf(hasHappened bool) change {
+	if hasHappened {
+		return c
+	}
+	return nil
+}
+
+func (c change) String() string {
+	var words []string
+	for key, value := range c {
+		if value == deleted {
+			value = "deleted"
+		}
+		words = append(words, key+"="+value)
+	}
+	sort.Strings(words)
+	return "`" + strings.Join(words, " ") + "`"
+}
+
+func (c change) isPartOf(other change) bool {
+	for key, value := range c {
+		if found, exists := other[key]; !exists || found != value {
+			return false
+		}
+	}
+	return true
+}
+
+type ledger struct {
+	sync.Mutex
+	latest, lastCompaction int64
+	// By revision: its change, all keys after it, and whether a client has asked to compact there.
+	changes, states map[int64]change
+	isCompacted     map[int64]bool
+}
+
+// An empty store has revision 1.
+var history = ledger{
+	latest: 1, lastCompaction: 1,
+	changes: map[int64]change{}, states: map[int64]change{1: {}}, isCompacted: map[int64]bool{},
+}
+
+func (l *ledger) newest() int64 {
+	l.Lock()
+	defer l.Unlock()
+	return l.latest
+}
+
+func (l *ledger) compaction() int64 {
+	l.Lock()
+	defer l.Unlock()
+	return l.lastCompaction
+}
+
+func (l *ledger) compacting(revision int64) {
+	l.Lock()
+	defer l.Unlock()
+	l.isCompacted[revision] = true
+	if revision > l.lastCompaction {
+		l.lastCompaction = revision
+	}
+}
+
+// answered notes the reply to a linearizable operation that began when floor was the newest revision.
+func (l *ledger) answered(floor, revision int64, made change) {
+	l.Lock()
+	defer l.Unlock()
+	if made != nil && revision <= floor {
+		failf("revisions", "a write got revision %d after a client had seen revision %d", revision, floor)
+	} else if revision < floor {
+		failf("revisions", "a reply has revision %d after a client had seen revision %d", revision, floor)
+	}
+	l.add(revision, made)
+}
+
+// watched notes the events of a revision, for a watch that expected the revision next.
+func (l *ledger) watched(next, revision int64, made change) {
+	l.Lock()
+	defer l.Unlock()
+	if revision == next+1 && l.isCompacted[next] {
+		failf("watch-reliable", "a watch misses events of revision %d, the revision of a compaction", next)
+	} else if revision > next {
+		failf("watch-reliable", "a watch skips from revision %d to %d", next-1, revision)
+	}
+	l.add(revision, made)
+}
+
+func (l *ledger) add(revision int64, made change) {
+	if revision > l.latest {
+		l.latest = revision
+	}
+	switch known := l.changes[revision]; {
+	case made == nil || known == nil || made.String() == known.String():
+	case !made.isPartOf(known) && !known.isPartOf(made):
+		failf("revisions", "revision %d is both %v and %v", revision, known, made)
+	case l.isCompacted[revision]:
+		failf("watch-reliable", "a watch misses events of revision %d, the revision of a compaction", revision)
+	default:
+		failf("watch-reliable", "a watch gets only a part of revision %d: it is %v and %v", revision, known, made)
+	}
+	if len(made) > len(l.changes[revision]) {
+		l.changes[revision] = made
+	}
+}
+
+func (l *ledger) read(revision int64, state change) {
+	l.Lock()
+	defer l.Unlock()
+	if known := l.states[revision]; known != nil && known.String() != state.String() {
+		failf("range-at-revision", "two reads at revision %d return %v and %v", revision, known, state)
+	}
+	l.states[revision] = state
+}
+
+// checkReads applies the known changes to each state, and compares the result with the next state.
+func (l *ledger) checkReads() {
+	l.Lock()
+	defer l.Unlock()
+	expected, isComplete := change{}, true
+	for revision := int64(2); revision <= l.latest; revision++ {
+		if l.changes[revision] == nil {
+			expected, isComplete = change{}, false
+		}
+		for key, value := range l.changes[revision] {
+			expected[key] = value
+		}
+		state, fits := l.states[revision], true
+		if state == nil {
+			continue
+		}
+		for key, value := range expected {
+			fits = fits && state[key] == value
+		}
+		if !fits || isComplete && !state.isPartOf(expected) {
+			failf("range-at-revision", "a read at revision %d returns %v after the writes %v", revision, state, expected)
+		}
+		expected, isComplete = change{}, true
+		for key, value := range state {
+			expected[key] = value
+		}
+	}
+}

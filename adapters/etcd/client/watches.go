@@ -1,0 +1,92 @@
+package client
+
+// Each watch covers all keys. So it must see every revision from its start on, one after another.
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	clientv3 "go.etcd.io/etcd/clientv3"
+)
+
+const watchesPerClient = 2
+
+type watch struct {
+	name   string
+	start  int64
+	next   atomic.Int64
+	cancel context.CancelFunc
+}
+
+var openWatches sync.Map
+
+// Watch replaces the oldest watch of the client. The new one starts in the past, at the oldest
+// revision that exists, now, or in the future.
+func (c *Client) Watch(_ context.Context, _, value string) (string, error) {
+	if len(c.watches) == watchesPerClient {
+		c.watches[0].cancel()
+		c.watches = c.watches[1:]
+	}
+	newest := history.newest()
+	start := pick(value, history.compaction(), newest-8, newest-2, newest, newest+1, newest+1, newest+5)
+	if start < 2 {
+		start = 2
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	w := &watch{name: value, start: start, cancel: cancel}
+	w.next.Store(start)
+	c.watches = append(c.watches, w)
+	openWatches.Store(w, nil)
+	go func() {
+		defer openWatches.Delete(w)
+		for reply := range c.etcd.Watch(ctx, "\x00", clientv3.WithFromKey(), clientv3.WithRev(start)) {
+			w.receive(reply)
+		}
+	}()
+	return fmt.Sprint("from revision ", start), nil
+}
+
+// RequestProgress asks for all watches of the client, because they share a stream.
+func (c *Client) RequestProgress(ctx context.Context, _, _ string) (string, error) {
+	return "asked", c.etcd.RequestProgress(ctx)
+}
+
+func (w *watch) receive(reply clientv3.WatchResponse) {
+	if err := reply.Err(); err != nil {
+		fmt.Printf("watch %s ends: %v\n", w.name, err)
+	} else if reply.IsProgressNotify() {
+		fmt.Printf("watch %s has progressed to revision %d\n", w.name, reply.Header.Revision)
+		if next := w.next.Load(); reply.Header.Revision >= next {
+			failf("watch-progress", "a watch is notified of revision %d before it has the events of revision %d", reply.Header.Revision, next)
+		}
+	}
+	for events := reply.Events; len(events) > 0; {
+		revision, made := events[0].Kv.ModRevision, change{}
+		for ; len(events) > 0 && events[0].Kv.ModRevision == revision; events = events[1:] {
+			if _, exists := made[string(events[0].Kv.Key)]; exists {
+				failf("watch-ordered", "a watch gets an event of revision %d twice in one reply", revision)
+			}
+			made[string(events[0].Kv.Key)] = string(events[0].Kv.Value)
+		}
+		fmt.Printf("watch %s gets revision %d: %v\n", w.name, revision, made)
+		next := w.next.Swap(revision + 1)
+		if revision < w.start && next == w.start {
+			failf("watch-ordered", "a watch from revision %d begins with revision %d", w.start, revision)
+		} else if revision < next {
+			failf("watch-ordered", "a watch gets revision %d after revision %d", revision, next-1)
+		}
+		history.watched(next, revision, made)
+	}
+}
+
+func lateWatch(newest int64) (err error) {
+	openWatches.Range(func(key, _ any) bool {
+		if w := key.(*watch); w.next.Load() <= newest {
+			err = fmt.Errorf("the watch `%s` waits for revision %d, and the store is at %d", w.name, w.next.Load(), newest)
+		}
+		return err == nil
+	})
+	return err
+}
