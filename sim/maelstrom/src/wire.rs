@@ -29,17 +29,19 @@ pub struct JsonMessage {
 impl JsonMessage {
     /// The error completes a sentence that begins with the name of the node.
     pub fn parse(line: &[u8]) -> Result<JsonMessage, String> {
-        let Ok(json @ Value::Object(_)) = serde_json::from_slice(line) else {
+        let Ok(Value::Object(mut fields)) = serde_json::from_slice(line) else {
             let line = excerpt(line);
             return Err(format!(
                 "wrote a line that is not a JSON object: `{line}`; write logs to standard error"
             ));
         };
-        let message = serde_json::from_value(json).map_err(|why| {
+        // The derived code would build the body a second time.
+        let body = fields.get_mut("body").and_then(Value::as_object_mut).map(std::mem::take);
+        let message = serde_json::from_value(fields.into()).map_err(|why| {
             let (line, why) = (excerpt(line), excerpt(why.to_string().as_bytes()));
             format!("wrote `{line}`: {why}; a message has `src`, `dest` and an object `body`")
         })?;
-        Ok(JsonMessage { line: line.into(), ..message })
+        Ok(JsonMessage { line: line.into(), body: body.unwrap_or_default(), ..message })
     }
 
     /// A field of the body as its sender has written it, with all digits of its numbers.
@@ -76,8 +78,16 @@ pub fn with_id(line: &[u8], id: u64) -> Vec<u8> {
     let mut fields: BTreeMap<String, &RawValue> =
         serde_json::from_slice(line).expect("the line was parsed when it was sent");
     fields.remove("id");
-    let fields = fields.iter().rev().map(|(name, value)| format!(",{}:{value}", json!(name)));
-    format!("{{\"id\":{id}{}}}", String::from_iter(fields)).into()
+    let mut text = Vec::with_capacity(line.len() + 32);
+    text.extend(format!("{{\"id\":{id}").bytes());
+    for (name, value) in fields.iter().rev() {
+        text.push(b',');
+        serde_json::to_writer(&mut text, name).expect("a vector takes any text");
+        text.push(b':');
+        text.extend_from_slice(value.get().as_bytes());
+    }
+    text.push(b'}');
+    text
 }
 
 /// The start of a program's output, as one line that is safe for a terminal.
