@@ -23,6 +23,9 @@ const RUNS_PER_WORKER: u64 = 2_000;
 /// The maximum number of unfinished tasks of a worker. With several tasks, the worker does not wait
 /// for its parent.
 const IN_HAND: usize = 16;
+/// A run of a module can take seconds. With more, one worker would get all runs of a short
+/// campaign, and `hunt --for` would end late.
+const IN_HAND_FOR_MODULE: usize = 2;
 /// A worker watches its own run, and does not count the time that it waits for a core. It is killed
 /// only if it is silent for this many times the limit of a run, and at least for [`MIN_SILENCE`].
 const SILENCE_FACTOR: u32 = 20;
@@ -135,6 +138,7 @@ pub fn run_in(
         jobs,
         next_id: 0,
         workers: Vec::new(),
+        in_hand: rules.module.map_or(IN_HAND, |_| IN_HAND_FOR_MODULE),
         generation: 0,
         sender,
         results: CampaignSummary::new(total, json),
@@ -184,6 +188,7 @@ struct Pool<'a> {
     jobs: &'a mut dyn Iterator<Item = Job>,
     next_id: u64,
     workers: Vec<Worker>,
+    in_hand: usize,
     generation: u64,
     sender: Sender<WorkerEvent>,
     results: CampaignSummary,
@@ -278,7 +283,8 @@ impl Pool<'_> {
 
     /// Sends tasks to a worker until it has enough.
     fn send_tasks(&mut self, slot: usize) -> std::io::Result<()> {
-        while self.workers[slot].tasks.len() < IN_HAND && self.workers[slot].runs < RUNS_PER_WORKER
+        while self.workers[slot].tasks.len() < self.in_hand
+            && self.workers[slot].runs < RUNS_PER_WORKER
         {
             let Some(job) = self.next_job()? else { break };
             let task =
