@@ -42,7 +42,7 @@ pub(crate) struct ConnectionEnd {
 
 #[derive(Default)]
 pub(crate) struct StreamInput {
-    next_place: u64,
+    pub(crate) next_place: u64,
     early: BTreeMap<u64, SegmentContent>,
     pub(crate) bytes: VecDeque<u8>,
     pub(crate) has_ended: bool,

@@ -4,7 +4,7 @@
 //! `Env` while it holds that lock.
 
 use crate::connection::{ConnectionEnd, StreamError, WINDOW, wake};
-use crate::network::Kernels;
+use crate::network::{Kernels, LostPeer};
 use crate::segment::{EndId, Segment, SegmentContent};
 use bytes::Bytes;
 use labrpc::sim::{DropReason, Observed, View};
@@ -44,15 +44,16 @@ impl StreamNetwork {
     pub fn observe(&self, seen: &Observed<'_>, world: &View<'_>) {
         let ends = match *seen {
             Observed::Crashed { node, power, .. } => lock(&self.0).crash(node, power),
-            Observed::Lost { packet, why: DropReason::Down } => {
-                Vec::from_iter(Segment::decode(&packet.body).map(|it| it.to.other()))
-            }
+            Observed::Lost { packet, why: DropReason::Down } => Vec::from_iter(
+                Segment::decode(&packet.body)
+                    .map(|it| LostPeer { end: it.to.other(), last_place: None }),
+            ),
             _ => return,
         };
         let kernels = &mut *lock(&self.0);
-        for end in ends {
+        for lost @ LostPeer { end, .. } in ends {
             if kernels.killed.contains(&end.peer) && world.is_linked(end.peer, end.node) {
-                kernels.reset_soon(end);
+                kernels.end_soon(lost);
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Byte streams between simulated nodes, as TCP provides them.
 //!
 //! The bytes travel in one-way messages, so each fault of the network applies. A lost message is a
-//! delay, and a partition is silence. The machine of a killed process resets its connections. After
+//! delay, and a partition is silence. The machine of a killed process closes its connections. After
 //! a power failure they stay half open, until a message reaches the next boot.
 //!
 //! Acknowledgements are no messages: a sender knows at once what has arrived. That halves the

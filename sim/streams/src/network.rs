@@ -21,10 +21,21 @@ pub fn address_of(node: NodeId) -> Ipv4Addr {
     Ipv4Addr::from_bits(SUBNET.to_bits() + node.0)
 }
 
+fn reaches(dialled: SocketAddrV4, listener: &SocketAddrV4) -> bool {
+    dialled == *listener || (listener.ip().is_unspecified() && dialled.port() == listener.port())
+}
+
 #[derive(Default)]
 pub(crate) struct ListeningPort {
     pub(crate) backlog: VecDeque<EndId>,
     pub(crate) waiter: Option<Waker>,
+}
+
+/// An end whose peer has crashed.
+pub(crate) struct LostPeer {
+    pub(crate) end: EndId,
+    /// The place after the peer's last segment, if the peer has left nothing unread.
+    pub(crate) last_place: Option<u64>,
 }
 
 /// The state of one boot.
@@ -33,8 +44,8 @@ pub(crate) struct Kernel {
     pub(crate) ports: BTreeMap<SocketAddrV4, ListeningPort>,
     pub(crate) outbox: VecDeque<Segment>,
     pub(crate) task: Option<Waker>,
-    /// Ends whose peer has been killed, and when they learn of it.
-    resets: Vec<(EndId, Option<Time>)>,
+    /// With the time at which each end learns of it.
+    resets: Vec<(LostPeer, Option<Time>)>,
     next_keep_alive: Time,
 }
 
@@ -42,8 +53,8 @@ pub(crate) struct Kernel {
 pub(crate) struct Kernels {
     pub(crate) running: BTreeMap<NodeId, Kernel>,
     pub(crate) ends: BTreeMap<EndId, ConnectionEnd>,
-    /// If all nodes share `localhost`: the node that has last listened at each port.
-    pub(crate) port_owners: Option<BTreeMap<u16, NodeId>>,
+    /// If all nodes share `localhost`: the node that has last listened at each address.
+    pub(crate) port_owners: Option<BTreeMap<SocketAddrV4, NodeId>>,
     /// The nodes whose machine runs without the process.
     pub(crate) killed: BTreeSet<NodeId>,
     dialled: BTreeMap<NodeId, u32>,
@@ -58,16 +69,19 @@ impl Kernels {
     }
 
     /// Returns the other ends of the node's connections.
-    pub(crate) fn crash(&mut self, node: NodeId, power: bool) -> Vec<EndId> {
+    pub(crate) fn crash(&mut self, node: NodeId, power: bool) -> Vec<LostPeer> {
         self.running.remove(&node);
         self.killed.extend((!power).then_some(node));
         let own = Vec::from_iter(self.ends.keys().filter(|it| it.node == node).copied());
-        own.into_iter().inspect(|it| _ = self.ends.remove(it)).map(EndId::other).collect()
+        Vec::from_iter(own.into_iter().map(|id| {
+            let gone = self.ends.remove(&id).filter(|it| it.input.bytes.is_empty());
+            LostPeer { end: id.other(), last_place: gone.map(|it| it.output.next_place) }
+        }))
     }
 
-    pub(crate) fn reset_soon(&mut self, end: EndId) {
-        if let Some(kernel) = self.running.get_mut(&end.node) {
-            kernel.resets.push((end, None));
+    pub(crate) fn end_soon(&mut self, lost: LostPeer) {
+        if let Some(kernel) = self.running.get_mut(&lost.end.node) {
+            kernel.resets.push((lost, None));
             wake(&mut kernel.task);
         }
     }
@@ -89,26 +103,26 @@ impl Kernels {
         };
         let port = port.ok_or(StreamError::AddressInUse)?;
         ports.insert(SocketAddrV4::new(ip, port), ListeningPort::default());
-        self.port_owners.as_mut().map(|it| it.insert(port, node));
+        self.port_owners.as_mut().map(|it| it.insert(SocketAddrV4::new(ip, port), node));
         Ok(port)
     }
 
     pub(crate) fn connect(&mut self, node: NodeId, to: SocketAddrV4) -> Result<EndId, StreamError> {
-        let is_local = to.ip().is_loopback() || to.ip().is_unspecified();
-        let peer = match to.ip().to_bits().wrapping_sub(SUBNET.to_bits()) {
-            _ if is_local && self.kernel(node).ports.keys().any(|it| it.port() == to.port()) => {
-                node
-            }
+        let ip = if to.ip().is_unspecified() { Ipv4Addr::LOCALHOST } else { *to.ip() };
+        let (to, is_local) = (SocketAddrV4::new(ip, to.port()), ip.is_loopback());
+        let peer = match ip.to_bits().wrapping_sub(SUBNET.to_bits()) {
+            _ if is_local && self.kernel(node).ports.keys().any(|it| reaches(to, it)) => node,
             _ if is_local => {
-                *self.port_owners.iter().find_map(|it| it.get(&to.port())).unwrap_or(&node)
+                let mut owners = self.port_owners.iter().flatten();
+                owners.find(|(it, _)| reaches(to, it)).map_or(node, |it| *it.1)
             }
             number @ 1..64 => NodeId(number),
             _ => return Err(StreamError::Unreachable),
         };
         let number = *self.dialled.entry(node).and_modify(|it| *it += 1).or_default();
         let port = EPHEMERAL_PORTS.start + (number % EPHEMERAL_PORTS.len() as u32) as u16;
-        let ips = if is_local { [Ipv4Addr::LOCALHOST; 2] } else { [address_of(node), *to.ip()] };
-        let (from, to) = (SocketAddrV4::new(ips[0], port), SocketAddrV4::new(ips[1], to.port()));
+        let from =
+            SocketAddrV4::new(if is_local { Ipv4Addr::LOCALHOST } else { address_of(node) }, port);
         let id = EndId { node, peer, number, has_dialled: true };
         self.ends.insert(id, ConnectionEnd::new([from, to]));
         self.send(id, SegmentContent::Connect(from, to));
@@ -172,6 +186,9 @@ impl Kernels {
             self.accept(to, [*at, *from]);
         }
         match (self.ends.get_mut(&to), content) {
+            (Some(end), SegmentContent::Data(_)) if end.is_abandoned && is_new => {
+                self.send(to, SegmentContent::Reset);
+            }
             (Some(end), content) => end.receive(place, content),
             (None, SegmentContent::Close | SegmentContent::Reset) => {}
             (None, _) if is_new => return self.post(refusal),
@@ -188,8 +205,7 @@ impl Kernels {
 
     fn accept(&mut self, id: EndId, addresses: [SocketAddrV4; 2]) {
         let (at, ports) = (addresses[0], &mut self.kernel(id.node).ports);
-        let fits = |ip: Ipv4Addr| ip.is_unspecified() || ip.is_loopback() == at.ip().is_loopback();
-        let found = ports.iter_mut().find(|(it, _)| it.port() == at.port() && fits(*it.ip()));
+        let found = ports.iter_mut().find(|(it, _)| reaches(at, it));
         let Some((_, port)) = found else { return };
         port.backlog.push_back(id);
         wake(&mut port.waiter);
@@ -201,7 +217,13 @@ impl Kernels {
     pub(crate) fn tick(&mut self, node: NodeId, now: Time) -> Time {
         let resets = &mut self.kernel(node).resets;
         let due = resets.extract_if(.., |(_, at)| *at.get_or_insert(now + RESET_DELAY) <= now);
-        Vec::from_iter(due).into_iter().for_each(|(end, _)| self.reset(end));
+        for (LostPeer { end, last_place }, _) in Vec::from_iter(due) {
+            // The stream ends in order, unless a segment is missing that nobody sends again.
+            match self.ends.get_mut(&end).filter(|it| Some(it.input.next_place) == last_place) {
+                Some(it) => it.receive(it.input.next_place, SegmentContent::Close),
+                None => self.reset(end),
+            }
+        }
         if self.kernel(node).next_keep_alive <= now {
             self.kernel(node).next_keep_alive = now + KEEP_ALIVE;
             self.keep_alive(node);

@@ -15,6 +15,8 @@ const CLIENT: NodeId = NodeId(2);
 const ECHO: &str = "10.0.0.1:7";
 const DEAF: &str = "10.0.0.1:9";
 const LOCAL: &str = "127.0.0.1:11";
+/// The server closes each connection just before its first bytes arrive.
+const RUDE: &str = "10.0.0.1:13";
 
 struct Crashes(StreamNetwork);
 
@@ -39,6 +41,11 @@ async fn write(stream: &ByteStream, mut bytes: &[u8]) -> Result<(), StreamError>
 
 async fn serve(env: Env, host: StreamHost) {
     let ports = [ECHO, DEAF, LOCAL].map(|it| host.listen(it.parse().unwrap()).unwrap());
+    let (rude, own) = (host.listen(RUDE.parse().unwrap()).unwrap(), env.clone());
+    env.spawn(async move {
+        let _stream = poll_fn(|context| rude.poll_accept(context)).await;
+        own.sleep(Duration::from_millis(2)).await;
+    });
     loop {
         let stream = poll_fn(|context| ports[0].poll_accept(context)).await;
         env.spawn(async move {
@@ -151,11 +158,31 @@ fn a_writer_waits_for_a_peer_that_does_not_read() {
 }
 
 #[test]
-fn the_machine_of_a_killed_process_resets_and_refuses_at_once() {
+fn a_writer_learns_at_once_that_its_peer_has_closed() {
+    for seed in 0..20 {
+        as_client(seed, |it| async move {
+            let listener = it.host.listen("0.0.0.0:5".parse().unwrap()).unwrap();
+            let stream = it.dial("10.0.0.2:5").await.unwrap();
+            drop(listener);
+            for stream in [stream, it.dial(RUDE).await.unwrap()] {
+                assert_eq!(
+                    it.timed(write(&stream, &vec![0; 1 << 20])).await,
+                    (Err(StreamError::Reset), 0)
+                );
+            }
+        });
+    }
+}
+
+#[test]
+fn the_machine_of_a_killed_process_closes_resets_and_refuses_at_once() {
     as_client(0, |it| async move {
-        let stream = it.dial(ECHO).await.unwrap();
+        let (idle, unread) = (it.dial(ECHO).await.unwrap(), it.dial(DEAF).await.unwrap());
+        write(&unread, b"x").await.unwrap();
+        it.env.sleep(Duration::from_secs(1)).await;
         it.sim.execute(SimCommand::Crash { node: SERVER, power: false });
-        assert_eq!(it.timed(read(&stream)).await, (Err(StreamError::Reset), 0));
+        assert_eq!(it.timed(read(&idle)).await, (Ok(Vec::new()), 0));
+        assert_eq!(it.timed(read(&unread)).await, (Err(StreamError::Reset), 0));
         assert!(matches!(it.timed(it.dial(ECHO)).await, (Err(StreamError::Refused), 0)));
     });
 }
@@ -193,5 +220,6 @@ fn an_address_reaches_only_its_listener() {
         it.sim.execute(SimCommand::Boot { node: SERVER });
         it.env.sleep(Duration::from_secs(1)).await;
         assert!(it.dial(LOCAL).await.is_ok());
+        assert_eq!(it.dial("127.0.0.2:5").await.err(), Some(StreamError::Refused));
     });
 }
