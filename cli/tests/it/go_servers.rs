@@ -54,9 +54,9 @@ fn servers_that_nobody_reaches_or_that_exit_do_not_pass() {
     let Some(home) = copy_of_store() else { return };
     let (home, run) = (home.path(), "replay no-faults");
     edit(home, "shardlab.toml", "\":8080\"", "\"localhost:8080\"");
-    lab(home, run, 1, &["VIOLATED availability", "Connection refused"]);
+    lab(home, run, 1, &["VIOLATED availability", "connection refused"]);
     edit(home, "shardlab.toml", "localhost:8080", "s1:8080");
-    lab(home, run, 1, &["S2 ended with exit code 1", "bind: Address not available"]);
+    lab(home, run, 1, &["S2 ended with exit code 1", "bind: address not available"]);
     edit(home, "shardlab.toml", "[server]", "[server]\nrestart_on_exit = true");
     lab(home, &format!("{run} --trace"), 1, &["VIOLATED availability", "RESTART in 1s"]);
 }
@@ -76,18 +76,38 @@ fn a_mistake_in_the_description_or_the_client_gets_one_line() {
     ] {
         let Some(home) = copy_of_store() else { return };
         edit(home.path(), file, old, new);
-        assert_eq!(lab(home.path(), "run", 2, &[why]).lines().count(), 1);
+        assert_eq!(
+            lab(home.path(), "run", 2, &[why])
+                .lines()
+                .filter(|it| !it.starts_with("Building"))
+                .count(),
+            1
+        );
     }
 }
 
-/// It keeps the data itself, and the server only has to stay up. The key `k4` is never deleted.
+const SERVER_WITH_BUSY_LOOP: &str = r#"package main
+import ("os"; "sync"; "time")
+func main() {
+    var mu sync.Mutex
+    name, _ := os.Hostname()
+    println(name, "starts in second", time.Now().Second())
+    time.AfterFunc(time.Second, func() { println("a timer fires") })
+    for { mu.Lock(); mu.Unlock() }
+}
+"#;
+
+/// It keeps the data itself. The key `k4` is never deleted, and after a minute no append succeeds.
 const CLIENT_WITHOUT_SERVER: &str = r#"package client
-import "context"
+import ("context"; "time")
 type Client struct{ fail func(check, detail string) }
+var start = time.Now()
 var data = map[string]string{}
 func Connect(_ []string, fail func(check, detail string)) (Client, error) { return Client{fail}, nil }
 func (Client) Get(_ context.Context, key string) (string, bool, error) { v, ok := data[key]; return v, ok, nil }
-func (Client) Append(_ context.Context, key, value string) error { data[key] += value; return nil }
+func (Client) Append(_ context.Context, key, value string) error {
+    if time.Since(start) > time.Minute { return context.Canceled }
+    data[key] += value; return nil }
 func (Client) Delete(_ context.Context, key string) error { if key != "k4" { delete(data, key) }; return nil }
 func (Client) CompareAndSwap(_ context.Context, key, old, value string) (bool, error) {
     if data[key] != old { return false, nil }
@@ -103,12 +123,26 @@ fn each_kind_of_operation_is_checked() {
     let Some(home) = copy_of_store() else { return };
     let (home, run) = (home.path(), "replay no-faults --disable audit,availability");
     std::fs::write(home.join("my store/client/client.go"), CLIENT_WITHOUT_SERVER).unwrap();
+    std::fs::write(home.join("my store/main.go"), SERVER_WITH_BUSY_LOOP).unwrap();
+    edit(home, "shardlab.toml", "[server]", "[server]\nhead_start = '1s'");
     let more = "Append = 1, Delete = 1, CompareAndSwap = 1 }\nfinally = ['Audit', 'Hang']\n\
                 checks = { audit = 'The books balance' }";
     edit(home, "shardlab.toml", "Put = 1 }", more);
-    lab(home, run, 0, &[]);
+    lab(
+        home,
+        &format!("{run} --trace"),
+        0,
+        &[
+            "s1 starts in second 0",
+            "s2 starts in second 1",
+            "a timer fires",
+            "S2 exchanged no data with another server",
+        ],
+    );
     lab(home, "replay no-faults", 1, &["VIOLATED audit", "a cent is gone", "The books balance"]);
     lab(home, "replay no-faults --disable audit", 1, &["`Hang` fails for 60s", "no return within"]);
     edit(home, "shardlab.toml", "[client]", "[client]\nkeys = 5");
     lab(home, run, 1, &["VIOLATED linearizability", "\"k4\""]);
+    edit(home, "shardlab.toml", "keys = 5", "start = '55s'");
+    lab(home, "replay no-faults", 1, &["`Append` fails for 60s"]);
 }

@@ -14,8 +14,9 @@ use sim::timeline::text::printable;
 use sim_wasm::internal::ProgramProbes;
 use sim_wasm::{GUEST_PACKAGE, GoBuild, GuestModule};
 use std::collections::BTreeSet;
-use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::time::Duration;
 use tempfile::NamedTempFile;
 use userio::text::TextLimits;
 
@@ -61,13 +62,18 @@ impl SelectedServer {
         };
         let server = package("server.package", &file.server.package)?;
         let client = package("client.package", &file.client.package)?;
-        if std::io::stderr().is_terminal() {
-            userio::errln!("Building {}. The first time can take minutes.", file.name);
-        }
+        let (building, end) = channel::<()>();
+        let notice = std::thread::spawn(move || {
+            if end.recv_timeout(Duration::from_secs(8)) == Err(RecvTimeoutError::Timeout) {
+                userio::errln!("Building the client and the server. That can take minutes, once.");
+            }
+        });
         // Most mistakes are in the client, and it is the smaller one.
         let client = build_client(client, &server.directory, &file)?;
         let (server, probes) = build_server(server, &file)?;
         let modules = [GuestModule::compile(&server)?, GuestModule::compile(&client)?];
+        drop(building);
+        _ = notice.join();
         let hashes = modules.each_ref().map(|it| it.hash().into());
         let handover = ServerHandover { description, hashes, probes };
         let failed = |why| format!("cannot write a temporary file: {why}");
@@ -100,7 +106,8 @@ impl ServerHandover {
             }));
         let starts = Vec::from_iter((1..=file.nodes).map(|it| file.start_of(NodeId(it))));
         let (table, load) = (&file.server, &file.client);
-        let machine = (table.restart_on_exit, table.shared_localhost, table.strict_disk);
+        let machine =
+            (table.head_start, table.restart_on_exit, table.shared_localhost, table.strict_disk);
         let all = serde_json::json!([
             self.hashes,
             starts,
@@ -143,10 +150,12 @@ fn build_server(go: GoBuild, file: &SystemFile) -> Result<(Vec<u8>, ProgramProbe
 fn build_client(mut go: GoBuild, server: &Path, file: &SystemFile) -> Result<Vec<u8>, String> {
     let (source, only) = (go.directory.clone(), go.package.replace(format!("./{DRIVER}")));
     let failed = |why: std::io::Error| format!("cannot read `{}`: {why}", source.display());
+    let embedded = go.embedded_files()?;
     if !source.join("go.mod").exists() {
         go.directory = server.into();
     }
     let copy = Path::new(DRIVER).join("client");
+    go.redirect(embedded.into_iter().map(|it| (copy.join(&it), source.join(it))))?;
     for entry in source.read_dir().map_err(failed)? {
         let name = entry.map_err(failed)?.file_name().to_string_lossy().into_owned();
         if only.as_ref().map_or(name.ends_with(".go"), |it| *it == format!("./{name}")) {

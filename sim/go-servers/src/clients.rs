@@ -2,7 +2,7 @@
 //! clients have seen.
 
 use crate::description::host_name;
-use crate::operation::{GET, MethodCall, MethodOutcome, PUT, SWAP};
+use crate::operation::{APPEND, GET, MethodCall, MethodOutcome, PUT, STORE_CALLS, SWAP};
 use crate::program::{ServerProgram, guest_setup};
 use bytes::Bytes;
 use futures::channel::oneshot;
@@ -28,7 +28,7 @@ const SHOWN_BYTES: usize = 400;
 /// The laboratory's check of this name, in the terms of such a system.
 const AVAILABILITY: &CheckInfo = &CheckInfo::external(
     "availability",
-    "When all faults have ended, each operation succeeds again, whichever host a client tries first",
+    "When all faults have ended, reads and writes succeed again, whichever host a client tries first",
     "docs/reference/go-servers.md",
     "Read the servers' logs with `--trace`. If the scenario `no-faults` fails too, compare the \
      addresses of servers and client: a server must listen at more than `localhost`. If only the \
@@ -185,11 +185,22 @@ impl ServerClient {
             }
         }
         // Otherwise a system could pass that refuses an operation, or all writes after a fault.
+        let create = [PUT, APPEND].into_iter().find(has);
+        for server in program.servers() {
+            self.server = server;
+            for name in table.operations.keys() {
+                let is_due = create.is_none() || STORE_CALLS.contains(&name.as_str());
+                if is_due || !lock(&guest.state).proven.contains(name) {
+                    let before =
+                        create.into_iter().chain([GET]).filter(|it| name == SWAP && has(it));
+                    self.insist(&Vec::from_iter(before.chain([&**name])), "k0", &mut values)
+                        .await?;
+                }
+            }
+        }
         self.server = NodeId(1);
-        let proven = lock(&guest.state).proven.clone();
-        for name in table.operations.keys().filter(|it| *it == PUT || !proven.contains(*it)) {
-            let before = [PUT, GET].into_iter().find(has).filter(|_| name == SWAP);
-            self.insist(&[before.as_slice(), &[name]].concat(), "k0", &mut values).await?;
+        if has(&GET) {
+            self.insist(&[GET], "k0", &mut values).await?;
         }
         for name in &table.finally {
             self.insist(&[name], "k0", &mut values).await?;

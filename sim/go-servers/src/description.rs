@@ -1,6 +1,6 @@
 //! The file in which a user describes a system. `docs/reference/go-servers.md` explains its keys.
 
-use crate::operation::{GET, STORE_CALLS};
+use crate::operation::{APPEND, DELETE, GET, PUT, STORE_CALLS, SWAP};
 use labrpc::NodeId;
 use labrpc::sim::SimDuration;
 use serde::{Deserialize, Serialize};
@@ -60,6 +60,7 @@ pub(crate) struct ServerTable {
     arguments: Vec<String>,
     environment: BTreeMap<String, String>,
     files: BTreeMap<String, String>,
+    pub(crate) head_start: SimDuration,
     pub(crate) restart_on_exit: bool,
     pub(crate) shared_localhost: bool,
     pub(crate) strict_disk: bool,
@@ -139,6 +140,12 @@ impl SystemFile {
         within("client.count", self.clients().into(), 1..=20, "")?;
         within("client.keys", client.keys.into(), 1..=1_000, "")?;
         within("client.start", client.start.0.as_millis(), 0..=120_000, " ms")?;
+        if !self.server.head_start.0.is_zero() && self.server.head_start.0 >= client.start.0 {
+            return Err(format!(
+                "`client.start` is {}, and must be after `server.head_start`",
+                client.start
+            ));
+        }
         within("client.duration", client.duration.0.as_millis(), 1_000..=600_000, " ms")?;
         within("client.timeout", client.timeout.0.as_millis(), 10..=20_000, " ms")?;
         let most = MAX_OPERATIONS / client.duration.0.as_secs();
@@ -166,6 +173,7 @@ impl SystemFile {
             let mut all = sim::oracle::all_checks().into_iter().chain(sim_wasm::GUEST_CHECKS);
             all.any(|it| it.id == name)
         };
+        let has = |names: [&str; 2]| names.iter().any(|it| operations.contains_key(*it));
         Err(if let Some(name) = checks.keys().chain([&self.name]).find(|it| !is_plain(it)) {
             format!(
                 "the name `{name}` needs a small letter, then up to 39 such letters, digits or `-`"
@@ -180,6 +188,10 @@ impl SystemFile {
             format!("there is no `node.{name}`; the nodes are 1 to {}", self.nodes)
         } else if let Some(path) = self.server.files.keys().find(|it| !is_path(it)) {
             format!("`{path}` in `server.files` must be the path of a file, without `..`")
+        } else if let Some(word) = self.build.flags.iter().find(|it| !it.starts_with('-')) {
+            format!("`{word}` in `build.flags` is no flag; write a value as in `-tags=purego`")
+        } else if has([DELETE, SWAP]) && !has([PUT, APPEND]) {
+            "no operation creates a key; add `Put` or `Append` to `client.operations`".into()
         } else if operations.keys().all(|it| it == GET) {
             "`client.operations` changes nothing; write, for example, `{ Get = 1, Put = 1 }`".into()
         } else if !operations.contains_key(GET) && checks.is_empty() {
@@ -250,6 +262,9 @@ mod tests {
             ("[client]", "[node.3]\narguments = []\n[client]", "no `node.3`"),
             ("[client]", "[server.files]\n'../a' = ''\n[client]", "without `..`"),
             ("Put", "'Put)'", "exported method"),
+            ("Put", "Delete", "no operation creates a key"),
+            ("[client]", "[build]\nflags = ['-tags', 'x']\n[client]", "`x` in `build.flags`"),
+            ("[client]", "[server]\nhead_start = '2s'\n[client]", "must be after"),
             ("Put = 1", "Put = 0", "`client.operations.Put` is 0"),
             (", Put = 1", "", "changes nothing"),
             ("Get = 1, ", "", "no result would be checked"),

@@ -8,8 +8,8 @@ use sim::system::kv::CallError;
 
 pub(crate) const GET: &str = "Get";
 pub(crate) const PUT: &str = "Put";
-const APPEND: &str = "Append";
-const DELETE: &str = "Delete";
+pub(crate) const APPEND: &str = "Append";
+pub(crate) const DELETE: &str = "Delete";
 pub(crate) const SWAP: &str = "CompareAndSwap";
 /// The methods whose history must be linearizable. The user judges all others.
 pub(crate) const STORE_CALLS: [&str; 5] = [GET, PUT, APPEND, DELETE, SWAP];

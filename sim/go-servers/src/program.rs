@@ -30,6 +30,7 @@ impl ServerProgram {
             hosts: self.servers().map(|it| (host_name(it), it)).collect(),
             files: Vec::new(),
             has_typical_disk: !self.file.server.strict_disk,
+            last_wall_time: Default::default(),
             earlier_starts: 0,
         }
     }

@@ -7,7 +7,7 @@ use crate::program::{ServerProgram, guest_setup};
 use crate::{plans, requests};
 use futures::future::BoxFuture;
 use labrpc::sim::{Observed, View};
-use labrpc::{Direction, Env, Kind, NodeId, Time};
+use labrpc::{Direction, Env, Kind, NodeId, Time, lock};
 use serde::Deserialize;
 use sim::internal::{LockPlace, UserProgram};
 use sim::oracle::CheckInfo;
@@ -20,7 +20,9 @@ use sim::system::{CheckFailures, RunChecker, ServiceObserver};
 use sim_streams::internal::{StreamHost, StreamNetwork};
 use sim_wasm::internal::GuestMachine;
 use sim_wasm::{GUEST_CHECKS, GuestSetup};
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// A run has delays at about this many locks. With more, a large server would stand still.
@@ -43,6 +45,11 @@ impl BlackBox for ServerSystem {
         let file = &self.0.file;
         if (plan.groups, plan.servers) != (1, file.nodes) {
             return Err(format!("`{}` has one group of {} servers", file.name, file.nodes));
+        }
+        if plan.disk.tear > 0 && !file.server.strict_disk {
+            return Err(
+                "without `server.strict_disk`, no page is torn; set `disk.tear` to 0".into()
+            );
         }
         for op in plan.service_ops() {
             let KvOp::Custom(op) = op else { continue };
@@ -67,9 +74,17 @@ impl BlackBox for ServerSystem {
         if self.0.file.server.shared_localhost {
             network.share_localhost();
         }
-        referee.add_checker(Box::new(CrashWatcher(network.clone())));
+        let loners =
+            Arc::new(Mutex::new(self.0.servers().filter(|_| self.0.file.nodes > 1).collect()));
+        let watcher = NetworkWatcher {
+            program: self.0,
+            network: network.clone(),
+            loners: Arc::clone(&loners),
+        };
+        referee.add_checker(Box::new(watcher));
         let clients = Arc::new(ClientGuest::new(self.0, referee.clone()));
-        Arc::new(ServerRun { program: self.0, referee, network, clients })
+        let wall_times = self.0.servers().map(|_| Arc::default()).collect();
+        Arc::new(ServerRun { program: self.0, referee, network, clients, wall_times, loners })
     }
 
     fn checks(&self) -> Vec<&'static CheckInfo> {
@@ -116,16 +131,30 @@ impl UserProgram for ServerSystem {
     }
 }
 
-/// Tells the streams of crashes. It checks nothing.
-struct CrashWatcher(StreamNetwork);
+/// The servers that have exchanged no data with another one since the load began.
+type Loners = Arc<Mutex<BTreeSet<NodeId>>>;
 
-impl RunChecker for CrashWatcher {
+/// Tells the streams of crashes, and notes which servers talk. It checks nothing.
+struct NetworkWatcher {
+    program: &'static ServerProgram,
+    network: StreamNetwork,
+    loners: Loners,
+}
+
+impl RunChecker for NetworkWatcher {
     fn checks(&self) -> Vec<&'static CheckInfo> {
         Vec::new()
     }
 
-    fn observe(&mut self, _: Time, seen: &Observed<'_>, world: &View<'_>, _: &mut CheckFailures) {
-        self.0.observe(seen, world);
+    fn observe(&mut self, now: Time, seen: &Observed<'_>, world: &View<'_>, _: &mut CheckFailures) {
+        self.network.observe(seen, world);
+        if let Observed::Delivered { packet } = seen
+            && packet.kind.name() == "data"
+            && packet.from.max(packet.to).0 <= self.program.file.nodes
+            && now >= Time::ZERO + self.program.file.client.start.0
+        {
+            lock(&self.loners).retain(|it| ![packet.from, packet.to].contains(it));
+        }
     }
 }
 
@@ -134,6 +163,9 @@ struct ServerRun {
     referee: Arc<dyn Referee>,
     network: StreamNetwork,
     clients: Arc<ClientGuest>,
+    loners: Loners,
+    /// By server.
+    wall_times: Vec<Arc<AtomicU64>>,
 }
 
 impl BlackBoxRun for ServerRun {
@@ -157,7 +189,16 @@ impl BlackBoxRun for ServerRun {
 
     fn verify(self: Arc<Self>, env: Env, number: u32) -> BoxFuture<'static, ()> {
         self.clients.start(&self.network, env.clone());
-        Box::pin(self.new_client(env, number, None).verify())
+        Box::pin(async move {
+            self.new_client(env, number, None).verify().await;
+            let loner = lock(&self.loners).last().copied();
+            if let Some(server) = loner {
+                self.referee.unreached(format!(
+                    "{server} exchanged no data with another server after `client.start`; if it \
+                     should have joined a cluster, read its log, and see `server.head_start`"
+                ));
+            }
+        })
     }
 }
 
@@ -169,18 +210,26 @@ impl ServerRun {
 
     async fn supervise(self: Arc<Self>, env: Env, streams: StreamHost) {
         let ServerRun { program, referee, .. } = &*self;
+        if env.id() != NodeId(1) {
+            env.sleep((Time::ZERO + program.file.server.head_start.0).since(referee.now())).await;
+        }
         for earlier_starts in 0.. {
             let NodeStart { arguments, environment, files } = program.file.start_of(env.id());
             let setup = guest_setup(env.id().to_string(), referee.now());
+            let last_wall_time = self.wall_times[env.id().0 as usize - 1].clone();
             let parts = (
                 GuestSetup { arguments, environment, ..setup },
                 Some(program.probes.of_boot(ServiceObserver::of_code(referee, &env))),
-                GuestMachine { files, earlier_starts, ..program.machine(streams.clone()) },
+                GuestMachine {
+                    files,
+                    last_wall_time,
+                    earlier_starts,
+                    ..program.machine(streams.clone())
+                },
             );
             let end = program.server.run_on_machine(env.clone(), parts, |_| Ok(())).await;
             if !(end.has_exited && program.file.server.restart_on_exit) {
-                // A signature leaves out what is quoted, and only the log tells two exits apart.
-                return referee.violate(end.failure.check, end.failure.detail.replace('`', ""));
+                return referee.violate(end.failure.check, distinct(&end.failure.detail));
             }
             referee.note(
                 Some(env.id()),
@@ -189,4 +238,24 @@ impl ServerRun {
             env.sleep(RESTART_AFTER).await;
         }
     }
+}
+
+/// A signature has only the words of the first line that are not quoted. It needs the end of the
+/// log to tell two exits apart, and the function to tell two panics apart.
+fn distinct(detail: &str) -> String {
+    let mut frames = detail.lines().skip(1).filter_map(|it| it.trim().split_once("  "));
+    let function =
+        frames.find(|(place, _)| place.contains(".go:") && !place.starts_with("runtime/"));
+    let name = function.and_then(|it| it.1.rsplit('.').find(|it| !it.starts_with("func")));
+    let end = name.map_or("\n".into(), |it| format!(" in {it}\n"));
+    detail.replace('`', "").replacen('\n', &end, 1)
+}
+
+#[test]
+fn the_first_line_of_a_panic_names_its_function() {
+    let stack = "\n  goroutine 7:\n  runtime/panic.go:9  panic\n  a/log.go:3  a.(*Log).Cut.func1";
+    assert_eq!(
+        distinct(&format!("S1 panicked: `x`{stack}")),
+        format!("S1 panicked: x in Cut{stack}")
+    );
 }

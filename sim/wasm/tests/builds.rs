@@ -10,7 +10,10 @@ const MAIN: &str =
 /// Like many libraries, this one has a file for each system that it knows.
 const LIBRARY: [(&str, &str); 3] = [
     ("go.mod", "module example.org/library\n"),
-    ("all.go", "package library\nfunc Word() string { return word }"),
+    (
+        "all.go",
+        "package library\nimport _ \"embed\"\n//go:embed icon\nvar icon string\nfunc Word() string { return word + icon }",
+    ),
     ("word_linux.go", "//go:build !plan9\n\npackage library\nconst word = \"only on Linux\""),
 ];
 
@@ -38,6 +41,7 @@ fn a_library_for_linux_builds_from_the_module_cache_in_a_workspace_and_from_vend
     let (root, node) = (root.path(), root.path().join("node"));
     write(&node, &[("go.mod", MANIFEST), ("main.go", MAIN)]);
     write(&root.join("example.org/library@v1.0.0"), &LIBRARY);
+    std::fs::write(root.join("example.org/library@v1.0.0/icon"), [0xff]).unwrap();
     write(&root.join("proxy/example.org/library/@v"), &[("v1.0.0.mod", LIBRARY[0].1)]);
     let (proxy, cache) = (format!("file://{}/proxy", root.display()), root.join("cache"));
     let variables = [
@@ -78,6 +82,21 @@ fn one_file_builds_with_the_flags_of_the_user() {
     let flags = [("GOFLAGS", "-overlay=o.json '-ldflags=-X main.name=from-a-flag'")];
     let module = built(&root.path().join("echo.go"), &flags).unwrap();
     assert!(module.contains("overlaid") && module.contains("from-a-flag"));
+}
+
+#[test]
+fn the_user_s_file_for_linux_takes_the_place_of_a_stub_unless_that_is_for_wasi() {
+    let Some(root) = directory() else { return };
+    let (main, real) = (
+        "package main\nfunc main() { println(word) }",
+        "package main\nconst word = \"the real sync\"",
+    );
+    write(root.path(), &[("go.mod", "module node\n"), ("main.go", main), ("sync_linux.go", real)]);
+    for (constraint, word) in [("!linux", "the real sync"), ("wasip1", "only a stub")] {
+        let stub = format!("//go:build {constraint}\n\npackage main\nconst word = \"only a stub\"");
+        write(root.path(), &[("stub.go", &stub)]);
+        assert!(built(root.path(), &[]).unwrap().contains(word), "{constraint}");
+    }
 }
 
 #[test]

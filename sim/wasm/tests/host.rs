@@ -28,7 +28,9 @@ fn probe(mode: &str, seed: u64, commands: Vec<SimCommand>) -> Option<Vec<String>
     let (arguments, name) = (vec![mode.into(), SOURCE.into()], "n1".into());
     let setup = GuestSetup { name, arguments, input: input.clone(), ..GuestSetup::default() };
     let lines: Arc<Mutex<Vec<String>>> = seen.clone();
+    let (wall, keep) = (Arc::default(), if mode == "server-pages" { 500_000 } else { 0 });
     let boot = move |env: Env| {
+        let last_wall_time = Arc::clone(&wall);
         let (module, setup, lines, last) =
             (module.clone(), setup.clone(), lines.clone(), lines.clone());
         let receive = move |line: bytes::Bytes| {
@@ -37,10 +39,14 @@ fn probe(mode: &str, seed: u64, commands: Vec<SimCommand>) -> Option<Vec<String>
         };
         Box::pin(async move {
             let failure = if setup.arguments[0].starts_with("server-") {
-                let streams = StreamNetwork::default().attach(&env);
-                let (hosts, files, has_typical_disk, earlier_starts) = Default::default();
-                let machine =
-                    GuestMachine { streams, hosts, files, has_typical_disk, earlier_starts };
+                let machine = GuestMachine {
+                    streams: StreamNetwork::default().attach(&env),
+                    hosts: Vec::new(),
+                    files: vec![("etc/state".into(), "initial".into())],
+                    has_typical_disk: setup.arguments[0] == "server-pages",
+                    last_wall_time,
+                    earlier_starts: 0,
+                };
                 module.run_on_machine(env, (setup, None, machine), receive).await.failure
             } else {
                 module.run(env, setup, receive).await
@@ -49,11 +55,7 @@ fn probe(mode: &str, seed: u64, commands: Vec<SimCommand>) -> Option<Vec<String>
         }) as _
     };
     let main = move |sim: SimHandle| async move {
-        sim.add_node(
-            NODE,
-            DiskConditions { keep: 0, tear: 0, ..Default::default() },
-            Arc::new(boot),
-        );
+        sim.add_node(NODE, DiskConditions { keep, tear: 0, ..Default::default() }, Arc::new(boot));
         sim.execute(SimCommand::Boot { node: NODE });
         sim.sleep(Duration::from_secs(5)).await;
         commands.into_iter().for_each(|command| sim.execute(command));
@@ -126,12 +128,28 @@ fn other_goroutines_of_a_server_run_during_a_sync() {
     expect("server-sync", vec![], &["meanwhile", "synced <nil>"]);
 }
 
+fn power_failure() -> Vec<SimCommand> {
+    vec![SimCommand::Crash { node: NODE, power: true }, SimCommand::Boot { node: NODE }]
+}
+
+#[test]
+fn a_server_keeps_its_provided_file_and_its_wall_clock_in_a_power_failure() {
+    expect("server-state", power_failure(), &["initial", "earlier: true"]);
+}
+
+#[test]
+fn a_write_to_a_typical_disk_survives_only_with_the_earlier_ones_to_its_page() {
+    let left = (0..16).map(|seed| Some(probe("server-pages", seed, power_failure())?.concat()));
+    let Some(left) = left.collect::<Option<std::collections::BTreeSet<_>>>() else { return };
+    assert_eq!(Vec::from_iter(left), ["", "a", "ab"]);
+}
+
 #[test]
 fn the_sockets_of_a_server_have_names_deadlines_and_errors() {
     let lines = [
         "true <nil> <nil>",
         "1048576 from 10.0.0.1:32768",
-        "connect: Connection refused",
+        "connect: connection refused",
         "i/o timeout",
         "lookup nowhere: no such host",
         "shardlab simulates only TCP",

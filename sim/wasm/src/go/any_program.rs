@@ -29,6 +29,15 @@ impl GoBuild {
         Ok(Some(self.ask("{{.ImportPath}}")?).filter(|it| !it.starts_with(['_', '.'])))
     }
 
+    /// What the package in the directory embeds, by the paths from there.
+    ///
+    /// # Errors
+    /// As for [`import_path`](Self::import_path).
+    #[doc(hidden)]
+    pub fn embedded_files(&self) -> Result<Vec<PathBuf>, String> {
+        Ok(self.ask("{{range .EmbedFiles}}{{.}}\n{{end}}")?.lines().map(PathBuf::from).collect())
+    }
+
     fn ask(&self, template: &str) -> Result<String, String> {
         let listed = self.output(self.go()?.args([
             "list",

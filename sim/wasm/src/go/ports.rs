@@ -1,7 +1,7 @@
 //! Builds a program whose libraries know nothing of WASI.
 //!
-//! A package that does not compile gets the files that it has for Linux, through the overlay. This
-//! needs no knowledge of any library, except for `golang.org/x/sys/unix`, which has assembly.
+//! The user's packages, and any other that does not compile, get the files that they have for
+//! Linux. This needs no knowledge of any library, except for `golang.org/x/sys/unix`.
 
 use super::toolchain::Toolchain;
 use super::{GoBuild, posix, succeeded};
@@ -34,6 +34,7 @@ struct GoModule {
     path: String,
     dir: PathBuf,
     go_mod: PathBuf,
+    main: bool,
 }
 
 #[derive(Deserialize)]
@@ -60,24 +61,43 @@ impl GoBuild {
                 return Ok(self);
             }
         }
-        let (mut linux, mut ported) = (GoPackages::new(), BTreeSet::new());
+        let linux = native.linux_packages(&toolchain.tags_with("purego,noasm"), "0")?;
+        let own = self.packages(&[], &[])?.into_iter().filter(|(name, it)| {
+            it.module.main && linux.get(name).is_some_and(|other| needs_linux(it, other))
+        });
+        let (own, mut faithful) = (BTreeSet::from_iter(own.map(|it| it.0)), self.copy());
+        if !own.is_empty() && faithful.port_all(own.clone(), &linux, &toolchain)?.is_none() {
+            return Ok(faithful);
+        }
+        if let Some(failed) = self.port_all(BTreeSet::new(), &linux, &toolchain)? {
+            return native.obstacle(&failed)?.map_or_else(|| self.run().map(|_| self), Err);
+        }
+        if !own.is_empty() {
+            userio::errln!(
+                "warning: not all files for Linux in `{}` build for WASI, so those for other \
+                 systems run where they do",
+                Vec::from_iter(own).join("`, `")
+            );
+        }
+        Ok(self)
+    }
+
+    /// Ports these packages, and then those that fail. Returns a package that fails even so.
+    fn port_all(
+        &mut self,
+        mut next: BTreeSet<String>,
+        linux: &GoPackages,
+        toolchain: &Toolchain,
+    ) -> Result<Option<GoPackage>, String> {
+        let mut ported = BTreeSet::new();
         loop {
+            next.iter().try_for_each(|name| self.port(&linux[name], toolchain))?;
+            ported.append(&mut next);
             let wasi = self.packages(&["-export"], &[])?;
             let failed = Vec::from_iter(wasi.values().filter(|it| it.error.is_some()));
-            let Some(first) = failed.first() else { return Ok(self) };
-            if linux.is_empty() {
-                linux = native.linux_packages(&toolchain.tags_with("purego,noasm"), "0")?;
-            }
-            let next = next_ports(&failed, &wasi, &linux, &ported);
+            next = next_ports(&failed, &wasi, linux, &ported);
             if next.is_empty() {
-                return Err(native
-                    .obstacle(first)?
-                    .map_or_else(|| self.run().err(), Some)
-                    .unwrap_or_else(|| self.refusal("`go list` and `go build` disagree")));
-            }
-            for name in next {
-                self.port(&linux[&name], &toolchain)?;
-                ported.insert(name);
+                return Ok(wasi.into_values().find(|it| it.error.is_some()));
             }
         }
     }
@@ -168,7 +188,7 @@ impl GoBuild {
         }
         let failed =
             |why: std::io::Error| format!("cannot copy the module `{}`: {why}", module.path);
-        self.show_tree(&module.dir, &directory).map_err(failed)?;
+        self.redirect(moved_files(&module.dir, &directory).map_err(failed)?.into_iter())?;
         let own = std::fs::read_to_string(&module.go_mod).map_err(failed)?;
         self.overlay.insert(directory.join("go.mod"), Some(own));
         let copy = tempfile::NamedTempFile::new().map_err(failed)?;
@@ -182,22 +202,32 @@ impl GoBuild {
         self.overlay.insert(manifest.clone(), Some(String::from_utf8_lossy(&edited).into()));
         Ok(directory)
     }
+}
 
-    /// Lets the text files below one directory seem to lie below another.
-    fn show_tree(&mut self, from: &Path, at: &Path) -> std::io::Result<()> {
-        for entry in from.read_dir()? {
-            let name = entry?.file_name();
-            let (from, at) = (from.join(&name), at.join(&name));
-            if name == "testdata" || name.to_string_lossy().ends_with("_test.go") {
-                continue;
-            } else if from.is_dir() {
-                self.show_tree(&from, &at)?;
-            } else if let Ok(text) = String::from_utf8(std::fs::read(from)?) {
-                self.overlay.insert(at, Some(text));
-            }
-        }
-        Ok(())
+/// For each file below a directory: its path below another one, and its own.
+fn moved_files(from: &Path, to: &Path) -> std::io::Result<Vec<(PathBuf, PathBuf)>> {
+    let mut pairs = Vec::new();
+    for entry in from.read_dir()? {
+        let name = entry?.file_name();
+        let (from, to) = (from.join(&name), to.join(&name));
+        pairs.extend(if from.is_dir() { moved_files(&from, &to)? } else { vec![(to, from)] });
     }
+    Ok(pairs)
+}
+
+/// Whether Linux has other files for a package of the user, who has not provided for WASI.
+fn needs_linux(wasi: &GoPackage, linux: &GoPackage) -> bool {
+    let differing = wasi.go_files.iter().chain(&linux.go_files);
+    let differing =
+        differing.filter(|it| wasi.go_files.contains(it) != linux.go_files.contains(it));
+    let headers = Vec::from_iter(differing.map(|name| {
+        let text = std::fs::read_to_string(wasi.dir.join(name)).unwrap_or_default();
+        format!(
+            "{name} {}",
+            text.lines().find(|it| it.starts_with("//go:build")).unwrap_or_default()
+        )
+    }));
+    !headers.is_empty() && !headers.iter().any(|it| it.contains("wasip1") || it.contains("wasm"))
 }
 
 /// For each failed package: itself if Linux has other files for it, or else such imports of it.

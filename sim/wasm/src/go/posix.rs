@@ -33,6 +33,18 @@ const PATCHES: &[(&str, &[Patch])] = &[
             ("func Sysctl(", "func wasiSysctl("),
         ],
     ),
+    // Programs look for the texts of Linux in errors.
+    (
+        "syscall/tables_wasip1.go",
+        &[
+            ("\"Connection ", "\"connection "),
+            ("\"Broken ", "\"broken "),
+            ("\"Address ", "\"address "),
+            ("\"No ", "\"no "),
+            ("\"File ", "\"file "),
+            ("\"Network ", "\"network "),
+        ],
+    ),
     ("syscall/fs_wasip1.go", &[("func Fsync(", "func wasiFsync(")]),
     ("syscall/net_wasip1.go", &[("func SetsockoptInt(", "func _(")]),
     ("net/net_fake.go", &[("func socket(", "func wasiSocket(")]),

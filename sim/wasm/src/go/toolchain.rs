@@ -1,6 +1,7 @@
 //! The user's installation of Go, and the user's settings for it.
 
 use super::{GoBuild, succeeded};
+use crate::cache;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -81,6 +82,28 @@ impl GoBuild {
         ]);
         toolchain.goroot = link;
         Ok(toolchain)
+    }
+
+    /// Lets the compiler read the second file of each pair in place of the first. In contrast to
+    /// those of [`overlay`](Self::overlay), these files need not be text.
+    ///
+    /// # Errors
+    /// If Go is missing, or the cache cannot be written.
+    #[doc(hidden)]
+    pub fn redirect(
+        &mut self,
+        pairs: impl Iterator<Item = (PathBuf, PathBuf)>,
+    ) -> Result<(), String> {
+        let (root, failed) = (self.root()?, |why| self.refusal(why));
+        let mut all = self.toolchain()?.replaced_files(&root).map_err(failed)?;
+        for (file, by) in pairs {
+            all.insert(root.join(file), std::path::absolute(by).map_err(failed)?);
+        }
+        let text = serde_json::to_vec(&BTreeMap::from([("Replace", all)]))
+            .map_err(|why| self.refusal(why))?;
+        let name = format!("{:016x}", xxhash_rust::xxh3::xxh3_64(&text));
+        let entry = cache::entry(cache::path_of("overlays", &name)?, || Ok(text))?;
+        self.add_flags(&[format!("-overlay={}", entry.path.display())])
     }
 
     /// Adds flags of `go build` to those in `GOFLAGS`.

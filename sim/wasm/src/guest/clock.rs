@@ -2,6 +2,9 @@
 
 use super::GuestSetup;
 use labrpc::{Env, Time};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 const WALL_CLOCK: u32 = 0;
@@ -24,18 +27,20 @@ pub struct GuestClock {
     /// The wall clock at the start, with the steps of all readings.
     wall: u64,
     wall_step: u64,
+    last_wall_time: Arc<AtomicU64>,
     /// A real timer fires a little late, and a program may test `elapsed > timeout` after it.
     lateness: Duration,
 }
 
 impl GuestClock {
-    pub fn new(env: &Env, setup: &GuestSetup) -> GuestClock {
+    pub fn new(env: &Env, setup: &GuestSetup, last_wall_time: Arc<AtomicU64>) -> GuestClock {
         let (start, mut rng) = (env.now(), env.rng("guest clock"));
         // Programs seed their generators with the time, so nodes must not start in one instant.
         let wall = (EPOCH + setup.wall_clock).as_nanos() as u64 + rng.below(1_000_000);
+        let wall = wall.max(last_wall_time.load(Relaxed));
         let lateness = Duration::from_nanos(rng.in_range(50_000..=150_000));
         let wall_step = setup.wall_clock_step.as_nanos() as u64;
-        GuestClock { start, now: start, readings: 0, wall, wall_step, lateness }
+        GuestClock { start, now: start, readings: 0, wall, wall_step, last_wall_time, lateness }
     }
 
     /// In nanoseconds. All clocks but the wall clock show the same time.
@@ -46,6 +51,7 @@ impl GuestClock {
         }
         if clock == WALL_CLOCK {
             self.wall += self.wall_step;
+            self.last_wall_time.store(self.shown(clock), Relaxed);
         }
         self.shown(clock)
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 /// The descriptor of `/`.
 pub const ROOT: u32 = 3;
 const DESCRIPTORS: std::ops::Range<u32> = 5..1024;
-const PAGE: usize = 4096;
+const PAGE: u64 = 4096;
 /// A file that is removed while it is open gets this prefix, to which no path leads.
 pub const ORPHAN: &str = "../";
 
@@ -135,16 +135,28 @@ impl GuestFiles {
         let end = at.saturating_add(bytes.len() as u64);
         self.reserve(file, end)?;
         let name = self.name(file)?.to_owned();
-        let first = if self.has_typical_disk { PAGE - at as usize % PAGE } else { bytes.len() };
-        let ((first, rest), mut next) = (bytes.split_at(first.min(bytes.len())), at);
-        for part in std::iter::once(first).chain(rest.chunks(PAGE)) {
-            self.disk.write_at(&name, next, part.to_vec()).await?;
-            next += part.len() as u64;
+        match self.has_typical_disk {
+            _ if bytes.is_empty() && at > size => return Ok(()),
+            true => self.write_pages(&name, at, bytes).await?,
+            false => self.disk.write_at(&name, at, bytes.to_vec()).await?,
         }
         self.note_change(&name, at, Some(bytes));
         let entry = self.get(file)?;
         entry.position = if offset.is_none() { end } else { entry.position };
         if entry.syncs { self.sync(file).await } else { Ok(()) }
+    }
+
+    /// A page cache writes whole pages, so a write survives only with the earlier ones to its page.
+    async fn write_pages(&self, name: &str, at: u64, bytes: &[u8]) -> WasiResult {
+        let (start, end) = (at / PAGE * PAGE, at + bytes.len() as u64);
+        let old_end = self.size(name)?.clamp(start, end.next_multiple_of(PAGE));
+        let mut pages = vec![0; (end.max(old_end) - start) as usize];
+        self.instant.open(name)?.read_at(start, &mut pages[..(old_end - start) as usize])?;
+        pages[(at - start) as usize..][..bytes.len()].copy_from_slice(bytes);
+        for (page, nth) in pages.chunks(PAGE as usize).zip(0..) {
+            self.disk.write_at(name, start + nth * PAGE, page.to_vec()).await?;
+        }
+        Ok(())
     }
 
     pub async fn resize(&mut self, file: u32, size: u64) -> WasiResult {

@@ -14,6 +14,7 @@ use wasmtime::{Caller, ExternType, InstancePre, Linker, Module, Result, Val};
 pub(super) const WASI: &str = "wasi_snapshot_preview1";
 /// The module of the functions that WASI lacks.
 pub(super) const OWN: &str = "shardlab";
+const DEVICE_STATUS: [u64; 8] = [0, 0, DEVICE, 1, 0, 0, 0, 0];
 const NONBLOCK: u32 = 4;
 /// The fuel for a call, so that a loop of calls ends about as soon as any other.
 const CALL_FUEL: u64 = 500;
@@ -46,6 +47,7 @@ fn linker(module: &Module) -> Result<Linker<GuestHost>> {
         descriptors,
         paths,
         probes::define,
+        machine::define_process,
         machine::define_sockets,
         machine::define_files,
     ];
@@ -167,6 +169,10 @@ fn transfers(linker: &mut Linker<GuestHost>) -> Result<()> {
             let bytes = memory.buffer(list, count)?;
             let mut len = bytes.len();
             if host.streams.has(file) {
+                if host.machine.is_some() {
+                    // This never returns if the node has crashed in this step.
+                    _ = host.files.disk.len("").await;
+                }
                 host.streams.write(file, bytes).map_err(CallFailure::Stop)?;
             } else if host.sockets.has(file) {
                 len = host.sockets.write(file, bytes)?;
@@ -218,7 +224,7 @@ fn descriptors(linker: &mut Linker<GuestHost>) -> Result<()> {
         }
         fd_filestat_get(file: u32, out: u32) {
             match host.streams.has(file) {
-                true => memory.put_words(out, [0, 0, DEVICE, 1, 0, 0, 0, 0]),
+                true => memory.put_words(out, DEVICE_STATUS),
                 false => memory.put_words(out, host.files.status(host.files.name(file)?)?),
             }
         }
@@ -247,6 +253,9 @@ fn paths(linker: &mut Linker<GuestHost>) -> Result<()> {
             memory.put_size(out, file as usize)
         }
         path_filestat_get(base: u32, _links: u32, at: u32, len: u32, out: u32) {
+            if base == ROOT && device(memory.slice(at, len)?).is_some() {
+                return Ok(memory.put_words(out, DEVICE_STATUS)?);
+            }
             let name = host.files.find(&host.files.resolve(base, memory.slice(at, len)?)?)?;
             memory.put_words(out, host.files.status(&name)?)
         }

@@ -5,9 +5,12 @@ use super::GuestHost;
 use super::imports::{CallFailure, OWN, WASI, define};
 use super::memory::{Errno, WasiResult};
 use super::sockets::Pollable;
-use labrpc::NodeId;
+use labrpc::{NodeId, Time};
 use sim_streams::internal::{StreamHost, address_of};
 use std::net::{Ipv4Addr, SocketAddrV4};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 use wasmtime::{Caller, Linker, Result};
 
 /// The machine of a guest that is a server or its client.
@@ -22,11 +25,35 @@ pub struct GuestMachine {
     /// Whether a sync of a file also makes all names durable, as on ext4, and each page of a
     /// write reaches the disk by itself.
     pub has_typical_disk: bool,
+    /// The last reading of its wall clock in any boot. A restart does not set that clock back.
+    pub last_wall_time: Arc<AtomicU64>,
     /// How often the program has run before in this boot.
     pub earlier_starts: u32,
 }
 
+/// The guest reports each 32nd visit of a lock. After this many reports in one instant, the lock
+/// seems to be in a busy loop.
+const REPORTS_OF_LOOP: u32 = 128;
+/// From then on, a report this soon after the last one belongs to that loop.
+const TURN_OF_LOOP: Duration = Duration::from_millis(20);
+
+pub(super) struct LockVisits {
+    last_report: Time,
+    reports: u32,
+}
+
 impl GuestHost {
+    fn is_spinning(&mut self, site: u32) -> bool {
+        let now = self.env.now();
+        let visits =
+            self.lock_visits.entry(site).or_insert(LockVisits { last_report: now, reports: 0 });
+        let pause = now.since(std::mem::replace(&mut visits.last_report, now));
+        let goes_on =
+            pause.is_zero() || (visits.reports >= REPORTS_OF_LOOP && pause < TURN_OF_LOOP);
+        visits.reports = if goes_on { visits.reports + 1 } else { 0 };
+        visits.reports >= REPORTS_OF_LOOP
+    }
+
     fn machine(&self) -> WasiResult<&GuestMachine> {
         self.machine.as_ref().ok_or(Errno::NotImplemented)
     }
@@ -52,8 +79,15 @@ fn address(ip: u32, port: u32) -> SocketAddrV4 {
     SocketAddrV4::new(ip.into(), port as u16)
 }
 
-pub(super) fn define_sockets(linker: &mut Linker<GuestHost>) -> Result<()> {
+pub(super) fn define_process(linker: &mut Linker<GuestHost>) -> Result<()> {
     linker.func_wrap(OWN, "process_id", |it: Caller<'_, GuestHost>| it.data().process_id())?;
+    linker.func_wrap(OWN, "is_spinning", |mut it: Caller<'_, GuestHost>, site: u32| {
+        u32::from(it.data_mut().is_spinning(site))
+    })?;
+    Ok(())
+}
+
+pub(super) fn define_sockets(linker: &mut Linker<GuestHost>) -> Result<()> {
     define! { linker, OWN, host, memory;
         host_name(at: u32, room: u32, out: u32) {
             let name = host.name.to_lowercase();

@@ -23,6 +23,7 @@ pub use probes::{DATA_RACE, GuestProbes};
 use bytes::Bytes;
 use failure::{GuestStop, LastWords};
 use labrpc::{Env, Rng};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use wasmtime::{InstancePre, Memory, Store};
 
@@ -68,6 +69,7 @@ pub struct GuestHost {
     files: files::GuestFiles,
     sockets: sockets::GuestSockets,
     machine: Option<GuestMachine>,
+    lock_visits: BTreeMap<u32, machine::LockVisits>,
 }
 
 /// How a guest has ended.
@@ -88,8 +90,9 @@ pub async fn run(
         Some(it) => (ROOM_ON_MACHINE, it.has_typical_disk, format!("start {}", it.earlier_starts)),
         None => (ROOM, false, "guest".into()),
     };
+    let last_wall_time = machine.as_ref().map(|it| it.last_wall_time.clone());
     let host = GuestHost {
-        clock: clock::GuestClock::new(&env, &setup),
+        clock: clock::GuestClock::new(&env, &setup, last_wall_time.unwrap_or_default()),
         arguments: [vec!["node".into()], setup.arguments].concat(),
         environment: setup.environment,
         name: setup.name.clone(),
@@ -101,6 +104,7 @@ pub async fn run(
         files: files::GuestFiles::new(&env, room as u64, has_typical_disk),
         sockets: sockets::GuestSockets::default(),
         machine,
+        lock_visits: BTreeMap::new(),
         env: env.clone(),
     };
     let mut store = Store::new(linked.module().engine(), host);

@@ -87,7 +87,7 @@ impl GuestFiles {
         let file = self.instant.create(&draft)?;
         file.truncate(0).and_then(|()| file.write_at(0, content.as_bytes()))?;
         file.sync().and_then(|()| self.instant.sync_dir())?;
-        Ok(self.instant.rename(&draft, path)?)
+        Ok(self.instant.rename(&draft, path).and_then(|()| self.instant.sync_dir())?)
     }
 
     pub async fn create_directory(&mut self, path: String) -> WasiResult {

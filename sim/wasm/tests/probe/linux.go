@@ -17,7 +17,7 @@ import (
 
 var partsForLinux = map[string]func(){
 	"process": process, "listing": listing, "locks": locks, "mapping": mapping,
-	"server-sync": syncs, "server-sockets": sockets,
+	"server-sync": syncs, "server-sockets": sockets, "server-state": state, "server-pages": pages,
 }
 
 func process() {
@@ -73,6 +73,30 @@ func syncs() {
 	file, _ := os.Create("log")
 	go fmt.Println("meanwhile")
 	fmt.Println("synced", file.Sync())
+}
+
+func state() {
+	content, _ := os.ReadFile("/etc/state")
+	if written, err := time.Parse(time.RFC3339Nano, string(content)); err == nil {
+		fmt.Println("earlier:", !written.After(time.Now()))
+		return
+	}
+	fmt.Println(string(content))
+	time.Sleep(time.Second)
+	file, _ := os.Create("/etc/state")
+	file.WriteString(time.Now().Format(time.RFC3339Nano))
+	file.Sync()
+}
+
+func pages() {
+	if content, err := os.ReadFile("log"); err == nil {
+		fmt.Println(string(content))
+		return
+	}
+	file, _ := os.Create("log")
+	file.Sync()
+	file.WriteString("a")
+	file.WriteString("b")
 }
 
 func sockets() {
