@@ -42,6 +42,16 @@ func (c change) isPartOf(other change) bool {
 	return true
 }
 
+// hasPutsOf is true if c lacks at most the deletes of the other change.
+func (c change) hasPutsOf(other change) bool {
+	for key, value := range other {
+		if c[key] != value {
+			return false
+		}
+	}
+	return true
+}
+
 type ledger struct {
 	sync.Mutex
 	latest, lastCompaction int64
@@ -50,10 +60,14 @@ type ledger struct {
 	isCompacted     map[int64]bool
 }
 
+var history = newLedger()
+
 // An empty store has revision 1.
-var history = ledger{
-	latest: 1, lastCompaction: 1,
-	changes: map[int64]change{}, states: map[int64]change{1: {}}, isCompacted: map[int64]bool{},
+func newLedger() *ledger {
+	return &ledger{
+		latest: 1, lastCompaction: 1,
+		changes: map[int64]change{}, states: map[int64]change{1: {}}, isCompacted: map[int64]bool{},
+	}
 }
 
 func (l *ledger) newest() int64 {
@@ -89,13 +103,19 @@ func (l *ledger) answered(floor, revision int64, made change) {
 	l.add(revision, made)
 }
 
+const missedDelete = "a watch misses the delete of revision %d, the revision of a compaction"
+
 // watched notes the events of a revision, for a watch that expected the revision next.
 func (l *ledger) watched(next, revision int64, made change) {
 	l.Lock()
 	defer l.Unlock()
-	if revision == next+1 && l.isCompacted[next] {
-		failf("watch-reliable", "a watch misses events of revision %d, the revision of a compaction", next)
-	} else if revision > next {
+	// Each known bug has a message of its own, so that its signature hides no other bug.
+	switch skipsCompaction := revision == next+1 && l.isCompacted[next]; {
+	case skipsCompaction && l.changes[next] == nil:
+		failf("watch-reliable", "a watch misses the unacknowledged write of revision %d, the revision of a compaction", next)
+	case skipsCompaction && change{}.hasPutsOf(l.changes[next]):
+		failf("watch-reliable", missedDelete, next)
+	case revision > next:
 		failf("watch-reliable", "a watch skips from revision %d to %d", next-1, revision)
 	}
 	l.add(revision, made)
@@ -109,8 +129,8 @@ func (l *ledger) add(revision int64, made change) {
 	case made == nil || known == nil || made.String() == known.String():
 	case !made.isPartOf(known) && !known.isPartOf(made):
 		failf("revisions", "revision %d is both %v and %v", revision, known, made)
-	case l.isCompacted[revision]:
-		failf("watch-reliable", "a watch misses events of revision %d, the revision of a compaction", revision)
+	case l.isCompacted[revision] && made.hasPutsOf(known) && known.hasPutsOf(made):
+		failf("watch-reliable", missedDelete, revision)
 	default:
 		failf("watch-reliable", "a watch gets only a part of revision %d: it is %v and %v", revision, known, made)
 	}

@@ -18,6 +18,8 @@ type watch struct {
 	start  int64
 	next   atomic.Int64
 	cancel context.CancelFunc
+	// The revision of the last progress notification, or 0 if an event has followed it.
+	notified int64
 }
 
 var openWatches sync.Map
@@ -58,6 +60,7 @@ func (w *watch) receive(reply clientv3.WatchResponse) {
 		fmt.Printf("watch %s ends: %v\n", w.name, err)
 	} else if reply.IsProgressNotify() {
 		fmt.Printf("watch %s has progressed to revision %d\n", w.name, reply.Header.Revision)
+		w.notified = reply.Header.Revision
 		if next := w.next.Load(); reply.Header.Revision >= next {
 			failf("watch-progress", "a watch is notified of revision %d before it has the events of revision %d", reply.Header.Revision, next)
 		}
@@ -72,11 +75,19 @@ func (w *watch) receive(reply clientv3.WatchResponse) {
 		}
 		fmt.Printf("watch %s gets revision %d: %v\n", w.name, revision, made)
 		next := w.next.Swap(revision + 1)
-		if revision < w.start && next == w.start {
+		// A client that reconnects resumes at the revision of a notification, or at the next one.
+		switch followsProgress := w.notified > 0 && (revision == w.notified || revision == w.notified+1); {
+		case revision >= next:
+		case followsProgress && w.notified == next-1:
+			failf("watch-ordered", "a watch gets revision %d after the progress notification of that revision", revision)
+		case followsProgress:
+			failf("watch-ordered", "a watch that waits for revision %d goes back to a progress notification, and gets revision %d", next, revision)
+		case next == w.start:
 			failf("watch-ordered", "a watch from revision %d begins with revision %d", w.start, revision)
-		} else if revision < next {
+		default:
 			failf("watch-ordered", "a watch gets revision %d after revision %d", revision, next-1)
 		}
+		w.notified = 0
 		history.watched(next, revision, made)
 	}
 }
