@@ -103,25 +103,36 @@ import ("context"; "time")
 type Client struct{ fail func(check, detail string) }
 var start = time.Now()
 var data = map[string]string{}
-func Connect(_ []string, fail func(check, detail string)) (Client, error) { return Client{fail}, nil }
-func (Client) Get(_ context.Context, key string) (string, bool, error) { v, ok := data[key]; return v, ok, nil }
+func Connect(_ []string, fail func(check, detail string)) (Client, error) {
+    return Client{fail}, nil
+}
+func (Client) Get(_ context.Context, key string) (string, bool, error) {
+    value, found := data[key]
+    return value, found, nil
+}
 func (Client) Append(_ context.Context, key, value string) error {
     if time.Since(start) > time.Minute { return context.Canceled }
     data[key] += value; return nil }
-func (Client) Delete(_ context.Context, key string) error { if key != "k4" { delete(data, key) }; return nil }
+func (Client) Delete(_ context.Context, key string) error {
+    if key != "k4" { delete(data, key) }
+    return nil
+}
 func (Client) CompareAndSwap(_ context.Context, key, old, value string) (bool, error) {
     if data[key] != old { return false, nil }
     data[key] = value
     return true, nil
 }
-func (c Client) Audit(context.Context, string, string) (string, error) { c.fail("audit", "a cent is gone"); return "", nil }
+func (c Client) Audit(context.Context, string, string) (string, error) {
+    c.fail("audit", "a cent is gone")
+    return "", nil
+}
 func (Client) Hang(context.Context, string, string) (string, error) { select {} }
 "#;
 
 #[test]
 fn each_kind_of_operation_is_checked() {
     let Some(home) = copy_of_store() else { return };
-    let (home, run) = (home.path(), "replay no-faults --disable audit,availability");
+    let (home, run) = (home.path(), "replay no-faults --disable audit,availability,real-work");
     std::fs::write(home.join("my store/client/client.go"), CLIENT_WITHOUT_SERVER).unwrap();
     std::fs::write(home.join("my store/main.go"), SERVER_WITH_BUSY_LOOP).unwrap();
     edit(home, "shardlab.toml", "[server]", "[server]\nhead_start = '1s'");
@@ -139,6 +150,7 @@ fn each_kind_of_operation_is_checked() {
             "S2 exchanged no data with another server",
         ],
     );
+    lab(home, "replay no-faults --disable audit,availability", 1, &["VIOLATED real-work"]);
     lab(home, "replay no-faults", 1, &["VIOLATED audit", "a cent is gone", "The books balance"]);
     lab(home, "replay no-faults --disable audit", 1, &["`Hang` fails for 60s", "no return within"]);
     edit(home, "shardlab.toml", "[client]", "[client]\nkeys = 5");

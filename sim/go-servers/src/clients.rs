@@ -28,11 +28,12 @@ const SHOWN_BYTES: usize = 400;
 /// The laboratory's check of this name, in the terms of such a system.
 const AVAILABILITY: &CheckInfo = &CheckInfo::external(
     "availability",
-    "When all faults have ended, reads and writes succeed again, whichever host a client tries first",
+    "When all faults have ended, reads and writes succeed, whichever host a client tries first",
     "docs/reference/go-servers.md",
     "Read the servers' logs with `--trace`. If the scenario `no-faults` fails too, compare the \
      addresses of servers and client: a server must listen at more than `localhost`. If only the \
-     leader serves, the client must try all its hosts.",
+     leader serves, the client must try all its hosts. An answer such as \"empty\" is a \
+     result, and no error.",
 );
 
 pub(crate) struct ClientGuest {
@@ -75,6 +76,10 @@ impl ClientGuest {
             let end = program.client.run_on_machine(env, (setup, None, machine), receive).await;
             referee.violate(end.failure.check, format!("the {}", end.failure.detail));
         });
+    }
+
+    pub(crate) fn has_written(&self) -> bool {
+        lock(&self.state).proven.iter().any(|it| it != GET)
     }
 
     fn receive(&self, frame: Bytes) -> Result<(), GuestFailure> {
@@ -170,12 +175,6 @@ impl ServerClient {
     async fn examine(&mut self) -> Result<(), String> {
         let (program, mut values) = (self.guest.program, FINAL_VALUES..);
         let (table, guest) = (&program.file.client, self.guest.clone());
-        if lock(&guest.state).proven.iter().all(|it| it == GET) {
-            let advice = "if the servers start slowly, raise `client.start`";
-            guest
-                .referee
-                .unreached(format!("no write succeeded before the faults ended; {advice}"));
-        }
         let has = |name: &&str| table.operations.contains_key(*name);
         let keys = lock(&guest.state).keys.clone();
         for server in program.servers().filter(|_| has(&GET)) {

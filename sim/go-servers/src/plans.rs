@@ -11,6 +11,7 @@ use labrpc::sim::{
 use sim::plan::{Action, Client, Fault, KvOp, Op, Plan, Selector};
 use sim::scenario::{PlanBuilder, Scenario};
 
+const NO_FAULTS: &str = "no-faults";
 pub(crate) const SWARM: &str = "swarm";
 /// The scenarios with one kind of fault. A description names the kinds by the same words.
 const SINGLE_FAULTS: [(ServerFault, &str, &str); 7] = [
@@ -27,7 +28,7 @@ pub(crate) fn scenarios(file: &SystemFile) -> Vec<Scenario> {
     // The system replaces this plan with that of `draw`.
     let empty = |builder: &mut PlanBuilder| builder.plan(1);
     let chosen = SINGLE_FAULTS.iter().filter(|it| file.faults.contains(&it.0));
-    let mut all = vec![Scenario::extended("no-faults", "Run only the load.", empty)];
+    let mut all = vec![Scenario::extended(NO_FAULTS, "Run only the load.", empty)];
     all.extend(chosen.map(|(_, name, about)| Scenario::extended(name, about, empty)));
     all.push(Scenario::swarm(SWARM, "Mix the faults, and delay goroutines at locks.", empty));
     all
@@ -75,6 +76,12 @@ pub(crate) fn draw(file: &SystemFile, scenario: &str, seed: u64) -> Plan {
     }
     plan.faults.sort_by_key(|it| it.at.0);
     plan
+}
+
+/// Whether this is an unchanged plan without faults, in which a system has no excuse to be idle.
+pub(crate) fn is_undisturbed(file: &SystemFile, plan: &Plan) -> bool {
+    let drawn = draw(file, NO_FAULTS, plan.seed);
+    (&plan.clients, &plan.script, &plan.faults) == (&drawn.clients, &drawn.script, &drawn.faults)
 }
 
 /// A swarm leaves some operations out and favours others, since some bugs need long series of few.

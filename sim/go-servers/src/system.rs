@@ -29,6 +29,15 @@ use std::time::Duration;
 const DELAYED_LOCKS: u64 = 6;
 const RESTART_AFTER: Duration = Duration::from_secs(1);
 
+const REAL_WORK: &CheckInfo = &CheckInfo::external(
+    "real-work",
+    "Without faults, a write succeeds during the load, and each server talks to another one",
+    "docs/reference/go-servers.md",
+    "Runs with faults would pass and prove nothing. Read the servers' logs with `--trace`. If they \
+     start slowly, raise `client.start`. If they join before the first one leads, set \
+     `server.head_start`. If they are independent by design, add `--disable real-work`.",
+);
+
 pub(crate) fn suite(program: &'static ServerProgram) -> Suite {
     let scenarios = plans::scenarios(&program.file);
     Suite::of(Arc::new(BlackBoxUnderTest(ServerSystem(program))), scenarios.iter())
@@ -69,7 +78,7 @@ impl BlackBox for ServerSystem {
         *plan = plans::draw(&self.0.file, &plan.scenario, plan.seed);
     }
 
-    fn begin(&self, _: Arc<Plan>, referee: Arc<dyn Referee>) -> Arc<dyn BlackBoxRun> {
+    fn begin(&self, plan: Arc<Plan>, referee: Arc<dyn Referee>) -> Arc<dyn BlackBoxRun> {
         let network = StreamNetwork::default();
         if self.0.file.server.shared_localhost {
             network.share_localhost();
@@ -84,11 +93,11 @@ impl BlackBox for ServerSystem {
         referee.add_checker(Box::new(watcher));
         let clients = Arc::new(ClientGuest::new(self.0, referee.clone()));
         let wall_times = self.0.servers().map(|_| Arc::default()).collect();
-        Arc::new(ServerRun { program: self.0, referee, network, clients, wall_times, loners })
+        Arc::new(ServerRun { program: self.0, plan, referee, network, clients, wall_times, loners })
     }
 
     fn checks(&self) -> Vec<&'static CheckInfo> {
-        self.0.checks.iter().chain(GUEST_CHECKS).collect()
+        self.0.checks.iter().chain(GUEST_CHECKS).chain([REAL_WORK]).collect()
     }
 
     fn describe(&self, _: Kind, _: Direction, body: &[u8]) -> Option<String> {
@@ -163,6 +172,7 @@ struct ServerRun {
     referee: Arc<dyn Referee>,
     network: StreamNetwork,
     clients: Arc<ClientGuest>,
+    plan: Arc<Plan>,
     loners: Loners,
     /// By server.
     wall_times: Vec<Arc<AtomicU64>>,
@@ -190,13 +200,18 @@ impl BlackBoxRun for ServerRun {
     fn verify(self: Arc<Self>, env: Env, number: u32) -> BoxFuture<'static, ()> {
         self.clients.start(&self.network, env.clone());
         Box::pin(async move {
+            let has_written = self.clients.has_written();
             self.new_client(env, number, None).verify().await;
-            let loner = lock(&self.loners).last().copied();
-            if let Some(server) = loner {
-                self.referee.unreached(format!(
-                    "{server} exchanged no data with another server after `client.start`; if it \
-                     should have joined a cluster, read its log, and see `server.head_start`"
-                ));
+            let idleness = match lock(&self.loners).last() {
+                _ if !has_written => "no write succeeded during the load".into(),
+                Some(it) => {
+                    format!("{it} exchanged no data with another server after `client.start`")
+                }
+                None => return,
+            };
+            match plans::is_undisturbed(&self.program.file, &self.plan) {
+                true => self.referee.violate(REAL_WORK, idleness),
+                false => self.referee.unreached(idleness),
             }
         })
     }

@@ -1,9 +1,8 @@
 //! One end of a connection: it puts segments in order, and keeps its own until they have arrived.
 
-use crate::segment::SegmentContent;
+use crate::segment::{SegmentContent, SocketAddrV4};
 use labrpc::Time;
 use std::collections::{BTreeMap, VecDeque};
-use std::net::SocketAddrV4;
 use std::task::Waker;
 use std::time::Duration;
 

@@ -5,13 +5,12 @@
 
 use crate::connection::{ConnectionEnd, StreamError, WINDOW, wake};
 use crate::network::{Kernels, LostPeer};
-use crate::segment::{EndId, Segment, SegmentContent};
+use crate::segment::{EndId, Segment, SegmentContent, SocketAddrV4};
 use bytes::Bytes;
 use labrpc::sim::{DropReason, Observed, View};
 use labrpc::{Env, Rng, Time, lock};
 use std::future::poll_fn;
 use std::io::Read;
-use std::net::SocketAddrV4;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};

@@ -20,5 +20,5 @@ pub mod internal {
     pub use crate::connection::StreamError;
     pub use crate::host::{ByteStream, StreamHost, StreamListener, StreamNetwork};
     pub use crate::network::address_of;
-    pub use crate::segment::{Segment, SegmentContent};
+    pub use crate::segment::{Ipv4Addr, Segment, SegmentContent, SocketAddrV4};
 }

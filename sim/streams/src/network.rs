@@ -1,10 +1,9 @@
 //! What the kernels of all nodes know: ports and connections. Sends nothing and reads no clock.
 
 use crate::connection::{ConnectionEnd, PATIENCE, StreamError, wake};
-use crate::segment::{EndId, Segment, SegmentContent};
+use crate::segment::{EndId, Ipv4Addr, Segment, SegmentContent, SocketAddrV4};
 use labrpc::{Boot, NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::net::{Ipv4Addr, SocketAddrV4};
 use std::ops::Range;
 use std::task::Waker;
 use std::time::Duration;
@@ -218,7 +217,7 @@ impl Kernels {
         let resets = &mut self.kernel(node).resets;
         let due = resets.extract_if(.., |(_, at)| *at.get_or_insert(now + RESET_DELAY) <= now);
         for (LostPeer { end, last_place }, _) in Vec::from_iter(due) {
-            // The stream ends in order, unless a segment is missing that nobody sends again.
+            // The stream ends in order, unless a segment of the dead peer is missing.
             match self.ends.get_mut(&end).filter(|it| Some(it.input.next_place) == last_place) {
                 Some(it) => it.receive(it.input.next_place, SegmentContent::Close),
                 None => self.reset(end),

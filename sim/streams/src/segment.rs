@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use labrpc::{Kind, NodeId};
 use serde::{Deserialize, Serialize};
-use std::net::SocketAddrV4;
+
+// tidy: allow(pure): addresses are plain values, which reach no network.
+pub use std::net::{Ipv4Addr, SocketAddrV4};
 
 /// One end of a connection. No run uses an id twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -12,7 +12,8 @@ const LIBRARY: [(&str, &str); 3] = [
     ("go.mod", "module example.org/library\n"),
     (
         "all.go",
-        "package library\nimport _ \"embed\"\n//go:embed icon\nvar icon string\nfunc Word() string { return word + icon }",
+        "package library\nimport _ \"embed\"\n//go:embed icon\nvar icon string\n\
+         func Word() string { return word + icon }",
     ),
     ("word_linux.go", "//go:build !plan9\n\npackage library\nconst word = \"only on Linux\""),
 ];

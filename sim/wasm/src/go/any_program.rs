@@ -9,6 +9,9 @@ use std::path::{Path, PathBuf};
 
 /// The package of the probes seems to lie here, below the main package.
 const DIRECTORY: &str = "shardlabprobe";
+/// Prints the module of a package, if it is in the workspace or a `replace` names its directory.
+const LOCAL_MODULE: &str =
+    "{{with .Module}}{{if or .Main (and .Replace (not .Replace.Version))}}{{.Path}}{{end}}{{end}}";
 
 /// What the runs of an instrumented program need to know about it.
 #[derive(Clone, Serialize, Deserialize)]
@@ -39,20 +42,19 @@ impl GoBuild {
     }
 
     fn ask(&self, template: &str) -> Result<String, String> {
-        let listed = self.output(self.go()?.args([
-            "list",
-            "-e",
-            "-find",
-            "-buildvcs=false",
-            "-f",
-            template,
-        ]))?;
+        self.ask_with("-find", template)
+    }
+
+    fn ask_with(&self, flag: &str, template: &str) -> Result<String, String> {
+        let listed =
+            self.output(self.go()?.args(["list", "-e", flag, "-buildvcs=false", "-f", template]))?;
         let listed = succeeded(listed).map_err(|why| self.refusal(why.trim()))?;
         Ok(String::from_utf8_lossy(&listed).trim().into())
     }
 
     /// Builds a program that is [`as_on_linux`](Self::as_on_linux), with delays at the locks of
-    /// these packages and of those below them. `None`: of its own module.
+    /// these packages and of those below them. `None`: of its module, and of all that lie in a
+    /// directory of the user.
     ///
     /// # Errors
     /// As for [`run`](Self::run).
@@ -64,7 +66,8 @@ impl GoBuild {
         let import_path = self.ask("{{with .Module}}{{.Path}}{{else}}{{.ImportPath}}{{end}}")?;
         let directory = self.ask("{{with .Module}}{{.Dir}}{{else}}{{.Dir}}{{end}}")?;
         // Go has this name for a main package that consists of the named files.
-        let own = [import_path.clone(), "command-line-arguments".into()];
+        let mut own = vec![import_path.clone(), "command-line-arguments".into()];
+        own.extend(self.ask_with("-deps", LOCAL_MODULE)?.lines().map(String::from));
         let locks = match packages.unwrap_or(&own) {
             [] => Vec::new(),
             packages => self.add_delays(packages)?,

@@ -13,7 +13,8 @@ use xxhash_rust::xxh3::Xxh3;
 /// Prints the path of each file that a package outside Go's library is built from.
 const INPUTS: &str = "{{if not .Standard}}{{$dir := .Dir}}{{with .Module}}{{.GoMod}}\n{{end}}\
     {{range .GoFiles}}{{$dir}}/{{.}}\n{{end}}{{range .SFiles}}{{$dir}}/{{.}}\n{{end}}\
-    {{range .InvalidGoFiles}}{{$dir}}/{{.}}\n{{end}}{{range .EmbedFiles}}{{$dir}}/{{.}}\n{{end}}{{end}}";
+    {{range .InvalidGoFiles}}{{$dir}}/{{.}}\n{{end}}\
+    {{range .EmbedFiles}}{{$dir}}/{{.}}\n{{end}}{{end}}";
 
 impl GoBuild {
     /// Calls `build`, unless the cache has its result. `variant` must stand for all that the

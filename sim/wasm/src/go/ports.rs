@@ -65,21 +65,30 @@ impl GoBuild {
         let own = self.packages(&[], &[])?.into_iter().filter(|(name, it)| {
             it.module.main && linux.get(name).is_some_and(|other| needs_linux(it, other))
         });
-        let (own, mut faithful) = (BTreeSet::from_iter(own.map(|it| it.0)), self.copy());
-        if !own.is_empty() && faithful.port_all(own.clone(), &linux, &toolchain)?.is_none() {
-            return Ok(faithful);
+        let own = BTreeSet::from_iter(own.map(|it| it.0));
+        let mut faithful = own.clone();
+        loop {
+            let mut attempt = self.copy();
+            match attempt.port_all(faithful.clone(), &linux, &toolchain)? {
+                Some(failed) if faithful.is_empty() => {
+                    return native
+                        .obstacle(&failed)?
+                        .map_or_else(|| attempt.run().map(|_| attempt), Err);
+                }
+                Some(failed) if faithful.remove(&failed.import_path) => {}
+                // Any of them may have imported the package that fails.
+                Some(_) => faithful.clear(),
+                None => {
+                    for name in own.difference(&faithful) {
+                        userio::errln!(
+                            "warning: `{name}` may run without its files for Linux, which need \
+                             more than WASI has"
+                        );
+                    }
+                    return Ok(attempt);
+                }
+            }
         }
-        if let Some(failed) = self.port_all(BTreeSet::new(), &linux, &toolchain)? {
-            return native.obstacle(&failed)?.map_or_else(|| self.run().map(|_| self), Err);
-        }
-        if !own.is_empty() {
-            userio::errln!(
-                "warning: not all files for Linux in `{}` build for WASI, so those for other \
-                 systems run where they do",
-                Vec::from_iter(own).join("`, `")
-            );
-        }
-        Ok(self)
     }
 
     /// Ports these packages, and then those that fail. Returns a package that fails even so.

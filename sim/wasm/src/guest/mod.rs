@@ -76,7 +76,7 @@ pub struct GuestHost {
 pub struct GuestEnd {
     /// The end as a finding.
     pub failure: GuestFailure,
-    /// Whether the program has exited of its own accord, without a panic.
+    /// Whether the program has called `exit` or returned, without a panic.
     pub has_exited: bool,
 }
 

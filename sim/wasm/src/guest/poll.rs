@@ -1,4 +1,4 @@
-//! Where a guest waits for its channel, its sockets and its timers, and so lets the simulation continue.
+//! Where a guest waits for its channel, sockets and timers, and so lets the simulation continue.
 
 use super::GuestHost;
 use super::memory::{Errno, GuestMemory, WasiResult};

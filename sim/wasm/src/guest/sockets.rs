@@ -2,10 +2,9 @@
 //! No call on them blocks.
 
 use super::memory::{Errno, WasiResult};
-use sim_streams::internal::{ByteStream, StreamError, StreamListener};
+use sim_streams::internal::{ByteStream, SocketAddrV4, StreamError, StreamListener};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::net::SocketAddrV4;
 use std::ops::Range;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
