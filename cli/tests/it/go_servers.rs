@@ -46,7 +46,7 @@ fn an_engineer_gets_from_an_unchanged_server_to_its_lost_write_and_to_a_pass() {
     edit(home, "shardlab.toml", "[\"-listen\"", "[\"-sync\", \"-listen\"");
     lab(home, "replay failures/*/shrunk.json", 0, &[]);
     lab(home, "run --seeds 2 --check-determinism", 0, &["0 of 18 runs failed"]);
-    lab(home, "replay swarm --seed 1 --trace", 0, &["my store/journal.go:"]);
+    lab(home, "replay swarm --seed 5 --trace=all", 0, &["delayed before a lock"]);
 }
 
 #[test]
@@ -132,7 +132,10 @@ func (Client) Hang(context.Context, string, string) (string, error) { select {} 
 #[test]
 fn each_kind_of_operation_is_checked() {
     let Some(home) = copy_of_store() else { return };
-    let (home, run) = (home.path(), "replay no-faults --disable audit,availability,real-work");
+    let (home, run) = (
+        home.path(),
+        "replay no-faults --disable audit --disable availability --disable real-work",
+    );
     std::fs::write(home.join("my store/client/client.go"), CLIENT_WITHOUT_SERVER).unwrap();
     std::fs::write(home.join("my store/main.go"), SERVER_WITH_BUSY_LOOP).unwrap();
     edit(home, "shardlab.toml", "[server]", "[server]\nhead_start = '1s'");
@@ -150,7 +153,12 @@ fn each_kind_of_operation_is_checked() {
             "S2 exchanged no data with another server",
         ],
     );
-    lab(home, "replay no-faults --disable audit,availability", 1, &["VIOLATED real-work"]);
+    lab(
+        home,
+        "replay no-faults --disable audit --disable availability",
+        1,
+        &["VIOLATED real-work"],
+    );
     lab(home, "replay no-faults", 1, &["VIOLATED audit", "a cent is gone", "The books balance"]);
     lab(home, "replay no-faults --disable audit", 1, &["`Hang` fails for 60s", "no return within"]);
     edit(home, "shardlab.toml", "[client]", "[client]\nkeys = 5");

@@ -122,7 +122,7 @@ impl SystemFile {
     /// The error is one line.
     pub(crate) fn parse(text: &str) -> Result<SystemFile, String> {
         let file: SystemFile = toml::from_str(text).map_err(|error| {
-            let span = error.span().filter(|_| !error.message().starts_with("missing"));
+            let span = error.span().filter(|_| !error.message().starts_with("missing field"));
             let line = span.map(|it| text[..it.start].matches('\n').count() + 1);
             line.map_or(String::new(), |it| format!("line {it}: ")) + error.message().trim()
         })?;
