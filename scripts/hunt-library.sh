@@ -4,10 +4,12 @@
 # The exit codes are those of `hunt`; 2 also means that the release could not be built.
 set -euo pipefail
 
-usage="usage: scripts/hunt-library.sh raft-rs|openraft|hashicorp|etcd VERSION|DIR [options of hunt]"
+usage="usage: scripts/hunt-library.sh raft-rs|openraft|hashicorp|etcd VERSION [options of hunt]"
 fail() { echo "error: $*" >&2; exit 2; }
 
-case ${1-} in -h | --help) echo "$usage"; exit 0 ;; esac
+case ${1-} in
+  -h | --help) echo "$usage"; echo "For etcd, VERSION may be a directory."; exit 0 ;;
+esac
 [ $# -ge 2 ] || fail "name a library and its version; $usage"
 library=$1 version=$2
 shift 2
