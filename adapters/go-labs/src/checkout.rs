@@ -1,8 +1,9 @@
 //! Finds the labs in a checkout of any year, and reads what runs need to know about them.
 
 use crate::files::{PERSISTER_FILES, go_files, read};
+use crate::go_text::compact;
 use crate::imports;
-use crate::labs::{Design, Package, RAFT, compact};
+use crate::labs::{Design, Package, RAFT};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -1,5 +1,6 @@
 //! Where each lab lies in a checkout, and which parts it has, in both designs of the course.
 
+use crate::go_text::compact;
 use serde::{Deserialize, Serialize};
 
 /// Raft has hardly changed over the years, but the services have.
@@ -147,16 +148,11 @@ impl Part {
     }
 }
 
-/// The code without its spaces and its comments with `//`.
-pub(crate) fn compact(code: &str) -> String {
-    let lines = code.lines().map(|line| line.split("//").next().unwrap_or_default());
-    lines.flat_map(str::split_whitespace).collect()
-}
-
 #[test]
 fn a_comment_and_an_empty_function_are_no_work() {
     let part = |name| Design::Since2025.parts().find(|it| it.name == name).unwrap();
     assert!(!part("2").is_begun_in("// ok := ck.clnt.Call(ck.server)"));
+    assert!(!part("2").is_begun_in("/*\nok := ck.clnt.Call(ck.server)\n*/"));
     assert!(part("2").is_begun_in("ok := ck.clnt.Call(ck.server) // here"));
     assert!(!part("5B").is_begun_in("func (s *S) InitController() {\r\n\t// Your code\r\n}"));
     assert!(part("5B").is_begun_in("func (s *S) InitController() {\n\ts.finish()\n}"));

@@ -17,6 +17,7 @@ mod checkout;
 mod extensions;
 mod files;
 mod frames;
+mod go_text;
 mod gob;
 mod imports;
 mod labs;

@@ -3,6 +3,7 @@
 //! Until 2025, the course's tester runs all servers and clerks in one process. A type that one of
 //! them has registered is then known to the others, and after a restart. Here each has its own.
 
+use crate::go_text::only_code;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -79,30 +80,6 @@ fn is_in_word(letter: char) -> bool {
 /// A name with its package is one word.
 fn words(code: &str) -> impl Iterator<Item = &str> {
     code.split(|it| !is_in_word(it)).filter(|word| !word.is_empty())
-}
-
-/// The file without its comments, strings and runes.
-fn only_code(mut file: &str) -> String {
-    let mut code = String::new();
-    while let Some(letter) = file.chars().next() {
-        let ends = [("//", "\n"), ("/*", "*/"), ("`", "`"), ("\"", "\""), ("'", "'")];
-        let Some((start, end)) = ends.into_iter().find(|(start, _)| file.starts_with(start)) else {
-            code.push(letter);
-            file = &file[letter.len_utf8()..];
-            continue;
-        };
-        let mut rest = file[start.len()..].chars();
-        while !rest.as_str().starts_with(end)
-            && let Some(letter) = rest.next()
-        {
-            if letter == '\\' && "\"'".contains(start) {
-                rest.next();
-            }
-        }
-        file = rest.as_str().strip_prefix(end).unwrap_or_default();
-        code.push(if end == "\n" { '\n' } else { ' ' });
-    }
-    code
 }
 
 #[cfg(test)]
