@@ -133,7 +133,7 @@ fn build_server(go: GoBuild, file: &SystemFile) -> Result<(Vec<u8>, ProgramProbe
     let locks = file.build.locks.as_deref();
     // The probes have paths from the current directory.
     let entry = go.memoized(&format!("{locks:?} {:?}", std::env::current_dir()), |go| {
-        let (module, probes) = go.as_on_linux()?.run_with_delays(locks)?;
+        let (module, probes) = go.with_sockets()?.run_with_delays(locks)?;
         if let (Some([first, ..]), []) = (locks, probes.locks()) {
             return Err(format!(
                 "`build.locks` names `{first}`, but the server takes no lock there"
@@ -177,7 +177,7 @@ fn build_client(mut go: GoBuild, server: &Path, file: &SystemFile) -> Result<Vec
         go.overlay.insert(Path::new(DRIVER).join(name), Some(text));
     }
     let place = go.directory.clone();
-    go.memoized("client", |go| go.as_on_linux()?.run()).map_err(|errors| {
+    go.memoized("client", |go| go.with_sockets()?.run()).map_err(|errors| {
         let start = format!("cannot build `{}`", place.display());
         let errors = errors.replacen(&start, &format!("cannot build `{}`", source.display()), 1);
         let errors =

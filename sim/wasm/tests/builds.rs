@@ -101,6 +101,52 @@ fn the_user_s_file_for_linux_takes_the_place_of_a_stub_unless_that_is_for_wasi()
 }
 
 #[test]
+fn an_overlay_replaces_and_adds_files_for_linux() {
+    let Some(root) = directory() else { return };
+    write(
+        root.path(),
+        &[
+            ("go.mod", "module node\n"),
+            ("main.go", "package main\nfunc main() { println(first + second) }"),
+            ("a_linux.go", "package main\nconst first = \"original\""),
+            ("a.txt", "package main\nconst first = \"replaced\""),
+            ("b.txt", "package main\nconst second = \" and added\""),
+            ("o.json", r#"{"Replace": {"a_linux.go": "a.txt", "b_linux.go": "b.txt"}}"#),
+        ],
+    );
+    let module = built(root.path(), &[("GOFLAGS", "-overlay=o.json")]).unwrap();
+    assert!(module.contains("replaced and added"));
+}
+
+#[test]
+fn a_package_keeps_its_files_for_linux_although_another_one_cannot() {
+    let Some(root) = directory() else { return };
+    let main = "package main\nimport _ \"node/poll\"\nfunc main() { println(word) }";
+    write(
+        root.path(),
+        &[
+            ("go.mod", "module node\n"),
+            ("main.go", main),
+            ("sync_linux.go", "package main\nconst word = \"the real sync\""),
+            ("stub.go", "//go:build !linux\n\npackage main\nconst word = \"only a stub\""),
+            ("poll/all.go", "package poll"),
+            ("poll/poll_linux.go", "package poll\nimport _ \"node/epoll\""),
+            ("epoll/all.go", "package epoll\nimport \"syscall\"\nvar _ = syscall.EpollCreate"),
+        ],
+    );
+    assert!(built(root.path(), &[]).unwrap().contains("the real sync"));
+}
+
+#[test]
+fn a_server_is_refused_if_the_patches_do_not_fit_the_library_of_go() {
+    let Some(root) = directory() else { return };
+    let environment = vec![("GOROOT", root.path().into())];
+    let build = GoBuild { environment, ..GoBuild::of(root.path()).unwrap() };
+    let error = build.with_sockets().err().unwrap();
+    assert!(error.contains("this Go gets no sockets") && !error.contains('\n'), "{error}");
+}
+
+#[test]
 fn what_cannot_build_gets_one_line_with_its_true_cause() {
     let Some(root) = directory() else { return };
     write(

@@ -52,7 +52,7 @@ impl GoBuild {
         Ok(String::from_utf8_lossy(&listed).trim().into())
     }
 
-    /// Builds a program that is [`as_on_linux`](Self::as_on_linux), with delays at the locks of
+    /// Builds a program [`with_sockets`](Self::with_sockets), and with delays at the locks of
     /// these packages and of those below them. `None`: of its module, and of all that lie in a
     /// directory of the user.
     ///

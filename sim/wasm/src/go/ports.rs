@@ -3,7 +3,7 @@
 //! The user's packages, and any other that does not compile, get the files that they have for
 //! Linux. This needs no knowledge of any library, except for `golang.org/x/sys/unix`.
 
-use super::toolchain::Toolchain;
+use super::toolchain::{ReplacedTexts, Toolchain};
 use super::{GoBuild, posix, succeeded};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +22,7 @@ struct GoPackage {
     dir: PathBuf,
     standard: bool,
     go_files: Vec<String>,
+    ignored_go_files: Vec<String>,
     cgo_files: Vec<String>,
     imports: Vec<String>,
     module: GoModule,
@@ -45,68 +46,116 @@ struct GoError {
 
 type GoPackages = BTreeMap<String, GoPackage>;
 
+/// What `go build` would compile for Linux.
+struct LinuxBuild {
+    packages: GoPackages,
+    replaced: ReplacedTexts,
+    toolchain: Toolchain,
+}
+
+impl LinuxBuild {
+    fn read(&self, file: &Path) -> std::io::Result<String> {
+        self.replaced.get(file).cloned().flatten().map_or_else(|| std::fs::read_to_string(file), Ok)
+    }
+
+    /// Whether Linux has other files for a package of the user, who has not provided for WASI.
+    fn is_needed_by(&self, wasi: &GoPackage) -> bool {
+        let Some(linux) = self.packages.get(&wasi.import_path).filter(|_| wasi.module.main) else {
+            return false;
+        };
+        let all = wasi.go_files.iter().chain(&linux.go_files);
+        let differing = all.filter(|it| wasi.go_files.contains(it) != linux.go_files.contains(it));
+        let headers = Vec::from_iter(differing.map(|name| {
+            let text = self.read(&wasi.dir.join(name)).unwrap_or_default();
+            let constraint = text.lines().find(|it| it.starts_with("//go:build"));
+            format!("{name} {}", constraint.unwrap_or_default())
+        }));
+        !headers.is_empty()
+            && !headers.iter().any(|it| it.contains("wasip1") || it.contains("wasm"))
+    }
+}
+
 impl GoBuild {
     /// Extends the overlay, so that the program builds and runs much as it would on Linux.
     ///
     /// # Errors
     /// What to install, the errors of the compiler, or why the program cannot run on WASI.
     #[doc(hidden)]
-    pub fn as_on_linux(mut self) -> Result<GoBuild, String> {
+    pub fn as_on_linux(self) -> Result<GoBuild, String> {
+        self.ported_or(|plain, why| {
+            plain.run()?;
+            userio::errln!("warning: with this Go, programs get no sockets or signals: {why}");
+            Ok(plain)
+        })
+    }
+
+    /// Like [`as_on_linux`](Self::as_on_linux), for a program that is useless without sockets.
+    ///
+    /// # Errors
+    /// Also that this version of Go does not fit the patches.
+    #[doc(hidden)]
+    pub fn with_sockets(self) -> Result<GoBuild, String> {
+        self.ported_or(|plain, why| {
+            Err(plain.refusal(format!("this Go gets no sockets: {why}; use Go 1.21 to 1.26")))
+        })
+    }
+
+    fn ported_or(
+        mut self,
+        unpatched: fn(GoBuild, String) -> Result<GoBuild, String>,
+    ) -> Result<GoBuild, String> {
         let (native, toolchain) = (self.copy(), self.patchable_toolchain()?);
         match posix::patched(&toolchain.goroot) {
             Ok(files) => self.overlay.extend(files.into_iter().map(|it| (it.0, Some(it.1)))),
-            Err(why) => {
-                self.run()?;
-                userio::errln!("warning: with this Go, programs get no sockets or signals: {why}");
-                return Ok(self);
-            }
+            Err(why) => return unpatched(self, why),
         }
-        let linux = native.linux_packages(&toolchain.tags_with("purego,noasm"), "0")?;
-        let own = self.packages(&[], &[])?.into_iter().filter(|(name, it)| {
-            it.module.main && linux.get(name).is_some_and(|other| needs_linux(it, other))
-        });
-        let own = BTreeSet::from_iter(own.map(|it| it.0));
+        let packages = native.linux_packages(&toolchain.tags_with("purego,noasm"), "0")?;
+        let linux =
+            LinuxBuild { packages, replaced: native.replaced_texts(&toolchain)?, toolchain };
+        let own = self.packages(&[], &[])?.into_values().filter(|it| linux.is_needed_by(it));
+        let own = BTreeSet::from_iter(own.map(|it| it.import_path));
         let mut faithful = own.clone();
-        loop {
-            let mut attempt = self.copy();
-            match attempt.port_all(faithful.clone(), &linux, &toolchain)? {
-                Some(failed) if faithful.is_empty() => {
+        let mut best = loop {
+            match self.port_all(faithful.clone(), &linux)? {
+                (build, None) => break build,
+                (build, Some(failed)) if faithful.is_empty() => {
                     return native
                         .obstacle(&failed)?
-                        .map_or_else(|| attempt.run().map(|_| attempt), Err);
+                        .map_or_else(|| build.run().map(|_| build), Err);
                 }
-                Some(failed) if faithful.remove(&failed.import_path) => {}
-                // Any of them may have imported the package that fails.
-                Some(_) => faithful.clear(),
-                None => {
-                    for name in own.difference(&faithful) {
-                        userio::errln!(
-                            "warning: `{name}` may run without its files for Linux, which need \
-                             more than WASI has"
-                        );
-                    }
-                    return Ok(attempt);
-                }
+                (_, Some(failed)) if faithful.remove(&failed.import_path) => {}
+                // Any of them may have imported the package that fails. The others return below.
+                _ => faithful.clear(),
+            }
+        };
+        for name in &own - &faithful {
+            let more = &faithful | &BTreeSet::from([name.clone()]);
+            match self.port_all(more.clone(), &linux)? {
+                (build, None) => (best, faithful) = (build, more),
+                _ => userio::errln!(
+                    "warning: `{name}` runs without its files for Linux, which need more than \
+                     WASI has"
+                ),
             }
         }
+        Ok(best)
     }
 
-    /// Ports these packages, and then those that fail. Returns a package that fails even so.
+    /// Ports these packages, and then those that fail. Also returns a package that fails even so.
     fn port_all(
-        &mut self,
+        &self,
         mut next: BTreeSet<String>,
-        linux: &GoPackages,
-        toolchain: &Toolchain,
-    ) -> Result<Option<GoPackage>, String> {
-        let mut ported = BTreeSet::new();
+        linux: &LinuxBuild,
+    ) -> Result<(GoBuild, Option<GoPackage>), String> {
+        let (mut build, mut ported) = (self.copy(), BTreeSet::new());
         loop {
-            next.iter().try_for_each(|name| self.port(&linux[name], toolchain))?;
+            next.iter().try_for_each(|name| build.port(&linux.packages[name], linux))?;
             ported.append(&mut next);
-            let wasi = self.packages(&["-export"], &[])?;
+            let wasi = build.packages(&["-export"], &[])?;
             let failed = Vec::from_iter(wasi.values().filter(|it| it.error.is_some()));
-            next = next_ports(&failed, &wasi, linux, &ported);
+            next = next_ports(&failed, &wasi, &linux.packages, &ported);
             if next.is_empty() {
-                return Ok(wasi.into_values().find(|it| it.error.is_some()));
+                return Ok((build, wasi.into_values().find(|it| it.error.is_some())));
             }
         }
     }
@@ -116,7 +165,7 @@ impl GoBuild {
         go.args([
             "-e",
             "-deps",
-            "-json=ImportPath,Dir,Standard,GoFiles,CgoFiles,Imports,Module,Error",
+            "-json=ImportPath,Dir,Standard,GoFiles,IgnoredGoFiles,CgoFiles,Imports,Module,Error",
         ]);
         let listed = self.output(go.args(flags).args(&self.package).envs(variables.to_vec()))?;
         if listed.stdout.is_empty() {
@@ -153,30 +202,28 @@ impl GoBuild {
         Ok(need_cgo.next().map(|it| self.refusal(why(it))))
     }
 
-    fn port(&mut self, package: &GoPackage, toolchain: &Toolchain) -> Result<(), String> {
+    fn port(&mut self, package: &GoPackage, linux: &LinuxBuild) -> Result<(), String> {
         let failed = |why| format!("cannot read `{}`: {why}", package.dir.display());
-        let cache = Some(&toolchain.gomodcache).filter(|it| it.is_absolute());
+        let cache = Some(&linux.toolchain.gomodcache).filter(|it| it.is_absolute());
         let directory = match package.dir.strip_prefix(&package.module.dir) {
             Ok(below) if cache.is_some_and(|it| package.dir.starts_with(it)) => {
-                self.move_module(&package.module, toolchain)?.join(below)
+                self.move_module(&package.module, &linux.toolchain)?.join(below)
             }
             _ => package.dir.clone(),
         };
         let is_unix = package.import_path.ends_with(UNIX);
-        for entry in package.dir.read_dir().map_err(failed)? {
-            let name = entry.map_err(failed)?.file_name().to_string_lossy().into_owned();
-            if name.ends_with(".go") {
-                self.overlay.insert(directory.join(&name), None);
-            }
-            if package.go_files.contains(&name) {
-                let text = std::fs::read_to_string(package.dir.join(&name)).map_err(failed)?;
-                let text = without_constraints(&if is_unix { portable_unix(&text) } else { text });
-                // The end of a name can be a constraint too.
-                let file = directory.join(
-                    name.replace("_linux.go", "_linux_.go").replace("_amd64.go", "_amd64_.go"),
-                );
-                self.overlay.insert(file, Some(format!("{text}\n")));
-            }
+        let root = self.root()?;
+        for name in package.go_files.iter().chain(&package.ignored_go_files) {
+            let file = directory.join(name);
+            self.overlay.remove(file.strip_prefix(&root).unwrap_or(&file));
+            self.overlay.insert(file, None);
+        }
+        for name in &package.go_files {
+            let text = linux.read(&package.dir.join(name)).map_err(failed)?;
+            let text = without_constraints(&if is_unix { portable_unix(&text) } else { text });
+            // The end of a name can be a constraint too.
+            let name = name.replace("_linux.go", "_linux_.go").replace("_amd64.go", "_amd64_.go");
+            self.overlay.insert(directory.join(name), Some(format!("{text}\n")));
         }
         if is_unix {
             self.overlay.insert(directory.join("shardlab.go"), Some(UNIX_ADDITIONS.into()));
@@ -222,21 +269,6 @@ fn moved_files(from: &Path, to: &Path) -> std::io::Result<Vec<(PathBuf, PathBuf)
         pairs.extend(if from.is_dir() { moved_files(&from, &to)? } else { vec![(to, from)] });
     }
     Ok(pairs)
-}
-
-/// Whether Linux has other files for a package of the user, who has not provided for WASI.
-fn needs_linux(wasi: &GoPackage, linux: &GoPackage) -> bool {
-    let differing = wasi.go_files.iter().chain(&linux.go_files);
-    let differing =
-        differing.filter(|it| wasi.go_files.contains(it) != linux.go_files.contains(it));
-    let headers = Vec::from_iter(differing.map(|name| {
-        let text = std::fs::read_to_string(wasi.dir.join(name)).unwrap_or_default();
-        format!(
-            "{name} {}",
-            text.lines().find(|it| it.starts_with("//go:build")).unwrap_or_default()
-        )
-    }));
-    !headers.is_empty() && !headers.iter().any(|it| it.contains("wasip1") || it.contains("wasm"))
 }
 
 /// For each failed package: itself if Linux has other files for it, or else such imports of it.

@@ -97,7 +97,7 @@ impl GoBuild {
     }
 
     /// Lets the packages whose import paths begin like this wait before their locks, and adds no
-    /// other probe. The build must be [`as_on_linux`](Self::as_on_linux).
+    /// other probe. The build must be one [`with_sockets`](Self::with_sockets).
     pub(super) fn add_delays(&mut self, packages: &[String]) -> Result<Vec<LockPlace>, String> {
         let request = json!({ "Probe": "syscall", "OnlyLocksOf": packages });
         match self.instrument(&[], &[], request) {
@@ -117,11 +117,7 @@ impl GoBuild {
         let (root, toolchain) = (self.root()?, self.toolchain()?);
         let mut untouched = Vec::from_iter(untouched.iter().map(|it| root.join(it)));
         untouched.push(toolchain.gomodcache.clone());
-        let own = toolchain.replaced_files(&root)?.into_iter();
-        let mut replaced = BTreeMap::from_iter(
-            own.map(|(file, by)| (file, std::fs::read_to_string(root.join(by)).ok())),
-        );
-        replaced.extend(self.overlay.iter().map(|(file, text)| (root.join(file), text.clone())));
+        let replaced = self.replaced_texts(&toolchain)?;
         request["Packages"] = self.list(flags)?.into();
         (request["Overlay"], request["Untouched"]) = (json!(replaced), json!(untouched));
         let own = Some(toolchain.goroot.join("bin/go")).filter(|it| it.exists());

@@ -6,6 +6,8 @@ use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+pub(super) type ReplacedTexts = BTreeMap<PathBuf, Option<String>>;
+
 #[derive(Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub(super) struct Toolchain {
@@ -53,6 +55,15 @@ impl GoBuild {
         let settings = self.output(self.go()?.args(["env", "-json"]).args(names))?;
         let settings = succeeded(settings).map_err(|why| self.refusal(why.trim()))?;
         serde_json::from_slice(&settings).map_err(|why| self.refusal(why))
+    }
+
+    /// The user's overlay and this one, by absolute paths. `None`: the file is absent, or no text.
+    pub(super) fn replaced_texts(&self, toolchain: &Toolchain) -> Result<ReplacedTexts, String> {
+        let root = self.root()?;
+        let own = toolchain.replaced_files(&root).map_err(|why| self.refusal(why))?.into_iter();
+        let own = own.map(|(file, by)| (file, std::fs::read_to_string(root.join(by)).ok()));
+        let ours = self.overlay.iter().map(|(file, text)| (root.join(file), text.clone()));
+        Ok(own.chain(ours).collect())
     }
 
     /// Go refuses an overlay below its module cache, where it keeps downloaded toolchains. So the
