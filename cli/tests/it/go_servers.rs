@@ -97,7 +97,7 @@ func main() {
 }
 "#;
 
-/// It keeps the data itself. The key `k4` is never deleted, and after a minute no append succeeds.
+/// It keeps the data itself. The key `k4` is never deleted, and after 59 s no append succeeds.
 const CLIENT_WITHOUT_SERVER: &str = r#"package client
 import ("context"; "time")
 type Client struct{ fail func(check, detail string) }
@@ -111,7 +111,7 @@ func (Client) Get(_ context.Context, key string) (string, bool, error) {
     return value, found, nil
 }
 func (Client) Append(_ context.Context, key, value string) error {
-    if time.Since(start) > time.Minute { return context.Canceled }
+    if time.Since(start) >= 59 * time.Second { return context.Canceled }
     data[key] += value; return nil }
 func (Client) Delete(_ context.Context, key string) error {
     if key != "k4" { delete(data, key) }
@@ -164,5 +164,7 @@ fn each_kind_of_operation_is_checked() {
     edit(home, "shardlab.toml", "[client]", "[client]\nkeys = 5");
     lab(home, run, 1, &["VIOLATED linearizability", "\"k4\""]);
     edit(home, "shardlab.toml", "keys = 5", "start = '55s'");
-    lab(home, "replay no-faults", 1, &["`Append` fails for 60s"]);
+    lab(home, "replay no-faults", 1, &["while no fault is active, `Append` fails for 60s"]);
+    edit(home, "shardlab.toml", "55s", "60s");
+    lab(home, run, 0, &["no write succeeded"]);
 }

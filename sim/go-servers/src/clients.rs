@@ -78,8 +78,11 @@ impl ClientGuest {
         });
     }
 
+    /// Without `Put` and `Append`, any method of the user may be the one that writes.
     pub(crate) fn has_written(&self) -> bool {
-        lock(&self.state).proven.iter().any(|it| it != GET)
+        let creates = |name: &String| [PUT, APPEND].contains(&name.as_str());
+        let is_store = self.program.file.client.operations.keys().any(creates);
+        lock(&self.state).proven.iter().any(|it| if is_store { creates(it) } else { it != GET })
     }
 
     fn receive(&self, frame: Bytes) -> Result<(), GuestFailure> {
@@ -224,8 +227,8 @@ impl ServerClient {
             let Err((name, why)) = result else { return Ok(()) };
             if self.env.now() >= deadline {
                 return Err(format!(
-                    "without faults, `{name}` fails for {RECOVERY:?} at a client whose first host \
-                     is {}: {why}",
+                    "while no fault is active, `{name}` fails for {RECOVERY:?} at a client whose \
+                     first host is {}: {why}",
                     host_name(self.server)
                 ));
             }

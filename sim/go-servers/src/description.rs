@@ -170,7 +170,7 @@ impl SystemFile {
         let is_path =
             |path: &str| in_root(path).split('/').all(|it| !matches!(it, "" | "." | ".."));
         let is_taken = |name: &str| {
-            let mut all = sim::oracle::all_checks().into_iter().chain(sim_wasm::GUEST_CHECKS);
+            let mut all = sim::oracle::all_checks().into_iter().chain(crate::checks::built_in());
             all.any(|it| it.id == name)
         };
         let has = |names: [&str; 2]| names.iter().any(|it| operations.contains_key(*it));
@@ -259,6 +259,7 @@ mod tests {
             ("[client]", "[client]\nkey = 1", "line 4: unknown field `key`"),
             ("[client]", "[client]\nrate = 9999", "use 1 to 2500"),
             ("[client]", "[client]\nchecks = { panic = '' }", "has a check `panic`"),
+            ("[client]", "[client]\nchecks = { real-work = '' }", "has a check `real-work`"),
             ("[client]", "[node.3]\narguments = []\n[client]", "no `node.3`"),
             ("[client]", "[server.files]\n'../a' = ''\n[client]", "without `..`"),
             ("Put", "'Put)'", "exported method"),

@@ -10,6 +10,7 @@
 #![warn(missing_docs)]
 
 mod build;
+mod checks;
 mod clients;
 mod description;
 mod operation;

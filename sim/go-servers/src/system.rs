@@ -1,5 +1,6 @@
 //! A described system as a black box, and the servers of one run.
 
+use crate::checks::{self, REAL_WORK};
 use crate::clients::{ClientGuest, ServerClient};
 use crate::description::NodeStart;
 use crate::operation::MethodCall;
@@ -18,8 +19,8 @@ use sim::system::black_box::{
 };
 use sim::system::{CheckFailures, RunChecker, ServiceObserver};
 use sim_streams::internal::{StreamHost, StreamNetwork};
+use sim_wasm::GuestSetup;
 use sim_wasm::internal::GuestMachine;
-use sim_wasm::{GUEST_CHECKS, GuestSetup};
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
@@ -28,15 +29,6 @@ use std::time::Duration;
 /// A run has delays at about this many locks. With more, a large server would stand still.
 const DELAYED_LOCKS: u64 = 6;
 const RESTART_AFTER: Duration = Duration::from_secs(1);
-
-const REAL_WORK: &CheckInfo = &CheckInfo::external(
-    "real-work",
-    "Without faults, a write succeeds during the load, and each server talks to another one",
-    "docs/reference/go-servers.md",
-    "Runs with faults would pass and prove nothing. Read the servers' logs with `--trace`. If they \
-     start slowly, raise `client.start`. If they join before the first one leads, set \
-     `server.head_start`. If they are independent by design, add `--disable real-work`.",
-);
 
 pub(crate) fn suite(program: &'static ServerProgram) -> Suite {
     let scenarios = plans::scenarios(&program.file);
@@ -97,7 +89,7 @@ impl BlackBox for ServerSystem {
     }
 
     fn checks(&self) -> Vec<&'static CheckInfo> {
-        self.0.checks.iter().chain(GUEST_CHECKS).chain([REAL_WORK]).collect()
+        self.0.checks.iter().chain(checks::built_in()).collect()
     }
 
     fn describe(&self, _: Kind, _: Direction, body: &[u8]) -> Option<String> {
