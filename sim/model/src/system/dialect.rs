@@ -48,6 +48,8 @@ pub enum Difference {
     RejectionKeepsTimer,
     /// A TimeoutNow request has no term. The system reports term 0 for it.
     TimeoutNowWithoutTerm,
+    /// A server grants a pre-vote to its own leader, which must have stepped down to ask for one.
+    PreVoteForOwnLeader,
 }
 
 impl Difference {
@@ -116,6 +118,9 @@ impl Difference {
             Difference::TimeoutNowWithoutTerm => {
                 "Each TimeoutNow request permits one campaign against a leader, in any term, \
                  until the server accepts entries that were sent later"
+            }
+            Difference::PreVoteForOwnLeader => {
+                "A server that hears from its leader must deny the pre-votes of all other servers"
             }
         }
     }

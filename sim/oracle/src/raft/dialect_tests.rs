@@ -342,6 +342,20 @@ fn a_rejection_or_a_timeout_now_excuses_a_campaign_only_if_declared() {
 }
 
 #[test]
+fn only_the_own_leader_gets_a_pre_vote_and_only_if_declared() {
+    let grants = |differences: &[Difference]| {
+        let mut it = cluster(3, DisruptiveServer::new(&Plan::default()), differences);
+        it.known.leaders.insert(Term(1), node(1));
+        request(&mut it, heartbeat(1));
+        reply(&mut it, ACK).unwrap();
+        let yes = MessageSummary::VoteReply { term: Term(2), granted: true, pre: true };
+        [1, 3].map(|candidate| it.send(2, candidate, &yes).is_ok())
+    };
+    assert_eq!(grants(&[QueuedRequests, PreVoteForOwnLeader]), [true, false]);
+    assert_eq!(grants(&[QueuedRequests]), [false; 2]);
+}
+
+#[test]
 fn a_timeout_now_excuses_no_campaign_after_it_has_left_the_queue() {
     let campaigns_again = |is_sent_later, matched| {
         let check = DisruptiveServer::new(&Plan::default());

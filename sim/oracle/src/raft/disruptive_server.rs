@@ -136,6 +136,20 @@ impl DisruptiveServer {
         }
     }
 
+    /// The packet grants a pre-vote for `term`.
+    fn check_pre_vote(&mut self, known: &GhostState, packet: &Packet, term: Term) -> CheckResult {
+        let Packet { from, to, .. } = *packet;
+        let Some(memory) = known.memory(from) else { return Ok(()) };
+        let asked = self.servers.get(&from).and_then(|it| it.pre_votes.get(&(to, term)));
+        let was_free = asked.is_some_and(|it| it.is_none_or(|at| !known.is_steady_since(from, at)));
+        let is_for_leader = known.dialect.has(Difference::PreVoteForOwnLeader)
+            && known.leaders.get(&memory.term) == Some(&to);
+        if was_free || is_for_leader {
+            return Ok(());
+        }
+        self.check(known, from, memory.term, "grants a pre-vote")
+    }
+
     /// Fails if the server has recently heard from the leader of `term`. `does` describes what the
     /// server must not do then.
     fn check(&mut self, known: &GhostState, node: NodeId, term: Term, does: &str) -> CheckResult {
@@ -211,17 +225,7 @@ impl Invariant for DisruptiveServer {
                 packet,
                 wire: Some(MessageSummary::VoteReply { pre: true, granted: true, term }),
             } if self.has_check_quorum || !known.dialect.has(Difference::PreVoteIgnoresLeader) => {
-                let Some(memory) = known.memory(packet.from) else { return Ok(()) };
-                let asked = self
-                    .servers
-                    .get(&packet.from)
-                    .and_then(|it| it.pre_votes.get(&(packet.to, *term)));
-                if asked
-                    .is_some_and(|it| it.is_none_or(|at| !known.is_steady_since(packet.from, at)))
-                {
-                    return Ok(());
-                }
-                self.check(known, packet.from, memory.term, "grants a pre-vote")
+                self.check_pre_vote(known, packet, *term)
             }
             _ => Ok(()),
         }
