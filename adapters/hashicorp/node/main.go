@@ -66,6 +66,7 @@ func start(app *application, disk *store, network *transport, founders []uint64)
 	config.TrailingLogs = setting("hashicorp.trailing_logs")
 	// A plan may add a removed server again.
 	config.ShutdownOnRemove = false
+	configurePreVote(config)
 	if len(founders) > 0 && len(disk.entries) == 0 && disk.newest == nil {
 		var members raft.Configuration
 		for _, node := range founders {

@@ -62,6 +62,8 @@ func answer(frame guest.Frame, handle func(raft.RPC)) {
 		tell(frameReply, nil, id, it.Term, bit(it.Success || result.Error == errObsolete), n[1])
 	case *raft.TimeoutNowResponse:
 		tell(frameReply, nil, id, 0)
+	default:
+		replyToPreVote(id, it)
 	}
 }
 
@@ -83,6 +85,8 @@ func decodeRequest(frame guest.Frame) (call raft.RPC) {
 		call.Reader = bytes.NewReader(frame.Data[n[5]:])
 	case methodTimeoutNow:
 		call.Command = &raft.TimeoutNowRequest{RPCHeader: from.header}
+	case methodPreVote:
+		call.Command = decodePreVote(from, n)
 	}
 	return call
 }

@@ -19,6 +19,7 @@ const (
 	methodHeartbeat
 	methodSnapshot
 	methodTimeoutNow
+	methodPreVote
 )
 
 var errNoReply = errors.New("no reply")

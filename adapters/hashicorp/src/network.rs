@@ -3,7 +3,7 @@
 use crate::frames::{self, ANSWER, REQUEST};
 use crate::settings::TIMEOUT;
 use crate::state::GoServer;
-use crate::wire::{METHODS, SNAPSHOT, TIMEOUT_NOW};
+use crate::wire::{METHODS, PRE_VOTE, SNAPSHOT, TIMEOUT_NOW};
 use bytes::Bytes;
 use labrpc::{Event, Index, NodeId, Term, lock};
 use sim_library::CLIENT;
@@ -34,7 +34,9 @@ impl GoServer {
         let deadline = self.env.now() + self.setup.knobs.election.min.0 * timeouts;
         let reply = self.env.call(to, kind, message, deadline).await;
         let mut answer = reply.map_or(vec![0], |reply| frames::decode(&reply).numbers);
-        if let [_, term, 1, last, ..] = answer[..] {
+        if let [_, term, 1, last, ..] = answer[..]
+            && kind != PRE_VOTE
+        {
             let notes = &mut *lock(&self.notes);
             let acked = notes.acked.entry(to).or_default();
             *acked = (Term(term), Index(last)).max(*acked);

@@ -62,6 +62,7 @@ pub fn environment(env: &Env, knobs: &Knobs) -> Vec<String> {
         ("GOMEMLIMIT", 96 << 20),
     ];
     let numbers = numbers.into_iter().chain(ALL.iter().map(|it| (it.name, it.get(env))));
+    let numbers = numbers.chain(knobs.pre_vote.then_some(("pre_vote", 1)));
     // Most guests end before they need a collection.
     numbers.map(|(name, value)| format!("{name}={value}")).chain(["GOGC=off".into()]).collect()
 }

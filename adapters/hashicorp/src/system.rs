@@ -12,6 +12,8 @@ use sim_wasm::{GUEST_CHECKS, GuestModule};
 pub struct Hashicorp {
     pub module: GuestModule,
     pub probes: Option<ProgramProbes>,
+    /// Since release 1.7.0.
+    pub has_pre_vote: bool,
 }
 
 impl RaftLibrary for Hashicorp {
@@ -29,6 +31,7 @@ impl RaftLibrary for Hashicorp {
         Capabilities {
             snapshots: true,
             check_quorum: true,
+            pre_vote: self.has_pre_vote,
             noop: true,
             transfer: true,
             reads: true,
@@ -42,7 +45,7 @@ impl RaftLibrary for Hashicorp {
     fn dialect(&self) -> Dialect {
         let lease =
             "`docs/divergence.md` at 5297629, Rejecting votes when there's already a leader";
-        Dialect::default()
+        let dialect = Dialect::default()
             .with(Difference::QueuedRequests, "`Transport.Consumer`")
             .with(Difference::LeaseRefusesVotes, lease)
             .with(Difference::RefusalKeepsTerm, lease)
@@ -53,12 +56,17 @@ impl RaftLibrary for Hashicorp {
             .with(Difference::CampaignsBeforeOwnVote, "`Raft.electSelf`")
             .with(Difference::MembersWhenStored, "`Raft.appendConfigurationEntry`")
             .with(Difference::RejectionKeepsTimer, "`Raft.appendEntries`")
-            .with(Difference::TimeoutNowWithoutTerm, "`TimeoutNowRequest`")
+            .with(Difference::TimeoutNowWithoutTerm, "`TimeoutNowRequest`");
+        match self.has_pre_vote {
+            true => dialect.with(Difference::PreVoteForOwnLeader, "`Raft.requestPreVote`"),
+            false => dialect,
+        }
     }
 
     /// The library has no options for these knobs, and the checks must know what it does.
     fn adapt_plan(&self, Plan { knobs, .. }: &mut Plan) {
-        (knobs.noop, knobs.check_quorum, knobs.pre_vote) = (true, true, false);
+        (knobs.noop, knobs.check_quorum) = (true, true);
+        knobs.pre_vote &= self.has_pre_vote;
         knobs.election.max = SimDuration(2 * knobs.election.min.0);
     }
 

@@ -2,22 +2,24 @@
 //!
 //! A message is the frame of its sender. A request has the position of its kind in [`METHODS`], the
 //! term, the index and the term of an entry, and further fields. A reply has the term, its success,
-//! and the last entry that a success covers, which only the checks use.
+//! and the last entry that a success covers, which only the checks use. A reply to a pre-vote has
+//! the term of its sender in that place.
 
 use bytes::Bytes;
 use sim::prelude::{Direction, Index, Kind, MessageClass, MessageSummary, Term};
 use sim_wasm::GuestFrame;
 
 const VOTE: Kind = Kind::new("vote");
+pub const PRE_VOTE: Kind = Kind::new("pre-vote");
 const APPEND: Kind = Kind::new("append");
 const HEARTBEAT: Kind = Kind::new("heartbeat");
 pub const SNAPSHOT: Kind = Kind::new("snapshot");
 pub const TIMEOUT_NOW: Kind = Kind::new("timeout-now");
-pub const METHODS: [Kind; 5] = [VOTE, APPEND, HEARTBEAT, SNAPSHOT, TIMEOUT_NOW];
+pub const METHODS: [Kind; 6] = [VOTE, APPEND, HEARTBEAT, SNAPSHOT, TIMEOUT_NOW, PRE_VOTE];
 
 pub fn kinds(class: MessageClass) -> &'static [Kind] {
     match class {
-        MessageClass::VoteRequest | MessageClass::VoteReply => &[VOTE],
+        MessageClass::VoteRequest | MessageClass::VoteReply => &[VOTE, PRE_VOTE],
         MessageClass::Append | MessageClass::AppendReply => &[APPEND, HEARTBEAT],
         MessageClass::Install | MessageClass::InstallReply => &[SNAPSHOT],
         _ => &[],
@@ -56,8 +58,8 @@ fn request(kind: Kind, fields: &[u64]) -> Option<MessageSummary> {
     }
     let [term, index, entry_term, size] = *fields.first_chunk()?;
     let (term, last) = (Term(term), (Index(index), Term(entry_term)));
-    Some(if kind == VOTE {
-        MessageSummary::VoteRequest { term, last, pre: false }
+    Some(if kind == VOTE || kind == PRE_VOTE {
+        MessageSummary::VoteRequest { term, last, pre: kind == PRE_VOTE }
     } else if kind == SNAPSHOT {
         MessageSummary::Install { term, last, chunk: (0, size) }
     } else {
@@ -70,6 +72,10 @@ fn reply(kind: Kind, fields: &[u64]) -> Option<MessageSummary> {
     let match_index = fields.get(2).copied().filter(|_| granted).map(Index);
     Some(if kind == VOTE {
         MessageSummary::VoteReply { term, granted, pre: false }
+    } else if kind == PRE_VOTE {
+        // Even a refusal may repeat the term of the request. The checks need that of its sender.
+        let term = if granted { term } else { Term(*fields.get(2)?) };
+        MessageSummary::VoteReply { term, granted, pre: true }
     } else if kind == SNAPSHOT {
         MessageSummary::InstallReply { term, match_index }
     } else {

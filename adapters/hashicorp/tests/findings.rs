@@ -72,10 +72,39 @@ fn each_finding_has_a_control_that_passes() {
 }
 
 #[test]
+fn a_hunt_in_a_checkout_finds_its_own_mistake_and_prints_a_command_that_works() {
+    if !has_library() {
+        return;
+    }
+    let home = tempfile::tempdir().unwrap();
+    let shell = |script: &str| {
+        let mut bash = Command::new("bash");
+        bash.args(["-ec", script, env!("CARGO_BIN_EXE_hashicorp-lab"), LIBRARIES]);
+        output(bash.current_dir(&home).env("GOFLAGS", "-mod=vendor"))
+    };
+    let (code, said) = shell(
+        r#"cp -RL "$1/src/github.com/hashicorp/raft" 'my raft'
+        cd 'my raft'
+        printf 'module github.com/hashicorp/raft\r\ngo 1.12\r\n' > go.mod
+        mkdir -p vendor/github.com/hashicorp
+        ln -s "$1/src/golang.org" vendor
+        ln -s "$1"/src/github.com/{armon,fatih,mattn} vendor/github.com
+        ln -s "$1"/src/github.com/hashicorp/go* vendor/github.com/hashicorp
+        sed -i 's/) runLeader() {/& panic("only in this branch")/' raft.go
+        cd ..
+        "$0" hunt --library 'my raft' --seeds 1 --no-save --hang-after 900"#,
+    );
+    assert!(code == Some(1) && said.contains("only in this branch"), "{said}");
+    let replay = said.lines().find_map(|line| line.trim().strip_prefix("Replay:")).unwrap();
+    let (code, said) = shell(replay);
+    assert!(code == Some(1) && said.contains("only in this branch"), "{said}");
+}
+
+#[test]
 fn a_release_that_cannot_be_built_gets_one_line() {
+    let refused = [("1.1.1", "supports"), ("latest", "supports"), ("src", "lacks the `go.mod`")];
     let absent = has_go().then_some(("1.99.0", "cannot get hashicorp/raft 1.99.0"));
-    for (version, why) in [("1.1.1", "supports"), ("latest", "supports")].into_iter().chain(absent)
-    {
+    for (version, why) in refused.into_iter().chain(absent) {
         let (code, said) = lab(&format!("hunt --library {version}"));
         assert!(code == Some(2) && said.contains(why) && said.lines().count() == 1, "{said}");
     }
