@@ -342,6 +342,23 @@ fn a_rejection_or_a_timeout_now_excuses_a_campaign_only_if_declared() {
 }
 
 #[test]
+fn a_stalemate_names_a_voter_that_does_not_know_the_only_possible_winner() {
+    let mut it = cluster(3, DisruptiveServer::new(&Plan::default()), &[]);
+    change(&mut it, 1, 1, &[&[2, 3]]).unwrap();
+    change(&mut it, 2, 1, &[&[2, 3]]).unwrap();
+    change(&mut it, 1, 2, &[&[1, 2, 3]]).unwrap();
+    for term in 2..6 {
+        it.enter_term(1, term, Some(1));
+        it.emit(1, Event::Role { role: Role::Candidate, term: Term(term) }).unwrap();
+    }
+    let reach = |from: labrpc::NodeId| {
+        if from == node(3) { from.into() } else { [1, 2].map(node).into_iter().collect() }
+    };
+    let text = super::stalemate::describe_stalemate(&it.known, &reach);
+    assert!(text.contains("and S2 does not know that S1 is a voter"), "{text}");
+}
+
+#[test]
 fn only_the_own_leader_gets_a_pre_vote_and_only_if_declared() {
     let grants = |differences: &[Difference]| {
         let mut it = cluster(3, DisruptiveServer::new(&Plan::default()), differences);

@@ -90,9 +90,8 @@ fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Opti
     };
     let is_preempted = |node: &NodeId| known.server(*node).campaigns.count_ones() <= 2;
     let term = |node| known.memory(node).map(|it| it.term);
-    let is_stranger = |node, voter| {
-        !known.configuration_of(voter).voters.contains(node) && term(voter) >= term(node)
-    };
+    let is_unknown = |node, voter| !known.configuration_of(voter).voters.contains(node);
+    let is_stranger = |node, voter| is_unknown(node, voter) && term(voter) >= term(node);
     let is_longer = |node, voter| {
         end(node).zip(end(voter)).is_some_and(|(own, its)| own.0 > its.0 && own.1 <= its.1)
     };
@@ -104,6 +103,11 @@ fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Opti
     } else if let Some((node, voter)) = among(&is_longer) {
         format!("{node} could win an election, with a later but no longer log than {voter}")
     } else {
-        format!("{candidates} could win an election, but does not lead now")
+        let hint = among(&is_unknown)
+            .map(|(node, voter)| format!(", and {voter} does not know that {node} is a voter"));
+        format!(
+            "{candidates} could win an election, but does not lead now{}",
+            hint.unwrap_or_default()
+        )
     })
 }
