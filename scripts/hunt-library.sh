@@ -1,16 +1,15 @@
 #!/usr/bin/env bash
-# Builds the adapter of a Raft library against one of its releases, and hunts for bugs.
-# For etcd, the version may also be the directory of a checkout.
-# The exit codes are those of `hunt`; 2 also means that the release could not be built.
+# Builds the adapter of a Raft library against a release or a checkout, and hunts for bugs.
+# The exit codes are those of `hunt`; 2 also means that the library could not be built.
 set -euo pipefail
 
-usage="usage: scripts/hunt-library.sh raft-rs|openraft|hashicorp|etcd VERSION [options of hunt]"
+usage="usage: scripts/hunt-library.sh raft-rs|openraft|hashicorp|etcd VERSION|DIR [options of hunt]"
 fail() { echo "error: $*" >&2; exit 2; }
 
 case ${1-} in
-  -h | --help) echo "$usage"; echo "For etcd, VERSION may be a directory."; exit 0 ;;
+  -h | --help) echo "$usage"; exit 0 ;;
 esac
-[ $# -ge 2 ] || fail "name a library and its version; $usage"
+[ $# -ge 2 ] || fail "name a library, and its version or the directory of its checkout; $usage"
 library=$1 version=$2
 shift 2
 if [ "$library" = etcd ]; then exec "$(dirname "$0")/../adapters/etcd/hunt.sh" "$version" "$@"; fi
@@ -21,7 +20,12 @@ case $library in
     supported="1.1.2 and later 1.x" pattern='^1\.(1\.[2-9]|([2-9]|[1-9][0-9]+)\.[0-9]+)$' ;;
   *) fail "there is no adapter for \`$library\`; use raft-rs, openraft, hashicorp or etcd" ;;
 esac
-[[ $version =~ $pattern ]] || fail "the adapter of $library supports $supported, not \`$version\`"
+checkout=''
+if ! [[ $version =~ $pattern ]]; then
+  [ -d "$version" ] ||
+    fail "the adapter of $library supports $supported, or a directory, not \`$version\`"
+  checkout=$(CDPATH='' cd -- "$version" && pwd -P)
+fi
 command -v cargo > /dev/null || fail "cargo is not installed; see https://rustup.rs"
 
 adapters=$(cd "$(dirname "$0")/../adapters" && pwd -P)
@@ -37,25 +41,45 @@ if [ "$library" = hashicorp ]; then
 fi
 
 target=$adapters/target
-program=$target/bin/$library-$version
+name=$library-$version patches='' selection=("$crate" --precise "$version")
+if [ -n "$checkout" ]; then
+  name=$library-checkout-$(cksum <<< "$checkout" | cut -d ' ' -f 1)
+  # Each package that the adapter imports, with its directory.
+  if [ "$library" = raft-rs ]; then packages=(raft:. raft-proto:proto); else packages=(openraft:openraft); fi
+  selection=("${packages[@]%:*}")
+  for package in "${packages[@]}"; do
+    grep -qs "^name *= *\"${package%:*}\"" "$checkout/${package#*:}/Cargo.toml" ||
+      fail "\`$version\` is not the root of a checkout of $library: it lacks the package \`${package%:*}\`"
+    patches+="[patch.crates-io.${package%:*}]"$'\n'
+    patches+="path = \"../../sources/$name/$crate/${package#*:}\""$'\n'
+  done
+  # With a link, the path needs no quoting, and a panic has the same place as in a release.
+  mkdir -p "$target/sources/$name"
+  ln -sfn "$checkout" "$target/sources/$name/$crate"
+fi
+program=$target/bin/$name
 
 # A lock file holds one release, so each gets a workspace. All share the compiled laboratory.
-workspace=$target/versions/$library-$version
+workspace=$target/versions/$name
 mkdir -p "$workspace" "$target/bin"
 for member in controls openraft raft-rs; do
   ln -sfn "../../../$member" "$workspace/$member"
 done
 sed 's|path = "\.\./|path = "../../../../|' "$adapters/Cargo.toml" > "$workspace/Cargo.toml"
+printf %s "$patches" >> "$workspace/Cargo.toml"
 (
   # Cargo gives the programs of all releases the same name.
   if command -v flock > /dev/null; then flock 9; fi
   cd "$workspace"
-  if ! cmp -s "$adapters/Cargo.lock" origin.lock; then
+  if [ -n "$checkout" ] || ! cmp -s "$adapters/Cargo.lock" origin.lock; then
     cp "$adapters/Cargo.lock" Cargo.lock
-    cargo update --quiet "$crate" --precise "$version" 2> update.log ||
+    cargo update --quiet "${selection[@]}" 2> update.log ||
       fail "cannot get $library $version: $(sed -n '/^error: /{s///p;q;}' update.log)"
     cp "$adapters/Cargo.lock" origin.lock
   fi
+  # Cargo only warns if the version of a patch does not fit, and takes a release instead.
+  ! grep -q '^\[\[patch\.unused\]\]' Cargo.lock ||
+    fail "the adapter of $library supports $supported, but \`$version\` has another version"
   cargo build --release --workspace --bin "$library-lab" --target-dir "$target" ||
     fail "cannot build the adapter against $library $version"
   # A hunt that still runs keeps its own file.
