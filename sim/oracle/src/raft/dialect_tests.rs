@@ -342,20 +342,18 @@ fn a_rejection_or_a_timeout_now_excuses_a_campaign_only_if_declared() {
 }
 
 #[test]
-fn a_stalemate_names_a_voter_that_does_not_know_the_only_possible_winner() {
+fn a_stalemate_blames_an_outdated_voter_only_if_its_vote_is_needed() {
     let mut it = cluster(3, DisruptiveServer::new(&Plan::default()), &[]);
-    change(&mut it, 1, 1, &[&[2, 3]]).unwrap();
-    change(&mut it, 2, 1, &[&[2, 3]]).unwrap();
-    change(&mut it, 1, 2, &[&[1, 2, 3]]).unwrap();
-    for term in 2..6 {
-        it.enter_term(1, term, Some(1));
-        it.emit(1, Event::Role { role: Role::Candidate, term: Term(term) }).unwrap();
+    (1..=3).for_each(|n| change(&mut it, n, 1, &[&[2, 3]]).unwrap());
+    for n in [1, 3] {
+        change(&mut it, n, 2, &[&[1, 2, 3]]).unwrap();
     }
-    let reach = |from: labrpc::NodeId| {
-        if from == node(3) { from.into() } else { [1, 2].map(node).into_iter().collect() }
+    let blames = |connected: &[u32]| {
+        let part = NodeSet::from_iter(connected.iter().copied().map(node));
+        let reach = |from: labrpc::NodeId| if part.contains(from) { part } else { from.into() };
+        super::stalemate::describe_stalemate(&it.known, &reach).contains("does not know it")
     };
-    let text = super::stalemate::describe_stalemate(&it.known, &reach);
-    assert!(text.contains("and S2 does not know that S1 is a voter"), "{text}");
+    assert_eq!((blames(&[1, 2]), blames(&[1, 2, 3])), (true, false));
 }
 
 #[test]

@@ -69,10 +69,12 @@ fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Opti
         });
     }
     let end = |node| known.memory(node).map(|it| (it.log.last_term(), it.log.last()));
-    let can_win = |node: &NodeId| {
-        let votes = reach(*node).iter().filter(|voter| end(*voter) <= end(*node)).collect();
-        known.quorums_of(*node).unmet(QuorumFor::Election, votes).is_none()
+    let wins_with = |node: NodeId, is_willing: &dyn Fn(NodeId) -> bool| {
+        let votes =
+            reach(node).iter().filter(|it| end(*it) <= end(node) && is_willing(*it)).collect();
+        known.quorums_of(node).unmet(QuorumFor::Election, votes).is_none()
     };
+    let can_win = |node: &NodeId| wins_with(*node, &|_| true);
     let winners = NodeSet::from_iter(running().map(|(node, _)| node).filter(can_win));
     let candidates = NodeSet::from_iter(winners.iter().filter(|node| is_voter(*node)));
     if winners.is_empty() {
@@ -95,7 +97,7 @@ fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Opti
     let is_longer = |node, voter| {
         end(node).zip(end(voter)).is_some_and(|(own, its)| own.0 > its.0 && own.1 <= its.1)
     };
-    Some(if let Some(node) = candidates.iter().find(is_preempted) {
+    let shape = if let Some(node) = candidates.iter().find(is_preempted) {
         format!("{node} could win an election, but follows one new term after another")
     } else if let Some((node, voter)) = among(&is_stranger) {
         let lead = if term(voter) > term(node) { " and keeps ahead" } else { "" };
@@ -103,11 +105,16 @@ fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Opti
     } else if let Some((node, voter)) = among(&is_longer) {
         format!("{node} could win an election, with a later but no longer log than {voter}")
     } else {
-        let hint = among(&is_unknown)
-            .map(|(node, voter)| format!(", and {voter} does not know that {node} is a voter"));
-        format!(
-            "{candidates} could win an election, but does not lead now{}",
-            hint.unwrap_or_default()
-        )
-    })
+        format!("{candidates} could win an election, but does not lead now")
+    };
+    let needs_stranger =
+        candidates.iter().all(|it| !wins_with(it, &|voter| !is_unknown(it, voter)));
+    Some(
+        shape
+            + if needs_stranger {
+                ", and each winner needs a voter that does not know it"
+            } else {
+                ""
+            },
+    )
 }
