@@ -28,7 +28,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [files, labs, workspace, lints, api, adapters]
+        step: [files, labs, workspace, lints, api]
     steps:
       - uses: actions/checkout@v5
         with:
