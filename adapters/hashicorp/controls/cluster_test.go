@@ -1,7 +1,8 @@
 //go:debug asynctimerchan=0
 
 // Package controls shows each finding without the laboratory: natively, on the library's own stores
-// and transport for tests. A test passes if the library has the fault.
+// and transport for tests. A test passes if the library has the fault. From 1.7.0 on, the tests need
+// the tag `prevote`.
 package controls
 
 import (
@@ -89,7 +90,7 @@ func (s *server) start() {
 	s.Raft = must(raft.NewRaft(s.config, s.service, s.disk, s.disk, s.snapshots, s.network))
 }
 
-// campaign starts one election, as a timeout would.
+// campaign starts one election with a TimeoutNow request, so the lease of a leader does not stop it.
 func (s *server) campaign() {
 	// A request in flight would carry the new term back across a link that was just cut.
 	time.Sleep(2 * flight)

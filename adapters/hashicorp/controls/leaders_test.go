@@ -34,9 +34,14 @@ func TestTransferNeverEnds(t *testing.T) {
 
 func TestHeartbeatLowersTerm(t *testing.T) {
 	cluster(t, 3, 100, func(t *testing.T, s []*server) {
+		s[2].restartWithoutPreVote()
+		// Later releases protect the campaign of a transfer, so this one follows a timeout.
 		connect(s[:2], s[2:])
 		s[2].disk.latency.Store(int64(1500 * time.Millisecond))
-		s[2].campaign()
+		for s[2].State() != raft.Candidate {
+			time.Sleep(100 * time.Millisecond)
+		}
+		time.Sleep(900 * time.Millisecond)
 		// A heartbeat of the old term arrives while the candidate writes the new one.
 		heartbeat := &raft.AppendEntriesRequest{Term: 2, Leader: []byte(s[0].id)}
 		go s[2].network.fastPath(raft.RPC{Command: heartbeat, RespChan: make(chan raft.RPCResponse, 1)})
@@ -99,6 +104,7 @@ func TestDeposedLeaderReplicates(t *testing.T) {
 
 func TestLeaderIgnoresLaterTerm(t *testing.T) {
 	cluster(t, 3, 100, func(t *testing.T, s []*server) {
+		s[2].restartWithoutPreVote()
 		connect(s[:2], s[2:])
 		must(0, s[0].RemoveServer(s[2].id, 0, 0).Error())
 		time.Sleep(15 * timeout)

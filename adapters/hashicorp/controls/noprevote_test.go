@@ -1,0 +1,7 @@
+//go:build !prevote
+
+package controls
+
+const hasPreVote = false
+
+func (s *server) restartWithoutPreVote() {}
