@@ -47,7 +47,6 @@ fn snapshot_loop(known: &GhostState, node: NodeId, snapshot: Index) -> Option<St
 fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Option<String> {
     let running = || known.servers().filter_map(|(node, it)| Some((node, it.memory.as_ref()?)));
     running().next()?;
-    let is_voter = |node| known.configuration_of(node).voters.contains(node);
     let leaders = running().filter(|(_, memory)| memory.role == Role::Leader);
     let leaders = leaders.filter(|(node, _)| known.quorums_of(*node).suffice(reach(*node)));
     if let Some((leader, memory)) = leaders.max_by_key(|(_, memory)| memory.term) {
@@ -68,6 +67,15 @@ fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Opti
             format!("{node} still lacks the snapshot of its leader")
         });
     }
+    Some(stalled_election(known, running().map(|(node, _)| node).collect(), reach))
+}
+
+fn stalled_election(
+    known: &GhostState,
+    running: NodeSet,
+    reach: &dyn Fn(NodeId) -> NodeSet,
+) -> String {
+    let is_voter = |node| known.configuration_of(node).voters.contains(node);
     let end = |node| known.memory(node).map(|it| (it.log.last_term(), it.log.last()));
     let wins_with = |node: NodeId, is_willing: &dyn Fn(NodeId) -> bool| {
         let votes =
@@ -75,14 +83,12 @@ fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Opti
         known.quorums_of(node).unmet(QuorumFor::Election, votes).is_none()
     };
     let can_win = |node: &NodeId| wins_with(*node, &|_| true);
-    let winners = NodeSet::from_iter(running().map(|(node, _)| node).filter(can_win));
+    let winners = NodeSet::from_iter(running.iter().filter(can_win));
     let candidates = NodeSet::from_iter(winners.iter().filter(|node| is_voter(*node)));
     if winners.is_empty() {
-        return Some("no server reaches enough voters with a log that lets it win".into());
+        return "no server reaches enough voters with a log that lets it win".into();
     } else if candidates.is_empty() {
-        return Some(format!(
-            "only {winners} could win an election, but is no voter in its own view"
-        ));
+        return format!("only {winners} could win an election, but is no voter in its own view");
     }
     let voters_of = |node| known.configuration_of(node).voters.and(reach(node));
     let among = |has: &dyn Fn(NodeId, NodeId) -> bool| {
@@ -107,14 +113,8 @@ fn find_stalemate(known: &GhostState, reach: &dyn Fn(NodeId) -> NodeSet) -> Opti
     } else {
         format!("{candidates} could win an election, but does not lead now")
     };
-    let needs_stranger =
-        candidates.iter().all(|it| !wins_with(it, &|voter| !is_unknown(it, voter)));
-    Some(
-        shape
-            + if needs_stranger {
-                ", and each winner needs a voter that does not know it"
-            } else {
-                ""
-            },
-    )
+    match candidates.iter().any(|it| wins_with(it, &|voter| !is_unknown(it, voter))) {
+        true => shape,
+        false => shape + ", and each winner needs a voter that does not know it",
+    }
 }
