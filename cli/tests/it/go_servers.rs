@@ -166,5 +166,5 @@ fn each_kind_of_operation_is_checked() {
     edit(home, "shardlab.toml", "keys = 5", "start = '55s'");
     lab(home, "replay no-faults", 1, &["while no fault is active, `Append` fails for 60s"]);
     edit(home, "shardlab.toml", "55s", "60s");
-    lab(home, run, 0, &["no write succeeded"]);
+    lab(home, &format!("{run} --trace"), 0, &["no write succeeded"]);
 }

@@ -363,7 +363,7 @@ const AREAS: &[Area] = &[
             "adapters/controls/",
             "adapters/*/src/main.rs",
             "adapters/*/tests/",
-            "adapters/go-labs/src/build.rs",
+            "adapters/*/src/build.rs",
             "adapters/go-labs/src/checkout.rs",
             "adapters/go-labs/src/files.rs",
             "adapters/go-labs/src/imports.rs",
