@@ -12,6 +12,20 @@ export MALLOC_CONF=thp:always,metadata_thp:always
 export RUST_TEST_THREADS=$(($(nproc) * 2))
 tools=$PWD/target/tools
 
+# The tests of all packages but the labs.
+workspace_tests() {
+  tests cargo test --release --workspace --exclude shardlab --exclude shardlab-tests \
+    --features net,wasm "$@"
+}
+
+# Each of these takes about a minute or more, so they run each night instead of before a merge.
+slow_tests() {
+  echo each_mistake_is_found_replayed_and_shrunk
+  echo the_solution_passes_each_scenario
+  echo each_cut_passes_the_earlier_parts_and_fails_its_own_only_as_not_written
+  echo a_check_that_a_lock_no_longer_protects_is_found_and_shrunk_to_that_lock
+}
+
 fail() { echo "error: $*" >&2; exit 1; }
 elapsed() { echo "$((SECONDS / 60)) min $((SECONDS % 60)) s"; }
 heading() { echo; echo "=== $* ($(date +%T), $(elapsed))"; }

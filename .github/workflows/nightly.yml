@@ -24,7 +24,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [oldest, targets, upgrades, archive, install, adapters, etcd, soak]
+        step: [slow, oldest, targets, upgrades, archive, install, adapters, etcd, soak]
     steps:
       - uses: actions/checkout@v5
         with:
