@@ -44,6 +44,11 @@ target=$adapters/target
 name=$library-$version patches='' selection=("$crate" --precise "$version")
 if [ -n "$checkout" ]; then
   name=$library-checkout-$(cksum <<< "$checkout" | cut -d ' ' -f 1)
+  # Through this link, a panic has the same place as in a release. Inside our own checkout, Cargo
+  # would let the library inherit from our workspace.
+  link=${XDG_CACHE_HOME:-$HOME/.cache}/shardlab/sources/$name/$crate
+  quoted=${link//\\/\\\\}
+  quoted=${quoted//\"/\\\"}
   # Each package that the adapter imports, with its directory.
   if [ "$library" = raft-rs ]; then packages=(raft:. raft-proto:proto); else packages=(openraft:openraft); fi
   selection=("${packages[@]%:*}")
@@ -51,11 +56,10 @@ if [ -n "$checkout" ]; then
     grep -qs "^name *= *\"${package%:*}\"" "$checkout/${package#*:}/Cargo.toml" ||
       fail "\`$version\` is not the root of a checkout of $library: it lacks the package \`${package%:*}\`"
     patches+="[patch.crates-io.${package%:*}]"$'\n'
-    patches+="path = \"../../sources/$name/$crate/${package#*:}\""$'\n'
+    patches+="path = \"$quoted/${package#*:}\""$'\n'
   done
-  # With a link, the path needs no quoting, and a panic has the same place as in a release.
-  mkdir -p "$target/sources/$name"
-  ln -sfn "$checkout" "$target/sources/$name/$crate"
+  mkdir -p "${link%/*}"
+  ln -sfn "$checkout" "$link"
 fi
 program=$target/bin/$name
 
@@ -74,7 +78,8 @@ printf %s "$patches" >> "$workspace/Cargo.toml"
   if [ -n "$checkout" ] || ! cmp -s "$adapters/Cargo.lock" origin.lock; then
     cp "$adapters/Cargo.lock" Cargo.lock
     cargo update --quiet "${selection[@]}" 2> update.log ||
-      fail "cannot get $library $version: $(sed -n '/^error: /{s///p;q;}' update.log)"
+      fail "cannot get $library $version: $(sed -n '/^error: /{s///p;q;}' update.log)" \
+        "(see $workspace/update.log)"
     cp "$adapters/Cargo.lock" origin.lock
   fi
   # Cargo only warns if the version of a patch does not fit, and takes a release instead.
