@@ -18,12 +18,18 @@ workspace_tests() {
     --features net,wasm "$@"
 }
 
-# Each of these takes about a minute or more, so they run each night instead of before a merge.
+# Each of these takes half a minute or more, so they run each night instead of before a merge.
 slow_tests() {
   echo each_mistake_is_found_replayed_and_shrunk
   echo the_solution_passes_each_scenario
+  echo both_correct_designs_pass_each_scenario
+  echo a_plan_cannot_move_a_shard_without_the_controller
+  echo a_plan_with_an_operation_that_this_design_lacks_is_refused
+  echo a_page_holds_a_million_events
   echo each_cut_passes_the_earlier_parts_and_fails_its_own_only_as_not_written
   echo a_check_that_a_lock_no_longer_protects_is_found_and_shrunk_to_that_lock
+  # The step `labs` still runs this one, without `net` and `wasm`.
+  echo a_digest_depends_on_the_seed_but_not_on_the_process_the_order_or_a_recording
 }
 
 fail() { echo "error: $*" >&2; exit 1; }
