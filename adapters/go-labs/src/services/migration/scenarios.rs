@@ -312,8 +312,8 @@ fn add_appenders(builder: &mut PlanBuilder, plan: &mut Plan, clients: usize) {
     let mut shards = Vec::from_iter(0..SHARDS);
     builder.rng.shuffle(&mut shards);
     for key in shards.into_iter().take(clients).map(key_in) {
-        let op =
-            |_| Key(builder.rng.pick(&[KeyOp::Update, KeyOp::Update, KeyOp::Get])(key.clone()));
+        let kinds: [fn(String) -> KeyOp; 3] = [KeyOp::Update, KeyOp::Update, KeyOp::Get];
+        let op = |_| Key(builder.rng.pick(&kinds)(key.clone()));
         let ops = (0..15).map(op).collect();
         plan.clients.push(paced(builder, ops, 250));
     }
