@@ -150,7 +150,7 @@ fn first_detection(suite: &Suite, bug: &str, seeds: u64) -> Option<u64> {
 /// All bugs take minutes, so without `SHARDLAB_SEEDS` only the first of each suite is hunted.
 #[cfg(feature = "zoo")]
 #[test]
-fn a_hunt_of_150_seeds_detects_each_bug_without_a_targeted_scenario() {
+fn a_hunt_of_150_seeds_detects_bugs_without_a_targeted_scenario() {
     let count = if std::env::var_os("SHARDLAB_SEEDS").is_some() { usize::MAX } else { 1 };
     let mut missed = Vec::new();
     for suite in shardlab::internal::suites_with_operators() {
