@@ -50,6 +50,8 @@ pub enum Difference {
     TimeoutNowWithoutTerm,
     /// A server grants a pre-vote to its own leader, which must have stepped down to ask for one.
     PreVoteForOwnLeader,
+    /// A server requests votes and answers heartbeats while it still stores its term.
+    AsksBeforeOwnTerm,
 }
 
 impl Difference {
@@ -118,6 +120,10 @@ impl Difference {
             Difference::TimeoutNowWithoutTerm => {
                 "Each TimeoutNow request permits one campaign against a leader, in any term, \
                  until the server accepts entries that were sent later"
+            }
+            Difference::AsksBeforeOwnTerm => {
+                "A server's term is durable before it grants a vote, acknowledges an entry, or \
+                 sends as a leader. Its own vote is durable before that vote counts"
             }
             Difference::PreVoteForOwnLeader => {
                 "A server that hears from its leader must deny the pre-votes of all other servers"

@@ -284,6 +284,28 @@ fn an_early_vote_request_needs_a_durable_term_and_is_no_vote() {
             .is_ok()
     };
     assert!(grants(declared, None) && !grants(declared, Some(2)) && !grants(&[], None));
+    assert!(grants(&[AsksBeforeOwnTerm], None) && !grants(&[AsksBeforeOwnTerm], Some(2)));
+}
+
+#[test]
+fn only_a_message_that_promises_nothing_may_precede_its_term() {
+    let (term, prev) = (Term(2), Default::default());
+    let messages = [
+        vote_request(false),
+        MessageSummary::AppendReply { term, match_index: Some(Index(0)) },
+        MessageSummary::AppendReply { term, match_index: Some(Index(1)) },
+        MessageSummary::VoteReply { term, granted: true, pre: false },
+        MessageSummary::Append { term, prev, entries: 0, commit: Index(0) },
+    ];
+    let sends = |differences: &[Difference]| {
+        let check = super::persist_before_send::PersistBeforeSend::default();
+        let mut it = cluster(2, check, differences);
+        it.enter_term(1, 1, Some(2));
+        it.append(1, 1, 1, "a");
+        messages.each_ref().map(|message| it.send(1, 2, message).is_ok())
+    };
+    assert_eq!(sends(&[AsksBeforeOwnTerm]), [true, true, false, false, false]);
+    assert_eq!(sends(&[]), [false; 5]);
 }
 
 #[test]

@@ -94,6 +94,12 @@ impl Invariant for PersistBeforeSend {
         if !known.is_server(from) {
             return Ok(());
         }
+        if let MessageSummary::VoteRequest { .. }
+        | MessageSummary::AppendReply { match_index: Some(Index(0)), .. } = wire
+            && known.dialect.has(Difference::AsksBeforeOwnTerm)
+        {
+            return Ok(());
+        }
         let durable = &known.server(from).durable;
         let what = packet.kind;
         if let Some(term) = wire.term()

@@ -66,7 +66,9 @@ impl Invariant for VoteOnce {
             Fact::Sent {
                 packet,
                 wire: Some(MessageSummary::VoteRequest { term, pre: false, .. }),
-            } if !known.dialect.has(Difference::CampaignsBeforeOwnVote) => {
+            } if !known.dialect.has(Difference::CampaignsBeforeOwnVote)
+                && !known.dialect.has(Difference::AsksBeforeOwnTerm) =>
+            {
                 self.votes(packet.from, *term, packet.from, "campaigns and thereby votes for")
             }
             // Only the vote that is left on the disk still binds the server.
