@@ -168,7 +168,9 @@ fn the_command_writes_the_plan_to_a_new_file_and_never_overwrites_one() {
     assert_eq!(ended.status.code(), Some(0), "{out}{}", text(&ended.stderr));
     let less = path.with_extension("min.json");
     let replay = format!("replay {}", less.display());
-    for part in ["VIOLATED  acked-entry-retained", "from  ", "to    ", " runs, ", &replay] {
+    for part in
+        ["VIOLATED  acked-entry-retained", "from  ", "to    ", " runs, ", "stopped early", &replay]
+    {
         assert!(out.contains(part), "the output lacks `{part}`: {out}");
     }
     let replayed = shardlab(&["replay", less.to_str().expect("text")]);
