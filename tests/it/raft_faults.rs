@@ -60,6 +60,7 @@ mod chaos {
         chaos,
         chaos_snapshot,
         transition_swarm,
+        straggler_swarm,
     }
 }
 

@@ -24,7 +24,7 @@ pub fn raft_scenarios() -> impl Iterator<Item = &'static Scenario> {
         raft::membership::SCENARIOS,
         raft::chaos::SCENARIOS,
         swarm::RAFT_SWARMS,
-        swarm::TRANSITIONS,
+        swarm::SHORT_SWARMS,
         raft::targeted::ELECTIONS,
         raft::targeted::REPLICATION,
         raft::targeted::PERSISTENCE,

@@ -7,7 +7,9 @@
 //! a correct system enough time to make progress in the final phase. `Plan::sampled` summarizes the
 //! choices.
 
+mod minorities;
 mod replacements;
+mod stragglers;
 mod transitions;
 
 use crate::focus::{self, FOCUSES};
@@ -42,12 +44,36 @@ pub const TRANSITION_SWARMS: &[Scenario] = &[Scenario::swarm(
 )
 .requires(&[Requirement::MembershipChanges, Requirement::Snapshots, Requirement::RequestKinds])];
 
-/// The same scenario for the suite of Raft, in which `hunt` makes one run for each seed.
-pub(crate) const TRANSITIONS: &[Scenario] = &[{
-    let mut scenario = TRANSITION_SWARMS[0];
-    scenario.origin = Origin::Extended;
+/// Scenarios for implementations of Raft with snapshots, in which a few servers fall behind.
+#[doc(hidden)]
+pub const MINORITY_SWARMS: &[Scenario] = &[
+    Scenario::swarm(
+        "straggler-swarm",
+        "Late messages reach a follower, and a replaced leader with a slow clock; all must stay safe.",
+        stragglers::draw,
+    )
+    .requires(&[Requirement::Snapshots]),
+    Scenario::swarm(
+        "minority-swarm",
+        "A minority of followers is faulty; each command must commit within one election timeout.",
+        minorities::draw,
+    )
+    .requires(&[Requirement::Snapshots]),
+];
+
+/// The short swarms for the suite of Raft, in which `hunt` makes one run for each seed. A Raft for
+/// a course may be slow, so the deadlines apply only to a system that claims efficiency.
+pub(crate) const SHORT_SWARMS: &[Scenario] = &[
+    listed_as(Origin::Extended, TRANSITION_SWARMS[0]),
+    listed_as(Origin::Extended, MINORITY_SWARMS[0]),
+    listed_as(Origin::Efficiency, MINORITY_SWARMS[1])
+        .requires(&[Requirement::Snapshots, Requirement::Efficiency]),
+];
+
+const fn listed_as(origin: Origin, mut scenario: Scenario) -> Scenario {
+    scenario.origin = origin;
     scenario
-}];
+}
 
 /// Scenarios of a key/value service.
 pub const KV_SWARMS: &[Scenario] = &[Scenario::swarm(
