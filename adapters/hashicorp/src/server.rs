@@ -11,52 +11,32 @@ use futures::channel::oneshot;
 use futures::future::BoxFuture;
 use labrpc::{Role, lock};
 use sim::prelude::{Booted, Env, Index, NodeId, NodeSet, PeerSetup, RaftPeer, Term};
+use sim_go_library::internal::LibraryNode;
 use sim_library::{KvService, LogId, LogStore, MemberChange, next_change};
-use sim_wasm::internal::ProgramProbes;
-use sim_wasm::{GuestChannel, GuestModule, GuestSetup};
+use sim_wasm::GuestInput;
 use std::sync::Arc;
 
-type Program = (GuestModule, Option<ProgramProbes>);
-
-pub async fn boot(module: Program, env: Env, setup: PeerSetup) -> Result<Booted, String> {
+pub async fn boot(node: LibraryNode, env: Env, setup: PeerSetup) -> Result<Booted, String> {
     if u64::from(env.id().0) >= IDS {
         return Err(format!("the adapter supports only servers with ids below {IDS}"));
     }
-    let guest = GuestSetup {
-        name: env.id().to_string(),
-        environment: settings::environment(&env, &setup.knobs),
-        channel: GuestChannel::Frames,
-        ..GuestSetup::default()
-    };
+    let variables = settings::environment(&env, &setup.knobs);
     let founders = setup.voters.iter().filter(|_| setup.voters.contains(&env.id()));
     let founders = Vec::from_iter(founders.map(|node| u64::from(node.0)));
     let (store, service) = (LogStore::open(&env).await?, KvService::new(&env, &setup));
     let role = Some((Role::Follower, store.image().vote.0));
-    let (input, notes) = (guest.input.clone(), GoServerNotes { role, ..Default::default() }.into());
+    let (input, notes) =
+        (GuestInput::default(), GoServerNotes { role, ..Default::default() }.into());
     let server = Arc::new(GoServer { env: env.clone(), setup, store, service, input, notes });
     server.load();
     server.input.send_frame(START, &founders, &[]);
-    env.spawn(server.clone().execute(module, guest));
+    let host = server.clone();
+    node.spawn((&env, &server.setup), variables, server.input.clone(), move |it| host.receive(it));
     env.spawn(server.clone().accept());
     Ok(sim_library::booted(env, server))
 }
 
 impl GoServer {
-    async fn execute(self: Arc<Self>, (module, probes): Program, guest: GuestSetup) {
-        let server = self.clone();
-        let receive = move |message| {
-            server.receive(message);
-            Ok(())
-        };
-        let failure = match probes.map(|it| it.of_boot(self.setup.observer.clone())) {
-            Some(probes) => {
-                module.run_with_probes(self.env.clone(), (guest, probes), receive).await
-            }
-            None => module.run(self.env.clone(), guest, receive).await,
-        };
-        self.setup.observer.violate(failure.check, failure.detail);
-    }
-
     /// `None` if the server does not lead, or if the call fails.
     async fn ask_leader(&self, kind: u8, numbers: &[u64], command: Bytes) -> Option<LogId> {
         let (id, (caller, result)) =

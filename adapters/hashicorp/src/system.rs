@@ -5,13 +5,11 @@ use futures::future::BoxFuture;
 use sim::internal::UserProgram;
 use sim::prelude::*;
 use sim::system::{Dialect, Difference, OwnSetting};
+use sim_go_library::internal::LibraryNode;
 use sim_library::RaftLibrary;
-use sim_wasm::internal::{DATA_RACE, ProgramProbes};
-use sim_wasm::{GUEST_CHECKS, GuestModule};
 
 pub struct Hashicorp {
-    pub module: GuestModule,
-    pub probes: Option<ProgramProbes>,
+    pub node: LibraryNode,
     /// Since release 1.7.0.
     pub has_pre_vote: bool,
 }
@@ -20,11 +18,11 @@ impl RaftLibrary for Hashicorp {
     const SUITES: [&'static str; 2] = ["hashicorp", "hashicorp-kv"];
 
     fn boot(&self, env: Env, setup: PeerSetup) -> BoxFuture<'static, Result<Booted, String>> {
-        Box::pin(server::boot((self.module.clone(), self.probes.clone()), env, setup))
+        Box::pin(server::boot(self.node.clone(), env, setup))
     }
 
     fn program(&self) -> Option<&dyn UserProgram> {
-        Some(self.probes.as_ref()?)
+        self.node.program()
     }
 
     fn capabilities(&self) -> Capabilities {
@@ -71,11 +69,11 @@ impl RaftLibrary for Hashicorp {
     }
 
     fn module(&self) -> Option<&str> {
-        Some(self.module.hash())
+        Some(self.node.hash())
     }
 
     fn checkers(&self, _: &Plan) -> Vec<Box<dyn RunChecker>> {
-        vec![Box::new(HostChecks { has_probes: self.probes.is_some() })]
+        vec![self.node.checker()]
     }
 
     fn own_settings(&self) -> &'static [OwnSetting] {
@@ -97,17 +95,4 @@ impl RaftLibrary for Hashicorp {
     fn flaw(&self, kind: Kind, direction: Direction, body: &[u8]) -> Option<String> {
         wire::flaw(kind, direction, body)
     }
-}
-
-/// Lists the checks that the host makes.
-struct HostChecks {
-    has_probes: bool,
-}
-
-impl RunChecker for HostChecks {
-    fn checks(&self) -> Vec<&'static CheckInfo> {
-        GUEST_CHECKS.into_iter().chain(self.has_probes.then_some(DATA_RACE)).collect()
-    }
-
-    fn observe(&mut self, _: Time, _: &Observed<'_>, _: &View<'_>, _: &mut CheckFailures) {}
 }

@@ -181,7 +181,11 @@ const AREAS: &[Area] = &[
         ..AROUND
     },
     Area {
-        places: &["sim/go-servers/src/build.rs"],
+        places: &[
+            "sim/go-library/src/build.rs",
+            "sim/go-library/src/command.rs",
+            "sim/go-servers/src/build.rs",
+        ],
         may_name: ANY_DEPENDENCY,
         prints: true,
         ..AROUND
@@ -189,6 +193,7 @@ const AREAS: &[Area] = &[
     Area {
         places: &[
             "sim/check/src/",
+            "sim/go-library/src/",
             "sim/go-servers/src/",
             "sim/kit/src/",
             "sim/library/src/",
